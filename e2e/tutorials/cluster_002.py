@@ -69,8 +69,9 @@ def use(machines, servers):
 
 
 def expect_members(result, members):
+    # In the order of the numbers: the ID of a member that was added may have fewer digits.
     lines = [f"{member}, started, {name}, http://{HOSTS[name]}:2380, http://{HOSTS[name]}:2379, false"
-             for member, name in sorted((member, name) for name, member in members.items())]
+             for name, member in sorted(members.items(), key=lambda each: int(each[1], 16))]
     expect(flat(plain(result)), "\n".join(["ID, STATUS, NAME, PEER ADDRS, CLIENT ADDRS, IS LEARNER", *lines]))
 
 
