@@ -155,8 +155,9 @@ impl Node {
         if let Some(id) = self.reads.retry(now) {
             self.core.read_index(id);
         }
-        for ticket in self.reads.expire(now) {
-            self.counters.reads_slow += 1;
+        let expired = self.reads.expire(now);
+        self.counters.reads_slow += u64::from(!expired.is_empty());
+        for ticket in expired {
             self.fail(ticket, ClientError::Timeout);
         }
     }

@@ -317,6 +317,11 @@ impl MemberHandle {
             if let Some(slow) = self.shared.limits.slow(began.elapsed(), Duration::ZERO) {
                 slow.log_read_round();
             }
+            let mut waiting = waiting;
+            if outcome == Err(ClientError::Timeout) {
+                // The rest arrived before MERGED_ROUND_MAX, so nearly the whole timeout has passed for them too.
+                waiting.append(&mut self.reads.lock().unwrap_or_else(PoisonError::into_inner).waiting);
+            }
             for sender in waiting {
                 // The reader may have given up.
                 let _gone = sender.send(outcome);

@@ -74,6 +74,10 @@ impl Call {
         self.method
     }
 
+    pub fn deadline(&self) -> Option<tokio::time::Instant> {
+        self.deadline
+    }
+
     /// The context that all calls on this client thread share.
     pub fn context(&self) -> &Arc<CallContext> {
         &self.context

@@ -1,5 +1,6 @@
 //! The KV service, except ranges (see `range` and `range_stream`).
 
+mod abandoned;
 pub mod range;
 pub mod range_stream;
 

@@ -2,6 +2,7 @@
 //! pieces, from one view, as the client reads it. The message length precedes the keys, so it is computed from the key
 //! index.
 
+use super::abandoned::RangeInProgress;
 use super::range_stream::RESPONSE_TAG;
 use crate::access::Credentials;
 use crate::grpc::call::admission::{admit_headers, admit_range};
@@ -76,7 +77,7 @@ fn respond(
     Box::pin(async move {
         let admitted = admit_range(&handle, request.serializable).and(admitted);
         let outcome = match admitted.and_then(|()| checks::range(&request).map_err(status)) {
-            Ok(()) => prepare(&handle, &credentials, &request).await,
+            Ok(()) => prepare(&handle, &credentials, &request, call.deadline()).await,
             Err(refusal) => Err(refusal),
         };
         Ok(match outcome {
@@ -123,10 +124,12 @@ async fn prepare(
     handle: &MemberHandle,
     credentials: &Credentials,
     request: &RangeRequest,
+    deadline: Option<tokio::time::Instant>,
 ) -> Result<EncodedResponse, Status> {
     let began = Instant::now();
+    let in_progress = RangeInProgress { handle, request, began, deadline };
     let outcome = range(handle, credentials, request).await;
-    let took = began.elapsed();
+    let took = in_progress.finish();
     handle.shared.metrics.requests.observe(Op::Range, outcome.is_ok(), took);
     if took > handle.shared.limits.slow_apply {
         log_slow(handle, request, began, took, &outcome);

@@ -7,6 +7,8 @@ use client::rpc::etcdserverpb::watch_client::WatchClient;
 use client::rpc::v3electionpb::election_client::ElectionClient;
 use proto::etcdserverpb::*;
 use proto::v3electionpb::{CampaignRequest, LeaderRequest};
+use std::time::Duration;
+use tokio::task::JoinSet;
 use tonic::{Code, Request, Streaming};
 
 #[tokio::test]
@@ -138,6 +140,15 @@ async fn a_member_without_a_quorum_refuses_requests_and_stops() {
     refused(kv.range(wanted("a")).await, Code::Unavailable, "etcdserver: no leader");
     let local = RangeRequest { key: "a".into(), serializable: true, ..Default::default() };
     assert_eq!(kv.range(local).await.expect("local").into_inner().kvs.len(), 1);
+    let mut patient = Request::new(RangeRequest { key: "waits".into(), ..Default::default() });
+    patient.set_timeout(Duration::from_millis(500));
+    // The client watches the deadline too, and then calls it a cancellation.
+    let code = kv.range(patient).await.expect_err("no leader").code();
+    assert!(matches!(code, Code::DeadlineExceeded | Code::Cancelled), "{code}");
+    let is_logged = |line: &str| {
+        ["apply request took too long", "waits", "context deadline exceeded"].iter().all(|part| line.contains(part))
+    };
+    until("the log of the read", async || cluster.log(rest).lines().any(is_logged).then_some(())).await;
     // The client library requires a leader for these streams.
     let requests =
         tokio_stream::StreamExt::chain(tokio_stream::iter([LeaseKeepAliveRequest { id: 7 }]), tokio_stream::pending());
@@ -150,6 +161,31 @@ async fn a_member_without_a_quorum_refuses_requests_and_stops() {
     // A member that never had contact with the others does not wait for them either.
     cluster.start(rest, "new", &cluster.names(3));
     cluster.server(rest).writes("\"serving peer traffic\"").await;
+    cluster.take(rest).stop();
+}
+
+/// A read waits for the read index that is requested after it arrived, so the second timeout ends all of them.
+#[tokio::test]
+async fn without_a_leader_reads_end_after_two_timeouts() {
+    let mut cluster = Cluster::form("timeouts", &[]).await;
+    let rest = (cluster.leader().await + 1) % 3;
+    for index in (0..3).filter(|index| *index != rest) {
+        cluster.take(index).kill();
+    }
+    until("no leader", async || Some(cluster.status(rest).await).filter(|status| status.leader == 0)).await;
+    let mut reads = JoinSet::new();
+    for _ in 0..16 {
+        let mut kv = cluster.server(rest).kv().await;
+        reads.spawn(async move { kv.range(RangeRequest { key: "a".into(), ..Default::default() }).await.err() });
+    }
+    while let Some(refusal) = reads.join_next().await {
+        let refusal = refusal.expect("a read").expect("no leader");
+        assert_eq!((refusal.code(), refusal.message()), (Code::Unavailable, "etcdserver: request timed out"));
+    }
+    let page = http(cluster.ports[rest], "GET", "/metrics").1;
+    let expired = page.lines().find_map(|line| line.strip_prefix("etcd_server_slow_read_indexes_total "));
+    let expired: u32 = expired.expect("a counter").parse().expect("a number");
+    assert!((1..=2).contains(&expired), "{expired} timeouts");
     cluster.take(rest).stop();
 }
 
