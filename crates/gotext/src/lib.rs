@@ -22,4 +22,4 @@ pub use number::{NumberError, parse_bool, parse_int, parse_uint};
 pub use quote::{quote, quote_bytes, trim_env_value, unquote_prefix};
 pub use size::human_bytes;
 pub use time::{ParseTimeError, UnixNanos, ZERO_TIME, format_date_time, format_time, format_unix_seconds, parse_time};
-pub use url::{NamedUrls, Url, join_urls, parse_named_urls, strip_port};
+pub use url::{NamedUrls, Url, join_named_urls, join_urls, parse_named_urls, strip_port};

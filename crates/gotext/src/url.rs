@@ -118,6 +118,14 @@ pub fn parse_named_urls(text: &str) -> Result<NamedUrls, String> {
     Ok(named)
 }
 
+/// Formats members as [`parse_named_urls`] reads them, sorted.
+pub fn join_named_urls(named: &NamedUrls) -> String {
+    let pairs = named.iter().flat_map(|(name, urls)| urls.iter().map(move |url| format!("{name}={url}")));
+    let mut pairs: Vec<String> = pairs.collect();
+    pairs.sort_unstable();
+    pairs.join(",")
+}
+
 /// Returns the host of `host:port`, `[host]:port` or `host`, without brackets.
 pub fn strip_port(authority: &str) -> &str {
     if let Some(rest) = authority.strip_prefix('[') {
@@ -223,6 +231,7 @@ mod tests {
         let named = parse_named_urls("b=http://y:1,a=http://x:2,,a=http://x:1").unwrap();
         assert_eq!(join_urls(&named["a"]), "http://x:1,http://x:2");
         assert_eq!(named.keys().collect::<Vec<_>>(), ["a", "b"]);
+        assert_eq!(join_named_urls(&named), "a=http://x:1,a=http://x:2,b=http://y:1");
         assert_eq!(parse_named_urls("a").unwrap_err(), "URL scheme must be http, https, unix, or unixs: ");
         assert!(parse_named_urls("").unwrap().is_empty());
     }

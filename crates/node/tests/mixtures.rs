@@ -99,10 +99,12 @@ fn leftovers_do_no_harm() {
     for name in ["tmp123", "db.tmp.7", "0000000000000002.snap.db", "strange"] {
         write(&disk, &snap.join(name), b"x");
     }
+    write(&disk, &snap.with_file_name("wal").join("notes"), b"x");
     let notes = starts_whole(&disk, Version::V3_7);
     let removed = |name: &str| notes.contains(&BootNote::Removed { path: snap.join(name) });
     assert!(removed("tmp123") && removed("0000000000000002.snap.db"), "{notes:?}");
-    assert!(notes.contains(&BootNote::Ignored { name: "strange".into() }), "{notes:?}");
+    assert!(notes.contains(&BootNote::IgnoredInSnapshots { name: "strange".into() }), "{notes:?}");
+    assert!(notes.contains(&BootNote::IgnoredInLog { name: "notes".into() }), "{notes:?}");
 }
 
 /// A log without a snapshot contains everything, so the database is rebuilt from it, even if the whole snapshot

@@ -20,7 +20,9 @@ pub use certificate::time::UnixTime;
 pub use error::{CertError, SetupError};
 pub use files::read_certificates;
 pub use files::self_signed::self_signed;
-pub use handshake::acceptor::{Acceptor, HANDSHAKE_RECORD, Peek, RejectedConnection, ServerStream, TlsConnection};
+pub use handshake::acceptor::{
+    Acceptor, CertificateNames, HANDSHAKE_RECORD, Peek, RejectedConnection, ServerStream, TlsConnection,
+};
 pub use handshake::connector::{ClientStream, Connector, HandshakeError};
 pub use handshake::go_errors::error_text;
 pub use rustls::pki_types::CertificateDer;

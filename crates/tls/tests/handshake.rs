@@ -62,7 +62,10 @@ async fn both_sides_verify_certificates() {
     let expected =
         "tls: failed to verify certificate: x509: certificate signed by unknown authority (possibly because of";
     assert!(accepted.error.starts_with(expected), "{}", accepted.error);
-    assert_eq!((accepted.server_name.as_str(), accepted.dns_names), ("localhost", vec!["localhost".to_owned()]));
+    assert_eq!(
+        (accepted.server_name.as_str(), accepted.certificate.unwrap().dns_names),
+        ("localhost", vec!["localhost".to_owned()])
+    );
     assert_eq!(connected, Err("remote error: tls: unknown certificate authority".to_owned()));
 
     let without_cert = Settings { trusted_ca: own.cert.clone(), ..Settings::default() };

@@ -174,8 +174,10 @@ pub enum BootNote {
     Removed { path: PathBuf },
     /// An unreadable snapshot file was renamed.
     BrokenSnapshot { path: PathBuf, reason: String },
-    /// An unknown file in the log or snapshot directory.
-    Ignored { name: String },
+    /// An unknown file in the directory of the log.
+    IgnoredInLog { name: String },
+    /// An unknown file in the directory of snapshots.
+    IgnoredInSnapshots { name: String },
     /// An incomplete record was truncated from the log; a copy was kept.
     Repaired { file: PathBuf, offset: u64, broken: PathBuf },
     /// The database received with a snapshot was installed.

@@ -43,13 +43,13 @@ pub(super) fn restart(
     log_snapshot_record(&newest, records.len());
     let loaded = SnapFiles::new(options.disk.clone(), &dir.snap()).load_newest_of(&records)?;
     notes.extend(loaded.broken.into_iter().map(|(path, reason)| BootNote::BrokenSnapshot { path, reason }));
-    notes.extend(loaded.ignored_names.into_iter().map(|name| BootNote::Ignored { name }));
+    notes.extend(loaded.ignored_names.into_iter().map(|name| BootNote::IgnoredInSnapshots { name }));
     let base = loaded.snapshot.map_or_else(|| LogStart::of_record(newest.clone()), LogStart::of_file);
     tracing::info!("Bootstrapping WAL from snapshot");
     let (base, opened) = open_log(options, dir, base, newest)?;
     let Opened { wal, contents, repaired } = opened;
     notes.extend(repaired.map(|cut| BootNote::Repaired { file: cut.file, offset: cut.offset, broken: cut.broken }));
-    notes.extend(contents.ignored_names.iter().cloned().map(|name| BootNote::Ignored { name }));
+    notes.extend(contents.ignored_names.iter().cloned().map(|name| BootNote::IgnoredInLog { name }));
 
     let identity = contents.identity;
     let mut state_options = options.state_options(dir, identity.node_id);

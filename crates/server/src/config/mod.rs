@@ -51,9 +51,9 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// `--wal-dir`; `None` means `<data-dir>/member/wal`.
     pub wal_dir: Option<PathBuf>,
-    /// Applied entries between raft snapshots; never 0.
+    /// Applied entries between raft snapshots; 0 means the default.
     pub snapshot_count: u64,
-    /// Log entries kept before a snapshot for slow followers.
+    /// Log entries kept before a snapshot for slow followers; 0 means the default.
     pub snapshot_catchup_entries: u64,
     /// Snapshot files kept, 0 = all.
     pub max_snapshots: u64,
@@ -61,9 +61,9 @@ pub struct Config {
     pub max_wals: u64,
     /// As configured: 0 means the default of 2 GiB, a negative value no quota.
     pub quota_backend_bytes: i64,
-    /// The longest time before the backend transaction is committed.
+    /// The longest time before the backend transaction is committed; 0 means the default.
     pub backend_batch_interval: Duration,
-    /// The most operations before the backend transaction is committed.
+    /// The most operations before the backend transaction is committed; 0 means the default.
     pub backend_batch_limit: u64,
     /// Operations allowed per transaction branch.
     pub max_txn_ops: u64,

@@ -55,11 +55,18 @@ pub struct TlsConnection<S> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RejectedConnection {
     pub server_name: String,
-    pub ip_addresses: Vec<String>,
-    pub dns_names: Vec<String>,
+    /// The names in the client's certificate, if it sent one.
+    pub certificate: Option<CertificateNames>,
     pub error: String,
     /// Not worth a log message: the client has disconnected, or it can't verify this side's generated certificate.
     pub quiet: bool,
+}
+
+/// For whom a certificate was issued.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CertificateNames {
+    pub ip_addresses: Vec<String>,
+    pub dns_names: Vec<String>,
 }
 
 /// Accepts TLS connections. Clones share their state.
@@ -292,13 +299,12 @@ impl RejectedConnection {
 
     /// Adds what is known about the client.
     fn with_info(self, info: &HandshakeInfo) -> RejectedConnection {
-        let (ips, names) = info
-            .certificate
-            .as_ref()
-            .map_or((&[][..], &[][..]), |certificate| (certificate.ip_addresses(), certificate.dns_names()));
+        let names = |certificate: &Certificate| CertificateNames {
+            ip_addresses: certificate.ip_addresses().iter().map(ToString::to_string).collect(),
+            dns_names: certificate.dns_names().to_vec(),
+        };
         RejectedConnection {
-            ip_addresses: ips.iter().map(ToString::to_string).collect(),
-            dns_names: names.to_vec(),
+            certificate: info.certificate.as_ref().map(names),
             error: info.refusal.as_ref().map_or(self.error, go_errors::cert_error_text),
             ..self
         }

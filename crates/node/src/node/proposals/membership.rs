@@ -85,11 +85,22 @@ impl ReconfigRules<'_> {
 
     fn check_new_voter(&self) -> Result<(), ClientError> {
         let (voters, started) = (self.voters().count(), self.started_voters());
-        if !self.strict || (voters == 1 && started == 1) || started >= quorum(voters + 1) {
-            Ok(())
-        } else {
-            Err(ClientError::MemberNotEnoughStarted)
+        if voters == 1 && started == 1 { Ok(()) } else { self.check_started("add", started, voters + 1) }
+    }
+
+    /// Whether a quorum of the future voters has started. `change` is etcd's name of the change, for the log.
+    fn check_started(&self, change: &str, started: usize, voters: usize) -> Result<(), ClientError> {
+        let quorum = quorum(voters);
+        if !self.strict || started >= quorum {
+            return Ok(());
         }
+        tracing::warn!(
+            "number-of-started-member" = started,
+            quorum,
+            "local-member-id" = format!("{:x}", self.own),
+            "rejecting member {change}; started member will be less than quorum"
+        );
+        Err(ClientError::MemberNotEnoughStarted)
     }
 
     fn check_connected_to_add(&self) -> Result<(), ClientError> {
@@ -108,9 +119,7 @@ impl ReconfigRules<'_> {
         }
         let remaining = self.voters().count() - 1;
         let started = self.voters().filter(|member| member.id != id && is_started(member)).count();
-        if remaining == 0 || started < quorum(remaining) {
-            return Err(ClientError::MemberNotEnoughStarted);
-        }
+        self.check_started("remove", started, remaining)?;
         if id != self.own && !self.peers.is_active(id) {
             return Ok(());
         }
@@ -132,11 +141,7 @@ impl ReconfigRules<'_> {
             return Err(ClientError::LearnerNotReady);
         }
         let voters = self.voters().count();
-        if !self.strict || self.started_voters() + 1 >= quorum(voters + 1) {
-            Ok(())
-        } else {
-            Err(ClientError::MemberNotEnoughStarted)
-        }
+        self.check_started("promote", self.started_voters() + 1, voters + 1)
     }
 
     /// This member and the voters that have been connected for long enough.

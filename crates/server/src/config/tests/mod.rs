@@ -143,7 +143,6 @@ fn the_command_line_parses_as_in_go() {
     assert_eq!((given.name.as_str(), given.pre_vote, given.snapshot_count), ("m1", false, 16));
     assert!(given.force_new_cluster);
     assert_eq!(given.data_dir.to_str(), Some("m1.etcd"));
-    assert_eq!(config(&["--snapshot-count=0"]).snapshot_count, 10_000);
     assert_eq!(config(&["--grpc-keepalive-interval", "0"]).grpc_keepalive_interval, None);
     assert_eq!(config(&["--log-level", "WARN", "--log-outputs", "stderr,stdout"]).log.outputs, ["stderr", "stdout"]);
     assert_eq!(verify_error(load_args(&["--pre-vote", "false"], &[])), "\"false\" is not a valid flag");

@@ -31,6 +31,7 @@ pub fn open(
     lines::bootstrapping_cluster();
     let options = options::boot_options(config, dialing, disk.clone())?;
     lines::bootstrapping_storage();
+    lines::backend_batches(config.backend_batch_limit, config.backend_batch_interval);
     let began = Instant::now();
     let mut is_logged = false;
     let booted = loop {
@@ -73,6 +74,12 @@ fn describe(config: &Config, booted: &BootedMember) {
     }
     lines::kvstore_restored(view.kv().revision());
     lines::quota(config.quota_backend_bytes, Quota::from_flag(config.quota_backend_bytes).bytes());
+    if config.snapshot_count == 0 {
+        lines::default_snapshot_count(options::SNAPSHOT_COUNT);
+    }
+    if config.snapshot_catchup_entries == 0 {
+        lines::default_catch_up_entries(options::CATCH_UP_ENTRIES);
+    }
     let version = options::version(config.compat_version).to_string();
     lines::starting_etcd_server(member, cluster, &version, view.versions().cluster);
 }
@@ -105,8 +112,11 @@ fn log_note(note: &BootNote) {
         BootNote::BrokenSnapshot { path, reason } => {
             logging::warn("renamed a broken snapshot file", &[("path", shown(path)), ("error", reason.into())]);
         }
-        BootNote::Ignored { name } => {
-            logging::warn("ignored an unknown file in the member directory", &[("name", name.into())]);
+        BootNote::IgnoredInLog { name } => {
+            logging::warn("ignored file in WAL directory", &[("path", name.into())]);
+        }
+        BootNote::IgnoredInSnapshots { name } => {
+            logging::warn("found unexpected non-snap file; skipping", &[("path", name.into())]);
         }
         BootNote::Repaired { file, offset, broken } => {
             let fields = [("path", shown(file)), ("offset", (*offset).into()), ("copy", shown(broken))];

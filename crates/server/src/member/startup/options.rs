@@ -10,9 +10,15 @@ use node::boot::{BootError, BootOptions, InitialMember};
 use state::Version;
 use std::hash::{BuildHasher, Hasher};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Size of the backend's page cache.
 const CACHE_BYTES: usize = 32 << 20;
+/// The defaults of settings whose value 0 means the default.
+const BATCH_INTERVAL: Duration = Duration::from_millis(100);
+const BATCH_LIMIT: u64 = 10_000;
+pub const SNAPSHOT_COUNT: u64 = 10_000;
+pub const CATCH_UP_ENTRIES: u64 = 5000;
 
 /// The options of `node::boot`. Before a first start, this asks the other members about the cluster.
 pub fn boot_options(config: &Config, dialing: &Dialing, disk: Arc<dyn Disk>) -> Result<BootOptions, StartError> {
@@ -52,8 +58,8 @@ fn options_in(config: &Config, disk: Arc<dyn Disk>, found: Bootstrap) -> Result<
         join: None,
         force_new_cluster: config.force_new_cluster,
         quota_backend_bytes: config.quota_backend_bytes,
-        backend_batch_interval: config.backend_batch_interval,
-        backend_batch_limit: to_usize(config.backend_batch_limit),
+        backend_batch_interval: or_default(config.backend_batch_interval, BATCH_INTERVAL),
+        backend_batch_limit: to_usize(or_default(config.backend_batch_limit, BATCH_LIMIT)),
         backend_cache_bytes: CACHE_BYTES,
         compaction_batch_limit: to_usize(config.compaction_batch_limit),
         compaction_sleep: config.compaction_sleep_interval,
@@ -73,8 +79,8 @@ fn node_config(config: &Config) -> Result<node::Config, StartError> {
         election: config.election_timeout,
         pre_vote: config.pre_vote,
         strict_reconfig: config.strict_reconfig_check,
-        snapshot_count: config.snapshot_count,
-        catch_up_entries: config.snapshot_catchup_entries,
+        snapshot_count: or_default(config.snapshot_count, SNAPSHOT_COUNT),
+        catch_up_entries: or_default(config.snapshot_catchup_entries, CATCH_UP_ENTRIES),
         auto_compaction: match config.auto_compaction().map_err(StartError::Config)? {
             config::AutoCompaction::Off => node::AutoCompaction::Off,
             config::AutoCompaction::Periodic(period) => node::AutoCompaction::Periodic(period),
@@ -104,6 +110,10 @@ fn initial_members(cluster: InitialCluster) -> Vec<InitialMember> {
 pub fn has_log(config: &Config) -> bool {
     let names = std::fs::read_dir(config.wal_path()).into_iter().flatten().flatten().map(|entry| entry.file_name());
     names.into_iter().any(|name| name.to_string_lossy().ends_with(".wal"))
+}
+
+fn or_default<T: Default + PartialEq>(value: T, default: T) -> T {
+    if value == T::default() { default } else { value }
 }
 
 fn to_usize(number: u64) -> usize {

@@ -18,6 +18,30 @@ pub fn bootstrapping_storage() {
     info("bootstrapping storage", &[]);
 }
 
+/// How often changes are committed to the database; only values that are set.
+#[track_caller]
+pub fn backend_batches(limit: u64, interval: Duration) {
+    if limit > 0 {
+        info("setting backend batch limit", &[("batch limit", limit.into())]);
+    }
+    if !interval.is_zero() {
+        info("setting backend batch interval", &[("batch interval", interval.into())]);
+    }
+}
+
+#[track_caller]
+pub fn default_snapshot_count(updated: u64) {
+    let fields = [("given-snapshot-count", 0u64.into()), ("updated-snapshot-count", updated.into())];
+    info("updating snapshot-count to default", &fields);
+}
+
+#[track_caller]
+pub fn default_catch_up_entries(updated: u64) {
+    let fields =
+        [("given-snapshot-catchup-entries", 0u64.into()), ("updated-snapshot-catchup-entries", updated.into())];
+    info("updating snapshot catch-up entries to default", &fields);
+}
+
 /// Members, log, database and raft are ready.
 #[track_caller]
 pub fn bootstrapped() {

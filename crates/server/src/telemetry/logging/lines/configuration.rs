@@ -34,6 +34,7 @@ pub fn starting(config: &Config, local_address: Option<IpAddr>, version: &str, c
     ];
     fields.extend(timing_fields(config));
     fields.extend(address_fields(config, local_address));
+    fields.extend(cluster_fields(config, initialized));
     fields.extend(limit_fields(config));
     fields.extend(discovery_fields(config));
     fields.push(("downgrade-check-interval", config.downgrade_check_time.unwrap_or_default().into()));
@@ -43,10 +44,13 @@ pub fn starting(config: &Config, local_address: Option<IpAddr>, version: &str, c
 }
 
 fn timing_fields(config: &Config) -> Vec<Field<'_>> {
+    let ticks = config.election_timeout.as_millis() / config.heartbeat_interval.as_millis().max(1);
+    let ticks = u32::try_from(ticks).unwrap_or(u32::MAX);
     vec![
         ("force-new-cluster", config.force_new_cluster.into()),
         ("heartbeat-interval", config.heartbeat_interval.into()),
-        ("election-timeout", config.election_timeout.into()),
+        // Whole ticks, as they are used.
+        ("election-timeout", (config.heartbeat_interval * ticks).into()),
         ("initial-election-tick-advance", config.initial_election_tick_advance.into()),
         ("snapshot-count", config.snapshot_count.into()),
         ("max-wals", config.max_wals.into()),
@@ -56,7 +60,6 @@ fn timing_fields(config: &Config) -> Vec<Field<'_>> {
 }
 
 fn address_fields(config: &Config, local_address: Option<IpAddr>) -> Vec<Field<'_>> {
-    let state = if config.join_existing { "existing" } else { "new" };
     vec![
         ("initial-advertise-peer-urls", Value::urls(&config.initial_advertise_peer_urls)),
         ("listen-peer-urls", Value::urls(&config.listen_peer_urls)),
@@ -66,9 +69,21 @@ fn address_fields(config: &Config, local_address: Option<IpAddr>) -> Vec<Field<'
         ("local-address", local_address.map(|address| address.to_string()).unwrap_or_default().into()),
         ("cors", config.cors.clone().into()),
         ("host-whitelist", config.host_whitelist.clone().into()),
-        ("initial-cluster", (&config.initial_cluster).into()),
+    ]
+}
+
+/// The members with which the cluster starts, sorted; empty if the log knows them.
+fn cluster_fields(config: &Config, initialized: bool) -> Vec<Field<'_>> {
+    let (cluster, token) = match gotext::parse_named_urls(&config.initial_cluster) {
+        _ if initialized => (String::new(), ""),
+        Ok(named) => (gotext::join_named_urls(&named), config.initial_cluster_token.as_str()),
+        Err(_) => (config.initial_cluster.clone(), config.initial_cluster_token.as_str()),
+    };
+    let state = if config.join_existing { "existing" } else { "new" };
+    vec![
+        ("initial-cluster", cluster.into()),
         ("initial-cluster-state", state.into()),
-        ("initial-cluster-token", (&config.initial_cluster_token).into()),
+        ("initial-cluster-token", token.into()),
     ]
 }
 

@@ -296,9 +296,9 @@ pub fn rejected_connection(endpoint: &str, remote: &str, rejected: &tls::Rejecte
     }
     let mut fields: Vec<Field<'_>> =
         vec![("remote-addr", remote.into()), ("server-name", (&rejected.server_name).into())];
-    if !(rejected.ip_addresses.is_empty() && rejected.dns_names.is_empty()) {
-        fields.push(("ip-addresses", rejected.ip_addresses.clone().into()));
-        fields.push(("dns-names", rejected.dns_names.clone().into()));
+    if let Some(certificate) = &rejected.certificate {
+        fields.push(("ip-addresses", certificate.ip_addresses.clone().into()));
+        fields.push(("dns-names", certificate.dns_names.clone().into()));
     }
     fields.push(("error", (&rejected.error).into()));
     let message = format!("rejected connection on {endpoint} endpoint");
