@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use disk::{Disk, File, Lock, Open};
+use disk::Disk;
 
-use crate::cache::Cache;
-use crate::check::{Report, Walk};
-use crate::create::create;
-use crate::error::{During, Error, Result};
+use crate::check::Report;
+use crate::error::{Error, Result};
+use crate::open::{FreePages, LockedFile, fingerprint};
 use crate::page::{Meta, Metas};
 use crate::page_store::PageStore;
 use crate::read::ReadTx;
@@ -104,42 +103,23 @@ impl Db {
     /// Opens the database at `path`, or creates it if absent.
     ///
     /// Fails with `Locked` while another process has locked the file; the caller decides whether to wait. Unless the
-    /// database is opened read-only, this reads the whole file to find the free pages, and therefore detects damage in
-    /// any page.
+    /// database is opened read-only, this visits all pages to find the free ones, and so detects a damaged tree.
+    /// [`LockedFile`] offers other ways.
     pub fn open(disk: Arc<dyn Disk>, path: &Path, options: Options) -> Result<Db> {
-        let file = if options.read_only {
-            let file = disk.open(path, Open::Read).during("open the database")?;
-            lock(&*file, Lock::FlockShared)?;
-            file
-        } else {
-            open_or_create(&*disk, path, &options)?
-        };
-        Db::on_file(file, options)
+        LockedFile::open(&*disk, path, options)?.into_db(None)
     }
 
-    fn on_file(file: Arc<dyn File>, options: Options) -> Result<Db> {
-        let file_len = file.len().during("measure the database")?;
-        if file_len == 0 {
-            return Err(Error::Invalid { reason: "the file is empty" });
-        }
-        let metas = Metas::read(&*file)?;
-        let meta = metas.newest()?;
-        if file_len < meta.size() {
-            return Err(Error::Invalid { reason: "the file is cut short" });
-        }
-        let store = PageStore { file, page_size: meta.page_size as usize, cache: Cache::new(options.page_cache_bytes) };
-        let mut counters = Counters { file_len, ..Counters::default() };
-        let writer = if options.read_only {
-            None
-        } else {
-            let free = Walk::free_pages(&store, &meta)?;
-            counters.free_pages = free.free_pages();
-            make_durable(&*store.file, &metas, &meta)?;
-            let written_end = file_len.div_ceil(u64::from(meta.page_size));
-            Some(Writer { free, metas, file_len, written_end, poisoned: false })
-        };
-        let published = Mutex::new(Published { meta, pins: BTreeMap::new(), counters });
-        Ok(Db { shared: Arc::new(Shared { store, options, published, writer: Mutex::new(writer) }) })
+    pub(crate) fn new(store: PageStore, options: Options, published: Published, writer: Option<Writer>) -> Db {
+        let (published, writer) = (Mutex::new(published), Mutex::new(writer));
+        Db { shared: Arc::new(Shared { store, options, published, writer }) }
+    }
+
+    /// What [`LockedFile::resume`] needs to open the last commit without visiting its pages.
+    pub fn free_pages(&self) -> Result<FreePages> {
+        let writer = self.shared.take_writer()?;
+        let (ids, tx) = (writer.free.all_ids(), self.read());
+        self.shared.return_writer(writer);
+        Ok(FreePages { fingerprint: fingerprint(&self.shared.store, tx.meta())?, ids })
     }
 
     /// Pins the last committed state, in O(1).
@@ -177,42 +157,6 @@ impl Db {
     /// [`ShrinkResult`].
     pub fn shrink(&self, budget_pages: u64) -> Result<ShrinkResult> {
         self.write()?.shrink(budget_pages)
-    }
-}
-
-/// Makes the meta page that was read durable, before pages needed only by the previous state are reused. An earlier
-/// process may have crashed between writing this page and its sync, or the sync may have failed; the kernel then
-/// considers the page clean, and a later sync does not write it. So it is written again and synced. (The tree pages
-/// were durable before their meta page was written.)
-fn make_durable(file: &dyn File, metas: &Metas, meta: &Meta) -> Result<()> {
-    let slot = metas.slots.iter().position(|found| found.as_ref() == Some(meta)).unwrap_or_default();
-    let offset = slot as u64 * u64::from(meta.page_size);
-    let mut page = vec![0; meta.page_size as usize];
-    file.read_exact_at(offset, &mut page).during("read a meta page")?;
-    if Meta::decode(&page).as_ref() != Some(meta) {
-        return Err(Error::Invalid { reason: "a meta page has changed under the reader" });
-    }
-    file.write_all_at(offset, &page).during("write a meta page")?;
-    file.sync_data().during("sync a meta page")
-}
-
-fn lock(file: &dyn File, lock: Lock) -> Result<()> {
-    if file.try_lock(lock).during("lock the database")? { Ok(()) } else { Err(Error::Locked) }
-}
-
-fn open_or_create(disk: &dyn Disk, path: &Path, options: &Options) -> Result<Arc<dyn File>> {
-    match disk.open(path, Open::Write) {
-        Ok(file) => {
-            lock(&*file, Lock::FlockExclusive)?;
-            if options.replace_empty && file.len().during("measure the database")? == 0 {
-                return create(disk, path, options);
-            }
-            // an earlier process may have renamed the file but crashed before the name was durable
-            disk.sync_dir(path.parent().unwrap_or(Path::new(""))).during("sync the directory of the database")?;
-            Ok(file)
-        }
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => create(disk, path, options),
-        Err(error) => Err(error).during("open the database"),
     }
 }
 

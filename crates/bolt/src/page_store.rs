@@ -1,5 +1,6 @@
 //! Reads pages from the file through the cache.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
@@ -47,6 +48,17 @@ impl PageStore {
 
     /// The bytes of page `id` with its overflow pages.
     pub(crate) fn read_raw(&self, id: u64, high_water: u64) -> Result<Bytes> {
+        self.read_with_gaps(id, high_water, |_, _| Vec::new())
+    }
+
+    /// Like [`PageStore::read_raw`]. If there are overflow pages, `gaps` gets the first page and the total length, and
+    /// returns ascending ranges that need not be read.
+    pub(crate) fn read_with_gaps(
+        &self,
+        id: u64,
+        high_water: u64,
+        gaps: impl FnOnce(&[u8], usize) -> Vec<Range<usize>>,
+    ) -> Result<Bytes> {
         check_id(id, high_water)?;
         let mut bytes = BytesMut::zeroed(self.page_size);
         self.read_exact(id, &mut bytes)?;
@@ -59,9 +71,16 @@ impl PageStore {
         }
         let mut whole = BytesMut::zeroed(header.pages() as usize * self.page_size);
         whole[..self.page_size].copy_from_slice(&bytes);
-        self.read_exact(id + 1, &mut whole[self.page_size..]).map_err(|error| {
-            if error.is_corruption() { Error::corrupt(id, "cut off by the end of the file") } else { error }
-        })?;
+        let (mut from, len) = (self.page_size, whole.len());
+        for gap in gaps(&bytes, len).into_iter().chain(std::iter::once(len..len)) {
+            if from < gap.start {
+                let (offset, part) = (id * self.page_size as u64 + from as u64, &mut whole[from..gap.start]);
+                if self.file.read_at(offset, part).during("read a page")? < part.len() {
+                    return Err(Error::corrupt(id, "cut off by the end of the file"));
+                }
+            }
+            from = from.max(gap.end);
+        }
         Ok(whole.freeze())
     }
 

@@ -56,7 +56,12 @@ impl Run {
     fn new(seed: u64) -> Run {
         let disk = MemDisk::new(seed);
         let mut rng = SmallRng::seed_from_u64(seed);
-        let options = Options { frozen_max: rng.random_range(1..4), cache_bytes: 1 << 16, ..Options::default() };
+        let options = Options {
+            frozen_max: rng.random_range(1..4),
+            cache_bytes: 1 << 16,
+            index_path: Some("/index".into()),
+            ..Options::default()
+        };
         let store = Store::open(Arc::new(disk.clone()), Path::new(PATH), options.clone()).unwrap();
         let model = Model::new();
         let past = BTreeMap::from([(0, model.clone())]);
@@ -72,11 +77,27 @@ impl Run {
                 72..80 => self.finish_job(),
                 80..83 => self.compact(),
                 83..90 => self.sweep(),
-                90..98 => self.hold_or_release(),
+                90..97 => self.hold_or_release(),
+                97 => self.stop_and_reopen(),
                 98 => self.reopen(),
                 _ => self.check_hashes(),
             }
         }
+        self.commit_all();
+        assert_eq!(self.store.snapshot().unwrap().last(), self.store.applied());
+        self.views.clear();
+        assert!(self.store.check().unwrap().problems.is_empty());
+        self.reopen();
+        check_image(&mut self.rng, self.store.image(), &self.model);
+        assert_eq!(self.store.take_lease_attachments(), self.leased());
+    }
+
+    fn leased(&self) -> Vec<(bytes::Bytes, i64)> {
+        let keys = self.model.keys(b"", &[0], i64::MAX);
+        keys.into_iter().filter(|kv| kv.lease != 0).map(|kv| (kv.key, kv.lease)).collect()
+    }
+
+    fn commit_all(&mut self) {
         while !self.jobs.is_empty() {
             self.finish_job();
         }
@@ -84,14 +105,16 @@ impl Run {
             self.jobs.push_back(job);
             self.finish_job();
         }
-        assert_eq!(self.store.snapshot().unwrap().last(), self.store.applied());
-        self.views.clear();
-        assert!(self.store.check().unwrap().problems.is_empty());
-        self.reopen();
-        check_image(&mut self.rng, self.store.image(), &self.model);
-        let leased: Vec<_> = self.model.keys(b"", &[0], i64::MAX).into_iter().filter(|kv| kv.lease != 0).collect();
-        let leased: Vec<_> = leased.into_iter().map(|kv| (kv.key, kv.lease)).collect();
-        assert_eq!(self.store.take_lease_attachments(), leased);
+    }
+
+    /// A clean stop, possibly during a sweep. If the power fails after it, any part of the index file may be lost.
+    fn stop_and_reopen(&mut self) {
+        self.commit_all();
+        self.store.save_index(&self.leased());
+        let disk = if self.rng.random_bool(0.7) { self.disk.kill() } else { self.disk.power_loss() };
+        self.reopen_on(disk);
+        assert_eq!(self.store.take_lease_attachments(), self.leased());
+        assert_eq!(self.store.check().unwrap().problems, []);
     }
 
     fn entry(&mut self) {
@@ -212,9 +235,13 @@ impl Run {
 
     /// Simulates the end of the process: uncommitted changes are lost.
     fn reopen(&mut self) {
+        self.reopen_on(self.disk.power_loss());
+    }
+
+    fn reopen_on(&mut self, disk: MemDisk) {
         self.views.clear();
         self.jobs.clear();
-        self.disk = self.disk.power_loss();
+        self.disk = disk;
         self.store = Store::open(Arc::new(self.disk.clone()), Path::new(PATH), self.options.clone()).unwrap();
         self.index = self.store.applied().index;
         self.model = self.past[&self.index].clone();

@@ -46,6 +46,7 @@ pub(crate) fn open(options: StateOptions, occasion: Occasion) -> Result<State> {
     let store_options = Options {
         cache_bytes: options.cache_bytes,
         write_term: options.compat_version >= Version::V3_5,
+        index_path: options.index_path.clone(),
         ..Options::default()
     };
     if occasion == Occasion::Snapshot {

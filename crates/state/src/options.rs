@@ -27,6 +27,8 @@ pub struct StateOptions {
     pub disk: Arc<dyn Disk>,
     /// The bolt file, `member/snap/db`. Created if absent.
     pub db_path: PathBuf,
+    /// The key index file, which [`crate::State::save_index`] writes.
+    pub index_path: Option<PathBuf>,
     /// The id of this member.
     pub member_id: u64,
     /// The v2 part of the newest valid raft snapshot; `None` if the log starts at 1.
@@ -53,6 +55,7 @@ impl StateOptions {
         StateOptions {
             disk,
             db_path: db_path.into(),
+            index_path: None,
             member_id,
             v2_snapshot: None,
             snapshot_conf_state: None,

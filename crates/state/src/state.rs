@@ -132,6 +132,13 @@ impl State {
         Ok((result, effects))
     }
 
+    /// Saves the key index for the next start, if everything is committed.
+    pub fn save_index(&self) {
+        let leases = self.tables.leases.leases().iter();
+        let attached: Vec<_> = leases.flat_map(|lease| lease.keys.iter().map(|key| (key.clone(), lease.id))).collect();
+        self.store.save_index(&attached);
+    }
+
     /// Sets the bcrypt hash of the plain password in a coming entry ([`crate::auth::password::HashJob`]). Without it,
     /// apply computes the hash itself.
     pub fn set_password_hash(&mut self, index: u64, text: String) {

@@ -76,6 +76,11 @@ impl MemberDir {
         self.snap().join("db")
     }
 
+    /// The key index of a stopped member. It is outside `snap`, where etcd warns of unknown files.
+    pub fn key_index(&self) -> PathBuf {
+        self.member().join("key-index")
+    }
+
     /// The temporary file of the `n`-th defragmentation.
     pub fn db_tmp(&self, n: u64) -> PathBuf {
         self.snap().join(format!("db.tmp.{n}"))

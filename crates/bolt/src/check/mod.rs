@@ -1,12 +1,14 @@
 //! The consistency check: every page below the high-water mark is either free or reachable exactly once; keys are in
 //! order and within the bounds of their parents; the stored free list is correct.
 
+mod sparse;
 mod walk;
 
 use crate::error::Result;
 use crate::read::ReadTx;
 use crate::write::FreeList;
-pub(crate) use walk::Walk;
+pub use sparse::ScannedPair;
+pub(crate) use walk::{Visitor, Walk};
 
 /// An inconsistency.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,7 +73,7 @@ pub(crate) fn check(tx: &ReadTx, free: Option<&FreeList>) -> Result<Report> {
 }
 
 /// Reports differences between a free list and the reachable pages.
-fn compare(walk: &mut Walk<'_>, high_water: u64, ids: &[u64]) {
+fn compare(walk: &mut Walk<'_, '_>, high_water: u64, ids: &[u64]) {
     let mut listed = vec![false; high_water as usize];
     for id in ids {
         match listed.get_mut(*id as usize) {

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::Problem;
+use super::sparse::{ScannedPair, SparsePage};
 use crate::error::{Error, Result};
 use crate::page::{BucketValue, DEPTH_MAX, FREE_LIST, HEADER, Header, Meta, NO_FREE_LIST, Page, u64_at};
 use crate::page_store::PageStore;
@@ -11,9 +12,27 @@ use crate::write::FreeList;
 /// The most problems that a walk reports.
 const PROBLEMS_MAX: usize = 100;
 
-pub(crate) struct Walk<'a> {
+/// Receives the pairs of a top-level bucket, until the walk finds damage.
+pub(crate) struct Visitor<'v> {
+    pub(crate) bucket: &'v [u8],
+    pub(crate) visit: &'v mut dyn FnMut(ScannedPair<'_>),
+}
+
+/// The bucket that a walk is in.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CurrentBucket {
+    /// The tree of top-level buckets.
+    Root,
+    Visited,
+    Other,
+}
+
+pub(crate) struct Walk<'a, 'v> {
     store: &'a PageStore,
     meta: &'a Meta,
+    skips_large_values: bool,
+    visitor: Option<Visitor<'v>>,
+    current: CurrentBucket,
     /// One bit per page.
     used: Vec<u64>,
     pub(crate) problems: Vec<Problem>,
@@ -28,11 +47,14 @@ pub(crate) struct Walk<'a> {
 /// The key range of a page: from the first key, up to and excluding the second.
 type Bounds = (Option<Bytes>, Option<Bytes>);
 
-impl<'a> Walk<'a> {
-    fn new(store: &'a PageStore, meta: &'a Meta) -> Walk<'a> {
+impl<'a, 'v> Walk<'a, 'v> {
+    fn new(store: &'a PageStore, meta: &'a Meta) -> Self {
         Walk {
             store,
             meta,
+            skips_large_values: false,
+            visitor: None,
+            current: CurrentBucket::Root,
             used: vec![0; meta.high_water.div_ceil(64) as usize],
             problems: Vec::new(),
             branch_pages: 0,
@@ -45,25 +67,34 @@ impl<'a> Walk<'a> {
     }
 
     /// Walks the trees and the stored free list of `meta`. Only disk failures are errors; damage is collected.
-    pub(crate) fn run(store: &'a PageStore, meta: &'a Meta) -> Result<(Walk<'a>, Option<Vec<u64>>)> {
+    pub(crate) fn run(store: &'a PageStore, meta: &'a Meta) -> Result<(Self, Option<Vec<u64>>)> {
         let mut walk = Walk::new(store, meta);
-        walk.mark_used(0, 2);
-        walk.tree(meta.root, 1, &(None, None))?;
-        let stored = if meta.free_list == NO_FREE_LIST { None } else { walk.stored_free_list()? };
+        let stored = walk.all_pages()?;
         Ok((walk, stored))
     }
 
     /// All unreachable pages. Fails with the first damage.
-    pub(crate) fn free_pages(store: &'a PageStore, meta: &'a Meta) -> Result<FreeList> {
-        let (walk, _) = Walk::run(store, meta)?;
+    pub(crate) fn free_pages(store: &'a PageStore, meta: &'a Meta, visitor: Option<Visitor<'v>>) -> Result<FreeList> {
+        let mut walk = Walk { skips_large_values: true, visitor, ..Walk::new(store, meta) };
+        walk.all_pages()?;
         if let Some(problem) = walk.problems.first() {
             return Err(Error::corrupt(problem.page, problem.reason.clone()));
         }
-        let mut free = FreeList::default();
-        for id in (2..meta.high_water).filter(|id| !walk.is_used(*id)) {
-            free.add(id, 1);
+        Ok((2..meta.high_water).filter(|id| !walk.is_used(*id)).collect())
+    }
+
+    /// Returns the stored free list.
+    fn all_pages(&mut self) -> Result<Option<Vec<u64>>> {
+        self.mark_used(0, 2);
+        self.tree(self.meta.root, 1, &(None, None))?;
+        if self.meta.free_list == NO_FREE_LIST { Ok(None) } else { self.stored_free_list() }
+    }
+
+    fn read(&self, id: u64) -> Result<SparsePage> {
+        if self.skips_large_values {
+            return SparsePage::read(self.store, id, self.meta.high_water);
         }
-        Ok(free)
+        self.store.read_page(id, self.meta.high_water).map(SparsePage::whole)
     }
 
     pub(crate) fn is_used(&self, id: u64) -> bool {
@@ -106,21 +137,22 @@ impl<'a> Walk<'a> {
             }
             return Ok(());
         }
-        let page = match self.store.read_page(id, self.meta.high_water) {
-            Ok(page) => page,
+        let sparse = match self.read(id) {
+            Ok(sparse) => sparse,
             Err(Error::Corrupt { page, reason }) => {
                 self.report(page, reason);
                 return Ok(());
             }
             Err(other) => return Err(other),
         };
+        let page = &sparse.page;
         let overflow = u64::from(page.header().overflow);
         if overflow > 0 && !self.mark_used(id + 1, overflow) {
             return Ok(());
         }
         self.overflow_pages += overflow;
-        self.check_bounds(&page, bounds);
-        if page.is_leaf() { self.leaf(&page, depth) } else { self.branch(&page, depth, bounds) }
+        self.check_bounds(page, bounds);
+        if page.is_leaf() { self.leaf(&sparse, depth) } else { self.branch(page, depth, bounds) }
     }
 
     fn branch(&mut self, page: &Page, depth: usize, bounds: &Bounds) -> Result<()> {
@@ -134,17 +166,28 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    fn leaf(&mut self, page: &Page, depth: usize) -> Result<()> {
+    fn leaf(&mut self, leaf: &SparsePage, depth: usize) -> Result<()> {
         self.leaf_pages += 1;
-        self.leaf_elements(page, depth)
+        self.leaf_elements(leaf, depth)
     }
 
-    fn leaf_elements(&mut self, page: &Page, depth: usize) -> Result<()> {
-        for i in 0..page.count() {
-            if page.is_bucket(i) {
-                self.bucket(page, i, depth)?;
-            } else {
-                self.keys += 1;
+    fn leaf_elements(&mut self, leaf: &SparsePage, depth: usize) -> Result<()> {
+        let (page, outer) = (&leaf.page, self.current);
+        for element in 0..page.count() {
+            if page.is_bucket(element) {
+                let is_visited = outer == CurrentBucket::Root
+                    && self.visitor.as_ref().is_some_and(|visitor| visitor.bucket == page.key(element));
+                self.current = if is_visited { CurrentBucket::Visited } else { CurrentBucket::Other };
+                self.bucket(page, element, depth)?;
+                self.current = outer;
+                continue;
+            }
+            self.keys += 1;
+            if let Some(visitor) = &mut self.visitor
+                && outer == CurrentBucket::Visited
+                && self.problems.is_empty()
+            {
+                (visitor.visit)(ScannedPair { store: self.store, high_water: self.meta.high_water, leaf, element });
             }
         }
         Ok(())
@@ -161,7 +204,7 @@ impl<'a> Walk<'a> {
             None => Ok(Err(value.root)),
         });
         match inline {
-            Ok(Ok(inline)) => self.leaf_elements(&inline, depth + 1),
+            Ok(Ok(inline)) => self.leaf_elements(&SparsePage::whole(inline), depth + 1),
             Ok(Err(root)) => self.tree(root, depth + 1, &(None, None)),
             Err(Error::Corrupt { page, reason }) => {
                 self.report(page, reason);

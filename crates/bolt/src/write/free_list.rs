@@ -153,16 +153,22 @@ impl FreeList {
     }
 }
 
+impl FromIterator<u64> for FreeList {
+    fn from_iter<I: IntoIterator<Item = u64>>(ids: I) -> FreeList {
+        let mut list = FreeList::default();
+        for id in ids {
+            list.add(id, 1);
+        }
+        list
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn list(ids: &[u64]) -> FreeList {
-        let mut list = FreeList::default();
-        for id in ids {
-            list.add(*id, 1);
-        }
-        list
+        ids.iter().copied().collect()
     }
 
     #[test]

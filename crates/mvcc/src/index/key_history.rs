@@ -74,7 +74,8 @@ impl KeyHistory {
         KeyHistory::from_changes(key, [first].into_iter())
     }
 
-    fn from_changes(key: &[u8], changes: impl ExactSizeIterator<Item = Change> + Clone) -> KeyHistory {
+    /// A key with at least one change, oldest first.
+    pub fn from_changes(key: &[u8], changes: impl ExactSizeIterator<Item = Change> + Clone) -> KeyHistory {
         let too_long = changes.len() > PACKED_CHANGES_MAX;
         if too_long || !can_pack(changes.clone()) {
             return KeyHistory::Unpacked(Arc::new(UnpackedHistory { key: key.into(), changes: changes.collect() }));

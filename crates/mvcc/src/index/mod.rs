@@ -135,6 +135,11 @@ impl Index {
         self.entries.insert(entry);
     }
 
+    /// Adds a key with all its changes.
+    pub fn insert(&mut self, entry: KeyHistory) {
+        self.entries.insert(entry);
+    }
+
     /// Undoes a change by restoring the key's previous entry.
     pub fn restore(&mut self, key: &[u8], before: Option<KeyHistory>) {
         match before {

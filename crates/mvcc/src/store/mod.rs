@@ -1,9 +1,11 @@
 //! The write half of the store.
 
 mod compact;
+mod index_file;
 mod load;
 mod offline;
 mod options;
+mod rebuild;
 mod survivors;
 mod txn;
 
@@ -29,6 +31,7 @@ pub use txn::{PutResult, Txn};
 /// Its owner applies entries with [`Store::begin`], makes them visible with [`Store::publish`], and writes them to the
 /// file with [`Store::seal`] and [`Store::committed`]. It may sweep, migrate and shrink between entries.
 pub struct Store {
+    disk: Arc<dyn disk::Disk>,
     db: bolt::Db,
     options: Options,
     /// The newest state. At an entry boundary except during a transaction.

@@ -1,5 +1,7 @@
 //! Options and statistics of a store.
 
+use std::path::PathBuf;
+
 /// Term and index of a raft entry. Ordered by term first, like raft's logs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EntryId {
@@ -20,6 +22,8 @@ pub struct Options {
     pub write_term: bool,
     /// Opens an existing file under a shared lock and never changes it, for the offline tools.
     pub read_only: bool,
+    /// Where [`crate::Store::save_index`] leaves the key index for the next start.
+    pub index_path: Option<PathBuf>,
 }
 
 impl Default for Options {
@@ -30,6 +34,7 @@ impl Default for Options {
             frozen_max: 1,
             write_term: true,
             read_only: false,
+            index_path: None,
         }
     }
 }

@@ -266,7 +266,7 @@ impl<I: Borrow<Image>> Range<I> {
         if record.len() == found.record_len {
             return Ok(record);
         }
-        // A record that etcd would not write. The index describes it by the rules of `LoadedRecords::add`.
+        // A record that etcd would not write. The index describes it by the rules of `IndexBuilder::add`.
         let kv = record::decode(record)?;
         let (main, version) = (found.revision.main, kv.version.max(1));
         let record = record::encode(&kv.key, &kv.value, kv.lease, kv.create_revision, main, version).0;

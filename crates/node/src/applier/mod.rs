@@ -252,6 +252,11 @@ impl Applier {
         Ok(out)
     }
 
+    /// Saves the key index for the next start. Call it after the last job of a clean shutdown. Blocks on the disk.
+    pub fn save_index(&self) {
+        self.state.save_index();
+    }
+
     pub fn reader(&self) -> StateReader {
         self.state.reader()
     }

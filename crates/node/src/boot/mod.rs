@@ -115,6 +115,7 @@ impl BootOptions {
             lease_checkpoint_persist: self.node.lease_checkpoint_persist,
             learners_max: self.node.learners_max,
             cache_bytes: self.backend_cache_bytes,
+            index_path: Some(dir.key_index()),
             ..StateOptions::new(self.disk.clone(), dir.db(), member_id)
         }
     }

@@ -23,6 +23,9 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
+/// A smaller database gets no key index file: a start reads it in a moment, and checks all its pages on the way.
+const INDEXED_DATABASE_BYTES_MIN: u64 = 64 << 20;
+
 /// An item of the applier's queue.
 pub enum ApplierMessage {
     Batch {
@@ -140,7 +143,11 @@ impl Worker<ApplierMessage> for ApplierTask {
         }
         // A stopping applier has no timed work.
         let at = if self.stopping { Duration::MAX } else { self.applier.next_wakeup() };
-        Next { at, wants_lazy: false, has_ended: self.stopping && self.pending_jobs == 0 }
+        let has_ended = self.stopping && self.pending_jobs == 0;
+        if has_ended && self.links.reader.view().kv().size() >= INDEXED_DATABASE_BYTES_MIN {
+            self.applier.save_index();
+        }
+        Next { at, wants_lazy: false, has_ended }
     }
 }
 

@@ -1,0 +1,149 @@
+//! Opening a database in two steps: lock the file, then find its free pages.
+//!
+//! etcd stores no free list, so the second step visits every page. A caller that needs the content of a bucket anyway
+//! gets it during that walk. One that has kept the [`FreePages`] of the last commit needs no walk.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use disk::{Disk, File, Lock, Open};
+
+use crate::cache::Cache;
+use crate::check::{ScannedPair, Visitor, Walk};
+use crate::create::create;
+use crate::db::{Counters, Db, Options, Published, Writer};
+use crate::error::{During, Error, Result};
+use crate::page::{META_LEN, Meta, Metas};
+use crate::page_store::PageStore;
+use crate::write::FreeList;
+
+/// The pages that a commit does not use.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FreePages {
+    /// Identifies the commit.
+    pub fingerprint: Bytes,
+    /// In ascending order.
+    pub ids: Vec<u64>,
+}
+
+/// A database file that is locked and has a valid meta page.
+pub struct LockedFile {
+    store: PageStore,
+    options: Options,
+    metas: Metas,
+    meta: Meta,
+    file_len: u64,
+}
+
+impl LockedFile {
+    /// The first step of [`Db::open`].
+    pub fn open(disk: &dyn Disk, path: &Path, options: Options) -> Result<LockedFile> {
+        let file = if options.read_only {
+            let file = disk.open(path, Open::Read).during("open the database")?;
+            lock(&*file, Lock::FlockShared)?;
+            file
+        } else {
+            open_or_create(disk, path, &options)?
+        };
+        let file_len = file.len().during("measure the database")?;
+        if file_len == 0 {
+            return Err(Error::Invalid { reason: "the file is empty" });
+        }
+        let metas = Metas::read(&*file)?;
+        let meta = metas.newest()?;
+        if file_len < meta.size() {
+            return Err(Error::Invalid { reason: "the file is cut short" });
+        }
+        let store = PageStore { file, page_size: meta.page_size as usize, cache: Cache::new(options.page_cache_bytes) };
+        Ok(LockedFile { store, options, metas, meta, file_len })
+    }
+
+    /// Opens the database for writing, and passes each pair of a top-level bucket to `visit`, in key order.
+    pub fn scan(self, bucket: &[u8], visit: &mut dyn FnMut(ScannedPair<'_>)) -> Result<Db> {
+        if self.options.read_only {
+            return Err(Error::ReadOnly);
+        }
+        self.into_db(Some(Visitor { bucket, visit }))
+    }
+
+    /// Whether these are the free pages of the file's last commit.
+    pub fn matches(&self, free: &FreePages) -> Result<bool> {
+        let is_possible = free.ids.iter().all(|id| (2..self.meta.high_water).contains(id));
+        Ok(is_possible && free.fingerprint == fingerprint(&self.store, &self.meta)?)
+    }
+
+    /// Opens the database without visiting its pages. Damage then shows when a damaged page is read.
+    pub fn resume(self, free: &FreePages) -> Result<Db> {
+        if !self.matches(free)? {
+            return Err(Error::Invalid { reason: "the free pages belong to another commit" });
+        }
+        let free = (!self.options.read_only).then(|| free.ids.iter().copied().collect());
+        self.finish(free)
+    }
+
+    pub(crate) fn into_db(self, visitor: Option<Visitor<'_>>) -> Result<Db> {
+        if self.options.read_only {
+            return self.finish(None);
+        }
+        let free = Walk::free_pages(&self.store, &self.meta, visitor)?;
+        self.finish(Some(free))
+    }
+
+    /// A read-only database has no free list.
+    fn finish(self, free: Option<FreeList>) -> Result<Db> {
+        let LockedFile { store, options, metas, meta, file_len } = self;
+        let mut counters = Counters { file_len, ..Counters::default() };
+        if let Some(free) = &free {
+            counters.free_pages = free.free_pages();
+            make_durable(&*store.file, &metas, &meta)?;
+        }
+        let written_end = file_len.div_ceil(u64::from(meta.page_size));
+        let writer = free.map(|free| Writer { free, metas, file_len, written_end, poisoned: false });
+        Ok(Db::new(store, options, Published { meta, pins: BTreeMap::new(), counters }, writer))
+    }
+}
+
+/// The meta page and the root page. The first changes with each commit. The second tells files apart that have had the
+/// same number of commits: it holds the root of each bucket, and the whole content of small ones.
+pub(crate) fn fingerprint(store: &PageStore, meta: &Meta) -> Result<Bytes> {
+    let root = store.read_raw(meta.root, meta.high_water)?;
+    Ok([&meta.encode(0)[..META_LEN], &root].concat().into())
+}
+
+/// Makes the meta page that was read durable, before pages needed only by the previous state are reused. An earlier
+/// process may have crashed between writing this page and its sync, or the sync may have failed; the kernel then
+/// considers the page clean, and a later sync does not write it. So it is written again and synced. (The tree pages
+/// were durable before their meta page was written.)
+fn make_durable(file: &dyn File, metas: &Metas, meta: &Meta) -> Result<()> {
+    let slot = metas.slots.iter().position(|found| found.as_ref() == Some(meta)).unwrap_or_default();
+    let offset = slot as u64 * u64::from(meta.page_size);
+    let mut page = vec![0; meta.page_size as usize];
+    file.read_exact_at(offset, &mut page).during("read a meta page")?;
+    if Meta::decode(&page).as_ref() != Some(meta) {
+        return Err(Error::Invalid { reason: "a meta page has changed under the reader" });
+    }
+    file.write_all_at(offset, &page).during("write a meta page")?;
+    file.sync_data().during("sync a meta page")
+}
+
+fn lock(file: &dyn File, lock: Lock) -> Result<()> {
+    if file.try_lock(lock).during("lock the database")? { Ok(()) } else { Err(Error::Locked) }
+}
+
+fn open_or_create(disk: &dyn Disk, path: &Path, options: &Options) -> Result<Arc<dyn File>> {
+    match disk.open(path, Open::Write) {
+        Ok(file) => {
+            lock(&*file, Lock::FlockExclusive)?;
+            if options.replace_empty && file.len().during("measure the database")? == 0 {
+                return create(disk, path, options);
+            }
+            // an earlier process may have renamed the file but crashed before the name was durable
+            disk.sync_dir(path.parent().unwrap_or(Path::new(""))).during("sync the directory of the database")?;
+            Ok(file)
+        }
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => create(disk, path, options),
+        Err(error) => Err(error).during("open the database"),
+    }
+}
