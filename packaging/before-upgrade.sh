@@ -1,4 +1,4 @@
-# Before the programs are replaced: what an older etcd has written stays readable by it, until the operator says otherwise.
+# Runs before the programs are replaced. Keeps the data readable by the old etcd until the operator removes compat.conf.
 old=$(/usr/bin/etcd --version 2>/dev/null | sed -n 's/^etcd Version: \([0-9]*\.[0-9]*\)\..*/\1/p')
 case $old in
   2.* | 3.[0-3])
@@ -8,8 +8,8 @@ case $old in
   3.[4-6])
     mkdir -p /etc/etcd
     cat > /etc/etcd/compat.conf <<EOF
-# Written when the package replaced etcd $old: this member writes and says nothing that etcd $old does not understand, so that the
-# older release can be installed again. Remove this file and restart etcd once every member is of the new release and shall stay.
+# Written when the package replaced etcd $old. It keeps this member's data and messages compatible with etcd $old, so that you can reinstall
+# that release. Remove this file and restart etcd once all members are upgraded and you no longer need to roll back.
 ETCD_COMPAT_VERSION=$old
 EOF
     echo "etcd: data stays readable by etcd $old for as long as /etc/etcd/compat.conf is there"

@@ -1,19 +1,19 @@
-# The settings of etcd.conf as a file for `etcd --config-file`. Nothing but such a file counts where one is given; for the service:
-# ETCD_CONFIG_FILE="/etc/etcd/etcd.conf.yml" in etcd.conf. `man etcd` has all keys.
+# The settings of etcd.conf as a file for `etcd --config-file`. With such a file, etcd ignores other flags and variables. To use it for the
+# service, set ETCD_CONFIG_FILE="/etc/etcd/etcd.conf.yml" in etcd.conf. `man etcd` lists all keys.
 
 # This member.
 name: m1
 data-dir: /var/lib/etcd/default
 
-# Where it serves clients, and what it tells them its address is.
+# The URLs on which it listens for clients, and those that it advertises to them.
 listen-client-urls: http://127.0.0.1:2379
 advertise-client-urls: http://127.0.0.1:2379
 
-# Where it speaks to the other members.
+# The same for the other members.
 listen-peer-urls: http://127.0.0.1:2380
 initial-advertise-peer-urls: http://127.0.0.1:2380
 
-# The cluster; read at the first start only. State `existing` joins one that runs.
+# The initial cluster, read only at the first start. The state `existing` joins a running cluster.
 initial-cluster: m1=http://127.0.0.1:2380
 initial-cluster-token: my-cluster
 initial-cluster-state: new

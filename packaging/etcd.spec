@@ -1,4 +1,4 @@
-# Packs files that are there already: packaging/build fills in @...@ and names the folder in `root`.
+# Packages prebuilt files. packaging/build replaces the @...@ placeholders and passes the folder as `root`.
 Name: etcd
 Version: @VERSION@
 Release: 1
@@ -19,7 +19,7 @@ cp -a %{root}/. %{buildroot}/
 %pre
 if [ "$1" -gt 1 ]; then
 @BEFORE_UPGRADE@
-  # Unchanged settings would be replaced by those of this package, and with them the data directory.
+  # RPM would replace an unmodified etcd.conf with this package's, which would change the data directory.
   case $old in 3.[4-6]) cp -p /etc/etcd/etcd.conf /etc/etcd/etcd.conf.former || : ;; esac
 fi
 getent group etcd > /dev/null || groupadd -r etcd
@@ -40,7 +40,7 @@ systemctl daemon-reload || :
 %postun
 [ ! -d /run/systemd/system ] || systemctl daemon-reload || :
 
-# Here, because the packages of others leave the old program running.
+# Restart here, because other etcd packages leave the old program running after an upgrade.
 %posttrans
 [ ! -d /run/systemd/system ] || systemctl try-restart etcd.service || :
 

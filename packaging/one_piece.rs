@@ -1,5 +1,5 @@
-//! What the programs need where they are linked statically with the GNU C library; part of each of them then, and of no other build
-//! (`packaging/one-piece`).
+//! Workarounds for linking the GNU C library statically. Only static builds (`packaging/one-piece`) include this
+//! module.
 
 #![expect(unsafe_code, reason = "both gaps are the C library's")]
 
@@ -10,19 +10,19 @@ unsafe extern "C" {
     fn getrandom(buffer: *mut c_void, length: usize, flags: c_uint) -> isize;
 }
 
-/// Hosts are found in `/etc/hosts` and by DNS alone, whatever `/etc/nsswitch.conf` asks for; to be called before the first look-up. The
-/// library takes its other sources from shared objects, and those of another release end a program that brings its own.
+/// Restricts host lookups to `/etc/hosts` and DNS, regardless of `/etc/nsswitch.conf`. Call it before the first lookup.
+/// glibc loads other sources from shared objects, which crash a static program if they are from another glibc release.
 pub fn begin() {
-    // SAFETY: both texts end with a zero byte and live for as long as the program.
+    // SAFETY: both strings are NUL-terminated and static.
     let failure = unsafe { __nss_configure_lookup(c"hosts".as_ptr(), c"files dns".as_ptr()) };
     assert_eq!(failure, 0, "the library knows these sources by heart");
 }
 
-/// There are no symbols to look up in such a program. The one that packages ask for, having another way only where `/dev/urandom` is
-/// there, is given to them.
+/// Replaces `dlsym`, which finds no symbols in a static program. Resolves only `getrandom`, because the crates that
+/// look it up would otherwise need `/dev/urandom`.
 ///
 /// # Safety
-/// `name` ends with a zero byte, as the C library demands.
+/// `name` must be NUL-terminated.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn dlsym(_: *mut c_void, name: *const c_char) -> *mut c_void {
     // SAFETY: as above.

@@ -1,5 +1,5 @@
-# Alerts for a cluster of etcd members, of either kind. The names are those of etcd's own rules, so that silences and runbooks
-# go on working; load these or those, not both. docs/monitoring.md says what to do about each.
+# Alerts for a cluster of Quorate or etcd members. They have the names of etcd's own rules, so existing silences and runbooks still apply.
+# Load either these rules or etcd's, not both. docs/monitoring.md explains how to respond to each alert.
 groups:
   - name: etcd
     rules:
@@ -112,7 +112,7 @@ groups:
           summary: The database's disk is slow.
           description: 'One in a hundred commits of the database of {{ $labels.instance }} of {{ $labels.job }} takes {{ $value | humanizeDuration }} or more.'
 
-      # The quota is a negative number where it is off.
+      # The quota is negative if it is disabled.
       - alert: etcdDatabaseQuotaLowSpace
         expr: |
           etcd_mvcc_db_total_size_in_bytes{job=~".*etcd.*"} / (etcd_server_quota_backend_bytes > 0) > 0.95

@@ -1,5 +1,5 @@
-# Scrapes a cluster and watches it with the rules of alerts.yml. Name your members' client URLs, or their
-# --listen-metrics-urls where there are any.
+# Scrapes a cluster and evaluates the rules of alerts.yml. As targets, list the members' client URLs, or their --listen-metrics-urls if that
+# flag is set.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -17,7 +17,7 @@ scrape_configs:
   - job_name: etcd
     static_configs:
       - targets: [127.0.0.1:2379]
-    # For members that are secured:
+    # For members that use TLS:
     # scheme: https
     # tls_config:
     #   ca_file: /etc/etcd/ca.pem

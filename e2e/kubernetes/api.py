@@ -1,4 +1,4 @@
-"""The Kubernetes API over HTTPS as its administrator: as much of it as the suite needs."""
+"""A minimal client of the Kubernetes API, over HTTPS with the administrator's credentials."""
 
 import base64
 import http.client
@@ -18,7 +18,7 @@ BROKEN = (OSError, http.client.HTTPException)
 
 
 class Refused(Exception):
-    """An answer that is an error."""
+    """An error response."""
 
     def __init__(self, status: int, text: str) -> None:
         super().__init__(f"{status}: {text[:400]}")
@@ -26,7 +26,7 @@ class Refused(Exception):
 
 
 class Api:
-    """Calls from any thread; each has a connection of its own."""
+    """A thread-safe client with one connection per thread."""
 
     def __init__(self, address: str, kubeconfig: str) -> None:
         self.address = address
@@ -66,7 +66,7 @@ class Api:
         return self.call("PATCH", path, body, "application/merge-patch+json")
 
     def watch(self, path: str, since: str) -> Iterator[Object]:
-        """The events that one request brings, until the server ends it."""
+        """Yields the events of one watch request until the server ends it."""
         connection = self.connect(40)
         try:
             connection.request("GET", f"{path}?watch=true&allowWatchBookmarks=true&timeoutSeconds=30&resourceVersion={since}")
@@ -89,7 +89,7 @@ def embedded(kubeconfig: str, name: str) -> str:
 
 
 def until_served(call: Callable[[], Any], timeout: float = 90, missing: bool = False) -> Any:
-    """Repeats a call that may be repeated for as long as the server is away, or also until what it asks for is there."""
+    """Retries an idempotent call while the server is unavailable. With `missing`, also retries until the object exists."""
     passing = (429, 500, 503, 504, *([404] if missing else []))
     end = time.monotonic() + timeout
     while True:

@@ -1,4 +1,4 @@
-"""What the API server itself says about its store while nothing restarts."""
+"""Checks the API server's log and metrics for storage problems during a period without restarts."""
 
 import re
 from types import TracebackType
@@ -6,18 +6,18 @@ from types import TracebackType
 from plane import Plane
 from process import Failed
 
-# Errors in its log that are about etcd, whatever part of it tells them. A request that a restart has cut may be told of seconds later.
+# Errors about etcd from any component. Excludes requests that a restart interrupted, which may be logged seconds later.
 TROUBLE = re.compile(r"^[EF]\d{4} (?!.*previous leader failure).*"
                      r"(etcd|storage|rpc error|watch chan|cacher|reflector|compact|[Tt]imeout|deadline)", re.M)
 
 
 def total(metrics: str, pattern: str) -> float:
-    """The sum of all series whose line begins so."""
+    """The sum of all series whose line begins with the pattern."""
     return sum(float(value) for value in re.findall(rf"^{pattern}.* (\S+)$", metrics, re.M))
 
 
 class Calm:
-    """Fails where the API server had trouble meanwhile, or did not use what it should."""
+    """Fails if the API server logs a storage error during the `with` block, or does not serve reads from its watch cache."""
 
     def __init__(self, plane: Plane) -> None:
         self.plane = plane
@@ -25,7 +25,7 @@ class Calm:
     def figures(self) -> dict[str, float]:
         metrics = self.plane.api.metrics()
         return {
-            # Its check for RequestWatchProgress found what it needs: lists come from the cache once etcd has told that it is fresh.
+            # The API server has detected RequestWatchProgress: it serves lists from the cache once etcd confirms that it is current.
             "consistent reads from the cache": total(metrics, 'apiserver_watch_cache_consistent_read_total{fallback="false".*success="true"'),
             "notices of progress": total(metrics, "etcd_bookmark_counts"),
             "failed reads from the cache": total(metrics, 'apiserver_watch_cache_consistent_read_total{.*success="false"'),

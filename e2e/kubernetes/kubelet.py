@@ -14,12 +14,12 @@ from process import Process, until
 from stage import Stage
 
 CLONE_NEWNET = 0x40000000
-# Where the programs of each image lie on the machine.
+# The directories on the machine that hold the programs of the images.
 PATH = "/run/programs/reference:/run/programs/kubernetes"
 
 
 def enter_network(pid: int) -> None:
-    """Moves the calling thread, and what it starts from now on, into the network of that process."""
+    """Moves the calling thread and its future children into the network namespace of that process."""
     with open(f"/proc/{pid}/ns/net") as network:
         if ctypes.CDLL(None, use_errno=True).setns(network.fileno(), CLONE_NEWNET) != 0:
             raise OSError(ctypes.get_errno(), "setns")
@@ -39,7 +39,7 @@ class Pod:
         self.gone = threading.Event()
         self.fault = ""
         self.start()
-        # One for each, since the API server takes its time to answer while etcd is away.
+        # One thread per pod, because the API server responds slowly while etcd is down.
         threading.Thread(target=self.probe, daemon=True).start()
 
     def start(self) -> None:
@@ -51,7 +51,7 @@ class Pod:
         self.starts += 1
 
     def on_the_machine(self, program: str) -> str:
-        """A container sees of its machine's files only what is mounted."""
+        """Maps a path in the container to the machine. A container sees only the mounted directories."""
         if not program.startswith("/"):
             return program
         folders = {volume["name"]: volume["hostPath"]["path"] for volume in self.spec["volumes"] if "hostPath" in volume}
@@ -61,13 +61,13 @@ class Pod:
         return f"/not-in-the-image{program}"
 
     def stop(self) -> None:
-        """Asks it to end; see `wait`."""
+        """Sends SIGTERM; see `wait`."""
         self.gone.set()
         if self.process.child.poll() is None:
             self.process.send(signal.SIGTERM)
 
     def wait(self) -> None:
-        # A kubelet gives thirty seconds, which an API server without etcd uses up.
+        # A kubelet's grace period is 30 seconds, and an API server without etcd would use all of it.
         try:
             self.process.child.wait(10)
         except subprocess.TimeoutExpired:
@@ -103,7 +103,7 @@ class Pod:
 
 
 class Kubelet(threading.Thread):
-    """Starts what is new in the folder, stops what has gone or changed, and starts again what has ended."""
+    """Starts the pods of new manifests, stops those of removed or changed ones, and restarts pods that have exited."""
 
     def __init__(self, machine: Stage, kubectl: pathlib.Path) -> None:
         super().__init__(name=f"kubelet of {machine.name}")
@@ -135,13 +135,13 @@ class Kubelet(threading.Thread):
                 self.pods[name].start()
 
     def rewrite(self, name: str, text: str) -> None:
-        """Changes the file of a pod that goes on as it is."""
+        """Changes a pod's manifest without restarting the pod."""
         with self.lock:
             (self.folder / f"{name}.yaml").write_text(text)
             self.pods[name].text = text
 
     def wait_ready(self, *names: str) -> None:
-        """Waits until the pods run as their files say now."""
+        """Waits until the pods are ready with their current manifests."""
         def ready(name: str) -> bool:
             pod = self.pods.get(name)
             return pod is not None and pod.ready and pod.text == (self.folder / f"{name}.yaml").read_text()

@@ -1,4 +1,4 @@
-"""Changes without a pause, a watch that must see each of them once, and lists in pages that must be whole meanwhile."""
+"""Continuous writes, a watch that must see each of them exactly once, and paginated lists that must be consistent."""
 
 import collections
 import threading
@@ -11,12 +11,12 @@ Change = tuple[str, str]
 
 
 class Load:
-    """Creates, updates and deletes ConfigMaps, each of a name of its own, and follows them with a watch from the start on."""
+    """Creates, updates and deletes uniquely named ConfigMaps, and watches them from the start."""
 
     def __init__(self, api: Api, name: str) -> None:
         self.api, self.name = api, name
         self.over = threading.Event()
-        # What was answered, with its revision (a deletion's answer has none); and what may or may not have taken effect.
+        # Acknowledged changes with their revisions (a deletion has none), and changes with an unknown outcome.
         self.done: dict[Change, int | None] = {}
         self.unknown: set[Change] = set()
         self.seen: list[tuple[Change, int]] = []
@@ -43,14 +43,14 @@ class Load:
             answer = self.api.call(method, path, body)
         except (*BROKEN, Refused):
             self.unknown.add((kind, name))
-            # Not as fast as possible while a member is away.
+            # Back off while a member is down.
             self.over.wait(0.1)
             return False
         self.done[kind, name] = int(answer["metadata"]["resourceVersion"]) if kind != "deleted" else None
         return True
 
     def watch(self) -> None:
-        """Goes on where the last request ended, as clients do."""
+        """Resumes the watch at the last revision whenever a request ends, as clients do."""
         while True:
             try:
                 for event in self.api.watch(MAPS, str(self.last)):
@@ -71,7 +71,7 @@ class Load:
                 self.over.wait(0.1)
 
     def end(self) -> list[str]:
-        """Stops, waits until the watch has seen the last change, and tells what it saw wrongly."""
+        """Stops the writers, waits until the watch has seen the last change, and returns the violations."""
         self.over.set()
         for thread in self.writers:
             thread.join()
@@ -100,18 +100,18 @@ class Load:
 
 
 def fill(api: Api, count: int) -> None:
-    """ConfigMaps that stay, for lists of many pages."""
+    """Creates permanent ConfigMaps, so that lists have many pages."""
     for number in range(count):
         api.call("POST", MAPS, {"metadata": {"name": f"page-{number:04}"}, "data": {"text": "x" * 500}})
 
 
 def pages(api: Api, size: int, kept: int) -> int:
-    """Reads a list in pages while it changes; it must be that of one moment. Returns the number of pages."""
+    """Reads a paginated list during writes and checks that it is a consistent snapshot. Returns the number of pages."""
     while True:
         try:
             return pages_once(api, size, kept)
         except Refused as error:
-            # On a busy machine a compaction may come between two pages. Clients begin anew then.
+            # On a busy machine, a compaction may happen between two pages. Clients then start over.
             if error.status != 410:
                 raise
 

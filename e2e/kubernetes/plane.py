@@ -12,7 +12,7 @@ from process import Failed
 from stage import Network, Stage
 
 KUBERNETES = "/etc/kubernetes"
-# What machines of one cluster share.
+# The files that all machines of a cluster share.
 SHARED = ["ca.crt", "ca.key", "front-proxy-ca.crt", "front-proxy-ca.key", "sa.key", "sa.pub", "etcd/ca.crt", "etcd/ca.key"]
 # How kubeadm wrote the etcd pod for releases that have etcd 3.5.
 FOR_3_5 = {
@@ -68,18 +68,18 @@ class Plane:
         for kubelet in self.kubelets:
             kubelet.wait_ready("etcd")
         self.kubelets[0].wait_ready("kube-apiserver", "kube-controller-manager", "kube-scheduler")
-        # Without it no pod can be made.
+        # Pods can't be created before this service account exists.
         until_served(lambda: self.api.get("/api/v1/namespaces/default/serviceaccounts/default"), missing=True)
 
     def give_rights(self) -> None:
-        """The last that `kubeadm init` does for its administrator."""
+        """Grants the administrator its permissions, the last such step of `kubeadm init`."""
         self.api.call("POST", "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings", {
             "metadata": {"name": "kubeadm:cluster-admins"},
             "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin"},
             "subjects": [{"apiGroup": "rbac.authorization.k8s.io", "kind": "Group", "name": "kubeadm:cluster-admins"}]})
 
     def as_joined(self) -> None:
-        """kubeadm adds members one by one, so that the pod of each knows only those that were there before it."""
+        """Rewrites the manifests as if kubeadm had added the members one by one: each lists only itself and the earlier members."""
         for number, kubelet in enumerate(self.kubelets):
             text = kubelet.pods["etcd"].text
             flag, _, cluster = re.findall(r"(    - (--initial-cluster)=(.*)\n)", text)[0]

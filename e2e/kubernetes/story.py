@@ -1,4 +1,4 @@
-"""What happens to a control plane: etcd is switched for ours under load, members restart, and etcd comes back."""
+"""The test scenario: replaces etcd with Quorate under load, restarts the members, and switches back to etcd."""
 
 import collections
 import pathlib
@@ -47,12 +47,12 @@ class Story:
         self.page.type("Prepare", *machines)
         for machine in self.leader_last():
             self.page.type("Switch over", machine)
-        # Typed once more it changes nothing.
+        # The commands must be idempotent.
         self.page.type("Switch over", machines[0])
         self.use("2", 12)
         self.restart()
         self.judge(changes)
-        # Only at its start does the API server ask what etcd can do.
+        # The API server detects etcd's features only at its start.
         self.plane.kubelets[0].restart("kube-apiserver", signal.SIGKILL)
         changes = load.Load(self.api, "b")
         self.use("3", 14)
@@ -67,7 +67,7 @@ class Story:
         return self.plane.machines[0].check(CTL + words)
 
     def rolled_out(self, count: int) -> None:
-        """The deployment has become pods: as many as it wants, and no other."""
+        """Waits until exactly `count` pods exist, all with the deployment's image."""
         self.kubectl("rollout status deployment/web --timeout=100s")
         wanted = self.kubectl("get deployment web -o jsonpath='{.spec.template.spec.containers[0].image}'")
         def images() -> list[str]:
@@ -81,9 +81,9 @@ class Story:
         self.rolled_out(count)
 
     def use(self, image: str, count: int) -> None:
-        """New pods, lists in pages, an event that lasts ten seconds and a compaction."""
+        """Exercises a rollout, paginated lists, an event with a TTL of ten seconds, and a compaction."""
         self.roll_out(image, count - 2)
-        # From here on what waited for a member has come to an end.
+        # By now, all requests that waited for a restarting member have finished.
         with Calm(self.plane):
             event = f"/api/v1/namespaces/default/events/short-{image}"
             about = {"metadata": {"name": f"short-{image}"}, "involvedObject": {"namespace": "default"}}
@@ -115,13 +115,13 @@ class Story:
         return machine.check("curl --fail http://127.0.0.1:2381/metrics")
 
     def leader_last(self) -> list[Stage]:
-        """The machines in the order in which the page wants them."""
+        """The machines in the order that docs/kubernetes.md prescribes."""
         def leads(machine: Stage) -> bool:
             return "\netcd_server_is_leader 1\n" in self.metrics(machine)
         return sorted(self.plane.machines, key=leads)
 
     def restart(self) -> None:
-        """Each member ends once in good order and once by a kill, under load."""
+        """Restarts each member under load, once gracefully and once with SIGKILL."""
         for number in (signal.SIGTERM, signal.SIGKILL):
             for kubelet in self.plane.kubelets:
                 kubelet.restart("etcd", number)
@@ -149,7 +149,7 @@ class Story:
         self.roll_out("5", 10)
 
     def keep_logs(self, folder: pathlib.Path) -> None:
-        """Puts what each process said into a file of its own."""
+        """Writes the output of each process to a separate file."""
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True)
         for machine in self.plane.machines:

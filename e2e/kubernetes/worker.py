@@ -61,7 +61,7 @@ class Worker:
                     if event["type"] == "ERROR" or self.over.is_set():
                         break
             except (*BROKEN, Refused):
-                # As at the start: everything is listed anew.
+                # List all pods again, as at the start.
                 self.over.wait(0.1)
 
     def see(self, pod: Object) -> None:
@@ -74,7 +74,7 @@ class Worker:
             elif pod.get("status", {}).get("phase") != "Running":
                 self.api.merge(f"{where}/status", {"status": running(pod)})
         except Refused as error:
-            # It has gone meanwhile, or is another one of the same name.
+            # The pod was deleted, or replaced by one with the same name.
             if error.status not in (404, 409):
                 raise
 

@@ -1,5 +1,5 @@
-// The expressions of etcd's own alerts and dashboards, of the present one and of that for older Grafanas. Lies beside the files
-// of the mixin; g.libsonnet stands in for the library that draws the panels.
+// Extracts the expressions of etcd's alerts and of both its dashboards, the current one and the one for older Grafana versions. This file
+// must be next to the files of the mixin. g.libsonnet is a stub of the panel library.
 local base = import 'config.libsonnet';
 local config = base._config;
 {

@@ -1,4 +1,4 @@
-"""Pages in Prometheus's text format, as far as families go."""
+"""Parses the metric families of a page in Prometheus's text format."""
 
 import re
 
@@ -19,7 +19,7 @@ class Family:
 
 
 def families(text):
-    """By name: type, names of labels, upper bounds of buckets."""
+    """Returns the type, label names and bucket bounds of each family, by name."""
     found = {}
     for line in text.splitlines():
         if line.startswith("# TYPE "):

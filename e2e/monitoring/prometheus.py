@@ -1,4 +1,4 @@
-"""A Prometheus of our own, and what it is asked."""
+"""Starts and queries a Prometheus server."""
 
 import json
 import math
@@ -10,7 +10,7 @@ import urllib.request
 
 from lib import Failed, eventually
 
-# In a dashboard: the cluster that was chosen, and a span that Grafana chooses.
+# Dashboard variables: the selected cluster, and the interval that Grafana chooses.
 VARIABLES = {"$cluster": "etcd", "$__rate_interval": "1m"}
 SELECTOR = re.compile(r"([a-z_][a-z0-9_]*)(\{[^}]*\})")
 

@@ -1,5 +1,5 @@
-# A package of etcd laid out as Fedora's and CentOS's: their settings, their folder of data, and no restart after an upgrade. `programs`
-# names a folder with etcd and etcdctl.
+# An etcd package like those of Fedora and CentOS: the same settings and data directory, and no restart after an upgrade. `programs` names a
+# folder with etcd and etcdctl.
 Name: etcd
 Version: 3.4.23
 Release: 1

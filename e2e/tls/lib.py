@@ -1,4 +1,4 @@
-"""What the TLS suites share: certificates by openssl, servers that end with the suite, commands and their outcome."""
+"""Helpers of the TLS suites: create certificates with openssl, start and stop servers, run commands."""
 
 import os
 import pathlib
@@ -18,7 +18,7 @@ class Failed(Exception):
 
 
 class Authority:
-    """A directory of certificates under one authority."""
+    """A directory of certificates that one CA signs."""
 
     def __init__(self, directory, name="ca"):
         self.dir = pathlib.Path(directory)
@@ -51,7 +51,7 @@ class Authority:
         return self.file(f"{name}.pem"), self.file(f"{name}.key")
 
     def crl(self, revoked, path=None):
-        """Writes a list of these certificates."""
+        """Writes a revocation list with these certificates."""
         index, config = self.file("index.txt"), self.file("ca.conf")
         with open(index, "w") as file:
             for name in revoked:
@@ -74,13 +74,13 @@ def run(*words, check=True, env=None, timeout=TIMEOUT):
 
 
 def outcome(*words, env=None, timeout=TIMEOUT):
-    """Exit code and everything it said."""
+    """Returns the exit code and the whole output."""
     done = subprocess.run(words, capture_output=True, text=True, env=env, timeout=timeout)
     return done.returncode, done.stdout + done.stderr
 
 
 class Server:
-    """An etcd, ours or another."""
+    """A Quorate or etcd server."""
 
     running = []
 
@@ -136,7 +136,7 @@ def stop_all():
 
 
 def eventually(what, probe):
-    """Waits until the probe gives something true, and gives that."""
+    """Waits until the probe returns a true value, and returns that value."""
     ends = time.monotonic() + TIMEOUT
     while True:
         found = probe()

@@ -13,9 +13,9 @@ SERVE = ("nohup etcd --data-dir=data.etcd --name ${THIS_NAME} --initial-advertis
 VARIABLES = ("TOKEN=token-01 CLUSTER_STATE=new NAME_1=machine-3 NAME_2=machine-4 NAME_3=machine-5 HOST_1=192.168.175.131 "
              "HOST_2=192.168.175.132 HOST_3=192.168.175.148 CLUSTER=${NAME_1}=http://${HOST_1}:2380,${NAME_2}=http://${HOST_2}:2380,"
              "${NAME_3}=http://${HOST_3}:2380")
-# The rest of an answer, which is a help text.
+# Matches the rest of the output, which is a help text.
 USAGE = {"...": "(?s:.*)"}
-# Where it ends a command line, the test goes on at once and not only when the command has ended.
+# At the end of a command line, this lets the test continue without waiting for the command.
 AND = {" &": ""}
 PROMPTS = "compares:\nsuccess requests (get, put, delete):\nfailure requests (get, put, delete):\n"
 ALL = "ENDPOINTS=$HOST_1:2379,$HOST_2:2379,$HOST_3:2379"
@@ -25,7 +25,7 @@ MEANT = {"-–prefix": "--prefix", "–prefix": "--prefix"}
 
 
 def plain(result):
-    """Without the log lines that commands write beside what they say."""
+    """Removes log lines from a command's output."""
     return Result(result.command, result.stdout, re.sub(r"(?m)^(\{|\d{4}-\d\d-\d\dT).*\n", "", result.stderr), result.status)
 
 
@@ -50,7 +50,7 @@ def start():
 
 
 def use(machines, servers):
-    """Everything that the text does with the cluster, from the first machine."""
+    """Runs the tutorial's commands for the cluster on the first machine."""
     first = machines[0]
     with row("002", 38):
         for command in ("export ETCDCTL_API=3", ALL):

@@ -34,7 +34,7 @@ LimitNOFILE=65536
 [Install]
 WantedBy=multi-user.target
 """
-# What the tutorial's firewall does: nothing comes in but what is allowed.
+# Like the tutorial's firewall, blocks all incoming traffic that is not explicitly allowed.
 FIREWALL = """\
 table inet filter {
   chain input {
@@ -108,7 +108,7 @@ def service(machine):
 
 
 def tokens(machine):
-    """Another token makes other IDs of the same configuration."""
+    """A different cluster token gives different IDs for the same configuration."""
     with row("000", 11):
         for number, token in enumerate(("etcd-cluster", "another")):
             server = machine.start(f"etcd --data-dir /tmp/{token} --initial-cluster-token {token}")
@@ -119,7 +119,7 @@ def tokens(machine):
 
 
 def start(machines):
-    """The service on all machines; it is ready when the members have found each other."""
+    """Starts the service on all machines. It is ready when the members have found each other."""
     with row("000", 12):
         services = [machine.unit(UNIT, wait=False) for machine in machines]
         for each in services:
@@ -129,7 +129,7 @@ def start(machines):
 
 
 def again(machines, cluster, advertise):
-    """Another cluster on the same machines, with the same files but for names and addresses."""
+    """Starts another cluster on the same machines. Its files differ only in names and addresses."""
     for machine in machines:
         machine.processes[-1].stop()
     for machine, (name, address), advertised in zip(machines, cluster.items(), advertise):

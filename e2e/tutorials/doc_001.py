@@ -100,7 +100,7 @@ def directories(master):
 
 def watch(master, node1, node2):
     with row("001", 17):
-        # As printed the key is gone since row 12.
+        # In the tutorial's order of commands, row 12 has already deleted the key.
         expect(node1.sh('etcdctl update hello "shijie"'), "Error:  100: Key not found (/hello) [N]", {"[N]": r"\[\d+\]"}, status=4)
         expect(master.sh('etcdctl set hello "world"'), "world")
         watcher = master.start("etcdctl watch hello")
@@ -124,7 +124,7 @@ def by_curl(master):
         expect(master.sh("curl http://127.0.0.1:2379/v2/keys/message"),
                '{"errorCode":100,"message":"Key not found","cause":"/message","index":INDEX}', index)
     with row("001", 21):
-        # The answer has the old value only where there is one.
+        # The response includes the old value only if there is one.
         expect(master.sh('curl http://127.0.0.1:2379/v2/keys/message -XPUT -d value="Hello etcd"'),
                '{"action":"set","node":{"key":"/message","value":"Hello etcd","modifiedIndex":INDEX,"createdIndex":INDEX}}', index)
         expect(master.sh('curl http://127.0.0.1:2379/v2/keys/message -XPUT -d value="Hello etcd"'),

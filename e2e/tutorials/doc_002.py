@@ -18,7 +18,7 @@ OPTIONS = """--cacert="" --cert="" --command-timeout=5s --debug[=false] --dial-t
 GET_OPTIONS = """--consistency="l" --count-only[=false] --from-key[=false] --help[=false] --keys-only[=false] --limit=0 --order=""
     --prefix[=false] --print-value-only[=false] --rev=0 --sort-by="" """
 VERSION = {"N": r"3\.\d+\.\d+"}
-# Messages of the log, some with what is beside them.
+# Log messages, some with their fields.
 LOG = """
 "msg":"Running: "
 "msg":"'data-dir' was empty; using default","data-dir":"default.etcd"
@@ -81,14 +81,14 @@ def run():
 
 
 def served(machine, command, names=None):
-    """Starts a server that is ready."""
+    """Starts a server and waits until it is ready."""
     server = machine.start(command, names)
     server.wait_for("ready to serve client requests")
     return server
 
 
 def logged(machine, command, *said):
-    """Starts a server, looks for pieces in its log, and stops it."""
+    """Starts a server, checks that its log contains the given strings, and stops it."""
     server = served(machine, command)
     for each in said:
         contains(server.text, each)
@@ -96,7 +96,7 @@ def logged(machine, command, *said):
 
 
 def revisions(one):
-    """Transactions and versions of keys, with a key that is made at the revision of which the text speaks."""
+    """Tests transactions and key versions. Creates the key at the revision that the tutorial uses."""
     server = served(one, "etcd")
     one.check("for i in $(seq 2 46); do etcdctl put filler $i; done; etcdctl put key 47")
     with row("002", 9):
@@ -110,7 +110,7 @@ def revisions(one):
     server.stop()
     with row("002", 11):
         contains(server.text, '"heartbeat-interval":"100ms","election-timeout":"1s"')
-        # Each start of a member that is alone has an election.
+        # A single member holds an election at each start.
         contains(served(one, "etcd").stop().stdout, "8e9e05c52164694d became leader at term 3")
     with row("002", 20):
         for command in ("etcd --snapshot-count=5000", "ETCD_SNAPSHOT_COUNT=5000 etcd"):
@@ -197,7 +197,7 @@ def slips(one):
 
 
 def have(shown, text):
-    """Whether a help text has these options with these defaults; it is silent about empty ones."""
+    """Checks that a help text lists these options with these defaults. Help texts omit empty defaults."""
     found = dict(re.findall(r"(?m)^ +(?:-\w, )?--([\w-]+).*?(?: \(default (.*)\))?$", text))
     for name, default in re.findall(r"--([\w-]+)\[?=(\S+)", shown):
         default = {'""': "", "0": "", "false]": "", "true]": "true"}.get(default, default)
@@ -213,7 +213,7 @@ def parameters(one):
 
 
 def settings(one):
-    """What the text says of flags: each is given to a server, whose log names the setting."""
+    """Passes each flag that the tutorial describes to a server, and finds the setting in its log."""
     with row("002", 66):
         expect(one.sh("etcd --snapshot-count"), "flag needs an argument: -snapshot-count\n...", USAGE, status=2)
     with row("002", 67):

@@ -1,4 +1,4 @@
-"""A static cluster of three; a member is removed, added anew and started with an empty directory. v2 client."""
+"""A static cluster of three; a member is removed, added again and started with an empty directory. v2 client."""
 
 from lib import Stage, add_member, contains, eventually, expect, install, row
 
@@ -48,7 +48,7 @@ def run():
 
 
 def settings(machine):
-    """What the parameter lists say of names, defaults and precedence, on a server that is not part of the cluster."""
+    """Checks the documented names, defaults and precedence of parameters, on a server outside the cluster."""
     def logged(command, *said):
         server = machine.start(command)
         text = server.wait_for("ready to serve client requests")
@@ -60,7 +60,7 @@ def settings(machine):
     with row("003", 4):
         logged("etcd", '"name":"default","data-dir":"default.etcd"', '"heartbeat-interval":"100ms","election-timeout":"1s"',
                '"local-member-id":"8e9e05c52164694d","cluster-id":"cdf818194e3a8c32"')
-        # What begins with --initial matters at the first start alone.
+        # The --initial flags apply only to the first start.
         logged("etcd --initial-cluster-token=another --initial-cluster=default=http://localhost:2380",
                '"cluster-id":"cdf818194e3a8c32","local-member-id":"8e9e05c52164694d"')
         expect(machine.sh("etcd --eletion-timeout 1000"), "flag provided but not defined: -eletion-timeout\nUsage",
@@ -131,7 +131,7 @@ def added(machine):
     with row("003", 15):
         machine.sh("rm -rf /var/lib/etcd/etcd1")
     with row("003", 16):
-        # As the text says, the log tells of other IDs where the file still has `new`.
+        # As the tutorial says, the log reports mismatched IDs if the file still has `new`.
         eventually(lambda: contains(machine.unit(UNIT, wait=False).wait().stdout, "ID mismatch"))
         machine.check("rm -rf /var/lib/etcd/etcd1")
         machine.write(CONF, conf(machine).replace('STATE="new"', 'STATE="existing"'))

@@ -60,7 +60,7 @@ def conf(machine, text):
 
 
 def start(machines, path):
-    """A member on each, one after the other; each is there before the next one comes. Returns them."""
+    """Starts a member on each machine, and waits for it before starting the next. Returns the members."""
     servers = []
     for machine in machines:
         servers.append(machine.start(f"etcd --config-file={path}"))
@@ -71,7 +71,7 @@ def start(machines, path):
 
 
 def stop(machines, servers):
-    """Ends the members and forgets what they had."""
+    """Stops the members and deletes their data."""
     for server in servers:
         server.send(15)
     for machine, server in zip(machines, servers):
@@ -119,11 +119,11 @@ def by_url(server, etcd2, etcd3):
 
 
 def by_service(machines):
-    """The service of the document is ours; only the proxy knows where it is."""
+    """Quorate runs the tutorial's discovery service. Only the proxy can resolve its name."""
     world = Stage(PROXY, name="world")
     internet.found(world, "discovery.etcd.io", machines)
     world.check("echo 127.0.0.1 discovery.etcd.io >>/etc/hosts")
-    # Another name server, which knows nothing.
+    # A second name server, without records.
     world.check("dnsmasq --user=root --conf-file=/dev/null --no-resolv --no-hosts --local=/com/")
     world.start("/run/programs/etcd --enable-v2").wait_for("ready to serve client requests")
     world.start("/run/programs/etcd discovery start --listen-addr 0.0.0.0:443 --cert-file /run/site.pem --key-file /run/site.key")
@@ -184,7 +184,7 @@ def by_dns(machines):
 
 
 def names(server):
-    """The name server, and what it answers."""
+    """Sets up the name server and checks its responses."""
     hosts = "\n".join(f"{MACHINES[name]} {name}.hi-etcd.com" for name in ("etcd3", "etcd2", "etcd1"))
 
     def records(service, port):
@@ -210,6 +210,6 @@ def names(server):
 
 
 def answer(machine, question, shown):
-    """What dig says, with one blank between the fields."""
+    """The output of dig, with one space between the fields."""
     result = machine.sh(f"dig +noall +answer {question}")
     expect(Result(result.command, re.sub("[ \t]+", " ", result.stdout), result.stderr, result.status), shown, any_order=True)

@@ -1,8 +1,8 @@
-"""What the tutorials reach outside their machines: sites under names of the world, and a proxy on the way to them.
+"""Simulates the internet for the tutorials: sites with public names, and a proxy in front of them.
 
-As a program, on the machine that stands for the world:
+Usage, on the machine that simulates the internet:
     internet.py site FOLDER     serves the folder over https with /run/site.pem
-    internet.py tunnel PORT     an HTTP proxy that makes tunnels (CONNECT) and tells of each
+    internet.py tunnel PORT     an HTTP proxy that opens and logs tunnels (CONNECT)
 """
 
 import functools
@@ -25,7 +25,7 @@ openssl req -x509 -CA /run/ca.pem -CAkey /run/ca.key -newkey ec -pkeyopt ec_para
 
 
 def found(world, name, visitors):
-    """Makes `world` the site of this name, with a certificate whose authority the visitors have among those of their system."""
+    """Gives `world` this host name and a certificate, and adds its CA to the trust stores of the visitors."""
     world.check(CERTIFY, env={"NAME": name})
     authority = world.read("/run/ca.pem")
     for visitor in visitors:
@@ -45,7 +45,7 @@ class Tunnel(socketserver.StreamRequestHandler):
             pass
         print(asked, flush=True)
         host, _, port = asked.split()[1].rpartition(":")
-        # The client says no more until it has the answer, so nothing is left in `rfile`.
+        # The client waits for the response before it sends more, so `rfile` has no buffered data.
         with socket.create_connection((host, int(port))) as far:
             self.wfile.write(b"HTTP/1.1 200 Connection established\r\n\r\n")
             back = threading.Thread(target=pour, args=(far, self.connection))

@@ -1,13 +1,13 @@
-"""What the documents' tests stand on: machines, rows, comparison.
+"""Helpers of the tutorial tests: machines, rows, comparison of output.
 
     def run():
         one, two = Stage("192.168.1.201", name="one"), Stage("192.168.1.202", name="two")
         with row("001", 8):
             expect(one.sh('etcdctl set hello "world"'), "world")
 
-A test runs each command as commands.txt has it, in the row where it stands; the runner compares the two at the end. Where a document
-can't be followed, deviations.json says why: rows that are left out, pieces of text that read otherwise here (in commands, files and
-results alike), variables that all terminals of a document have. It also names the rows that another suite runs, with file and test.
+A test runs each command of commands.txt in its row, and the runner checks at the end that none is missing. If a tutorial can't be followed,
+deviations.json gives the reason. It lists skipped rows, text substitutions (in commands, files and results), and variables for all
+terminals of a tutorial. It also lists the rows that another suite runs, with file and test.
 """
 
 import functools
@@ -29,7 +29,7 @@ machines = []
 
 
 class Stage(stage.Stage):
-    """A machine of the document that runs. It is gone when the document ends."""
+    """A machine of the current tutorial. It is removed when the tutorial ends."""
 
     def __init__(self, *addresses, name="machine"):
         global network
@@ -42,7 +42,7 @@ class Stage(stage.Stage):
         return super().environment({**settings, **(more or {})})
 
     def printed(self, command, names):
-        """Notes a command as the document has it, and returns it as it is to run here."""
+        """Records a command as the tutorial prints it, and returns it with the deviations applied."""
         rows.running.did(command)
         command = rows.running.here(command)
         for name, value in (names or {}).items():
@@ -50,15 +50,15 @@ class Stage(stage.Stage):
         return command
 
     def sh(self, command, names=None, **options):
-        """`names`: pieces of the printed command that are another each time, such as the ID of a member that was added."""
+        """`names` are the parts of the printed command that vary between runs, such as the ID of an added member."""
         return super().sh(self.printed(command, names), **options)
 
     def start(self, command, names=None, **options):
         return super().start(self.printed(command, names), **options)
 
     def lead(self, member):
-        """Hands the leadership to this member, as the document has it; who wins an election is left to chance."""
-        # Only the present leader takes the call; who does not listen isn't asked.
+        """Transfers the leadership to this member to match the tutorial, because the winner of an election is random."""
+        # Only the current leader accepts the call. Skip members that are not listening.
         addresses = " ".join(machine.addresses[0] for machine in machines)
         self.run(f"for each in {addresses}; do : 3<>/dev/tcp/$each/2379 && "
                  f"ETCDCTL_API=3 etcdctl --endpoints $each:2379 move-leader {member} && break; done", shell=("bash", "--login", "-c"))
@@ -68,7 +68,7 @@ class Stage(stage.Stage):
         super().write(path, rows.running.here(text))
 
     def archive(self, version):
-        """Lays the release archive of a version into the home directory, with our programs in it."""
+        """Puts a release archive with this version's name and Quorate's programs into the home directory."""
         name = f"etcd-v{version}-linux-amd64"
         self.check(f"cat >/root/{name}.tar.gz", stdin=packed(name))
 
@@ -90,14 +90,14 @@ def packed(name):
 
 
 def install(machine, conf="/etc/etcd/etcd.conf"):
-    """What our packages bring; e2e/packages installs those themselves. `conf` is the file with the service's settings."""
+    """Installs the files of the packages; e2e/packages tests the real packages. `conf` is the file with the service's settings."""
     machine.check("cp /run/programs/etcd* /usr/bin && useradd -r -d /var/lib/etcd -s /sbin/nologin etcd")
     service = (rows.ROOT / "packaging/systemd/etcd.service").read_text()
     machine.check("cat >/usr/lib/systemd/system/etcd.service", stdin=service.replace("/etc/etcd/etcd.conf", conf))
 
 
 def member_id(peer_url, token):
-    """The ID of a member that a cluster begins with."""
+    """The ID of an initial member of a cluster."""
     return hashlib.sha1(f"{peer_url}{token}".encode()).hexdigest()[:16].lstrip("0")
 
 
@@ -117,7 +117,7 @@ def add_member(machine, command, text, shown, others):
 
 
 def flat(result, *columns):
-    """A table that a command has printed as lines with commas; of the rows only these columns, if some are named."""
+    """Converts a printed table to comma-separated lines. If columns are given, the rows keep only those."""
     header, *lines = [[cell.strip() for cell in line.strip("│").split("│")] for line in result.stdout.splitlines() if line.startswith("│")]
     lines = [[cells[header.index(column)] for column in columns or header] for cells in lines]
     return Result(result.command, "\n".join(", ".join(cells) for cells in [header, *lines]), result.stderr, result.status)
@@ -127,7 +127,7 @@ def expect_status(result, columns, endpoints):
     """Compares the table of `endpoint status`, of which a document shows these columns; `endpoints` has each with its member's ID."""
     shown = {"VERSION": "3.N.N", "DB SIZE": "N kB", "IS LEADER": "true|false", "IS LEARNER": "false", "ERRORS": ""}
     patterns = [shown.get(column, "N") for column in columns[2:]]
-    # Figures, and who leads, are others each time.
+    # The numbers and the leader vary between runs.
     lines = [f"{endpoint}, {member}" + "".join(f", <{number}.{place}>" for place in range(len(patterns)))
              for number, (endpoint, member) in enumerate(endpoints.items())]
     names = {f"<{number}.{place}>": pattern.replace(".", r"\.").replace("N", r"\d+") for number in range(len(endpoints))
@@ -136,7 +136,7 @@ def expect_status(result, columns, endpoints):
 
 
 def eventually(check, timeout=TIMEOUT):
-    """Repeats a comparison until it holds, for what follows from an election or is told by one member to the next."""
+    """Retries a comparison until it succeeds, for results that depend on an election or on replication."""
     end = time.monotonic() + timeout
     while True:
         try:
@@ -148,7 +148,7 @@ def eventually(check, timeout=TIMEOUT):
 
 
 def close():
-    """Ends all machines with everything that runs there."""
+    """Stops all machines and their processes."""
     global network
     for machine in machines:
         machine.close()

@@ -1,4 +1,4 @@
-"""Commands on the machines of a tutorial, and what they say."""
+"""Runs commands on the machines of a tutorial and captures their output."""
 
 import os
 import pathlib
@@ -15,7 +15,7 @@ class Failed(Exception):
 
 
 class Result:
-    """What a command said, and its status."""
+    """The output and exit status of a command."""
 
     def __init__(self, command, stdout, stderr, status):
         self.command, self.stdout, self.stderr, self.status = command, stdout, stderr, status
@@ -25,7 +25,7 @@ class Result:
 
 
 class Process:
-    """A command that goes on while others run; what it says on both outputs is in `text`."""
+    """A background command. `text` collects its stdout and stderr."""
 
     def __init__(self, command, words, env=None):
         self.command = command
@@ -39,7 +39,7 @@ class Process:
         return os.pread(self.said.fileno(), os.fstat(self.said.fileno()).st_size, 0).decode(errors="replace")
 
     def wait_for(self, text, timeout=TIMEOUT):
-        """Waits until it has said `text`, which is returned with everything before."""
+        """Waits until the command prints `text`. Returns the output up to and including it."""
         def said():
             if text in self.text:
                 return True
@@ -57,7 +57,7 @@ class Process:
         return Result(self.command, self.text, "", status)
 
     def send(self, number):
-        """Sends a signal to the command line, and not to the program that brought it into the machine and passes on its status."""
+        """Sends a signal to the command, but not to the wrapper that entered the machine and forwards the exit status."""
         for stat in pathlib.Path("/proc").glob("[0-9]*/stat"):
             try:
                 pid, rest = int(stat.parent.name), stat.read_text().rpartition(")")[2].split()
@@ -73,7 +73,7 @@ class Process:
 
 
 def until(condition, what, timeout=TIMEOUT):
-    """Waits until the condition holds; the bound is for what never will."""
+    """Waits until the condition holds. Fails after the timeout."""
     end = time.monotonic() + timeout
     while not condition():
         if time.monotonic() > end:

@@ -1,4 +1,4 @@
-"""The rows of the tutorials (commands.txt), what deviates from them (deviations.json), and what of both a run has met."""
+"""Loads the rows of the tutorials (commands.txt) and their deviations (deviations.json), and tracks which ones a run has used."""
 
 import contextlib
 import itertools
@@ -14,7 +14,7 @@ ROOT = HERE.parents[1]
 
 
 class Document:
-    """One tutorial: its rows with their commands, its deviations, and what was run of it."""
+    """One tutorial: its rows with their commands, its deviations, and the commands that have run."""
 
     def __init__(self, name, rows, deviations):
         self.name, self.rows = name, rows
@@ -27,7 +27,7 @@ class Document:
         self.row = None
 
     def here(self, text):
-        """A text of the document as it reads here: with the deviations of the present row."""
+        """Applies the deviations of the current row to a text of the tutorial."""
         for number, change in enumerate(self.changes):
             if self.row in change["rows"] and change["shown"] in text:
                 self.used.add((number, self.row))
@@ -39,7 +39,7 @@ class Document:
             self.ran[self.row].append(" ".join(command.split()))
 
     def faults(self):
-        """What of the list was not met. To be asked when the whole document has run."""
+        """Yields the mismatches between the run and the lists. Call it after the whole tutorial has run."""
         for row, commands in self.rows.items():
             if row in self.left_out:
                 if row in self.ran:
@@ -79,7 +79,7 @@ def load():
 
 
 DOCUMENTS = load()
-# The document that runs; there is one at a time.
+# The current tutorial; only one runs at a time.
 running = None
 
 
@@ -91,7 +91,7 @@ def begin(name):
 
 @contextlib.contextmanager
 def row(document, number):
-    """What runs inside belongs to this row of the document."""
+    """Attributes the commands in the `with` block to this row of the tutorial."""
     assert running.name == document and str(number) in running.rows, f"{document} has no row {number}"
     before, running.row = running.row, str(number)
     running.ran.setdefault(running.row, [])
@@ -101,8 +101,8 @@ def row(document, number):
 
 
 def expect(result, text, names=None, status=0, any_order=False):
-    """Compares what a command said with what the document shows. `names` are the pieces of the document's text that are another each
-    time, with a regular expression; their values here are returned. `any_order` is for lines whose order is left to chance."""
+    """Compares a command's output with the tutorial's. `names` maps the parts that vary between runs to regular expressions; the function
+    returns their actual values. `any_order` ignores the order of lines."""
     names = names or {}
     shown = running.here(textwrap.dedent(text)).strip("\n")
     said = (result.stdout + result.stderr).rstrip("\n")
@@ -122,7 +122,7 @@ def contains(text, piece):
 
 
 def pattern(text, names):
-    """An expression for the text; a name that stands there twice has one value."""
+    """Builds a regular expression for the text. A name that occurs twice must match the same value."""
     if not names:
         return re.escape(text)
     numbers = {name: f"n{number}" for number, name in enumerate(names)}

@@ -1,4 +1,4 @@
-"""The machines of a tutorial: namespaces joined by a bridge, each with files of its own over those of this machine."""
+"""Simulated machines: namespaces joined by a bridge, each with an overlay on the host's file system."""
 
 import subprocess
 import tempfile
@@ -6,8 +6,8 @@ import tempfile
 from process import TIMEOUT, Failed, Process, Result
 from unit import Service
 
-# Makes the machine: files over those of this one, in memory; processes and network of its own. The machine lasts as long as its first
-# process, which waits for the runner's end of the pipe to close: whatever becomes of the runner, nothing stays behind.
+# Creates the machine: an in-memory overlay, with separate PID and network namespaces. The machine lives as long as its first process, which
+# waits until the runner's end of the pipe closes. So nothing is left behind, even if the runner is killed.
 BOOT = r"""
 set -e
 programs=$1
@@ -29,7 +29,7 @@ ip link set lo up
 rm -rf etc/etcd etc/default/etcd etc/profile.d/etc* usr/local/etcd* usr/local/go var/lib/etcd usr/bin/etcd* data soft opt/etcd
 rm -f etc/hosts etc/resolv.conf etc/ld.so.preload
 echo "127.0.0.1 localhost" >etc/hosts
-# On a terminal curl says nothing of its progress.
+# On a terminal, curl shows no progress meter.
 printf 'silent\nshow-error\n' >root/.curlrc
 exec chroot . /bin/bash -c 'userdel etcd 2>/dev/null; echo "$0"; while read -r _; do :; done' "$machine"
 """
@@ -46,7 +46,7 @@ exit $status
 
 
 class Network:
-    """A switch that all machines hang on."""
+    """A bridge that connects all machines."""
 
     def __init__(self):
         self.ports = 0
@@ -83,7 +83,7 @@ class Stage:
             raise Failed(f"the machine {name} could not be made")
         self.pid = int(said)
         network.join(self.pid)
-        # All addresses are on this one wire, whatever their networks are.
+        # All addresses are on the same link, regardless of their subnets.
         self.run("ip link set eth0 up && ip route add default dev eth0")
         for address in addresses:
             self.address(address)
@@ -96,7 +96,7 @@ class Stage:
                 "LANG": "C.UTF-8", **(more or {})}
 
     def run(self, command, env=None, stdin=None, timeout=TIMEOUT, shell=("bash", "-c")):
-        """Runs a command and waits for its end; what it leaves in the background goes on."""
+        """Runs a command and waits until it exits. Its background processes keep running."""
         given = {"stdin": subprocess.DEVNULL} if stdin is None else {"input": stdin.encode() if isinstance(stdin, str) else stdin}
         with tempfile.TemporaryFile("w+") as out, tempfile.TemporaryFile("w+") as err:
             # Not pipes, which something in the background would hold open.
@@ -113,13 +113,13 @@ class Stage:
         return result
 
     def address(self, address):
-        """One more address of the machine's own."""
+        """Adds an address to the machine."""
         if address not in self.addresses:
             self.addresses.append(address)
             self.check(f"ip address add {address}/32 dev eth0")
 
     def check(self, command, **options):
-        """Runs what the tutorial does not show; it must succeed."""
+        """Runs a command that is not part of the tutorial. It must succeed."""
         result = self.run(command, **options)
         if result.status != 0:
             raise Failed(str(result))
@@ -130,11 +130,11 @@ class Stage:
         return self.run(command, env, stdin, timeout, ("bash", "--login", "-c", TERMINAL))
 
     def login(self):
-        """A new terminal: /etc/profile is read, directory and variables are forgotten."""
+        """Opens a new terminal: reads /etc/profile, and resets the directory and variables."""
         self.check("rm -f /run/terminal")
 
     def start(self, command, env=None):
-        """Runs a command line as printed, in a terminal of its own that goes on; variables and directory are those of the first."""
+        """Starts a command line as printed in a second terminal, with the variables and directory of the first. Does not wait for it."""
         words = self.enter("env", "--chdir=/root", "bash", "--login", "-c",
                            '[ ! -e /run/terminal ] || . /run/terminal; eval "$0"', command)
         self.processes.append(Process(command, words, self.environment(env)))

@@ -25,7 +25,7 @@ def parse(text):
 
 
 def environment_file(text):
-    """Variables of an environment file. Lines that assign nothing, such as [member], are passed over."""
+    """Parses an environment file. Skips lines without an assignment, such as [member]."""
     variables = {}
     for line in text.splitlines():
         key, equals, value = line.strip().partition("=")
@@ -95,7 +95,7 @@ class Service(Process):
             return int(children.read().split()[0])
 
     def hear(self):
-        """Takes one message. Only the main process may speak, as with systemd's NotifyAccess=main."""
+        """Receives one notification. Only the main process may send it, as with systemd's NotifyAccess=main."""
         self.notify.settimeout(0.1)
         try:
             said, rights, _, _ = self.notify.recvmsg(4096, socket.CMSG_SPACE(struct.calcsize("3i")))

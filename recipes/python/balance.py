@@ -1,4 +1,4 @@
-"""Load balancing over live instances: a watch keeps the list, callers take turns.
+"""Round-robin load balancing over live instances. A watch keeps their list current.
 
 python balance.py NAME    reads lines and says which instance each one goes to (see ../shell/service)
 """
@@ -12,7 +12,7 @@ import etcd3
 
 
 class Balancer:
-    """The live instances of one service. A watch from the revision after the list keeps it true."""
+    """The live instances of one service, updated by a watch that starts at the revision after the list."""
 
     def __init__(self, client, name):
         self.client = client
@@ -34,7 +34,7 @@ class Balancer:
 
     def follow(self, response):
         if isinstance(response, Exception):
-            # The watch has ended. In a thread of its own: in this one the new watch would wait for itself.
+            # The watch has ended. Restart it in another thread, because doing so in this callback would deadlock.
             threading.Thread(target=self.load, daemon=True).start()
             return
         with self.lock:

@@ -1,4 +1,4 @@
-"""Load balancing over live instances in the v2 API: a watch keeps the list, callers take turns.
+"""Round-robin load balancing over live instances in the v2 API. A watch keeps their list current.
 
 python balance_v2.py NAME    reads lines and says which instance each one goes to (see ../shell/service-v2)
 """
@@ -12,7 +12,7 @@ import etcd
 
 
 class Balancer:
-    """The live instances of one service, listed anew whenever one comes or goes."""
+    """The live instances of one service, reloaded whenever one is added or removed."""
 
     def __init__(self, client, name):
         self.client = client
@@ -22,7 +22,7 @@ class Balancer:
         threading.Thread(target=self.follow, args=[after], daemon=True).start()
 
     def load(self):
-        """Gives the index of the next change."""
+        """Returns the index of the next change."""
         try:
             listed = self.client.read(self.folder, sorted=True)
             self.live = [node.value for node in listed.leaves if not node.dir]

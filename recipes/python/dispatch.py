@@ -21,7 +21,7 @@ def send(client, worker, command):
 
 
 def work(client, worker, do):
-    """Takes what lies there already, then what comes. A job goes and its answer comes in one transaction."""
+    """Processes existing jobs, then new ones. One transaction deletes a job and writes its result."""
     todo = 'dispatch/%s/todo/' % worker
     waiting = client.get_prefix_response(todo, sort_order='ascend', sort_target='create')
     events, _ = client.watch_prefix(todo, start_revision=waiting.header.revision + 1)

@@ -31,7 +31,7 @@ def work(client, worker, do):
         try:
             client.watch('/dispatch/%s/todo' % worker, index=index, recursive=True, timeout=0)
         except etcd.EtcdEventIndexCleared:
-            # A thousand other changes came meanwhile: what is to be done is listed anyway.
+            # The index has left the history of 1000 events. The next listing finds all pending jobs anyway.
             pass
 
 

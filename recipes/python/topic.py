@@ -1,7 +1,7 @@
-"""Publish and subscribe: every subscriber gets every message, in one order, also those sent while it was away.
+"""Publish and subscribe: all subscribers get all messages in the same order, including those sent while they were offline.
 
 python topic.py publish TOPIC TEXT
-python topic.py subscribe TOPIC [REVISION]    prints revision and text; go on with the last revision + 1
+python topic.py subscribe TOPIC [REVISION]    prints revision and text; resume with the last revision + 1
 """
 import os
 import sys
@@ -22,7 +22,7 @@ def subscribe(client, topic, revision):
                 revision = event.mod_revision + 1
                 yield event.mod_revision, event.value.decode()
         except etcd3.exceptions.RevisionCompactedError as gone:
-            # What was compacted is lost; the rest is there.
+            # Compacted messages are lost. Continue with the remaining ones.
             revision = gone.compacted_revision
 
 

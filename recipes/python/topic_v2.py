@@ -1,7 +1,7 @@
-"""Publish and subscribe in the v2 API. The server remembers the last thousand events of all keys together.
+"""Publish and subscribe in the v2 API. The server keeps the last 1000 events across all keys.
 
 python topic_v2.py publish TOPIC TEXT
-python topic_v2.py subscribe TOPIC [INDEX]    prints index and text; go on with the last index + 1
+python topic_v2.py subscribe TOPIC [INDEX]    prints index and text; resume with the last index + 1
 """
 import os
 import sys
@@ -16,7 +16,7 @@ def subscribe(client, topic, index):
         except etcd.EtcdWatchTimedOut:
             continue
         except etcd.EtcdEventIndexCleared:
-            # What the server has forgotten is lost, but for the newest.
+            # Messages that have left the history are lost, except for the newest.
             try:
                 newest = client.read('/topics/' + topic)
                 if newest.modifiedIndex >= index:

@@ -1,5 +1,4 @@
-# Makes Grafana load the dashboards of this folder: put it into /etc/grafana/provisioning/dashboards/, and the folder where
-# `path` says.
+# Makes Grafana load the dashboards of this folder. Copy this file to /etc/grafana/provisioning/dashboards/, and the folder to `path`.
 apiVersion: 1
 providers:
   - name: quorate

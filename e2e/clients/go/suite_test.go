@@ -37,7 +37,7 @@ func dial(t *testing.T, options ...grpc.DialOption) *clientv3.Client {
 	return c
 }
 
-// secured reads what QUORATE_TLS holds: ca.pem, and the certificate of this name. Without the variable there is no TLS.
+// secured loads ca.pem and the named certificate from the folder QUORATE_TLS. If the variable is not set, TLS is off.
 func secured(t *testing.T, name string) *tls.Config {
 	t.Helper()
 	dir := os.Getenv("QUORATE_TLS")
@@ -416,7 +416,7 @@ func TestMaintenance(t *testing.T) {
 	if len(members.Members) != 1 || status.DbSize == 0 {
 		t.Fatalf("%v, %v", members, status)
 	}
-	// A proxy tells clients of itself.
+	// A proxy lists itself as the member.
 	if member := members.Members[0]; os.Getenv("QUORATE_PROXIED") != "" {
 		if member.ClientURLs[0] != os.Getenv("QUORATE_ENDPOINT") {
 			t.Fatalf("%v", member)
@@ -503,13 +503,13 @@ func TestUsersAndRoles(t *testing.T) {
 	if len(user.Roles) != 1 || len(role.Perm) != 1 || string(role.Perm[0].RangeEnd) != end {
 		t.Fatalf("ann: %v, her role: %v", user, role)
 	}
-	// The token of a user whose password changes is not good any more; the client tries to get another.
+	// A password change invalidates the user's token, so the client tries to get a new one.
 	must[*clientv3.AuthUserChangePasswordResponse](t)(root.UserChangePassword(ctx, "ann", "new"))
 	if _, err := ann.Get(ctx, "team/a"); !errors.Is(err, rpctypes.ErrAuthFailed) {
 		t.Fatalf("after the change of the password: %v", err)
 	}
 	again := must[*clientv3.Client](t)(dialAs(t, "ann", "new"))
-	// A change of users and roles does not end the work of those it does not concern.
+	// A change of users and roles does not interrupt unaffected users.
 	must[*clientv3.AuthUserAddResponse](t)(root.UserAdd(ctx, "bert", "bertpw"))
 	must[*clientv3.GetResponse](t)(again.Get(ctx, "team/a"))
 	must[*clientv3.AuthRoleRevokePermissionResponse](t)(root.RoleRevokePermission(ctx, "team", "team/", end))

@@ -121,7 +121,7 @@ test('an election changes its leader', async () => {
 test('status, members, alarms', async () => {
   const status = await client.maintenance.status();
   const members = await client.cluster.memberList({});
-  // A proxy tells clients of itself.
+  // A proxy lists itself as the member.
   if (process.env.QUORATE_PROXIED) assert.deepStrictEqual(members.members[0].clientURLs, [process.env.QUORATE_ENDPOINT]);
   else assert.strictEqual(status.leader, members.members[0].ID);
   assert.deepStrictEqual((await client.maintenance.alarm({ action: 'Get' })).alarms, []);

@@ -143,7 +143,7 @@ def test_status_members_and_alarms(client):
     assert len(members) == 1 and members[0].client_urls
     status = client.status()
     assert status.db_size > 0
-    if os.environ.get('QUORATE_PROXIED'):  # It tells clients of itself.
+    if os.environ.get('QUORATE_PROXIED'):  # A proxy lists itself as the member.
         assert list(members[0].client_urls) == [os.environ['QUORATE_ENDPOINT']]
     else:
         assert status.leader.id == members[0].id

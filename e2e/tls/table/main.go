@@ -1,9 +1,9 @@
-// Makes certificates, good and bad, and says what Go's library thinks of each.
+// Generates valid and invalid certificates, and prints whether Go's library accepts each.
 //
 //	table make DIR     writes certificates and the list of cases
 //	table verify DIR   prints a verdict for each case of DIR/cases
 //
-// A case is a line: name, purpose (server or client), host (or -), file of roots, file of what is shown, leaf first.
+// A case is a line: name, purpose (server or client), host (or -), file of roots, file of the presented chain, leaf first.
 package main
 
 import (

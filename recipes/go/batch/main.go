@@ -15,7 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// What the server takes in one transaction, unless --max-txn-ops says otherwise.
+// The default of --max-txn-ops, the limit on operations in a transaction.
 const batchMax = 128
 
 func main() {

@@ -1,4 +1,4 @@
-// Leader election: candidates stand in a queue, the first one leads for as long as its session lives.
+// Leader election: candidates wait in a queue, and the first one leads until its session ends.
 //
 //	go run ./election NAME CANDIDATE    prints "leads" once it does, and gives way when it is interrupted
 package main
@@ -22,7 +22,7 @@ func main() {
 	client, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(cmp.Or(os.Getenv("ETCDCTL_ENDPOINTS"), "http://127.0.0.1:2379"), ",")})
 	check(err)
 	defer client.Close()
-	// The session's lease ends ten seconds after its process has gone.
+	// The session's lease expires ten seconds after its process dies.
 	session, err := concurrency.NewSession(client, concurrency.WithTTL(10))
 	check(err)
 	defer session.Close()
@@ -33,7 +33,7 @@ func main() {
 	if err := election.Campaign(interrupted, candidate); err != nil {
 		return
 	}
-	// Whose session ended while he stood in the queue has no place in it any more.
+	// A candidate whose session expired while it waited is no longer in the queue.
 	leader, err := election.Leader(interrupted)
 	check(err)
 	if string(leader.Kvs[0].Key) != election.Key() {

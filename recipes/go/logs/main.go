@@ -1,4 +1,4 @@
-// Log collection: collectors hear by a watch of a prefix which files to follow, and which no longer.
+// Log collection: collectors watch a prefix to learn which files to start and stop following.
 //
 //	go run ./logs HOST    follows the files that stand at logs/HOST/... and says what it begins and ends
 package main
@@ -26,7 +26,7 @@ func main() {
 	for _, kv := range present.Kvs {
 		begin(files, string(kv.Key), string(kv.Value))
 	}
-	// From the revision after the list on, so that nothing is missed between the two.
+	// Watch from the revision after the list, so that no change is missed.
 	changes := client.Watch(context.Background(), prefix, clientv3.WithPrefix(), clientv3.WithRev(present.Header.Revision+1))
 	for change := range changes {
 		check(change.Err())

@@ -1,4 +1,4 @@
-//! Unique numbers without gaps or repeats: a counter that moves on only from the value that was read.
+//! Unique numbers without gaps: a counter that is incremented by compare-and-swap.
 //!
 //! ```text
 //! cargo run --example ids -- NAME COUNT    reserves COUNT numbers at once and prints them

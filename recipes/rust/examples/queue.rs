@@ -1,4 +1,4 @@
-//! An in-order queue: whatever is added comes out once, in the order of adding.
+//! A FIFO queue: each item is taken once, in the order in which it was added.
 //!
 //! ```text
 //! cargo run --example queue -- add QUEUE TEXT
@@ -9,7 +9,7 @@ use etcd_client::{
     Client, Compare, CompareOp, Error, GetOptions, SortOrder, SortTarget, Txn, TxnOp, WatchOptions,
 };
 
-/// Revisions order the queue, so names need only be unique: a put that meets one that is there tries the next.
+/// Revisions order the queue, so names only have to be unique. If a name exists, this tries the next one.
 async fn add(client: &mut Client, queue: &str, text: &str) -> Result<(), Error> {
     for number in 0.. {
         let key = format!("{queue}{}-{number}", std::process::id());
@@ -27,15 +27,15 @@ async fn take(client: &mut Client, queue: &str) -> Result<String, Error> {
         let oldest = GetOptions::new().with_prefix().with_sort(SortTarget::Create, SortOrder::Ascend).with_limit(1);
         let found = client.get(queue, Some(oldest)).await?;
         let Some(first) = found.kvs().first() else {
-            // From the revision after the look, so that nothing comes in unseen between the two.
+            // Watch from the revision after the read, so that no item is missed.
             let after = found.header().map_or(0, |header| header.revision() + 1);
             let options = WatchOptions::new().with_prefix().with_start_revision(after);
             let mut watch = client.watch(queue, Some(options)).await?;
-            // The first answer says that the watch is there.
+            // The first response confirms the creation of the watch.
             while watch.message().await?.is_some_and(|answer| answer.events().is_empty()) {}
             continue;
         };
-        // Of several takers, the one whose transaction comes first has it.
+        // If several consumers compete, the first transaction wins.
         let is_there = Compare::mod_revision(first.key(), CompareOp::Equal, first.mod_revision());
         let taking = Txn::new().when([is_there]).and_then([TxnOp::delete(first.key(), None)]);
         if client.txn(taking).await?.succeeded() {

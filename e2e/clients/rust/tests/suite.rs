@@ -131,7 +131,7 @@ async fn maintenance() -> Result<(), Error> {
     let status = client.status().await?;
     let members = client.member_list().await?;
     match std::env::var("QUORATE_PROXIED") {
-        // A proxy tells clients of itself.
+        // A proxy lists itself as the member.
         Ok(_) => assert_eq!(members.members()[0].client_urls(), [std::env::var("QUORATE_ENDPOINT").expect("it is set")]),
         Err(_) => assert_eq!(status.leader(), members.members()[0].id()),
     }
