@@ -3,6 +3,8 @@
 //!
 //! A program is a tree of static [`Command`]s. Parser, help, manual page and completion all read this tree. The crate
 //! defines no commands and uses no network.
+//!
+//! `clap` cannot replace this crate because its help layout and error texts differ from cobra's, which scripts rely on.
 
 mod command;
 pub mod exit;

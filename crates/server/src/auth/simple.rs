@@ -81,7 +81,7 @@ impl SimpleTokens {
         shard.tokens.insert(letters.into(), entry);
     }
 
-    /// The user of a token, whose lifetime starts anew. etcd 3.5.0 to 3.5.2 put the next index into the token, which is
+    /// The user of a token, whose lifetime restarts. etcd 3.5.0 to 3.5.2 put the next index into the token, which is
     /// accepted too.
     pub fn user_of(&self, token: &str) -> Option<Arc<str>> {
         let (letters, named) = parts(token)?;

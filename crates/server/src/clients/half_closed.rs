@@ -52,7 +52,7 @@ pub struct HalfClosed<S> {
 }
 
 /// The body of a request. If a handler waits for more of it after the client has closed its sending side, the
-/// connection must report the end, or the handler would wait for ever.
+/// connection must report the end, or the handler would wait forever.
 pub struct Http1Body {
     body: Incoming,
     pending: Arc<PendingAnswer>,

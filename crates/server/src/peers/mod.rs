@@ -126,7 +126,7 @@ impl PeerThread {
     }
 }
 
-/// Accepts connections of a peer URL for ever.
+/// Accepts connections of a peer URL forever.
 pub async fn accept(listener: Listening, secured: bool, transport: Transport) {
     loop {
         let socket = match listener.next().await {

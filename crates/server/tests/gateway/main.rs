@@ -16,7 +16,7 @@ use testkit::ports::free_ports;
 /// How long anything may take before a test gives up.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A member of one, started with these words beside the usual ones.
+/// Starts a single member with these additional arguments.
 fn server(words: &[&str]) -> Server {
     Server::start(Path::new(env!("CARGO_BIN_EXE_etcd")), free_ports(2), words).expect("the server starts")
 }
@@ -29,7 +29,7 @@ fn post(server: &Server, path: &str, headers: &[(&str, &str)], body: &str) -> (u
     (status, exchange)
 }
 
-/// A call and its answer as JSON, or as text where it is none.
+/// Makes a call. Returns the response as JSON, or as a string if it is not JSON.
 fn call(server: &Server, path: &str, body: &str) -> (u16, Value) {
     let (status, mut exchange) = post(server, path, &[], body);
     (status, value(&exchange.rest().expect("a body")))

@@ -21,7 +21,7 @@ use tonic::transport::Channel;
 
 /// The limit for unread data, in addition to the largest response.
 const BYTES_MAX: usize = 32 << 20;
-/// What a response counts beside its data.
+/// The overhead that is charged for each response in addition to its data.
 const RESPONSE_BYTES: usize = 1 << 10;
 /// The number of equal readings after which a value counts as stable.
 const LOOKS: usize = 20;

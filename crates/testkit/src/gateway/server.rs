@@ -39,7 +39,7 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         self.stop();
-        // What is left over in a temporary folder does no harm.
+        // Leftover temporary files are harmless.
         let _gone = std::fs::remove_dir_all(&self.folder);
     }
 }

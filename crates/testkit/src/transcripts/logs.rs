@@ -1,4 +1,4 @@
-//! Log lines on stderr, told from what else stands there.
+//! Separates log lines from other output on stderr.
 
 use std::sync::LazyLock;
 

@@ -43,7 +43,7 @@ pattern!(TRACE, r"^goroutine \d+ \[");
 /// Replacements of one step, in order.
 pub type Extra = Vec<(Regex, String)>;
 
-/// What a step asks for.
+/// The normalisation options of a step.
 #[derive(Default)]
 pub struct Wishes {
     /// Volatile things that stay as they are: `term`, `size`, `hash`, `version`.
@@ -58,14 +58,14 @@ impl Wishes {
 }
 
 /// Identifiers are numbered in order of first appearance within one scenario, so that it stays visible whether two outputs
-/// speak of the same one.
+/// refer to the same one.
 pub struct Normaliser {
     literals: Vec<(String, String)>,
     ids: BTreeMap<u64, usize>,
 }
 
 impl Normaliser {
-    /// `literals` are texts and what stands for them.
+    /// `literals` are pairs of a text and its placeholder.
     pub fn new(mut literals: Vec<(String, String)>) -> Normaliser {
         literals.sort_by_key(|(text, _)| std::cmp::Reverse(text.len()));
         Normaliser { literals, ids: BTreeMap::new() }
@@ -141,7 +141,7 @@ impl Normaliser {
         }
     }
 
-    /// All lines; help and traces are cut short, tables laid out anew.
+    /// Normalises all lines. Truncates help texts and traces, and formats tables again.
     pub fn text(&mut self, raw: &[u8], wishes: &Wishes, cut: bool) -> Vec<String> {
         let mut lines = split(&decode(raw).replace("\r\n", "\n"));
         if cut {
@@ -169,7 +169,7 @@ pub fn extra(text: String, extra: &Extra) -> String {
     extra.iter().fold(text, |text, (pattern, with)| pattern.replace_all(&text, with.as_str()).into_owned())
 }
 
-/// Bytes that are no text show as `\xNN`.
+/// Decodes UTF-8. Invalid bytes become `\xNN`.
 pub fn decode(raw: &[u8]) -> String {
     let mut out = String::new();
     for chunk in raw.utf8_chunks() {

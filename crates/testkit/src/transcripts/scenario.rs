@@ -1,4 +1,4 @@
-//! One scenario: its steps in order, and what each of them shows.
+//! Runs the steps of one scenario and records their output.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,14 +15,14 @@ use super::server::{Scheme, Server, is_free, words};
 use super::{Programs, logs, text, wire};
 use crate::process::{self, End, Process, signal};
 
-/// The server that most scenarios have alone.
+/// The default server, and the only one in most scenarios.
 const MAIN: &str = "main";
 const STEP: Duration = Duration::from_secs(30);
 static VARIABLE: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"\$\{(\w+)\}").expect("invariant: the pattern is valid"));
 static SCRATCH: AtomicUsize = AtomicUsize::new(0);
 
-/// A scenario under way.
+/// A running scenario.
 pub struct Runner {
     programs: Programs,
     dir: PathBuf,
@@ -32,14 +32,14 @@ pub struct Runner {
     /// `main`, and perhaps `dest`.
     servers: BTreeMap<String, Server>,
     scheme: Scheme,
-    /// Commands that run on while others come, with the step that began them.
+    /// Background commands, each with the step that started it.
     background: BTreeMap<String, (Process, Map<String, Value>)>,
-    /// What the steps showed, in the form of the transcripts.
+    /// The output of the steps, in the transcript format.
     pub steps: Vec<Value>,
 }
 
 impl Runner {
-    /// With six ports from `port` on.
+    /// Creates a runner that uses six ports, starting at `port`.
     pub fn new(programs: &Programs, port: u16) -> Result<Runner, String> {
         if let Some(taken) = (port..port + 4).find(|port| !is_free(*port)) {
             return Err(format!("port {taken} is taken"));
@@ -74,7 +74,7 @@ impl Runner {
         })
     }
 
-    /// Does all steps. What was shown until an error stays in `steps`.
+    /// Runs all steps. After an error, `steps` has the output up to that point.
     pub fn run(&mut self, scenario: &Value) -> Result<(), String> {
         if scenario["scheme"] == "https" {
             self.scheme = Scheme::Https;
@@ -105,7 +105,7 @@ impl Runner {
             let which = word(step, "which").unwrap_or(MAIN);
             match what {
                 "stop" | "restart" => self.servers.remove(which).into_iter().for_each(Server::stop),
-                // Dropped is killed.
+                // Dropping a server kills it.
                 "kill" => drop(self.servers.remove(which)),
                 _ => {}
             }
@@ -232,7 +232,7 @@ impl Runner {
         self.record(id, &wishes, &process, end, Duration::ZERO)
     }
 
-    /// What a step showed, in the form of the transcripts.
+    /// Records the output of a step in the transcript format.
     fn record(
         &mut self,
         id: &str,
@@ -293,7 +293,7 @@ impl Runner {
         Ok(())
     }
 
-    /// What a stream shows, in the way that the step asks for.
+    /// Normalises an output stream in the step's mode.
     fn stream(&mut self, raw: &[u8], mode: &str, wishes: &Wishes) -> Result<Vec<String>, String> {
         let all = |pattern: &str| -> Vec<String> {
             let pattern = Regex::new(pattern).expect("invariant: the pattern is valid");
@@ -336,7 +336,7 @@ impl Drop for Runner {
     fn drop(&mut self) {
         self.background.clear();
         std::mem::take(&mut self.servers).into_values().for_each(Server::stop);
-        // What is left in the temporary folder harms nobody.
+        // Leftover temporary files are harmless.
         let _gone = std::fs::remove_dir_all(&self.dir);
     }
 }

@@ -1,4 +1,4 @@
-//! The server of a scenario: its command line, its start, its end.
+//! Starts and stops the server of a scenario.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -14,14 +14,14 @@ const PAUSE: Duration = Duration::from_millis(20);
 const READY: Duration = Duration::from_secs(30);
 const STOPPED: Duration = Duration::from_secs(10);
 
-/// How clients speak to a server.
+/// The protocol of a server's client URL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scheme {
     Http,
     Https,
 }
 
-/// Its words: what every server of a scenario is given, unless the scenario says otherwise. The ports are those of clients and peers.
+/// The server's arguments: defaults that the scenario can override. The ports are those for clients and peers.
 pub fn words(name: &str, data_dir: &Path, scheme: Scheme, ports: (u16, u16), extra: &[String]) -> Vec<String> {
     let scheme = if scheme == Scheme::Https { "https" } else { "http" };
     let (client, peer) = (format!("{scheme}://127.0.0.1:{}", ports.0), format!("http://127.0.0.1:{}", ports.1));
@@ -45,7 +45,8 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts it and waits until it is healthy, or healthy but for an alarm; where only TLS is spoken, until it says that it is ready.
+    /// Starts the server and waits until it is healthy, ignoring alarms. If it serves only TLS, waits until it logs
+    /// that it is ready.
     pub fn start(command: &mut Command, log: &Path, scheme: Scheme, client: u16) -> Result<Server, String> {
         let file = std::fs::OpenOptions::new().create(true).append(true).open(log).map_err(super::text)?;
         let other = file.try_clone().map_err(super::text)?;
@@ -70,7 +71,7 @@ impl Server {
         Ok(server)
     }
 
-    /// Ends it with SIGTERM, or with SIGKILL where that does not help.
+    /// Stops the server with SIGTERM, then with SIGKILL if it does not exit.
     pub fn stop(mut self) {
         send(&mut self.child, Signal::TERM);
         let deadline = Instant::now() + STOPPED;
@@ -82,7 +83,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // Either it has ended, or it must now.
+        // This fails only if the process has already exited.
         let _ended = self.child.kill();
         let _reaped = self.child.wait();
     }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-/// Lines that say what differs; none if nothing does.
+/// Describes the differences. Empty if there are none.
 pub fn differences(want: &Value, got: &Value) -> Vec<String> {
     let mut out = Vec::new();
     for key in ["exit", "stdout", "stderr", "exists"] {
@@ -19,7 +19,7 @@ pub fn differences(want: &Value, got: &Value) -> Vec<String> {
     let (all, none) = (want["compare_log"].as_bool().unwrap_or(false), Vec::new());
     let log = |step: &Value| -> Vec<Value> {
         let entries = step["log"].as_array().unwrap_or(&none).iter();
-        // Warnings are optional, what ends the program is not.
+        // Warnings are optional; fatal messages must match.
         entries.filter(|entry| all || matches!(entry["level"].as_str(), Some("fatal" | "panic"))).cloned().collect()
     };
     let (want, got) = (log(want), log(got));

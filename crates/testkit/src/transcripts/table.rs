@@ -2,7 +2,7 @@
 
 use super::normalise::{Normaliser, Wishes};
 
-/// What stands for the volatile cells under a header.
+/// The placeholder for the volatile cells of a column.
 pub fn placeholder(header: &str) -> Option<&'static str> {
     Some(match header {
         "DB SIZE" | "IN USE" | "TOTAL SIZE" => "<SIZE>",
