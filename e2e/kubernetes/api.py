@@ -17,7 +17,7 @@ Object = dict[str, Any]
 BROKEN = (OSError, http.client.HTTPException)
 
 
-class Refused(Exception):
+class ApiError(Exception):
     """An error response."""
 
     def __init__(self, status: int, text: str) -> None:
@@ -52,7 +52,7 @@ class Api:
             self.own.connection.close()
             raise
         if answer.status >= 300:
-            raise Refused(answer.status, text)
+            raise ApiError(answer.status, text)
         return text
 
     def call(self, method: str, path: str, body: Object | None = None, kind: str = "application/json") -> Object:
@@ -72,7 +72,7 @@ class Api:
             connection.request("GET", f"{path}?watch=true&allowWatchBookmarks=true&timeoutSeconds=30&resourceVersion={since}")
             answer = connection.getresponse()
             if answer.status != 200:
-                raise Refused(answer.status, answer.read().decode())
+                raise ApiError(answer.status, answer.read().decode())
             while line := answer.readline():
                 yield json.loads(line)
         finally:
@@ -90,12 +90,12 @@ def embedded(kubeconfig: str, name: str) -> str:
 
 def until_served(call: Callable[[], Any], timeout: float = 90, missing: bool = False) -> Any:
     """Retries an idempotent call while the server is unavailable. With `missing`, also retries until the object exists."""
-    passing = (429, 500, 503, 504, *([404] if missing else []))
+    transient = (429, 500, 503, 504, *([404] if missing else []))
     end = time.monotonic() + timeout
     while True:
         try:
             return call()
-        except (*BROKEN, Refused) as error:
-            if time.monotonic() > end or (isinstance(error, Refused) and error.status not in passing):
+        except (*BROKEN, ApiError) as error:
+            if time.monotonic() > end or (isinstance(error, ApiError) and error.status not in transient):
                 raise
             time.sleep(0.1)

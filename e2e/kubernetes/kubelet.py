@@ -11,7 +11,7 @@ import threading
 from typing import Any
 
 from process import Process, until
-from stage import Stage
+from namespaces import Machine
 
 CLONE_NEWNET = 0x40000000
 # The directories on the machine that hold the programs of the images.
@@ -28,7 +28,7 @@ def enter_network(pid: int) -> None:
 class Pod:
     """A static pod with one container, and its process."""
 
-    def __init__(self, machine: Stage, kubectl: pathlib.Path, text: str) -> None:
+    def __init__(self, machine: Machine, kubectl: pathlib.Path, text: str) -> None:
         self.machine, self.text = machine, text
         # kubectl reads YAML for us.
         parsed = subprocess.run([kubectl, "patch", "--local", "-f", "-", "--type=merge", "-p", "{}", "-o", "json"], input=text,
@@ -45,12 +45,12 @@ class Pod:
     def start(self) -> None:
         self.ready, self.failures = False, 0
         program, *flags = self.container["command"]
-        words = self.machine.enter("env", "--chdir=/", f"PATH={PATH}", self.on_the_machine(program), *flags)
+        words = self.machine.enter("env", "--chdir=/", f"PATH={PATH}", self.host_path(program), *flags)
         self.process = Process(program, words)
         self.machine.processes.append(self.process)
         self.starts += 1
 
-    def on_the_machine(self, program: str) -> str:
+    def host_path(self, program: str) -> str:
         """Maps a path in the container to the machine. A container sees only the mounted directories."""
         if not program.startswith("/"):
             return program
@@ -76,14 +76,14 @@ class Pod:
     def probe(self) -> None:
         enter_network(self.machine.pid)
         while not self.gone.wait(0.2):
-            starts, ready = self.starts, self.answers("readinessProbe")
+            starts, ready = self.starts, self.probe_succeeds("readinessProbe")
             self.ready = ready and starts == self.starts
             if self.ready:
-                self.failures = 0 if self.answers("livenessProbe") else self.failures + 1
+                self.failures = 0 if self.probe_succeeds("livenessProbe") else self.failures + 1
                 if self.failures == self.container["livenessProbe"]["failureThreshold"]:
                     self.fault = f"{self.process.command} on {self.machine.name} is ready, but its liveness probe fails"
 
-    def answers(self, kind: str) -> bool:
+    def probe_succeeds(self, kind: str) -> bool:
         # kubeadm gives some pods no readiness probe.
         probe = self.container.get(kind, self.container["startupProbe"])
         asked, port = probe["httpGet"], probe["httpGet"]["port"]
@@ -105,16 +105,16 @@ class Pod:
 class Kubelet(threading.Thread):
     """Starts the pods of new manifests, stops those of removed or changed ones, and restarts pods that have exited."""
 
-    def __init__(self, machine: Stage, kubectl: pathlib.Path) -> None:
+    def __init__(self, machine: Machine, kubectl: pathlib.Path) -> None:
         super().__init__(name=f"kubelet of {machine.name}")
         self.machine, self.kubectl = machine, kubectl
         self.folder = pathlib.Path(f"/proc/{machine.pid}/root/etc/kubernetes/manifests")
         self.pods: dict[str, Pod] = {}
-        self.over = threading.Event()
+        self.stopped = threading.Event()
         self.lock = threading.Lock()
 
     def run(self) -> None:
-        while not self.over.wait(0.05):
+        while not self.stopped.wait(0.05):
             with self.lock:
                 self.follow()
 
@@ -156,5 +156,5 @@ class Kubelet(threading.Thread):
         until(lambda: pod.starts > before and pod.ready, f"{name} on {self.machine.name} is back")
 
     def close(self) -> None:
-        self.over.set()
+        self.stopped.set()
         self.join()

@@ -3,7 +3,7 @@
 import collections
 import threading
 
-from api import BROKEN, Api, Object, Refused, until_served
+from api import BROKEN, Api, Object, ApiError, until_served
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 KINDS = {"ADDED": "created", "MODIFIED": "updated", "DELETED": "deleted"}
@@ -15,7 +15,7 @@ class Load:
 
     def __init__(self, api: Api, name: str) -> None:
         self.api, self.name = api, name
-        self.over = threading.Event()
+        self.stopped = threading.Event()
         # Acknowledged changes with their revisions (a deletion has none), and changes with an unknown outcome.
         self.done: dict[Change, int | None] = {}
         self.unknown: set[Change] = set()
@@ -30,7 +30,7 @@ class Load:
 
     def write(self, writer: int) -> None:
         number = 0
-        while not self.over.wait(0.01):
+        while not self.stopped.wait(0.01):
             number += 1
             name = f"load-{self.name}-{writer}-{number}"
             if self.change("created", name, "POST", MAPS, {"metadata": {"name": name}, "data": {"round": "1"}}):
@@ -41,10 +41,10 @@ class Load:
     def change(self, kind: str, name: str, method: str, path: str, body: Object | None = None) -> bool:
         try:
             answer = self.api.call(method, path, body)
-        except (*BROKEN, Refused):
+        except (*BROKEN, ApiError):
             self.unknown.add((kind, name))
             # Back off while a member is down.
-            self.over.wait(0.1)
+            self.stopped.wait(0.1)
             return False
         self.done[kind, name] = int(answer["metadata"]["resourceVersion"]) if kind != "deleted" else None
         return True
@@ -55,7 +55,7 @@ class Load:
             try:
                 for event in self.api.watch(MAPS, str(self.last)):
                     if event["type"] == "ERROR":
-                        raise Refused(event["object"].get("code", 0), str(event))
+                        raise ApiError(event["object"].get("code", 0), str(event))
                     about = event["object"]["metadata"]
                     self.last = int(about["resourceVersion"])
                     if event["type"] in KINDS and about["name"].startswith("load-"):
@@ -63,16 +63,16 @@ class Load:
                     if event["type"] != "BOOKMARK" and about["name"] == "end":
                         return
             except BROKEN:
-                self.over.wait(0.1)
-            except Refused as error:
+                self.stopped.wait(0.1)
+            except ApiError as error:
                 if error.status == 410:
                     self.lists += 1
                     return
-                self.over.wait(0.1)
+                self.stopped.wait(0.1)
 
     def end(self) -> list[str]:
         """Stops the writers, waits until the watch has seen the last change, and returns the violations."""
-        self.over.set()
+        self.stopped.set()
         for thread in self.writers:
             thread.join()
         until_served(lambda: self.api.call("POST", MAPS, {"metadata": {"name": "end"}}))
@@ -110,7 +110,7 @@ def pages(api: Api, size: int, kept: int) -> int:
     while True:
         try:
             return pages_once(api, size, kept)
-        except Refused as error:
+        except ApiError as error:
             # On a busy machine, a compaction may happen between two pages. Clients then start over.
             if error.status != 410:
                 raise

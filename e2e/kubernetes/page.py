@@ -4,7 +4,7 @@ import pathlib
 import re
 
 from process import Failed
-from stage import Stage
+from namespaces import Machine
 
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/kubernetes.md"
 
@@ -18,7 +18,7 @@ class Page:
         for section in re.split(r"^## ", PAGE.read_text(), flags=re.M)[1:]:
             self.blocks[section.partition("\n")[0]] = re.findall(r"^```sh control-plane\n(.*?)^```$", section, flags=re.M | re.S)
 
-    def type(self, heading: str, *machines: Stage) -> None:
+    def type(self, heading: str, *machines: Machine) -> None:
         """Each block must succeed on every machine before the next one, as a whole and in every line that isn't a condition."""
         for block in self.blocks[heading]:
             for machine in machines:

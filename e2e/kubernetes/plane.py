@@ -9,7 +9,7 @@ from typing import Any
 from api import Api, until_served
 from kubelet import Kubelet
 from process import Failed
-from stage import Network, Stage
+from namespaces import Network, Machine
 
 KUBERNETES = "/etc/kubernetes"
 # The files that all machines of a cluster share.
@@ -23,12 +23,12 @@ FOR_3_5 = {
 }
 
 
-class Plane:
+class ControlPlane:
     """The machines, with one API server, controller manager and scheduler on the first."""
 
     def __init__(self, programs: pathlib.Path, network: Network, size: int, older: bool) -> None:
         addresses = [f"10.0.0.{number + 1}" for number in range(size)]
-        self.machines = [Stage(programs, network, address, name=f"cp{number + 1}") for number, address in enumerate(addresses)]
+        self.machines = [Machine(programs, network, address, name=f"cp{number + 1}") for number, address in enumerate(addresses)]
         cluster = ",".join(f"{machine.name}=https://{machine.addresses[0]}:2380" for machine in self.machines)
         store = {"etcd_servers": "https://127.0.0.1:2379"}
         if size > 1:
@@ -50,12 +50,12 @@ class Plane:
             kubelet.start()
         self.api = Api(f"{addresses[0]}:6443", self.machines[0].read(f"{KUBERNETES}/super-admin.conf"))
 
-    def share(self, machine: Stage) -> None:
+    def share(self, machine: Machine) -> None:
         first, other = (pathlib.Path(f"/proc/{each.pid}/root{KUBERNETES}/pki") for each in (self.machines[0], machine))
         for name in SHARED:
             shutil.copyfile(first / name, other / name)
 
-    def rewrite(self, machine: Stage) -> None:
+    def rewrite(self, machine: Machine) -> None:
         path = f"{KUBERNETES}/manifests/etcd.yaml"
         text = machine.read(path)
         for new, old in FOR_3_5.items():
@@ -71,7 +71,7 @@ class Plane:
         # Pods can't be created before this service account exists.
         until_served(lambda: self.api.get("/api/v1/namespaces/default/serviceaccounts/default"), missing=True)
 
-    def give_rights(self) -> None:
+    def grant_admin(self) -> None:
         """Grants the administrator its permissions, the last such step of `kubeadm init`."""
         self.api.call("POST", "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings", {
             "metadata": {"name": "kubeadm:cluster-admins"},
@@ -89,14 +89,14 @@ class Plane:
 
     def close(self) -> None:
         for kubelet in self.kubelets:
-            kubelet.over.set()
+            kubelet.stopped.set()
         for machine in self.machines:
             machine.close()
         for kubelet in self.kubelets:
             kubelet.join()
 
 
-def configuration(machine: Stage, endpoint: str, cluster: str, store: dict[str, str]) -> str:
+def configuration(machine: Machine, endpoint: str, cluster: str, store: dict[str, str]) -> str:
     """Input for kubeadm. Compactions come every ten seconds, not every five minutes."""
     def flags(**values: str) -> list[dict[str, str]]:
         return [{"name": name.replace("_", "-"), "value": value} for name, value in values.items()]

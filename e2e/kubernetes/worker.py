@@ -3,7 +3,7 @@
 import threading
 import time
 
-from api import BROKEN, Api, Object, Refused, until_served
+from api import BROKEN, Api, Object, ApiError, until_served
 
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 
@@ -21,7 +21,7 @@ class Worker:
 
     def __init__(self, api: Api, name: str) -> None:
         self.api, self.name = api, name
-        self.over = threading.Event()
+        self.stopped = threading.Event()
         until_served(self.register)
         self.threads = [threading.Thread(target=self.renew, daemon=True), threading.Thread(target=self.follow, daemon=True)]
         for thread in self.threads:
@@ -30,7 +30,7 @@ class Worker:
     def register(self) -> None:
         try:
             self.api.call("POST", "/api/v1/nodes", {"metadata": {"name": self.name}})
-        except Refused as error:
+        except ApiError as error:
             if error.status != 409:
                 raise
         capacity = {"cpu": "64", "memory": "256Gi", "pods": "500"}
@@ -39,10 +39,10 @@ class Worker:
 
     def renew(self) -> None:
         spec = lambda: {"holderIdentity": self.name, "leaseDurationSeconds": 40, "renewTime": now() + ".000000Z"}  # noqa: E731
-        while not self.over.wait(2):
+        while not self.stopped.wait(2):
             try:
                 self.api.merge(f"{LEASES}/{self.name}", {"spec": spec()})
-            except Refused as error:
+            except ApiError as error:
                 if error.status == 404:
                     self.api.call("POST", LEASES, {"metadata": {"name": self.name}, "spec": spec()})
             except BROKEN:
@@ -50,21 +50,21 @@ class Worker:
                 pass
 
     def follow(self) -> None:
-        while not self.over.is_set():
+        while not self.stopped.is_set():
             try:
                 pods = self.api.get("/api/v1/pods")
                 for pod in pods["items"]:
-                    self.see(pod)
+                    self.reconcile(pod)
                 for event in self.api.watch("/api/v1/pods", pods["metadata"]["resourceVersion"]):
                     if event["type"] in ("ADDED", "MODIFIED"):
-                        self.see(event["object"])
-                    if event["type"] == "ERROR" or self.over.is_set():
+                        self.reconcile(event["object"])
+                    if event["type"] == "ERROR" or self.stopped.is_set():
                         break
-            except (*BROKEN, Refused):
+            except (*BROKEN, ApiError):
                 # List all pods again, as at the start.
-                self.over.wait(0.1)
+                self.stopped.wait(0.1)
 
-    def see(self, pod: Object) -> None:
+    def reconcile(self, pod: Object) -> None:
         where = f"/api/v1/namespaces/{pod['metadata']['namespace']}/pods/{pod['metadata']['name']}"
         if pod["spec"].get("nodeName") != self.name:
             return
@@ -73,13 +73,13 @@ class Worker:
                 self.api.call("DELETE", where, {"gracePeriodSeconds": 0, "preconditions": {"uid": pod["metadata"]["uid"]}})
             elif pod.get("status", {}).get("phase") != "Running":
                 self.api.merge(f"{where}/status", {"status": running(pod)})
-        except Refused as error:
+        except ApiError as error:
             # The pod was deleted, or replaced by one with the same name.
             if error.status not in (404, 409):
                 raise
 
     def close(self) -> None:
-        self.over.set()
+        self.stopped.set()
 
 
 def running(pod: Object) -> Object:

@@ -102,17 +102,17 @@ class Server:
         self.process = subprocess.Popen(self.words, stdout=subprocess.DEVNULL, stderr=open(self.log, "ab"), env=env)
         Server.running.append(self)
 
-    def said(self, pattern):
+    def logged(self, pattern):
         return re.findall(pattern, self.log.read_text())
 
     def await_line(self, pattern):
         """Waits until the log has such a line."""
         ends = time.monotonic() + TIMEOUT
-        while not self.said(pattern):
+        while not self.logged(pattern):
             if self.process.poll() is not None:
                 raise Failed(f"{self.name} has ended:\n{self.log.read_text()[-3000:]}")
             if time.monotonic() > ends:
-                raise Failed(f"{self.name} never said {pattern}:\n{self.log.read_text()[-3000:]}")
+                raise Failed(f"{self.name} never logged {pattern}:\n{self.log.read_text()[-3000:]}")
             time.sleep(0.05)
 
     def ready(self):

@@ -2,7 +2,7 @@
 
 import re
 
-from lib import HEX, Failed, Result, Stage, contains, eventually, expect, expect_status, flat, row, until
+from lib import HEX, Failed, Result, Machine, contains, eventually, expect, expect_status, flat, row, until
 
 IDS = {"machine-3": "ad95b4df960b7def", "machine-4": "8a15b60d72acb219", "machine-5": "6d8e4e127db7ab6c"}
 HOSTS = {"machine-3": "192.168.175.131", "machine-4": "192.168.175.132", "machine-5": "192.168.175.148"}
@@ -36,7 +36,7 @@ def serve(machine, number):
 
 def start():
     """Three machines with a member on each."""
-    machines = [Stage(address, name=name) for name, address in HOSTS.items()]
+    machines = [Machine(address, name=name) for name, address in HOSTS.items()]
     for machine in machines:
         machine.check("ln -s /run/programs/etcd* /usr/bin")
     with row("002", 35):
@@ -62,7 +62,7 @@ def use(machines, servers):
     leases(first)
     locks(first)
     status(first)
-    restore(Stage("10.0.0.1", "10.0.0.2", "10.0.0.3", name="hosts"))
+    restore(Machine("10.0.0.1", "10.0.0.2", "10.0.0.3", name="hosts"))
     by_id(first)
     removed(first, machines[2], servers[2])
     added(first, machines[2])

@@ -1,6 +1,6 @@
 """Three members from the release archive under systemd, whose unit gives each setting twice; a member is replaced. v2 client."""
 
-from lib import HEX, Failed, Stage, add_member, contains, eventually, expect, member_id, row
+from lib import HEX, Failed, Machine, add_member, contains, eventually, expect, member_id, row
 
 MEMBERS = {"cd-test-001.drcloud.com": "172.16.200.100", "cd-test-002.drcloud.com": "172.16.200.101",
            "cd-test-003.drcloud.com": "172.16.200.102"}
@@ -51,7 +51,7 @@ nft add rule inet filter input "${port#*/}" dport "${port%/*}" accept && echo su
 
 
 def run():
-    machines = [Stage(address, name=name) for name, address in MEMBERS.items()]
+    machines = [Machine(address, name=name) for name, address in MEMBERS.items()]
     for machine in machines:
         install(machine)
     with row("000", 10):

@@ -1,6 +1,6 @@
 """Three members from a package; keys, directories and watches by the v2 client and by curl."""
 
-from lib import Stage, eventually, expect, install, row, until
+from lib import Machine, eventually, expect, install, row, until
 
 MACHINES = {"master": "192.168.1.201", "node1": "192.168.56.3", "node2": "192.168.56.4"}
 CONF = """\
@@ -38,7 +38,7 @@ ETCD_INITIAL_CLUSTER_STATE="new"
 
 
 def run():
-    machines = [Stage(address, name=name) for name, address in MACHINES.items()]
+    machines = [Machine(address, name=name) for name, address in MACHINES.items()]
     master, node1, node2 = machines
     for machine in machines:
         install(machine)

@@ -4,7 +4,7 @@ import re
 
 import internet
 from cluster_002 import AND, PROMPTS, USAGE, start, use
-from lib import Failed, Result, Stage, contains, eventually, expect, row
+from lib import Failed, Result, Machine, contains, eventually, expect, row
 
 V2_COMMANDS = """backup cluster-health mk mkdir rm rmdir get ls set setdir update updatedir watch exec-watch member user role auth help"""
 COMMANDS = """alarm disarm, alarm list, auth disable, auth enable, auth status, check datascale, check perf, compaction, defrag, del, elect,
@@ -64,13 +64,13 @@ LOG = """
 
 
 def run():
-    one = Stage("10.1.2.61", name="one")
+    one = Machine("10.1.2.61", name="one")
     one.check("ln -s /run/programs/etcd* /usr/bin")
     revisions(one)
     download(one)
     first_start(one)
     by_http(one)
-    slips(one)
+    usage_errors(one)
     machines, servers = start()
     parameters(one)
     use(machines, servers)
@@ -118,7 +118,7 @@ def revisions(one):
 
 
 def download(one):
-    world = Stage("192.0.2.1", name="world")
+    world = Machine("192.0.2.1", name="world")
     internet.found(world, "github.com", [one])
     world.archive("3.5.1")
     releases = "/srv/etcd-io/etcd/releases/download/v3.5.1"
@@ -179,7 +179,7 @@ def by_http(one):
     server.stop()
 
 
-def slips(one):
+def usage_errors(one):
     """Help texts, and a client's command for the server."""
     with row("002", 32):
         text = one.sh("./etcdctl --help").stdout
@@ -189,14 +189,14 @@ def slips(one):
         usage = one.check("cd /soft/etcd; " + "; ".join(f"./etcdctl {command} --help" for command in commands))
         for command in commands:
             contains(usage, f"\n  etcdctl {command}")
-        have(OPTIONS, text + one.sh("./etcdctl options").stdout)
+        expect_options(OPTIONS, text + one.sh("./etcdctl options").stdout)
     with row("002", 33):
-        have(GET_OPTIONS, one.sh("etcdctl get --help").stdout)
+        expect_options(GET_OPTIONS, one.sh("etcdctl get --help").stdout)
     with row("002", 34):
         contains(one.sh('etcd get --from-key ""').stderr, '\\"get\\" is not a valid flag')
 
 
-def have(shown, text):
+def expect_options(shown, text):
     """Checks that a help text lists these options with these defaults. Help texts omit empty defaults."""
     found = dict(re.findall(r"(?m)^ +(?:-\w, )?--([\w-]+).*?(?: \(default (.*)\))?$", text))
     for name, default in re.findall(r"--([\w-]+)\[?=(\S+)", shown):

@@ -1,6 +1,6 @@
 """A static cluster of three; a member is removed, added again and started with an empty directory. v2 client."""
 
-from lib import Stage, add_member, contains, eventually, expect, install, row
+from lib import Machine, add_member, contains, eventually, expect, install, row
 
 MACHINES = {"etcd1": "192.168.2.210", "etcd2": "192.168.2.211", "etcd3": "192.168.2.212"}
 CONF = "/opt/etcd/config/etcd.conf"
@@ -31,7 +31,7 @@ def started(name, member, leads=False):
 
 
 def run():
-    machines = [Stage(address, name=name) for name, address in MACHINES.items()]
+    machines = [Machine(address, name=name) for name, address in MACHINES.items()]
     for machine in machines:
         install(machine, CONF)
     with row("003", 2):

@@ -3,7 +3,7 @@
 import re
 
 import internet
-from lib import Result, Stage, contains, eventually, expect, expect_status, row
+from lib import Result, Machine, contains, eventually, expect, expect_status, row
 
 MACHINES = {"etcd1": "172.19.19.122", "etcd2": "172.19.19.123", "etcd3": "172.19.19.124"}
 CONF = "/etc/etcd/conf.yml"
@@ -47,7 +47,7 @@ COLUMNS = ["ENDPOINT", "ID", "VERSION", "DB SIZE", "IS LEADER", "RAFT TERM", "RA
 
 
 def run():
-    etcd1, etcd2, etcd3 = machines = [Stage(address, name=name) for name, address in MACHINES.items()]
+    etcd1, etcd2, etcd3 = machines = [Machine(address, name=name) for name, address in MACHINES.items()]
     for machine in machines:
         machine.check("ln -s /run/programs/etcd* /usr/bin")
     by_url(etcd1, etcd2, etcd3)
@@ -120,7 +120,7 @@ def by_url(server, etcd2, etcd3):
 
 def by_service(machines):
     """Quorate runs the tutorial's discovery service. Only the proxy can resolve its name."""
-    world = Stage(PROXY, name="world")
+    world = Machine(PROXY, name="world")
     internet.found(world, "discovery.etcd.io", machines)
     world.check("echo 127.0.0.1 discovery.etcd.io >>/etc/hosts")
     # A second name server, without records.

@@ -48,13 +48,13 @@ class Tunnel(socketserver.StreamRequestHandler):
         # The client waits for the response before it sends more, so `rfile` has no buffered data.
         with socket.create_connection((host, int(port))) as far:
             self.wfile.write(b"HTTP/1.1 200 Connection established\r\n\r\n")
-            back = threading.Thread(target=pour, args=(far, self.connection))
+            back = threading.Thread(target=relay, args=(far, self.connection))
             back.start()
-            pour(self.connection, far)
+            relay(self.connection, far)
             back.join()
 
 
-def pour(source, target):
+def relay(source, target):
     try:
         while some := source.recv(65536):
             target.sendall(some)

@@ -1,7 +1,7 @@
 """Helpers of the tutorial tests: machines, rows, comparison of output.
 
     def run():
-        one, two = Stage("192.168.1.201", name="one"), Stage("192.168.1.202", name="two")
+        one, two = Machine("192.168.1.201", name="one"), Machine("192.168.1.202", name="two")
         with row("001", 8):
             expect(one.sh('etcdctl set hello "world"'), "world")
 
@@ -18,7 +18,7 @@ import tarfile
 import time
 
 import rows
-import stage
+import namespaces
 from process import TIMEOUT, Failed, Process, Result, until  # noqa: F401
 from rows import contains, expect, row  # noqa: F401
 
@@ -28,12 +28,12 @@ network = None
 machines = []
 
 
-class Stage(stage.Stage):
+class Machine(namespaces.Machine):
     """A machine of the current tutorial. It is removed when the tutorial ends."""
 
     def __init__(self, *addresses, name="machine"):
         global network
-        network = network or stage.Network()
+        network = network or namespaces.Network()
         super().__init__(programs, network, *addresses, name=name)
         machines.append(self)
 

@@ -94,7 +94,7 @@ class Service(Process):
         with open(f"/proc/{self.child.pid}/task/{self.child.pid}/children", encoding="ascii") as children:
             return int(children.read().split()[0])
 
-    def hear(self):
+    def receive(self):
         """Receives one notification. Only the main process may send it, as with systemd's NotifyAccess=main."""
         self.notify.settimeout(0.1)
         try:
@@ -108,7 +108,7 @@ class Service(Process):
 
     def wait_ready(self, timeout=TIMEOUT):
         def ready():
-            self.hear()
+            self.receive()
             if not self.ready and self.child.poll() is not None:
                 raise Failed(f"{self.command} ended with {self.child.returncode}")
             return self.ready

@@ -3,11 +3,11 @@
 import re
 from types import TracebackType
 
-from plane import Plane
+from plane import ControlPlane
 from process import Failed
 
 # Errors about etcd from any component. Excludes requests that a restart interrupted, which may be logged seconds later.
-TROUBLE = re.compile(r"^[EF]\d{4} (?!.*previous leader failure).*"
+STORAGE_ERROR = re.compile(r"^[EF]\d{4} (?!.*previous leader failure).*"
                      r"(etcd|storage|rpc error|watch chan|cacher|reflector|compact|[Tt]imeout|deadline)", re.M)
 
 
@@ -16,13 +16,13 @@ def total(metrics: str, pattern: str) -> float:
     return sum(float(value) for value in re.findall(rf"^{pattern}.* (\S+)$", metrics, re.M))
 
 
-class Calm:
+class SteadyState:
     """Fails if the API server logs a storage error during the `with` block, or does not serve reads from its watch cache."""
 
-    def __init__(self, plane: Plane) -> None:
+    def __init__(self, plane: ControlPlane) -> None:
         self.plane = plane
 
-    def figures(self) -> dict[str, float]:
+    def counters(self) -> dict[str, float]:
         metrics = self.plane.api.metrics()
         return {
             # The API server has detected RequestWatchProgress: it serves lists from the cache once etcd confirms that it is current.
@@ -34,16 +34,16 @@ class Calm:
 
     def __enter__(self) -> None:
         self.log = self.plane.kubelets[0].pods["kube-apiserver"].process
-        self.said = len(self.log.text)
-        self.before = self.figures()
+        self.log_offset = len(self.log.text)
+        self.before = self.counters()
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         if error is not None:
             return
-        trouble = TROUBLE.search(self.log.text, self.said)
-        if trouble:
-            raise Failed(f"the API server says: {self.log.text[trouble.start():].partition(chr(10))[0]}")
-        after = self.figures()
+        logged = STORAGE_ERROR.search(self.log.text, self.log_offset)
+        if logged:
+            raise Failed(f"the API server says: {self.log.text[logged.start():].partition(chr(10))[0]}")
+        after = self.counters()
         grown = {name: after[name] - self.before[name] for name in after}
         for name, count in grown.items():
             expected = name in ("consistent reads from the cache", "notices of progress")

@@ -69,7 +69,7 @@ class Network:
         self.child.wait()
 
 
-class Stage:
+class Machine:
     """A machine of a tutorial, with the addresses it has there. It reaches the other machines on the same network."""
 
     def __init__(self, programs, network, *addresses, name="machine"):

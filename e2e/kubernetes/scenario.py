@@ -7,13 +7,13 @@ import shutil
 import signal
 
 import load
-from api import Refused, until_served
-from calm import Calm
+from api import ApiError, until_served
+from steady_state import SteadyState
 from kubelet import enter_network
 from page import Page
-from plane import Plane
+from plane import ControlPlane
 from process import Failed, until
-from stage import Network, Stage
+from namespaces import Network, Machine
 from worker import Worker
 
 # More than fit into one page of any client, and than a page of ours below.
@@ -21,23 +21,23 @@ KEPT = 400
 CTL = "export PATH=/run/programs/kubernetes:$PATH KUBECONFIG=/etc/kubernetes/admin.conf; kubectl "
 
 
-class Story:
+class Scenario:
     def __init__(self, programs: pathlib.Path, size: int, release: str) -> None:
         self.counts: collections.Counter[str] = collections.Counter()
         self.page = Page()
         self.network = Network()
         enter_network(self.network.child.pid)
         self.network.ip("address", "add", "10.0.0.254/24", "dev", "switch")
-        self.plane = Plane(programs, self.network, size, older=release == "3.5")
+        self.plane = ControlPlane(programs, self.network, size, older=release == "3.5")
         self.api = self.plane.api
 
-    def tell(self) -> None:
+    def execute(self) -> None:
         machines = self.plane.machines
         for machine in machines:
             machine.check("ln -s /run/programs/archive /root/etcd-v3.7.4-linux-amd64.tar.gz")
             machine.check("ln -s /run/programs/kubernetes/kubectl /usr/local/bin/")
         self.plane.wait_ready()
-        self.plane.give_rights()
+        self.plane.grant_admin()
         self.plane.as_joined()
         self.worker = Worker(self.api, "worker")
         load.fill(self.api, KEPT)
@@ -51,7 +51,7 @@ class Story:
         self.page.type("Switch over", machines[0])
         self.use("2", 12)
         self.restart()
-        self.judge(changes)
+        self.verify(changes)
         # The API server detects etcd's features only at its start.
         self.plane.kubelets[0].restart("kube-apiserver", signal.SIGKILL)
         changes = load.Load(self.api, "b")
@@ -59,7 +59,7 @@ class Story:
         for machine in self.leader_last():
             self.page.type("Switch back", machine)
         self.roll_out("4", 14)
-        self.judge(changes)
+        self.verify(changes)
         self.restore()
         self.counts["commands of the page"] = self.page.typed
 
@@ -84,7 +84,7 @@ class Story:
         """Exercises a rollout, paginated lists, an event with a TTL of ten seconds, and a compaction."""
         self.roll_out(image, count - 2)
         # By now, all requests that waited for a restarting member have finished.
-        with Calm(self.plane):
+        with SteadyState(self.plane):
             event = f"/api/v1/namespaces/default/events/short-{image}"
             about = {"metadata": {"name": f"short-{image}"}, "involvedObject": {"namespace": "default"}}
             self.api.call("POST", event.rpartition("/")[0], about)
@@ -98,7 +98,7 @@ class Story:
     def gone(self, path: str) -> bool:
         try:
             self.api.get(path)
-        except Refused as error:
+        except ApiError as error:
             return error.status == 404
         return False
 
@@ -111,12 +111,12 @@ class Story:
         until(lambda: min(revisions()) > before, "a compaction on all members")
         self.counts["compactions"] += 1
 
-    def metrics(self, machine: Stage) -> str:
+    def metrics(self, machine: Machine) -> str:
         return machine.check("curl --fail http://127.0.0.1:2381/metrics")
 
-    def leader_last(self) -> list[Stage]:
+    def leader_last(self) -> list[Machine]:
         """The machines in the order that docs/kubernetes.md prescribes."""
-        def leads(machine: Stage) -> bool:
+        def leads(machine: Machine) -> bool:
             return "\netcd_server_is_leader 1\n" in self.metrics(machine)
         return sorted(self.plane.machines, key=leads)
 
@@ -128,7 +128,7 @@ class Story:
                 self.counts["restarts"] += 1
         until_served(lambda: self.api.text("GET", "/readyz"))
 
-    def judge(self, changes: load.Load) -> None:
+    def verify(self, changes: load.Load) -> None:
         faults = changes.end()
         faults += [pod.fault for kubelet in self.plane.kubelets for pod in kubelet.pods.values() if pod.fault]
         if faults:
