@@ -2,7 +2,7 @@
 old=$(/usr/bin/etcd --version 2>/dev/null | sed -n 's/^etcd Version: \([0-9]*\.[0-9]*\)\..*/\1/p')
 case $old in
   2.* | 3.[0-3])
-    echo "etcd: version $old is installed; its data has to pass through etcd 3.4 first" >&2
+    echo "etcd: version $old is installed; upgrade it to etcd 3.4 first" >&2
     exit 1
     ;;
   3.[4-6])
@@ -12,6 +12,6 @@ case $old in
 # that release. Remove this file and restart etcd once all members are upgraded and you no longer need to roll back.
 ETCD_COMPAT_VERSION=$old
 EOF
-    echo "etcd: data stays readable by etcd $old for as long as /etc/etcd/compat.conf is there"
+    echo "etcd: data stays readable by etcd $old for as long as /etc/etcd/compat.conf exists"
     ;;
 esac

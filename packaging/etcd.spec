@@ -10,7 +10,7 @@ Requires(pre): shadow-utils
 
 %description
 etcd keeps the most critical data of a distributed system: configuration,
-service discovery, locks, elections. This is Quorate, etcd written anew in
+service discovery, locks, elections. This is Quorate, etcd rewritten in
 Rust; it takes over the data directories of etcd 3.4 to 3.7.
 
 %install

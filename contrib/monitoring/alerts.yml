@@ -8,8 +8,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: A member knows no leader.
-          description: '{{ $labels.instance }} of {{ $labels.job }} knows no leader: it takes no writes.'
+          summary: A member has no leader.
+          description: '{{ $labels.instance }} of {{ $labels.job }} has no leader: it accepts no writes.'
 
       - alert: etcdInsufficientMembers
         expr: sum by (job) (up{job=~".*etcd.*"}) <= count by (job) (up{job=~".*etcd.*"}) / 2
@@ -32,7 +32,7 @@ groups:
         for: 20m
         labels: {severity: warning}
         annotations:
-          summary: A member does not get what another sends.
+          summary: A member cannot reach a peer.
           description: '{{ $labels.instance }} of {{ $labels.job }} cannot reach member {{ $labels.To }}.'
 
       - alert: etcdHighNumberOfLeaderChanges
@@ -48,7 +48,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Writes fail for want of a quorum.
+          summary: Writes fail because there is no quorum.
           description: '{{ $labels.instance }} of {{ $labels.job }} loses {{ $value | printf "%.1f" }} proposals a second.'
 
       - alert: etcdApplyBacklog
@@ -56,7 +56,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A member cannot keep up with what is committed.
+          summary: A member cannot keep up with applying committed entries.
           description: '{{ $labels.instance }} of {{ $labels.job }} has {{ $value | printf "%.0f" }} committed entries yet to apply.'
 
       - alert: etcdHighNumberOfFailedGRPCRequests
@@ -89,8 +89,8 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Members are far from each other.
-          description: 'From {{ $labels.instance }} of {{ $labels.job }} to member {{ $labels.To }} and back takes {{ $value | humanizeDuration }}.'
+          summary: The latency between members is high.
+          description: 'A round trip from {{ $labels.instance }} of {{ $labels.job }} to member {{ $labels.To }} takes {{ $value | humanizeDuration }}.'
 
       - alert: etcdHighFsyncDurations
         expr: |
@@ -120,7 +120,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The database is nearly full.
-          description: 'The database of {{ $labels.instance }} of {{ $labels.job }} fills {{ $value | humanizePercentage }} of its quota; at 100 % it takes no more writes.'
+          description: 'The database of {{ $labels.instance }} of {{ $labels.job }} fills {{ $value | humanizePercentage }} of its quota; at 100 % it accepts no more writes.'
 
       - alert: etcdExcessiveDatabaseGrowth
         expr: |
@@ -129,19 +129,19 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The database will soon be full.
-          description: 'If it goes on growing as in the last hours, the database of {{ $labels.instance }} of {{ $labels.job }} is full within four.'
+          description: 'At its recent growth rate, the database of {{ $labels.instance }} of {{ $labels.job }} will be full within four hours.'
 
       - alert: etcdAlarm
         expr: etcd_debugging_server_alarms{job=~".*etcd.*"} == 1
         labels: {severity: critical}
         annotations:
-          summary: An alarm is up.
-          description: 'Alarm {{ $labels.alarm_type }} of member {{ $labels.server_id }} is up in {{ $labels.job }}.'
+          summary: An alarm is active.
+          description: 'Alarm {{ $labels.alarm_type }} of member {{ $labels.server_id }} is active in {{ $labels.job }}.'
 
       - alert: etcdFewFileDescriptorsLeft
         expr: process_open_fds{job=~".*etcd.*"} / process_max_fds > 0.8
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: File descriptors run out.
+          summary: File descriptors are running out.
           description: '{{ $labels.instance }} of {{ $labels.job }} uses {{ $value | humanizePercentage }} of its file descriptors.'

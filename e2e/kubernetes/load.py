@@ -86,17 +86,17 @@ class Load:
         times = collections.Counter(change for change, _ in self.seen)
         revisions = dict(self.seen)
         if [revision for _, revision in self.seen] != sorted({revision for _, revision in self.seen}):
-            yield "the watch went back, or told a revision twice"
+            yield "the watch went back, or reported a revision twice"
         for change, count in times.items():
             if count > 1:
                 yield f"{change} came {count} times"
             if change not in self.done and change not in self.unknown:
-                yield f"{change} was never asked for"
+                yield f"{change} was never requested"
         for change, revision in self.done.items():
             if change not in times:
-                yield f"{change} was answered, and the watch did not see it"
+                yield f"{change} was acknowledged, and the watch did not see it"
             elif revision not in (None, revisions[change]):
-                yield f"{change} was answered with {revision} and seen with {revisions[change]}"
+                yield f"{change} was acknowledged with {revision} and seen with {revisions[change]}"
 
 
 def fill(api: Api, count: int) -> None:
@@ -124,9 +124,9 @@ def pages_once(api: Api, size: int, kept: int) -> int:
         names += [each["metadata"]["name"] for each in page["items"]]
         revisions.add(page["metadata"]["resourceVersion"])
         token, count = page["metadata"].get("continue", ""), count + 1
-    assert len(revisions) == 1, f"pages of several moments: {revisions}"
+    assert len(revisions) == 1, f"pages from different revisions: {revisions}"
     whole = api.get(f"{MAPS}?resourceVersionMatch=Exact&resourceVersion={revisions.pop()}")
     expected = [each["metadata"]["name"] for each in whole["items"]]
     assert names == expected, f"{len(names)} in pages, {len(expected)} at once"
-    assert sum(name.startswith("page-") for name in names) == kept, f"{len(names)} in the list, without all that stay"
+    assert sum(name.startswith("page-") for name in names) == kept, f"{len(names)} in the list, but permanent ones are missing"
     return count

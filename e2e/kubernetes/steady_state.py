@@ -27,7 +27,7 @@ class SteadyState:
         return {
             # The API server has detected RequestWatchProgress: it serves lists from the cache once etcd confirms that it is current.
             "consistent reads from the cache": total(metrics, 'apiserver_watch_cache_consistent_read_total{fallback="false".*success="true"'),
-            "notices of progress": total(metrics, "etcd_bookmark_counts"),
+            "progress notifications": total(metrics, "etcd_bookmark_counts"),
             "failed reads from the cache": total(metrics, 'apiserver_watch_cache_consistent_read_total{.*success="false"'),
             "reads that fell back to etcd": total(metrics, 'apiserver_watch_cache_consistent_read_total{fallback="true"'),
         }
@@ -42,10 +42,10 @@ class SteadyState:
             return
         logged = STORAGE_ERROR.search(self.log.text, self.log_offset)
         if logged:
-            raise Failed(f"the API server says: {self.log.text[logged.start():].partition(chr(10))[0]}")
+            raise Failed(f"the API server logged: {self.log.text[logged.start():].partition(chr(10))[0]}")
         after = self.counters()
         grown = {name: after[name] - self.before[name] for name in after}
         for name, count in grown.items():
-            expected = name in ("consistent reads from the cache", "notices of progress")
+            expected = name in ("consistent reads from the cache", "progress notifications")
             if (count > 0) != expected:
                 raise Failed(f"{name}: {count:.0f} more while nothing restarted")

@@ -53,7 +53,7 @@ class Network:
         self.child = subprocess.Popen(["unshare", "--net", "sh", "-c", "ip link add name switch type bridge && "
                                        "ip link set switch up && echo up && exec cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         if self.child.stdout.readline() != b"up\n":
-            raise Failed("no network namespace could be made")
+            raise Failed("no network namespace could be created")
 
     def ip(self, *words):
         subprocess.run(["nsenter", "-t", str(self.child.pid), "-n", "ip", *words], check=True)
@@ -80,7 +80,7 @@ class Machine:
                                        BOOT, "boot", str(programs), name], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         said = self.child.stdout.readline()
         if not said:
-            raise Failed(f"the machine {name} could not be made")
+            raise Failed(f"the machine {name} could not be created")
         self.pid = int(said)
         network.join(self.pid)
         # All addresses are on the same link, regardless of their subnets.
@@ -109,7 +109,7 @@ class Machine:
             out.seek(0), err.seek(0)
             result = Result(command, out.read(), err.read(), status)
         if status is None:
-            raise Failed(f"no end after {timeout}s: {result}")
+            raise Failed(f"timed out after {timeout}s: {result}")
         return result
 
     def address(self, address):

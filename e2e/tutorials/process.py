@@ -53,7 +53,7 @@ class Process:
         try:
             status = self.child.wait(timeout)
         except subprocess.TimeoutExpired:
-            raise Failed(f"{self.command} goes on after {timeout}s") from None
+            raise Failed(f"{self.command} is still running after {timeout}s") from None
         return Result(self.command, self.text, "", status)
 
     def send(self, number):
@@ -77,5 +77,5 @@ def until(condition, what, timeout=TIMEOUT):
     end = time.monotonic() + timeout
     while not condition():
         if time.monotonic() > end:
-            raise Failed(f"not after {timeout}s: {what}")
+            raise Failed(f"timed out after {timeout}s: {what}")
         time.sleep(0.02)
