@@ -1,7 +1,7 @@
 //! Workarounds for linking the GNU C library statically. Only static builds (`packaging/one-piece`) include this
 //! module.
 
-#![expect(unsafe_code, reason = "both gaps are the C library's")]
+#![expect(unsafe_code, reason = "both workarounds use the C library directly")]
 
 use std::ffi::{CStr, c_char, c_int, c_uint, c_void};
 
@@ -15,7 +15,7 @@ unsafe extern "C" {
 pub fn begin() {
     // SAFETY: both strings are NUL-terminated and static.
     let failure = unsafe { __nss_configure_lookup(c"hosts".as_ptr(), c"files dns".as_ptr()) };
-    assert_eq!(failure, 0, "the library knows these sources by heart");
+    assert_eq!(failure, 0, "these sources are built into glibc");
 }
 
 /// Replaces `dlsym`, which finds no symbols in a static program. Resolves only `getrandom`, because the crates that

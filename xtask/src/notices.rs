@@ -34,7 +34,7 @@ pub fn write() -> Result<(), BoxError> {
         "The programs contain the following packages, unchanged, and parts of the GNU C library (LGPL-2.1-or-later,"
     );
     println!(
-        "https://www.gnu.org/software/libc/). Their source is the public one of each, and builds them anew with any C library."
+        "https://www.gnu.org/software/libc/). The sources of all are public, so you can rebuild the programs with any C library."
     );
     let line = "-".repeat(80);
     for (titles, text) in sections {

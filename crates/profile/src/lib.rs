@@ -21,7 +21,7 @@ const DEPTH_MAX: usize = 96;
 /// The reason why there is no profile.
 #[derive(Debug, thiserror::Error)]
 pub enum ProfileError {
-    #[error("another profile is being made")]
+    #[error("another profile is being recorded")]
     Busy,
     #[error("the system refuses: {0}")]
     System(#[from] std::io::Error),

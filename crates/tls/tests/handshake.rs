@@ -160,7 +160,7 @@ async fn silent_connections_are_evicted() {
     }
     for _ in 0..600 - 512 {
         let expected = waiting.join_next().await.unwrap().unwrap();
-        assert_eq!(expected.as_deref(), Some("tls: too many handshakes under way"));
+        assert_eq!(expected.as_deref(), Some("tls: too many concurrent handshakes"));
     }
     assert!(waiting.try_join_next().is_none());
     let (accepted, connected) = connect(&acceptor, &Connector::new(&own, &[]).unwrap(), "localhost").await;

@@ -33,7 +33,7 @@ impl<S: Storage> Raft<S> {
             | MessageType::MsgReadIndex
             | MessageType::MsgTransferLeader
             | MessageType::MsgForgetLeader => Ok(()),
-            _ if message.from == NONE => refuse("nobody sent it"),
+            _ if message.from == NONE => refuse("it has no sender"),
             MessageType::MsgPreVoteResp if message.reject => Ok(()),
             _ if message.term == 0 => refuse("it has no term"),
             // the only messages that a member sends to itself

@@ -190,7 +190,7 @@ impl Acceptor {
         tokio::select! {
             outcome = handshake => outcome,
             () = tokio::time::sleep(HANDSHAKE_TIMEOUT) => Err(RejectedConnection::new("tls: handshake timeout")),
-            () = permit.evicted() => Err(RejectedConnection::new("tls: too many handshakes under way")),
+            () = permit.evicted() => Err(RejectedConnection::new("tls: too many concurrent handshakes")),
         }
     }
 }
