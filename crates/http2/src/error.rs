@@ -40,7 +40,7 @@ codes! {
     HTTP_1_1_REQUIRED = 13,
 }
 
-/// A fault of the client that ends the connection. The client is told with a GOAWAY frame.
+/// A client error that ends the connection. It is reported in a GOAWAY frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason} ({code:?})")]
 pub struct ConnectionError {

@@ -20,9 +20,9 @@ pub(crate) mod kind {
 }
 
 pub(crate) mod flag {
-    /// Of SETTINGS and PING.
+    /// A flag of SETTINGS and PING frames.
     pub const ACK: u8 = 0x1;
-    /// Of DATA and HEADERS.
+    /// A flag of DATA and HEADERS frames.
     pub const END_STREAM: u8 = 0x1;
     pub const END_HEADERS: u8 = 0x4;
     pub const PADDED: u8 = 0x8;
@@ -31,7 +31,7 @@ pub(crate) mod flag {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FrameHeader {
-    /// Of the payload.
+    /// The length of the payload.
     pub length: usize,
     pub kind: u8,
     pub flags: u8,

@@ -5,10 +5,10 @@ use http::header::{CONNECTION, CONTENT_LENGTH, TE, TRANSFER_ENCODING, UPGRADE};
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 
-/// Headers that only HTTP/1 has, beside those of the `http` crate.
+/// HTTP/1-only headers for which the `http` crate has no constants.
 static KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
 static PROXY_CONNECTION: HeaderName = HeaderName::from_static("proxy-connection");
-/// What a field counts beside its name and value (RFC 9113, section 10.5.1).
+/// The overhead of a field in the size of a header list (RFC 9113, section 10.5.1).
 const FIELD_OVERHEAD_BYTES: usize = 32;
 
 /// The head of a request.
@@ -34,7 +34,7 @@ pub(crate) struct HeadBuilder {
     is_malformed: bool,
 }
 
-/// Why a request can't be answered as usual.
+/// Why the head of a request is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HeadError {
     Malformed,
@@ -58,7 +58,7 @@ impl HeadBuilder {
             Field::Scheme => !std::mem::replace(&mut self.has_scheme, true),
             Field::Header(name, value) => {
                 self.is_malformed |= is_forbidden(name, value);
-                // A map holds 32,768 headers; more than the size allows.
+                // A map holds 32,768 headers, which is more than the size limit allows.
                 self.headers.append(name, value.clone());
                 return;
             }
@@ -97,7 +97,7 @@ fn is_forbidden(name: &HeaderName, value: &HeaderValue) -> bool {
     }
 }
 
-/// The length that the client announces; `None` without the header. Errs if it is no number.
+/// The announced content length; `None` without the header. Fails if it is not a number.
 pub(crate) fn content_length(headers: &HeaderMap) -> Result<Option<u64>, HeadError> {
     let Some(value) = headers.get(CONTENT_LENGTH) else { return Ok(None) };
     let digits = Some(value.as_bytes()).filter(|digits| digits.iter().all(u8::is_ascii_digit));

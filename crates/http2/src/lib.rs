@@ -3,7 +3,7 @@
 //! A [`Connection`] is a plain state machine: it takes the bytes that were read from the client and the current time,
 //! and returns [`Event`]s and the bytes to write. It has no sockets, no clock, no threads and no async runtime.
 //!
-//! What a connection can hold is bounded, whatever its client sends:
+//! The memory of a connection is bounded, whatever its client sends:
 //!
 //! - A header block has at most [`Config::header_bytes_max`] bytes, encoded and decoded.
 //! - Open streams take at most [`Config::streams_bytes_max`] bytes; further ones are refused.
@@ -25,5 +25,5 @@ pub use error::{ConnectionError, ErrorCode};
 pub use head::Head;
 pub use output::Output;
 
-/// What every connection begins with.
+/// The client connection preface.
 pub const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";

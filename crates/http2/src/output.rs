@@ -1,13 +1,13 @@
-//! Bytes on their way to the client.
+//! The output buffer of a connection.
 
 use bytes::{Buf, Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::io::IoSlice;
 
-/// Shorter parts are copied behind each other, which costs less than a separate slice in a vectored write.
+/// Shorter parts are copied into one buffer, which costs less than a separate slice in a vectored write.
 const COPIED_BYTES_MAX: usize = 4 << 10;
 
-/// What is to be written next.
+/// The bytes to write next.
 #[derive(Default)]
 pub struct Output {
     /// Complete parts, before `tail`.
@@ -32,7 +32,7 @@ impl Output {
         self.len() == 0
     }
 
-    /// Where small parts are appended.
+    /// The buffer to which small parts are appended.
     pub(crate) fn tail(&mut self) -> &mut BytesMut {
         &mut self.tail
     }

@@ -4,11 +4,11 @@ use bytes::Bytes;
 use http::HeaderMap;
 use std::collections::VecDeque;
 
-/// The client may still send so much of a request whose response is complete, before the stream is reset: some clients
-/// lose the response with a reset.
+/// How much request data is discarded after the response is complete, before the stream is reset. Some clients lose the
+/// response if it is reset immediately.
 pub(crate) const DISCARDED_BYTES_MAX: u64 = 64 << 10;
 
-/// What follows the head of a response.
+/// A part of a response after its head.
 #[derive(Debug)]
 pub(crate) enum Part {
     Data(Bytes),
@@ -18,18 +18,18 @@ pub(crate) enum Part {
 
 #[derive(Debug)]
 pub(crate) struct Stream {
-    /// How much the client has enlarged the window beyond the initial size, less what was sent. So a new initial size
-    /// needs no work for each stream.
+    /// The send window relative to the initial size: window updates minus sent bytes. A new initial size therefore
+    /// needs no update of each stream.
     pub window_offset: i64,
-    /// What the client may still send.
+    /// The receive window.
     pub receive_window: u32,
     /// Consumed by the caller and not announced yet.
     pub unannounced: u32,
-    /// The length of the request that the headers announced, less what has arrived.
+    /// The announced content length minus the bytes received.
     pub length_left: Option<u64>,
-    /// The bytes of its head, for the limit of the connection.
+    /// The size of the head, which counts towards the connection's memory limit.
     pub bytes: usize,
-    /// What waits for a window or for the output. An end is always the last one.
+    /// Parts that wait for a window or for room in the output. An end is always last.
     pub queue: VecDeque<Part>,
     /// The number of the event that announced the request.
     pub request_event: u64,
@@ -47,7 +47,7 @@ pub(crate) enum ResponseState {
     Open,
     /// Complete, but not all of it has been written.
     Queued,
-    /// Written; the rest of the request is discarded, up to so many bytes.
+    /// Written; the rest of the request is discarded, up to this many bytes.
     Written { discards: u64 },
 }
 

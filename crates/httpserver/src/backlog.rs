@@ -1,8 +1,8 @@
-//! How much of its responses the client of a connection has not read. It waits in memory.
+//! Limits the memory of the responses that the client of a connection has not read.
 //!
-//! Only what does not fit into the connection's output counts, so for most calls there is nothing to count. The largest
-//! response does not count either: one slow watch must not hold up its neighbours. If the backlog is full, new requests
-//! and further parts of large responses wait until half of it was read.
+//! Only data that does not fit into the connection's output buffer counts, so most calls add nothing. The largest
+//! response does not count either: one slow watch must not block other calls. If the backlog is full, new requests and
+//! further parts of large responses wait until the client has read half of it.
 
 use fnv::FnvHashMap;
 use std::pin::pin;
@@ -12,7 +12,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 /// The limit of a connection.
 const BYTES_MAX: usize = 32 << 20;
-/// What a response takes beside its data.
+/// The memory overhead of a response.
 const RESPONSE_BYTES: usize = 1 << 10;
 /// How many large responses are produced at a time, since their sizes are not known in advance.
 const LARGE_RESPONSES_MAX: usize = 8;
@@ -21,16 +21,16 @@ const LARGE_RESPONSES_MAX: usize = 8;
 #[derive(Debug)]
 pub struct Backlog {
     totals: Mutex<Totals>,
-    /// A copy of the one in `totals`.
+    /// A copy of `totals.is_full` that can be read without the lock.
     is_full: AtomicBool,
     /// Notified when the backlog is no longer full.
     has_space: Notify,
     reads: Arc<Semaphore>,
-    /// Separate, because these may wait for other members.
+    /// Separate from `reads`, because proposals may wait for other members.
     proposals: Arc<Semaphore>,
 }
 
-/// The permission to produce a large response, or a part of one, while this exists.
+/// Allows its holder to produce a large response, or a part of one.
 pub type LargeResponsePermit = OwnedSemaphorePermit;
 
 #[derive(Debug, Default)]
@@ -38,7 +38,7 @@ struct Totals {
     /// The unread bytes of each response, by its stream.
     responses: FnvHashMap<u32, usize>,
     bytes: usize,
-    /// The stream of the largest response; `None` if it has to be searched.
+    /// The stream of the largest response; `None` if it must be recomputed.
     largest: Option<u32>,
     is_full: bool,
 }
@@ -70,7 +70,7 @@ impl Backlog {
         }
     }
 
-    /// Nothing of this response waits any longer.
+    /// Removes a response that was sent or cancelled.
     pub(crate) fn remove(&self, stream: u32) {
         let mut totals = self.lock();
         let Some(bytes) = totals.responses.remove(&stream) else { return };
@@ -87,7 +87,7 @@ impl Backlog {
         self.is_full.load(Ordering::Acquire)
     }
 
-    /// Whether so much waits that even urgent requests have to.
+    /// Whether the backlog is so large that even urgent requests must wait.
     pub fn is_overfull(&self) -> bool {
         self.is_full() && self.lock().beyond_largest() >= 2 * BYTES_MAX
     }
@@ -103,24 +103,24 @@ impl Backlog {
         }
     }
 
-    /// Resolves when a part of a large response may be read from the store. The permit is kept until the part was handed
-    /// over. `has_begun` says that the client has read all earlier parts of this response.
+    /// Waits for a permit to read a part of a large response from the store. The caller holds it until the part is
+    /// produced. `has_begun` means that the client has read all earlier parts of this response.
     pub(crate) async fn acquire_read_for(&self, has_begun: bool) -> LargeResponsePermit {
         self.acquire(&self.reads, has_begun).await
     }
 
-    /// Like [`Backlog::acquire_read_for`], if the permit is free.
+    /// Like [`Backlog::acquire_read_for`], but returns `None` instead of waiting.
     pub(crate) fn try_acquire_read(&self) -> Option<LargeResponsePermit> {
         if self.is_full() { None } else { self.reads.clone().try_acquire_owned().ok() }
     }
 
-    /// Resolves when a response may be read that may be large. The permit is kept until it was.
+    /// Waits for a permit to read a potentially large response. The caller holds it during the read.
     pub async fn acquire_read(&self) -> LargeResponsePermit {
         self.acquire(&self.reads, false).await
     }
 
-    /// Resolves when a request may be proposed whose response may be large. The permit is kept until the response is
-    /// there.
+    /// Waits for a permit to propose a request with a potentially large response. The caller holds it until the
+    /// response arrives.
     pub async fn acquire_proposal(&self) -> LargeResponsePermit {
         self.acquire(&self.proposals, false).await
     }
@@ -131,7 +131,7 @@ impl Backlog {
                 self.wait_for_space().await;
             }
             let permit = permits.clone().acquire_owned().await.expect("invariant: it is never closed");
-            // Others may have filled the backlog meanwhile.
+            // Other calls may have filled the backlog in the meantime.
             if has_begun || !self.is_full() {
                 return permit;
             }

@@ -14,12 +14,11 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::time::{Instant, Sleep, sleep_until};
 
-/// How long after its deadline a call may still try to send its end.
+/// How long after its deadline a call may still try to complete its response.
 const SEND_GRACE: Duration = Duration::from_millis(500);
-/// Response data of a call that may wait for the client before no more is produced. Small messages of a stream go on
-/// their way without waiting for each other.
+/// The most unsent data of a call before it stops producing. Lets a stream queue several small messages.
 const AHEAD_BYTES_MAX: usize = 4 << 10;
-/// What a part counts beside its data.
+/// The memory overhead of a queued part.
 const PART_BYTES: usize = 256;
 
 pub(crate) struct Call<S: Service> {
@@ -107,16 +106,16 @@ impl<S: Service> Call<S> {
     }
 }
 
-/// What the production of a response has led to.
+/// Why a response stopped producing data.
 enum Progress {
-    /// More follows once the client has read what there is.
+    /// More follows after the client has read the queued data.
     Ahead,
     /// Nothing follows. `is_sent` is false if a part still waits for the client.
     Complete { is_sent: bool },
 }
 
 impl<B: ResponseBody> Sending<B> {
-    /// Produces and sends data until enough is ahead of the client.
+    /// Produces and sends data until more than [`AHEAD_BYTES_MAX`] is queued.
     fn poll(
         &mut self,
         stream: u32,
@@ -139,7 +138,7 @@ impl<B: ResponseBody> Sending<B> {
                     Ok(trailers) => connection.send_end(stream, Some(trailers)),
                     Err(_unknown) => continue,
                 },
-                // The client can only be told that there is no end.
+                // A reset is the only way to tell the client that the response is incomplete.
                 Some(Err(_)) => {
                     connection.reset(stream, ErrorCode::INTERNAL_ERROR);
                     true

@@ -1,4 +1,4 @@
-//! Messages of gRPC calls that are compressed with gzip: unpacked as they come, packed as they go.
+//! Streaming gzip compression and decompression of gRPC messages.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use flate2::Compression;
@@ -13,18 +13,18 @@ use tokio::task::{JoinHandle, spawn_blocking};
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-/// How messages are compressed.
+/// The header that names the compression algorithm.
 static ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 const GZIP: &str = "gzip";
-/// What stands before a message: a flag and the length.
+/// The size of a message prefix: the compression flag and the length.
 const PREFIX_BYTES: usize = 5;
-/// Longer messages are packed where that keeps no other call waiting.
+/// Longer messages are compressed on a blocking thread, so that they do not delay other calls.
 const INLINE_BYTES_MAX: usize = 64 << 10;
 
-/// Why a message can't be read, as Go's library says it.
+/// A decoding error, with the text of grpc-go.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DecodeError {
-    /// The number of the gRPC status.
+    /// The gRPC status code.
     pub code: i32,
     pub text: String,
 }
@@ -44,8 +44,8 @@ impl DecodeError {
     }
 }
 
-/// Whether the messages of a call may be compressed with gzip. Its head says so no more then: they are unpacked before anybody reads them.
-/// Errs where they are compressed otherwise.
+/// Returns whether the request declares gzip, and if so removes the header, because the service receives decompressed
+/// messages. Fails for any other compression.
 pub fn strip_gzip_encoding(headers: &mut HeaderMap) -> Result<bool, DecodeError> {
     let Some(encoding) = headers.get(&ENCODING) else { return Ok(false) };
     let is_gzip = encoding.as_bytes() == GZIP.as_bytes();
@@ -58,25 +58,25 @@ pub fn strip_gzip_encoding(headers: &mut HeaderMap) -> Result<bool, DecodeError>
     Ok(is_gzip)
 }
 
-/// Says that messages are compressed with gzip.
+/// Declares gzip in the headers.
 pub fn set_gzip_encoding(headers: &mut HeaderMap) {
     headers.insert(&ENCODING, HeaderValue::from_static(GZIP));
 }
 
-/// Makes plain messages of compressed ones; those that are plain pass.
+/// Decompresses messages. Uncompressed messages pass through unchanged.
 pub struct MessageDecoder {
     bytes_max: usize,
-    /// The beginning of a message.
+    /// An incomplete message.
     buffer: BytesMut,
 }
 
 impl MessageDecoder {
-    /// For messages that have at most so many bytes, packed and unpacked.
+    /// `bytes_max` limits the size of a message both before and after decompression.
     pub fn new(bytes_max: usize) -> MessageDecoder {
         MessageDecoder { bytes_max, buffer: BytesMut::new() }
     }
 
-    /// The messages that are whole by now.
+    /// Consumes `data` and returns the messages that it completes.
     pub fn take(&mut self, data: &[u8]) -> Result<Bytes, DecodeError> {
         self.buffer.extend_from_slice(data);
         let mut out = BytesMut::new();
@@ -100,7 +100,7 @@ impl MessageDecoder {
         Ok(out.freeze())
     }
 
-    /// Nothing more comes. Errs where that is amid a message.
+    /// Ends the input. Fails if the last message is incomplete.
     pub fn end(&mut self) -> Result<(), DecodeError> {
         let text = match std::mem::take(&mut self.buffer).len() {
             0 => return Ok(()),
@@ -111,7 +111,7 @@ impl MessageDecoder {
     }
 }
 
-/// Flag and length.
+/// Parses the compression flag and the length.
 fn prefix(bytes: &[u8]) -> Option<(u8, usize)> {
     let [flag, length @ ..] = *bytes.first_chunk::<PREFIX_BYTES>()?;
     Some((flag, u32::from_be_bytes(length) as usize))
@@ -120,7 +120,7 @@ fn prefix(bytes: &[u8]) -> Option<(u8, usize)> {
 fn put_message(out: &mut BytesMut, flag: u8, message: &[u8]) {
     out.reserve(PREFIX_BYTES + message.len());
     out.put_u8(flag);
-    // What is longer was not taken in, or came out of memory as one message of gRPC.
+    // The length fits: the message has passed the size limit, or already had a gRPC prefix.
     out.put_u32(u32::try_from(message.len()).unwrap_or(u32::MAX));
     out.put_slice(message);
 }
@@ -150,23 +150,23 @@ fn decompress(packed: &[u8], bytes_max: usize) -> Result<Vec<u8>, DecodeError> {
     Ok(message)
 }
 
-/// A message with its prefix. Quickly rather than well.
+/// Compresses a message and adds its prefix. Favours speed over ratio.
 fn compress(message: &[u8]) -> Bytes {
     let mut packed = GzEncoder::new(Vec::with_capacity(message.len() / 4 + 64), Compression::fast());
     let written = packed.write_all(message).and_then(|()| packed.finish());
     let mut out = BytesMut::new();
     match written {
         Ok(packed) => put_message(&mut out, 1, &packed),
-        // A vector takes everything.
+        // Writing to a vector cannot fail.
         Err(_) => put_message(&mut out, 0, message),
     }
     out.freeze()
 }
 
-/// The messages of an answer, packed.
+/// A response body that compresses its messages.
 pub struct GzipBody<B> {
     answer: B,
-    /// The beginning of a message.
+    /// An incomplete message.
     buffer: BytesMut,
     compressing: Option<JoinHandle<Bytes>>,
 }
@@ -180,7 +180,7 @@ impl<B> GzipBody<B> {
         &self.answer
     }
 
-    /// The next message that is whole, or what is done about it.
+    /// Compresses the next complete message. A long one is passed to a blocking thread instead of being returned.
     fn next(&mut self) -> Option<Bytes> {
         let (_, length) = prefix(&self.buffer)?;
         if self.buffer.len() < PREFIX_BYTES + length {

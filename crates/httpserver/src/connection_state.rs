@@ -1,4 +1,4 @@
-//! The other end of a connection, as its calls and its pings know it.
+//! The state of a connection that its calls, its keepalive and the connection limiter share.
 
 use crate::Backlog;
 use std::net::SocketAddr;
@@ -7,42 +7,42 @@ use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, oneshot};
 
-/// How long a client may take nothing of what it asked for before its connection counts as idle.
+/// How long a client may leave a response unread before its connection counts as idle.
 const WRITE_STALL_MAX: Duration = Duration::from_secs(10);
 
-/// From when on the times of reads are counted.
+/// The origin of the timestamps in this module.
 static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 fn now_millis() -> u64 {
     u64::try_from(EPOCH.elapsed().as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The other end of a connection, as its calls and its pings know it.
+/// The activity on one client connection.
 #[derive(Debug, Default)]
 pub struct ConnectionState {
     pub remote: Option<SocketAddr>,
-    /// What it was answered and has not taken, where it speaks HTTP/2.
+    /// The responses that the client has not read. HTTP/2 only.
     pub backlog: Backlog,
-    /// It speaks HTTP/2.
+    /// Whether the connection uses HTTP/2.
     is_http2: AtomicBool,
-    /// Something was asked over it.
+    /// Whether the client has sent at least one request.
     has_received_request: AtomicBool,
-    /// Calls under way.
+    /// The number of calls in progress.
     calls: AtomicUsize,
-    /// Those of them that change something and have no answer yet.
+    /// The number of mutating calls that have no response yet.
     writes: AtomicUsize,
-    /// When something was last read, in milliseconds.
+    /// The time of the last read, in milliseconds since [`EPOCH`].
     last_read_millis: AtomicU64,
-    /// Since when the client has not taken what is to be sent, in milliseconds; 0 where nothing waits.
+    /// The time at which writing blocked, in milliseconds since [`EPOCH`]; 0 if it is not blocked.
     blocked_since_millis: AtomicU64,
-    /// Resolves when the connection has ended that this one became.
+    /// Resolves when the upgraded (WebSocket) connection has ended.
     upgraded: Mutex<Option<oneshot::Receiver<()>>>,
     is_upgraded: AtomicBool,
-    /// Its place is wanted by others.
+    /// Notified when the connection limiter needs room for a new connection.
     eviction: Notify,
 }
 
-/// A call that is under way for as long as this is kept.
+/// Counts a call as in progress until it is dropped.
 pub struct ActiveCall(Arc<ConnectionState>);
 
 impl Drop for ActiveCall {
@@ -66,7 +66,7 @@ impl ConnectionState {
         self.last_read_millis.store(now_millis(), Ordering::Relaxed);
     }
 
-    /// Something was to be sent: the client took a part of it, or takes nothing at present. Told by the connection alone.
+    /// Records whether a write made progress or blocked. Only the connection's task calls this.
     pub(crate) fn record_write_attempt(&self, took: bool) {
         let waits = self.blocked_since_millis.load(Ordering::Relaxed) != 0;
         if took == waits {
@@ -74,24 +74,24 @@ impl ConnectionState {
         }
     }
 
-    /// Whether something waits to be sent because the client takes nothing at present.
+    /// Whether writing is blocked because the client does not read.
     pub(crate) fn is_write_blocked(&self) -> bool {
         self.blocked_since_millis.load(Ordering::Relaxed) != 0
     }
 
-    /// Whether its client is still taking the end of an answer that has left the hands of its call.
+    /// Whether the client is still reading the rest of a response whose call has ended.
     fn is_sending_response(&self) -> bool {
         let since = self.blocked_since_millis.load(Ordering::Relaxed);
         since != 0
             && now_millis().saturating_sub(since) < u64::try_from(WRITE_STALL_MAX.as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// When something was last read, or the connection was made.
+    /// The time of the last read, or of the accept if there was none.
     pub fn last_read(&self) -> tokio::time::Instant {
         (*EPOCH + Duration::from_millis(self.last_read_millis.load(Ordering::Relaxed))).into()
     }
 
-    /// The connection becomes another (WebSocket), which lives for as long as what is given here is kept.
+    /// Marks the connection as upgraded to WebSocket. It counts as open until the returned sender is dropped.
     pub fn hold_open(&self) -> oneshot::Sender<()> {
         let (held, end) = oneshot::channel();
         *self.upgraded.lock().unwrap_or_else(PoisonError::into_inner) = Some(end);
@@ -99,7 +99,7 @@ impl ConnectionState {
         held
     }
 
-    /// Resolves once nothing holds the connection any more.
+    /// Resolves when the upgraded connection has ended, or immediately if there was no upgrade.
     pub async fn upgrade_ended(&self) {
         let end = self.upgraded.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(end) = end {
@@ -113,7 +113,7 @@ impl ConnectionState {
         self.calls.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A call that ends by itself.
+    /// Begins a call that ends when the returned guard is dropped.
     pub fn start_call(self: &Arc<Self>) -> ActiveCall {
         self.begin_call();
         ActiveCall(self.clone())
@@ -123,17 +123,17 @@ impl ConnectionState {
         self.has_received_request.load(Ordering::Relaxed)
     }
 
-    /// Whether its client loses nothing where the connection ends now.
+    /// Whether the connection can be closed without losing a request or a response.
     pub fn is_evictable(&self) -> bool {
         self.is_idle() && !self.is_sending_response() && !self.is_upgraded.load(Ordering::Relaxed)
     }
 
-    /// Asks the connection to end, if it still may.
+    /// Asks the connection to close if it is still evictable.
     pub fn request_eviction(&self) {
         self.eviction.notify_waiters();
     }
 
-    /// Resolves when the place of this connection is wanted and its client loses nothing.
+    /// Resolves when eviction is requested while the connection is evictable.
     pub async fn evicted(&self) {
         loop {
             self.eviction.notified().await;
@@ -155,17 +155,18 @@ impl ConnectionState {
         self.calls.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// Whether no call is under way.
+    /// Whether no call is in progress.
     pub fn is_idle(&self) -> bool {
         self.calls.load(Ordering::Relaxed) == 0
     }
 
-    /// Whether the library has nothing to wait for but a client that does not listen. It ends HTTP/1 without being told more.
+    /// Whether this is an HTTP/2 connection without calls. `hyper` closes idle HTTP/1 connections by itself at
+    /// shutdown.
     pub fn is_idle_http2(&self) -> bool {
         self.is_http2.load(Ordering::Relaxed) && self.is_idle()
     }
 
-    /// Whether a client waits to hear what became of a change.
+    /// Whether the client is waiting for the result of a mutating call.
     pub fn has_pending_writes(&self) -> bool {
         self.writes.load(Ordering::Relaxed) > 0
     }

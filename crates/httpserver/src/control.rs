@@ -1,4 +1,4 @@
-//! What a connection does by itself: pings, and its end.
+//! Keepalive pings and shutdown of a connection.
 
 use crate::{ConnectionOptions, ConnectionState};
 use std::sync::{Mutex, PoisonError};
@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 /// Reads are recorded in milliseconds.
 const PRECISION: Duration = Duration::from_millis(1);
 
-/// The most important one prevails.
+/// A command for the driver. If several are pending, the greatest wins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Control {
     #[default]
@@ -20,7 +20,7 @@ pub(crate) enum Control {
     Close,
 }
 
-/// Brings controls from [`watch`] to the driver, which polls it.
+/// Passes commands from [`watch`] to the driver, which polls it.
 #[derive(Default)]
 pub(crate) struct Signals(Mutex<Control>);
 
@@ -35,7 +35,7 @@ impl Signals {
     }
 }
 
-/// Watches for everything that concerns the connection as a whole. Never resolves.
+/// Turns connection-level events into commands. Never resolves.
 pub(crate) async fn watch(
     signals: &Signals,
     options: ConnectionOptions,

@@ -1,9 +1,9 @@
 //! HTTP connections of clients, on tokio.
 //!
-//! [`serve`] serves an HTTP/2 connection with the protocol of the crate `http2`. HTTP/1 connections are served by `hyper`
-//! on a [`MonitoredStream`]. [`Rewind`] tells the two apart by their first bytes. [`ConnectionState`] is what calls,
-//! limits and the end of the process know about a connection, and its [`Backlog`] bounds the responses that a client has
-//! not read. [`MessageDecoder`] and [`GzipBody`] handle compressed gRPC messages.
+//! [`serve`] serves an HTTP/2 connection with the protocol of the crate `http2`. HTTP/1 connections are served by
+//! `hyper` on a [`MonitoredStream`]. [`Rewind`] tells the two apart by their first bytes. [`ConnectionState`] tracks a
+//! connection's activity for limits and shutdown, and its [`Backlog`] bounds the responses that a client has not read.
+//! [`MessageDecoder`] and [`GzipBody`] handle compressed gRPC messages.
 
 mod backlog;
 mod call;

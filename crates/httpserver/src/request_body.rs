@@ -21,11 +21,11 @@ impl std::fmt::Display for Cancelled {
 
 impl std::error::Error for Cancelled {}
 
-/// The body of a request. What has arrived with the head is read without any synchronisation.
+/// The body of a request. Data that arrived with the head is read without synchronisation.
 pub struct IncomingBody {
-    /// What has arrived with the head.
+    /// The data that arrived with the head.
     first: Bytes,
-    /// `None` if that is all.
+    /// `None` if `first` is the whole body.
     rest: Option<Arc<BodyChannel>>,
 }
 
@@ -70,7 +70,7 @@ impl Body for IncomingBody {
     }
 }
 
-/// Brings the rest of a body from the task of the connection to the reader.
+/// Passes the rest of a body from the connection's task to the reader.
 pub(crate) struct BodyChannel {
     state: Mutex<State>,
     /// Wakes the connection, so that the client may send more.
@@ -82,7 +82,7 @@ struct State {
     parts: VecDeque<Bytes>,
     trailers: Option<HeaderMap>,
     end: Option<Result<(), Cancelled>>,
-    /// Bytes that were read and not collected yet.
+    /// Bytes that were read but not yet returned to the flow-control window.
     consumed: usize,
     reader: Option<Waker>,
     is_dropped: bool,
@@ -132,7 +132,7 @@ impl BodyChannel {
         self.update(|state| state.end = Some(Err(Cancelled)));
     }
 
-    /// The number of bytes that were read since the last time.
+    /// The number of bytes read since the previous call.
     pub fn take_consumed(&self) -> usize {
         std::mem::take(&mut self.lock().consumed)
     }

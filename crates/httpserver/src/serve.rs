@@ -1,7 +1,7 @@
 //! Serves one HTTP/2 connection, with all its calls, in one task.
 //!
-//! The protocol is in the crate `http2`; this module moves bytes, polls calls and watches the time. Responses that are
-//! ready together leave in one write.
+//! The protocol is in the crate `http2`; this module does the I/O, polls calls and runs timers. Responses that are
+//! ready at the same time are sent in one write.
 
 use crate::ConnectionState;
 use crate::call::Call;
@@ -23,39 +23,39 @@ use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-/// Room for each read. It grows while reads fill it.
+/// The initial size of the read buffer. It doubles whenever a read fills it.
 const READ_BYTES_MIN: usize = 4 << 10;
 const READ_BYTES_MAX: usize = 64 << 10;
-/// Parts in one write.
+/// The most slices in one vectored write.
 const SLICES_MAX: usize = 32;
-/// What requests may take that wait because the backlog is full. Further ones are refused.
+/// The memory limit for requests that wait because the backlog is full. Further requests are refused.
 const HELD_BYTES_MAX: usize = 32 << 20;
-/// What a waiting request takes beside its data.
+/// The memory overhead of a waiting request.
 const HELD_REQUEST_BYTES: usize = 4 << 10;
-/// How long a client that made a mistake may take to read why the connection ends.
+/// How long the socket stays open after a protocol error, so that the client can read the GOAWAY frame.
 const FAREWELL: Duration = Duration::from_secs(1);
 
 /// How connections are served.
 #[derive(Clone, Copy, Debug)]
 pub struct ConnectionOptions {
-    /// Calls that a client may have open; 0 for no limit.
+    /// The maximum number of concurrent calls; 0 for no limit.
     pub streams_max: u32,
     /// The interval at which silent clients are pinged; `None` for never.
     pub ping_interval: Option<Duration>,
     /// How long a client may take to answer a ping.
     pub ping_timeout: Duration,
-    /// The minimum interval of the client's pings; zero for any.
+    /// The minimum interval of the client's pings; zero for no limit.
     pub client_ping_interval_min: Duration,
 }
 
 /// How a response is produced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ResponseKind {
-    /// At once, or in small parts that can't wait.
+    /// All at once, or in small parts that must not be delayed.
     Buffered,
-    /// While it is sent, when something happens.
+    /// Incrementally, as events occur.
     Events,
-    /// While it is sent, by reading from the store.
+    /// Incrementally, by reading from the store.
     Paged,
 }
 
@@ -63,7 +63,7 @@ pub trait ResponseBody: Body<Data = bytes::Bytes> + Send + Unpin {
     fn kind(&self) -> ResponseKind;
 }
 
-/// Answers the calls of a connection.
+/// Handles the calls of a connection.
 pub trait Service: Sized {
     type Body: ResponseBody;
     type Response: Future<Output = Result<http::Response<Self::Body>, Infallible>> + Send + Unpin;
@@ -73,7 +73,7 @@ pub trait Service: Sized {
     /// Whether a request for this path may wait while the client does not read its responses.
     fn may_wait(&self, path: &str) -> bool;
 
-    /// Begins to answer. `authority` is whatever the client sent.
+    /// Starts a call. `authority` is not validated.
     fn call(&self, request: http::Request<IncomingBody>, authority: Option<HeaderValue>) -> CallParts<Self>;
 }
 
@@ -157,13 +157,13 @@ struct Driver<'a, S: Service> {
     error: Option<http2::ConnectionError>,
 }
 
-/// The number under which the control future is woken.
+/// The slot number of the control future.
 const CONTROL: usize = usize::MAX;
 
 impl<'a, S: Service> Driver<'a, S> {
     fn new(options: ConnectionOptions, peer: &'a Arc<ConnectionState>, service: S, is_vectored: bool) -> Self {
         let config = Config {
-            // A limit that nobody can reach is not announced: some clients would try.
+            // An unreachable limit is not announced, because some clients would try to reach it.
             streams_max: Some(options.streams_max).filter(|max| !matches!(max, 0 | &u32::MAX)),
             ping_interval_min: options.client_ping_interval_min,
             copies_all: !is_vectored,
@@ -231,7 +231,7 @@ impl<'a, S: Service> Driver<'a, S> {
                 continue;
             }
             self.control.reset();
-            // It ends with the connection.
+            // The future never resolves; it is dropped with the connection.
             let _pending = control.as_mut().poll(&mut Context::from_waker(&self.control_waker));
             match signals.take() {
                 Control::None => {}
@@ -291,7 +291,7 @@ impl<'a, S: Service> Driver<'a, S> {
         self.slots[*self.calls.get(&stream)?].call.as_ref()?.request.clone()
     }
 
-    /// Begins a call, or lets it wait if the client does not read.
+    /// Starts a call, or queues the request if the backlog is full.
     fn admit(&mut self, request: Box<Request>) {
         let stream = request.stream;
         self.connection.release(stream, request.body.len());
@@ -323,7 +323,7 @@ impl<'a, S: Service> Driver<'a, S> {
             && let Some(held) = self.held.remove(&stream)
         {
             self.held_bytes -= held.bytes();
-            // The client knows that nothing was done, and may repeat the request.
+            // This code tells the client that the request was not processed and can be retried.
             self.connection.reset(stream, ErrorCode::REFUSED_STREAM);
         }
     }

@@ -1,5 +1,5 @@
-//! Clients that send requests and do not read, frame by frame. Everything runs on one thread: if nothing changes any
-//! more, everything was done that can be.
+//! Tests with clients that send raw frames and do not read. Everything runs on one thread, so the server is idle once
+//! its counters stop changing.
 
 use super::*;
 use bytes::Bytes;
@@ -29,7 +29,7 @@ const GOAWAY: u8 = 7;
 const WINDOW_UPDATE: u8 = 8;
 const END_HEADERS: u8 = 4;
 const END_STREAM: u8 = 1;
-/// Rounds without a change after which none will follow.
+/// The number of rounds without a change after which the server counts as idle.
 const QUIET_ROUNDS: usize = 200;
 
 fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
@@ -83,7 +83,7 @@ impl ResponseBody for TestBody {
     }
 }
 
-/// Responds with so many bytes, once it has read the request.
+/// Reads the request and then sends a response of a fixed size.
 struct TestService {
     response_bytes: usize,
     begun: Arc<AtomicUsize>,
@@ -187,7 +187,7 @@ impl Fixture {
         self.read.borrow().get(&kind).copied().unwrap_or_default()
     }
 
-    /// Resolves when everything was done that can be.
+    /// Resolves when the server is idle.
     async fn rest(&self) {
         let state = || (self.begun(), self.sent_bytes.get(), self.data_bytes.get(), self.read.borrow().clone());
         let (mut quiet, mut last) = (0, state());
@@ -312,7 +312,7 @@ async fn silent_clients_are_pinged_and_lost_ones_are_let_go() {
     let peer = ConnectionState::new(None);
     let service = TestService { response_bytes: 0, begun: Arc::default() };
     client.write_all(&[&PREFACE[..], &frame(SETTINGS, 0, 0, &[])].concat()).await.expect("connected");
-    // The clock stands still while there is something to do.
+    // The paused clock advances only when all tasks are idle.
     tokio::time::timeout(Duration::from_secs(60), serve(server, options, &peer, pending(), service))
         .await
         .expect("it ends")

@@ -12,7 +12,7 @@ pub(crate) struct Wakeups(Mutex<State>);
 struct State {
     woken: Vec<usize>,
     task: Option<Waker>,
-    /// The task is running and looks at `woken` before it rests.
+    /// The task is running and will check `woken` before it parks.
     is_running: bool,
 }
 
@@ -31,7 +31,7 @@ impl Wakeups {
         }
     }
 
-    /// The task runs from now on.
+    /// Marks the task as running.
     pub fn begin(&self, context: &Context<'_>) {
         let mut state = self.lock();
         state.is_running = true;
@@ -45,7 +45,7 @@ impl Wakeups {
         std::mem::swap(&mut self.lock().woken, woken);
     }
 
-    /// Lets the task rest. Returns false if a call was woken meanwhile.
+    /// Marks the task as parked. Returns false if a call was woken in the meantime.
     pub fn rest(&self) -> bool {
         let mut state = self.lock();
         state.is_running = !state.woken.is_empty();
@@ -65,7 +65,7 @@ impl SlotWaker {
         Arc::new(SlotWaker { wakeups, slot, is_woken: AtomicBool::new(false) })
     }
 
-    /// To be called before each poll: what wakes the call from then on leads to another one.
+    /// Call this before each poll, so that a later wake-up causes another poll.
     pub fn reset(&self) {
         self.is_woken.store(false, Ordering::Release);
     }

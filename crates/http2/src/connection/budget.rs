@@ -3,7 +3,7 @@
 use crate::{ConnectionError, ErrorCode};
 use std::time::{Duration, Instant};
 
-/// Allows a burst, and a rate on average.
+/// A token bucket: allows a burst and an average rate.
 #[derive(Debug)]
 struct Bucket {
     burst: u32,
@@ -52,8 +52,7 @@ impl Budget {
         self.cancelled.take(now, "too many cancelled requests")
     }
 
-    /// This side reset a stream because of a mistake of the client, which makes it forget the request as a cancellation
-    /// does.
+    /// The server reset a stream because of a client error, which frees the stream just as a cancellation does.
     pub fn mistake(&mut self, now: Instant) -> Result<(), ConnectionError> {
         self.mistakes.take(now, "too many malformed frames")
     }
@@ -63,7 +62,7 @@ impl Budget {
         self.empty.take(now, "too many empty frames")
     }
 
-    /// A new initial window size, which all streams have to follow.
+    /// A new initial window size, which affects all streams.
     pub fn new_window(&mut self, now: Instant) -> Result<(), ConnectionError> {
         self.windows.take(now, "too many changes of the window size")
     }

@@ -28,30 +28,30 @@ use http::HeaderMap;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// Window sizes before any setting.
+/// The window size before any SETTINGS frame.
 const WINDOW_BYTES: u32 = 65_535;
-/// What an open stream counts beside its head.
+/// The memory overhead of an open stream, without its head.
 const STREAM_BYTES: usize = 1 << 10;
-/// No more responses are put into the output from here on, so that urgent frames do not wait long.
+/// The output accepts no response data beyond this size, so that control frames are not delayed.
 const OUTPUT_BYTES_MAX: usize = 128 << 10;
-/// Replies to control frames that may wait for the client to read them.
+/// The limit for replies to control frames that the client has not read.
 const REPLY_BYTES_MAX: usize = 64 << 10;
-/// How many streams that this side has reset are remembered: frames of the client may be on their way.
+/// How many locally reset streams are remembered, because frames for them may still be in flight.
 const RESET_STREAMS_MAX: usize = 256;
 /// The payload of the ping that finds out when the client has read the first GOAWAY frame.
 const SHUTDOWN_PING: [u8; 8] = *b"shutdown";
 
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Streams that a client may have open; `None` for no limit. The client is told.
+    /// The announced limit of concurrent streams; `None` for no limit.
     pub streams_max: Option<u32>,
-    /// What open streams may take in memory, without request data and responses.
+    /// The memory limit for open streams, without request data and responses.
     pub streams_bytes_max: usize,
-    /// Request data that may be unread, for each stream and for the connection.
+    /// The limit of unread request data, for each stream and for the connection.
     pub window_bytes: u32,
-    /// The size of a header block.
+    /// The maximum size of a header block.
     pub header_bytes_max: usize,
-    /// The minimum interval of the client's pings; zero for any.
+    /// The minimum interval of the client's pings; zero for no limit.
     pub ping_interval_min: Duration,
     /// Copy long response parts too, for a transport without vectored writes.
     pub copies_all: bool,
@@ -81,7 +81,7 @@ pub struct Request {
     pub is_complete: bool,
 }
 
-/// What the caller has to know.
+/// An event that the caller must handle.
 #[derive(Debug)]
 pub enum Event {
     Request(Box<Request>),
@@ -100,7 +100,7 @@ pub enum Event {
         stream: u32,
         trailers: HeaderMap,
     },
-    /// The stream is gone: the client has cancelled the request, or made a mistake.
+    /// The stream was reset: the client cancelled the request or violated the protocol.
     Reset {
         stream: u32,
         code: ErrorCode,
@@ -112,7 +112,7 @@ pub enum Event {
     },
 }
 
-/// How far this side is from closing the connection.
+/// The progress of the shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Shutdown {
     No,
@@ -141,9 +141,9 @@ pub struct Connection {
     /// The client's settings.
     initial_window: i64,
     frame_bytes_max: usize,
-    /// What may be sent on all streams together.
+    /// The connection's send window.
     window: i64,
-    /// What the client may still send on all streams together.
+    /// The connection's receive window.
     receive_window: u32,
     unannounced: u32,
     events: VecDeque<Event>,
@@ -228,7 +228,7 @@ impl Connection {
         !self.events.is_empty()
     }
 
-    /// What to write next. To be called again after each write, since more may fit then.
+    /// The bytes to write next. Call it again after each write, since more may fit then.
     pub fn output(&mut self) -> &mut Output {
         if self.output.is_empty() {
             self.reply_bytes = 0;
@@ -249,13 +249,13 @@ impl Connection {
         self.error.is_some()
     }
 
-    /// Whether everything was said, so that the connection can be closed.
+    /// Whether the connection has nothing left to do and can be closed.
     pub fn is_finished(&self) -> bool {
         let is_leaving = self.is_client_leaving || matches!(self.shutdown, Shutdown::Final { .. });
         self.output.is_empty() && (self.error.is_some() || is_leaving && self.streams.is_empty())
     }
 
-    /// Asks for a sign of life: any answer will do.
+    /// Sends a keepalive ping. Any frame from the client counts as a reply.
     pub fn ping(&mut self) {
         frame::put(self.output.tail(), kind::PING, 0, 0, &[0; 8]);
     }
@@ -307,14 +307,14 @@ impl Connection {
         frame::put(self.output.tail(), kind::GOAWAY, 0, 0, &payload);
     }
 
-    /// Removes a stream and what it has to send.
+    /// Removes a stream and its queued data.
     fn remove(&mut self, stream: u32) -> Option<Stream> {
         let entry = self.streams.remove(&stream)?;
         self.streams_bytes -= entry.bytes;
         Some(entry)
     }
 
-    /// Ends a stream at once. Frames of the client that are on their way are ignored.
+    /// Resets a stream. Frames that are still in flight for it are ignored.
     pub fn reset(&mut self, stream: u32, code: ErrorCode) {
         if self.remove(stream).is_some() {
             self.put_reset(stream, code);

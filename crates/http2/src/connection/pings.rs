@@ -1,4 +1,4 @@
-//! How often a client may ping, as gRPC's servers limit it.
+//! Limits the rate of client pings, as gRPC servers do.
 
 use std::time::{Duration, Instant};
 
@@ -22,7 +22,7 @@ impl PingPolicy {
         PingPolicy { interval_min, last: None, has_responded: false, strikes: 0 }
     }
 
-    /// Counts a ping. Returns true if it is one too many.
+    /// Counts a ping. Returns true if it exceeds the limit.
     pub fn is_excessive(&mut self, now: Instant, is_idle: bool) -> bool {
         if self.interval_min.is_zero() {
             return false;

@@ -1,4 +1,4 @@
-//! Frames of the client.
+//! Handles frames from the client.
 
 use super::{
     Connection, Event, REPLY_BYTES_MAX, Request, ResponseState, SHUTDOWN_PING, STREAM_BYTES, Shutdown, Stream,
@@ -13,7 +13,7 @@ type Result<T> = std::result::Result<T, ConnectionError>;
 
 const WINDOW_BYTES_MAX: i64 = i32::MAX as i64;
 
-/// A header block of which more frames follow.
+/// A header block that awaits CONTINUATION frames.
 pub(super) struct PartialBlock {
     stream: u32,
     ends_stream: bool,
@@ -21,7 +21,7 @@ pub(super) struct PartialBlock {
     block: BytesMut,
 }
 
-/// A header block, complete.
+/// A complete header block.
 struct Block<'a> {
     stream: u32,
     ends_stream: bool,
@@ -120,7 +120,7 @@ impl Connection {
         }
     }
 
-    /// Resets a stream because of a mistake of the client.
+    /// Resets a stream because of a client error.
     fn refuse(&mut self, stream: u32, code: ErrorCode, now: Instant) -> Result<()> {
         if self.remove(stream).is_some_and(|entry| !matches!(entry.response, ResponseState::Written { .. })) {
             self.events.push_back(Event::Reset { stream, code });
@@ -311,7 +311,7 @@ impl Connection {
         let is_full = self.config.streams_max.is_some_and(|max| self.streams.len() >= max as usize)
             || self.streams_bytes + bytes > self.config.streams_bytes_max;
         if is_full {
-            // The client knows that nothing was done, and may repeat the request.
+            // This code tells the client that the request was not processed and can be retried.
             self.put_reset(id, ErrorCode::REFUSED_STREAM);
             self.reply_bytes += HEADER_BYTES + 4;
             return Ok(());
@@ -432,7 +432,7 @@ impl Connection {
             return Ok(());
         }
         if self.pings.is_excessive(now, self.streams.is_empty()) {
-            // Clients know this text.
+            // gRPC clients match on this text.
             return Err(ConnectionError::new(ErrorCode::ENHANCE_YOUR_CALM, "too_many_pings"));
         }
         self.reply(kind::PING, payload);

@@ -1,4 +1,4 @@
-//! Responses. A part that finds no window waits in its stream; streams that can send take turns, a frame each.
+//! Sends responses. Data that exceeds a window is queued in its stream; ready streams send one frame each, round-robin.
 
 use super::{Connection, Event, OUTPUT_BYTES_MAX, Part, ResponseState};
 use crate::frame::{FrameHeader, HEADER_BYTES, flag, kind};
@@ -6,20 +6,20 @@ use crate::stream::DISCARDED_BYTES_MAX;
 use bytes::{Buf, Bytes};
 use http::{HeaderMap, StatusCode};
 
-/// What became of the first part of a stream's queue.
+/// The result of sending from a stream's queue.
 enum Sent {
-    /// It was the last part of the queue.
+    /// The queue is now empty.
     All,
     /// More follows, and can be sent.
     Frame,
-    /// The window of the stream is used up.
+    /// The stream's window is exhausted.
     StreamBlocked,
-    /// That of the connection is.
+    /// The connection's window is exhausted.
     ConnectionBlocked,
 }
 
 impl Connection {
-    /// Sends the head of a response. With `is_complete`, there is nothing else.
+    /// Sends the head of a response. With `is_complete`, it also ends the stream.
     pub fn send_head(&mut self, stream: u32, status: StatusCode, headers: &HeaderMap, is_complete: bool) {
         let Some(entry) = self.streams.get_mut(&stream) else { return };
         entry.has_responded = true;
@@ -117,7 +117,7 @@ impl Connection {
         self.schedule(stream);
     }
 
-    /// Lets a stream take turns if it can send.
+    /// Schedules a stream if it can send.
     pub(super) fn schedule(&mut self, stream: u32) {
         let Some(entry) = self.streams.get_mut(&stream) else { return };
         let can_send = match entry.queue.front() {
@@ -133,7 +133,7 @@ impl Connection {
     pub(super) fn schedule_all(&mut self) {
         let mut waiting: Vec<u32> =
             self.streams.iter().filter(|(_, entry)| !entry.queue.is_empty()).map(|(stream, _)| *stream).collect();
-        // In an order that does not depend on the map.
+        // The order must not depend on the hash map.
         waiting.sort_unstable();
         waiting.into_iter().for_each(|stream| self.schedule(stream));
     }
@@ -142,7 +142,7 @@ impl Connection {
         while self.output.len() < OUTPUT_BYTES_MAX
             && let Some(stream) = self.scheduled.pop_front()
         {
-            // It was reset meanwhile, if it is not there.
+            // A missing stream was reset in the meantime.
             let Some(entry) = self.streams.get_mut(&stream) else { continue };
             entry.is_scheduled = false;
             match self.send_frame(stream) {

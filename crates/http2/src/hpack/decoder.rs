@@ -85,14 +85,14 @@ impl Decoder {
         let bytes = entry.length + ENTRY_OVERHEAD_BYTES;
         self.version += 1;
         self.evict(bytes);
-        // One that is larger than the table only empties it.
+        // An entry that is larger than the table only empties it.
         if bytes <= self.bytes_max {
             self.bytes += bytes;
             self.entries.push_front(entry);
         }
     }
 
-    /// Removes the oldest entries until so many bytes fit.
+    /// Evicts the oldest entries until the given number of bytes fits.
     fn evict(&mut self, bytes: usize) {
         while self.bytes + bytes > self.bytes_max {
             let Some(oldest) = self.entries.pop_back() else { return };
@@ -107,7 +107,7 @@ fn integer(block: &mut &[u8], prefix_bits: u32) -> Result<usize, Malformed> {
     let mask = (1 << prefix_bits) - 1;
     let mut value = usize::from(first & mask);
     if value == usize::from(mask) {
-        // Four more bytes reach far beyond any limit.
+        // Four continuation bytes are enough for any value within the limits.
         for shift in [0, 7, 14, 21, 28] {
             let (next, after) = rest.split_first().ok_or(Malformed)?;
             rest = after;

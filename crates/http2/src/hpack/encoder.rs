@@ -7,14 +7,14 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use std::collections::VecDeque;
 
-/// Headers that have few different values, so that it pays to give them an entry.
+/// Headers with few distinct values, which are worth adding to the dynamic table.
 static INDEXED: [HeaderName; 4] = [
     CONTENT_TYPE,
     HeaderName::from_static("grpc-status"),
     HeaderName::from_static("grpc-encoding"),
     HeaderName::from_static("grpc-accept-encoding"),
 ];
-/// Longer values of these headers get no entry.
+/// Longer values are not added to the table.
 const INDEXED_VALUE_BYTES_MAX: usize = 64;
 /// The index of the newest dynamic entry.
 const DYNAMIC_FROM: usize = 62;
@@ -24,7 +24,7 @@ pub(crate) struct Encoder {
     entries: VecDeque<(HeaderName, HeaderValue)>,
     bytes: usize,
     bytes_max: usize,
-    /// The client has to be told a new size with the next block.
+    /// The next block must begin with a table size update.
     has_new_size: bool,
 }
 
@@ -35,7 +35,7 @@ impl Default for Encoder {
 }
 
 impl Encoder {
-    /// Obeys the client's limit.
+    /// Applies the client's limit for the table size.
     pub fn set_table_bytes_max(&mut self, bytes_max: usize) {
         let bytes_max = bytes_max.min(TABLE_BYTES);
         if bytes_max != self.bytes_max {
@@ -46,10 +46,10 @@ impl Encoder {
         }
     }
 
-    /// Appends a header block. Without a status, it is one of trailers.
+    /// Appends a header block. A block without a status contains trailers.
     pub fn encode(&mut self, status: Option<StatusCode>, headers: &HeaderMap, out: &mut BytesMut) {
         if std::mem::take(&mut self.has_new_size) {
-            // First to zero, since that is what the entries were reduced to.
+            // Announces size zero first, because the table was emptied.
             put_integer(out, 0x20, 5, 0);
             put_integer(out, 0x20, 5, self.bytes_max);
         }
@@ -86,7 +86,7 @@ impl Encoder {
     }
 }
 
-/// A field without an entry of its own.
+/// Appends a literal field without indexing.
 fn put_literal(out: &mut BytesMut, name: &str, value: &[u8]) {
     match static_index(name, value) {
         Some((index, true)) => put_integer(out, 0x80, 7, index),
@@ -137,7 +137,7 @@ mod tests {
         fields.iter().map(|(name, text)| (HeaderName::from_static(name), value(text))).collect()
     }
 
-    /// What a decoder makes of the blocks; statuses come out as malformed, since requests have none.
+    /// Decodes blocks with the request decoder, which reports `:status` as malformed.
     fn decoded(decoder: &mut Decoder, block: &[u8]) -> HeaderMap {
         let mut headers = HeaderMap::new();
         let take = |field: &Field, _| {

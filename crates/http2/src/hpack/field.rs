@@ -140,7 +140,7 @@ const STATIC: [(&str, &str); 61] = [
 pub(super) struct Entry {
     pub field: Field,
     pub name_length: usize,
-    /// Of name and value.
+    /// The combined length of name and value.
     pub length: usize,
 }
 

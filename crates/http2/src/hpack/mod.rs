@@ -13,7 +13,7 @@ pub(crate) use repeated::RepeatedBlocks;
 
 /// The size of a dynamic table unless the other side sets another one, and the largest that this side keeps.
 pub(crate) const TABLE_BYTES: usize = 4096;
-/// What an entry counts beside its name and value.
+/// The overhead of an entry in the size of the table.
 const ENTRY_OVERHEAD_BYTES: usize = 32;
 
 /// A header block that violates the format. The tables of both sides may differ from then on.

@@ -1,14 +1,14 @@
 //! Clients send the same header block for most calls of a method. The decoded form of recent ones is kept.
 
-/// Blocks that are remembered.
+/// The number of cached blocks.
 const BLOCKS_MAX: usize = 4;
-/// Longer blocks are not remembered.
+/// Longer blocks are not cached.
 const BLOCK_BYTES_MAX: usize = 256;
 
 /// The decoded form `T` of the most recent header blocks.
 pub(crate) struct RepeatedBlocks<T> {
     blocks: Vec<Block<T>>,
-    /// The one to replace next.
+    /// The index of the entry to replace next.
     oldest: usize,
 }
 
@@ -32,7 +32,7 @@ impl<T: Clone> RepeatedBlocks<T> {
         self.blocks.iter().find(known)?.decoded.clone()
     }
 
-    /// Remembers a block that did not change the table.
+    /// Caches a block that did not change the table.
     pub fn put(&mut self, bytes: &[u8], table_version: u64, decoded: &T) {
         if bytes.len() > BLOCK_BYTES_MAX {
             return;

@@ -12,7 +12,7 @@ fn config() -> Config {
     Config { streams_max: Some(10), streams_bytes_max: 16 << 10, header_bytes_max: 4 << 10, ..Config::default() }
 }
 
-/// What a client caused: the heads of its requests, the amount of data and trailers, and the error.
+/// The result of an input: the request heads, the amount of data and trailers, and the error.
 #[derive(Debug, Default, PartialEq)]
 struct Received {
     requests: Vec<String>,
@@ -121,7 +121,7 @@ fn drain(connection: &mut Connection, sent: &mut Vec<u8>) {
     }
 }
 
-/// Header blocks, each with its length in front: so random bytes reach the decompression at once.
+/// The input is a list of length-prefixed header blocks, so that random bytes reach the HPACK decoder.
 pub fn header_blocks(mut bytes: &[u8]) {
     let mut all = Vec::new();
     for stream in (1u32..).step_by(2) {

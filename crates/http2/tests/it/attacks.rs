@@ -108,7 +108,7 @@ fn a_client_that_reads_nothing_costs_no_more_than_the_caller_allows() {
     for stream in (1..2000).step_by(2) {
         server.receive(&get(stream)).expect("a request");
         server.connection.send_head(stream, StatusCode::OK, &HeaderMap::new(), false);
-        // One part each: the caller goes on when it is told.
+        // One part for each stream: the caller sends more only after `Event::Drained`.
         server.connection.send_data(stream, Bytes::from(vec![0; 20_000]));
         assert!(server.connection.output().len() < 256 << 10);
     }

@@ -64,7 +64,7 @@ impl Server {
         self.connection.receive(&mut self.input, self.now)
     }
 
-    /// Takes what was written since.
+    /// Takes the output since the previous call.
     pub fn written(&mut self) -> Vec<(u8, u32, Vec<u8>)> {
         let mut bytes = Vec::new();
         while !self.connection.output().is_empty() {

@@ -1,4 +1,4 @@
-//! Connections with a client that we did not write, and with one that attacks.
+//! Tests of connections with an independent client and with a hostile one.
 
 mod attacks;
 mod frames;

@@ -1,11 +1,11 @@
-//! Rules of RFC 9113 that a client's library does not let us try.
+//! Rules of RFC 9113 that cannot be tested through a client library.
 
 use crate::frames::*;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, StatusCode};
 use http2::{Config, ErrorCode, Event};
 
-/// What becomes of a connection that gets these frames: an error, or the codes of the streams that were reset.
+/// Feeds frames to a connection. Returns its error, or the codes of the streams that were reset.
 fn outcome(bytes: &[u8]) -> Result<Vec<(u32, u32)>, ErrorCode> {
     let mut server = Server::new(Config::default());
     let outcome = server.receive(bytes);

@@ -18,7 +18,7 @@ async fn echo(mut stream: DuplexStream, seed: u64) {
         Config { copies_all: random.random(), window_bytes: random.random_range(65_535..500_000), ..Config::default() };
     let mut connection = Connection::new(config, Instant::now());
     let mut input = BytesMut::new();
-    // What a stream has to send, once it is drained.
+    // The parts that each stream sends after it is drained.
     let mut waiting: HashMap<u32, (Vec<Bytes>, Option<Option<HeaderMap>>)> = HashMap::new();
     loop {
         while let Some(event) = connection.next_event() {
