@@ -137,7 +137,7 @@ fn a_lost_database_is_missed_each_time() {
         ("can't be read: invalid database: no valid meta page", &|disk| cut(disk, 30)),
         ("can't be read: invalid database: the file is cut short", &|disk| cut(disk, 3 * 4096)),
         // as `defrag` of other releases leaves an empty file
-        ("stands at entry 0", &|disk| {
+        ("is at entry 0", &|disk| {
             cut(disk, 0);
             disk.open(Path::new(DB), Open::Write).unwrap().write_all_at(0, &empty_database()).unwrap();
         }),
@@ -192,7 +192,7 @@ fn a_log_that_lies_elsewhere_is_asked_for() {
     member.stop();
     let text = refused(None);
     assert!(text.starts_with(&format!("found {DB} with entries up to ")), "{text}");
-    assert!(text.contains("If the log lies in another directory, name that with --wal-dir"), "{text}");
+    assert!(text.contains("If the log is in another directory, specify it with --wal-dir"), "{text}");
     let whole = disk.fork(1);
     cut(&disk, 0);
     assert!(refused(None).starts_with(&format!("found an empty {DB}, but no write-ahead log in {WAL}.")));
@@ -203,7 +203,7 @@ fn a_log_that_lies_elsewhere_is_asked_for() {
     whole.rename(Path::new("/fast"), Path::new(WAL)).unwrap();
     let options = BootOptions { wal_dir: Some("/fast".into()), ..options(Arc::new(whole), config()) };
     let text = Member::start(options).err().unwrap().to_string();
-    assert!(text.contains(&format!("There is one in {WAL}: leave out --wal-dir")), "{text}");
+    assert!(text.contains(&format!("Found a log in {WAL}: omit --wal-dir")), "{text}");
 }
 
 /// The new cluster is durable as soon as the forced start has finished.

@@ -236,7 +236,7 @@ fn a_log_in_another_place_is_asked_for() {
     with_snapshot(&disk).stop();
     disk.rename(Path::new("/data/member/wal"), Path::new("/fast")).unwrap();
     let told = problems(&disk, "/data");
-    assert!(told.len() == 1 && told[0].text.ends_with("name that with --wal-dir"), "{told:?}");
+    assert!(told.len() == 1 && told[0].text.ends_with("specify it with --wal-dir"), "{told:?}");
     let refusal = migrate(shared, Path::new("/data"), Version::V3_5, false).unwrap_err();
     assert!(matches!(refusal, ToolError::NoLog { .. }), "{refusal}");
 }
@@ -290,7 +290,7 @@ fn a_log_that_lost_its_end_is_refused() {
     member.stop();
     write(&disk, LOG, &before);
     let refusal = Member::start(options()).err().unwrap().to_string();
-    assert!(refusal.ends_with("the log has lost its end"), "{refusal}");
+    assert!(refusal.ends_with("the log is truncated"), "{refusal}");
 }
 
 fn findings(disk: &MemDisk, data_dir: &str) -> Vec<Finding> {

@@ -64,7 +64,7 @@ impl MemDisk {
     /// Cuts the power now (or completes a failure planned by [`MemDisk::cut_after`]) and restarts the machine. The
     /// seed determines which unsynced changes are kept, lost or torn. Existing handles and files fail from here on,
     /// injected faults are cleared, locks are released; the capacity stays the same.
-    #[must_use = "the disk goes on only under the new handle"]
+    #[must_use = "only the returned handle can access the disk"]
     pub fn power_loss(&self) -> MemDisk {
         let mut guard = self.machine();
         let machine = &mut *guard;
@@ -74,7 +74,7 @@ impl MemDisk {
 
     /// Kills all processes that use the disk, like `kill -9`: handles fail and locks are released, but no data are
     /// lost.
-    #[must_use = "the disk goes on only under the new handle"]
+    #[must_use = "only the returned handle can access the disk"]
     pub fn kill(&self) -> MemDisk {
         let mut guard = self.machine();
         guard.tree.close_all();

@@ -52,8 +52,8 @@ pub enum BootError {
     DbUnfit { path: PathBuf, fault: DbFault, log: LogCoverage },
     /// New entries at indexes that the database already contains would be acknowledged but not applied.
     #[error(
-        "the database stands at entry {consistent_index}, but the write-ahead log in {} ends at {last_index}: \
-         the log has lost its end", wal.display()
+        "the database is at entry {consistent_index}, but the write-ahead log in {} ends at {last_index}: \
+         the log is truncated", wal.display()
     )]
     LogBehindDb { wal: PathBuf, consistent_index: u64, last_index: u64 },
     /// Committed entries are missing; other members may count on them.
@@ -89,7 +89,7 @@ fn recovering(log: LogCoverage) -> &'static str {
 
 fn where_else(elsewhere: Option<&Path>) -> String {
     match elsewhere {
-        Some(dir) => format!("There is one in {}: leave out --wal-dir, or move the log", dir.display()),
-        None => "If the log lies in another directory, name that with --wal-dir".to_owned(),
+        Some(dir) => format!("Found a log in {}: omit --wal-dir, or move the log", dir.display()),
+        None => "If the log is in another directory, specify it with --wal-dir".to_owned(),
     }
 }

@@ -49,7 +49,7 @@ fn members_at_commit(conf_state: &ConfState, entries: &[Entry]) -> Result<(BTree
     let mut members: BTreeSet<u64> = conf_state.learners.iter().copied().chain(voters.iter().copied()).collect();
     for entry in entries.iter().filter(|entry| entry.entry_type == EntryType::EntryConfChange as i32) {
         let change = ConfChange::decode(entry.data.clone())
-            .map_err(|error| BootError::Log(format!("entry {} holds no conf change: {error}", entry.index)))?;
+            .map_err(|error| BootError::Log(format!("entry {} is not a valid conf change: {error}", entry.index)))?;
         match ConfChangeType::try_from(change.change_type) {
             Ok(ConfChangeType::ConfChangeAddNode) => {
                 members.insert(change.node_id);

@@ -179,7 +179,7 @@ pub(super) fn join(
     existing.check_versions(options.node.compat)?;
     existing.check_learners(options.node.learners_max)?;
     if existing.cluster_id == 0 || joined.member_id == 0 {
-        let reason = "0 is the id of nobody".to_owned();
+        let reason = "the cluster ID or the member ID is 0".to_owned();
         return Err(BootError::PeerUrlsInvalid { cluster: existing.text(), reason });
     }
     let state_options = options.state_options(dir, joined.member_id);

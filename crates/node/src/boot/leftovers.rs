@@ -24,7 +24,7 @@ impl fmt::Display for DbFault {
             DbFault::Missing => f.write_str("is missing"),
             DbFault::Empty => f.write_str("is empty"),
             DbFault::Damaged { why } => write!(f, "can't be read: {why}"),
-            DbFault::Behind { index } => write!(f, "stands at entry {index}"),
+            DbFault::Behind { index } => write!(f, "is at entry {index}"),
         }
     }
 }
@@ -43,13 +43,13 @@ pub enum LogCoverage {
 impl fmt::Display for LogCoverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            LogCoverage::Everything => f.write_str(
-                "The log holds everything since the first entry: move the file away, and the next start makes it anew",
-            ),
+            LogCoverage::Everything => {
+                f.write_str("The log is complete: move the file away, and the next start rebuilds it")
+            }
             LogCoverage::After(index) => write!(
                 f,
-                "The log only holds what came after entry {index}. Put the file back as it was when the member last ran; or remove the \
-                 member from its cluster and add it again with an empty directory; or make a new cluster of a saved snapshot (etcdutl \
+                "The log contains only the entries after {index}. Put the file back as it was when the member last ran; or remove the \
+                 member from its cluster and add it again with an empty directory; or create a new cluster from a saved snapshot (etcdutl \
                  snapshot restore)"
             ),
             LogCoverage::Nothing => f.write_str("There is no log either. If this member never ran, remove the file"),
@@ -79,7 +79,7 @@ impl Leftover {
     pub(super) fn advice(&self) -> &'static str {
         match self {
             Leftover::Db { .. } => {
-                "if it is lost, make a new cluster of the database (etcdutl snapshot restore --skip-hash-check), or remove the member \
+                "if it is lost, create a new cluster from the database (etcdutl snapshot restore --skip-hash-check), or remove the member \
                  from its cluster and add it again with an empty directory"
             }
             Leftover::EmptyDb { .. } => "if this member never ran, remove the file",

@@ -97,7 +97,7 @@ fn walk_record(
 ) -> Result<(), ToolError> {
     let corrupt = |what: String| mvcc::Error::Corrupt { bucket: Bucket::Key.name(), what };
     let (revision, mark) = key.split_at_checked(REVISION_BYTES).unwrap_or((key, b""));
-    let revision = Revision::from_bytes(revision).ok_or_else(|| corrupt(format!("{key:?} is no revision")))?;
+    let revision = Revision::from_bytes(revision).ok_or_else(|| corrupt(format!("{key:?} is not a valid revision")))?;
     status.revision = revision.main;
     let kv = <KeyValue as prost::Message>::decode(value).map_err(|error| corrupt(error.to_string()))?;
     if mark == b"t" {

@@ -45,7 +45,7 @@ pub enum ToolError {
     #[error("another process holds {}", path.display())]
     Locked { path: PathBuf },
     /// Without the log, it is unknown which release its entries require.
-    #[error("no write-ahead log in {}; if it lies in another directory (--wal-dir), make a link to that", dir.display())]
+    #[error("no write-ahead log in {}; if it is in another directory (--wal-dir), create a symbolic link to it", dir.display())]
     NoLog { dir: PathBuf },
     /// A database of 3.4, or an empty one.
     #[error("missing term information")]

@@ -147,7 +147,7 @@ fn carry_out_all(node: &mut Node, links: &DriverLinks, counters: &mut StatusCoun
     while let Some(action) = node.next_action() {
         match action {
             Action::Stopped { removed } => stopped = Some(removed),
-            Action::Failed(why) => fatal("the member cannot go on", &why),
+            Action::Failed(why) => fatal("the member cannot continue", &why),
             // Sent together with the next entries, if there are any, so that the applier wakes once for both.
             Action::Durable { commit } => durable = Some(commit),
             // A receiver is gone only when its thread has failed, which stops the process.

@@ -64,20 +64,20 @@ pub(super) fn check(
 /// The scheduled and the finished compaction; 0 = none.
 fn compactions(tx: &bolt::ReadTx, findings: &mut Findings) -> Result<(i64, i64), ToolError> {
     let Some(meta) = tx.bucket(Bucket::Meta.name().as_bytes())? else {
-        findings.add(Severity::Problem, META, "there is no bucket meta");
+        findings.add(Severity::Problem, META, "bucket meta is missing");
         return Ok((0, 0));
     };
     let mut marks = [0; 2];
     for (mark, key) in marks.iter_mut().zip([MetaKey::ScheduledCompact, MetaKey::FinishedCompact]) {
         match meta.get(key.bytes())?.map(|value| Revision::from_bytes(&value)) {
             Some(Some(revision)) => *mark = revision.main,
-            Some(None) => findings.add(Severity::Problem, META, format!("{} is no revision", key.name())),
+            Some(None) => findings.add(Severity::Problem, META, format!("{} is not a valid revision", key.name())),
             None => {}
         }
     }
     let [scheduled, finished] = marks;
     if finished > scheduled {
-        let text = format!("the compaction at {finished} is finished, the newest wanted is at {scheduled}");
+        let text = format!("the finished compaction at {finished} is after the scheduled one at {scheduled}");
         findings.add(Severity::Problem, META, text);
     }
     Ok((scheduled, finished))
@@ -91,7 +91,7 @@ fn walk(
 ) -> Result<RecordHistory, ToolError> {
     let mut history = RecordHistory::new(compacted);
     let Some(bucket) = tx.bucket(Bucket::Key.name().as_bytes())? else {
-        findings.add(Severity::Problem, KEYS, "there is no bucket key");
+        findings.add(Severity::Problem, KEYS, "bucket key is missing");
         return Ok(history);
     };
     let mut cursor = bucket.cursor();
@@ -127,7 +127,7 @@ fn other_buckets(tx: &bolt::ReadTx, history: &RecordHistory, findings: &mut Find
     }
     let lost = history.leases().filter(|lease| !leases.contains(lease)).count();
     if lost > 0 {
-        findings.add(Severity::Note, KEYS, format!("{lost} keys name a lease that is not there"));
+        findings.add(Severity::Note, KEYS, format!("{lost} keys refer to a lease that does not exist"));
     }
     if let Some(bucket) = tx.bucket(Bucket::Members.name().as_bytes())? {
         let mut cursor = bucket.cursor();
@@ -160,7 +160,7 @@ fn compare_index(
     let image = store.image();
     let indexed = image.count(b"\0", b"\0");
     if u64::try_from(indexed) != Ok(history.alive()) {
-        let text = format!("the index has {indexed} keys, the records {}", history.alive());
+        let text = format!("the index has {indexed} keys, but the records have {}", history.alive());
         findings.add(Severity::Problem, KEYS, text);
     }
     if findings.problems_of(KEYS) == 0 {

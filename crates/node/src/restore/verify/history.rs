@@ -63,14 +63,14 @@ impl RecordHistory {
         let (revision, mark) = key.split_at_checked(REVISION_BYTES).unwrap_or((key, b""));
         let revision = Revision::from_bytes(revision).filter(|_| mark.is_empty() || mark == b"t");
         let Some(at) = revision else {
-            return self.problem(self.last, &format!("the next has no revision for its key: {key:02x?}"));
+            return self.problem(self.last, &format!("the key of the next record is not a valid revision: {key:02x?}"));
         };
         if self.records > 1 && at <= self.last {
-            self.problem(at, "it stands twice");
+            self.problem(at, "duplicate revision");
         }
         self.last = at;
         match KeyValue::decode(value) {
-            Err(error) => self.problem(at, &format!("no key and value: {error}")),
+            Err(error) => self.problem(at, &format!("invalid key-value pair: {error}")),
             Ok(kv) if mark.is_empty() => self.put(at, kv),
             Ok(kv) => self.tombstone(at, kv.key),
         }
@@ -82,7 +82,7 @@ impl RecordHistory {
             return;
         }
         if kv.mod_revision != at.main {
-            self.problem(at, &format!("it says that it is of revision {}", kv.mod_revision));
+            self.problem(at, &format!("its mod revision is {}", kv.mod_revision));
         }
         let before = self.keys.get(&kv.key).copied();
         if let Some(text) = self.check_next_record(at, &kv, before) {
@@ -99,20 +99,24 @@ impl RecordHistory {
         match before {
             Some(newest) if !newest.tombstone => {
                 if self.should_be_compacted(newest.revision, at.main) {
-                    return Some(format!("the one of revision {} before it should be compacted", newest.revision));
+                    return Some(format!(
+                        "the previous record at revision {} should have been compacted",
+                        newest.revision
+                    ));
                 }
                 let fits = created == newest.created && version == newest.version + 1;
                 (!fits)
                     .then(|| format!("version {version} of {created} follows {} of {}", newest.version, newest.created))
             }
             Some(_) => (version != 1 || created != at.main)
-                .then(|| format!("version {version} of {created} is the first after a deletion")),
+                .then(|| format!("version {version} with create revision {created} directly follows a deletion")),
             // A compaction keeps the newest record of each existing key, so only records up to its revision may
             // lack a predecessor.
             None => {
                 let is_first = version == 1 && created == at.main;
                 let is_left_over = version > 1 && created < at.main && at.main <= self.compacted.0;
-                (!is_first && !is_left_over).then(|| format!("version {version} of {created} is no beginning"))
+                (!is_first && !is_left_over)
+                    .then(|| format!("version {version} with create revision {created} has no predecessor"))
             }
         }
     }
@@ -127,7 +131,7 @@ impl RecordHistory {
         let before = self.keys.get(&key).copied();
         let is_known = before.is_some_and(|newest| !newest.tombstone);
         if !is_known && at.main > self.compacted.0 {
-            self.problem(at, "it deletes a key that is not there");
+            self.problem(at, "it deletes a key that does not exist");
         }
         let tombstone = NewestRecord { revision: at.main, created: 0, version: 0, lease: 0, tombstone: true };
         self.keys.insert(Bytes::copy_from_slice(&key), tombstone);

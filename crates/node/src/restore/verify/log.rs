@@ -27,7 +27,7 @@ pub(super) struct Log {
 pub(super) fn check(disk: &Arc<dyn Disk>, dir: &MemberDir, findings: &mut Findings) -> Result<Option<Log>, ToolError> {
     if !wal::exists(disk.as_ref(), dir.wal()).unwrap_or(false) {
         let text = format!(
-            "there is none in {}; if it lies in another directory, name that with --wal-dir",
+            "no write-ahead log in {}; if it is in another directory, specify it with --wal-dir",
             dir.wal().display()
         );
         findings.add(Severity::Problem, LOG, text);
@@ -61,7 +61,7 @@ pub(super) fn check(disk: &Arc<dyn Disk>, dir: &MemberDir, findings: &mut Findin
     }
     let newest = files.newest_readable(&records)?;
     if newest.is_none() && records.iter().any(|record| record.index > 0) {
-        findings.add(Severity::Note, SNAPSHOTS, "none of the files belongs to a snapshot that the log knows");
+        findings.add(Severity::Note, SNAPSHOTS, "no file matches a snapshot record in the log");
     }
     let base = newest.or_else(|| records.iter().max_by_key(|record| record.index).cloned()).unwrap_or_default();
     Ok(match wal::read_all(disk.as_ref(), dir.wal(), &base) {
@@ -82,7 +82,8 @@ fn describe(contents: &Contents, base: u64, findings: &mut Findings) {
         findings.add(Severity::Problem, LOG, format!("it has no record of the snapshot at {base}"));
     }
     if let Some((file, offset)) = &contents.torn_at {
-        let text = format!("a half-written record at offset {offset} of {}; a start cuts it off", file.display());
+        let text =
+            format!("an incomplete record at offset {offset} of {}; the next start truncates it", file.display());
         findings.add(Severity::Note, LOG, text);
     }
     let (first, last) = (contents.entries.first(), contents.entries.last());
@@ -108,22 +109,24 @@ pub(super) fn compare(log: &Log, applied_entry: &EntryId, findings: &mut Finding
     let (index, term) = (applied_entry.index, applied_entry.term);
     let last = log.entries.last().map_or(log.base, |entry| entry.index);
     if index < log.base && !log.has_received_db {
-        let text = format!("the database stands at entry {index}, before the newest snapshot at {}", log.base);
+        let text = format!("the database is at entry {index}, before the newest snapshot at {}", log.base);
         return findings.add(Severity::Problem, META, text);
     }
     if index > last {
-        let text = format!("the database stands at entry {index}, but the log ends at {last}");
+        let text = format!("the database is at entry {index}, but the log ends at {last}");
         return findings.add(Severity::Problem, META, text);
     }
     let found = log.entries.iter().find(|entry| entry.index == index);
     if let Some(entry) = found.filter(|entry| term != 0 && entry.term != term) {
-        let text =
-            format!("the database stands at entry {index} of term {term}, which in the log has term {}", entry.term);
+        let text = format!(
+            "the database is at entry {index} of term {term}, but that entry in the log has term {}",
+            entry.term
+        );
         return findings.add(Severity::Problem, META, text);
     }
     if index > log.commit {
-        let text = format!("the database stands at entry {index}, the log knows of commits up to {} only", log.commit);
+        let text = format!("the database is at entry {index}, but the commit index of the log is only {}", log.commit);
         findings.add(Severity::Note, META, text);
     }
-    findings.add(Severity::Good, META, format!("the database stands at entry {index} of the log"));
+    findings.add(Severity::Good, META, format!("the database is at entry {index} of the log"));
 }
