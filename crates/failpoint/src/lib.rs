@@ -3,6 +3,9 @@
 //!
 //! The feature `enabled` is off by default. Without it, the macros only check at compile time that the name exists, and
 //! generate no code.
+//!
+//! The `fail` crate has its own syntax and variable and no HTTP endpoint, so tests written for gofail cannot control
+//! it.
 
 #[cfg(test)]
 mod consistency;

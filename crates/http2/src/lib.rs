@@ -11,6 +11,9 @@
 //! - Unsent responses are the caller's choice: it learns with [`Event::Drained`] when a stream needs more data.
 //! - Replies to control frames that the client does not read end the connection, as do floods of frames that cost more
 //!   to handle than to send (see `connection::budget`).
+//!
+//! The `h2` crate has no equivalent of gRPC's limit on client pings (`--grpc-keepalive-min-time`), and rejects an
+//! `:authority` that is not valid in a URI, which some etcd clients send.
 
 mod connection;
 mod error;

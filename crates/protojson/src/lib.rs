@@ -2,6 +2,9 @@
 //! Protobuf messages.
 //!
 //! The conversion uses a table that `cargo xtask codegen` generates from the `.proto` files. This crate does no I/O.
+//!
+//! `pbjson` converts only to and from decoded Rust structs and knows no HTTP routes, whereas the gateway passes encoded
+//! messages to the gRPC services and must escape strings as Go does.
 
 mod from_json;
 mod generated;

@@ -1,4 +1,7 @@
 //! A minimal DER reader that splits structures into elements.
+//!
+//! `x509-parser` does not read private keys, and returns algorithm identifiers parsed, whereas rustls compares their
+//! encoded bytes.
 
 /// The tag and content of the first element, and the remaining bytes. `None` if it is incomplete.
 pub(crate) fn element(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {

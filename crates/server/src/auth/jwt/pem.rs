@@ -1,4 +1,6 @@
 //! PEM files: base64 between `-----BEGIN X-----` and `-----END X-----`, among other text.
+//!
+//! Like Go's `encoding/pem`, this skips a malformed block, for which the `pem` crate rejects the whole file.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
