@@ -71,6 +71,9 @@ impl State {
         } else {
             self.run(entry, decoded, response_mode)?
         };
+        // otherwise a restart would apply the entry a second time
+        let consistent = self.store.applied().index;
+        assert!(consistent >= entry.index, "the consistent index is {consistent} after entry {}", entry.index);
         self.applied = EntryId { term: entry.term, index: entry.index };
         // drops hashes that were not used because their entry was refused
         while self.tables.hashes.first_key_value().is_some_and(|(index, _)| *index <= entry.index) {
@@ -108,6 +111,7 @@ impl State {
         response_mode: ResponseMode,
     ) -> Result<(EntryResult, Vec<Effect>)> {
         let backend_bytes = self.store.image().size();
+        let before = self.store.image().revision();
         let mut txn = self.store.begin(EntryId { term: entry.term, index: entry.index });
         let mut run = ApplyContext {
             txn: &mut txn,
@@ -128,7 +132,12 @@ impl State {
             command => run.request(decoded.caller, command)?,
         };
         let effects = run.effects;
-        txn.commit();
+        let after = txn.commit();
+        assert!(
+            matches!(after.wrapping_sub(before), 0 | 1),
+            "entry {} moved the revision from {before} to {after}",
+            entry.index
+        );
         Ok((result, effects))
     }
 

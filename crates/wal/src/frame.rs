@@ -192,6 +192,7 @@ impl Encoder {
         let record = self.buffer.len() - start - WORD_BYTES;
         self.buffer[start..start + WORD_BYTES].copy_from_slice(&length_word(record).to_le_bytes());
         let padded = self.buffer.len() + padding(record as u64) as usize;
+        assert!(padded.is_multiple_of(WORD_BYTES), "the frame at {start} ends at the unaligned offset {padded}");
         self.buffer.resize(padded, 0);
     }
 }

@@ -64,7 +64,9 @@ impl ApplyContext<'_, '_> {
             prev_kv = present.filter(|_| r.prev_kv);
         }
         self.txn.put(&r.key, &value, lease);
-        self.tables.leases.attach(&r.key, lease);
+        let attached = self.tables.leases.attach(&r.key, lease);
+        // with `ignore_lease` the id comes from the stored record, whose lease may be missing
+        assert!(attached || r.ignore_lease, "entry {} put a key with the unknown lease {lease}", self.index);
         Ok(pb::PutResponse { header: header(self.txn.revision()), prev_kv })
     }
 

@@ -74,7 +74,9 @@ impl LeaseTable {
     pub(crate) fn remove(&mut self, id: i64) -> Option<Lease> {
         let lease = self.leases.by_id.remove(&id)?;
         for key in &lease.keys {
-            self.lease_by_key.remove(key);
+            // the caller deletes these keys
+            let owner = self.lease_by_key.remove(key);
+            assert!(owner == Some(id), "lease {id} lists a key that is attached to {owner:?}");
         }
         Some(lease)
     }

@@ -77,6 +77,7 @@ impl Wal {
             stopped: false,
         };
         wal.write_first_records(initial)?;
+        assert!(wal.unsynced_bytes == 0, "a new log would get its name with {} unsynced bytes", wal.unsynced_bytes);
         wal.disk.sync_dir(&tmp).context("sync", &tmp)?;
         wal.disk.rename(&tmp, dir).context("rename", &tmp)?;
         wal.disk.sync_dir(&parent(dir)).context("sync the parent of", dir)?;

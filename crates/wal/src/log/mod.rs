@@ -17,7 +17,7 @@ use proto::walpb;
 
 use crate::durable::make_durable;
 use crate::error::Context;
-use crate::frame::Encoder;
+use crate::frame::{Encoder, WORD_BYTES};
 use crate::names::{self, SegmentName};
 use crate::open::{Collector, lock_file, segments_from};
 use crate::reader::{Reader, Segment};
@@ -187,6 +187,11 @@ impl Wal {
 
     fn write_buffer(&mut self) -> Result<(), WalError> {
         if !self.encoder.bytes().is_empty() {
+            let (offset, buffered, unsynced) = (self.offset, self.encoder.bytes().len() as u64, self.unsynced_bytes);
+            // an unaligned length word could span two sectors and be torn
+            assert!(offset.is_multiple_of(WORD_BYTES as u64), "a write starts at the unaligned offset {offset}");
+            // `sync` skips the `fdatasync` if no bytes are counted
+            assert!(buffered <= unsynced, "{buffered} bytes are buffered, but only {unsynced} count as unsynced");
             let tail = self.tail()?;
             tail.file.write_all_at(self.offset, self.encoder.bytes()).context("write", &tail.path)?;
             self.offset += self.encoder.bytes().len() as u64;
@@ -226,6 +231,8 @@ impl Wal {
 
         self.preallocate_next()?;
         let (tmp, file) = self.preallocated.take().ok_or(WalError::Stopped)?;
+        let buffered = self.encoder.bytes().len();
+        assert!(buffered == 0, "{buffered} bytes would precede the checksum record of segment {}", name.sequence);
         self.encoder.crc();
         self.encoder.metadata(&self.metadata);
         if self.hard_state != HardState::default() {
