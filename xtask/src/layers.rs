@@ -128,11 +128,10 @@ fn check_modules(source: &Path, folder: &Path, wrong: &mut Vec<String>) -> Resul
     Ok(files)
 }
 
-/// The lines of a file, up to its tests, that use a module after its own.
+/// The lines of a file, outside of its tests, that use a module after its own.
 fn uses_of_later_modules(module: &str, text: &str) -> Vec<(usize, String)> {
     let index = position(MODULES, module);
-    let lines = text.lines().take_while(|line| *line != "#[cfg(test)]" && *line != "mod tests {").enumerate();
-    let code = lines.filter(|(_, line)| !line.trim_start().starts_with("//"));
+    let code = lines_outside_tests(text).filter(|(_, line)| !line.trim_start().starts_with("//"));
     code.flat_map(|(number, line)| line.split("crate::").skip(1).map(move |rest| (number + 1, rest)))
         .map(|(number, rest)| {
             (number, rest.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default())
@@ -140,6 +139,18 @@ fn uses_of_later_modules(module: &str, text: &str) -> Vec<(usize, String)> {
         .filter(|(_, other)| MODULES.contains(other) && position(MODULES, other) > index)
         .map(|(number, other)| (number, other.to_owned()))
         .collect()
+}
+
+/// The lines of a file with their indexes, without top-level items marked `#[cfg(test)]`. Relies on rustfmt's layout: an
+/// item ends at the first unindented line that ends with `;` or `}`.
+fn lines_outside_tests(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    let mut in_test_item = false;
+    text.lines().enumerate().filter(move |(_, line)| {
+        let is_test = in_test_item || *line == "#[cfg(test)]";
+        let ends_item = !line.starts_with([' ', '/']) && line.ends_with([';', '}']);
+        in_test_item = is_test && !ends_item;
+        !is_test
+    })
 }
 
 /// The names of all packages that a crate needs without its tests.
@@ -180,5 +191,12 @@ mod tests {
         let found = uses_of_later_modules("member", text);
         assert_eq!(found, [(3, "grpc".to_owned()), (3, "serve".to_owned())]);
         assert!(uses_of_later_modules("packages", text).is_empty());
+    }
+
+    #[test]
+    fn checks_the_code_after_a_test_item() {
+        let text = "#[cfg(test)]\nmod tests;\nuse crate::grpc::a;\n\
+                    #[cfg(test)]\nimpl A {\n    fn f() {}\n    fn g() { crate::proxy::b() }\n}\nuse crate::http::c;\n";
+        assert_eq!(uses_of_later_modules("member", text), [(3, "grpc".to_owned()), (9, "http".to_owned())]);
     }
 }
