@@ -5,7 +5,7 @@ use crate::exit::Exit;
 
 /// The type of a flag's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum FlagType {
     Bool,
     Text,
     Int,
@@ -22,7 +22,7 @@ pub enum Kind {
 pub struct Flag {
     pub name: &'static str,
     pub short: Option<char>,
-    pub kind: Kind,
+    pub kind: FlagType,
     /// The default in the form of the command line; empty for none.
     pub default: &'static str,
     pub help: &'static str,
@@ -32,20 +32,20 @@ pub struct Flag {
 }
 
 impl Flag {
-    pub const fn new(name: &'static str, kind: Kind, default: &'static str, help: &'static str) -> Flag {
+    pub const fn new(name: &'static str, kind: FlagType, default: &'static str, help: &'static str) -> Flag {
         Flag { name, short: None, kind, default, help, required: false, hidden: false }
     }
 
     pub const fn bool(name: &'static str, help: &'static str) -> Flag {
-        Flag::new(name, Kind::Bool, "false", help)
+        Flag::new(name, FlagType::Bool, "false", help)
     }
 
     pub const fn text(name: &'static str, default: &'static str, help: &'static str) -> Flag {
-        Flag::new(name, Kind::Text, default, help)
+        Flag::new(name, FlagType::Text, default, help)
     }
 
     pub const fn int(name: &'static str, default: &'static str, help: &'static str) -> Flag {
-        Flag::new(name, Kind::Int, default, help)
+        Flag::new(name, FlagType::Int, default, help)
     }
 
     pub const fn short(self, short: char) -> Flag {

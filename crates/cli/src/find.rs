@@ -1,6 +1,6 @@
 //! Finds the command that the arguments name. Unique prefixes of names are accepted.
 
-use crate::command::{Command, Flag, Kind};
+use crate::command::{Command, Flag, FlagType};
 use crate::suggest::suggestions;
 use gotext::quote;
 
@@ -72,7 +72,7 @@ fn positional_indices(path: &[&'static Command], args: &[Vec<u8>]) -> Vec<usize>
 }
 
 fn is_bool_flag(path: &[&'static Command], found: impl Fn(&Flag) -> bool) -> bool {
-    all_flags(path).any(|flag| flag.kind == Kind::Bool && found(flag))
+    all_flags(path).any(|flag| flag.kind == FlagType::Bool && found(flag))
 }
 
 /// The flags that a command accepts: its own and the persistent flags along the path.

@@ -1,6 +1,6 @@
 //! Help and usage of commands in the layout of cobra.
 
-use crate::command::{Command, Flag, HELP_FLAG, Kind, Program};
+use crate::command::{Command, Flag, FlagType, HELP_FLAG, Program};
 use gotext::quote;
 
 /// Joins the names of the commands, such as `etcdctl lease grant`.
@@ -85,12 +85,12 @@ fn flag_lines(mut flags: Vec<&Flag>) -> String {
 fn head(flag: &Flag) -> String {
     let short = flag.short.map_or("    ".to_owned(), |short| format!("-{short}, "));
     let kind = match flag.kind {
-        Kind::Bool => "",
-        Kind::Text => " string",
-        Kind::Int => " int",
-        Kind::Uint => " uint",
-        Kind::Duration => " duration",
-        Kind::List | Kind::Repeated => " strings",
+        FlagType::Bool => "",
+        FlagType::Text => " string",
+        FlagType::Int => " int",
+        FlagType::Uint => " uint",
+        FlagType::Duration => " duration",
+        FlagType::List | FlagType::Repeated => " strings",
     };
     format!("  {short}--{}{kind}", flag.name)
 }
@@ -98,8 +98,8 @@ fn head(flag: &Flag) -> String {
 fn default_text(flag: &Flag) -> String {
     match (flag.kind, flag.default) {
         (_, "" | "0" | "0s" | "false") => String::new(),
-        (Kind::Text, default) => format!(" (default {})", quote(default)),
-        (Kind::List, default) => format!(" (default [{default}])"),
+        (FlagType::Text, default) => format!(" (default {})", quote(default)),
+        (FlagType::List, default) => format!(" (default [{default}])"),
         (_, default) => format!(" (default {default})"),
     }
 }

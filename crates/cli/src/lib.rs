@@ -16,7 +16,7 @@ mod parse;
 pub mod signals;
 mod suggest;
 
-pub use command::{Command, CompletionHandler, Flag, HELP_FLAG, Kind, PositionalArgs, Program, Run};
+pub use command::{Command, CompletionHandler, Flag, FlagType, HELP_FLAG, PositionalArgs, Program, Run};
 pub use find::{all_flags, find_command};
 pub use help::{flag_list, usage};
 pub use number::{parse_bool, parse_int, parse_uint};

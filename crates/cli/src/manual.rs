@@ -3,7 +3,7 @@
 use roff::{Roff, bold, italic, roman};
 
 use crate::help::path_text;
-use crate::{Command, Flag, Kind, Program};
+use crate::{Command, Flag, FlagType, Program};
 
 /// The complete page.
 pub fn page(program: &'static Program) -> String {
@@ -91,11 +91,11 @@ fn flags(page: &mut Roff, flags: &'static [Flag]) {
             head.extend([roman(", "), bold(format!("-{short}"))]);
         }
         let value = match flag.kind {
-            Kind::Bool => "",
-            Kind::Text | Kind::Repeated => " text",
-            Kind::Int | Kind::Uint => " number",
-            Kind::Duration => " duration",
-            Kind::List => " word,...",
+            FlagType::Bool => "",
+            FlagType::Text | FlagType::Repeated => " text",
+            FlagType::Int | FlagType::Uint => " number",
+            FlagType::Duration => " duration",
+            FlagType::List => " word,...",
         };
         head.push(italic(value));
         let default = match flag.default {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::command::{Command, Flag, HELP_FLAG, Kind, PositionalArgs};
+use crate::command::{Command, Flag, FlagType, HELP_FLAG, PositionalArgs};
 use crate::find::all_flags;
 use crate::help::path_text;
 use crate::number::{parse_bool, parse_int, parse_uint};
@@ -131,17 +131,17 @@ impl Values {
     }
 }
 
-fn parse_value(kind: Kind, text: &str) -> Result<Value, String> {
+fn parse_value(kind: FlagType, text: &str) -> Result<Value, String> {
     Ok(match kind {
-        Kind::Bool => Value::Bool(parse_bool(text)?),
-        Kind::Text => Value::Text(text.to_owned()),
-        Kind::Int => Value::Int(parse_int(text, 0)?),
-        Kind::Uint => Value::Uint(parse_uint(text, 0)?),
-        Kind::Duration => Value::Duration(parse_duration(text)?),
-        Kind::List if text.is_empty() => Value::List(Vec::new()),
-        Kind::List => Value::List(text.split(',').map(str::to_owned).collect()),
-        Kind::Repeated if text.is_empty() => Value::List(Vec::new()),
-        Kind::Repeated => Value::List(vec![text.to_owned()]),
+        FlagType::Bool => Value::Bool(parse_bool(text)?),
+        FlagType::Text => Value::Text(text.to_owned()),
+        FlagType::Int => Value::Int(parse_int(text, 0)?),
+        FlagType::Uint => Value::Uint(parse_uint(text, 0)?),
+        FlagType::Duration => Value::Duration(parse_duration(text)?),
+        FlagType::List if text.is_empty() => Value::List(Vec::new()),
+        FlagType::List => Value::List(text.split(',').map(str::to_owned).collect()),
+        FlagType::Repeated if text.is_empty() => Value::List(Vec::new()),
+        FlagType::Repeated => Value::List(vec![text.to_owned()]),
     })
 }
 
@@ -223,7 +223,7 @@ fn parse_long(
     let flag = flags.iter().find(|flag| flag.name == name).ok_or_else(|| format!("unknown flag: --{name}"))?;
     let value = match value {
         Some(value) => value,
-        None if flag.kind == Kind::Bool => "true".to_owned(),
+        None if flag.kind == FlagType::Bool => "true".to_owned(),
         None => next().ok_or_else(|| format!("flag needs an argument: {arg}"))?,
     };
     values.set_given(flag, &value)
@@ -244,7 +244,7 @@ fn parse_short(
         let rest = &letters[letter.len_utf8()..];
         let value = match rest.strip_prefix('=') {
             Some(value) if !value.is_empty() => value.to_owned(),
-            _ if flag.kind == Kind::Bool => {
+            _ if flag.kind == FlagType::Bool => {
                 values.set_given(flag, "true")?;
                 letters = rest;
                 continue;

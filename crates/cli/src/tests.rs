@@ -1,6 +1,6 @@
 //! Tests of the parser and the help with a small program. The expected texts are those of cobra and pflag.
 
-use crate::command::{Command, Flag, Kind, Program};
+use crate::command::{Command, Flag, FlagType, Program};
 use crate::parse::{ParseError, parse};
 use crate::{find, help, suggestions};
 
@@ -8,8 +8,8 @@ static ROOT: Command = Command {
     name: "tool",
     persistent_flags: &[
         Flag::text("write-out", "simple", "output format").short('w'),
-        Flag::new("endpoints", Kind::List, "a:1", "where"),
-        Flag::new("timeout", Kind::Duration, "5s", "how long"),
+        Flag::new("endpoints", FlagType::List, "a:1", "where"),
+        Flag::new("timeout", FlagType::Duration, "5s", "how long"),
     ],
     subcommands: &[
         Command {

@@ -12,7 +12,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 
 /// The state of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum State {
+enum StreamState {
     Waiting,
     Open,
     /// Closed before the preface, for this reason.
@@ -20,14 +20,14 @@ enum State {
 }
 
 /// Wraps the stream of a connection and reports its state.
-pub(crate) struct StreamMonitor(watch::Sender<State>);
+pub(crate) struct StreamMonitor(watch::Sender<StreamState>);
 
 /// Receives the state of a connection.
-pub(crate) struct ConnectionStatus(watch::Receiver<State>);
+pub(crate) struct ConnectionStatus(watch::Receiver<StreamState>);
 
 impl StreamMonitor {
     pub fn new() -> (StreamMonitor, ConnectionStatus) {
-        let (sender, receiver) = watch::channel(State::Waiting);
+        let (sender, receiver) = watch::channel(StreamState::Waiting);
         (StreamMonitor(sender), ConnectionStatus(receiver))
     }
 
@@ -40,8 +40,8 @@ impl StreamMonitor {
 impl ConnectionStatus {
     /// Waits for the first byte of the server. The error says why there is none.
     pub async fn wait_for_preface(&mut self) -> Result<(), String> {
-        match self.0.wait_for(|state| *state != State::Waiting).await.as_deref() {
-            Ok(State::Closed(why)) => Err(why.clone()),
+        match self.0.wait_for(|state| *state != StreamState::Waiting).await.as_deref() {
+            Ok(StreamState::Closed(why)) => Err(why.clone()),
             Ok(_) => Ok(()),
             Err(_dropped) => Err("EOF".to_owned()),
         }
@@ -56,7 +56,7 @@ impl ConnectionStatus {
 /// Reports the first byte through `state`, and the end of the connection by dropping it.
 struct MonitoredStream {
     stream: Box<dyn Stream>,
-    state: watch::Sender<State>,
+    state: watch::Sender<StreamState>,
     awaits_preface: bool,
 }
 
@@ -69,9 +69,9 @@ impl AsyncRead for MonitoredStream {
         {
             self.awaits_preface = false;
             self.state.send_replace(match ended {
-                Ok(()) if buf.filled().len() > before => State::Open,
-                Ok(()) => State::Closed("EOF".to_owned()),
-                Err(error) => State::Closed(tls::error_text(error)),
+                Ok(()) if buf.filled().len() > before => StreamState::Open,
+                Ok(()) => StreamState::Closed("EOF".to_owned()),
+                Err(error) => StreamState::Closed(tls::error_text(error)),
             });
         }
         read

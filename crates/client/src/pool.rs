@@ -47,7 +47,7 @@ struct EndpointState {
 }
 
 /// The state shared by the pool and its background tasks.
-struct Shared {
+struct PoolState {
     endpoints: Vec<EndpointState>,
     /// Wakes calls that wait for a connection.
     changed: Notify,
@@ -63,7 +63,7 @@ pub struct Connection {
 }
 
 pub(crate) struct Pool {
-    shared: Arc<Shared>,
+    shared: Arc<PoolState>,
     dialers: Vec<Dialer>,
     cursor: AtomicUsize,
     tasks: Mutex<Vec<AbortHandle>>,
@@ -81,7 +81,7 @@ impl Pool {
             state: Mutex::new(ConnectionState::Connecting),
             broken: Notify::new(),
         });
-        let shared = Arc::new(Shared { endpoints: endpoints.collect(), changed: Notify::new() });
+        let shared = Arc::new(PoolState { endpoints: endpoints.collect(), changed: Notify::new() });
         Ok(Pool { shared, dialers, cursor: AtomicUsize::new(0), tasks: Mutex::default() })
     }
 
@@ -160,7 +160,7 @@ impl Drop for Pool {
     }
 }
 
-async fn keep_connected(shared: Arc<Shared>, index: usize, dialer: Dialer) {
+async fn keep_connected(shared: Arc<PoolState>, index: usize, dialer: Dialer) {
     let endpoint = &shared.endpoints[index];
     let (mut backoff, mut generation) = (BACKOFF_MIN, 0);
     loop {

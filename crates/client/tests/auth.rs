@@ -52,7 +52,7 @@ fn a_user_logs_in_before_the_first_call_and_once_for_many() {
 }
 
 #[test]
-fn nobody_is_not_logged_in() {
+fn a_client_without_a_user_does_not_authenticate() {
     run(async {
         let fake = Fake::start(guarded(Script::default())).await;
         let client = Client::new(config(&[fake.address])).unwrap();

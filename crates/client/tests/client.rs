@@ -183,7 +183,7 @@ fn a_write_waits_for_a_server_that_comes_up() {
 }
 
 #[test]
-fn the_deadline_ends_a_call_that_finds_nobody() {
+fn a_call_without_a_reachable_endpoint_ends_at_its_deadline() {
     run(async {
         let client = Client::new(config(&[dead().await])).unwrap();
         let begun = Instant::now();

@@ -23,7 +23,7 @@ const PART_BYTES: usize = 256;
 
 pub(crate) struct Call<S: Service> {
     pub stream: u32,
-    stage: Stage<S>,
+    stage: CallStage<S>,
     deadline: Option<Instant>,
     /// Ends a call whose client does not read. Created only when a response has to wait.
     timeout: Option<Pin<Box<Sleep>>>,
@@ -32,7 +32,7 @@ pub(crate) struct Call<S: Service> {
     pub request: Option<Arc<BodyChannel>>,
 }
 
-enum Stage<S: Service> {
+enum CallStage<S: Service> {
     Responding(S::Response),
     Sending(Sending<S::Body>),
     /// All of the response was produced, and the client has not read enough of it yet.
@@ -54,15 +54,15 @@ struct Sending<B> {
 impl<S: Service> Call<S> {
     pub fn new(stream: u32, parts: CallParts<S>, request: Option<Arc<BodyChannel>>) -> Call<S> {
         let CallParts { response, deadline, guard } = parts;
-        Call { stream, stage: Stage::Responding(response), deadline, timeout: None, _guard: guard, request }
+        Call { stream, stage: CallStage::Responding(response), deadline, timeout: None, _guard: guard, request }
     }
 
     /// The client has read everything so far.
     pub fn drained(&mut self) {
         match &mut self.stage {
-            Stage::Sending(sending) => sending.ahead_bytes = 0,
-            Stage::Unread => self.stage = Stage::Ended,
-            Stage::Responding(_) | Stage::Ended => {}
+            CallStage::Sending(sending) => sending.ahead_bytes = 0,
+            CallStage::Unread => self.stage = CallStage::Ended,
+            CallStage::Responding(_) | CallStage::Ended => {}
         }
         self.timeout = None;
     }
@@ -74,7 +74,7 @@ impl<S: Service> Call<S> {
         peer: &Arc<ConnectionState>,
         context: &mut Context<'_>,
     ) -> Poll<()> {
-        if let Stage::Responding(response) = &mut self.stage {
+        if let CallStage::Responding(response) = &mut self.stage {
             let Ok(response) = ready!(Pin::new(response).poll(context));
             let (mut head, body) = response.into_parts();
             let is_empty = body.is_end_stream();
@@ -87,14 +87,14 @@ impl<S: Service> Call<S> {
             }
             let kind = body.kind();
             let (waiting, permit) = (None, None);
-            self.stage = Stage::Sending(Sending { body, kind, has_begun: false, ahead_bytes: 0, waiting, permit });
+            self.stage = CallStage::Sending(Sending { body, kind, has_begun: false, ahead_bytes: 0, waiting, permit });
         }
-        if let Stage::Sending(sending) = &mut self.stage
+        if let CallStage::Sending(sending) = &mut self.stage
             && let Progress::Complete { is_sent } = ready!(sending.poll(self.stream, connection, peer, context))
         {
-            self.stage = if is_sent { Stage::Ended } else { Stage::Unread };
+            self.stage = if is_sent { CallStage::Ended } else { CallStage::Unread };
         }
-        if let Stage::Ended = self.stage {
+        if let CallStage::Ended = self.stage {
             return Poll::Ready(());
         }
         let Some(deadline) = self.deadline.and_then(|deadline| deadline.checked_add(SEND_GRACE)) else {

@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn messages_come_back_as_they_went_however_they_are_cut() {
+    async fn messages_round_trip_in_chunks_of_any_size() {
         let messages = [&b"abc"[..], b"", &[7; 300], &[8; 150_000], b"d"].map(plain).concat();
         for size in [1000, 7, messages.len()] {
             let parts: Vec<_> = messages
@@ -256,10 +256,10 @@ mod tests {
             let packed = GzipBody::new(StreamBody::new(futures_util::stream::iter(parts)));
             let packed = packed.collect().await.expect("no failure").to_bytes();
             assert!(packed.len() < messages.len() / 10, "{} bytes", packed.len());
-            let mut unpacker = MessageDecoder::new(BYTES_MAX);
-            let unpacked: Vec<_> = packed.chunks(size).map(|part| unpacker.take(part).expect("right")).collect();
+            let mut decoder = MessageDecoder::new(BYTES_MAX);
+            let unpacked: Vec<_> = packed.chunks(size).map(|part| decoder.take(part).expect("right")).collect();
             assert!(unpacked.concat() == messages, "in parts of {size}");
-            assert_eq!(unpacker.end(), Ok(()));
+            assert_eq!(decoder.end(), Ok(()));
         }
     }
 
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cant_be_unpacked_is_refused_in_etcds_words() {
+    fn invalid_messages_fail_with_etcds_errors() {
         let packed = |message: &[u8]| compress(message).to_vec();
         let framed = |message: &[u8]| {
             let mut out = BytesMut::new();
@@ -312,13 +312,13 @@ mod tests {
             let refused = MessageDecoder::new(BYTES_MAX).take(&bytes).expect_err(text);
             assert_eq!((refused.code, refused.text.as_str()), (code, text));
         }
-        let mut unpacker = MessageDecoder::new(BYTES_MAX);
+        let mut decoder = MessageDecoder::new(BYTES_MAX);
         for (part, text) in [(&whole[..3], "EOF"), (&whole[..9], "unexpected EOF")] {
-            assert_eq!(unpacker.take(part), Ok(Bytes::new()));
-            assert_eq!(unpacker.end(), Err(DecodeError { code: 2, text: text.to_owned() }));
+            assert_eq!(decoder.take(part), Ok(Bytes::new()));
+            assert_eq!(decoder.end(), Err(DecodeError { code: 2, text: text.to_owned() }));
         }
         assert_eq!(
-            unpacker.take(&[whole.clone(), plain(b"d")].concat()),
+            decoder.take(&[whole.clone(), plain(b"d")].concat()),
             Ok([plain(b"abc"), plain(b"d")].concat().into())
         );
     }

@@ -67,10 +67,10 @@ impl ConnectionState {
     }
 
     /// Records whether a write made progress or blocked. Only the connection's task calls this.
-    pub(crate) fn record_write_attempt(&self, took: bool) {
+    pub(crate) fn record_write_attempt(&self, made_progress: bool) {
         let waits = self.blocked_since_millis.load(Ordering::Relaxed) != 0;
-        if took == waits {
-            self.blocked_since_millis.store(if took { 0 } else { now_millis().max(1) }, Ordering::Relaxed);
+        if made_progress == waits {
+            self.blocked_since_millis.store(if made_progress { 0 } else { now_millis().max(1) }, Ordering::Relaxed);
         }
     }
 

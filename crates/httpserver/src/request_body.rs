@@ -72,13 +72,13 @@ impl Body for IncomingBody {
 
 /// Passes the rest of a body from the connection's task to the reader.
 pub(crate) struct BodyChannel {
-    state: Mutex<State>,
+    state: Mutex<BodyBuffer>,
     /// Wakes the connection, so that the client may send more.
     call: Arc<SlotWaker>,
 }
 
 #[derive(Default)]
-struct State {
+struct BodyBuffer {
     parts: VecDeque<Bytes>,
     trailers: Option<HeaderMap>,
     end: Option<Result<(), Cancelled>>,
@@ -88,7 +88,7 @@ struct State {
     is_dropped: bool,
 }
 
-impl State {
+impl BodyBuffer {
     fn is_read(&self) -> bool {
         self.parts.is_empty() && self.trailers.is_none() && self.end == Some(Ok(()))
     }
@@ -99,11 +99,11 @@ impl BodyChannel {
         Arc::new(BodyChannel { state: Mutex::default(), call })
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, BodyBuffer> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn update(&self, update: impl FnOnce(&mut State)) {
+    fn update(&self, update: impl FnOnce(&mut BodyBuffer)) {
         let mut state = self.lock();
         update(&mut state);
         let reader = state.reader.take();

@@ -33,7 +33,7 @@ const HELD_BYTES_MAX: usize = 32 << 20;
 /// The memory overhead of a waiting request.
 const HELD_REQUEST_BYTES: usize = 4 << 10;
 /// How long the socket stays open after a protocol error, so that the client can read the GOAWAY frame.
-const FAREWELL: Duration = Duration::from_secs(1);
+const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How connections are served.
 #[derive(Clone, Copy, Debug)]
@@ -114,7 +114,7 @@ where
             buffer.clear();
         }
     };
-    let _either = tokio::time::timeout(FAREWELL, rest).await;
+    let _either = tokio::time::timeout(LINGER_TIMEOUT, rest).await;
     Err(io::Error::other(error))
 }
 
@@ -214,7 +214,7 @@ impl<'a, S: Service> Driver<'a, S> {
             if self.connection.has_events() {
                 continue;
             }
-            if self.poll_read(stream, context)?.is_pending() && self.wakeups.rest() {
+            if self.poll_read(stream, context)?.is_pending() && self.wakeups.try_park() {
                 return Poll::Pending;
             }
         }

@@ -302,7 +302,7 @@ async fn small_responses_without_a_window_do_not_hold_up_others() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn silent_clients_are_pinged_and_lost_ones_are_let_go() {
+async fn idle_clients_are_pinged_and_unresponsive_ones_disconnected() {
     let options = ConnectionOptions {
         ping_interval: Some(Duration::from_secs(10)),
         ping_timeout: Duration::from_secs(3),

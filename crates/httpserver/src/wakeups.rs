@@ -6,10 +6,10 @@ use std::task::{Context, Wake, Waker};
 
 /// The calls of one connection that were woken.
 #[derive(Default)]
-pub(crate) struct Wakeups(Mutex<State>);
+pub(crate) struct Wakeups(Mutex<WakeQueue>);
 
 #[derive(Default)]
-struct State {
+struct WakeQueue {
     woken: Vec<usize>,
     task: Option<Waker>,
     /// The task is running and will check `woken` before it parks.
@@ -17,7 +17,7 @@ struct State {
 }
 
 impl Wakeups {
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, WakeQueue> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -46,7 +46,7 @@ impl Wakeups {
     }
 
     /// Marks the task as parked. Returns false if a call was woken in the meantime.
-    pub fn rest(&self) -> bool {
+    pub fn try_park(&self) -> bool {
         let mut state = self.lock();
         state.is_running = !state.woken.is_empty();
         !state.is_running

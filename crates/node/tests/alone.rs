@@ -128,7 +128,7 @@ fn compaction_answers_when_swept_if_asked_to_and_space_comes_back() {
 }
 
 #[test]
-fn what_a_compaction_frees_goes_back_to_the_disk_while_nobody_writes() {
+fn an_idle_member_shrinks_its_file_after_a_compaction() {
     let disk = MemDisk::new(4);
     let mut member = start(&disk);
     for n in 0..2000 {

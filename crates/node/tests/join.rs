@@ -129,7 +129,7 @@ fn no_more_learners_than_allowed() {
 }
 
 #[test]
-fn whoever_was_part_of_the_cluster_does_not_found_it_again() {
+fn a_former_member_does_not_bootstrap_the_cluster_again() {
     let mut options = joining(&MemDisk::new(1), running());
     options.join = None;
     assert_eq!(options.remote_peer_urls(), ["http://a:2380"]);

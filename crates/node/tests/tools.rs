@@ -242,7 +242,7 @@ fn a_log_in_another_place_is_asked_for() {
 }
 
 #[test]
-fn a_database_is_defragmented_only_while_nobody_has_it() {
+fn only_an_unlocked_database_is_defragmented() {
     let disk = MemDisk::new(4);
     let mut member = start(&disk);
     for n in 0..500 {

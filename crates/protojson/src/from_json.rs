@@ -1,7 +1,7 @@
 //! Converts JSON to an encoded Protobuf message.
 
 use crate::integer;
-use crate::table::{self, Field, Kind, Message};
+use crate::table::{self, Field, FieldType, Message};
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, Engine, GeneralPurpose, GeneralPurposeConfig};
 use serde::Deserializer;
@@ -194,7 +194,7 @@ impl<'de> DeserializeSeed<'de> for ElementVisitor<'_> {
     type Value = bool;
 
     fn deserialize<D: Deserializer<'de>>(self, text: D) -> Result<bool, D::Error> {
-        if let Kind::Message(index) = self.field.kind {
+        if let FieldType::Message(index) = self.field.kind {
             let mut inner = Vec::new();
             MessageVisitor { message: table::message(index), wire: &mut inner, context: self.context }
                 .deserialize(text)?;
@@ -238,28 +238,28 @@ enum Scalar<'a> {
 /// Returns `None` if the text is not valid for the type of the field.
 fn parse_scalar<'a>(field: &Field, raw: &'a str) -> Option<Scalar<'a>> {
     match field.kind {
-        Kind::Bool => match raw {
+        FieldType::Bool => match raw {
             "true" => Some(Scalar::Number(1)),
             "false" => Some(Scalar::Number(0)),
             _ => None,
         },
-        Kind::Int64 => i64::try_from(parse_integer(raw)?).ok().map(|value| Scalar::Number(value as u64)),
-        Kind::Uint64 => u64::try_from(parse_integer(raw)?).ok().map(Scalar::Number),
-        Kind::Uint32 => u32::try_from(parse_integer(raw)?).ok().map(|value| Scalar::Number(value.into())),
-        Kind::Enum(index) if raw.starts_with('"') => {
+        FieldType::Int64 => i64::try_from(parse_integer(raw)?).ok().map(|value| Scalar::Number(value as u64)),
+        FieldType::Uint64 => u64::try_from(parse_integer(raw)?).ok().map(Scalar::Number),
+        FieldType::Uint32 => u32::try_from(parse_integer(raw)?).ok().map(|value| Scalar::Number(value.into())),
+        FieldType::Enum(index) if raw.starts_with('"') => {
             let number = table::enumeration(index).number(&parse_string(raw)?);
             Some(number.map_or(Scalar::UnknownEnumName, |number| Scalar::Number(i64::from(number) as u64)))
         }
-        Kind::Enum(_) => {
+        FieldType::Enum(_) => {
             let number = i32::try_from(integer::parse(raw)?).ok()?;
             Some(Scalar::Number(i64::from(number) as u64))
         }
-        Kind::Bytes => decode_base64(&parse_string(raw)?).map(|bytes| Scalar::Bytes(bytes.into())),
-        Kind::String => Some(Scalar::Bytes(match parse_string(raw)? {
+        FieldType::Bytes => decode_base64(&parse_string(raw)?).map(|bytes| Scalar::Bytes(bytes.into())),
+        FieldType::String => Some(Scalar::Bytes(match parse_string(raw)? {
             Cow::Borrowed(text) => text.as_bytes().into(),
             Cow::Owned(text) => text.into_bytes().into(),
         })),
-        Kind::Message(_) => None,
+        FieldType::Message(_) => None,
     }
 }
 

@@ -63,7 +63,7 @@ pub struct Field {
     pub name: &'static str,
     /// The name in lower camel case, which requests may also use.
     pub camel: &'static str,
-    pub kind: Kind,
+    pub kind: FieldType,
     pub repeated: bool,
     /// The name of the oneof to which the field belongs.
     pub oneof: Option<&'static str>,
@@ -71,7 +71,7 @@ pub struct Field {
 
 /// The type of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum FieldType {
     Bool,
     Int64,
     Uint64,
@@ -84,18 +84,18 @@ pub enum Kind {
     Message(usize),
 }
 
-impl Kind {
+impl FieldType {
     /// The name in error texts.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Kind::Bool => "bool",
-            Kind::Int64 => "int64",
-            Kind::Uint64 => "uint64",
-            Kind::Uint32 => "uint32",
-            Kind::Bytes => "bytes",
-            Kind::String => "string",
-            Kind::Enum(_) => "enum",
-            Kind::Message(_) => "message",
+            FieldType::Bool => "bool",
+            FieldType::Int64 => "int64",
+            FieldType::Uint64 => "uint64",
+            FieldType::Uint32 => "uint32",
+            FieldType::Bytes => "bytes",
+            FieldType::String => "string",
+            FieldType::Enum(_) => "enum",
+            FieldType::Message(_) => "message",
         }
     }
 }

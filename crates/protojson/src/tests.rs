@@ -1,6 +1,6 @@
 //! Tests the JSON mapping against its rules, against `prost`, and by round trips of random messages.
 
-use crate::table::{self, Kind, Message, Method};
+use crate::table::{self, FieldType, Message, Method};
 use crate::{Escape, OPENAPI, from_json, to_json};
 use proptest::prelude::*;
 use prost::Message as _;
@@ -260,18 +260,20 @@ fn random_message(message: &'static Message, random: &mut SmallRng, depth: usize
         let count = if field.repeated { random.random_range(1..4) } else { 1 };
         for _ in 0..count {
             let inner = match field.kind {
-                Kind::Message(_) if depth == 0 => continue,
-                Kind::Message(index) => Some(random_message(table::message(index), random, depth - 1)),
-                Kind::Bytes => Some((0..random.random_range(1..40)).map(|_| random.random()).collect()),
-                Kind::String => Some(
+                FieldType::Message(_) if depth == 0 => continue,
+                FieldType::Message(index) => Some(random_message(table::message(index), random, depth - 1)),
+                FieldType::Bytes => Some((0..random.random_range(1..40)).map(|_| random.random()).collect()),
+                FieldType::String => Some(
                     "<é\u{0}\"\u{2028}z".chars().cycle().take(random.random_range(1..9)).collect::<String>().into(),
                 ),
                 _ => None,
             };
             let number = match field.kind {
-                Kind::Bool => 1,
-                Kind::Uint32 => u64::from(random.random::<u32>() | 1),
-                Kind::Enum(_) => (i64::from(random.random_range(1..5i32)) * [1, -1][random.random_range(0..2)]) as u64,
+                FieldType::Bool => 1,
+                FieldType::Uint32 => u64::from(random.random::<u32>() | 1),
+                FieldType::Enum(_) => {
+                    (i64::from(random.random_range(1..5i32)) * [1, -1][random.random_range(0..2)]) as u64
+                }
                 _ => (random.random::<u64>() >> random.random_range(0..64)) | 1,
             };
             let tag = u64::from(field.number) << 3;

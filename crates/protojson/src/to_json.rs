@@ -1,6 +1,6 @@
 //! Converts an encoded Protobuf message to JSON.
 
-use crate::table::{self, Field, Kind, Message};
+use crate::table::{self, Field, FieldType, Message};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use std::io::Write;
@@ -91,7 +91,7 @@ fn write_array(
 fn is_zero(field: &Field, value: Value<'_>) -> bool {
     match value {
         Value::Number(number) => number == 0,
-        Value::Bytes(bytes) => bytes.is_empty() && !matches!(field.kind, Kind::Message(_)),
+        Value::Bytes(bytes) => bytes.is_empty() && !matches!(field.kind, FieldType::Message(_)),
     }
 }
 
@@ -104,23 +104,23 @@ fn write_element(
 ) -> Result<(), WireError> {
     // Writing to a `Vec` cannot fail.
     let _written = match (field.kind, value) {
-        (Kind::Bool, Value::Number(number)) => write!(json, "{}", number != 0),
-        (Kind::Int64, Value::Number(number)) => write!(json, "\"{}\"", number as i64),
-        (Kind::Uint64, Value::Number(number)) => write!(json, "\"{number}\""),
-        (Kind::Uint32, Value::Number(number)) => write!(json, "{}", number as u32),
-        (Kind::Enum(index), Value::Number(number)) => match table::enumeration(index).name(number as i32) {
+        (FieldType::Bool, Value::Number(number)) => write!(json, "{}", number != 0),
+        (FieldType::Int64, Value::Number(number)) => write!(json, "\"{}\"", number as i64),
+        (FieldType::Uint64, Value::Number(number)) => write!(json, "\"{number}\""),
+        (FieldType::Uint32, Value::Number(number)) => write!(json, "{}", number as u32),
+        (FieldType::Enum(index), Value::Number(number)) => match table::enumeration(index).name(number as i32) {
             Some(name) => write!(json, "\"{name}\""),
             None => write!(json, "{}", number as i32),
         },
-        (Kind::Bytes, Value::Bytes(bytes)) => {
+        (FieldType::Bytes, Value::Bytes(bytes)) => {
             write_base64(bytes, json);
             Ok(())
         }
-        (Kind::String, Value::Bytes(bytes)) => {
+        (FieldType::String, Value::Bytes(bytes)) => {
             write_string(&String::from_utf8_lossy(bytes), escape, json);
             Ok(())
         }
-        (Kind::Message(index), Value::Bytes(bytes)) => {
+        (FieldType::Message(index), Value::Bytes(bytes)) => {
             return write_message(table::message(index), bytes, escape, json, depth + 1);
         }
         _ => return Err(WireError(field.name)),
@@ -186,8 +186,8 @@ fn parse_fields<'a>(message: &'static Message, mut wire: &'a [u8]) -> Option<Vec
     Some(values)
 }
 
-fn is_number(kind: Kind) -> bool {
-    !matches!(kind, Kind::Bytes | Kind::String | Kind::Message(_))
+fn is_number(kind: FieldType) -> bool {
+    !matches!(kind, FieldType::Bytes | FieldType::String | FieldType::Message(_))
 }
 
 fn read_varint(wire: &mut &[u8]) -> Option<u64> {

@@ -12,11 +12,11 @@ pub struct Exchange {
     buffer: VecDeque<u8>,
     status: u16,
     headers: Vec<(String, String)>,
-    body: Kind,
+    body: BodyFraming,
 }
 
 /// The length of the body.
-enum Kind {
+enum BodyFraming {
     Length(usize),
     /// The remaining bytes of the current chunk; `None` after the last.
     Chunks(Option<usize>),
@@ -50,7 +50,7 @@ impl Exchange {
     pub fn connect(address: &str) -> io::Result<Exchange> {
         let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
-        Ok(Exchange { stream, buffer: VecDeque::new(), status: 0, headers: Vec::new(), body: Kind::Close })
+        Ok(Exchange { stream, buffer: VecDeque::new(), status: 0, headers: Vec::new(), body: BodyFraming::Close })
     }
 
     pub fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
@@ -88,10 +88,10 @@ impl Exchange {
         }
         let length = self.header("content-length").and_then(|length| length.parse().ok());
         self.body = match length {
-            _ if self.header("transfer-encoding") == Some("chunked") => Kind::Chunks(Some(0)),
-            Some(length) => Kind::Length(length),
-            None if self.status == 204 => Kind::Length(0),
-            None => Kind::Close,
+            _ if self.header("transfer-encoding") == Some("chunked") => BodyFraming::Chunks(Some(0)),
+            Some(length) => BodyFraming::Length(length),
+            None if self.status == 204 => BodyFraming::Length(0),
+            None => BodyFraming::Close,
         };
         Ok(self.status)
     }
@@ -133,19 +133,19 @@ impl Exchange {
 
     fn byte(&mut self) -> io::Result<Option<u8>> {
         match self.body {
-            Kind::Length(0) | Kind::Chunks(None) => return Ok(None),
-            Kind::Length(left) => self.body = Kind::Length(left - 1),
-            Kind::Chunks(Some(0)) => {
+            BodyFraming::Length(0) | BodyFraming::Chunks(None) => return Ok(None),
+            BodyFraming::Length(left) => self.body = BodyFraming::Length(left - 1),
+            BodyFraming::Chunks(Some(0)) => {
                 let mut size = self.text_line()?;
                 if size.is_empty() {
                     size = self.text_line()?;
                 }
                 let size = usize::from_str_radix(size.trim(), 16).map_err(io::Error::other)?;
-                self.body = Kind::Chunks(Some(size).filter(|size| *size > 0));
+                self.body = BodyFraming::Chunks(Some(size).filter(|size| *size > 0));
                 return self.byte();
             }
-            Kind::Chunks(Some(left)) => self.body = Kind::Chunks(Some(left - 1)),
-            Kind::Close => {
+            BodyFraming::Chunks(Some(left)) => self.body = BodyFraming::Chunks(Some(left - 1)),
+            BodyFraming::Close => {
                 if self.buffer.is_empty() && !self.fill()? {
                     return Ok(None);
                 }

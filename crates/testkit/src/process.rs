@@ -65,8 +65,8 @@ impl Gathered {
     }
 
     /// Waits until the text so far contains the pattern, or the pipe ends.
-    fn wait(&self, pattern: &Regex, patience: Duration) {
-        let deadline = Instant::now() + patience;
+    fn wait(&self, pattern: &Regex, timeout: Duration) {
+        let deadline = Instant::now() + timeout;
         let mut bytes = self.bytes.lock().unwrap_or_else(PoisonError::into_inner);
         while !pattern.is_match(&String::from_utf8_lossy(&bytes.0)) && !bytes.1 {
             let Some(left) = deadline.checked_duration_since(Instant::now()) else { return };
@@ -168,11 +168,11 @@ impl Process {
     }
 
     /// Types a line for each prompt: text that ends with a colon and a blank.
-    pub fn answer(&mut self, answers: &[String], patience: Duration) -> Result<(), String> {
+    pub fn answer(&mut self, answers: &[String], timeout: Duration) -> Result<(), String> {
         let mut shown = 0;
         for answer in answers {
             let prompt = Regex::new(&format!("(?s)^.{{{shown},}}.: $")).map_err(text)?;
-            self.wait_text(&prompt, patience);
+            self.wait_text(&prompt, timeout);
             shown = String::from_utf8_lossy(&self.out.take()).chars().count();
             self.feed(answer);
         }
@@ -192,13 +192,13 @@ impl Process {
     }
 
     /// Waits until a pattern shows on its stdout.
-    pub fn wait_text(&self, pattern: &Regex, patience: Duration) {
-        self.out.wait(pattern, patience);
+    pub fn wait_text(&self, pattern: &Regex, timeout: Duration) {
+        self.out.wait(pattern, timeout);
     }
 
     /// Waits for its end, at most so long.
-    pub fn wait(&mut self, patience: Duration) -> Result<Option<ExitStatus>, String> {
-        let deadline = Instant::now() + patience;
+    pub fn wait(&mut self, timeout: Duration) -> Result<Option<ExitStatus>, String> {
+        let deadline = Instant::now() + timeout;
         loop {
             if let Some(status) = self.child.try_wait().map_err(|error| error.to_string())? {
                 for pump in self.pumps.drain(..) {
@@ -221,9 +221,9 @@ impl Process {
         send(&mut self.child, signal);
     }
 
-    /// Ends it by force after its patience is over.
-    pub fn finish(&mut self, patience: Duration) -> Result<End, String> {
-        if let Some(status) = self.wait(patience)? {
+    /// Ends it by force after its timeout is over.
+    pub fn finish(&mut self, timeout: Duration) -> Result<End, String> {
+        if let Some(status) = self.wait(timeout)? {
             return Ok(End::Status(status));
         }
         self.signal(Signal::KILL);

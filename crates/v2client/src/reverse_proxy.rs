@@ -41,10 +41,10 @@ const METHODS: [&str; 9] = ["CONNECT", "DELETE", "GET", "HEAD", "OPTIONS", "PATC
 /// Forwards requests. Cheap to clone.
 #[derive(Clone)]
 pub struct ReverseProxy {
-    shared: Arc<Shared>,
+    shared: Arc<Upstreams>,
 }
 
-struct Shared {
+struct Upstreams {
     client: HttpClient,
     /// How long a member gets no requests after it did not respond.
     failure_wait: Duration,
@@ -106,7 +106,7 @@ impl DropReason {
 impl ReverseProxy {
     /// Creates a proxy without members.
     pub fn new(client: HttpClient, failure_wait: Duration) -> ReverseProxy {
-        let shared = Shared { client, failure_wait, endpoints: Mutex::default(), metrics: Mutex::default() };
+        let shared = Upstreams { client, failure_wait, endpoints: Mutex::default(), metrics: Mutex::default() };
         ReverseProxy { shared: Arc::new(shared) }
     }
 

@@ -1,6 +1,6 @@
 //! The OpenAPI document: methods as paths, and messages as schemas.
 
-use super::schema::{Field, Kind, Method, Schema};
+use super::schema::{Field, FieldType, Method, Schema};
 use crate::BoxError;
 use serde_json::{Map, Value, json};
 
@@ -85,15 +85,15 @@ fn message(fields: &[Field]) -> Value {
     json!({ "type": "object", "properties": properties })
 }
 
-fn kind(kind: &Kind) -> Value {
+fn kind(kind: &FieldType) -> Value {
     match kind {
-        Kind::Bool => json!({ "type": "boolean" }),
-        Kind::Int64 => json!({ "type": "string", "format": "int64" }),
-        Kind::Uint64 => json!({ "type": "string", "format": "uint64" }),
-        Kind::Uint32 => json!({ "type": "integer", "format": "int64", "minimum": 0, "maximum": u32::MAX }),
-        Kind::Bytes => json!({ "type": "string", "format": "byte" }),
-        Kind::String => json!({ "type": "string" }),
-        Kind::Enum(name) | Kind::Message(name) => reference(name),
+        FieldType::Bool => json!({ "type": "boolean" }),
+        FieldType::Int64 => json!({ "type": "string", "format": "int64" }),
+        FieldType::Uint64 => json!({ "type": "string", "format": "uint64" }),
+        FieldType::Uint32 => json!({ "type": "integer", "format": "int64", "minimum": 0, "maximum": u32::MAX }),
+        FieldType::Bytes => json!({ "type": "string", "format": "byte" }),
+        FieldType::String => json!({ "type": "string" }),
+        FieldType::Enum(name) | FieldType::Message(name) => reference(name),
     }
 }
 

@@ -28,13 +28,13 @@ pub struct Field {
     pub number: i32,
     /// The JSON name, which is the field's name in etcd's `.proto` file.
     pub name: String,
-    pub kind: Kind,
+    pub kind: FieldType,
     pub repeated: bool,
     /// The name of its oneof.
     pub oneof: Option<String>,
 }
 
-pub enum Kind {
+pub enum FieldType {
     Bool,
     Int64,
     Uint64,
@@ -78,8 +78,8 @@ impl Schema {
         fields.sort_by_key(|field| field.number);
         for field in &fields {
             match &field.kind {
-                Kind::Message(other) => self.add(other, all)?,
-                Kind::Enum(other) => {
+                FieldType::Message(other) => self.add(other, all)?,
+                FieldType::Enum(other) => {
                     let values = &all.enums[other].value;
                     let values = values.iter().map(|value| (value.name().to_owned(), value.number())).collect();
                     self.enums.insert(other.clone(), values);
@@ -189,15 +189,15 @@ fn read_field(
     all: &Declared,
 ) -> Result<Field, BoxError> {
     let kind = match field.r#type.and_then(|kind| Type::try_from(kind).ok()) {
-        Some(Type::Bool) => Kind::Bool,
-        Some(Type::Int64) => Kind::Int64,
-        Some(Type::Uint64) => Kind::Uint64,
-        Some(Type::Uint32) => Kind::Uint32,
-        Some(Type::Bytes) => Kind::Bytes,
-        Some(Type::String) => Kind::String,
+        Some(Type::Bool) => FieldType::Bool,
+        Some(Type::Int64) => FieldType::Int64,
+        Some(Type::Uint64) => FieldType::Uint64,
+        Some(Type::Uint32) => FieldType::Uint32,
+        Some(Type::Bytes) => FieldType::Bytes,
+        Some(Type::String) => FieldType::String,
         None | Some(Type::Message | Type::Enum) => {
             let name = all.resolve(field.type_name(), scope)?;
-            if all.enums.contains_key(&name) { Kind::Enum(name) } else { Kind::Message(name) }
+            if all.enums.contains_key(&name) { FieldType::Enum(name) } else { FieldType::Message(name) }
         }
         Some(other) => return Err(format!("{scope}.{}: the gateway has no {other:?}", field.name()).into()),
     };

@@ -1,12 +1,12 @@
 //! The tables as Rust source.
 
-use super::schema::{Field, Kind, Method, Schema};
+use super::schema::{Field, FieldType, Method, Schema};
 use std::fmt::Write;
 
 const HEAD: &str = "\
 // Made by `cargo xtask codegen`; not to be edited.
 
-use crate::table::{Enum, Field, Kind, Message, Method};
+use crate::table::{Enum, Field, FieldType, Message, Method};
 
 ";
 
@@ -56,18 +56,18 @@ fn message_row(name: &str, fields: &[Field], schema: &Schema) -> String {
 fn field_row(field: &Field, schema: &Schema) -> String {
     let Field { number, name, repeated, .. } = field;
     let kind = match &field.kind {
-        Kind::Bool => "Bool".to_owned(),
-        Kind::Int64 => "Int64".to_owned(),
-        Kind::Uint64 => "Uint64".to_owned(),
-        Kind::Uint32 => "Uint32".to_owned(),
-        Kind::Bytes => "Bytes".to_owned(),
-        Kind::String => "String".to_owned(),
-        Kind::Enum(name) => format!("Enum({})", index_of(schema.enums.keys(), name)),
-        Kind::Message(name) => format!("Message({})", index_of(schema.messages.keys(), name)),
+        FieldType::Bool => "Bool".to_owned(),
+        FieldType::Int64 => "Int64".to_owned(),
+        FieldType::Uint64 => "Uint64".to_owned(),
+        FieldType::Uint32 => "Uint32".to_owned(),
+        FieldType::Bytes => "Bytes".to_owned(),
+        FieldType::String => "String".to_owned(),
+        FieldType::Enum(name) => format!("Enum({})", index_of(schema.enums.keys(), name)),
+        FieldType::Message(name) => format!("Message({})", index_of(schema.messages.keys(), name)),
     };
     let (camel, oneof) = (camel(name), &field.oneof);
     format!(
-        "Field {{ number: {number}, name: {name:?}, camel: {camel:?}, kind: Kind::{kind}, repeated: {repeated}, \
+        "Field {{ number: {number}, name: {name:?}, camel: {camel:?}, kind: FieldType::{kind}, repeated: {repeated}, \
          oneof: {oneof:?} }}"
     )
 }

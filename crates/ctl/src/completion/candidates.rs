@@ -1,6 +1,6 @@
 //! Completes the last word of a command line.
 
-use cli::{Command, Flag, HELP_FLAG, Kind, all_flags, find_command, parse_flags};
+use cli::{Command, Flag, FlagType, HELP_FLAG, all_flags, find_command, parse_flags};
 
 use super::hints::{self, Hint};
 
@@ -62,7 +62,7 @@ pub fn complete(root: &'static Command, words: &[Vec<u8>]) -> Completions {
         return Completions::of(hints::flag_values(flag.name), &typed);
     }
     if let Some((name, value)) = typed.strip_prefix("--").and_then(|flag| flag.split_once('=')) {
-        let known = all_flags(&path).any(|flag| flag.name == name && flag.kind != Kind::Bool);
+        let known = all_flags(&path).any(|flag| flag.name == name && flag.kind != FlagType::Bool);
         return if known { Completions::of(hints::flag_values(name), value) } else { nothing };
     }
     if typed.starts_with('-') {
@@ -84,7 +84,7 @@ pub fn complete(root: &'static Command, words: &[Vec<u8>]) -> Completions {
 
 /// The flag in this word, if the next word is its value.
 fn waiting_flag(path: &[&'static Command], word: &str) -> Option<&'static Flag> {
-    let mut valued = all_flags(path).filter(|flag| flag.kind != Kind::Bool);
+    let mut valued = all_flags(path).filter(|flag| flag.kind != FlagType::Bool);
     match word.strip_prefix("--") {
         Some(name) => valued.find(|flag| flag.name == name),
         None => {
@@ -105,7 +105,7 @@ fn subcommands(command: &'static Command, typed: &str) -> Completions {
 /// The flags that start with `typed` and can still be given; lists can be repeated.
 fn flags(path: &[&'static Command], rest: &[Vec<u8>], typed: &str) -> Completions {
     let is_given = |flag: &Flag| {
-        !matches!(flag.kind, Kind::List | Kind::Repeated)
+        !matches!(flag.kind, FlagType::List | FlagType::Repeated)
             && rest.iter().any(|word| {
                 let word = String::from_utf8_lossy(word);
                 word.strip_prefix("--").is_some_and(|word| word.split('=').next() == Some(flag.name))

@@ -1,26 +1,26 @@
 //! The global flags.
 
 use cli::exit::Exit;
-use cli::{Flag, Kind, Values};
+use cli::{Flag, FlagType, Values};
 use resolver::StubResolver;
 
 use crate::dns::{self, SrvQuery};
 
 /// Each can also be set by an environment variable, see [`crate::etcdctl::env`].
 pub const FLAGS: &[Flag] = &[
-    Flag::new("endpoints", Kind::List, "127.0.0.1:2379", "gRPC endpoints"),
+    Flag::new("endpoints", FlagType::List, "127.0.0.1:2379", "gRPC endpoints"),
     Flag::text("write-out", "simple", "output format (fields, json, protobuf, simple, table)").short('w'),
     Flag::bool("hex", "print keys and values as hexadecimal escapes, and IDs in hexadecimal"),
     Flag::bool("debug", "print all settings to stderr"),
-    Flag::new("dial-timeout", Kind::Duration, "2s", "timeout of a connection attempt"),
-    Flag::new("command-timeout", Kind::Duration, "5s", "timeout of a short-running command"),
-    Flag::new("keepalive-time", Kind::Duration, "2s", "interval of keepalive pings; less than 10s means 10s"),
-    Flag::new("keepalive-timeout", Kind::Duration, "6s", "timeout for the response to a keepalive ping"),
+    Flag::new("dial-timeout", FlagType::Duration, "2s", "timeout of a connection attempt"),
+    Flag::new("command-timeout", FlagType::Duration, "5s", "timeout of a short-running command"),
+    Flag::new("keepalive-time", FlagType::Duration, "2s", "interval of keepalive pings; less than 10s means 10s"),
+    Flag::new("keepalive-timeout", FlagType::Duration, "6s", "timeout for the response to a keepalive ping"),
     Flag::int("max-request-bytes", "0", "maximum size of a request in bytes (0 means 2 MiB)"),
     Flag::int("max-recv-bytes", "0", "maximum size of a response in bytes (0 means 2147483647)"),
-    Flag::new("insecure-transport", Kind::Bool, "true", "connect without TLS"),
+    Flag::new("insecure-transport", FlagType::Bool, "true", "connect without TLS"),
     Flag::bool("insecure-skip-tls-verify", "do not verify server certificates; insecure"),
-    Flag::new("insecure-discovery", Kind::Bool, "true", "also accept endpoints without TLS from SRV records"),
+    Flag::new("insecure-discovery", FlagType::Bool, "true", "also accept endpoints without TLS from SRV records"),
     Flag::text("cert", "", "client certificate file"),
     Flag::text("key", "", "client key file"),
     Flag::text("cacert", "", "CA bundle to verify server certificates"),

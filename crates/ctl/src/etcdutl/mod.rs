@@ -4,7 +4,7 @@ mod migrate;
 mod verify;
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, Kind, PositionalArgs, Program, print};
+use cli::{Command, Flag, FlagType, Invocation, PositionalArgs, Program, print};
 
 use crate::completion::{COMPLETION, response};
 use crate::offline;
@@ -25,7 +25,7 @@ static ROOT: Command = Command {
         Flag::text("write-out", "simple", "output format (fields, json, protobuf, simple, table)").short('w'),
         Flag::new(
             "timeout",
-            Kind::Duration,
+            FlagType::Duration,
             "10s",
             "how long to wait for the lock on the database file (0 means forever)",
         ),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cli::exit::Exit;
-use cli::{Flag, Invocation, Kind};
+use cli::{Flag, FlagType, Invocation};
 use disk::{Disk, RealDisk};
 use gotext::human_bytes;
 use node::InitialMember;
@@ -28,14 +28,14 @@ pub const RESTORE_FLAGS: &[Flag] = &[
     Flag::text("initial-cluster-token", "etcd-cluster", "token of the new cluster"),
     Flag::text("initial-advertise-peer-urls", "http://localhost:2380", "this member's peer URLs"),
     Flag::bool("skip-hash-check", "do not compare the checksum (required if the file comes from a data directory)"),
-    Flag::new("bump-revision", Kind::Uint, "0", "number to add to the latest revision"),
+    Flag::new("bump-revision", FlagType::Uint, "0", "number to add to the latest revision"),
     Flag::bool(
         "mark-compacted",
         "mark all revisions before the new latest one as compacted (required with --bump-revision)",
     ),
     Flag::new(
         "initial-memory-map-size",
-        Kind::Uint,
+        FlagType::Uint,
         "10737418240",
         "accepted without effect: files are not mapped into memory",
     ),

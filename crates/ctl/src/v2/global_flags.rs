@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cli::exit::Exit;
-use cli::{Flag, Kind, Values};
+use cli::{Flag, FlagType, Values};
 
 use crate::dns::SrvQuery;
 use crate::terminal;
@@ -27,8 +27,8 @@ pub const FLAGS: &[Flag] = &[
     Flag::text("key-file", "", "client key file"),
     Flag::text("ca-file", "", "CA bundle to verify server certificates"),
     Flag::text("username", "", "username[:password]; prompts for the password if it is missing").short('u'),
-    Flag::new("timeout", Kind::Duration, "2s", "timeout for the response header of an endpoint"),
-    Flag::new("total-timeout", Kind::Duration, "5s", "timeout of a request over all endpoints, except for watches"),
+    Flag::new("timeout", FlagType::Duration, "2s", "timeout for the response header of an endpoint"),
+    Flag::new("total-timeout", FlagType::Duration, "5s", "timeout of a request over all endpoints, except for watches"),
 ];
 
 /// The value of a flag or else of its environment variable; empty if neither is set.

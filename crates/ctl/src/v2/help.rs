@@ -1,6 +1,6 @@
 //! Help texts in the layout of etcd's v2 tool.
 
-use cli::{Command, Flag, Kind};
+use cli::{Command, Flag, FlagType};
 
 use super::parse::BUILTIN_FLAGS;
 
@@ -47,7 +47,7 @@ fn columns(lines: Vec<(String, String)>) -> String {
 
 /// `--recursive, -r` or `--ttl value`
 fn head(flag: &Flag) -> String {
-    let value = if flag.kind == Kind::Bool { "" } else { " value" };
+    let value = if flag.kind == FlagType::Bool { "" } else { " value" };
     let dashes = if flag.name.len() == 1 { "-" } else { "--" };
     let short = flag.short.map(|short| format!(", -{short}{value}")).unwrap_or_default();
     format!("{dashes}{}{value}{short}", flag.name)

@@ -1,7 +1,7 @@
 //! The commands of the v2 API, which `ETCDCTL_API=2` selects. Error messages and exit codes equal those of etcd 3.4.
 
 use cli::exit::{ERROR, Exit};
-use cli::{Command, Flag, Kind, Program, print};
+use cli::{Command, Flag, FlagType, Program, print};
 
 mod client;
 mod commands;
@@ -74,7 +74,7 @@ pub fn v2_only_command<'a>(args: &'a [Vec<u8>], others: &Command) -> Option<&'a 
         let name = name.strip_prefix('-').unwrap_or(name);
         let flag = flags.iter().find(|flag| parse::has_name(flag, name));
         // The value of a flag that is not boolean is the next argument, unless it follows a `=`.
-        if !name.contains('=') && flag.map_or(is_long, |flag| flag.kind != Kind::Bool) {
+        if !name.contains('=') && flag.map_or(is_long, |flag| flag.kind != FlagType::Bool) {
             args.next();
         }
     };

@@ -1,7 +1,7 @@
 //! Parses command lines like Go's flag package and etcd's v2 tool: `-name` and `--name` are the same, global flags
 //! precede the command, and its own flags may be anywhere after it.
 
-use cli::{Command, Flag, HELP_FLAG, Invocation, Kind, Program, Values};
+use cli::{Command, Flag, FlagType, HELP_FLAG, Invocation, Program, Values};
 
 /// A parsed command line.
 pub enum CommandLine {
@@ -150,14 +150,14 @@ fn set_flag(
     let Some(flag) = flags.iter().find(|flag| has_name(flag, name)) else { return Ok(false) };
     let value = match value {
         Some(value) => value,
-        None if flag.kind == Kind::Bool => "true".to_owned(),
+        None if flag.kind == FlagType::Bool => "true".to_owned(),
         None => match rest.next() {
             Some(value) => String::from_utf8_lossy(&value).into_owned(),
             None => return Err(ParseError::Flag(format!("flag needs an argument: -{name}"))),
         },
     };
     values.add(flag, &value).map_err(|why| {
-        let kind = if flag.kind == Kind::Bool { "boolean value" } else { "value" };
+        let kind = if flag.kind == FlagType::Bool { "boolean value" } else { "value" };
         let why = if why.ends_with("value out of range") { "value out of range" } else { "parse error" };
         ParseError::Flag(format!("invalid {kind} {} for flag -{name}: {why}", gotext::quote(&value)))
     })?;

@@ -15,7 +15,7 @@ const BEAT: Duration = Duration::from_millis(4);
 /// The timeout of a write.
 const TIMEOUT: Duration = Duration::from_secs(8);
 /// How long the cluster runs before the leader stops, and after.
-const CALM: Duration = Duration::from_secs(2);
+const SETTLE_TIME: Duration = Duration::from_secs(2);
 /// The longest outage to wait for.
 const LIMIT: Duration = Duration::from_secs(30);
 
@@ -58,13 +58,13 @@ impl FailoverCluster {
     pub async fn outage(&mut self, kind: StopKind) -> Result<u64, BoxError> {
         let leader = self.cluster.leader().await?;
         let writing = WriteLoad::start(self.cluster.clients.clone());
-        tokio::time::sleep(CALM).await;
+        tokio::time::sleep(SETTLE_TIME).await;
         let gone = Instant::now();
         match kind {
             StopKind::Killed => self.cluster.members[leader].kill()?,
             StopKind::Stopped => self.cluster.members[leader].stop().await?,
         }
-        while !writing.answered_after(gone + CALM) {
+        while !writing.answered_after(gone + SETTLE_TIME) {
             if gone.elapsed() > LIMIT {
                 return Err(format!("no write for {} s after the leader was {kind:?}", LIMIT.as_secs()).into());
             }

@@ -159,7 +159,7 @@ mod tests {
     const SEC: Duration = Duration::from_secs(1);
 
     #[test]
-    fn one_round_for_all_who_wait_and_the_next_for_those_who_come_later() {
+    fn waiting_reads_share_a_round_and_later_reads_use_the_next() {
         let mut reads = ReadIndexQueue::new(7 * SEC);
         reads.add(1);
         reads.add(2);

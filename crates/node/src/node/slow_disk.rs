@@ -15,12 +15,12 @@ impl Node {
 
     /// Transfers leadership if the disk hangs. Repeated after each election timeout.
     pub(super) fn check_slow_disk(&mut self, now: Duration) {
-        let patience = self.config.election;
+        let delay_max = self.config.election;
         let delay = self.disk_delay(now);
-        if delay < patience || !self.is_current_leader() || self.stopping.is_some() {
+        if delay < delay_max || !self.is_current_leader() || self.stopping.is_some() {
             return;
         }
-        if self.disk_handover.is_some_and(|at| now < at + patience) || !self.transfers.is_empty() {
+        if self.disk_handover.is_some_and(|at| now < at + delay_max) || !self.transfers.is_empty() {
             return;
         }
         let Some(target) = self.successor() else { return };

@@ -64,13 +64,13 @@ pub(crate) struct AppendDecoder {
     remote: u64,
     term: u64,
     index: u64,
-    stage: Stage,
+    stage: DecodeStage,
     len: Option<u64>,
 }
 
 /// The next part to read.
 #[derive(Debug)]
-enum Stage {
+enum DecodeStage {
     Kind,
     App,
     Count,
@@ -81,37 +81,37 @@ enum Stage {
 impl AppendDecoder {
     /// Creates a decoder for a stream from `remote` to this member.
     pub fn new(local: u64, remote: u64) -> AppendDecoder {
-        AppendDecoder { local, remote, term: 0, index: 0, stage: Stage::Kind, len: None }
+        AppendDecoder { local, remote, term: 0, index: 0, stage: DecodeStage::Kind, len: None }
     }
 
     /// Returns the next message, or `None` if it is incomplete. After an error, the stream is unusable.
     pub fn next(&mut self, input: &mut InputBuffer) -> Result<Option<Decoded>, CodecError> {
         loop {
             match &mut self.stage {
-                Stage::Kind => match input.take_u8() {
+                DecodeStage::Kind => match input.take_u8() {
                     None => return Ok(None),
                     Some(LINK_HEARTBEAT) => return Ok(Some(Decoded::LinkHeartbeat { bytes: 1 })),
-                    Some(APP_ENTRIES) => self.stage = Stage::Count,
-                    Some(APP) => self.stage = Stage::App,
+                    Some(APP_ENTRIES) => self.stage = DecodeStage::Count,
+                    Some(APP) => self.stage = DecodeStage::App,
                     Some(other) => return Err(CodecError::UnknownKind(other)),
                 },
-                Stage::App => {
+                DecodeStage::App => {
                     let Some(frame) = next_frame(&mut self.len, input, FRAME_BYTES_MAX)? else { return Ok(None) };
                     let bytes = frame.len() as u64;
                     let message = decode(frame)?;
                     self.term = message.term;
                     self.index = message.entries.last().map_or(message.index, |last| last.index);
-                    self.stage = Stage::Kind;
+                    self.stage = DecodeStage::Kind;
                     return Ok(Some(Decoded::new(message, bytes)));
                 }
-                Stage::Count => {
+                DecodeStage::Count => {
                     let Some(left) = input.take_u64() else { return Ok(None) };
-                    self.stage = Stage::Entries { left, entries: Vec::new(), bytes: 16 };
+                    self.stage = DecodeStage::Entries { left, entries: Vec::new(), bytes: 16 };
                 }
-                Stage::Entries { left: 0, entries, bytes } => {
-                    self.stage = Stage::Commit { entries: std::mem::take(entries), bytes: *bytes };
+                DecodeStage::Entries { left: 0, entries, bytes } => {
+                    self.stage = DecodeStage::Commit { entries: std::mem::take(entries), bytes: *bytes };
                 }
-                Stage::Entries { left, entries, bytes } => {
+                DecodeStage::Entries { left, entries, bytes } => {
                     let total = entries.len() as u64 * ENTRY_OVERHEAD_BYTES + *bytes;
                     let max = FRAME_BYTES_MAX.checked_sub(total).ok_or(CodecError::TooLarge(total))?;
                     let Some(frame) = next_frame(&mut self.len, input, max)? else { return Ok(None) };
@@ -120,7 +120,7 @@ impl AppendDecoder {
                     // Copied for the same reason as in `decode`.
                     entries.push(Entry::decode(&frame[..])?);
                 }
-                Stage::Commit { .. } => {
+                DecodeStage::Commit { .. } => {
                     let Some(commit) = input.take_u64() else { return Ok(None) };
                     return Ok(Some(self.message(commit)));
                 }
@@ -130,7 +130,7 @@ impl AppendDecoder {
 
     /// Builds the message from the entries and the commit index.
     fn message(&mut self, commit: u64) -> Decoded {
-        let Stage::Commit { entries, bytes } = std::mem::replace(&mut self.stage, Stage::Kind) else {
+        let DecodeStage::Commit { entries, bytes } = std::mem::replace(&mut self.stage, DecodeStage::Kind) else {
             unreachable!("called when the commit index is read")
         };
         let index = self.index;

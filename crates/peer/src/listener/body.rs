@@ -9,7 +9,7 @@ use hyper::body::Incoming;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::config::REQUEST_TIMEOUT;
-use crate::transport::Shared;
+use crate::transport::TransportContext;
 
 /// The reason why a body was not read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -58,7 +58,7 @@ impl Drop for ReservedBytes<'_> {
 }
 
 /// Reads a whole body of at most `max` bytes.
-pub(super) async fn read(shared: &Shared, mut body: Incoming, max: usize) -> Result<Bytes, BodyError> {
+pub(super) async fn read(shared: &TransportContext, mut body: Incoming, max: usize) -> Result<Bytes, BodyError> {
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     let mut reserved = ReservedBytes(&shared.bodies_bytes, 0);
     let mut collected = BytesMut::new();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
-use crate::transport::Shared;
+use crate::transport::TransportContext;
 
 /// The number of connections.
 #[derive(Debug, Default)]
@@ -15,16 +15,16 @@ pub(crate) struct ConnectionLimiter {
 
 /// Counts as a connection until it is dropped.
 pub(super) struct ConnectionPermit {
-    shared: Arc<Shared>,
+    shared: Arc<TransportContext>,
     address: Option<IpAddr>,
 }
 
-fn lock(shared: &Shared) -> MutexGuard<'_, ConnectionLimiter> {
+fn lock(shared: &TransportContext) -> MutexGuard<'_, ConnectionLimiter> {
     shared.connection_limiter.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Counts a new connection. Returns `None` if a limit is reached.
-pub(super) fn acquire(shared: &Arc<Shared>, address: Option<IpAddr>) -> Option<ConnectionPermit> {
+pub(super) fn acquire(shared: &Arc<TransportContext>, address: Option<IpAddr>) -> Option<ConnectionPermit> {
     let limits = &shared.config.limits;
     let mut counts = lock(shared);
     let from_address = counts.by_address.get(&address).copied().unwrap_or_default();

@@ -22,7 +22,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 
 use crate::peer::StreamKind;
-use crate::transport::Shared;
+use crate::transport::TransportContext;
 use crate::wire::{AsyncSocket, Connection, Socket};
 pub(crate) use connection_limiter::ConnectionLimiter;
 use response::Response;
@@ -30,13 +30,13 @@ use response::Response;
 /// The sender of a request, and what handlers need to answer it.
 #[derive(Clone)]
 struct RequestContext {
-    shared: Arc<Shared>,
+    shared: Arc<TransportContext>,
     /// The remote address for metrics and log lines.
     address: Arc<str>,
 }
 
 /// Serves a connection until it ends.
-pub(crate) async fn serve(shared: Arc<Shared>, socket: Socket, secured: bool) {
+pub(crate) async fn serve(shared: Arc<TransportContext>, socket: Socket, secured: bool) {
     let address: Arc<str> = socket.remote_name().into();
     let from = socket.remote_ip();
     let write_timeout = shared.config.dialing.write_timeout;

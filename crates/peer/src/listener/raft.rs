@@ -9,11 +9,11 @@ use super::{RequestContext, body, stream_kind};
 use crate::codec::{InvalidMessage, decode, validate};
 use crate::config::MIN_CLUSTER_VERSION;
 use crate::observer::Sender;
-use crate::transport::{Shared, deliver};
+use crate::transport::{TransportContext, deliver};
 use crate::wire::headers;
 
 /// Checks that the sender has a compatible version and belongs to this cluster.
-pub(super) fn check_compatibility(shared: &Shared, request: &HeaderMap) -> Result<(), Response> {
+pub(super) fn check_compatibility(shared: &TransportContext, request: &HeaderMap) -> Result<(), Response> {
     let identity = &shared.config.identity;
     let version = |name| headers::read_version(request, name).map(|version| version.minor_line());
     let (Some(server), Some(minimum)) = (version(headers::SERVER_VERSION), version(headers::MIN_CLUSTER)) else {
@@ -60,7 +60,7 @@ pub(super) fn add_sender(context: &RequestContext, request: &HeaderMap) {
 }
 
 /// Adds the cluster ID, which most responses contain.
-pub(super) fn with_cluster_id(shared: &Shared, response: Response) -> Response {
+pub(super) fn with_cluster_id(shared: &TransportContext, response: Response) -> Response {
     response::with_header(response, headers::CLUSTER_ID, headers::id(shared.config.identity.cluster))
 }
 

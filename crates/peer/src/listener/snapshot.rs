@@ -18,7 +18,7 @@ use super::{RequestContext, body, raft};
 use crate::codec::{InputBuffer, SnapshotMessageDecoder, clear_local_fields};
 use crate::host::SnapshotGuard;
 use crate::observer::Sender;
-use crate::transport::{Shared, deliver};
+use crate::transport::{TransportContext, deliver};
 use crate::wire::headers;
 
 /// Chunks that wait to be written to disk.
@@ -158,7 +158,7 @@ fn check(context: &RequestContext, message: &Message, sender: Option<u64>) -> Re
 
 /// Writes the database on a blocking thread. Returns the message, the size of the database, and its guard.
 async fn save(
-    shared: &Arc<Shared>,
+    shared: &Arc<TransportContext>,
     mut message: Message,
     mut body: Incoming,
     mut input: InputBuffer,
@@ -189,7 +189,7 @@ enum Chunk {
 
 /// Starts the writer. It fails if the channel closes before [`Chunk::End`].
 fn spawn_writer(
-    shared: &Arc<Shared>,
+    shared: &Arc<TransportContext>,
     message: &Message,
 ) -> (mpsc::Sender<Chunk>, JoinHandle<io::Result<SnapshotGuard>>) {
     let (sender, mut chunks) = mpsc::channel(CHUNKS_QUEUED_MAX);

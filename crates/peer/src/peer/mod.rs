@@ -20,7 +20,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
 use crate::codec::clear_local_fields;
-use crate::transport::{Shared, log_panic};
+use crate::transport::{TransportContext, log_panic};
 use activity::Activity;
 pub(crate) use activity::{ActivityChange, Direction, StreamKind};
 use pipeline_queue::PipelineQueue;
@@ -36,7 +36,7 @@ const PIPELINE_WORKERS: usize = 4;
 /// only.
 pub(crate) struct Peer {
     pub id: u64,
-    shared: Arc<Shared>,
+    shared: Arc<TransportContext>,
     member: AtomicBool,
     urls: Mutex<Urls>,
     activity: Mutex<Activity>,
@@ -54,7 +54,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Peer {
     /// Creates a remote. Must be called on the transport's runtime.
-    pub fn remote(shared: &Arc<Shared>, id: u64, urls: Urls) -> Arc<Peer> {
+    pub fn remote(shared: &Arc<TransportContext>, id: u64, urls: Urls) -> Arc<Peer> {
         let limits = &shared.config.limits;
         let stream_queue = || Mutex::new(StreamQueue::new(limits.stream_messages_max, limits.stream_bytes_max));
         let peer = Arc::new(Peer {

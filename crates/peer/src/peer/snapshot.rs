@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use super::Peer;
 use crate::codec::encode_snapshot_message;
 use crate::host::SnapshotSource;
-use crate::transport::Shared;
+use crate::transport::TransportContext;
 use crate::wire::{headers, read_body};
 
 /// Parts of the database that are read ahead.
@@ -32,14 +32,14 @@ const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 /// Reports the result of a snapshot when it is dropped, even if the task that sends it was aborted.
 pub(crate) struct SnapshotReport {
-    shared: Arc<Shared>,
+    shared: Arc<TransportContext>,
     peer: u64,
     started: Option<Instant>,
     arrived: bool,
 }
 
 impl SnapshotReport {
-    pub fn new(shared: &Arc<Shared>, peer: u64) -> SnapshotReport {
+    pub fn new(shared: &Arc<TransportContext>, peer: u64) -> SnapshotReport {
         SnapshotReport { shared: shared.clone(), peer, started: None, arrived: false }
     }
 }

@@ -33,17 +33,17 @@ type Peers = BTreeMap<u64, Arc<Peer>>;
 /// A handle for sending messages to other members. It can be cloned and used on any thread, and no method blocks.
 #[derive(Clone)]
 pub struct Transport {
-    shared: Arc<Shared>,
+    shared: Arc<TransportContext>,
 }
 
 /// The transport's work. It must run on a current-thread runtime with I/O and time enabled, on a thread of its own.
 #[must_use = "the transport does nothing unless this task runs"]
 pub struct TransportTask {
-    shared: Arc<Shared>,
+    shared: Arc<TransportContext>,
 }
 
 /// The state shared by all tasks of the transport.
-pub(crate) struct Shared {
+pub(crate) struct TransportContext {
     pub config: Config,
     pub host: Arc<dyn Host>,
     pub observer: Arc<dyn Observer>,
@@ -76,7 +76,7 @@ impl Transport {
         let inbox = Inbox::new(&config.limits);
         let snapshots = || Arc::new(Semaphore::new(config.limits.snapshots_max));
         let (send_permits, receive_permits) = (snapshots(), snapshots());
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(TransportContext {
             config,
             host,
             observer,

@@ -10,7 +10,7 @@ use state::Version;
 use tokio::task::JoinSet;
 
 use super::inbox::Command;
-use super::{DRAIN_TIME, PeerStatus, Peers, Shared};
+use super::{DRAIN_TIME, PeerStatus, Peers, TransportContext};
 use crate::client::PeerClient;
 use crate::config::Limits;
 use crate::host::SnapshotSource;
@@ -19,7 +19,7 @@ use crate::peer::{Peer, SnapshotReport, Urls};
 /// The limit for a response with the version.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(5);
 
-impl Shared {
+impl TransportContext {
     fn peers(&self) -> MutexGuard<'_, Peers> {
         self.peers.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -41,7 +41,7 @@ impl Shared {
     }
 
     /// Sets the member list. `tasks` disconnects removed members after [`DRAIN_TIME`].
-    pub fn set_members(self: &Arc<Shared>, members: &[Member], tasks: &mut JoinSet<()>) {
+    pub fn set_members(self: &Arc<TransportContext>, members: &[Member], tasks: &mut JoinSet<()>) {
         let (listed, removed) = {
             let mut peers = self.peers();
             let stays = |id: &u64, peer: &Peer| {
@@ -67,7 +67,7 @@ impl Shared {
     }
 
     /// Returns the peer for a member, with its current URLs.
-    fn upsert_member(self: &Arc<Shared>, peers: &mut Peers, member: &Member) -> Arc<Peer> {
+    fn upsert_member(self: &Arc<TransportContext>, peers: &mut Peers, member: &Member) -> Arc<Peer> {
         let urls = Urls::new(member.id, &member.peer_urls);
         if let Some(peer) = peers.get(&member.id) {
             if peer.update_urls(urls) {
@@ -86,7 +86,7 @@ impl Shared {
     }
 
     /// Adds a sender that is in no member list yet.
-    pub fn add_remote(self: &Arc<Shared>, id: u64, urls: &[String]) {
+    pub fn add_remote(self: &Arc<TransportContext>, id: u64, urls: &[String]) {
         if id == self.config.identity.member || self.host.is_removed(id) {
             return;
         }
@@ -113,7 +113,7 @@ impl Shared {
     }
 
     /// Passes each message to its peer.
-    pub fn dispatch(self: &Arc<Shared>, messages: Vec<Message>) {
+    pub fn dispatch(self: &Arc<TransportContext>, messages: Vec<Message>) {
         let superseded_acks = superseded_acks(&messages);
         // Reported once for each peer, because each report costs the host time.
         let mut dropped: BTreeMap<u64, (Arc<Peer>, i32, usize)> = BTreeMap::new();
@@ -146,7 +146,7 @@ impl Shared {
         }
     }
 
-    pub fn send_snapshot(self: &Arc<Shared>, message: Message, database: Box<dyn SnapshotSource>) {
+    pub fn send_snapshot(self: &Arc<TransportContext>, message: Message, database: Box<dyn SnapshotSource>) {
         let report = SnapshotReport::new(self, message.to);
         let Some(peer) = self.peer(message.to) else { return };
         match self.send_permits.clone().try_acquire_owned() {
@@ -156,7 +156,7 @@ impl Shared {
     }
 
     /// Discards a command after the end of the transport. Reports snapshots as failed.
-    pub fn discard(self: &Arc<Shared>, command: Command) {
+    pub fn discard(self: &Arc<TransportContext>, command: Command) {
         if let Command::SendSnapshot { message, .. } = command {
             drop(SnapshotReport::new(self, message.to));
         }
@@ -169,7 +169,7 @@ impl Shared {
     }
 
     /// Requests the versions of all other members concurrently. Tries the URLs of a member one after the other.
-    pub async fn request_versions(self: Arc<Shared>) -> Vec<(u64, Option<Version>)> {
+    pub async fn request_versions(self: Arc<TransportContext>) -> Vec<(u64, Option<Version>)> {
         let members: Vec<Arc<Peer>> = self.peers().values().filter(|peer| peer.is_member()).cloned().collect();
         let mut requests = JoinSet::new();
         for peer in members {
@@ -246,7 +246,7 @@ fn superseded_acks(messages: &[Message]) -> Vec<usize> {
 }
 
 /// Passes received messages to the host. Returns how many were dropped.
-pub(crate) fn deliver(shared: &Shared, from: u64, messages: Vec<Message>, proposals: Vec<Message>) -> usize {
+pub(crate) fn deliver(shared: &TransportContext, from: u64, messages: Vec<Message>, proposals: Vec<Message>) -> usize {
     let mut dropped = 0;
     if !messages.is_empty() {
         dropped += shared.host.receive(messages);

@@ -65,7 +65,7 @@ struct PendingRange {
 }
 
 #[derive(Default)]
-struct State {
+struct CacheState {
     responses: HashMap<CacheKey, CachedRange>,
     /// Cached responses in the order of their expiry. Some may already have been removed.
     ages: VecDeque<(u64, CacheKey)>,
@@ -76,7 +76,7 @@ struct State {
 
 /// Cached responses, and reads in progress.
 pub struct RangeCache {
-    state: Mutex<State>,
+    state: Mutex<CacheState>,
     upstream: Arc<Upstream>,
     metrics: Arc<Metrics>,
     /// Whether reads never return an older revision than earlier ones (`--experimental-serializable-ordering`).
@@ -156,7 +156,7 @@ impl Drop for InvalidateOnDrop<'_> {
     }
 }
 
-impl State {
+impl CacheState {
     fn remove(&mut self, cache_key: &CacheKey) {
         if let Some(response) = self.responses.remove(cache_key) {
             self.bytes -= response.bytes.len();
@@ -184,7 +184,7 @@ impl RangeCache {
         Arc::new(RangeCache { state: Mutex::default(), upstream, metrics, serializable_ordering })
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, CacheState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -218,7 +218,7 @@ impl RangeCache {
 
     fn start(
         self: &Arc<Self>,
-        state: &mut State,
+        state: &mut CacheState,
         cache_key: CacheKey,
         call: &Call,
         request: RangeRequest,

@@ -1,6 +1,6 @@
 //! The credentials of a call: a token, or the certificate of its connection.
 
-use super::table::{Call, Right};
+use super::table::{Call, Privilege};
 use crate::access::connection::ConnInfo;
 use crate::auth::{self, Found};
 use crate::member::handle::MemberHandle;
@@ -114,14 +114,14 @@ impl Credentials {
         }
     }
 
-    /// The caller, if it has the right that [`table`](super::table) requires for the call. Permissions on keys are
+    /// The caller, if it has the privilege that [`table`](super::table) requires for the call. Permissions on keys are
     /// checked by the functions in `key_rights`.
     pub async fn require(&self, handle: &MemberHandle, call: &Call) -> Result<Caller, ClientError> {
         if !handle.shared.guard.is_enabled() {
             return Ok(Caller::default());
         }
         let caller = self.caller(handle).await?;
-        check(handle.view().auth(), &caller, call.right)?;
+        check(handle.view().auth(), &caller, call.privilege)?;
         Ok(caller)
     }
 
@@ -136,7 +136,7 @@ impl Credentials {
         let Some(user) = user else { return Err(passwords.refuse(&username, password).await) };
         passwords.verify(&username, &user, password).await?;
         let view = handle.view();
-        check(view.auth(), &Caller { username, auth_revision: view.auth().revision() }, call.right)
+        check(view.auth(), &Caller { username, auth_revision: view.auth().revision() }, call.privilege)
     }
 
     /// The caller of a proposal. If it has no name, every member would refuse the entry, so it is refused before it
@@ -152,12 +152,12 @@ impl Credentials {
     }
 }
 
-/// Checks the rights that depend only on the caller.
-fn check(auth: &AuthStore, caller: &Caller, right: Right) -> Result<(), ClientError> {
-    match right {
-        Right::Open => Ok(()),
-        Right::Admin => auth.check_admin(caller),
-        Right::AnyUser | Right::Keys | Right::SameUser | Right::RoleHolder => {
+/// Checks the privileges that depend only on the caller.
+fn check(auth: &AuthStore, caller: &Caller, privilege: Privilege) -> Result<(), ClientError> {
+    match privilege {
+        Privilege::Open => Ok(()),
+        Privilege::Admin => auth.check_admin(caller),
+        Privilege::AnyUser | Privilege::Keys | Privilege::SameUser | Privilege::RoleHolder => {
             auth.check_credentials(caller)?;
             let is_known = !auth.is_enabled() || auth.user(&caller.username).is_some();
             if is_known { Ok(()) } else { Err(ClientError::PermissionDenied) }

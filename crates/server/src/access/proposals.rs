@@ -21,7 +21,7 @@ impl MemberHandle {
     }
 
     /// Like [`MemberHandle::propose`], for requests that write keys. Also returns the entry's data, for the log line of a slow request.
-    pub async fn propose_shown(
+    pub async fn propose_key_request(
         &self,
         op: Op,
         credentials: &Credentials,

@@ -1,8 +1,8 @@
-//! The table of all calls and the rights that they require.
+//! The table of all calls and the privileges that they require.
 
-/// The right that a call requires while authentication is on.
+/// The privilege that a call requires while authentication is on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Right {
+pub enum Privilege {
     /// Nothing.
     Open,
     /// To be an existing user.
@@ -17,16 +17,16 @@ pub enum Right {
     Keys,
 }
 
-/// A gRPC method and its right.
+/// A gRPC method and its privilege.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Call {
     pub path: &'static str,
-    pub right: Right,
+    pub privilege: Privilege,
 }
 
 macro_rules! calls {
-    ($($name:ident, $path:literal, $right:ident;)*) => {
-        $(pub const $name: Call = Call { path: $path, right: Right::$right };)*
+    ($($name:ident, $path:literal, $privilege:ident;)*) => {
+        $(pub const $name: Call = Call { path: $path, privilege: Privilege::$privilege };)*
 
         /// Every call. If a path is listed twice, the request decides which applies, and the first is the minimum.
         pub const CALLS: &[Call] = &[$($name,)*];
@@ -100,7 +100,7 @@ pub enum Audience {
     Clients,
     /// Every client of a client or metrics listener.
     ClientsAndMetrics,
-    /// The JSON gateway: callers that have the right for the gRPC call, which the call itself checks.
+    /// The JSON gateway: callers that have the privilege for the gRPC call, which the call itself checks.
     Calls,
     /// Members. As in etcd, only the TLS settings of the peer listener protect these paths.
     Peers,
@@ -138,8 +138,8 @@ pub const PATHS: &[(&str, Audience)] = &[
 ];
 
 macro_rules! v2_calls {
-    ($($name:ident, $path:literal, $right:ident;)*) => {
-        $(pub const $name: Call = Call { path: $path, right: Right::$right };)*
+    ($($name:ident, $path:literal, $privilege:ident;)*) => {
+        $(pub const $name: Call = Call { path: $path, privilege: Privilege::$privilege };)*
 
         /// The calls of the v2 API (`--enable-v2`), which has no permissions on keys of v3. Its own users and roles are
         /// checked in addition.
@@ -203,18 +203,18 @@ mod tests {
         paths
     }
 
-    /// No call of v2 shows keys or changes members with fewer rights than the same call of v3. The exception is the one
+    /// No call of v2 shows keys or changes members with fewer privileges than the same call of v3. The exception is the one
     /// that reports whether v2 authentication is on.
     #[test]
     fn v2_calls_require_the_rights_of_v3() {
         for call in V2_CALLS {
             let want = match call.path {
-                "/v2/auth/enable" => Right::Open,
-                "/v2/machines" | "/v2/stats" => Right::AnyUser,
-                "/v2/members" if *call == V2_MEMBERS_READ => MEMBER_LIST.right,
-                _ => Right::Admin,
+                "/v2/auth/enable" => Privilege::Open,
+                "/v2/machines" | "/v2/stats" => Privilege::AnyUser,
+                "/v2/members" if *call == V2_MEMBERS_READ => MEMBER_LIST.privilege,
+                _ => Privilege::Admin,
             };
-            assert_eq!(call.right, want, "{}", call.path);
+            assert_eq!(call.privilege, want, "{}", call.path);
             assert!(!is_open(call.path), "{} is served to every client", call.path);
         }
     }
@@ -224,7 +224,7 @@ mod tests {
         let specified = specified();
         assert_eq!(specified.len(), 52, "{specified:?}");
         for path in &specified {
-            assert!(is_listed(&format!("/{path}")), "{path} has no right");
+            assert!(is_listed(&format!("/{path}")), "{path} has no privilege");
         }
         for call in CALLS {
             assert!(specified.iter().any(|path| *path == call.path[1..]), "{} is no call", call.path);

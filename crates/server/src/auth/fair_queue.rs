@@ -5,12 +5,12 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 /// Jobs by the name they are for.
 pub struct FairQueue<T> {
-    state: Mutex<State<T>>,
+    state: Mutex<PendingJobs<T>>,
     changed: Condvar,
     max: usize,
 }
 
-struct State<T> {
+struct PendingJobs<T> {
     jobs: BTreeMap<String, VecDeque<T>>,
     /// Names with jobs, in the order in which they are served.
     order: VecDeque<String>,
@@ -28,11 +28,11 @@ pub enum Refused {
 impl<T> FairQueue<T> {
     /// A queue for up to `max` jobs.
     pub fn new(max: usize) -> FairQueue<T> {
-        let state = State { jobs: BTreeMap::new(), order: VecDeque::new(), count: 0, closed: false };
+        let state = PendingJobs { jobs: BTreeMap::new(), order: VecDeque::new(), count: 0, closed: false };
         FairQueue { state: Mutex::new(state), changed: Condvar::new(), max }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State<T>> {
+    fn lock(&self) -> MutexGuard<'_, PendingJobs<T>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -91,7 +91,7 @@ impl<T> FairQueue<T> {
     }
 }
 
-impl<T> State<T> {
+impl<T> PendingJobs<T> {
     fn take(&mut self) -> Option<T> {
         let name = self.order.pop_front()?;
         let jobs = self.jobs.get_mut(&name)?;

@@ -5,7 +5,7 @@
 //! received it from here, and has dropped a revoked one before any client learns of it.
 
 use super::jwt::Jwt;
-use super::options::{Kind, TokenOptions};
+use super::options::{TokenKind, TokenOptions};
 use super::random::Random;
 use super::revocations::Revocations;
 use super::simple::SimpleTokens;
@@ -72,9 +72,9 @@ impl Guard {
     /// A guard for the current state.
     pub fn new(options: TokenOptions, view: &StateView) -> io::Result<Guard> {
         let tokens = match options.kind {
-            Kind::Simple => Tokens::Simple(Box::new(SimpleTokens::new(options.simple_ttl))),
-            Kind::Jwt(jwt) => Tokens::Jwt { jwt, revocations: Revocations::new(view.auth().revision()) },
-            Kind::Nothing => Tokens::Nothing,
+            TokenKind::Simple => Tokens::Simple(Box::new(SimpleTokens::new(options.simple_ttl))),
+            TokenKind::Jwt(jwt) => Tokens::Jwt { jwt, revocations: Revocations::new(view.auth().revision()) },
+            TokenKind::Nothing => Tokens::Nothing,
         };
         let auth = view.auth();
         Ok(Guard {
@@ -238,7 +238,7 @@ mod tests {
     async fn an_unknown_token_waits_for_its_entry() {
         let mut machine = Machine::empty();
         let reader = machine.state.reader();
-        let options = TokenOptions { kind: Kind::Simple, simple_ttl: Duration::from_secs(300) };
+        let options = TokenOptions { kind: TokenKind::Simple, simple_ttl: Duration::from_secs(300) };
         let guard = Guard::new(options, &reader.view()).expect("a guard");
         assert_eq!(guard.find("abc.1"), Found::After(2));
         assert_eq!(guard.find("abc"), Found::Unknown);
@@ -262,7 +262,7 @@ mod tests {
     async fn a_token_may_hold_the_index_of_a_later_entry() {
         let mut machine = Machine::empty();
         let reader = machine.state.reader();
-        let options = TokenOptions { kind: Kind::Simple, simple_ttl: Duration::from_secs(300) };
+        let options = TokenOptions { kind: TokenKind::Simple, simple_ttl: Duration::from_secs(300) };
         let guard = Guard::new(options, &reader.view()).expect("a guard");
         let waiting = guard.find_in_time("abc.1");
         tokio::pin!(waiting);
@@ -280,7 +280,7 @@ mod tests {
     fn a_received_snapshot_drops_all_tokens() {
         let mut machine = Machine::empty();
         let reader = machine.state.reader();
-        let options = TokenOptions { kind: Kind::Simple, simple_ttl: Duration::from_secs(300) };
+        let options = TokenOptions { kind: TokenKind::Simple, simple_ttl: Duration::from_secs(300) };
         let guard = Guard::new(options, &reader.view()).expect("a guard");
         guard.take_effect(&issued("abc.0"), 1);
         let user = AuthUserAddRequest {

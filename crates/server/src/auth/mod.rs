@@ -14,7 +14,7 @@ mod revocations;
 mod simple;
 
 pub use guard::{Found, Guard, NewToken};
-pub use options::{Kind, TokenOptions};
+pub use options::{TokenKind, TokenOptions};
 pub use passwords::Passwords;
 
 /// The first bytes of a token's hash. Log lines identify tokens by it without revealing them.

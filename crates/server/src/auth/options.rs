@@ -17,7 +17,7 @@ type Pair<'a> = (&'a str, &'a str);
 
 /// The kind of tokens.
 #[derive(Debug)]
-pub enum Kind {
+pub enum TokenKind {
     Simple,
     Jwt(Box<Jwt>),
     /// `--auth-token=`: no tokens. Only certificates identify callers.
@@ -27,7 +27,7 @@ pub enum Kind {
 /// The configuration of tokens.
 #[derive(Debug)]
 pub struct TokenOptions {
-    pub kind: Kind,
+    pub kind: TokenKind,
     /// `--auth-token-ttl`
     pub simple_ttl: Duration,
 }
@@ -35,7 +35,7 @@ pub struct TokenOptions {
 impl TokenOptions {
     /// Reads the options from the configuration.
     pub fn of(config: &Config) -> Result<TokenOptions, String> {
-        let kind = Kind::parse(&config.auth_token)?;
+        let kind = TokenKind::parse(&config.auth_token)?;
         Ok(TokenOptions { kind, simple_ttl: Duration::from_secs(config.auth_token_ttl) })
     }
 }
@@ -47,14 +47,14 @@ impl TokenOptions {
     }
 }
 
-impl Kind {
+impl TokenKind {
     /// Parses the flag. Details of an error go to the log; the returned text is the one with which etcd ends.
-    pub fn parse(flag: &str) -> Result<Kind, String> {
+    pub fn parse(flag: &str) -> Result<TokenKind, String> {
         let (kind, options) = split(flag)?;
         match kind {
-            "simple" => Ok(Kind::Simple),
-            "" => Ok(Kind::Nothing),
-            "jwt" => jwt(&options).map(|jwt| Kind::Jwt(Box::new(jwt))),
+            "simple" => Ok(TokenKind::Simple),
+            "" => Ok(TokenKind::Nothing),
+            "jwt" => jwt(&options).map(|jwt| TokenKind::Jwt(Box::new(jwt))),
             other => {
                 logging::warn("unknown token type", &[("type", other.into()), ("error", INVALID.into())]);
                 Err(INVALID.to_owned())
@@ -119,25 +119,28 @@ mod tests {
 
     #[test]
     fn kinds_are_parsed_and_invalid_options_refused() {
-        assert!(matches!(Kind::parse("simple"), Ok(Kind::Simple)));
-        assert!(matches!(Kind::parse("simple,x=y"), Ok(Kind::Simple)), "options of simple tokens don't count");
-        assert!(matches!(Kind::parse(""), Ok(Kind::Nothing)));
+        assert!(matches!(TokenKind::parse("simple"), Ok(TokenKind::Simple)));
+        assert!(
+            matches!(TokenKind::parse("simple,x=y"), Ok(TokenKind::Simple)),
+            "options of simple tokens don't count"
+        );
+        assert!(matches!(TokenKind::parse(""), Ok(TokenKind::Nothing)));
         for wrong in ["simple,x", "simple,x=y,x=z", "simple,x=y=z", "bogus", "bogus,x", "jwt,x", "jwt", "jwt,x=y"] {
-            assert_eq!(Kind::parse(wrong).expect_err(wrong), INVALID);
+            assert_eq!(TokenKind::parse(wrong).expect_err(wrong), INVALID);
         }
     }
 
     #[test]
     fn signed_tokens_require_a_method_and_matching_keys() {
         let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/keys");
-        let parse = |flag: &str| Kind::parse(&flag.replace("KEYS", keys));
+        let parse = |flag: &str| TokenKind::parse(&flag.replace("KEYS", keys));
         for fine in [
             "jwt,sign-method=RS256,pub-key=KEYS/rsa.pub.pem,priv-key=KEYS/rsa.pem,ttl=10m",
             "jwt,sign-method=PS512,pub-key=KEYS/rsa.crt.pem",
             "jwt,priv-key=KEYS/ec521-sec1.pem,sign-method=ES512,unknown=x",
             "jwt,sign-method=HS384,priv-key=KEYS/secret,ttl=",
         ] {
-            assert!(matches!(parse(fine), Ok(Kind::Jwt(_))), "{fine}");
+            assert!(matches!(parse(fine), Ok(TokenKind::Jwt(_))), "{fine}");
         }
         for (flag, text) in [
             ("jwt,sign-method=none", "unsupported signing method: *jwt.signingMethodNone"),

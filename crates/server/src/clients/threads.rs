@@ -9,7 +9,7 @@ use crate::grpc::call::PartialRequests;
 use crate::http::gateway::Gateway;
 use crate::http::v2::V2;
 use crate::http::{self, Apis, DebugPages, LogLevelPage};
-use crate::member::handle::{MemberHandle, Shared};
+use crate::member::handle::{MemberContext, MemberHandle};
 use crate::member::monitor::v2_stats::V2Stats;
 use crate::member::replies::{ReplyBatch, deliver_batches};
 use crate::member::watch::feeds::{FeedEnd, Listeners};
@@ -62,7 +62,7 @@ struct ThreadStart {
 impl ClientThreads {
     /// Starts one thread for each pair of receivers.
     pub fn start(
-        shared: &Arc<Shared>,
+        shared: &Arc<MemberContext>,
         receivers: Vec<(mpsc::UnboundedReceiver<ReplyBatch>, FeedEnd)>,
         http: &HttpServices,
         clock: Clock,
@@ -83,7 +83,7 @@ impl ClientThreads {
     }
 
     /// A handle for the thread of the peer protocol.
-    pub fn for_peers(&self, shared: &Arc<Shared>, clock: Clock) -> MemberHandle {
+    pub fn for_peers(&self, shared: &Arc<MemberContext>, clock: Clock) -> MemberHandle {
         let watch_hub = WatchHub::new(shared.clone(), clock, crate::runtime::NEVER, Listeners::default());
         MemberHandle::new(shared.clone(), self.threads.len(), watch_hub, KeyWatchers::default(), self.stop.subscribe())
     }

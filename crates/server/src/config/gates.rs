@@ -6,7 +6,7 @@ use super::number;
 
 /// The maturity of a feature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stage {
+pub enum Maturity {
     Alpha,
     Beta,
 }
@@ -27,26 +27,26 @@ pub enum Gate {
 struct Row {
     gate: Gate,
     name: &'static str,
-    stage: Stage,
+    stage: Maturity,
     default: bool,
 }
 
-const fn row(gate: Gate, name: &'static str, stage: Stage, default: bool) -> Row {
+const fn row(gate: Gate, name: &'static str, stage: Maturity, default: bool) -> Row {
     Row { gate, name, stage, default }
 }
 
 /// Sorted by name.
 const ROWS: [Row; 9] = [
-    row(Gate::CompactHashCheck, "CompactHashCheck", Stage::Alpha, false),
-    row(Gate::FastLeaseKeepAlive, "FastLeaseKeepAlive", Stage::Beta, true),
-    row(Gate::InitialCorruptCheck, "InitialCorruptCheck", Stage::Alpha, false),
-    row(Gate::LeaseCheckpoint, "LeaseCheckpoint", Stage::Alpha, false),
-    row(Gate::LeaseCheckpointPersist, "LeaseCheckpointPersist", Stage::Alpha, false),
-    row(Gate::PriorityRequest, "PriorityRequest", Stage::Alpha, false),
-    row(Gate::SetMemberLocalAddr, "SetMemberLocalAddr", Stage::Alpha, false),
-    row(Gate::StopGRPCServiceOnDefrag, "StopGRPCServiceOnDefrag", Stage::Alpha, false),
+    row(Gate::CompactHashCheck, "CompactHashCheck", Maturity::Alpha, false),
+    row(Gate::FastLeaseKeepAlive, "FastLeaseKeepAlive", Maturity::Beta, true),
+    row(Gate::InitialCorruptCheck, "InitialCorruptCheck", Maturity::Alpha, false),
+    row(Gate::LeaseCheckpoint, "LeaseCheckpoint", Maturity::Alpha, false),
+    row(Gate::LeaseCheckpointPersist, "LeaseCheckpointPersist", Maturity::Alpha, false),
+    row(Gate::PriorityRequest, "PriorityRequest", Maturity::Alpha, false),
+    row(Gate::SetMemberLocalAddr, "SetMemberLocalAddr", Maturity::Alpha, false),
+    row(Gate::StopGRPCServiceOnDefrag, "StopGRPCServiceOnDefrag", Maturity::Alpha, false),
     // The result of a transaction is the same either way. This implementation never copies the buffer.
-    row(Gate::TxnModeWriteWithSharedBuffer, "TxnModeWriteWithSharedBuffer", Stage::Beta, true),
+    row(Gate::TxnModeWriteWithSharedBuffer, "TxnModeWriteWithSharedBuffer", Maturity::Beta, true),
 ];
 
 /// The state of all gates.
@@ -102,8 +102,8 @@ impl Gates {
         let named = self.named;
         for (at, row) in ROWS.iter().enumerate().filter(|(at, _)| !named[*at]) {
             match row.stage {
-                Stage::Alpha if text.contains("AllAlpha=") => self.on[at] = self.all_alpha,
-                Stage::Beta if text.contains("AllBeta=") => self.on[at] = self.all_beta,
+                Maturity::Alpha if text.contains("AllAlpha=") => self.on[at] = self.all_alpha,
+                Maturity::Beta if text.contains("AllBeta=") => self.on[at] = self.all_beta,
                 _ => {}
             }
         }
@@ -126,8 +126,8 @@ impl Gates {
     }
 
     /// Name, stage and state of all gates, sorted by name. `AllAlpha` and `AllBeta` are included.
-    pub fn all(&self) -> Vec<(&'static str, Stage, bool)> {
-        let mut all = vec![("AllAlpha", Stage::Alpha, self.all_alpha), ("AllBeta", Stage::Beta, self.all_beta)];
+    pub fn all(&self) -> Vec<(&'static str, Maturity, bool)> {
+        let mut all = vec![("AllAlpha", Maturity::Alpha, self.all_alpha), ("AllBeta", Maturity::Beta, self.all_beta)];
         all.extend(ROWS.iter().zip(self.on).map(|(row, on)| (row.name, row.stage, on)));
         all
     }

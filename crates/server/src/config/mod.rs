@@ -32,7 +32,7 @@ pub use bootstrap::{StartError, check_start};
 pub use flags::help::{flags_text, go_arch, usage_text, version_text};
 pub use flags::redact::redacted_args;
 pub use flags::table;
-pub use gates::{Gate, Gates, Stage};
+pub use gates::{Gate, Gates, Maturity};
 #[cfg(test)]
 pub(crate) use golden::golden;
 pub use gotext::{Url, format_duration, parse_duration};

@@ -64,7 +64,7 @@ impl AuthService {
                 self.handle.propose(Op::Authenticate, &member, |entry| entry.authenticate = Some(request)).await?;
             let ApplyResponse::Authenticate(mut response) = outcome else { return Err(Failure::wrong_reply()) };
             if self.handle.view().auth().revision() == auth_revision {
-                self.handle.sign(&mut response.header);
+                self.handle.fill_header_ids(&mut response.header);
                 return Ok(response);
             }
         }
@@ -94,7 +94,7 @@ macro_rules! proposed {
         let message = $message;
         match $self.handle.propose(Op::$name, &$credentials, |entry| entry.$field = Some(message)).await? {
             ApplyResponse::$name(mut response) => {
-                $self.handle.sign(&mut response.header);
+                $self.handle.fill_header_ids(&mut response.header);
                 Ok(Response::new(response))
             }
             _ => Err(Failure::wrong_reply().into()),

@@ -33,7 +33,7 @@ use tokio::task::AbortHandle;
 const LEADERLESS_TIMEOUTS_MAX: u32 = 3;
 
 /// What all client threads share.
-pub struct Shared {
+pub struct MemberContext {
     pub member_id: u64,
     pub cluster_id: u64,
     /// The release that the member reports.
@@ -66,7 +66,7 @@ pub struct Shared {
 /// The member as one client thread uses it.
 #[derive(Clone)]
 pub struct MemberHandle {
-    pub shared: Arc<Shared>,
+    pub shared: Arc<MemberContext>,
     number: usize,
     /// Events that are sent together: waking the driver for each would cost more than most of them.
     outgoing: Arc<Mutex<Vec<Event>>>,
@@ -93,7 +93,7 @@ struct ReadRounds {
 
 impl MemberHandle {
     pub fn new(
-        shared: Arc<Shared>,
+        shared: Arc<MemberContext>,
         number: usize,
         watch_hub: WatchHub,
         key_watchers: KeyWatchers,
@@ -303,7 +303,7 @@ impl MemberHandle {
     /// Requests read indexes, one round after the other, until no read waits.
     async fn read_rounds(self) {
         loop {
-            let waiting = {
+            let mut waiting = {
                 let mut reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
                 reads.round_began = (!reads.waiting.is_empty()).then(Instant::now);
                 std::mem::take(&mut reads.waiting)
@@ -317,10 +317,12 @@ impl MemberHandle {
             if let Some(slow) = self.shared.limits.slow(began.elapsed(), Duration::ZERO) {
                 slow.log_read_round();
             }
-            let mut waiting = waiting;
             if outcome == Err(ClientError::Timeout) {
-                // The rest arrived before MERGED_ROUND_MAX, so nearly the whole timeout has passed for them too.
-                waiting.append(&mut self.reads.lock().unwrap_or_else(PoisonError::into_inner).waiting);
+                let mut reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
+                // Without a newer round, the rest arrived within MERGED_ROUND_MAX and has waited nearly as long.
+                if reads.round_began.is_some_and(|newest| newest <= began) {
+                    waiting.append(&mut reads.waiting);
+                }
             }
             for sender in waiting {
                 // The reader may have given up.
@@ -345,7 +347,7 @@ impl MemberHandle {
     }
 
     /// Sets the member's identity in a header that apply has made.
-    pub fn sign(&self, header: &mut Option<ResponseHeader>) {
+    pub fn fill_header_ids(&self, header: &mut Option<ResponseHeader>) {
         if let Some(header) = header {
             header.cluster_id = self.shared.cluster_id;
             header.member_id = self.shared.member_id;
@@ -354,7 +356,7 @@ impl MemberHandle {
 }
 
 /// Waits until the thread has run all tasks that are ready, then sends the events that they have queued.
-async fn dispatch(outgoing: Arc<Mutex<Vec<Event>>>, shared: Arc<Shared>, active_calls: ActiveCalls) {
+async fn dispatch(outgoing: Arc<Mutex<Vec<Event>>>, shared: Arc<MemberContext>, active_calls: ActiveCalls) {
     tokio::task::yield_now().await;
     let events = std::mem::take(&mut *outgoing.lock().unwrap_or_else(PoisonError::into_inner));
     // If the driver has ended, the pending replies resolve to an error.

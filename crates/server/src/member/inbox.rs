@@ -117,9 +117,9 @@ fn size_of(message: &Message) -> usize {
 }
 
 /// An item of the driver's queue.
-pub struct DriverMessage(Kind);
+pub struct DriverMessage(DriverPayload);
 
-enum Kind {
+enum DriverPayload {
     Requests(Vec<Event>),
     Event(Box<Event>),
     PeerMessages(PeerTraffic, Vec<Message>, usize),
@@ -169,7 +169,7 @@ impl Inbox {
     /// the log writer's thread.
     pub fn submit_requests(&self, events: Vec<Event>, is_alone: bool) -> bool {
         let writes = Cell::new(is_alone && matches!(events.as_slice(), [Event::Propose(_)]));
-        let put = self.combiner.push(DriverMessage(Kind::Requests(events)));
+        let put = self.combiner.push(DriverMessage(DriverPayload::Requests(events)));
         self.combiner.run();
         if writes.get() {
             self.downstream.log.run_if(|messages| {
@@ -186,7 +186,8 @@ impl Inbox {
         let lost = messages.len() - taken;
         messages.truncate(taken);
         // If the driver has ended, the messages are of no use.
-        if taken > 0 && self.combiner.push(DriverMessage(Kind::PeerMessages(traffic, messages, bytes))).is_ok() {
+        if taken > 0 && self.combiner.push(DriverMessage(DriverPayload::PeerMessages(traffic, messages, bytes))).is_ok()
+        {
             self.run_driver();
         }
         lost
@@ -209,20 +210,20 @@ impl Inbox {
     /// Sends an event of the applier. The events arrive in order. `plain` marks one that can wait for the driver's next
     /// turn. Returns true if the applier must call [`Inbox::run_driver`] once it has answered its clients.
     pub fn applied(&self, event: Event, plain: bool) -> bool {
-        let message = DriverMessage(Kind::Event(Box::new(event)));
+        let message = DriverMessage(DriverPayload::Event(Box::new(event)));
         // If the driver has ended, the event is of no use.
         if plain { self.combiner.push_lazy(message) } else { self.combiner.push(message).is_ok() }
     }
 
     /// Calls `inspection` with the node, unless the driver has ended.
     pub fn inspect(&self, inspection: impl FnOnce(&Node) + Send + 'static) {
-        if self.combiner.push(DriverMessage(Kind::Inspection(Box::new(inspection)))).is_ok() {
+        if self.combiner.push(DriverMessage(DriverPayload::Inspection(Box::new(inspection)))).is_ok() {
             self.run_driver();
         }
     }
 
     fn push(&self, event: Event) -> Result<(), Closed> {
-        self.combiner.push(DriverMessage(Kind::Event(Box::new(event))))
+        self.combiner.push(DriverMessage(DriverPayload::Event(Box::new(event))))
     }
 
     /// Runs the driver if it is idle and has work, then wakes the log writer and the applier if they have some.
@@ -241,21 +242,21 @@ impl DriverQueue {
         mut take: impl FnMut(Event),
     ) -> usize {
         match message.0 {
-            Kind::Inspection(inspection) => {
+            DriverPayload::Inspection(inspection) => {
                 inspections.push(inspection);
                 0
             }
-            Kind::Requests(events) => {
+            DriverPayload::Requests(events) => {
                 let count = events.len();
                 self.queued.requests.fetch_sub(count, Ordering::Relaxed);
                 events.into_iter().for_each(take);
                 count
             }
-            Kind::Event(event) => {
+            DriverPayload::Event(event) => {
                 take(*event);
                 1
             }
-            Kind::PeerMessages(traffic, messages, bytes) => {
+            DriverPayload::PeerMessages(traffic, messages, bytes) => {
                 let count = messages.len();
                 self.queued.budget(traffic).release(count, bytes);
                 messages.into_iter().map(|message| Event::Step(Box::new(message))).for_each(take);

@@ -3,7 +3,7 @@
 use super::applier::{self, ApplierMessage, ApplierTask};
 use super::committer;
 use super::driver::{self, Driver, Phase, StatusBoard};
-use super::handle::Shared;
+use super::handle::MemberContext;
 use super::inbox::{Inbox, Queues};
 use super::limits::Limits;
 use super::log_writer::{self, LogTask};
@@ -50,7 +50,7 @@ pub struct Parts {
 
 /// The running threads, and what is needed to stop them.
 pub struct Member {
-    pub shared: Arc<Shared>,
+    pub shared: Arc<MemberContext>,
     pub phase: watch::Receiver<Phase>,
     inbox: Inbox,
     applier: Arc<Combiner<ApplierMessage>>,
@@ -141,7 +141,7 @@ impl Member {
         let driver_combiner = driver_queue.combiner.clone();
         let driver = Box::new(Driver::new(node, driver_queue, driver_links));
         let driver = spawn("driver", move || driver_combiner.serve(driver, clock, || downstream.wake()))?;
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(MemberContext {
             member_id,
             cluster_id,
             version,

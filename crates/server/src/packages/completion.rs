@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use crate::config::table::{FLAGS, Flag, Kind, Status};
+use crate::config::table::{FLAGS, Flag, SettingType, Status};
 use crate::proxy;
 
 /// The value of a flag, as far as shells can complete it.
@@ -130,9 +130,9 @@ fn subcommands() -> String {
 
 fn server_flags() -> Vec<Completion> {
     let hint = |flag: &Flag| match flag.kind {
-        Kind::Bool | Kind::Ignored => ValueHint::Nothing,
-        Kind::Choice(words) => ValueHint::OneOf(words),
-        Kind::Text => text_hint(flag.name),
+        SettingType::Bool | SettingType::Ignored => ValueHint::Nothing,
+        SettingType::Choice(words) => ValueHint::OneOf(words),
+        SettingType::Text => text_hint(flag.name),
         _ => ValueHint::Other,
     };
     let shown = FLAGS.iter().filter(|flag| flag.status != Status::Hidden);
@@ -148,8 +148,8 @@ fn server_flags() -> Vec<Completion> {
 
 fn proxy_flags(name: &str) -> Vec<Completion> {
     let hint = |flag: &cli::Flag| match flag.kind {
-        cli::Kind::Bool => ValueHint::Nothing,
-        cli::Kind::Text => text_hint(flag.name),
+        cli::FlagType::Bool => ValueHint::Nothing,
+        cli::FlagType::Text => text_hint(flag.name),
         _ => ValueHint::Other,
     };
     let shown = proxy::flags(name).filter(|flag| !flag.hidden);

@@ -2,7 +2,7 @@
 
 use roff::{Roff, bold, italic, roman};
 
-use crate::config::table::{FLAGS, Flag, Key, Kind, Section, Status};
+use crate::config::table::{FLAGS, Flag, Key, Section, SettingType, Status};
 use crate::proxy;
 
 const DESCRIPTION: &str = "etcd is a key-value store for the most critical data of a distributed system, replicated by the members of a \
@@ -85,16 +85,18 @@ fn option(page: &mut Roff, flag: &Flag) {
 }
 
 /// The placeholder for the value.
-fn value(kind: Kind) -> Option<String> {
+fn value(kind: SettingType) -> Option<String> {
     let word = match kind {
-        Kind::Bool | Kind::Ignored => return None,
-        Kind::Uint | Kind::Uint64 | Kind::Uint32 | Kind::Int | Kind::Int64 => "number",
-        Kind::Duration => "duration",
-        Kind::Text => "text",
-        Kind::Urls | Kind::Origins => "url,...",
-        Kind::UniqueWords | Kind::Words => "word,...",
-        Kind::Choice(words) => return Some(words.join("|")),
-        Kind::Gates => "name=bool,...",
+        SettingType::Bool | SettingType::Ignored => return None,
+        SettingType::Uint | SettingType::Uint64 | SettingType::Uint32 | SettingType::Int | SettingType::Int64 => {
+            "number"
+        }
+        SettingType::Duration => "duration",
+        SettingType::Text => "text",
+        SettingType::Urls | SettingType::Origins => "url,...",
+        SettingType::UniqueWords | SettingType::Words => "word,...",
+        SettingType::Choice(words) => return Some(words.join("|")),
+        SettingType::Gates => "name=bool,...",
     };
     Some(word.to_owned())
 }

@@ -1,7 +1,7 @@
 //! The `etcd discovery start` command.
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, Kind};
+use cli::{Command, Flag, FlagType, Invocation};
 
 use super::discovery_server::{self, DiscoveryServerOptions};
 use super::{log, refused};
@@ -19,9 +19,14 @@ pub const COMMAND: Command = Command {
                --discovery.",
         flags: &[
             Flag::text("listen-addr", "127.0.0.1:8087", "listen address"),
-            Flag::new("endpoints", Kind::List, "127.0.0.1:2379", "client URLs of the cluster that stores the tokens"),
+            Flag::new(
+                "endpoints",
+                FlagType::List,
+                "127.0.0.1:2379",
+                "client URLs of the cluster that stores the tokens",
+            ),
             Flag::text("advertise-url", "", "URL of the service in its responses; if empty, the URL of the request"),
-            Flag::new("token-ttl", Kind::Duration, "168h0m0s", "time to live of a token, 0 for no limit"),
+            Flag::new("token-ttl", FlagType::Duration, "168h0m0s", "time to live of a token, 0 for no limit"),
             Flag::text("cert-file", "", "server certificate; enables HTTPS"),
             Flag::text("key-file", "", "key of the server certificate"),
             Flag::text("cert", "", "client certificate for connections to the cluster"),

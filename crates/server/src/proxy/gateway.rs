@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use cli::exit::{ERROR, Exit};
-use cli::{Command, Flag, Invocation, Kind};
+use cli::{Command, Flag, FlagType, Invocation};
 use gotext::Url;
 use proxy::gateway::{Endpoint, Options, serve};
 use tokio::sync::watch;
@@ -28,7 +28,7 @@ pub const COMMAND: Command = Command {
             Flag::text("listen-addr", "127.0.0.1:23790", "listen address"),
             Flag::new(
                 "endpoints",
-                Kind::List,
+                FlagType::List,
                 "127.0.0.1:2379",
                 "endpoints of the cluster; of a URL, only host and port are used",
             ),
@@ -36,7 +36,7 @@ pub const COMMAND: Command = Command {
             SERVICE,
             INSECURE,
             Flag::text("trusted-ca-file", "", "CA certificates that verify endpoints from SRV records"),
-            Flag::new("retry-delay", Kind::Duration, "1m0s", "delay before a failed endpoint is tried again"),
+            Flag::new("retry-delay", FlagType::Duration, "1m0s", "delay before a failed endpoint is tried again"),
         ],
         run: Some(start),
         ..Command::DEFAULT

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, Kind, Values};
+use cli::{Command, Flag, FlagType, Invocation, Values};
 use http::{Request, Response};
 use proxy::grpc::{ClientConnectionOptions, Listener, Options, Registration, serve};
 use tls::{Acceptor, Connector, ProtocolOptions, Purpose, Settings, Version};
@@ -39,12 +39,12 @@ pub const COMMAND: Command = Command {
 };
 
 const fn duration(name: &'static str, default: &'static str, help: &'static str) -> Flag {
-    Flag::new(name, Kind::Duration, default, help)
+    Flag::new(name, FlagType::Duration, default, help)
 }
 
 const FLAGS: &[Flag] = &[
     Flag::text("listen-addr", "127.0.0.1:23790", "listen address for clients"),
-    Flag::new("endpoints", Kind::List, "127.0.0.1:2379", "endpoints of the cluster"),
+    Flag::new("endpoints", FlagType::List, "127.0.0.1:2379", "endpoints of the cluster"),
     duration(
         "endpoints-auto-sync-interval",
         "0s",
@@ -79,10 +79,10 @@ const FLAGS: &[Flag] = &[
     Flag::text("cert-file", "", "server certificate for clients"),
     Flag::text("key-file", "", "key of the server certificate"),
     Flag::text("trusted-ca-file", "", "CA certificates that verify clients; makes client certificates mandatory"),
-    Flag::new("listen-cipher-suites", Kind::List, "", "TLS cipher suites for clients by their Go names"),
+    Flag::new("listen-cipher-suites", FlagType::List, "", "TLS cipher suites for clients by their Go names"),
     Flag::bool("auto-tls", "use a generated certificate for clients"),
     Flag::text("client-crl-file", "", "revocation list for client certificates"),
-    Flag::new("self-signed-cert-validity", Kind::Uint, "1", "validity of the generated certificate in years"),
+    Flag::new("self-signed-cert-validity", FlagType::Uint, "1", "validity of the generated certificate in years"),
     Flag::text("tls-min-version", "TLS1.2", "minimum TLS version for clients (TLS1.2, TLS1.3)"),
     Flag::text("tls-max-version", "", "maximum TLS version for clients (TLS1.2, TLS1.3)"),
     Flag::bool(
@@ -98,7 +98,7 @@ const FLAGS: &[Flag] = &[
     Flag::bool("debug", "set the log level to debug"),
     Flag::new(
         "max-concurrent-streams",
-        Kind::Uint,
+        FlagType::Uint,
         "4294967295",
         "maximum number of concurrent streams on a client connection",
     ),

@@ -20,7 +20,7 @@ const WRONG_MAX: usize = 10;
 
 /// The parts of two responses that must be equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Judge {
+pub enum Comparison {
     /// Everything.
     Same,
     /// Only the status: the text comes from the JSON library of the reference.
@@ -37,14 +37,14 @@ pub struct Case {
     pub method: &'static str,
     pub path: String,
     pub body: Vec<u8>,
-    pub judge: Judge,
+    pub comparison: Comparison,
 }
 
 /// The result of a run.
 #[derive(Debug, Default)]
 pub struct Report {
     /// The number of calls by the parts that were compared.
-    pub judged: BTreeMap<Judge, usize>,
+    pub judged: BTreeMap<Comparison, usize>,
     /// The number of calls by the status of the response.
     pub statuses: BTreeMap<u16, usize>,
     pub wrong: Vec<String>,
@@ -60,18 +60,18 @@ pub fn run(ours: &str, reference: &str, seed: u64, count: usize) -> Result<Repor
         }
         let mine = ask(ours, &case).map_err(|error| format!("ours: {error}: {case:?}"))?;
         *report.statuses.entry(mine.status).or_default() += 1;
-        *report.judged.entry(case.judge).or_default() += 1;
-        let found = match case.judge {
-            Judge::Accepted if mine.status == 400 => vec!["refused".to_owned()],
-            Judge::Refused if mine.status != 400 => vec![format!("accepted with {}", mine.status)],
+        *report.judged.entry(case.comparison).or_default() += 1;
+        let found = match case.comparison {
+            Comparison::Accepted if mine.status == 400 => vec!["refused".to_owned()],
+            Comparison::Refused if mine.status != 400 => vec![format!("accepted with {}", mine.status)],
             // These are not sent to the reference, since the data would differ afterwards.
-            Judge::Accepted | Judge::Refused => Vec::new(),
-            Judge::Same | Judge::Status => {
+            Comparison::Accepted | Comparison::Refused => Vec::new(),
+            Comparison::Same | Comparison::Status => {
                 let theirs = ask(reference, &case).map_err(|error| format!("reference: {error}: {case:?}"))?;
                 if case.path.contains(MEMBERS) {
                     settle(reference).map_err(|error| format!("reference: {error}: after {case:?}"))?;
                 }
-                compare(case.judge, &mine, &theirs)
+                compare(case.comparison, &mine, &theirs)
             }
         };
         if !found.is_empty() {
@@ -86,7 +86,7 @@ pub fn run(ours: &str, reference: &str, seed: u64, count: usize) -> Result<Repor
 /// one in between without a response. A linearizable read returns after that moment.
 fn settle(reference: &str) -> std::io::Result<()> {
     let (path, body) = ("/v3/kv/range".to_owned(), b"{\"key\":\"YQ==\"}".to_vec());
-    ask(reference, &Case { method: "POST", path, body, judge: Judge::Same }).map(drop)
+    ask(reference, &Case { method: "POST", path, body, comparison: Comparison::Same }).map(drop)
 }
 
 struct CallOutcome {
@@ -108,7 +108,7 @@ fn ask(address: &str, case: &Case) -> std::io::Result<CallOutcome> {
     Ok(CallOutcome { status, content_type: exchange.header("content-type").map(str::to_owned), body: lines })
 }
 
-fn compare(judge: Judge, mine: &CallOutcome, theirs: &CallOutcome) -> Vec<String> {
+fn compare(comparison: Comparison, mine: &CallOutcome, theirs: &CallOutcome) -> Vec<String> {
     let mut found = Vec::new();
     if mine.status != theirs.status {
         found.push(format!(
@@ -116,7 +116,7 @@ fn compare(judge: Judge, mine: &CallOutcome, theirs: &CallOutcome) -> Vec<String
             mine.status, theirs.status, mine.body, theirs.body
         ));
     }
-    if judge == Judge::Same && found.is_empty() {
+    if comparison == Comparison::Same && found.is_empty() {
         if mine.content_type != theirs.content_type {
             found.push(format!("content type {:?} and not {:?}", mine.content_type, theirs.content_type));
         }

@@ -45,13 +45,13 @@ pub type Extra = Vec<(Regex, String)>;
 
 /// The normalisation options of a step.
 #[derive(Default)]
-pub struct Wishes {
+pub struct NormaliseOptions {
     /// Volatile things that stay as they are: `term`, `size`, `hash`, `version`.
     pub keep: Vec<String>,
     pub extra: Extra,
 }
 
-impl Wishes {
+impl NormaliseOptions {
     fn keeps(&self, what: &str) -> bool {
         self.keep.iter().any(|kept| kept == what)
     }
@@ -78,7 +78,7 @@ impl Normaliser {
     }
 
     /// One line.
-    pub fn line(&mut self, text: &str, wishes: &Wishes) -> String {
+    pub fn line(&mut self, text: &str, options: &NormaliseOptions) -> String {
         let mut s = text.to_owned();
         for (text, placeholder) in &self.literals {
             s = s.replace(text, placeholder);
@@ -90,21 +90,21 @@ impl Normaliser {
         sub(&MEMBER, "Member ${1} ");
         sub(&ALARM, "${1} ${2}");
         sub(&TIME, "${1}<DUR>");
-        if !wishes.keeps("term") {
+        if !options.keeps("term") {
             sub(&TERM, "${1}<TERM>");
         }
         sub(&INDEX, "${1}<INDEX>");
-        if !wishes.keeps("size") {
+        if !options.keeps("size") {
             sub(&SIZES, "${1}<SIZE>");
         }
-        if !wishes.keeps("hash") {
+        if !options.keeps("hash") {
             sub(&HASH, "${1}<HASH>");
             sub(&ENDPOINT_HASH, "${1}, <HASH>, ${2}");
             sub(&FILE_HASH, "<HASH>${1}<SIZE>, ");
         }
         let status = "${1}, ${2}, ${3}, ${4}, <SIZE>, <SIZE>, <PCT>, ${5}, ${6}, ${7}, <TERM>, <INDEX>, <INDEX>, ";
         sub(&STATUS, status);
-        if !wishes.keeps("version") {
+        if !options.keeps("version") {
             s = versions(&s);
             let mut sub = |pattern: &Regex, with: &str| s = pattern.replace_all(&s, with).into_owned();
             sub(&API, "${1}<API>");
@@ -133,16 +133,16 @@ impl Normaliser {
     }
 
     /// A cell of a table under `header`.
-    pub fn cell(&mut self, header: &str, text: &str, wishes: &Wishes) -> String {
-        let kept = text.is_empty() || header == "HASH" && wishes.keeps("hash");
+    pub fn cell(&mut self, header: &str, text: &str, options: &NormaliseOptions) -> String {
+        let kept = text.is_empty() || header == "HASH" && options.keeps("hash");
         match table::placeholder(header) {
             Some(placeholder) if !kept => placeholder.into(),
-            _ => self.line(text, wishes),
+            _ => self.line(text, options),
         }
     }
 
     /// Normalises all lines. Truncates help texts and traces, and formats tables again.
-    pub fn text(&mut self, raw: &[u8], wishes: &Wishes, cut: bool) -> Vec<String> {
+    pub fn text(&mut self, raw: &[u8], options: &NormaliseOptions, cut: bool) -> Vec<String> {
         let mut lines = split(&decode(raw).replace("\r\n", "\n"));
         if cut {
             cut_usage(&mut lines);
@@ -156,9 +156,9 @@ impl Normaliser {
                 continue;
             }
             if !block.is_empty() {
-                out.extend(table::normalised(self, &std::mem::take(&mut block), wishes));
+                out.extend(table::normalised(self, &std::mem::take(&mut block), options));
             }
-            out.extend(line.map(|line| extra(self.line(&line, wishes), &wishes.extra)));
+            out.extend(line.map(|line| extra(self.line(&line, options), &options.extra)));
         }
         out
     }
@@ -252,7 +252,7 @@ mod tests {
 
     fn line(text: &str) -> String {
         let literals = vec![("127.0.0.1:1".into(), "<EP>".into()), ("/tmp/x".into(), "<DIR>".into())];
-        Normaliser::new(literals).line(text, &Wishes::default())
+        Normaliser::new(literals).line(text, &NormaliseOptions::default())
     }
 
     #[test]
@@ -276,17 +276,17 @@ mod tests {
     fn tables_are_laid_out_anew() {
         let table = "┌────────┬──────┐\n│ RAFT TERM │ X │\n";
         let mut normaliser = Normaliser::new(Vec::new());
-        let lines = normaliser.text(table.as_bytes(), &Wishes::default(), true);
+        let lines = normaliser.text(table.as_bytes(), &NormaliseOptions::default(), true);
         assert_eq!(lines[0], "<TABLE WITH UNEXPECTED LAYOUT>");
         let table = "┌───────────┬───┐\n│ RAFT TERM │ X │\n├───────────┼───┤\n│        12 │ y │\n└───────────┴───┘\n";
-        let lines = normaliser.text(table.as_bytes(), &Wishes::default(), true);
+        let lines = normaliser.text(table.as_bytes(), &NormaliseOptions::default(), true);
         assert_eq!(lines[3], "│    <TERM> │ y │");
     }
 
     #[test]
     fn help_is_cut_and_a_missing_newline_shown() {
         let text = "a\nUsage:\n  x\nError: y";
-        let lines = Normaliser::new(Vec::new()).text(text.as_bytes(), &Wishes::default(), true);
+        let lines = Normaliser::new(Vec::new()).text(text.as_bytes(), &NormaliseOptions::default(), true);
         assert_eq!(lines, ["a", "<USAGE>", "Error: y<NO NEWLINE>"]);
     }
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use regex::{Captures, Regex};
 use serde_json::{Map, Value, json};
 
-use super::normalise::{Normaliser, Wishes, decode};
+use super::normalise::{NormaliseOptions, Normaliser, decode};
 use super::server::{Scheme, Server, is_free, words};
 use super::{Programs, logs, text, wire};
 use crate::process::{self, End, Process, signal};
@@ -214,9 +214,9 @@ impl Runner {
     fn finish(&mut self, id: &str, step: &Map<String, Value>) -> Result<(), String> {
         let name = word(step, "finish").unwrap_or_default();
         let (mut process, begun_by) = self.background.remove(name).ok_or("the step to finish runs")?;
-        let patience = seconds(step, "timeout").unwrap_or(Duration::from_secs(10));
+        let timeout = seconds(step, "timeout").unwrap_or(Duration::from_secs(10));
         if let Some(pattern) = word(step, "until") {
-            process.wait_text(&in_lines(pattern)?, patience);
+            process.wait_text(&in_lines(pattern)?, timeout);
             std::thread::sleep(seconds(step, "settle").unwrap_or(Duration::from_millis(200)));
         }
         if step.contains_key("eof") {
@@ -226,10 +226,10 @@ impl Runner {
             std::thread::sleep(seconds(step, "before").unwrap_or_default());
             process.signal(signal(name)?);
         }
-        let end = process.finish(patience)?;
-        let mut wishes = begun_by;
-        wishes.extend(step.iter().map(|(key, value)| (key.clone(), value.clone())));
-        self.record(id, &wishes, &process, end, Duration::ZERO)
+        let end = process.finish(timeout)?;
+        let mut options = begun_by;
+        options.extend(step.iter().map(|(key, value)| (key.clone(), value.clone())));
+        self.record(id, &options, &process, end, Duration::ZERO)
     }
 
     /// Records the output of a step in the transcript format.
@@ -242,24 +242,24 @@ impl Runner {
         took: Duration,
     ) -> Result<(), String> {
         let (out, err) = process.output();
-        let wishes = Wishes { keep: list(step, "keep"), extra: replacements(step)? };
+        let options = NormaliseOptions { keep: list(step, "keep"), extra: replacements(step)? };
         let both = decode(&out) + &decode(&err);
         for (name, pattern) in step.get("capture").and_then(Value::as_object).into_iter().flatten() {
             let pattern = Regex::new(pattern.as_str().unwrap_or_default()).map_err(text)?;
             let found = pattern.captures(&both).map(|found| found[1].to_owned());
             self.variables.insert(name.clone(), found.unwrap_or_else(|| format!("not-captured-{name}")));
         }
-        let mut shown = self.stream(&out, word(step, "stdout").unwrap_or("exact"), &wishes)?;
+        let mut shown = self.stream(&out, word(step, "stdout").unwrap_or("exact"), &options)?;
         let mut lines: Vec<String> = decode(&err).split('\n').map(str::to_owned).collect();
         let whole = lines.last().is_some_and(String::is_empty);
         if whole {
             lines.pop();
         }
-        let (rest, mut log) = logs::split(lines, &mut self.normaliser, &wishes);
+        let (rest, mut log) = logs::split(lines, &mut self.normaliser, &options);
         filter_log(step, &mut log)?;
         let end_of_text = if whole && !rest.is_empty() { "\n" } else { "" };
         let rest = rest.join("\n") + end_of_text;
-        let mut said = self.stream(rest.as_bytes(), word(step, "stderr").unwrap_or("exact"), &wishes)?;
+        let mut said = self.stream(rest.as_bytes(), word(step, "stderr").unwrap_or("exact"), &options)?;
         if step.contains_key("sort") {
             shown.sort();
             said.sort();
@@ -294,7 +294,7 @@ impl Runner {
     }
 
     /// Normalises an output stream in the step's mode.
-    fn stream(&mut self, raw: &[u8], mode: &str, wishes: &Wishes) -> Result<Vec<String>, String> {
+    fn stream(&mut self, raw: &[u8], mode: &str, options: &NormaliseOptions) -> Result<Vec<String>, String> {
         let all = |pattern: &str| -> Vec<String> {
             let pattern = Regex::new(pattern).expect("invariant: the pattern is valid");
             let mut names: Vec<String> = pattern.captures_iter(&decode(raw)).map(|found| found[1].to_owned()).collect();
@@ -303,7 +303,7 @@ impl Runner {
             names
         };
         Ok(match mode.split_once(':').unwrap_or((mode, "")) {
-            ("exact", _) => self.normaliser.text(raw, wishes, true),
+            ("exact", _) => self.normaliser.text(raw, options, true),
             ("ignore", _) if raw.is_empty() => Vec::new(),
             ("ignore", _) => vec!["<NOT COMPARED>".into()],
             ("nonempty", _) if raw.trim_ascii().is_empty() => vec!["<EMPTY>".into()],
@@ -317,13 +317,13 @@ impl Runner {
                 names
             }
             ("lines", count) => {
-                let mut lines = self.normaliser.text(raw, wishes, true);
+                let mut lines = self.normaliser.text(raw, options, true);
                 lines.truncate(count.parse().map_err(text)?);
                 lines
             }
             ("match", pattern) => {
                 let pattern = Regex::new(pattern).map_err(text)?;
-                let mut lines = self.normaliser.text(raw, wishes, false);
+                let mut lines = self.normaliser.text(raw, options, false);
                 lines.retain(|line| pattern.is_match(line));
                 lines
             }

@@ -1,6 +1,6 @@
 //! Tables in boxes: their layout is checked, then their cells are normalised and laid out again.
 
-use super::normalise::{Normaliser, Wishes};
+use super::normalise::{NormaliseOptions, Normaliser};
 
 /// The placeholder for the volatile cells of a column.
 pub fn placeholder(header: &str) -> Option<&'static str> {
@@ -16,13 +16,13 @@ pub fn placeholder(header: &str) -> Option<&'static str> {
 }
 
 /// The lines of one table.
-pub fn normalised(normaliser: &mut Normaliser, lines: &[String], wishes: &Wishes) -> Vec<String> {
+pub fn normalised(normaliser: &mut Normaliser, lines: &[String], options: &NormaliseOptions) -> Vec<String> {
     let rows: Vec<Vec<String>> = lines
         .iter()
         .filter(|line| line.starts_with('│'))
         .map(|line| line.trim_matches('│').split('│').map(|cell| cell.trim().to_owned()).collect())
         .collect();
-    let plain = |normaliser: &mut Normaliser| lines.iter().map(|line| normaliser.line(line, wishes)).collect();
+    let plain = |normaliser: &mut Normaliser| lines.iter().map(|line| normaliser.line(line, options)).collect();
     let Some(head) = rows.first().filter(|head| rows.iter().all(|row| row.len() == head.len())) else {
         return plain(normaliser);
     };
@@ -32,7 +32,7 @@ pub fn normalised(normaliser: &mut Normaliser, lines: &[String], wishes: &Wishes
     }
     let mut out = vec![head.clone()];
     for row in &rows[1..] {
-        out.push(head.iter().zip(row).map(|(header, cell)| normaliser.cell(header, cell, wishes)).collect());
+        out.push(head.iter().zip(row).map(|(header, cell)| normaliser.cell(header, cell, options)).collect());
     }
     drawn(&out)
 }

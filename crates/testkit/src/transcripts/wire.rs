@@ -1,6 +1,6 @@
 //! Protobuf messages as lines, one for each field.
 
-use super::normalise::{Normaliser, Wishes};
+use super::normalise::{NormaliseOptions, Normaliser};
 
 /// Shows a message; field 1 counts as a response header if `header` is set.
 pub fn dump(bytes: &[u8], normaliser: &mut Normaliser, header: bool) -> Vec<String> {
@@ -33,7 +33,7 @@ fn fields(bytes: &[u8], normaliser: &mut Normaliser, header: bool) -> Option<Vec
                     out.push(format!("1: {{{}}}", inner.join(", ")));
                 } else {
                     let text: String = data.iter().map(|byte| char::from(*byte)).collect();
-                    let text = normaliser.line(&text, &Wishes::default());
+                    let text = normaliser.line(&text, &NormaliseOptions::default());
                     out.push(format!("{number}: {}", ascii(&serde_json::Value::String(text).to_string())));
                 }
             }

@@ -72,7 +72,7 @@ pub struct CertificateNames {
 /// Accepts TLS connections. Clones share their state.
 #[derive(Clone)]
 pub struct Acceptor {
-    shared: Arc<Shared>,
+    shared: Arc<AcceptorContext>,
     /// Whether to offer only HTTP/1.1.
     http1_only: bool,
 }
@@ -83,7 +83,7 @@ impl std::fmt::Debug for Acceptor {
     }
 }
 
-struct Shared {
+struct AcceptorContext {
     /// With and without HTTP/2. The second is used if either side supports only HTTP/1.1.
     configs: [Arc<ServerConfig>; 2],
     verifier: Option<Arc<ClientVerifier>>,
@@ -125,7 +125,7 @@ impl Acceptor {
         config.alpn_protocols = vec![ALPN_H2.to_vec()];
         let host_lookup = host_lookup.filter(|_| !settings.skip_client_san);
         Ok(Acceptor {
-            shared: Arc::new(Shared {
+            shared: Arc::new(AcceptorContext {
                 configs: [Arc::new(config), plain],
                 verifier,
                 reloader: Arc::new(reloader),
@@ -221,7 +221,7 @@ pub(crate) fn roots(settings: &Settings, reloader: &mut Reloader) -> Result<Arc<
     })
 }
 
-impl Shared {
+impl AcceptorContext {
     async fn handshake<S>(
         &self,
         io: S,

@@ -33,10 +33,10 @@ pub struct HandshakeError(pub String);
 /// Opens TLS connections. Clones share their state.
 #[derive(Clone)]
 pub struct Connector {
-    shared: Arc<Shared>,
+    shared: Arc<ConnectorContext>,
 }
 
-struct Shared {
+struct ConnectorContext {
     connector: TlsConnector,
     reloader: Arc<Reloader>,
     server_name: String,
@@ -90,7 +90,9 @@ impl Connector {
         config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
         let connector = TlsConnector::from(Arc::new(config));
         let server_name = settings.server_name.clone();
-        Ok(Connector { shared: Arc::new(Shared { connector, reloader: Arc::new(reloader), server_name, skip_verify }) })
+        Ok(Connector {
+            shared: Arc::new(ConnectorContext { connector, reloader: Arc::new(reloader), server_name, skip_verify }),
+        })
     }
 
     /// Performs the handshake with a host: a name or address, with or without a port. Errors contain a

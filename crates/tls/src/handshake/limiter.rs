@@ -11,11 +11,11 @@ use tokio::sync::Notify;
 #[derive(Debug)]
 pub(crate) struct HandshakeLimiter {
     max: usize,
-    state: Mutex<State>,
+    state: Mutex<ActiveHandshakes>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct ActiveHandshakes {
     next: u64,
     /// The handshakes, oldest first.
     active: BTreeMap<u64, Arc<Notify>>,
@@ -47,7 +47,7 @@ impl HandshakeLimiter {
         HandshakePermit { limiter: self, id, eviction }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, ActiveHandshakes> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,7 +1,7 @@
 //! `user`. As in etcd, these commands have no deadline.
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, Kind, print};
+use cli::{Command, Flag, FlagType, Invocation, print};
 use client::methods;
 use proto::authpb::UserAddOptions;
 use proto::etcdserverpb::{
@@ -14,7 +14,7 @@ use crate::print::{AuthOutput, Output};
 use crate::terminal;
 
 const INTERACTIVE: Flag =
-    Flag::new("interactive", Kind::Bool, "true", "prompt for the password instead of reading it from stdin");
+    Flag::new("interactive", FlagType::Bool, "true", "prompt for the password instead of reading it from stdin");
 
 pub const COMMAND: Command = Command {
     name: "user",

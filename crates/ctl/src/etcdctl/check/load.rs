@@ -38,7 +38,7 @@ pub struct WriteRate {
     pub duration: Duration,
 }
 
-struct Shared {
+struct LoadProgress {
     load: Load,
     begun: Instant,
     next: AtomicU64,
@@ -51,7 +51,8 @@ pub async fn run(ctx: &Context, load: Load, bar: Bar, progress: fn(u64, Duration
     for _ in 0..load.clients {
         clients.push(ctx.new_client().await?);
     }
-    let shared = Arc::new(Shared { load, begun: Instant::now(), next: AtomicU64::new(0), done: AtomicU64::new(0) });
+    let shared =
+        Arc::new(LoadProgress { load, begun: Instant::now(), next: AtomicU64::new(0), done: AtomicU64::new(0) });
     let mut writers: JoinSet<Report> = clients.into_iter().map(|client| write(client, shared.clone())).collect();
     let mut report = Report::default();
     let mut ticks = tokio::time::interval(INTERVAL);
@@ -74,7 +75,7 @@ pub async fn run(ctx: &Context, load: Load, bar: Bar, progress: fn(u64, Duration
 }
 
 /// Runs one client, which takes the next write until none is left.
-async fn write(client: Client, shared: Arc<Shared>) -> Report {
+async fn write(client: Client, shared: Arc<LoadProgress>) -> Report {
     let load = &shared.load;
     let value = Bytes::from(vec![0; VALUE_BYTES]);
     let mut report = Report::default();

@@ -1,7 +1,7 @@
 //! `check`: measures the performance of a cluster.
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, Kind};
+use cli::{Command, Flag, FlagType, Invocation};
 
 mod cleanup;
 mod datascale;
@@ -40,7 +40,7 @@ pub const COMMAND: Command = Command {
                 prefix("/etcdctl-check-perf/"),
                 COMPACT,
                 DEFRAG,
-                Flag::new("duration", Kind::Duration, "1m", "duration of the check"),
+                Flag::new("duration", FlagType::Duration, "1m", "duration of the check"),
             ],
             run: Some(perf::run),
             ..Command::DEFAULT

@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, Kind, print};
+use cli::{Command, Flag, FlagType, Invocation, print};
 use client::{Client, methods};
 use proto::errors::ClientError;
 use proto::etcdserverpb::RangeRequest;
@@ -44,13 +44,13 @@ pub const COMMAND: Command = Command {
         Flag::text("dest-prefix", "", "prefix that replaces --prefix at the destination"),
         Flag::bool("no-dest-prefix", "remove the prefix at the destination"),
         Flag::int("rev", "0", "apply only the changes from this revision on, without the initial copy"),
-        Flag::new("max-txn-ops", Kind::Uint, "128", "maximum number of keys in a transaction at the destination"),
+        Flag::new("max-txn-ops", FlagType::Uint, "128", "maximum number of keys in a transaction at the destination"),
         Flag::text("checkpoint", "", "key at the destination that stores the progress"),
         Flag::bool("reconcile", "delete keys at the destination that the source does not have"),
         Flag::text("dest-cert", "", "client certificate file for the destination"),
         Flag::text("dest-key", "", "client key file for the destination"),
         Flag::text("dest-cacert", "", "CA bundle to verify server certificates of the destination"),
-        Flag::new("dest-insecure-transport", Kind::Bool, "true", "connect to the destination without TLS"),
+        Flag::new("dest-insecure-transport", FlagType::Bool, "true", "connect to the destination without TLS"),
         Flag::text(
             "dest-user",
             "",

@@ -1,7 +1,7 @@
 //! `user`, `role` and `auth`: users, roles and their permissions in the v2 API.
 
 use cli::exit::{ERROR, Exit};
-use cli::{Command, Flag, Invocation, Kind, print};
+use cli::{Command, Flag, FlagType, Invocation, print};
 use http::{Method, StatusCode};
 use serde_json::Value;
 
@@ -15,7 +15,7 @@ use crate::v2::global_flags::name_and_password;
 const PATH: &str = "/v2/auth";
 const NEW_PASSWORD: &str = "New password: ";
 
-const ROLES_FLAG: &[Flag] = &[Flag::new("roles", Kind::Repeated, "", "name of a role; can be repeated")];
+const ROLES_FLAG: &[Flag] = &[Flag::new("roles", FlagType::Repeated, "", "name of a role; can be repeated")];
 /// `rw` is the same as `readwrite`.
 const PERMISSION_FLAGS: &[Flag] = &[
     Flag::text("path", "", "key, or prefix followed by '*'"),

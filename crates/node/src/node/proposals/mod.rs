@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn conf_changes_wait_for_as_long_as_those_who_asked() {
+    fn conf_changes_wait_as_long_as_their_callers() {
         let mut proposals = Proposals::new(7 * SEC);
         let change = |id| HeldRequest::Change(ConfChange { id, context: vec![0; 5].into(), ..ConfChange::default() });
         let data = bytes::Bytes::from_static(b"abc");

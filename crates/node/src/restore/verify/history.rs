@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_server_writes_is_good() {
+    fn valid_histories_are_accepted() {
         let none: [&str; 0] = [];
         let life = [(2, "a", 2, 1), (3, "a", 2, 2), (4, "b", 4, 1), (5, "a", 0, 0), (6, "a", 6, 1)];
         assert_eq!(problems((0, 0), &life), none);
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_server_writes_is_found() {
+    fn invalid_histories_are_reported() {
         for (compacted, records) in [
             ((0, 0), vec![(2, "a", 2, 1), (3, "a", 2, 3)]),
             ((0, 0), vec![(2, "a", 2, 1), (3, "a", 3, 2)]),

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::table::{FLAGS, Flag, Key, Kind, Section, Status};
+use super::table::{FLAGS, Flag, Key, Section, SettingType, Status};
 
 pub fn flags_page() -> String {
     let mut out = String::from(
@@ -49,19 +49,19 @@ fn row(out: &mut String, flag: &Flag) {
     put(out, format_args!("| `--{name}` | {kind} | {default} | {since} | {key} | {help}{status} |\n"));
 }
 
-fn kind(kind: Kind) -> String {
+fn kind(kind: SettingType) -> String {
     match kind {
-        Kind::Bool => "bool".into(),
-        Kind::Uint | Kind::Uint64 => "uint".into(),
-        Kind::Uint32 => "uint32".into(),
-        Kind::Int | Kind::Int64 => "int".into(),
-        Kind::Duration => "duration".into(),
-        Kind::Text => "text".into(),
-        Kind::Urls => "URLs".into(),
-        Kind::Origins => "URLs or `*`".into(),
-        Kind::UniqueWords | Kind::Words => "words".into(),
-        Kind::Choice(words) => words.iter().map(|word| format!("`{word}`")).collect::<Vec<_>>().join(", "),
-        Kind::Gates => "`Name=bool,...`".into(),
-        Kind::Ignored => "ignored".into(),
+        SettingType::Bool => "bool".into(),
+        SettingType::Uint | SettingType::Uint64 => "uint".into(),
+        SettingType::Uint32 => "uint32".into(),
+        SettingType::Int | SettingType::Int64 => "int".into(),
+        SettingType::Duration => "duration".into(),
+        SettingType::Text => "text".into(),
+        SettingType::Urls => "URLs".into(),
+        SettingType::Origins => "URLs or `*`".into(),
+        SettingType::UniqueWords | SettingType::Words => "words".into(),
+        SettingType::Choice(words) => words.iter().map(|word| format!("`{word}`")).collect::<Vec<_>>().join(", "),
+        SettingType::Gates => "`Name=bool,...`".into(),
+        SettingType::Ignored => "ignored".into(),
     }
 }

@@ -1,8 +1,8 @@
 //! All flags, in the order of `--help`.
 
-use super::table::{Flag, Key, Kind, Section, Status};
+use super::table::{Flag, Key, Section, SettingType, Status};
 
-use Kind::{
+use SettingType::{
     Bool, Choice, Duration, Gates, Ignored, Int, Int64, Origins, Text, Uint, Uint32, Uint64, UniqueWords, Urls, Words,
 };
 use Status::{Accepted, Hidden, Supported};

@@ -2,7 +2,7 @@
 
 use gotext::Url;
 
-use super::table::{self, FLAGS, Flag, Kind};
+use super::table::{self, FLAGS, Flag, SettingType};
 use crate::config::gates::Gates;
 use crate::config::number::{self, NumberError};
 
@@ -39,7 +39,7 @@ impl Settings {
     pub fn set(&mut self, index: usize, word: &str) -> Result<(), String> {
         let flag = &FLAGS[index];
         self.given[index] = Some(word.to_owned());
-        if word.is_empty() && flag.kind == Kind::Urls {
+        if word.is_empty() && flag.kind == SettingType::Urls {
             return Ok(());
         }
         self.values[index] = read(flag.kind, word)?;
@@ -136,42 +136,44 @@ fn mismatch(name: &str) -> ! {
 }
 
 /// Parses a string as this type.
-pub fn read(kind: Kind, word: &str) -> Result<Value, String> {
+pub fn read(kind: SettingType, word: &str) -> Result<Value, String> {
     let flag_text = |e: NumberError| e.flag_text().to_owned();
     Ok(match kind {
-        Kind::Bool => Value::Bool(number::parse_bool(word).ok_or("parse error")?),
-        Kind::Uint | Kind::Uint64 => Value::Uint(number::parse_uint(word, u64::MAX).map_err(flag_text)?),
-        Kind::Uint32 => Value::Uint(
+        SettingType::Bool => Value::Bool(number::parse_bool(word).ok_or("parse error")?),
+        SettingType::Uint | SettingType::Uint64 => Value::Uint(number::parse_uint(word, u64::MAX).map_err(flag_text)?),
+        SettingType::Uint32 => Value::Uint(
             number::parse_uint(word, u32::MAX.into())
                 .map_err(|e| format!("strconv.ParseUint: parsing {}: {}", number::quote(word), e.text()))?,
         ),
-        Kind::Int | Kind::Int64 => Value::Int(number::parse_int(word).map_err(flag_text)?),
-        Kind::Duration => Value::Duration(crate::config::parse_duration(word).map_err(|_| "parse error".to_owned())?),
-        Kind::Text => Value::Text(word.into()),
-        Kind::Urls if word.is_empty() => Value::Urls(Vec::new()),
-        Kind::Urls => Value::Urls(Url::parse_list(word)?),
-        Kind::Origins => Value::Words(origins(word)?),
-        Kind::UniqueWords => Value::Words(unique(word)),
-        Kind::Words if word.is_empty() => Value::Words(Vec::new()),
-        Kind::Words => Value::Words(word.split(',').map(str::to_owned).collect()),
-        Kind::Choice(words) if words.contains(&word) => Value::Text(word.into()),
-        Kind::Choice(_) => return Err("invalid value".into()),
-        Kind::Gates => Value::Gates(Gates::parse(word)?),
-        Kind::Ignored => Value::Ignored,
+        SettingType::Int | SettingType::Int64 => Value::Int(number::parse_int(word).map_err(flag_text)?),
+        SettingType::Duration => {
+            Value::Duration(crate::config::parse_duration(word).map_err(|_| "parse error".to_owned())?)
+        }
+        SettingType::Text => Value::Text(word.into()),
+        SettingType::Urls if word.is_empty() => Value::Urls(Vec::new()),
+        SettingType::Urls => Value::Urls(Url::parse_list(word)?),
+        SettingType::Origins => Value::Words(origins(word)?),
+        SettingType::UniqueWords => Value::Words(unique(word)),
+        SettingType::Words if word.is_empty() => Value::Words(Vec::new()),
+        SettingType::Words => Value::Words(word.split(',').map(str::to_owned).collect()),
+        SettingType::Choice(words) if words.contains(&word) => Value::Text(word.into()),
+        SettingType::Choice(_) => return Err("invalid value".into()),
+        SettingType::Gates => Value::Gates(Gates::parse(word)?),
+        SettingType::Ignored => Value::Ignored,
     })
 }
 
-fn empty(kind: Kind) -> Value {
+fn empty(kind: SettingType) -> Value {
     match kind {
-        Kind::Bool => Value::Bool(false),
-        Kind::Uint | Kind::Uint64 | Kind::Uint32 => Value::Uint(0),
-        Kind::Int | Kind::Int64 => Value::Int(0),
-        Kind::Duration => Value::Duration(0),
-        Kind::Text | Kind::Choice(_) => Value::Text(String::new()),
-        Kind::Urls => Value::Urls(Vec::new()),
-        Kind::Origins | Kind::UniqueWords | Kind::Words => Value::Words(Vec::new()),
-        Kind::Gates => Value::Gates(Gates::default()),
-        Kind::Ignored => Value::Ignored,
+        SettingType::Bool => Value::Bool(false),
+        SettingType::Uint | SettingType::Uint64 | SettingType::Uint32 => Value::Uint(0),
+        SettingType::Int | SettingType::Int64 => Value::Int(0),
+        SettingType::Duration => Value::Duration(0),
+        SettingType::Text | SettingType::Choice(_) => Value::Text(String::new()),
+        SettingType::Urls => Value::Urls(Vec::new()),
+        SettingType::Origins | SettingType::UniqueWords | SettingType::Words => Value::Words(Vec::new()),
+        SettingType::Gates => Value::Gates(Gates::default()),
+        SettingType::Ignored => Value::Ignored,
     }
 }
 
@@ -196,14 +198,14 @@ fn unique(word: &str) -> Vec<String> {
 /// The Go type that etcd's decoder names in its errors.
 pub fn go_type(flag: &Flag) -> &'static str {
     match flag.kind {
-        Kind::Bool => "bool",
-        Kind::Uint => "uint",
-        Kind::Uint64 => "uint64",
-        Kind::Uint32 => "uint32",
-        Kind::Int => "int",
-        Kind::Int64 => "int64",
-        Kind::Duration => "time.Duration",
-        Kind::Words => "[]string",
+        SettingType::Bool => "bool",
+        SettingType::Uint => "uint",
+        SettingType::Uint64 => "uint64",
+        SettingType::Uint32 => "uint32",
+        SettingType::Int => "int",
+        SettingType::Int64 => "int64",
+        SettingType::Duration => "time.Duration",
+        SettingType::Words => "[]string",
         _ => "string",
     }
 }

@@ -7,7 +7,7 @@ pub use super::rows::FLAGS;
 pub struct Flag {
     /// Without the leading dashes.
     pub name: &'static str,
-    pub kind: Kind,
+    pub kind: SettingType,
     /// In command-line syntax.
     pub default: &'static str,
     /// The first etcd release with this name.
@@ -21,7 +21,7 @@ pub struct Flag {
 
 /// The type of a flag: the values that it accepts and its error texts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum SettingType {
     Bool,
     /// Go's `uint` and `uint64`, whose errors are the same on the command line.
     Uint,
@@ -140,7 +140,7 @@ impl Flag {
 
     /// Reports whether the flag takes no separate argument.
     pub fn is_bool(&self) -> bool {
-        matches!(self.kind, Kind::Bool | Kind::Ignored)
+        matches!(self.kind, SettingType::Bool | SettingType::Ignored)
     }
 }
 

@@ -4,7 +4,7 @@
 use super::yaml::{self, Tree};
 use crate::config::flags::renamed_flags;
 use crate::config::flags::settings::{self, Settings, Value};
-use crate::config::flags::table::{FLAGS, Flag, Kind, Status};
+use crate::config::flags::table::{FLAGS, Flag, SettingType, Status};
 use crate::config::gates::Gates;
 use crate::config::load::Failure;
 use crate::config::number;
@@ -130,15 +130,15 @@ fn decode(index: usize, tree: &Tree, path: &[String], decoder: &mut Decoder<'_>)
     let number = || tree.as_number().ok_or_else(|| wrong(tree.json_name()));
     let signed = || number().and_then(|n| n.as_i64().ok_or_else(|| wrong(&format!("number {n}"))));
     let value = match (flag.kind, tree) {
-        (Kind::Bool, tree) => Value::Bool(tree.as_bool().ok_or_else(|| wrong(tree.json_name()))?),
-        (Kind::Uint | Kind::Uint64 | Kind::Uint32, _) => {
-            let max = if flag.kind == Kind::Uint32 { u64::from(u32::MAX) } else { u64::MAX };
+        (SettingType::Bool, tree) => Value::Bool(tree.as_bool().ok_or_else(|| wrong(tree.json_name()))?),
+        (SettingType::Uint | SettingType::Uint64 | SettingType::Uint32, _) => {
+            let max = if flag.kind == SettingType::Uint32 { u64::from(u32::MAX) } else { u64::MAX };
             let n = number()?;
             Value::Uint(n.as_u64().filter(|v| *v <= max).ok_or_else(|| wrong(&format!("number {n}")))?)
         }
-        (Kind::Int | Kind::Int64, _) => Value::Int(signed()?),
-        (Kind::Duration, _) => Value::Duration(signed()?),
-        (Kind::Words, Tree::List(items)) => {
+        (SettingType::Int | SettingType::Int64, _) => Value::Int(signed()?),
+        (SettingType::Duration, _) => Value::Duration(signed()?),
+        (SettingType::Words, Tree::List(items)) => {
             let texts = items.iter().map(|item| match item {
                 Tree::Text(text) => Ok(text.clone()),
                 Tree::Null => Ok(String::new()),
@@ -146,7 +146,7 @@ fn decode(index: usize, tree: &Tree, path: &[String], decoder: &mut Decoder<'_>)
             });
             Value::Words(texts.collect::<Result<_, _>>()?)
         }
-        (Kind::Text, Tree::Text(text)) => Value::Text(text.clone()),
+        (SettingType::Text, Tree::Text(text)) => Value::Text(text.clone()),
         (_, Tree::Text(text)) if kind == "string" => {
             decoder.texts.push((index, text.clone()));
             return Ok(());
@@ -169,9 +169,9 @@ enum ParseOrder {
 impl ParseOrder {
     fn of(flag: &Flag) -> ParseOrder {
         match flag.kind {
-            Kind::Urls => ParseOrder::Urls,
-            Kind::Origins => ParseOrder::Origins,
-            Kind::Choice(_) => ParseOrder::State,
+            SettingType::Urls => ParseOrder::Urls,
+            SettingType::Origins => ParseOrder::Origins,
+            SettingType::Choice(_) => ParseOrder::State,
             _ => ParseOrder::Rest,
         }
     }
@@ -183,20 +183,20 @@ fn parse_text(index: usize, text: &str, settings: &mut Settings) -> Result<(), F
         return Ok(());
     }
     let error_prefix = match (flag.kind, flag.name) {
-        (Kind::Gates, _) => {
+        (SettingType::Gates, _) => {
             let gates = Gates::parse(text).map_err(Failure::verify)?;
             settings.put(index, Value::Gates(gates));
             return Ok(());
         }
         // etcd reports this flag under another name.
-        (Kind::Urls, "advertise-client-urls") => "unexpected error setting up advertise-peer-urls: ".to_owned(),
-        (Kind::Urls | Kind::Origins, name) => format!("unexpected error setting up {name}: "),
+        (SettingType::Urls, "advertise-client-urls") => "unexpected error setting up advertise-peer-urls: ".to_owned(),
+        (SettingType::Urls | SettingType::Origins, name) => format!("unexpected error setting up {name}: "),
         (_, "initial-cluster-state") => {
             let wrong = format!("unexpected clusterState {}", number::quote(text));
             return settings.set(index, text).map_err(|_| Failure::verify(wrong));
         }
         // An invalid value of a flag without effect does not prevent the start.
-        (Kind::Choice(_), _) if matches!(flag.status, Status::Accepted(_)) => {
+        (SettingType::Choice(_), _) if matches!(flag.status, Status::Accepted(_)) => {
             settings.set(index, text).unwrap_or(());
             return Ok(());
         }

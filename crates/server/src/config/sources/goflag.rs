@@ -1,7 +1,7 @@
 //! Parses the command line by the rules of Go's package `flag`.
 
 use crate::config::flags::settings::Settings;
-use crate::config::flags::table::{self, Kind};
+use crate::config::flags::table::{self, SettingType};
 use crate::config::number;
 
 /// Why parsing stopped.
@@ -56,7 +56,7 @@ fn apply_flag<'a>(body: &str, after: &'a [String], settings: &mut Settings) -> R
         (None, Some((arg, after))) => (arg.as_str(), after),
         (None, None) => return Err(Stop::Usage(format!("flag needs an argument: -{name}"))),
     };
-    debug_assert!(flag.kind != Kind::Ignored, "ignored names take no word");
+    debug_assert!(flag.kind != SettingType::Ignored, "ignored names take no word");
     settings
         .set(index, arg)
         .map(|()| after)

@@ -110,7 +110,7 @@ pub fn respond<T: 'static>(
             framing::response(ResponseBody::Stream(StreamBody {
                 responses,
                 call,
-                stage: Stage::Open,
+                stage: StreamStage::Open,
                 was_pending: false,
             }))
         }
@@ -144,7 +144,7 @@ impl<T, W: FnMut(T, &mut Vec<u8>) + Send> EncodeResponses for Encoder<T, W> {
     }
 }
 
-enum Stage {
+enum StreamStage {
     Open,
     /// All responses were sent; this becomes the trailers.
     Ending(Result<(), Status>),
@@ -155,7 +155,7 @@ enum Stage {
 pub struct StreamBody {
     responses: Box<dyn EncodeResponses>,
     call: Call,
-    stage: Stage,
+    stage: StreamStage,
     /// The last poll of the responses was pending.
     was_pending: bool,
 }
@@ -180,7 +180,7 @@ impl StreamBody {
             match self.responses.poll_write(context, &mut part) {
                 Poll::Ready(Some(Ok(length))) => self.call.sent(1, length as u64),
                 Poll::Ready(end) => {
-                    self.stage = Stage::Ending(end.map_or(Ok(()), |end| end.map(drop)));
+                    self.stage = StreamStage::Ending(end.map_or(Ok(()), |end| end.map(drop)));
                     return Poll::Ready(part);
                 }
                 Poll::Pending => {
@@ -210,19 +210,19 @@ impl Body for StreamBody {
     type Error = Status;
 
     fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        if matches!(self.stage, Stage::Open) {
+        if matches!(self.stage, StreamStage::Open) {
             let part = std::task::ready!(self.poll_part(context));
             if !part.is_empty() {
                 return Poll::Ready(Some(Ok(Frame::data(part.into()))));
             }
         }
-        match std::mem::replace(&mut self.stage, Stage::Ended) {
-            Stage::Ending(end) => Poll::Ready(Some(self.end(end).map(Frame::trailers))),
+        match std::mem::replace(&mut self.stage, StreamStage::Ended) {
+            StreamStage::Ending(end) => Poll::Ready(Some(self.end(end).map(Frame::trailers))),
             _ => Poll::Ready(None),
         }
     }
 
     fn is_end_stream(&self) -> bool {
-        matches!(self.stage, Stage::Ended)
+        matches!(self.stage, StreamStage::Ended)
     }
 }

@@ -55,7 +55,7 @@ fn respond<R: Message>(result: Result<Response<R>, Status>, mut call: Call) -> h
         Ok(response) => {
             call.log_unary(response.extensions().get::<Details>());
             let message = framing::frame(response.get_ref());
-            let body = MessageBody { stage: Stage::Message(message), call };
+            let body = MessageBody { stage: UnaryStage::Message(message), call };
             framing::response(ResponseBody::Message(body))
         }
         Err(refusal) => refused(refusal, call),
@@ -68,7 +68,7 @@ fn bounded<R: Message>(response: Response<R>) -> Result<Response<R>, Status> {
     Ok(response)
 }
 
-enum Stage {
+enum UnaryStage {
     Message(Bytes),
     Trailers,
     Ended,
@@ -76,7 +76,7 @@ enum Stage {
 
 /// The body of a response with one message; ends its call.
 pub struct MessageBody {
-    stage: Stage,
+    stage: UnaryStage,
     call: Call,
 }
 
@@ -86,21 +86,21 @@ impl Body for MessageBody {
 
     fn poll_frame(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         let this = self.get_mut();
-        match std::mem::replace(&mut this.stage, Stage::Ended) {
-            Stage::Message(message) => {
-                this.stage = Stage::Trailers;
+        match std::mem::replace(&mut this.stage, UnaryStage::Ended) {
+            UnaryStage::Message(message) => {
+                this.stage = UnaryStage::Trailers;
                 this.call.sent(1, (message.len() - PREFIX_BYTES) as u64);
                 Poll::Ready(Some(Ok(Frame::data(message))))
             }
-            Stage::Trailers => {
+            UnaryStage::Trailers => {
                 this.call.end(Code::Ok as i32);
                 Poll::Ready(Some(Ok(Frame::trailers(framing::success()))))
             }
-            Stage::Ended => Poll::Ready(None),
+            UnaryStage::Ended => Poll::Ready(None),
         }
     }
 
     fn is_end_stream(&self) -> bool {
-        matches!(self.stage, Stage::Ended)
+        matches!(self.stage, UnaryStage::Ended)
     }
 }

@@ -229,7 +229,7 @@ async fn propose(
     credentials.write_txn(handle, &request).await?;
     match handle.propose(Op::Txn, credentials, |entry| entry.txn = Some(request)).await? {
         ApplyResponse::Txn(mut response) => {
-            handle.sign(&mut response.header);
+            handle.fill_header_ids(&mut response.header);
             Ok(response)
         }
         _ => Err(Failure::wrong_reply()),
@@ -268,7 +268,7 @@ pub async fn delete(
     checks::delete_range(&request)?;
     match handle.propose(Op::DeleteRange, credentials, |entry| entry.delete_range = Some(request)).await? {
         ApplyResponse::DeleteRange(mut response) => {
-            handle.sign(&mut response.header);
+            handle.fill_header_ids(&mut response.header);
             Ok(response)
         }
         _ => Err(Failure::wrong_reply()),

@@ -58,9 +58,9 @@ impl KvService {
         let _turn = if returns_ranges(&request) { Some(Box::pin(peer.backlog.acquire_proposal()).await) } else { None };
         let began = Instant::now();
         credentials.write_txn(&self.handle, &request).await?;
-        match self.handle.propose_shown(Op::Txn, credentials, |entry| entry.txn = Some(*request)).await? {
+        match self.handle.propose_key_request(Op::Txn, credentials, |entry| entry.txn = Some(*request)).await? {
             (ApplyResponse::Txn(mut response), entry) => {
-                self.handle.sign(&mut response.header);
+                self.handle.fill_header_ids(&mut response.header);
                 let ops = response.responses.len() as i64;
                 Ok(self.with_details(began, response, &entry, [ops, 0]))
             }
@@ -172,9 +172,9 @@ impl KvService {
             let credentials = credentials?;
             self.handle.check_quota(quota::put_cost(&request)).await?;
             checks::put(&request).map_err(status)?;
-            match self.handle.propose_shown(Op::Put, &credentials, |entry| entry.put = Some(*request)).await? {
+            match self.handle.propose_key_request(Op::Put, &credentials, |entry| entry.put = Some(*request)).await? {
                 (ApplyResponse::Put(mut response), entry) => {
-                    self.handle.sign(&mut response.header);
+                    self.handle.fill_header_ids(&mut response.header);
                     Ok(self.with_details(began, response, &entry, [1, 0]))
                 }
                 _ => Err(Failure::wrong_reply().into()),
@@ -195,11 +195,11 @@ impl KvService {
         let began = Instant::now();
         match self
             .handle
-            .propose_shown(Op::DeleteRange, &credentials, |entry| entry.delete_range = Some(request))
+            .propose_key_request(Op::DeleteRange, &credentials, |entry| entry.delete_range = Some(request))
             .await?
         {
             (ApplyResponse::DeleteRange(mut response), entry) => {
-                self.handle.sign(&mut response.header);
+                self.handle.fill_header_ids(&mut response.header);
                 let deleted = response.deleted;
                 Ok(self.with_details(began, response, &entry, [0, deleted]))
             }
@@ -256,7 +256,7 @@ impl KvService {
         let request = request.into_inner();
         match self.handle.propose(Op::Compaction, &credentials, |entry| entry.compaction = Some(request)).await? {
             ApplyResponse::Compaction { mut response, .. } => {
-                self.handle.sign(&mut response.header);
+                self.handle.fill_header_ids(&mut response.header);
                 Ok(Response::new(response))
             }
             _ => Err(Failure::wrong_reply().into()),

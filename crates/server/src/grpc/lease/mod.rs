@@ -45,7 +45,7 @@ impl LeaseService {
         }
         match self.handle.propose(Op::LeaseGrant, &credentials, |entry| entry.lease_grant = Some(request)).await? {
             ApplyResponse::LeaseGrant(mut response) => {
-                self.handle.sign(&mut response.header);
+                self.handle.fill_header_ids(&mut response.header);
                 Ok(Response::new(response))
             }
             _ => Err(Failure::wrong_reply().into()),
@@ -58,7 +58,7 @@ impl LeaseService {
         credentials.require(&self.handle, &table::LEASE_REVOKE).await.map_err(status)?;
         match self.handle.propose(Op::LeaseRevoke, &credentials, |entry| entry.lease_revoke = Some(request)).await? {
             ApplyResponse::LeaseRevoke(mut response) => {
-                self.handle.sign(&mut response.header);
+                self.handle.fill_header_ids(&mut response.header);
                 Ok(Response::new(response))
             }
             _ => Err(Failure::wrong_reply().into()),

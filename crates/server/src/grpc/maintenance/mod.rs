@@ -100,7 +100,7 @@ impl Maintenance for MaintenanceService {
         }
         match self.handle.propose(Op::Alarm, &credentials, |entry| entry.alarm = Some(request)).await? {
             ApplyResponse::Alarm(mut response) => {
-                self.handle.sign(&mut response.header);
+                self.handle.fill_header_ids(&mut response.header);
                 Ok(Response::new(response))
             }
             _ => Err(Failure::wrong_reply().into()),

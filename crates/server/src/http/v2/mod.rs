@@ -27,7 +27,7 @@ use axum::http::{Method, Response, Uri, request};
 use self::path::RequestPath;
 use super::{method_not_allowed_but, not_found};
 use crate::access::Credentials;
-use crate::access::table::{self, Call, Right};
+use crate::access::table::{self, Call, Privilege};
 use crate::grpc::call::PartialRequests;
 use crate::member::handle::MemberHandle;
 use crate::member::monitor::v2_stats::V2Stats;
@@ -95,7 +95,7 @@ impl V2 {
 /// Reports whether v3 authentication permits a call. The caller may identify itself by basic credentials, a token or a
 /// client certificate.
 pub async fn is_authorized(handle: &MemberHandle, call: &Call, parts: &request::Parts) -> bool {
-    if call.right == Right::Open || !handle.shared.guard.is_enabled() {
+    if call.privilege == Privilege::Open || !handle.shared.guard.is_enabled() {
         return true;
     }
     if let Some((name, password)) = auth::basic_credentials(&parts.headers) {

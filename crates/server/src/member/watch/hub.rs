@@ -3,7 +3,7 @@
 
 use super::feeds::{FeedEnd, Listener, Listeners};
 use super::key_watchers::KeyWatchers;
-use crate::member::handle::Shared;
+use crate::member::handle::MemberContext;
 use crate::runtime::clock::Clock;
 use bytes::Bytes;
 use mvcc::EventBatch;
@@ -21,7 +21,7 @@ const IDLE: Duration = Duration::from_secs(3600);
 #[derive(Clone)]
 pub struct WatchHub {
     inner: Arc<Mutex<Inner>>,
-    shared: Arc<Shared>,
+    shared: Arc<MemberContext>,
     clock: Clock,
     progress_every: Duration,
     listeners: Listeners,
@@ -70,7 +70,7 @@ pub struct WatchStream {
 
 impl WatchHub {
     /// A hub that starts at the current state. It is fed while there are `listeners`.
-    pub fn new(shared: Arc<Shared>, clock: Clock, progress_every: Duration, listeners: Listeners) -> WatchHub {
+    pub fn new(shared: Arc<MemberContext>, clock: Clock, progress_every: Duration, listeners: Listeners) -> WatchHub {
         let config = HubConfig {
             cluster_id: shared.cluster_id,
             member_id: shared.member_id,

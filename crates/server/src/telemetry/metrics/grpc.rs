@@ -8,7 +8,7 @@ use super::Page;
 use super::buckets::GRPC;
 use super::cells::{Counter, Histogram, Slab};
 use super::methods::{CODES, Method, MethodInfo};
-use super::text::{self, Kind, label};
+use super::text::{self, MetricType, label};
 
 /// The families `grpc_server_*`.
 #[derive(Debug)]
@@ -70,7 +70,7 @@ impl Grpc {
             self.methods.iter().filter(|calls| calls.is_shown()).map(|calls| (calls.labels(), calls)).collect();
         shown.sort_by(|a, b| a.0.cmp(&b.0));
         let mut counters = |name: &'static str, help: &str, counter: fn(&Calls) -> &Counter| {
-            page.family(name, help, Kind::Counter, |out| {
+            page.family(name, help, MetricType::Counter, |out| {
                 for (labels, calls) in &shown {
                     text::sample(out, name, labels, counter(calls).value() as f64);
                 }
@@ -80,7 +80,7 @@ impl Grpc {
         counters("grpc_server_msg_received_total", "Messages received on the server.", |calls| &calls.received);
         counters("grpc_server_msg_sent_total", "Messages sent by the server.", |calls| &calls.sent);
         let name = "grpc_server_handled_total";
-        page.family(name, "Calls ended on the server, by status.", Kind::Counter, |out| {
+        page.family(name, "Calls ended on the server, by status.", MetricType::Counter, |out| {
             let by_code = |code: usize, calls: &Calls| (label("grpc_code", CODES[code]), calls.handled[code].value());
             let mut codes: Vec<usize> = (0..CODES.len()).collect();
             codes.sort_by_key(|code| CODES[*code]);
@@ -92,7 +92,7 @@ impl Grpc {
             }
         });
         let name = "grpc_server_handling_seconds";
-        page.family(name, "Duration of calls until their end.", Kind::Histogram, |out| {
+        page.family(name, "Duration of calls until their end.", MetricType::Histogram, |out| {
             for (labels, calls) in &shown {
                 if let Some(handling) = &calls.handling {
                     text::histogram(out, name, labels, handling);

@@ -2,18 +2,18 @@
 //! existence.
 
 use super::Page;
-use super::text::{self, Kind};
+use super::text::{self, MetricType};
 
-const FAMILIES: [(&str, Kind, &str); 5] = [
-    ("etcd_grpc_proxy_cache_hits_total", Kind::Gauge, "Ranges in the cache of the gRPC proxy."),
-    ("etcd_grpc_proxy_cache_keys_total", Kind::Gauge, "Responses in the cache of the gRPC proxy."),
-    ("etcd_grpc_proxy_cache_misses_total", Kind::Gauge, "Ranges not in the cache of the gRPC proxy."),
+const FAMILIES: [(&str, MetricType, &str); 5] = [
+    ("etcd_grpc_proxy_cache_hits_total", MetricType::Gauge, "Ranges in the cache of the gRPC proxy."),
+    ("etcd_grpc_proxy_cache_keys_total", MetricType::Gauge, "Responses in the cache of the gRPC proxy."),
+    ("etcd_grpc_proxy_cache_misses_total", MetricType::Gauge, "Ranges not in the cache of the gRPC proxy."),
     (
         "etcd_grpc_proxy_events_coalescing_total",
-        Kind::Counter,
+        MetricType::Counter,
         "Events that the gRPC proxy sent to coalesced watchers.",
     ),
-    ("etcd_grpc_proxy_watchers_coalescing_total", Kind::Gauge, "Watchers that the gRPC proxy has coalesced."),
+    ("etcd_grpc_proxy_watchers_coalescing_total", MetricType::Gauge, "Watchers that the gRPC proxy has coalesced."),
 ];
 
 pub(super) fn render(page: &mut Page) {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::Page;
 use super::buckets::{E1, E2, E3, E4, E5, E8, E9, E10, E11};
 use super::cells::{Counter, Histogram, Slab};
-use super::text::{self, Kind};
+use super::text::{self, MetricType};
 
 /// Generates the structure, its constructor and its rendering from one list.
 macro_rules! handles {
@@ -32,13 +32,13 @@ macro_rules! handles {
             }
 
             pub(super) fn render(&self, page: &mut Page) {
-                $(page.family($counter_name, $counter_help, Kind::Counter, |out| {
+                $(page.family($counter_name, $counter_help, MetricType::Counter, |out| {
                     text::sample(out, $counter_name, "", self.$counter.value() as f64);
                 });)*
-                $(page.family($sum_name, $sum_help, Kind::Gauge, |out| {
+                $(page.family($sum_name, $sum_help, MetricType::Gauge, |out| {
                     text::sample(out, $sum_name, "", self.$sum.value() as f64);
                 });)*
-                $(page.family($histogram_name, $histogram_help, Kind::Histogram, |out| {
+                $(page.family($histogram_name, $histogram_help, MetricType::Histogram, |out| {
                     text::histogram(out, $histogram_name, "", &self.$histogram);
                 });)*
             }

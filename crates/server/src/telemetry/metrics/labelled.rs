@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::Page;
 use super::buckets::{Buckets, E1, E6};
 use super::cells::{Counter, Histogram, Slab};
-use super::text::{self, Kind, label};
+use super::text::{self, MetricType, label};
 
 /// Generates the enumeration of operations and their label values.
 macro_rules! ops {
@@ -75,7 +75,7 @@ impl Outcomes {
     }
 
     pub(super) fn render(&self, page: &mut Page) {
-        page.family(self.name, self.help, Kind::Histogram, |out| {
+        page.family(self.name, self.help, MetricType::Histogram, |out| {
             let mut rows = Vec::new();
             for (pair, (_, op)) in self.series.iter().zip(Op::ALL) {
                 for (success, histogram) in ["false", "true"].into_iter().zip(pair) {
@@ -146,7 +146,7 @@ impl ClientRequests {
             }
         }
         rows.sort();
-        page.family(name, "Calls by the API version of the client.", Kind::Counter, |out| {
+        page.family(name, "Calls by the API version of the client.", MetricType::Counter, |out| {
             rows.iter().for_each(|(labels, count)| text::sample(out, name, labels, *count as f64));
         });
     }
@@ -181,7 +181,7 @@ impl StreamFailures {
 
     pub(super) fn render(&self, page: &mut Page) {
         let name = "etcd_network_server_stream_failures_total";
-        page.family(name, "Client streams that failed.", Kind::Counter, |out| {
+        page.family(name, "Client streams that failed.", MetricType::Counter, |out| {
             for (api, pair) in ["lease-keepalive", "watch"].into_iter().zip(&self.0) {
                 for (direction, counter) in ["receive", "send"].into_iter().zip(pair) {
                     if counter.value() > 0 {
@@ -232,7 +232,7 @@ impl HealthChecks {
                 rows.iter().for_each(|(labels, value)| text::sample(out, name, labels, *value as f64));
             });
         };
-        family("etcd_server_healthcheck", "Last result of a health check.", Kind::Gauge, last);
-        family("etcd_server_healthchecks_total", "Health checks run.", Kind::Counter, counts);
+        family("etcd_server_healthcheck", "Last result of a health check.", MetricType::Gauge, last);
+        family("etcd_server_healthchecks_total", "Health checks run.", MetricType::Counter, counts);
     }
 }

@@ -137,7 +137,7 @@ impl Page {
     }
 
     /// Adds a family, unless it has no series.
-    fn family(&mut self, name: &'static str, help: &str, kind: text::Kind, series: impl FnOnce(&mut String)) {
+    fn family(&mut self, name: &'static str, help: &str, kind: text::MetricType, series: impl FnOnce(&mut String)) {
         let mut body = String::new();
         series(&mut body);
         if !body.is_empty() {

@@ -3,7 +3,7 @@
 
 use super::Page;
 use super::buckets::{Buckets, E2, E7};
-use super::text::{self, Kind, label};
+use super::text::{self, MetricType, label};
 use crate::telemetry::logging::lines;
 use ::peer::{Observer, Sender};
 use std::collections::BTreeMap;
@@ -58,32 +58,32 @@ macro_rules! families {
         enum $name { $($variant,)* }
 
         impl $name {
-            const ALL: &[($name, &'static str, Kind, &'static str, &'static str)] =
+            const ALL: &[($name, &'static str, MetricType, &'static str, &'static str)] =
                 &[$(($name::$variant, $text, $kind, $labels, $help),)*];
         }
     };
 }
 
 families! { Family {
-    ActivePeers = "etcd_network_active_peers", Kind::Gauge, "Remote", "Connected peers.";
-    Disconnected = "etcd_network_disconnected_peers_total", Kind::Counter, "Remote", "Lost connections to peers.";
-    SentBytes = "etcd_network_peer_sent_bytes_total", Kind::Counter, "To", "Bytes of raft messages sent.";
-    ReceivedBytes = "etcd_network_peer_received_bytes_total", Kind::Counter, "From", "Bytes of raft messages received.";
-    SentFailures = "etcd_network_peer_sent_failures_total", Kind::Counter, "To", "Raft messages that could not be sent.";
-    ReceivedFailures = "etcd_network_peer_received_failures_total", Kind::Counter, "From", "Raft messages that could not be received.";
-    SnapshotSent = "etcd_network_snapshot_send_success", Kind::Counter, "To", "Snapshots sent.";
-    SnapshotSending = "etcd_network_snapshot_send_inflights_total", Kind::Gauge, "To", "Snapshots being sent.";
-    SnapshotSendFailed = "etcd_network_snapshot_send_failures", Kind::Counter, "To", "Snapshots that could not be sent.";
-    SnapshotReceived = "etcd_network_snapshot_receive_success", Kind::Counter, "From", "Snapshots received.";
-    SnapshotReceiving = "etcd_network_snapshot_receive_inflights_total", Kind::Gauge, "From", "Snapshots being received.";
-    PromotionFailed = "etcd_server_learner_promote_failures", Kind::Counter, "Reason", "Promotions of learners that this leader refused.";
-    SnapshotReceiveFailed = "etcd_network_snapshot_receive_failures", Kind::Counter, "From", "Snapshots that could not be received.";
+    ActivePeers = "etcd_network_active_peers", MetricType::Gauge, "Remote", "Connected peers.";
+    Disconnected = "etcd_network_disconnected_peers_total", MetricType::Counter, "Remote", "Lost connections to peers.";
+    SentBytes = "etcd_network_peer_sent_bytes_total", MetricType::Counter, "To", "Bytes of raft messages sent.";
+    ReceivedBytes = "etcd_network_peer_received_bytes_total", MetricType::Counter, "From", "Bytes of raft messages received.";
+    SentFailures = "etcd_network_peer_sent_failures_total", MetricType::Counter, "To", "Raft messages that could not be sent.";
+    ReceivedFailures = "etcd_network_peer_received_failures_total", MetricType::Counter, "From", "Raft messages that could not be received.";
+    SnapshotSent = "etcd_network_snapshot_send_success", MetricType::Counter, "To", "Snapshots sent.";
+    SnapshotSending = "etcd_network_snapshot_send_inflights_total", MetricType::Gauge, "To", "Snapshots being sent.";
+    SnapshotSendFailed = "etcd_network_snapshot_send_failures", MetricType::Counter, "To", "Snapshots that could not be sent.";
+    SnapshotReceived = "etcd_network_snapshot_receive_success", MetricType::Counter, "From", "Snapshots received.";
+    SnapshotReceiving = "etcd_network_snapshot_receive_inflights_total", MetricType::Gauge, "From", "Snapshots being received.";
+    PromotionFailed = "etcd_server_learner_promote_failures", MetricType::Counter, "Reason", "Promotions of learners that this leader refused.";
+    SnapshotReceiveFailed = "etcd_network_snapshot_receive_failures", MetricType::Counter, "From", "Snapshots that could not be received.";
 } }
 
 families! { DurationFamily {
-    RoundTrip = "etcd_network_peer_round_trip_time_seconds", Kind::Histogram, "To", "Round-trip times to peers.";
-    SnapshotSend = "etcd_network_snapshot_send_total_duration_seconds", Kind::Histogram, "To", "Sending a snapshot.";
-    SnapshotReceive = "etcd_network_snapshot_receive_total_duration_seconds", Kind::Histogram, "From", "Receiving a snapshot.";
+    RoundTrip = "etcd_network_peer_round_trip_time_seconds", MetricType::Histogram, "To", "Round-trip times to peers.";
+    SnapshotSend = "etcd_network_snapshot_send_total_duration_seconds", MetricType::Histogram, "To", "Sending a snapshot.";
+    SnapshotReceive = "etcd_network_snapshot_receive_total_duration_seconds", MetricType::Histogram, "From", "Receiving a snapshot.";
 } }
 
 impl DurationFamily {

@@ -2,10 +2,10 @@
 
 use std::fs;
 
-use super::text::Kind;
+use super::text::MetricType;
 
 /// Name, help text, type and value.
-pub type Sample = (&'static str, &'static str, Kind, f64);
+pub type Sample = (&'static str, &'static str, MetricType, f64);
 
 pub fn samples() -> Vec<Sample> {
     let mut samples = Vec::new();
@@ -16,8 +16,8 @@ pub fn samples() -> Vec<Sample> {
     if let Ok(fds) = fs::read_dir("/proc/self/fd") {
         // Reading the directory opens a descriptor itself.
         let open = fds.count().saturating_sub(1) as f64;
-        samples.push(("process_open_fds", "Open file descriptors.", Kind::Gauge, open));
-        samples.push(("os_fd_used", "Open file descriptors.", Kind::Gauge, open));
+        samples.push(("process_open_fds", "Open file descriptors.", MetricType::Gauge, open));
+        samples.push(("os_fd_used", "Open file descriptors.", MetricType::Gauge, open));
     }
     samples
 }
@@ -39,13 +39,13 @@ fn stat(samples: &mut Vec<Sample>) {
     let ticks = rustix::param::clock_ticks_per_second() as f64;
     let page = rustix::param::page_size() as f64;
     let cpu = (fields[UTIME] + fields[STIME]) / ticks;
-    samples.push(("process_cpu_seconds_total", "User and system CPU time, in seconds.", Kind::Counter, cpu));
-    samples.push(("process_virtual_memory_bytes", "Size of the address space.", Kind::Gauge, fields[VSIZE]));
-    samples.push(("process_resident_memory_bytes", "Resident memory.", Kind::Gauge, fields[RSS] * page));
+    samples.push(("process_cpu_seconds_total", "User and system CPU time, in seconds.", MetricType::Counter, cpu));
+    samples.push(("process_virtual_memory_bytes", "Size of the address space.", MetricType::Gauge, fields[VSIZE]));
+    samples.push(("process_resident_memory_bytes", "Resident memory.", MetricType::Gauge, fields[RSS] * page));
     if let Some(boot) = boot_time() {
         let start = boot + fields[START] / ticks;
         let help = "Start time of the process, in seconds since 1970.";
-        samples.push(("process_start_time_seconds", help, Kind::Gauge, start));
+        samples.push(("process_start_time_seconds", help, MetricType::Gauge, start));
     }
 }
 
@@ -57,10 +57,10 @@ fn status(samples: &mut Vec<Sample>) {
     };
     if let Some(kib) = number("RssAnon:") {
         let help = "Resident memory without a file: heap and stacks.";
-        samples.push(("quorate_memory_anonymous_bytes", help, Kind::Gauge, kib * 1024.0));
+        samples.push(("quorate_memory_anonymous_bytes", help, MetricType::Gauge, kib * 1024.0));
     }
     if let Some(threads) = number("Threads:") {
-        samples.push(("quorate_threads", "Threads of the process.", Kind::Gauge, threads));
+        samples.push(("quorate_threads", "Threads of the process.", MetricType::Gauge, threads));
     }
 }
 
@@ -77,7 +77,7 @@ fn network(samples: &mut Vec<Sample>) {
         ("process_network_receive_bytes_total", "Bytes received in the network namespace.", "InOctets"),
         ("process_network_transmit_bytes_total", "Bytes sent in the network namespace.", "OutOctets"),
     ] {
-        samples.extend(value(field).map(|bytes| (name, help, Kind::Counter, bytes)));
+        samples.extend(value(field).map(|bytes| (name, help, MetricType::Counter, bytes)));
     }
 }
 
@@ -93,11 +93,11 @@ fn limits(samples: &mut Vec<Sample>) {
         if value == "unlimited" { Some(u64::MAX as f64) } else { value.parse().ok() }
     };
     if let Some(limit) = soft("Max open files") {
-        samples.push(("process_max_fds", "Limit of open file descriptors.", Kind::Gauge, limit));
-        samples.push(("os_fd_limit", "Limit of open file descriptors.", Kind::Gauge, limit));
+        samples.push(("process_max_fds", "Limit of open file descriptors.", MetricType::Gauge, limit));
+        samples.push(("os_fd_limit", "Limit of open file descriptors.", MetricType::Gauge, limit));
     }
     if let Some(limit) = soft("Max address space") {
-        samples.push(("process_virtual_memory_max_bytes", "Limit of the address space.", Kind::Gauge, limit));
+        samples.push(("process_virtual_memory_max_bytes", "Limit of the address space.", MetricType::Gauge, limit));
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use tokio::runtime::Handle;
 
 use super::Page;
-use super::text::{self, Kind, label};
+use super::text::{self, MetricType, label};
 
 /// Finished requests for the page, and those in progress.
 #[derive(Debug, Default)]
@@ -27,14 +27,14 @@ impl PageRequests {
 
     pub(super) fn render(&self, page: &mut Page) {
         let name = "promhttp_metric_handler_requests_total";
-        page.family(name, "Finished requests for this page, by HTTP status.", Kind::Counter, |out| {
+        page.family(name, "Finished requests for this page, by HTTP status.", MetricType::Counter, |out| {
             // Rendering can't fail, and there is no limit on requests.
             for (code, count) in [("200", self.done.load(Ordering::Relaxed)), ("500", 0), ("503", 0)] {
                 text::sample(out, name, &label("code", code), count as f64);
             }
         });
         let name = "promhttp_metric_handler_requests_in_flight";
-        page.family(name, "Requests for this page in progress.", Kind::Gauge, |out| {
+        page.family(name, "Requests for this page in progress.", MetricType::Gauge, |out| {
             text::sample(out, name, "", self.in_flight.load(Ordering::Relaxed) as f64);
         });
     }
@@ -61,7 +61,7 @@ impl Runtimes {
         let runtimes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let tasks: usize = runtimes.iter().map(|runtime| runtime.metrics().num_alive_tasks()).sum();
         let name = "quorate_tasks";
-        page.family(name, "Async tasks of the client threads.", Kind::Gauge, |out| {
+        page.family(name, "Async tasks of the client threads.", MetricType::Gauge, |out| {
             text::sample(out, name, "", tasks as f64);
         });
     }

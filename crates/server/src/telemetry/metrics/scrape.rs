@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
-use super::text::{self, Kind, label};
+use super::text::{self, MetricType, label};
 use super::{Page, V2Store};
-use crate::config::{Gates, Stage};
+use crate::config::{Gates, Maturity};
 
 /// Generates the structure and its rendering from one list.
 macro_rules! gauges {
@@ -79,11 +79,11 @@ impl Scrape {
     pub(super) fn render(&self, page: &mut Page, seen: &Seen) {
         for (name, help, value) in self.plain() {
             if let Some(value) = value {
-                page.family(name, help, Kind::Gauge, |out| text::sample(out, name, "", value as f64));
+                page.family(name, help, MetricType::Gauge, |out| text::sample(out, name, "", value as f64));
             }
         }
         let one = |page: &mut Page, name: &'static str, help: &str, labels: String| {
-            page.family(name, help, Kind::Gauge, |out| text::sample(out, name, &labels, 1.0));
+            page.family(name, help, MetricType::Gauge, |out| text::sample(out, name, &labels, 1.0));
         };
         one(page, "etcd_server_version", "The server's version.", label("server_version", &self.server_version));
         let help = "The label is 'none', since this server has no Go runtime.";
@@ -102,7 +102,7 @@ impl Scrape {
         let mut versions = seen.versions.lock().unwrap_or_else(PoisonError::into_inner);
         versions.extend(self.cluster_version.clone());
         let name = "etcd_cluster_version";
-        page.family(name, "The version of the cluster.", Kind::Gauge, |out| {
+        page.family(name, "The version of the cluster.", MetricType::Gauge, |out| {
             for version in versions.iter() {
                 let current = self.cluster_version.as_ref() == Some(version);
                 text::sample(out, name, &label("cluster_version", version), f64::from(u8::from(current)));
@@ -114,7 +114,7 @@ impl Scrape {
         let mut alarms = seen.alarms.lock().unwrap_or_else(PoisonError::into_inner);
         alarms.extend(self.alarms.iter().cloned());
         let name = "etcd_debugging_server_alarms";
-        page.family(name, "Active alarms.", Kind::Gauge, |out| {
+        page.family(name, "Active alarms.", MetricType::Gauge, |out| {
             for alarm in alarms.iter() {
                 let id = format!("{:x}", alarm.member);
                 let labels = format!("{},{}", label("alarm_type", alarm.kind), label("server_id", &id));
@@ -128,7 +128,7 @@ impl Scrape {
         let mut members: Vec<String> = self.members.iter().map(|member| format!("{member:x}")).collect();
         members.sort();
         let name = "etcd_network_known_peers";
-        page.family(name, "Members of the cluster.", Kind::Gauge, |out| {
+        page.family(name, "Members of the cluster.", MetricType::Gauge, |out| {
             for member in &members {
                 let labels = format!("{},{}", label("Local", &format!("{id:x}")), label("Remote", member));
                 text::sample(out, name, &labels, 1.0);
@@ -139,11 +139,11 @@ impl Scrape {
     fn render_gates(&self, page: &mut Page) {
         let Some(gates) = &self.gates else { return };
         let name = "etcd_server_feature_enabled";
-        page.family(name, "Whether a feature gate is enabled.", Kind::Gauge, |out| {
+        page.family(name, "Whether a feature gate is enabled.", MetricType::Gauge, |out| {
             for (gate, stage, on) in gates.all() {
                 let stage = match stage {
-                    Stage::Alpha => "ALPHA",
-                    Stage::Beta => "BETA",
+                    Maturity::Alpha => "ALPHA",
+                    Maturity::Beta => "BETA",
                 };
                 let labels = format!("{},{}", label("name", gate), label("stage", stage));
                 text::sample(out, name, &labels, f64::from(u8::from(on)));

@@ -1,7 +1,7 @@
 //! The statistics of the v2 store.
 
 use super::Page;
-use super::text::{self, Kind, label};
+use super::text::{self, MetricType, label};
 use state::v2::Stats;
 
 /// The store's counters, under etcd's names.
@@ -13,7 +13,7 @@ impl V2Store {
         let stats = &self.0;
         let (plain, recursive) = stats.reads();
         let mut by_action = |name: &'static str, help: &str, rows: &[(&str, u64)]| {
-            page.family(name, help, Kind::Counter, |out| {
+            page.family(name, help, MetricType::Counter, |out| {
                 for (action, count) in rows.iter().filter(|(_, count)| *count > 0) {
                     text::sample(out, name, &label("action", action), *count as f64);
                 }
@@ -34,9 +34,14 @@ impl V2Store {
         let mut one = |name: &'static str, help: &str, kind, value: u64| {
             page.family(name, help, kind, |out| text::sample(out, name, "", value as f64));
         };
-        one("etcd_debugging_store_expires_total", "Expired keys of the v2 tree.", Kind::Counter, stats.expire_count);
+        one(
+            "etcd_debugging_store_expires_total",
+            "Expired keys of the v2 tree.",
+            MetricType::Counter,
+            stats.expire_count,
+        );
         let help = "Watches of the v2 tree requested from this member.";
-        one("etcd_debugging_store_watch_requests_total", help, Kind::Counter, stats.watch_requests());
-        one("etcd_debugging_store_watchers", "Watchers of the v2 tree.", Kind::Gauge, stats.watchers());
+        one("etcd_debugging_store_watch_requests_total", help, MetricType::Counter, stats.watch_requests());
+        one("etcd_debugging_store_watchers", "Watchers of the v2 tree.", MetricType::Gauge, stats.watchers());
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::Page;
 use super::buckets::E12;
 use super::cells::{Counter, Histogram, Slab};
-use super::text::{self, Kind, label};
+use super::text::{self, MetricType, label};
 
 /// `QGET` is a quorum read.
 const METHODS: [&str; 6] = ["DELETE", "GET", "HEAD", "POST", "PUT", "QGET"];
@@ -43,20 +43,20 @@ impl V2Requests {
     pub(super) fn render(&self, page: &mut Page) {
         let failed = self.failed.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let name = "etcd_http_failed_total";
-        page.family(name, "Requests to v2 keys that failed.", Kind::Counter, |out| {
+        page.family(name, "Requests to v2 keys that failed.", MetricType::Counter, |out| {
             for ((status, index), count) in failed {
                 let labels = format!("{},{}", label("code", &status.to_string()), label("method", METHODS[index]));
                 text::sample(out, name, &labels, count as f64);
             }
         });
         let name = "etcd_http_received_total";
-        page.family(name, "Requests to v2 keys.", Kind::Counter, |out| {
+        page.family(name, "Requests to v2 keys.", MetricType::Counter, |out| {
             for (method, count) in METHODS.iter().zip(&self.received).filter(|(_, count)| count.value() > 0) {
                 text::sample(out, name, &label("method", method), count.value() as f64);
             }
         });
         let name = "etcd_http_successful_duration_seconds";
-        page.family(name, "Duration of successful requests to v2 keys.", Kind::Histogram, |out| {
+        page.family(name, "Duration of successful requests to v2 keys.", MetricType::Histogram, |out| {
             for (method, took) in METHODS.iter().zip(&self.took) {
                 if took.counts().iter().any(|count| *count > 0) {
                     text::histogram(out, name, &label("method", method), took);

@@ -122,7 +122,7 @@ async fn nested_transactions_are_checked() {
 
 /// The server revokes an expired lease whoever owns its keys, even if users have changed since it was granted.
 #[tokio::test]
-async fn leases_expire_whoever_owns_their_keys() {
+async fn leases_expire_regardless_of_key_permissions() {
     let scratch = TempDir::new("expiry");
     let server = Server::start(&scratch.path().join("m1.etcd"), &["--bcrypt-cost=4"]).await;
     let root = enable(&server).await;

@@ -12,7 +12,7 @@ use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::*;
 use proto::v3electionpb::{CampaignRequest, LeaderKey, LeaderRequest, ProclaimRequest, ResignRequest};
 use proto::v3lockpb::{LockRequest, UnlockRequest};
-use server::access::table::{self, Audience, CALLS, Call, PATHS, Right};
+use server::access::table::{self, Audience, CALLS, Call, PATHS, Privilege};
 use testkit::TempDir;
 use tonic::{Code, Status};
 
@@ -129,13 +129,13 @@ async fn the_server_enforces_the_table() {
         let unprivileged = refused(wanted, call(&channel, &eve, wanted.path, request(wanted)).await);
         expect_same_through_gateway(server.port, wanted, &Caller::default(), &anonymous);
         expect_same_through_gateway(server.port, wanted, &eve, &unprivileged);
-        match wanted.right {
-            Right::Open => assert_eq!((anonymous, unprivileged), (None, None), "{wanted:?}"),
-            Right::AnyUser => {
+        match wanted.privilege {
+            Privilege::Open => assert_eq!((anonymous, unprivileged), (None, None), "{wanted:?}"),
+            Privilege::AnyUser => {
                 expect_refusal(wanted, anonymous, NO_CREDENTIALS);
                 assert_eq!(unprivileged, None, "{wanted:?}");
             }
-            Right::Admin | Right::Keys | Right::SameUser | Right::RoleHolder => {
+            Privilege::Admin | Privilege::Keys | Privilege::SameUser | Privilege::RoleHolder => {
                 expect_refusal(wanted, anonymous, NO_CREDENTIALS);
                 expect_refusal(wanted, unprivileged, DENIED);
             }

@@ -5,7 +5,7 @@ use super::{Caller, add, enable, login};
 use crate::common::Server;
 use client::rpc::etcdserverpb::auth_client::AuthClient;
 use proto::authpb::permission::Type;
-use server::access::table::{self, Call, Right, V2_CALLS};
+use server::access::table::{self, Call, Privilege, V2_CALLS};
 use std::time::Duration;
 use testkit::TempDir;
 use testkit::http::Exchange;
@@ -62,12 +62,16 @@ async fn the_v2_api_enforces_the_table() {
     for call in V2_CALLS {
         for (method, path) in requests(call) {
             let is_let = |shown| is_let(server.port, method, path, shown);
-            let by = |right: &[Right]| right.contains(&call.right);
+            let by = |right: &[Privilege]| right.contains(&call.privilege);
             for stranger in [None, Some(WRONG[0]), Some(WRONG[1]), Some("nobody.1"), Some("Basic ?")] {
-                assert_eq!(is_let(stranger), by(&[Right::Open]), "{method} {path} by {stranger:?}");
+                assert_eq!(is_let(stranger), by(&[Privilege::Open]), "{method} {path} by {stranger:?}");
             }
             for powerless in [eve.as_deref(), Some(EVE)] {
-                assert_eq!(is_let(powerless), by(&[Right::Open, Right::AnyUser]), "{method} {path} by {powerless:?}");
+                assert_eq!(
+                    is_let(powerless),
+                    by(&[Privilege::Open, Privilege::AnyUser]),
+                    "{method} {path} by {powerless:?}"
+                );
             }
             for administrator in [root.as_deref(), Some(ROOT)] {
                 assert!(is_let(administrator), "{method} {path} by root");

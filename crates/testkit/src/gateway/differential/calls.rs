@@ -1,7 +1,7 @@
 //! The calls of a differential run.
 
 use super::text::{Field, bytes, list, number, object, pick};
-use super::{Case, Judge};
+use super::{Case, Comparison};
 use rand::Rng;
 use rand::rngs::SmallRng;
 
@@ -19,7 +19,7 @@ pub fn first() -> Vec<Case> {
 }
 
 fn case(path: &str, body: String) -> Case {
-    Case { method: "POST", path: path.to_owned(), body: body.into_bytes(), judge: Judge::Same }
+    Case { method: "POST", path: path.to_owned(), body: body.into_bytes(), comparison: Comparison::Same }
 }
 
 /// A random call, possibly invalid.
@@ -221,7 +221,7 @@ fn cut(random: &mut SmallRng, good: Case) -> Case {
     }
     let mut body = good.body;
     body.truncate(random.random_range(1..body.len()));
-    Case { body, judge: Judge::Status, ..good }
+    Case { body, comparison: Comparison::Status, ..good }
 }
 
 /// JSON with misplaced brackets.
@@ -252,8 +252,8 @@ fn scratched(random: &mut SmallRng, good: Case) -> Case {
         ],
     );
     // The older library reads it as the empty message.
-    let judge = if body == "null" { Judge::Refused } else { Judge::Status };
-    Case { body: body.as_bytes().to_vec(), judge, ..good }
+    let comparison = if body == "null" { Comparison::Refused } else { Comparison::Status };
+    Case { body: body.as_bytes().to_vec(), comparison, ..good }
 }
 
 /// Values of the wrong type.
@@ -280,7 +280,7 @@ fn mistyped(random: &mut SmallRng) -> Case {
             "\"sort_order\":true",
         ],
     );
-    Case { judge: Judge::Status, ..case("/v3/kv/range", format!("{{{field}}}")) }
+    Case { comparison: Comparison::Status, ..case("/v3/kv/range", format!("{{{field}}}")) }
 }
 
 /// A wrong method or path.
@@ -298,17 +298,17 @@ fn misdirected(random: &mut SmallRng, good: Case) -> Case {
 
 /// Input that the JSON library of 3.6 and later reads differently than the older one.
 fn newer(random: &mut SmallRng) -> Case {
-    let (body, judge) = pick(
+    let (body, comparison) = pick(
         random,
         &[
-            ("{\"key\":\"_-8=\"}", Judge::Accepted),
-            ("{\"key\":\"Zm9vMg\"}", Judge::Accepted),
-            ("{\"key\":\"YQ==\",\"limit\":1.0}", Judge::Accepted),
-            ("{\"key\":\"YQ==\",\"limit\":\"1e0\"}", Judge::Accepted),
-            ("{\"key\":\"YQ==\",\"sort_order\":\"descend\"}", Judge::Accepted),
-            ("{\"key\":\"YQ==\",\"key\":\"YQ==\"}", Judge::Refused),
-            ("{\"range_end\":\"YQ==\",\"rangeEnd\":\"YQ==\",\"key\":\"YQ==\"}", Judge::Refused),
+            ("{\"key\":\"_-8=\"}", Comparison::Accepted),
+            ("{\"key\":\"Zm9vMg\"}", Comparison::Accepted),
+            ("{\"key\":\"YQ==\",\"limit\":1.0}", Comparison::Accepted),
+            ("{\"key\":\"YQ==\",\"limit\":\"1e0\"}", Comparison::Accepted),
+            ("{\"key\":\"YQ==\",\"sort_order\":\"descend\"}", Comparison::Accepted),
+            ("{\"key\":\"YQ==\",\"key\":\"YQ==\"}", Comparison::Refused),
+            ("{\"range_end\":\"YQ==\",\"rangeEnd\":\"YQ==\",\"key\":\"YQ==\"}", Comparison::Refused),
         ],
     );
-    Case { judge, ..case("/v3/kv/range", body.to_owned()) }
+    Case { comparison, ..case("/v3/kv/range", body.to_owned()) }
 }

@@ -10,18 +10,18 @@ use super::cells::Histogram;
 
 /// The type of a family.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum MetricType {
     Counter,
     Gauge,
     Histogram,
 }
 
 /// Appends the header of a family.
-pub fn header(out: &mut String, name: &str, help: &str, kind: Kind) {
+pub fn header(out: &mut String, name: &str, help: &str, kind: MetricType) {
     let kind = match kind {
-        Kind::Counter => "counter",
-        Kind::Gauge => "gauge",
-        Kind::Histogram => "histogram",
+        MetricType::Counter => "counter",
+        MetricType::Gauge => "gauge",
+        MetricType::Histogram => "histogram",
     };
     put(out, format_args!("# HELP {name} {help}\n# TYPE {name} {kind}\n"));
 }
