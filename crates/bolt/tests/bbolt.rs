@@ -16,8 +16,9 @@ use std::sync::{Arc, OnceLock};
 use bolt::{Db, Options};
 use bytes::Bytes;
 use common::scenario::{Scenario, dump};
-use common::{Model, Rng, content, open, options, random_changes, seeds};
+use common::{Model, content, open, options, random_changes, seeds};
 use disk::{MemDisk, RealDisk};
+use testkit::Rng;
 
 const MODULE: &str = "go.etcd.io/bbolt/cmd/bbolt@v1.4.3";
 
@@ -223,7 +224,7 @@ fn half_empty(seed: u64) -> (MemDisk, Model, Options) {
             let pairs = model.entry(name.to_owned()).or_default();
             for n in 0..25 {
                 let (key, len) = (format!("{round}-{n:04}"), 100 + rng.below(900) as usize);
-                let value = vec![rng.next() as u8; if rng.below(20) == 0 { len * 10 } else { len }];
+                let value = vec![rng.next_u64() as u8; if rng.below(20) == 0 { len * 10 } else { len }];
                 tx.put(name.as_bytes(), Bytes::from(key.clone()), Bytes::from(value.clone())).unwrap();
                 pairs.insert(key.into_bytes(), value);
             }

@@ -10,8 +10,9 @@ use std::sync::Arc;
 use bolt::{Db, Error, Options};
 use bytes::Bytes;
 use common::scenario::dump;
-use common::{Model, PATH, Rng, content, open, options, random_changes, seeds};
+use common::{Model, PATH, content, open, options, random_changes, seeds};
 use disk::{Disk, MemDisk, Open};
+use testkit::Rng;
 
 /// A file with several levels, overflow pages, inline buckets and free pages.
 fn sample(seed: u64) -> (Vec<u8>, Options) {
@@ -119,7 +120,7 @@ fn damage(rng: &mut Rng, bytes: &mut Vec<u8>) {
         match rng.below(6) {
             0 | 1 => bytes[at] ^= 1 << rng.below(8),
             // in the header of a page, which contains its structure
-            2 => bytes[at / 1024 * 1024 + rng.below(48) as usize] = rng.next() as u8,
+            2 => bytes[at / 1024 * 1024 + rng.below(48) as usize] = rng.next_u64() as u8,
             3 => {
                 let from = rng.below(bytes.len() as u64 / 1024) as usize * 1024;
                 let page = bytes[from..from + 1024].to_vec();
@@ -127,7 +128,7 @@ fn damage(rng: &mut Rng, bytes: &mut Vec<u8>) {
             }
             4 => {
                 let end = (at + rng.below(200) as usize).min(bytes.len());
-                bytes[at..end].fill(rng.next() as u8);
+                bytes[at..end].fill(rng.next_u64() as u8);
             }
             _ if rng.below(4) == 0 => bytes.truncate((at / 1024).max(1) * 1024),
             _ => {
@@ -232,7 +233,7 @@ fn a_damaged_free_list_is_refused_or_harmless() {
         for list in &lists {
             let head = list * 1024;
             match rng.below(6) {
-                0 => bad[head + 8..head + 10].copy_from_slice(&(rng.next() as u16).to_le_bytes()),
+                0 => bad[head + 8..head + 10].copy_from_slice(&(rng.next_u64() as u16).to_le_bytes()),
                 1 => bad[head + 10..head + 12].copy_from_slice(&[0xff, 0xff]),
                 2 => {
                     bad[head + 10..head + 12].copy_from_slice(&[0xff, 0xff]);

@@ -5,8 +5,9 @@
 mod common;
 
 use bolt::{Db, Options, ReadTx};
-use common::{Model, Rng, assert_sound, content, open, options, random_changes, seeds};
+use common::{Model, assert_sound, content, open, options, random_changes, seeds};
 use disk::MemDisk;
+use testkit::Rng;
 
 struct Run {
     rng: Rng,

@@ -8,8 +8,9 @@ mod common;
 use std::path::Path;
 
 use common::scenario::Scenario;
-use common::{PATH, Rng, assert_sound, content, open, random_changes, seeds};
+use common::{PATH, assert_sound, content, open, random_changes, seeds};
 use disk::{Fault, MemDisk, Operation};
+use testkit::Rng;
 
 #[test]
 fn every_power_loss_leaves_a_complete_state() {

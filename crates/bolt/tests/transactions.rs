@@ -10,8 +10,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bolt::{CommitPhase, Db, Options, TxCursor};
 use bytes::Bytes;
-use common::{Rng, assert_sound, open, options, seeds};
+use common::{assert_sound, open, options, seeds};
 use disk::{MemDisk, RealDisk};
+use testkit::Rng;
 
 type Pair = (Bytes, Bytes);
 type Map = BTreeMap<Bytes, Bytes>;
@@ -92,7 +93,7 @@ fn cursors_agree_with_a_map() {
                     map.remove(&key);
                     tx.delete(b"b", key).unwrap();
                 } else {
-                    let value = Bytes::from(vec![rng.next() as u8; rng.below(40) as usize]);
+                    let value = Bytes::from(vec![rng.next_u64() as u8; rng.below(40) as usize]);
                     map.insert(key.clone(), value.clone());
                     tx.put(b"b", key, value).unwrap();
                 }

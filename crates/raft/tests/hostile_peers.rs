@@ -1,34 +1,31 @@
 //! A node must continue whatever its peers send. `QUORATE_SEEDS` sets the number of runs.
 
-#[path = "sim/rng.rs"]
-mod rng;
-
 use bytes::Bytes;
 use proto::raftpb::{ConfState, Entry, Message, Snapshot, SnapshotMetadata};
 use raft::{AnyConfChange, Config, MemoryStorage, RawNode};
-use rng::Rng;
+use testkit::Rng;
 
 const STEPS: usize = 3000;
 
 /// Usually a number close to the given one, sometimes any number.
 fn number(rng: &mut Rng, near: u64) -> u64 {
-    match rng.below(1000) {
+    match rng.below_usize(1000) {
         0..20 => rng.pick(&[u64::MAX, u64::MAX - 1, i64::MAX as u64 + 1]),
         20..22 => rng.pick(&[i64::MAX as u64, 1 << 40]),
-        22..60 => rng.below(20) as u64,
+        22..60 => rng.below_usize(20) as u64,
         60..90 => 0,
         90..700 => near,
-        _ => (near + rng.below(5) as u64).saturating_sub(2),
+        _ => (near + rng.below_usize(5) as u64).saturating_sub(2),
     }
 }
 
 fn bytes(rng: &mut Rng) -> Bytes {
-    let length = rng.below(12);
-    Bytes::from((0..length).map(|_| rng.below(256) as u8).collect::<Vec<_>>())
+    let length = rng.below_usize(12);
+    Bytes::from((0..length).map(|_| rng.below_usize(256) as u8).collect::<Vec<_>>())
 }
 
 fn ids(rng: &mut Rng) -> Vec<u64> {
-    (0..rng.below(4)).map(|_| rng.below(5) as u64).collect()
+    (0..rng.below_usize(4)).map(|_| rng.below_usize(5) as u64).collect()
 }
 
 fn message(rng: &mut Rng, raw: &RawNode<MemoryStorage>) -> Message {
@@ -38,8 +35,8 @@ fn message(rng: &mut Rng, raw: &RawNode<MemoryStorage>) -> Message {
     let index = number(rng, near_index);
     let entry_term = number(rng, status.hard_state.term);
     let consecutive = rng.percent(80);
-    let entries = (1..=rng.below(4) as u64).map(|offset| Entry {
-        entry_type: if rng.percent(80) { 0 } else { rng.below(4) as i32 },
+    let entries = (1..=rng.below_usize(4) as u64).map(|offset| Entry {
+        entry_type: if rng.percent(80) { 0 } else { rng.below_usize(4) as i32 },
         term: if consecutive { term.min(entry_term) } else { number(rng, term.min(1 << 40)) },
         index: if consecutive { index.wrapping_add(offset) } else { number(rng, near_index) },
         data: bytes(rng),
@@ -58,7 +55,7 @@ fn message(rng: &mut Rng, raw: &RawNode<MemoryStorage>) -> Message {
         Snapshot { data: bytes(rng), metadata: rng.percent(90).then_some(metadata) }
     });
     Message {
-        msg_type: rng.below(26) as i32 - 1,
+        msg_type: rng.below_usize(26) as i32 - 1,
         to: if rng.percent(90) { status.id } else { number(rng, status.id) },
         from: number(rng, 2),
         term,
@@ -102,7 +99,7 @@ fn process_ready(raw: &mut RawNode<MemoryStorage>) {
 }
 
 fn run(seed: u64) -> usize {
-    let mut rng = Rng::new(seed);
+    let mut rng = Rng(seed);
     let mut storage = MemoryStorage::new();
     let conf_state = ConfState { voters: vec![1, 2, 3], ..Default::default() };
     let metadata = SnapshotMetadata { conf_state: Some(conf_state), index: 5, term: 1 };
@@ -119,13 +116,13 @@ fn run(seed: u64) -> usize {
     let mut raw = RawNode::new(config, storage).expect("a sound state");
     let mut accepted = 0;
     for _ in 0..STEPS {
-        match rng.below(20) {
+        match rng.below_usize(20) {
             0 => raw.tick(),
             1 => raw.campaign(),
             2 => drop(raw.propose(bytes(&mut rng))),
             3 => raw.read_index(bytes(&mut rng)),
-            4 => raw.transfer_leader(rng.below(4) as u64),
-            5 => raw.report_unreachable(rng.below(4) as u64),
+            4 => raw.transfer_leader(rng.below_usize(4) as u64),
+            5 => raw.report_unreachable(rng.below_usize(4) as u64),
             _ => {
                 let message = message(&mut rng, &raw);
                 accepted += usize::from(raw.step_peer(message).is_ok());

@@ -12,7 +12,7 @@ use client::rpc::etcdserverpb::kv_client::KvClient;
 use client::rpc::etcdserverpb::maintenance_client::MaintenanceClient;
 use common::{Server, http, put, until};
 use proto::etcdserverpb::*;
-use server::config::{self, Config, Loaded, LogConfig, LogFormat, LogLevel, Source};
+use server::config::{self, Config, Loaded, LogFormat, LogLevel, NoFiles};
 use server::member::snapshots::SnapshotTimeout;
 use server::runtime::exit::Signal;
 use server::serve::{Ended, serve_with};
@@ -64,18 +64,6 @@ async fn forward(listener: TcpListener, target: String, slow: Arc<AtomicBool>) {
                 _ = copy(&mut far_read, &mut near_write) => {}
             }
         });
-    }
-}
-
-struct NoFiles;
-
-impl Source for NoFiles {
-    fn read(&mut self, _: &str) -> std::io::Result<String> {
-        Err(std::io::ErrorKind::NotFound.into())
-    }
-
-    fn open_log(&mut self, _: &LogConfig) -> Result<(), String> {
-        Ok(())
     }
 }
 

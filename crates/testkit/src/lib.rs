@@ -5,7 +5,9 @@ pub mod gateway;
 pub mod http;
 pub mod ports;
 pub mod process;
+mod rng;
 mod temp_dir;
 pub mod transcripts;
 
+pub use rng::Rng;
 pub use temp_dir::TempDir;

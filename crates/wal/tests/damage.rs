@@ -10,6 +10,7 @@ use common::*;
 use disk::{Disk, MemDisk};
 use proto::raftpb;
 use proto::walpb;
+use testkit::Rng;
 use wal::{Opened, Options, SnapFiles, Wal, WalError, read_all, repair, valid_snapshot_records};
 
 const DIR: &str = "/wal";

@@ -9,10 +9,11 @@ mod targets;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
-use common::{Rng, rounds};
+use common::rounds;
 use prost::Message;
 use proto::raftpb;
 use proto::walpb;
+use testkit::Rng;
 
 fn fixture(name: &str) -> Vec<u8> {
     std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name)).unwrap()
@@ -40,7 +41,7 @@ fn mutate(bytes: &mut Vec<u8>, rng: &mut Rng) {
             5 => {
                 let word = at / 8 * 8;
                 let end = (word + 8).min(bytes.len());
-                let value = [u64::MAX, 1 << 63, 1 << 55, rng.next(), rng.below(5000)][rng.below(5) as usize];
+                let value = [u64::MAX, 1 << 63, 1 << 55, rng.next_u64(), rng.below(5000)][rng.below(5) as usize];
                 bytes[word..end].copy_from_slice(&value.to_le_bytes()[..end - word]);
             }
             _ => {
@@ -77,19 +78,19 @@ fn odd_log(rng: &mut Rng) -> Vec<u8> {
 
 fn odd_record(index: &mut u64, rng: &mut Rng) -> (i64, Vec<u8>) {
     *index = match rng.below(10) {
-        0 => rng.next(),
+        0 => rng.next_u64(),
         1 => rng.below(10),
         _ => index.wrapping_add(1),
     };
-    let term = if rng.one_in(10) { rng.next() } else { rng.below(3) };
-    let entry_type = if rng.one_in(20) { rng.next() as i32 } else { rng.below(3) as i32 };
+    let term = if rng.one_in(10) { rng.next_u64() } else { rng.below(3) };
+    let entry_type = if rng.one_in(20) { rng.next_u64() as i32 } else { rng.below(3) as i32 };
     let data = vec![rng.below(2) as u8; rng.below(700) as usize].into();
     match rng.below(12) {
         0..8 => (2, raftpb::Entry { entry_type, term, index: *index, data }.encode_to_vec()),
-        8 => (3, raftpb::HardState { term, vote: rng.next(), commit: *index }.encode_to_vec()),
+        8 => (3, raftpb::HardState { term, vote: rng.next_u64(), commit: *index }.encode_to_vec()),
         9 => (5, walpb::Snapshot { index: *index, term, conf_state: None }.encode_to_vec()),
         10 => (4, Vec::new()),
-        _ => ((rng.below(8) as i64) - 1, (0..rng.below(40)).map(|_| rng.next() as u8).collect()),
+        _ => ((rng.below(8) as i64) - 1, (0..rng.below(40)).map(|_| rng.next_u64() as u8).collect()),
     }
 }
 
@@ -104,7 +105,7 @@ fn run(name: &str, seeds: &[Vec<u8>], odd: Option<fn(&mut Rng) -> Vec<u8>>, targ
             mutate(&mut bytes, &mut rng);
         }
         if odd.is_some() {
-            bytes.insert(0, if rng.one_in(3) { rng.next() as u8 } else { 0 });
+            bytes.insert(0, if rng.one_in(3) { rng.next_u64() as u8 } else { 0 });
         }
         if let Err(panic) = catch_unwind(AssertUnwindSafe(|| target(&bytes))) {
             let case = std::env::temp_dir().join(format!("fuzz-{name}-{iteration}"));

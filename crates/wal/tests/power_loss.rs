@@ -10,6 +10,7 @@ use common::*;
 use disk::{Disk, MemDisk};
 use proto::raftpb::{self, Entry, HardState};
 use proto::walpb;
+use testkit::Rng;
 use wal::{FileKind, InitialRecords, MemberDir, Options, SnapFiles, Wal, WalError, valid_snapshot_records};
 
 const OPTIONS: Options = Options { segment_bytes: 6000 };

@@ -1,4 +1,4 @@
-//! Shared parts of the integration tests: a seeded random generator, a model of a database, and random transactions.
+//! Shared parts of the integration tests: a model of a database and random transactions.
 #![allow(dead_code, reason = "each test binary uses its part")]
 
 pub mod scenario;
@@ -10,6 +10,7 @@ use std::sync::Arc;
 use bolt::{Db, Options, ReadTx, WriteTx};
 use bytes::Bytes;
 use disk::MemDisk;
+use testkit::Rng;
 
 pub const PATH: &str = "db";
 pub const BUCKETS: [&str; 4] = ["alarm", "key", "lease", "meta"];
@@ -17,23 +18,6 @@ pub const BUCKETS: [&str; 4] = ["alarm", "key", "lease", "meta"];
 /// The number of seeds for a test: `QUORATE_SEEDS`, or else `default`.
 pub fn seeds(default: u64) -> u64 {
     std::env::var("QUORATE_SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(default)
-}
-
-/// SplitMix64.
-pub struct Rng(pub u64);
-
-impl Rng {
-    pub fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
-    pub fn below(&mut self, bound: u64) -> u64 {
-        self.next() % bound
-    }
 }
 
 pub type Model = BTreeMap<String, BTreeMap<Vec<u8>, Vec<u8>>>;
@@ -101,7 +85,7 @@ pub fn random_changes(rng: &mut Rng, tx: &mut WriteTx, model: &mut Model, page_s
                 delete_some(rng, tx, name, pairs, &key);
             } else {
                 let len = value_len(rng, page_size);
-                let value = vec![rng.next() as u8; len as usize];
+                let value = vec![rng.next_u64() as u8; len as usize];
                 tx.put(name.as_bytes(), Bytes::from(key.clone()), Bytes::from(value.clone())).unwrap();
                 pairs.insert(key, value);
             }

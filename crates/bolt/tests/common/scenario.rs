@@ -5,7 +5,8 @@ use disk::{Disk, File, MemDisk, Open};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::{Model, PATH, Rng, content, open, options, random_changes};
+use super::{Model, PATH, content, open, options, random_changes};
+use testkit::Rng;
 
 pub struct Scenario {
     pub seed: u64,

@@ -3,7 +3,6 @@
 
 mod member;
 mod oracle;
-mod rng;
 
 use std::collections::BTreeMap;
 
@@ -15,7 +14,7 @@ use raft::{Config, RoleName, SnapshotStatus, describe};
 
 use member::Member;
 use oracle::Oracle;
-use rng::Rng;
+use testkit::Rng;
 
 /// The number of possible members.
 const MEMBERS: u64 = 5;
@@ -41,7 +40,7 @@ pub struct Cluster {
 
 impl Cluster {
     pub fn new(seed: u64) -> Self {
-        let mut rng = Rng::new(seed);
+        let mut rng = Rng(seed);
         let voters: Vec<u64> = (1..=if rng.percent(50) { 3 } else { MEMBERS }).collect();
         let (pre_vote, check_quorum) = (rng.percent(60), rng.percent(60));
         let oracle = Oracle::new();
@@ -80,8 +79,8 @@ impl Cluster {
 
     /// Performs a random step.
     pub fn step(&mut self) {
-        let id = 1 + self.rng.below(MEMBERS as usize) as u64;
-        match self.rng.below(1000) {
+        let id = 1 + self.rng.below_usize(MEMBERS as usize) as u64;
+        match self.rng.below_usize(1000) {
             0..60 => self.tick(id),
             60..400 => self.deliver_any(),
             400..880 => self.work(id),
@@ -112,7 +111,7 @@ impl Cluster {
 
     /// Processes one item of a random queue of a member.
     fn work(&mut self, id: u64) {
-        let choice = self.rng.below(8);
+        let choice = self.rng.below_usize(8);
         let oracle = &mut self.oracle;
         let member = self.members.get_mut(&id).expect("a member");
         match choice {
@@ -127,7 +126,7 @@ impl Cluster {
         if self.network.is_empty() {
             return;
         }
-        let position = self.rng.below(self.network.len());
+        let position = self.rng.below_usize(self.network.len());
         let message = self.network.swap_remove(position);
         let lost = self.rng.percent(8) || [message.to, message.from].iter().any(|id| self.isolated.contains(id));
         // A duplicate of a forwarded proposal would be committed twice.
@@ -182,7 +181,7 @@ impl Cluster {
                 ConfChangeType::ConfChangeAddLearnerNode,
                 ConfChangeType::ConfChangeUpdateNode,
             ];
-            let node_id = 1 + self.rng.below(MEMBERS as usize) as u64;
+            let node_id = 1 + self.rng.below_usize(MEMBERS as usize) as u64;
             ConfChangeSingle { change_type: self.rng.pick(&types) as i32, node_id }
         };
         let (first, second) = (change(), change());
@@ -222,12 +221,12 @@ impl Cluster {
     }
 
     fn take_snapshot(&mut self, id: u64) {
-        let keep = self.rng.below(10) as u64;
+        let keep = self.rng.below_usize(10) as u64;
         self.member(id).snapshot(keep);
     }
 
     fn transfer(&mut self, id: u64) {
-        let to = 1 + self.rng.below(MEMBERS as usize) as u64;
+        let to = 1 + self.rng.below_usize(MEMBERS as usize) as u64;
         if let Some(raw) = &mut self.member(id).raw {
             raw.transfer_leader(to);
         }

@@ -82,6 +82,19 @@ pub trait Source {
     }
 }
 
+/// A source for tests that finds no configuration file and opens no log.
+pub struct NoFiles;
+
+impl Source for NoFiles {
+    fn read(&mut self, _: &str) -> io::Result<String> {
+        Err(io::ErrorKind::NotFound.into())
+    }
+
+    fn open_log(&mut self, _: &LogConfig) -> Result<(), String> {
+        Ok(())
+    }
+}
+
 /// Loads the configuration from the arguments, without the program's name, and the environment variables. The notices
 /// must be logged before the result is handled, even if it is an error.
 pub fn load(

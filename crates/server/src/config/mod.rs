@@ -36,7 +36,7 @@ pub use gates::{Gate, Gates, Maturity};
 #[cfg(test)]
 pub(crate) use golden::golden;
 pub use gotext::{Url, format_duration, parse_duration};
-pub use load::{Failure, Loaded, Notice, Severity, Source, go_io_text, load};
+pub use load::{Failure, Loaded, NoFiles, Notice, Severity, Source, go_io_text, load};
 pub use number::quote;
 pub use proxy::{ProxyConfig, ProxyMode};
 pub use rotation::Rotation;

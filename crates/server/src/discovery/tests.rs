@@ -3,20 +3,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::config::{self, Loaded, LogConfig, Source};
-
-/// A configuration source without files or a log.
-struct NoFiles;
-
-impl Source for NoFiles {
-    fn read(&mut self, _: &str) -> std::io::Result<String> {
-        Err(std::io::ErrorKind::NotFound.into())
-    }
-
-    fn open_log(&mut self, _: &LogConfig) -> Result<(), String> {
-        Ok(())
-    }
-}
+use crate::config::{self, Loaded, NoFiles};
 
 fn config(args: &[&str]) -> Config {
     let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();

@@ -1,7 +1,7 @@
 //! Requests through the routers, without sockets.
 
 use super::*;
-use crate::config::{Loaded, LogConfig, Source};
+use crate::config::{Loaded, NoFiles};
 use http_body_util::BodyExt;
 use std::sync::Mutex;
 use tower::ServiceExt;
@@ -44,18 +44,6 @@ impl Status for FakeStatus {
 
     fn metrics_page(&self) -> String {
         "page\n".into()
-    }
-}
-
-struct NoFiles;
-
-impl Source for NoFiles {
-    fn read(&mut self, _: &str) -> std::io::Result<String> {
-        Err(std::io::ErrorKind::NotFound.into())
-    }
-
-    fn open_log(&mut self, _: &LogConfig) -> Result<(), String> {
-        Ok(())
     }
 }
 

@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::process::Child;
 
-use server::config::{self, Config, Loaded, LogConfig, Source};
+use server::config::{self, Config, Loaded, NoFiles};
 
 /// A process that is killed when dropped.
 pub struct KillOnDrop(pub Child);
@@ -20,18 +20,6 @@ impl Drop for KillOnDrop {
 /// tests.
 pub fn skipped(what: &str) {
     writeln!(std::io::stderr(), "\n*** SKIPPED: {what} ***").expect("standard error");
-}
-
-struct NoFiles;
-
-impl Source for NoFiles {
-    fn read(&mut self, _: &str) -> std::io::Result<String> {
-        Err(std::io::ErrorKind::NotFound.into())
-    }
-
-    fn open_log(&mut self, _: &LogConfig) -> Result<(), String> {
-        Ok(())
-    }
 }
 
 /// Parses a command line as the server does.

@@ -1,4 +1,4 @@
-//! Shared parts of the tests: seeded random numbers, entries, and access to whole files.
+//! Shared parts of the tests: entries and access to whole files.
 #![allow(dead_code, reason = "each test uses a part")]
 
 use std::path::Path;
@@ -7,27 +7,6 @@ use std::sync::Arc;
 use disk::{Disk, Open};
 use proto::raftpb::{ConfState, Entry, HardState};
 use proto::walpb;
-
-/// A seeded random generator (SplitMix64).
-pub struct Rng(pub u64);
-
-impl Rng {
-    pub fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
-    pub fn below(&mut self, bound: u64) -> u64 {
-        self.next() % bound
-    }
-
-    pub fn one_in(&mut self, n: u64) -> bool {
-        self.below(n) == 0
-    }
-}
 
 /// The number of iterations: from the environment variable, or the default.
 pub fn rounds(variable: &str, default: u64) -> u64 {
