@@ -221,7 +221,7 @@ impl Process {
         send(&mut self.child, signal);
     }
 
-    /// Ends it by force after its timeout is over.
+    /// Waits for the process, and kills it after the timeout.
     pub fn finish(&mut self, timeout: Duration) -> Result<End, String> {
         if let Some(status) = self.wait(timeout)? {
             return Ok(End::Status(status));

@@ -93,7 +93,7 @@ pub(super) fn restart(
     })
 }
 
-/// The snapshot that the log knows last, of as many.
+/// Logs the newest snapshot record of the WAL, and the number of such records.
 fn log_snapshot_record(newest: &walpb::Snapshot, records: usize) {
     let metadata = SnapshotMetadata { conf_state: newest.conf_state.clone(), index: newest.index, term: newest.term };
     let snapshot = Snapshot { metadata: Some(metadata), ..Snapshot::default() };
