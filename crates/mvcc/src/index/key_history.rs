@@ -1,6 +1,6 @@
 //! The history of one key in the index: its name and its changes since the last compaction.
 //!
-//! A key with few changes is one packed allocation behind one reference-counted pointer, which is replaced as a whole:
+//! A short key with few changes is packed into a byte string, which is replaced as a whole:
 //!
 //! ```text
 //! key length | key | hidden | [origin] | change*
@@ -13,7 +13,6 @@
 //! All numbers are encoded as in `varint`. A key with many changes keeps them in a persistent vector, so that a put
 //! stays cheap. A generation runs from the creation of a key to its tombstone; versions count its puts from 1.
 
-use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
@@ -23,6 +22,8 @@ use crate::revision::Revision;
 
 /// The most changes in a packed history.
 const PACKED_CHANGES_MAX: usize = 48;
+/// The longest key in a packed history. Packed histories are copied with their leaf of the index.
+const PACKED_KEY_BYTES_MAX: usize = 512;
 /// The first main revision that does not fit into a packed history, which needs two bits of the number for flags.
 const PACKED_MAIN_END: i64 = 1 << 60;
 
@@ -47,16 +48,23 @@ impl Change {
         (!self.is_tombstone()).then_some(KeyMeta { create_revision: created, revision, version, lengths })
     }
 
-    /// The lengths if the change is a put, as [`KeyHistory::with`] takes them.
+    /// The lengths if the change is a put, as [`next_change`] takes them.
     fn put_lengths(&self) -> Option<FieldLengths> {
         (!self.is_tombstone()).then_some(self.lengths)
     }
 }
 
-/// A key with its changes. Ordered by the key alone.
+/// A key with its changes, borrowed from the index or from an [`OwnedHistory`].
+#[derive(Clone, Copy, Debug)]
+pub enum KeyHistory<'a> {
+    Packed(&'a [u8]),
+    Unpacked(&'a Arc<UnpackedHistory>),
+}
+
+/// A history outside the index.
 #[derive(Clone, Debug)]
-pub enum KeyHistory {
-    Packed(Arc<[u8]>),
+pub enum OwnedHistory {
+    Packed(Vec<u8>),
     Unpacked(Arc<UnpackedHistory>),
 }
 
@@ -66,19 +74,17 @@ pub struct UnpackedHistory {
     changes: imbl::Vector<Change>,
 }
 
-const _: () = assert!(size_of::<KeyHistory>() == 16);
-
-impl KeyHistory {
+impl OwnedHistory {
     /// A key with its first known change.
-    pub fn new(key: &[u8], first: Change) -> KeyHistory {
-        KeyHistory::from_changes(key, [first].into_iter())
+    pub fn new(key: &[u8], first: Change) -> OwnedHistory {
+        OwnedHistory::from_changes(key, [first].into_iter())
     }
 
     /// A key with at least one change, oldest first.
-    pub fn from_changes(key: &[u8], changes: impl ExactSizeIterator<Item = Change> + Clone) -> KeyHistory {
-        let too_long = changes.len() > PACKED_CHANGES_MAX;
+    pub fn from_changes(key: &[u8], changes: impl ExactSizeIterator<Item = Change> + Clone) -> OwnedHistory {
+        let too_long = changes.len() > PACKED_CHANGES_MAX || key.len() > PACKED_KEY_BYTES_MAX;
         if too_long || !can_pack(changes.clone()) {
-            return KeyHistory::Unpacked(Arc::new(UnpackedHistory { key: key.into(), changes: changes.collect() }));
+            return OwnedHistory::Unpacked(Arc::new(UnpackedHistory { key: key.into(), changes: changes.collect() }));
         }
         let mut bytes = Vec::with_capacity(key.len() + 16 + 6 * changes.len());
         varint::push(&mut bytes, key.len() as u64);
@@ -91,17 +97,33 @@ impl KeyHistory {
             push_change(&mut bytes, main.unwrap_or(0), change);
             main = Some(change.revision.main);
         }
-        KeyHistory::Packed(bytes.into())
+        OwnedHistory::Packed(bytes)
     }
 
-    pub fn key(&self) -> &[u8] {
+    pub fn borrowed(&self) -> KeyHistory<'_> {
+        match self {
+            OwnedHistory::Packed(bytes) => KeyHistory::Packed(bytes),
+            OwnedHistory::Unpacked(long) => KeyHistory::Unpacked(long),
+        }
+    }
+}
+
+impl<'a> KeyHistory<'a> {
+    pub fn owned(self) -> OwnedHistory {
+        match self {
+            KeyHistory::Packed(bytes) => OwnedHistory::Packed(bytes.to_vec()),
+            KeyHistory::Unpacked(long) => OwnedHistory::Unpacked(long.clone()),
+        }
+    }
+
+    pub fn key(self) -> &'a [u8] {
         match self {
             KeyHistory::Packed(bytes) => {
                 // Most keys are shorter than 128 bytes; this is the inner loop of every search.
-                if let [length @ 0..0x80, rest @ ..] = &bytes[..] {
+                if let [length @ 0..0x80, rest @ ..] = bytes {
                     return &rest[..usize::from(*length)];
                 }
-                let mut rest = &bytes[..];
+                let mut rest = bytes;
                 let length = varint::take(&mut rest) as usize;
                 &rest[..length]
             }
@@ -109,16 +131,8 @@ impl KeyHistory {
         }
     }
 
-    /// The first byte of the allocation. Reading it loads the start of the history into the processor's cache.
-    pub fn first_byte(&self) -> u8 {
-        match self {
-            KeyHistory::Packed(bytes) => bytes[0],
-            KeyHistory::Unpacked(long) => long.key.first().copied().unwrap_or_default(),
-        }
-    }
-
     /// All changes, oldest first.
-    pub fn changes(&self) -> Changes<'_> {
+    pub fn changes(self) -> Changes<'a> {
         match self {
             KeyHistory::Packed(bytes) => Changes::Packed(PackedChanges::new(bytes)),
             KeyHistory::Unpacked(long) => Changes::Unpacked(long.changes.iter()),
@@ -151,18 +165,10 @@ impl KeyHistory {
         self.change_at(at)?.meta()
     }
 
-    /// The history with a put (`Some`) or a tombstone (`None`) appended, and that change.
-    pub fn with(&self, revision: Revision, put: Option<FieldLengths>) -> (KeyHistory, Change) {
+    /// Appends the change that `next` derives from the newest one.
+    pub fn with(&self, next: impl FnOnce(Change) -> Change) -> OwnedHistory {
         let (count, last) = self.count_and_last();
-        assert!(last.revision < revision, "revisions of a key must grow: {revision:?} is not after {last:?}");
-        let change = next_change(last, revision, put);
-        (self.append(count, last, change), change)
-    }
-
-    /// The history with a change appended as a record in the file describes it.
-    pub fn with_change(&self, change: Change) -> KeyHistory {
-        let (count, last) = self.count_and_last();
-        self.append(count, last, change)
+        self.append(count, last, next(last))
     }
 
     /// The number of changes and the newest one, from one pass over a packed history.
@@ -176,7 +182,7 @@ impl KeyHistory {
         (count, last.expect("a key history holds at least one change"))
     }
 
-    fn append(&self, count: usize, last: Change, change: Change) -> KeyHistory {
+    fn append(&self, count: usize, last: Change, change: Change) -> OwnedHistory {
         match self {
             KeyHistory::Packed(block) => {
                 // A packed history can only hold changes that follow from the one before by the rules of a generation.
@@ -185,17 +191,17 @@ impl KeyHistory {
                 if count >= PACKED_CHANGES_MAX || !expressible {
                     let mut changes: imbl::Vector<Change> = PackedChanges::new(block).collect();
                     changes.push_back(change);
-                    return KeyHistory::Unpacked(Arc::new(UnpackedHistory { key: self.key().into(), changes }));
+                    return OwnedHistory::Unpacked(Arc::new(UnpackedHistory { key: self.key().into(), changes }));
                 }
                 let mut bytes = Vec::with_capacity(block.len() + 8);
                 bytes.extend_from_slice(block);
                 push_change(&mut bytes, last.revision.main, change);
-                KeyHistory::Packed(bytes.into())
+                OwnedHistory::Packed(bytes)
             }
             KeyHistory::Unpacked(long) => {
                 let mut changes = long.changes.clone();
                 changes.push_back(change);
-                KeyHistory::Unpacked(Arc::new(UnpackedHistory { key: long.key.clone(), changes }))
+                OwnedHistory::Unpacked(Arc::new(UnpackedHistory { key: long.key.clone(), changes }))
             }
         }
     }
@@ -221,24 +227,15 @@ impl KeyHistory {
             (_, 0) => CompactOutcome::Removed,
             (KeyHistory::Unpacked(long), rest) if rest > PACKED_CHANGES_MAX => {
                 let changes = long.changes.clone().split_off(drop);
-                CompactOutcome::Shortened(KeyHistory::Unpacked(Arc::new(UnpackedHistory {
+                CompactOutcome::Shortened(OwnedHistory::Unpacked(Arc::new(UnpackedHistory {
                     key: long.key.clone(),
                     changes,
                 })))
             }
             (_, _) => {
                 let rest: Vec<Change> = self.changes().skip(drop).collect();
-                CompactOutcome::Shortened(KeyHistory::from_changes(self.key(), rest.into_iter()))
+                CompactOutcome::Shortened(OwnedHistory::from_changes(self.key(), rest.into_iter()))
             }
-        }
-    }
-
-    /// Heap memory of the history in bytes.
-    #[cfg(test)]
-    pub fn heap_bytes(&self) -> usize {
-        match self {
-            KeyHistory::Packed(bytes) => 16 + bytes.len(),
-            KeyHistory::Unpacked(long) => 64 + long.key.len() + long.changes.len() * size_of::<Change>(),
         }
     }
 }
@@ -247,7 +244,7 @@ impl KeyHistory {
 #[derive(Debug)]
 pub enum CompactOutcome {
     Unchanged,
-    Shortened(KeyHistory),
+    Shortened(OwnedHistory),
     Removed,
 }
 
@@ -263,8 +260,8 @@ fn can_pack(mut changes: impl Iterator<Item = Change>) -> bool {
         })
 }
 
-/// The change after `last` by the rules of a generation.
-fn next_change(last: Change, revision: Revision, put: Option<FieldLengths>) -> Change {
+/// The put (`Some`) or tombstone (`None`) after `last`, by the rules of a generation.
+pub fn next_change(last: Change, revision: Revision, put: Option<FieldLengths>) -> Change {
     let (created, version) = match (put, last.is_tombstone()) {
         (None, _) => (last.created, 0),
         (Some(_), true) => (revision.main, 1),
@@ -365,31 +362,5 @@ impl Iterator for PackedChanges<'_> {
         };
         self.before = Some(change);
         Some(change)
-    }
-}
-
-impl Borrow<[u8]> for KeyHistory {
-    fn borrow(&self) -> &[u8] {
-        self.key()
-    }
-}
-
-impl PartialEq for KeyHistory {
-    fn eq(&self, other: &KeyHistory) -> bool {
-        self.key() == other.key()
-    }
-}
-
-impl Eq for KeyHistory {}
-
-impl PartialOrd for KeyHistory {
-    fn partial_cmp(&self, other: &KeyHistory) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for KeyHistory {
-    fn cmp(&self, other: &KeyHistory) -> Ordering {
-        self.key().cmp(other.key())
     }
 }

@@ -4,18 +4,17 @@
 //! after a sweep.
 
 mod key_history;
-mod prefetch;
+mod tree;
 mod varint;
 
 use std::ops::Bound;
 
-use imbl::OrdSet;
-
 use crate::record::FieldLengths;
 use crate::revision::Revision;
+use tree::{Edit, Tree};
 
-pub use key_history::{Change, CompactOutcome, KeyHistory};
-pub use prefetch::Prefetch;
+pub use key_history::{Change, CompactOutcome, KeyHistory, OwnedHistory};
+pub use tree::{Bounds, Direction, TreeBuilder};
 
 /// The state of a key at a revision, as far as the index knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,18 +56,31 @@ impl<'a> KeyRange<'a> {
             end => KeyRange::From { start: key, end: Some(end) },
         }
     }
+
+    pub fn bounds(self) -> Bounds<'a> {
+        match self {
+            KeyRange::One(key) => (Bound::Included(key), Bound::Included(key)),
+            KeyRange::From { start, end } => (Bound::Included(start), end.map_or(Bound::Unbounded, Bound::Excluded)),
+        }
+    }
+}
+
+pub fn common_prefix_len(a: &[u8], b: &[u8]) -> usize {
+    a.iter().zip(b).take_while(|(a, b)| a == b).count()
 }
 
 /// Persistent: a clone is a snapshot.
 #[derive(Clone, Debug, Default)]
 pub struct Index {
-    entries: OrdSet<KeyHistory>,
+    entries: Tree,
 }
 
-type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
-
 impl Index {
-    pub fn get(&self, key: &[u8]) -> Option<&KeyHistory> {
+    pub fn of_sorted(keys: TreeBuilder) -> Index {
+        Index { entries: keys.finish() }
+    }
+
+    pub fn get(&self, key: &[u8]) -> Option<KeyHistory<'_>> {
         self.entries.get(key)
     }
 
@@ -77,75 +89,74 @@ impl Index {
         self.get(key)?.meta_at(at)
     }
 
-    /// All entries in the range, including deleted keys, in key order from either end.
-    pub fn range(&self, range: KeyRange<'_>) -> impl DoubleEndedIterator<Item = &KeyHistory> {
-        let (one, bounds): (Option<&KeyHistory>, Option<Bounds<'_>>) = match range {
-            KeyRange::One(key) => (self.get(key), None),
-            // `OrdSet::range` panics if the end is before the start
-            KeyRange::From { start, end: Some(end) } if end <= start => (None, None),
-            KeyRange::From { start, end: Some(end) } => (None, Some((Bound::Included(start), Bound::Excluded(end)))),
-            KeyRange::From { start, end: None } => (None, Some((Bound::Included(start), Bound::Unbounded))),
-        };
-        one.into_iter().chain(bounds.into_iter().flat_map(|bounds| self.within(bounds)))
-    }
-
-    /// The entries within bounds. The end must not be before the start.
-    pub fn within(&self, bounds: Bounds<'_>) -> impl DoubleEndedIterator<Item = &KeyHistory> {
-        self.entries.range::<_, [u8]>(bounds)
+    /// The entries within bounds, including deleted keys.
+    pub fn within<'a>(&'a self, bounds: Bounds<'a>, direction: Direction) -> impl Iterator<Item = KeyHistory<'a>> {
+        self.entries.scan(bounds, direction)
     }
 
     /// The entries from this key on, in key order.
-    pub fn from(&self, key: &[u8]) -> impl Iterator<Item = &KeyHistory> {
-        Prefetch::new(self.within((Bound::Included(key), Bound::Unbounded)))
+    pub fn from<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = KeyHistory<'a>> {
+        self.within((Bound::Included(key), Bound::Unbounded), Direction::Forward)
     }
 
-    /// The keys in the range that exist at main revision `at`.
-    pub fn alive(&self, range: KeyRange<'_>, at: i64) -> impl Iterator<Item = (&KeyHistory, KeyMeta)> {
-        Prefetch::new(self.range(range)).filter_map(move |entry| Some((entry, entry.meta_at(at)?)))
+    /// The keys in the range that exist at main revision `at`, in key order.
+    pub fn alive<'a>(&'a self, range: KeyRange<'a>, at: i64) -> impl Iterator<Item = (KeyHistory<'a>, KeyMeta)> {
+        self.alive_towards(range, at, Direction::Forward)
     }
 
-    /// Like [`Index::alive`], in reverse key order.
-    pub fn alive_backward(&self, range: KeyRange<'_>, at: i64) -> impl Iterator<Item = (&KeyHistory, KeyMeta)> {
-        Prefetch::new(self.range(range).rev()).filter_map(move |entry| Some((entry, entry.meta_at(at)?)))
+    /// Like [`Index::alive`], in either direction.
+    pub fn alive_towards<'a>(
+        &'a self,
+        range: KeyRange<'a>,
+        at: i64,
+        direction: Direction,
+    ) -> impl Iterator<Item = (KeyHistory<'a>, KeyMeta)> {
+        let (one, many) = match range {
+            KeyRange::One(key) => (self.get(key), None),
+            KeyRange::From { .. } => (None, Some(self.within(range.bounds(), direction))),
+        };
+        one.into_iter().chain(many.into_iter().flatten()).filter_map(move |entry| Some((entry, entry.meta_at(at)?)))
+    }
+
+    /// The number of keys that [`Index::alive`] yields; in O(log n) for the current revision.
+    pub fn count(&self, range: KeyRange<'_>, at: i64) -> usize {
+        self.entries.count(range.bounds(), at)
     }
 
     /// Records a put. Returns the key's new state, and its previous entry for [`Index::restore`].
-    pub fn put(&mut self, key: &[u8], revision: Revision, lengths: FieldLengths) -> (KeyMeta, Option<KeyHistory>) {
-        let first = Change { revision, created: revision.main, version: 1, lengths };
-        let (entry, change) = match self.get(key) {
-            Some(entry) => entry.with(revision, Some(lengths)),
-            None => (KeyHistory::new(key, first), first),
-        };
-        let meta = KeyMeta { create_revision: change.created, revision, version: change.version, lengths };
-        (meta, self.entries.insert(entry))
+    pub fn put(&mut self, key: &[u8], revision: Revision, lengths: FieldLengths) -> (KeyMeta, Option<OwnedHistory>) {
+        let mut change = Change { revision, created: revision.main, version: 1, lengths };
+        let mut before = None;
+        self.entries.update(key, |entry| {
+            before = entry.map(KeyHistory::owned);
+            append(key, entry, &mut change, |last| change_after(last, revision, Some(lengths)))
+        });
+        (KeyMeta { create_revision: change.created, revision, version: change.version, lengths }, before)
     }
 
-    /// Records the deletion of an existing key, given its entry.
-    pub fn tombstone(&mut self, entry: &KeyHistory, revision: Revision) {
-        let (entry, _) = entry.with(revision, None);
-        self.entries.insert(entry);
+    /// Records the deletion of an existing key.
+    pub fn tombstone(&mut self, key: &[u8], revision: Revision) {
+        let mut change = Change { revision, created: revision.main, version: 0, lengths: FieldLengths::default() };
+        self.entries.update(key, |entry| append(key, entry, &mut change, |last| change_after(last, revision, None)));
     }
 
     /// Adds a change read from the file. Changes of one key must come in revision order.
-    pub fn load(&mut self, key: &[u8], change: Change) {
-        let entry = match self.get(key) {
-            Some(entry) => entry.with_change(change),
-            None => KeyHistory::new(key, change),
-        };
-        self.entries.insert(entry);
+    pub fn load(&mut self, key: &[u8], mut change: Change) {
+        // The record of a tombstone does not name the creation revision.
+        let next =
+            move |last: Change| if change.is_tombstone() { Change { created: last.created, ..change } } else { change };
+        self.entries.update(key, |entry| append(key, entry, &mut change, next));
     }
 
-    /// Adds a key with all its changes.
-    pub fn insert(&mut self, entry: KeyHistory) {
-        self.entries.insert(entry);
-    }
-
-    /// Undoes a change by restoring the key's previous entry.
-    pub fn restore(&mut self, key: &[u8], before: Option<KeyHistory>) {
-        match before {
-            Some(entry) => self.entries.insert(entry),
-            None => self.entries.remove(key),
-        };
+    /// Replaces the entry of a key with an earlier or a compacted one.
+    pub fn restore(&mut self, key: &[u8], history: Option<OwnedHistory>) {
+        let last = history.as_ref().map(|history| history.borrowed().last());
+        self.entries.update(key, |entry| Edit {
+            history,
+            was_alive: entry.is_some_and(|entry| !entry.last().is_tombstone()),
+            is_alive: last.is_some_and(|last| !last.is_tombstone()),
+            revision: last.map_or(0, |last| last.revision.main),
+        });
     }
 
     /// Compacts up to `keys_max` entries from `from` on. Returns the first key not visited, or `None` at the end.
@@ -159,12 +170,12 @@ impl Index {
             }
             match entry.compacted(at) {
                 CompactOutcome::Unchanged => {}
-                CompactOutcome::Shortened(left) => results.push((entry.clone(), Some(left))),
-                CompactOutcome::Removed => results.push((entry.clone(), None)),
+                CompactOutcome::Shortened(left) => results.push((entry.key().to_vec(), Some(left))),
+                CompactOutcome::Removed => results.push((entry.key().to_vec(), None)),
             }
         }
-        for (old, new) in results {
-            self.restore(old.key(), new);
+        for (key, history) in results {
+            self.restore(&key, history);
         }
         next
     }
@@ -173,6 +184,25 @@ impl Index {
     pub fn len(&self) -> usize {
         self.entries.len()
     }
+}
+
+/// Appends `change` to a key's history. If the key has one, `change` is first set to what `next` derives from the
+/// newest change.
+fn append(key: &[u8], entry: Option<KeyHistory<'_>>, change: &mut Change, next: impl FnOnce(Change) -> Change) -> Edit {
+    let mut was_alive = false;
+    let history = match entry {
+        None => OwnedHistory::new(key, *change),
+        Some(entry) => entry.with(|last| {
+            (was_alive, *change) = (!last.is_tombstone(), next(last));
+            *change
+        }),
+    };
+    Edit { history: Some(history), was_alive, is_alive: !change.is_tombstone(), revision: change.revision.main }
+}
+
+fn change_after(last: Change, revision: Revision, put: Option<FieldLengths>) -> Change {
+    assert!(last.revision < revision, "revisions of a key must grow: {revision:?} is not after {last:?}");
+    key_history::next_change(last, revision, put)
 }
 
 #[cfg(test)]

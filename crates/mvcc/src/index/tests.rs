@@ -1,3 +1,6 @@
+use std::collections::BTreeMap;
+use std::ops::RangeBounds;
+
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
@@ -11,17 +14,12 @@ fn put(revision: i64, created: i64, version: i64) -> Change {
     Change { revision: Revision::first_of(revision), created, version, lengths: LENGTHS }
 }
 
-fn tombstone(index: &mut Index, key: &[u8], revision: Revision) {
-    let entry = index.get(key).unwrap().clone();
-    index.tombstone(&entry, revision);
-}
-
 #[test]
 fn generations_count_versions_and_end_with_a_tombstone() {
     let mut index = Index::default();
     index.put(b"a", Revision::first_of(2), LENGTHS);
     index.put(b"a", Revision { main: 3, sub: 1 }, LENGTHS);
-    tombstone(&mut index, b"a", Revision::first_of(5));
+    index.tombstone(b"a", Revision::first_of(5));
     let (meta, _) = index.put(b"a", Revision::first_of(7), LENGTHS);
     assert_eq!(meta, KeyMeta { create_revision: 7, revision: Revision::first_of(7), version: 1, lengths: LENGTHS });
     let at = |revision| index.meta_at(b"a", revision).map(|m| (m.create_revision, m.revision.main, m.version));
@@ -39,7 +37,7 @@ fn compaction_keeps_the_newest_and_a_tombstone_at_its_revision() {
     for revision in 2..=4 {
         index.put(b"a", Revision::first_of(revision), LENGTHS);
     }
-    tombstone(&mut index, b"a", Revision::first_of(5));
+    index.tombstone(b"a", Revision::first_of(5));
     index.put(b"b", Revision::first_of(6), LENGTHS);
     let changes = |index: &Index, key: &[u8]| index.get(key).map(|e| e.changes().collect::<Vec<_>>());
 
@@ -73,7 +71,7 @@ fn entries_agree_with_a_list() {
             let last = list.last().copied().filter(|last| !last.is_tombstone());
             match last {
                 Some(last) if rng.random_bool(0.2) => {
-                    tombstone(&mut index, &key, revision);
+                    index.tombstone(&key, revision);
                     list.push(Change { revision, created: last.created, version: 0, lengths: FieldLengths::default() });
                 }
                 Some(last) => {
@@ -126,8 +124,8 @@ fn check(index: &Index, key: &[u8], list: &[Change], main: i64) {
 
 #[test]
 fn a_plain_key_takes_little_memory() {
-    let entry = KeyHistory::new(b"/registry/pods/0001", put(1_000_000, 1_000_000, 1));
-    assert!(entry.heap_bytes() <= 16 + 1 + 19 + 1 + 4 + 2, "{}", entry.heap_bytes());
+    let entry = OwnedHistory::new(b"/registry/pods/0001", put(1_000_000, 1_000_000, 1));
+    assert!(matches!(&entry, OwnedHistory::Packed(bytes) if bytes.len() <= 1 + 19 + 1 + 4 + 2), "{entry:?}");
 }
 
 #[test]
@@ -139,4 +137,79 @@ fn changes_that_no_etcd_writes_are_held_too() {
     index.load(b"k", put(9, 1, 3));
     assert_eq!(index.get(b"").unwrap().changes().collect::<Vec<_>>(), [put(i64::MAX - 1, 0, 1), put(i64::MAX, 5, 1)]);
     assert_eq!(index.get(b"k").unwrap().changes().collect::<Vec<_>>(), [put(4, 9, 7), put(9, 1, 3)]);
+}
+
+/// For each key, the revisions of its changes and whether they are puts.
+type Model = BTreeMap<Vec<u8>, Vec<(i64, bool)>>;
+
+fn random_key(rng: &mut SmallRng) -> Vec<u8> {
+    let number = rng.random_range(0..20_000);
+    // Some keys are prefixes of others, and some are too long to be packed.
+    format!("{number}{}", "x".repeat(if number % 13 == 0 || number > 19_800 { 600 } else { 0 })).into_bytes()
+}
+
+fn assert_agrees(rng: &mut SmallRng, index: &Index, model: &Model, revisions: std::ops::RangeInclusive<i64>) {
+    assert_eq!(index.len(), model.len());
+    for _ in 0..8 {
+        let (start, end, at) = (random_key(rng), random_key(rng), rng.random_range(revisions.clone()));
+        let mut bound = |key| *[Bound::Included(key), Bound::Excluded(key), Bound::Unbounded].choose(rng).unwrap();
+        let bounds: Bounds<'_> = (bound(&start[..]), bound(&end[..]));
+        let expected: Vec<_> =
+            model.iter().filter(|(key, _)| RangeBounds::<[u8]>::contains(&bounds, &key[..])).collect();
+        let keys = expected.iter().map(|(key, _)| &key[..]);
+        assert!(index.within(bounds, Direction::Forward).map(KeyHistory::key).eq(keys.clone()));
+        assert!(index.within(bounds, Direction::Backward).map(KeyHistory::key).eq(keys.rev()));
+        for at in [at, *revisions.end()] {
+            let newest = expected.iter().filter_map(|(_, changes)| changes.iter().rfind(|(main, _)| *main <= at));
+            assert_eq!(index.entries.count(bounds, at), newest.filter(|(_, is_put)| *is_put).count());
+        }
+        assert_eq!(index.get(&start).is_some(), model.contains_key(&start));
+    }
+}
+
+/// The tree grows to four levels and shrinks to nothing. Snapshots and bulk-loaded copies agree too.
+#[test]
+fn scans_and_counts_agree_with_a_map() {
+    let mut rng = SmallRng::seed_from_u64(5);
+    let (mut index, mut model, mut main, mut compacted) = (Index::default(), Model::new(), 1, 1);
+    for round in 0..24 {
+        let before = (index.clone(), model.clone(), compacted..=main);
+        let (puts, deleted_part) = match round % 12 {
+            0..5 => (3000, 0.01),
+            5..11 => (20, 0.6),
+            _ => (0, 1.0),
+        };
+        for _ in 0..puts {
+            let key = random_key(&mut rng);
+            main += 1;
+            let (_, previous) = index.put(&key, Revision::first_of(main), LENGTHS);
+            if rng.random_bool(0.1) {
+                index.restore(&key, previous);
+            } else {
+                model.entry(key).or_default().push((main, true));
+            }
+        }
+        for (key, changes) in &mut model {
+            if changes.last().unwrap().1 && rng.random_bool(deleted_part) {
+                main += 1;
+                index.tombstone(key, Revision::first_of(main));
+                changes.push((main, false));
+            }
+        }
+        assert_agrees(&mut rng, &index, &model, compacted..=main);
+        if round % 2 == 1 {
+            main += 1;
+            compacted = main;
+            index.compact_slice(compacted, b"", usize::MAX);
+            model.retain(|_, changes| changes.last().unwrap().1);
+        }
+        if round % 7 == 0 {
+            let mut sorted = TreeBuilder::default();
+            assert!(index.from(b"").all(|entry| sorted.push(entry)));
+            assert!(!index.from(b"").any(|entry| sorted.push(entry)));
+            index = Index::of_sorted(sorted);
+        }
+        assert_agrees(&mut rng, &before.0, &before.1, before.2);
+    }
+    assert_eq!(index.len(), 0);
 }

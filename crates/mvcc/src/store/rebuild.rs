@@ -118,12 +118,8 @@ impl ChangeBuffer {
         let keys = &self.keys;
         // a stable sort keeps the changes of one key in order
         self.changes.sort_by(|(a, _), (b, _)| keys[a.clone()].cmp(&keys[b.clone()]));
-        for (key, mut change) in self.changes.drain(..) {
-            let key = &keys[key];
-            if change.is_tombstone() {
-                change.created = index.get(key).map_or(change.created, |entry| entry.last().created);
-            }
-            index.load(key, change);
+        for (key, change) in self.changes.drain(..) {
+            index.load(&keys[key], change);
         }
         self.keys.clear();
     }

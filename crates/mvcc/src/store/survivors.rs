@@ -78,8 +78,8 @@ mod tests {
             for sub in [0, 1, 2, 70_000] {
                 let revision = Revision { main, sub };
                 let key = format!("{}", (main * 7 + sub * 3) % 50).into_bytes();
-                match index.get(&key).cloned() {
-                    Some(entry) if main % 5 == 0 && !entry.last().is_tombstone() => index.tombstone(&entry, revision),
+                match index.get(&key) {
+                    Some(entry) if main % 5 == 0 && !entry.last().is_tombstone() => index.tombstone(&key, revision),
                     _ => drop(index.put(&key, revision, FieldLengths::default())),
                 }
                 written.push((key, revision));

@@ -7,7 +7,7 @@ use proto::raftpb::ConfState;
 use crate::backend::{Bucket, MetaKey, RawScan};
 use crate::error::{Error, Result};
 use crate::event::{Event, EventKind};
-use crate::index::{KeyHistory, KeyMeta, KeyRange};
+use crate::index::{KeyMeta, KeyRange, OwnedHistory};
 use crate::record::{self, FieldLengths};
 use crate::revision::{RecordKey, Revision};
 use crate::store::{EntryId, Store};
@@ -41,7 +41,7 @@ const DELETE_SLICE: usize = 512;
 
 /// How to undo one change.
 pub(super) enum Undo {
-    Index { key: Bytes, entry: Option<KeyHistory> },
+    Index { key: Bytes, entry: Option<OwnedHistory> },
     Raw { bucket: Bucket, key: Bytes, previous: Option<Option<Bytes>> },
 }
 
@@ -118,7 +118,7 @@ impl<'a> Txn<'a> {
     fn delete_slice(&mut self, range: KeyRange<'_>, on_delete: &mut dyn FnMut(&Bytes)) -> (usize, Option<Bytes>) {
         let image = &self.store.image;
         let alive = image.index.alive(range, image.revision).take(DELETE_SLICE);
-        let found: Vec<KeyHistory> = alive.map(|(entry, _)| entry.clone()).collect();
+        let found: Vec<OwnedHistory> = alive.map(|(entry, _)| entry.owned()).collect();
         let count = found.len();
         let mut last = None;
         for entry in found {
@@ -129,10 +129,10 @@ impl<'a> Txn<'a> {
         (count, last)
     }
 
-    fn delete(&mut self, entry: KeyHistory) -> Bytes {
+    fn delete(&mut self, entry: OwnedHistory) -> Bytes {
         let revision = self.next_revision();
-        self.store.image.index.tombstone(&entry, revision);
-        let (record, mut kv) = record::encode_tombstone(entry.key());
+        self.store.image.index.tombstone(entry.borrowed().key(), revision);
+        let (record, mut kv) = record::encode_tombstone(entry.borrowed().key());
         kv.mod_revision = revision.main;
         let key = kv.key.clone();
         self.store.undo.push(Undo::Index { key: key.clone(), entry: Some(entry) });

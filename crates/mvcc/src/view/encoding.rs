@@ -75,6 +75,11 @@ impl<I: Borrow<Image>> EncodedRange<I> {
         self.len().min(BATCH_BYTES)
     }
 
+    /// Whether [`EncodedRange::fill`] can return this many bytes, or all that are left, without reading the file.
+    pub fn has_buffered(&self, bytes: usize) -> bool {
+        self.range.is_exhausted() || matches!(&self.batch, Batch::Encoded(fields) if fields.len() >= bytes)
+    }
+
     /// Switches to small batches, to hold less memory. Must be called before any bytes were returned.
     pub fn use_small_batches(&mut self) {
         self.range.rewind();

@@ -66,12 +66,12 @@ impl Image {
 
     /// The current number of keys in the range, by etcd's rules for `range_end`.
     pub fn count(&self, key: &[u8], range_end: &[u8]) -> i64 {
-        self.index.alive(KeyRange::new(key, range_end), self.revision).count() as i64
+        self.index.count(KeyRange::new(key, range_end), self.revision) as i64
     }
 
-    /// Like [`Image::count`], but stops at `max` keys. Distinguishes small ranges from large ones cheaply.
-    pub fn count_up_to(&self, key: &[u8], range_end: &[u8], max: usize) -> usize {
-        self.index.alive(KeyRange::new(key, range_end), self.revision).take(max).count()
+    /// The current number of all keys.
+    pub fn live_keys(&self) -> i64 {
+        self.count(b"\0", b"\0")
     }
 
     /// The number of open read transactions on the file, including this image's.

@@ -51,7 +51,7 @@ pub struct RangeQuery {
     pub sort_target: SortTarget,
     pub keys_only: KeysOnly,
     pub count_only: bool,
-    /// The count is not needed, so that a walk by key can stop at its limit. For the later chunks of a stream.
+    /// The count is not needed. For the later chunks of a stream.
     pub uncounted: bool,
     pub min_mod_revision: i64,
     pub max_mod_revision: i64,

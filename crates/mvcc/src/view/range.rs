@@ -1,6 +1,6 @@
 //! A range as a cursor over one state of the store.
 //!
-//! Opening a range walks the index once, to count and if necessary to sort. The cursor then reads records one by one.
+//! Opening a range walks the index up to the limit, or all of the range to sort it. The cursor then reads records one by one.
 //! It copies index entries in slices, so that it can own its view.
 
 use std::borrow::Borrow;
@@ -11,7 +11,7 @@ use proto::mvccpb::KeyValue;
 
 use crate::backend::Bucket;
 use crate::error::{Error, Result};
-use crate::index::{KeyHistory, KeyMeta, KeyRange, Prefetch};
+use crate::index::{Direction, KeyHistory, KeyMeta, KeyRange, OwnedHistory};
 use crate::record::{self, FieldLengths};
 use crate::revision::Revision;
 use crate::view::image::Image;
@@ -23,7 +23,7 @@ use crate::view::sort;
 const SLICE: usize = 64;
 
 /// The keys selected by a range, read one by one. `I` is `&Image` or [`crate::View`]. Holds no values; a sorted range
-/// holds a few bytes for each key, or for each key up to the limit.
+/// holds the index entry of each key up to the limit.
 pub struct Range<I: Borrow<Image>> {
     image: I,
     /// The main revision that the range reads.
@@ -38,16 +38,15 @@ pub struct Range<I: Borrow<Image>> {
     encoded_len: usize,
     order: Order,
     /// Copied index entries; those from `position` on are not yielded yet.
-    slice: Vec<KeyHistory>,
+    slice: Vec<(OwnedHistory, KeyMeta)>,
     position: usize,
     /// Where the last record was found. Keys that were written together are close to each other in the file.
     pub(super) lookup: bolt::SequentialLookup,
 }
 
 enum Order {
-    Forward(KeyWalk),
-    Backward(KeyWalk),
-    Sorted(Vec<KeyHistory>),
+    ByKey(KeyWalk),
+    Sorted(Vec<OwnedHistory>),
 }
 
 /// The position of a walk by key.
@@ -55,6 +54,7 @@ struct KeyWalk {
     key: Bytes,
     range_end: Bytes,
     filter: Filter,
+    direction: Direction,
     /// Whether the current slice is the first one.
     at_first: bool,
 }
@@ -68,7 +68,7 @@ pub(super) struct FoundKey {
 }
 
 impl FoundKey {
-    fn new(keys_only: KeysOnly, entry: &KeyHistory, meta: &KeyMeta) -> FoundKey {
+    fn new(keys_only: KeysOnly, entry: KeyHistory<'_>, meta: &KeyMeta) -> FoundKey {
         FoundKey { revision: meta.revision, record_len: keys_only.record_len(entry, meta) }
     }
 }
@@ -109,7 +109,7 @@ impl<I: Borrow<Image>> Range<I> {
             lookup: bolt::SequentialLookup::default(),
         };
         if query.count_only {
-            range.count = range.image.borrow().index.alive(query.key_range(), at).count() as i64;
+            range.count = range.image.borrow().index.count(query.key_range(), at) as i64;
         } else if query.sort_target == SortTarget::Key {
             range.walk(query);
         } else {
@@ -121,33 +121,29 @@ impl<I: Borrow<Image>> Range<I> {
     /// In key order: counts all keys and keeps the first slice.
     fn walk(&mut self, query: &RangeQuery) {
         let filter = query.filter();
-        let backward = query.sort_order == SortOrder::Descend;
-        let (limit, keys_only) = (limit(query), self.keys_only);
+        let direction = if query.sort_order == SortOrder::Descend { Direction::Backward } else { Direction::Forward };
+        let (limit, index) = (limit(query), &self.image.borrow().index);
         let mut matched = 0;
-        let enough = if query.uncounted { limit.saturating_add(1) } else { usize::MAX };
-        // returns false to end the walk
-        let mut see = |(entry, meta): (&KeyHistory, KeyMeta)| {
+        for (entry, meta) in index.alive_towards(query.key_range(), self.at, direction) {
             self.count += 1;
-            if filter.passes(&meta) {
-                matched += 1;
-                if matched <= limit {
-                    self.encoded_len += field_len(keys_only.record_len(entry, &meta));
-                }
-                if self.slice.len() < SLICE {
-                    self.slice.push(entry.clone());
-                }
+            if !filter.passes(&meta) {
+                continue;
             }
-            matched < enough
-        };
-        let index = &self.image.borrow().index;
-        if backward {
-            index.alive_backward(query.key_range(), self.at).all(&mut see);
-        } else {
-            index.alive(query.key_range(), self.at).all(&mut see);
+            matched += 1;
+            if matched > limit {
+                break;
+            }
+            self.encoded_len += field_len(self.keys_only.record_len(entry, &meta));
+            if self.slice.len() < SLICE {
+                self.slice.push((entry.owned(), meta));
+            }
+        }
+        if matched > limit && !query.uncounted {
+            self.count = index.count(query.key_range(), self.at) as i64;
         }
         self.cut(matched, limit);
-        let span = KeyWalk { key: query.key.clone(), range_end: query.range_end.clone(), filter, at_first: true };
-        self.order = if backward { Order::Backward(span) } else { Order::Forward(span) };
+        let (key, range_end) = (query.key.clone(), query.range_end.clone());
+        self.order = Order::ByKey(KeyWalk { key, range_end, filter, direction, at_first: true });
     }
 
     /// In another order than by key: keeps the sorted entries, up to the limit.
@@ -170,7 +166,8 @@ impl<I: Borrow<Image>> Range<I> {
         }
         let sorted = sorter.finish()?;
         self.cut(matched, limit(query));
-        let metas = sorted.iter().filter_map(|entry| Some((entry, entry.meta_at(self.at)?)));
+        let metas =
+            sorted.iter().map(OwnedHistory::borrowed).filter_map(|entry| Some((entry, entry.meta_at(self.at)?)));
         self.encoded_len = metas.map(|(entry, meta)| field_len(self.keys_only.record_len(entry, &meta))).sum();
         self.order = Order::Sorted(sorted);
         Ok(())
@@ -217,6 +214,11 @@ impl<I: Borrow<Image>> Range<I> {
         self.encoded_len
     }
 
+    /// Whether all keys were yielded.
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.yielded == self.len
+    }
+
     /// Whether the index alone cannot answer.
     pub(super) fn reads_records(&self) -> bool {
         self.keys_only != KeysOnly::FromIndex
@@ -241,23 +243,22 @@ impl<I: Borrow<Image>> Range<I> {
         self.next_entry().map(|(entry, meta)| FoundKey::new(keys_only, entry, &meta))
     }
 
-    fn next_entry(&mut self) -> Option<(&KeyHistory, KeyMeta)> {
-        if self.yielded == self.len {
+    fn next_entry(&mut self) -> Option<(KeyHistory<'_>, KeyMeta)> {
+        if self.is_exhausted() {
             return None;
         }
-        if let Order::Forward(_) | Order::Backward(_) = self.order
+        if let Order::ByKey(_) = self.order
             && self.position == self.slice.len()
         {
             self.next_slice();
         }
-        let entry = match &self.order {
-            Order::Sorted(sorted) => &sorted[self.yielded],
-            Order::Forward(_) | Order::Backward(_) => &self.slice[self.position],
+        let (entry, meta) = match &self.order {
+            Order::Sorted(sorted) => (&sorted[self.yielded], sorted[self.yielded].borrowed().meta_at(self.at)),
+            Order::ByKey(_) => (&self.slice[self.position].0, Some(self.slice[self.position].1)),
         };
         self.position += 1;
         self.yielded += 1;
-        let meta = entry.meta_at(self.at).expect("a range selects only keys that exist at its revision");
-        Some((entry, meta))
+        Some((entry.borrowed(), meta.expect("a range selects only keys that exist at its revision")))
     }
 
     /// The record of a selected key, exactly as long as the index says.
@@ -295,7 +296,7 @@ impl<I: Borrow<Image>> Range<I> {
     pub fn rewind(&mut self) {
         self.yielded = 0;
         self.position = 0;
-        if let Order::Forward(span) | Order::Backward(span) = &self.order
+        if let Order::ByKey(span) = &self.order
             && !span.at_first
         {
             self.slice.clear();
@@ -305,51 +306,32 @@ impl<I: Borrow<Image>> Range<I> {
 
     /// Copies the entries after the current slice; the first ones if it is empty.
     fn next_slice(&mut self) {
-        let last = self.slice.last().cloned();
+        let Order::ByKey(span) = &mut self.order else { return };
+        let last = self.slice.pop();
         self.slice.clear();
         self.position = 0;
-        let index = &self.image.borrow().index;
-        let at = self.at;
-        let passes = |filter: &Filter, entry: &KeyHistory| entry.meta_at(at).is_some_and(|meta| filter.passes(&meta));
-        match &mut self.order {
-            Order::Sorted(_) => {}
-            Order::Forward(span) => {
-                span.at_first = last.is_none();
-                let (start, end) = span.bounds();
-                let start = last.as_ref().map_or(start, |last| Bound::Excluded(last.key()));
-                let found = Prefetch::new(index.within((start, end))).filter(|entry| passes(&span.filter, entry));
-                self.slice.extend(found.take(SLICE).cloned());
-            }
-            Order::Backward(span) => {
-                span.at_first = last.is_none();
-                let (start, end) = span.bounds();
-                let end = last.as_ref().map_or(end, |last| Bound::Excluded(last.key()));
-                let found = Prefetch::new(index.within((start, end)).rev()).filter(|entry| passes(&span.filter, entry));
-                self.slice.extend(found.take(SLICE).cloned());
-            }
+        span.at_first = last.is_none();
+        let mut bounds = KeyRange::new(&span.key, &span.range_end).bounds();
+        if let Some((last, _)) = &last {
+            let from = if span.direction == Direction::Forward { &mut bounds.0 } else { &mut bounds.1 };
+            *from = Bound::Excluded(last.borrowed().key());
         }
+        let selected = self.image.borrow().index.within(bounds, span.direction).filter_map(|entry| {
+            entry.meta_at(self.at).filter(|meta| span.filter.passes(meta)).map(|meta| (entry.owned(), meta))
+        });
+        self.slice.extend(selected.take(SLICE));
     }
 }
 
 impl KeysOnly {
     /// Length of a key's record as a range returns it.
-    fn record_len(self, entry: &KeyHistory, meta: &KeyMeta) -> usize {
+    fn record_len(self, entry: KeyHistory<'_>, meta: &KeyMeta) -> usize {
         let lengths = match self {
             KeysOnly::No => meta.lengths,
             KeysOnly::FromRecords => meta.lengths.without_value(),
             KeysOnly::FromIndex => FieldLengths::default(),
         };
         record::encoded_len(entry.key().len(), lengths, meta.create_revision, meta.mod_revision(), meta.version)
-    }
-}
-
-impl KeyWalk {
-    fn bounds(&self) -> (Bound<&[u8]>, Bound<&[u8]>) {
-        match KeyRange::new(&self.key, &self.range_end) {
-            KeyRange::One(key) => (Bound::Included(key), Bound::Included(key)),
-            KeyRange::From { start, end: Some(end) } => (Bound::Included(start), Bound::Excluded(end)),
-            KeyRange::From { start, end: None } => (Bound::Included(start), Bound::Unbounded),
-        }
     }
 }
 

@@ -6,7 +6,7 @@
 use std::cmp::Ordering;
 
 use crate::error::Result;
-use crate::index::{KeyHistory, KeyMeta};
+use crate::index::{KeyHistory, KeyMeta, OwnedHistory};
 use crate::record;
 use crate::revision::Revision;
 use crate::view::image::Image;
@@ -24,12 +24,12 @@ pub struct Sorter<'a> {
     target: SortTarget,
     descending: bool,
     limit: usize,
-    candidates: Vec<Candidate>,
+    candidates: Vec<Candidate<'a>>,
 }
 
-struct Candidate {
+struct Candidate<'a> {
     rank: SortKey,
-    entry: KeyHistory,
+    entry: KeyHistory<'a>,
 }
 
 #[derive(Clone, Copy)]
@@ -50,7 +50,7 @@ impl<'a> Sorter<'a> {
         }
     }
 
-    pub fn push(&mut self, entry: &KeyHistory, meta: &KeyMeta) -> Result<()> {
+    pub fn push(&mut self, entry: KeyHistory<'a>, meta: &KeyMeta) -> Result<()> {
         let rank = match self.target {
             SortTarget::Version => SortKey::Number(meta.version),
             SortTarget::Create => SortKey::Number(meta.create_revision),
@@ -65,16 +65,16 @@ impl<'a> Sorter<'a> {
                 SortKey::Value(prefix, meta.revision)
             }
         };
-        self.candidates.push(Candidate { rank, entry: entry.clone() });
+        self.candidates.push(Candidate { rank, entry });
         if self.candidates.len() >= self.limit.saturating_mul(2).saturating_add(SLACK) {
             self.cut()?;
         }
         Ok(())
     }
 
-    pub fn finish(mut self) -> Result<Vec<KeyHistory>> {
+    pub fn finish(mut self) -> Result<Vec<OwnedHistory>> {
         self.cut()?;
-        Ok(self.candidates.into_iter().map(|candidate| candidate.entry).collect())
+        Ok(self.candidates.into_iter().map(|candidate| candidate.entry.owned()).collect())
     }
 
     /// Sorts the candidates and truncates them to the limit. Later keys stay after equal ones, because the sort is

@@ -89,7 +89,7 @@ impl MemberStatus {
             db_total_bytes: Some(view.kv().size() as i64),
             db_in_use_bytes: Some(view.kv().size_in_use() as i64),
             open_read_transactions: Some(view.kv().open_readers() as i64),
-            keys: Some(shared.gauges.live_keys()),
+            keys: Some(view.kv().live_keys()),
             current_revision: Some(view.kv().revision()),
             compact_revision: Some(view.kv().compact_revision()),
             compaction_last: Some(shared.gauges.compaction_last()),

@@ -172,7 +172,6 @@ fn handle(applier: &mut Applier, message: ApplierMessage, now: Now) -> ApplierOu
 fn deliver_output(output: &mut ApplierOutput, links: &mut ApplierLinks, pending_jobs: &mut usize) {
     if output.installed {
         links.guard.replaced(&links.reader.view());
-        links.gauges.set_live_keys(links.reader.view().kv().count(b"\0", b"\0"));
         members_changed(links);
     }
     for effect in output.effects.drain(..) {
@@ -180,9 +179,6 @@ fn deliver_output(output: &mut ApplierOutput, links: &mut ApplierLinks, pending_
     }
     links.guard.settle(&links.reader.view());
     if let Some(events) = output.events.take() {
-        if !output.installed {
-            links.gauges.count_keys(&events);
-        }
         apply_observer::count_puts(&links.metrics, &events);
         links.watchers.feed(events);
     }

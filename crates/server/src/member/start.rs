@@ -82,7 +82,6 @@ impl Member {
         let version = options::version(config.compat_version);
         let BootedMember { node, log_writer, mut applier, purger, reader, ids, member_id, cluster_id, .. } = booted;
         let gauges = Arc::new(Gauges::default());
-        gauges.set_live_keys(reader.view().kv().count(b"\0", b"\0"));
         let guard = Arc::new(Guard::new(tokens, &reader.view())?);
         let passwords = Arc::new(Passwords::start(bcrypt_cost(config.bcrypt_cost))?);
         let apply_observer = ApplyObserver {

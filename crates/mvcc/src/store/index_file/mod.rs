@@ -12,7 +12,7 @@ use bolt::{FreePages, LockedFile};
 use bytes::Bytes;
 use disk::{Disk, Open};
 
-use crate::index::{Change, Index, KeyHistory};
+use crate::index::{Change, Index, OwnedHistory, TreeBuilder, common_prefix_len};
 use crate::record::FieldLengths;
 use crate::revision::Revision;
 use crate::store::Store;
@@ -94,7 +94,7 @@ fn write_keys(out: &mut BlockWriter, index: &Index) -> io::Result<()> {
     let (mut previous, mut changes): (&[u8], _) = (&[], Vec::new());
     for entry in index.from(b"") {
         let key = entry.key();
-        let shared = key.iter().zip(previous).take_while(|(a, b)| a == b).count();
+        let shared = common_prefix_len(key, previous);
         out.number(shared as u64)?;
         out.bytes(&key[shared..])?;
         changes.extend(entry.changes());
@@ -111,7 +111,7 @@ fn write_keys(out: &mut BlockWriter, index: &Index) -> io::Result<()> {
 }
 
 fn read_keys(input: &mut BlockReader) -> io::Result<Index> {
-    let (mut index, mut key, mut changes) = (Index::default(), Vec::new(), Vec::new());
+    let (mut keys, mut key, mut changes) = (TreeBuilder::default(), Vec::new(), Vec::new());
     for _ in 0..input.number()? {
         key.truncate(input.number()? as usize);
         key.extend_from_slice(&input.bytes()?);
@@ -122,10 +122,10 @@ fn read_keys(input: &mut BlockReader) -> io::Result<Index> {
             let version = input.number()? as i64;
             changes.push(Change { revision, created, version, lengths: FieldLengths(input.number()?) });
         }
-        if changes.is_empty() || !changes.is_sorted_by_key(|change| change.revision) {
+        let is_history = !changes.is_empty() && changes.is_sorted_by_key(|change| change.revision);
+        if !is_history || !keys.push(OwnedHistory::from_changes(&key, changes.iter().copied()).borrowed()) {
             return Err(damaged());
         }
-        index.insert(KeyHistory::from_changes(&key, changes.iter().copied()));
     }
-    Ok(index)
+    Ok(Index::of_sorted(keys))
 }

@@ -152,7 +152,7 @@ async fn range(
     let view = handle.view();
     credentials.range(handle, &view, &request.key, &request.range_end).await?;
     let began = Instant::now();
-    let inline = is_small(handle, &view, request);
+    let inline = is_small(&view, request);
     let query = kv::query(request, handle.shared.version);
     let keys = view.kv().clone();
     let encode = move || keys.range(&query).and_then(|range| range.encode());
@@ -169,15 +169,15 @@ async fn range(
 }
 
 /// Reports whether a range is read on the client thread, because it is expected to have few keys and bytes.
-fn is_small(handle: &MemberHandle, view: &StateView, request: &RangeRequest) -> bool {
+fn is_small(view: &StateView, request: &RangeRequest) -> bool {
     if request.range_end.is_empty() {
         return true;
     }
-    let keys = view.kv().count_up_to(&request.key, &request.range_end, INLINE_KEYS_MAX + 1);
+    let keys = view.kv().count(&request.key, &request.range_end) as usize;
     if keys <= FEW_KEYS || request.count_only {
         return keys <= INLINE_KEYS_MAX;
     }
-    let all_keys = usize::try_from(handle.shared.gauges.live_keys()).unwrap_or_default().max(1);
+    let all_keys = usize::try_from(view.kv().live_keys()).unwrap_or_default().max(1);
     let bytes_each = usize::try_from(view.kv().size_in_use()).unwrap_or(usize::MAX) / all_keys;
     keys <= INLINE_KEYS_MAX && bytes_each.saturating_mul(keys) <= INLINE_BYTES_MAX
 }
@@ -270,6 +270,12 @@ impl Remainder {
         }
         Ok(ended)
     }
+
+    /// The next piece, and whether it is the last.
+    fn next_piece(&mut self) -> mvcc::Result<(Bytes, bool)> {
+        let mut bytes = BytesMut::with_capacity(PIECE_BYTES + PIECE_BYTES / 8);
+        self.fill(&mut bytes, PIECE_BYTES).map(|ended| (bytes.freeze(), ended))
+    }
 }
 
 type Read = JoinHandle<(Remainder, mvcc::Result<(Bytes, bool)>)>;
@@ -320,19 +326,6 @@ impl RangeBody {
         self.call.end(code_of(&failure));
         failure
     }
-
-    fn start_reading(&mut self, pinned: Pinned<Remainder>) -> Result<(), Status> {
-        let Some(mut remainder) = pinned.take() else {
-            return Err(self.fail(Failure::Cut.into()));
-        };
-        let read = tokio::task::spawn_blocking(move || {
-            let mut bytes = BytesMut::with_capacity(PIECE_BYTES + PIECE_BYTES / 8);
-            let ended = remainder.fill(&mut bytes, PIECE_BYTES);
-            (remainder, ended.map(|ended| (bytes.freeze(), ended)))
-        });
-        self.stage = Stage::Reading(pinned, read);
-        Ok(())
-    }
 }
 
 impl Body for RangeBody {
@@ -354,9 +347,20 @@ impl Body for RangeBody {
                     return Poll::Ready(Some(Ok(Frame::data(bytes))));
                 }
                 Stage::Idle(pinned) => {
-                    if let Err(cut) = this.start_reading(pinned) {
-                        return Poll::Ready(Some(Err(cut)));
+                    let Some(mut remainder) = pinned.take() else {
+                        return Poll::Ready(Some(Err(this.fail(Failure::Cut.into()))));
+                    };
+                    // A copy from memory costs less than two thread switches.
+                    if remainder.range.has_buffered(PIECE_BYTES) {
+                        let piece = remainder.next_piece();
+                        pinned.put_back(remainder);
+                        return Poll::Ready(Some(this.send(piece, Some(pinned))));
                     }
+                    let read = tokio::task::spawn_blocking(move || {
+                        let piece = remainder.next_piece();
+                        (remainder, piece)
+                    });
+                    this.stage = Stage::Reading(pinned, read);
                 }
                 Stage::Reading(pinned, mut read) => {
                     let Poll::Ready(done) = Pin::new(&mut read).poll(context) else {
