@@ -347,15 +347,37 @@ impl RaftCore {
 
     /// Drops old entries that even slow followers should not need, if there are more than `slack` of them.
     pub fn compact(&mut self, keep: u64, slack: u64) {
-        let storage = self.raft.storage_mut();
+        let storage = self.raft.storage();
         let target = self.applied.saturating_sub(keep).min(storage.last_index());
-        if target < storage.first_index() + slack {
+        if target >= storage.first_index() + slack {
+            self.compact_to(target);
+        }
+    }
+
+    /// If the log has more than `bytes_max` bytes, drops old entries that all members have. Only a leader knows them.
+    pub fn compact_replicated(&mut self, bytes_max: usize) {
+        let storage = self.raft.storage();
+        if storage.data_bytes() <= bytes_max {
             return;
         }
-        // tells raft where a peer starts that needs dropped entries; the content is created when it is sent
-        let conf_state = Some(self.conf_state.clone());
-        let done =
-            storage.create_snapshot(self.applied, conf_state, Bytes::new()).and_then(|_| storage.compact(target));
-        debug_assert!(done.is_ok(), "applied entries must be in the log: {done:?}");
+        let replicated = self.matched().into_values().min().unwrap_or(0);
+        // A little more than necessary, so that this does not run after each batch.
+        let target = storage.index_leaving(bytes_max / 16 * 15, replicated.min(self.applied.saturating_sub(1)));
+        if target >= storage.first_index() {
+            self.compact_to(target);
+        }
+    }
+
+    fn compact_to(&mut self, index: u64) {
+        if self.snapshot_index() < self.applied {
+            // tells raft where a peer starts that needs dropped entries; the content is created when it is sent
+            let conf_state = Some(self.conf_state.clone());
+            let created = self.raft.storage_mut().create_snapshot(self.applied, conf_state, Bytes::new());
+            debug_assert!(created.is_ok(), "applied entries must be in the log: {created:?}");
+        }
+        if index <= self.snapshot_index() {
+            let done = self.raft.storage_mut().compact(index);
+            debug_assert!(done.is_ok(), "entry {index} must be in the log: {done:?}");
+        }
     }
 }

@@ -13,6 +13,8 @@ use crate::event::{AppliedBatch, Persisted};
 
 /// The most surplus entries kept in memory before the log is compacted.
 const COMPACTION_SLACK_MAX: u64 = 100;
+/// Above this size, a leader keeps catch-up entries only for members that lack them. 5000 large entries take gigabytes.
+const REPLICATED_BYTES_MAX: usize = 16 << 20;
 /// While a snapshot is being sent, and for some time afterwards, this many times the catch-up entries are kept.
 const CATCH_UP_FACTOR_SENDING: u64 = 20;
 /// A read index that takes longer is counted as slow.
@@ -128,6 +130,9 @@ impl Node {
         let factor = if self.snapshots.keep_log(now) { CATCH_UP_FACTOR_SENDING } else { 1 };
         let keep = self.config.catch_up_entries.max(1).saturating_mul(factor);
         self.core.compact(keep, keep.min(COMPACTION_SLACK_MAX));
+        if self.is_leader() {
+            self.core.compact_replicated(REPLICATED_BYTES_MAX);
+        }
     }
 
     fn persist(&mut self, persist: PersistRequest) {

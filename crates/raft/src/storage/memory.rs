@@ -19,6 +19,8 @@ pub struct MemoryStorage {
     compacted_index: u64,
     compacted_term: u64,
     entries: VecDeque<Entry>,
+    /// The total length of their data.
+    data_bytes: usize,
 }
 
 /// The metadata of a snapshot; zeros if absent.
@@ -61,6 +63,7 @@ impl MemoryStorage {
         self.compacted_index = new.index;
         self.compacted_term = new.term;
         self.entries.clear();
+        self.data_bytes = 0;
         self.snapshot = snapshot;
         Ok(())
     }
@@ -90,7 +93,7 @@ impl MemoryStorage {
             return Err(StorageError::Compacted);
         }
         let term = self.term(index)?;
-        self.entries.drain(..(index - self.compacted_index) as usize);
+        self.remove(0..(index - self.compacted_index) as usize);
         self.compacted_index = index;
         self.compacted_term = term;
         Ok(())
@@ -107,9 +110,31 @@ impl MemoryStorage {
         if keep > self.entries.len() as u64 {
             return Err(StorageError::Unavailable);
         }
-        self.entries.truncate(keep as usize);
+        self.remove(keep as usize..self.entries.len());
         self.entries.extend(entries.iter().cloned());
+        self.data_bytes += entries.iter().map(|entry| entry.data.len()).sum::<usize>();
         Ok(())
+    }
+
+    fn remove(&mut self, positions: Range<usize>) {
+        self.data_bytes -= self.entries.drain(positions).map(|entry| entry.data.len()).sum::<usize>();
+    }
+
+    /// The total length of the data of all entries.
+    pub fn data_bytes(&self) -> usize {
+        self.data_bytes
+    }
+
+    /// The index up to which to compact so that at most `bytes_max` bytes of data stay, but not beyond `index_max`.
+    pub fn index_leaving(&self, bytes_max: usize, index_max: u64) -> u64 {
+        let (mut index, mut bytes) = (self.compacted_index, self.data_bytes);
+        for entry in &self.entries {
+            if bytes <= bytes_max || entry.index > index_max {
+                break;
+            }
+            (index, bytes) = (entry.index, bytes - entry.data.len());
+        }
+        index
     }
 }
 
@@ -173,6 +198,22 @@ mod tests {
         storage.apply_snapshot(snapshot(1, 3)).unwrap();
         storage.append(&entries(1, 4..7)).unwrap();
         storage
+    }
+
+    #[test]
+    fn bytes_follow_appends_overwrites_and_compactions() {
+        let sized = |term, range, len| -> Vec<Entry> {
+            entries(term, range).into_iter().map(|entry| Entry { data: vec![0; len].into(), ..entry }).collect()
+        };
+        let mut storage = MemoryStorage::new();
+        storage.append(&sized(1, 1..7, 10)).unwrap();
+        storage.append(&sized(2, 5..6, 3)).unwrap();
+        storage.compact(1).unwrap();
+        assert_eq!(storage.data_bytes(), 33);
+        let indexes = [(33, 9), (13, 9), (12, 9), (0, 2), (0, 0)].map(|(bytes, max)| storage.index_leaving(bytes, max));
+        assert_eq!(indexes, [1, 3, 4, 2, 1]);
+        storage.apply_snapshot(snapshot(2, 9)).unwrap();
+        assert_eq!(storage.data_bytes(), 0);
     }
 
     #[test]
