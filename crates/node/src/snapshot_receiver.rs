@@ -160,6 +160,9 @@ impl Drop for ReceivedDbGuard {
     }
 }
 
+/// A received database is synced in parts. One sync of gigabytes would stall every log on the same disk.
+const SYNC_BYTES: u64 = 4 << 20;
+
 /// A database that is being received.
 pub struct IncomingDb {
     receiver: SnapshotReceiver,
@@ -178,8 +181,9 @@ impl IncomingDb {
     /// Appends to the file.
     pub fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.file.write_all_at(self.len, bytes)?;
+        let before = self.len;
         self.len += bytes.len() as u64;
-        Ok(())
+        if before / SYNC_BYTES == self.len / SYNC_BYTES { Ok(()) } else { self.file.sync_data() }
     }
 
     /// Makes the complete database durable under its final name. Keeps a database that already exists there. Only now

@@ -84,7 +84,6 @@ impl Progress {
             self.unsent = self.read().await?;
         }
         let part = self.unsent.split_to(self.unsent.len().min(PART_BYTES));
-        self.hash.update(&part);
         self.remaining = self.remaining.saturating_sub(part.len() as u64);
         Ok(self.message(part))
     }
@@ -92,12 +91,17 @@ impl Progress {
     async fn read(&mut self) -> Result<Bytes, Failure> {
         let ended = || Failure::Other("the database is shorter than expected".to_owned());
         let mut chunks = self.chunks.take().ok_or_else(ended)?;
-        let (chunks, chunk) = on_reader_thread(move || {
+        let mut hash = std::mem::take(&mut self.hash);
+        // Hashed there too, so that the other clients of this thread don't wait for it.
+        let (chunks, hash, chunk) = on_reader_thread(move || {
             let chunk = chunks.next_chunk();
-            (chunks, chunk)
+            if let Ok(Some(bytes)) = &chunk {
+                hash.update(bytes);
+            }
+            (chunks, hash, chunk)
         })
         .await?;
-        self.chunks = Some(chunks);
+        (self.chunks, self.hash) = (Some(chunks), hash);
         chunk?.ok_or_else(ended)
     }
 
