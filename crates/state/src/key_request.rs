@@ -1,8 +1,10 @@
 //! Entries that write keys, without the other fields of an `InternalRaftRequest`. That message takes about 2 KiB in memory
 //! whatever it contains, which costs more to clear and move than a small put takes to apply.
 
+use bytes::Bytes;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 use proto::etcdserverpb as pb;
+use proto::etcdserverpb::request_op::Request;
 
 /// The fields of an `InternalRaftRequest` that such entries have.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -36,7 +38,25 @@ impl EntryRequest for pb::InternalRaftRequest {
     }
 }
 
+/// The most compares and operations of a small transaction.
+const SMALL_TXN_PARTS_MAX: usize = 4;
+
 impl KeyRequest {
+    /// Whether an entry is a transaction of a few operations on single keys, like those of Kubernetes. It then takes
+    /// about as long to apply as a put.
+    pub fn is_small_txn(data: &Bytes) -> bool {
+        let Ok(KeyRequest { txn: Some(txn), .. }) = prost::Message::decode(data.clone()) else { return false };
+        let has_one_key = |op: &pb::RequestOp| match &op.request {
+            Some(Request::RequestPut(_)) => true,
+            Some(Request::RequestRange(range)) => range.range_end.is_empty(),
+            Some(Request::RequestDeleteRange(delete)) => delete.range_end.is_empty(),
+            Some(Request::RequestTxn(_)) | None => false,
+        };
+        txn.compare.len() + txn.success.len() + txn.failure.len() <= SMALL_TXN_PARTS_MAX
+            && txn.compare.iter().all(|compare| compare.range_end.is_empty())
+            && txn.success.iter().chain(&txn.failure).all(has_one_key)
+    }
+
     /// Whether a valid `InternalRaftRequest` has no other fields than these.
     pub(crate) fn covers(mut data: &[u8]) -> bool {
         while !data.is_empty() {
@@ -56,6 +76,21 @@ impl KeyRequest {
 mod tests {
     use super::*;
     use prost::Message;
+
+    #[test]
+    fn a_small_transaction_has_few_operations_and_no_ranges() {
+        let is_small = |requests: Vec<Request>| {
+            let failure = requests.into_iter().map(|request| pb::RequestOp { request: Some(request) }).collect();
+            let txn = pb::TxnRequest { compare: vec![Default::default()], failure, ..Default::default() };
+            KeyRequest::is_small_txn(&KeyRequest { txn: Some(txn), ..Default::default() }.encode_to_vec().into())
+        };
+        let read =
+            |end: &'static str| Request::RequestRange(pb::RangeRequest { range_end: end.into(), ..Default::default() });
+        assert!(is_small(vec![Request::RequestPut(Default::default()), read("")]));
+        assert!(!is_small(vec![read("z")]));
+        assert!(!is_small(vec![read(""); 4]));
+        assert!(!is_small(vec![Request::RequestTxn(Default::default())]));
+    }
 
     #[test]
     fn both_messages_have_the_same_bytes() {

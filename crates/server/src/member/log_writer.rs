@@ -10,15 +10,17 @@ use crate::runtime::combiner::{Combiner, Next, Runner, Worker};
 use crate::runtime::fatal;
 use crate::telemetry::logging::lines;
 use crate::telemetry::metrics::Op;
+use bytes::Bytes;
 use node::boot::Purger;
 use node::{Event, LogBatch, LogWriter};
 use proto::raftpb::EntryType;
+use state::KeyRequest;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
-/// Entries and bytes of puts that the log writer applies itself if the applier is idle: for so few that costs less than
+/// Entries and bytes that the log writer applies itself if the applier is idle: for so few that costs less than
 /// waking the applier's thread. Anything that takes longer would delay the next write to the log.
 const APPLIED_MAX: usize = 16;
 const APPLIED_BYTES_MAX: usize = 64 << 10;
@@ -141,18 +143,21 @@ impl Worker<LogMessage> for LogTask {
     }
 }
 
-/// Whether the messages hold only a few puts.
+/// Whether the messages hold only a few puts and small transactions.
 fn is_quickly_applied(messages: &[ApplierMessage]) -> bool {
+    let is_small = |data: &Bytes| op_of(data) == Op::Put || KeyRequest::is_small_txn(data);
     let (mut entries, mut bytes) = (0, 0);
     messages.iter().all(|message| match message {
         ApplierMessage::Batch { batch, .. } => {
             entries += batch.entries.len();
-            let are_puts = entries <= APPLIED_MAX
+            let are_small = entries <= APPLIED_MAX
                 && batch.entries.iter().all(|entry| {
                     bytes += entry.data.len();
-                    entry.entry_type == EntryType::EntryNormal as i32 && op_of(&entry.data) == Op::Put
+                    entry.entry_type == EntryType::EntryNormal as i32
+                        && bytes <= APPLIED_BYTES_MAX
+                        && is_small(&entry.data)
                 });
-            are_puts && bytes <= APPLIED_BYTES_MAX && batch.snapshot.is_none()
+            are_small && batch.snapshot.is_none()
         }
         ApplierMessage::Durable { .. } => true,
         _ => false,
