@@ -5,6 +5,7 @@ mod cluster;
 mod common;
 mod encodings;
 mod half_closed;
+mod key_index;
 mod logs;
 mod metrics;
 mod proxies;

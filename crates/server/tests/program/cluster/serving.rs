@@ -146,7 +146,9 @@ async fn a_member_without_a_quorum_refuses_requests_and_stops() {
     let code = kv.range(patient).await.expect_err("no leader").code();
     assert!(matches!(code, Code::DeadlineExceeded | Code::Cancelled), "{code}");
     let is_logged = |line: &str| {
-        ["apply request took too long", "waits", "context deadline exceeded"].iter().all(|part| line.contains(part))
+        // The client's cancellation can arrive just before the server's own deadline.
+        ["apply request took too long", "waits"].iter().all(|part| line.contains(part))
+            && ["context deadline exceeded", "context canceled"].iter().any(|cause| line.contains(cause))
     };
     until("the log of the read", async || cluster.log(rest).lines().any(is_logged).then_some(())).await;
     // The client library requires a leader for these streams.
@@ -173,9 +175,11 @@ async fn without_a_leader_reads_end_after_two_timeouts() {
         cluster.take(index).kill();
     }
     until("no leader", async || Some(cluster.status(rest).await).filter(|status| status.leader == 0)).await;
-    let mut reads = JoinSet::new();
+    let (mut clients, mut reads) = (Vec::new(), JoinSet::new());
     for _ in 0..16 {
-        let mut kv = cluster.server(rest).kv().await;
+        clients.push(cluster.server(rest).kv().await);
+    }
+    for mut kv in clients {
         reads.spawn(async move { kv.range(RangeRequest { key: "a".into(), ..Default::default() }).await.err() });
     }
     while let Some(refusal) = reads.join_next().await {
