@@ -5,7 +5,9 @@ use crate::grpc::{self, Connection};
 use crate::usage::Usage;
 use e2e::process::{Server, ServerConfig, tail};
 use prost::Message;
-use proto::etcdserverpb::{RangeRequest, StatusRequest, StatusResponse};
+use proto::etcdserverpb::{
+    MemberAddRequest, MemberAddResponse, MemberRemoveRequest, RangeRequest, StatusRequest, StatusResponse,
+};
 use std::path::PathBuf;
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
@@ -16,7 +18,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 pub const ECHO: &str = "echo";
 
 /// How long a start may take, with the largest databases.
-const START_TIMEOUT: Duration = Duration::from_secs(600);
+const START_TIMEOUT: Duration = Duration::from_secs(1800);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Larger than the databases of all sweeps.
 const QUOTA: &str = "--quota-backend-bytes=68719476736";
@@ -116,12 +118,12 @@ impl Cluster {
     }
 
     async fn wait(&mut self, began: Instant) -> Result<(), BoxError> {
-        while !self.is_serving().await {
+        while !is_serving(&self.url).await {
             self.check_running()?;
             if began.elapsed() > START_TIMEOUT {
                 return Err(format!("{} does not respond", self.url).into());
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL.max(began.elapsed() / 200)).await;
         }
         self.ready_after = began.elapsed();
         while self.configs.len() > 1 {
@@ -149,13 +151,6 @@ impl Cluster {
         Ok(())
     }
 
-    async fn is_serving(&self) -> bool {
-        let Ok(connection) = Connection::open(&self.url).await else { return false };
-        let Ok(route) = connection.route("/etcdserverpb.KV/Range") else { return false };
-        let probe = RangeRequest { key: "probe".into(), ..Default::default() };
-        connection.call(&route, &probe).await.is_ok()
-    }
-
     /// The client URL of the leader, if there is one.
     async fn leader(&self) -> Option<String> {
         for config in &self.configs {
@@ -175,12 +170,55 @@ impl Cluster {
 
     /// Stops all members with SIGTERM and starts them again with additional flags. (etcd 3.5.1 can lose keys if it is killed.)
     pub async fn restart(&mut self, flags: &[&str]) -> Result<Duration, BoxError> {
+        self.stop()?;
+        self.start_again(flags).await
+    }
+
+    /// Stops all members with SIGTERM. Returns the time until they have ended.
+    pub fn stop(&mut self) -> Result<Duration, BoxError> {
+        let began = Instant::now();
         for process in self.processes.drain(..) {
             if let Process::Member(server) = process {
                 server.stop()?;
             }
         }
-        self.start_again(flags).await
+        Ok(began.elapsed())
+    }
+
+    /// Uses another program from the next start on, with the same data.
+    pub fn switch_to(&mut self, target: &Target) {
+        self.configs.iter_mut().for_each(|config| config.binary.clone_from(&target.binary));
+    }
+
+    /// Adds a learner to a cluster of one member, waits until it has all data, and removes it from the cluster.
+    /// Returns its directory, whose removal keeps the disk busy.
+    pub async fn join_learner(&self) -> Result<TempDir, BoxError> {
+        let ServerConfig { binary, port, .. } = self.configs.first().ok_or("no member")?.clone();
+        let (target, scratch) =
+            (Target { name: String::new(), binary }, TempDir::new(&format!("bench-{port}-learner")));
+        let config = configs(&target, 2, port, self.transport, &scratch).pop().ok_or("no member")?;
+        let connection = Connection::open(&self.url).await?;
+        let add =
+            MemberAddRequest { peer_urls: vec![format!("http://127.0.0.1:{}", config.port + 1)], is_learner: true };
+        let added = connection.call(&connection.route("/etcdserverpb.Cluster/MemberAdd")?, &add).await?;
+        let id = MemberAddResponse::decode(added)?.member.ok_or("no member was added")?.id;
+        let index = status(&self.url).await?.raft_applied_index;
+        let (url, began) = (self.transport.url(config.port), Instant::now());
+        let mut learner = config.with(["--initial-cluster-state=existing"]).spawn()?;
+        while !status(&url).await.is_ok_and(|status| status.raft_applied_index >= index) {
+            if !learner.alive()? || began.elapsed() > START_TIMEOUT {
+                return Err(format!("the learner has not joined:\n{}", tail(&learner.config().log())).into());
+            }
+            tokio::time::sleep(100 * POLL_INTERVAL).await;
+        }
+        connection.call(&connection.route("/etcdserverpb.Cluster/MemberRemove")?, &MemberRemoveRequest { id }).await?;
+        tokio::task::spawn_blocking(move || drop(learner)).await?;
+        Ok(scratch)
+    }
+
+    /// The client URLs of all members.
+    pub fn urls(&self) -> Vec<String> {
+        self.configs.iter().map(|config| self.transport.url(config.port)).collect()
     }
 
     async fn start_again(&mut self, flags: &[&str]) -> Result<Duration, BoxError> {
@@ -263,8 +301,19 @@ impl Drop for EchoServer {
 
 /// Whether the member at this URL is the leader.
 async fn leads(url: &str) -> Result<bool, BoxError> {
+    let status = status(url).await?;
+    Ok(status.leader == status.header.map_or(0, |header| header.member_id))
+}
+
+async fn is_serving(url: &str) -> bool {
+    let Ok(connection) = Connection::open(url).await else { return false };
+    let Ok(route) = connection.route("/etcdserverpb.KV/Range") else { return false };
+    let probe = RangeRequest { key: "probe".into(), ..Default::default() };
+    connection.call(&route, &probe).await.is_ok()
+}
+
+pub async fn status(url: &str) -> Result<StatusResponse, BoxError> {
     let connection = Connection::open(url).await?;
     let route = connection.route("/etcdserverpb.Maintenance/Status")?;
-    let status = StatusResponse::decode(connection.call(&route, &StatusRequest {}).await?)?;
-    Ok(status.leader == status.header.map_or(0, |header| header.member_id))
+    Ok(StatusResponse::decode(connection.call(&route, &StatusRequest {}).await?)?)
 }

@@ -5,8 +5,8 @@ use crate::client::{Client, Dataset, Operation};
 use crate::grpc::Connection;
 use hdrhistogram::Histogram;
 use std::io::{IsTerminal, Write};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 /// The longest latency that histograms distinguish, in microseconds: a minute.
@@ -76,6 +76,8 @@ struct Shared {
     start: Instant,
     next: AtomicU64,
     done: AtomicU64,
+    /// Set if the load ends early, to the time since the start.
+    ended_after: OnceLock<Duration>,
 }
 
 /// The measurements of one client.
@@ -118,7 +120,22 @@ async fn fill_with(
 
 /// Runs a load to its end. Shows the progress if stderr is a terminal.
 pub async fn run(connections: &[Connection], load: Load) -> Result<Outcome, BoxError> {
-    let shared = Arc::new(Shared { load, start: Instant::now(), next: AtomicU64::new(0), done: AtomicU64::new(0) });
+    run_clients(connections, Shared::new(load)).await
+}
+
+/// Runs a load until `work` ends, unless it ends before. Returns its outcome and the time that the work took.
+pub async fn run_during(
+    connections: &[Connection],
+    load: Load,
+    work: impl Future<Output = Result<(), BoxError>>,
+) -> Result<(Outcome, Duration), BoxError> {
+    let shared = Shared::new(load);
+    let work = async { work.await.map(|()| *shared.ended_after.get_or_init(|| shared.start.elapsed())) };
+    tokio::try_join!(run_clients(connections, shared.clone()), work)
+}
+
+async fn run_clients(connections: &[Connection], shared: Arc<Shared>) -> Result<Outcome, BoxError> {
+    let load = shared.load;
     let mut clients = tokio::task::JoinSet::new();
     for number in 0..load.clients {
         let client = Client::new(connections[number % connections.len()].clone(), load.operation, load.dataset)?;
@@ -168,6 +185,11 @@ async fn run_client(mut client: Client, shared: Arc<Shared>) -> Result<ClientOut
 }
 
 impl Shared {
+    fn new(load: Load) -> Arc<Shared> {
+        let (next, done) = (AtomicU64::new(0), AtomicU64::new(0));
+        Arc::new(Shared { load, start: Instant::now(), next, done, ended_after: OnceLock::new() })
+    }
+
     /// When the request with this number is due in an open loop.
     fn due(&self, number: u64) -> Option<Duration> {
         match self.load.pace {
@@ -177,7 +199,7 @@ impl Shared {
     }
 
     fn is_over(&self, number: u64, due: Option<Duration>) -> bool {
-        match self.load.until {
+        match self.ended_after.get().map_or(self.load.until, |time| Until::Time(*time)) {
             Until::Requests(count) => number >= count,
             Until::Time(time) => due.unwrap_or_else(|| self.start.elapsed()) >= time,
         }

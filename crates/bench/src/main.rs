@@ -1,13 +1,14 @@
 //! `bench run` puts a load on a running server. `bench compare` starts several programs in turn and prints their figures side by
 //! side. `bench sweep` does so at growing sizes and draws plots, and `bench plot` draws them again. `bench auth` measures the cost of
-//! authentication, and `bench kubernetes` that of a large Kubernetes cluster.
+//! authentication, and `bench kubernetes` that of a large Kubernetes cluster. `bench database` measures starts and
+//! maintenance with a very large database.
 
 use bench::BoxError;
 use bench::auth;
 use bench::client::{Dataset, Operation};
 use bench::cluster::{Target, Transport};
 use bench::load::{self, Load, Pace, Until};
-use bench::measurement::{Kubernetes, Measurement};
+use bench::measurement::{Kubernetes, Measurement, SharedDatabase};
 use bench::rows::{ROWS, Sizes, compare};
 use bench::sweep;
 use clap::{Arg, ArgAction, ArgMatches, Command};
@@ -98,12 +99,24 @@ fn command() -> Command {
         .arg(option("rounds", "1", "number of runs, of which the median counts"))
         .arg(option("port", "22700", "client port of the first member; the others use the ports after it"))
         .arg(server.clone());
+    let database = Command::new("database")
+        .about("Fills a large database with the first program, and starts each program on it")
+        .arg(option("keys", "1000000", "number of keys"))
+        .arg(option("value-bytes", "4096", "size of each value"))
+        .arg(
+            Arg::new("maintenance")
+                .long("maintenance")
+                .action(ArgAction::SetTrue)
+                .help("also measure puts to the first program during maintenance; needs twice the disk space"),
+        )
+        .arg(option("port", "22700", "client port of the first member; the others use the ports after it"))
+        .arg(server.clone());
     let echo =
         Command::new("echo").about("Runs the minimal gRPC server").arg(option("port", "22700", "port to listen on"));
     Command::new("bench")
         .about("Measures etcd servers under load")
         .subcommand_required(true)
-        .subcommands([run, compare, sweep, plot, auth, kubernetes, echo])
+        .subcommands([run, compare, sweep, plot, auth, kubernetes, database, echo])
 }
 
 fn number<T: std::str::FromStr>(matches: &ArgMatches, name: &str) -> Result<T, BoxError> {
@@ -249,6 +262,15 @@ async fn kubernetes(matches: &ArgMatches) -> Result<(), BoxError> {
     Ok(())
 }
 
+async fn database(matches: &ArgMatches) -> Result<(), BoxError> {
+    let dataset = Dataset { keys: number(matches, "keys")?, value_bytes: number(matches, "value-bytes")? };
+    if dataset.keys == 0 {
+        return Err("--keys must be at least 1".into());
+    }
+    let database = SharedDatabase { dataset, with_maintenance: matches.get_flag("maintenance") };
+    database.run(&targets(matches)?, number(matches, "port")?).await
+}
+
 async fn auth_costs(matches: &ArgMatches) -> Result<ExitCode, BoxError> {
     let options = auth::Options {
         rounds: number(matches, "rounds")?,
@@ -274,8 +296,9 @@ fn main() -> Result<ExitCode, BoxError> {
         Some(("plot", matches)) => sweep::redraw(Path::new(text(matches, "directory")), &machine(matches)?)?,
         Some(("auth", matches)) => return runtime.block_on(auth_costs(matches)),
         Some(("kubernetes", matches)) => runtime.block_on(kubernetes(matches))?,
+        Some(("database", matches)) => runtime.block_on(database(matches))?,
         Some(("echo", matches)) => bench::echo::serve(number(matches, "port")?)?,
-        _ => return Err("run, compare, sweep, plot, auth, kubernetes or echo".into()),
+        _ => return Err("run, compare, sweep, plot, auth, kubernetes, database or echo".into()),
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -22,7 +22,7 @@ pub struct Sizes {
 type Row = fn(Sizes) -> Measurement;
 
 /// All rows by name.
-pub const ROWS: [(&str, Row); 24] = [
+pub const ROWS: [(&str, Row); 26] = [
     ("put-1", |s| requests(s, Operation::Put, 1, 1)),
     ("put-100", |s| requests(s, Operation::Put, 100, 10)),
     ("put-1000", |s| requests(s, Operation::Put, 1000, 100)),
@@ -42,6 +42,8 @@ pub const ROWS: [(&str, Row); 24] = [
     ("large-500k-streamed", |s| large(s, s.keys_preloaded / 2, true)),
     ("members-3-100", |s| members(s, 100, 10)),
     ("members-3-1000", |s| members(s, 1000, 100)),
+    ("spread-put-100", |s| Measurement::Spread(load(s, Operation::Put, 100, 9))),
+    ("spread-range-100", |s| Measurement::Spread(load(s, Operation::Range, 100, 9))),
     ("put-100-tls", |s| tls(s, Operation::Put, 100, 10)),
     ("range-100-tls", |s| tls(s, Operation::Range, 100, 10)),
     ("preloaded", |s| Measurement::Preloaded(Preloaded { dataset: dataset(s, s.keys_preloaded), time: s.time })),

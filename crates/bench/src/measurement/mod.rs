@@ -3,14 +3,17 @@
 mod filled;
 mod kubernetes;
 mod large;
+mod maintenance;
 mod preloaded;
 mod requests;
+mod shared_database;
 mod watch;
 
 pub use self::filled::Filled;
 pub use self::kubernetes::Kubernetes;
 pub use self::large::Large;
 pub use self::preloaded::Preloaded;
+pub use self::shared_database::SharedDatabase;
 pub use self::watch::Watch;
 
 use crate::BoxError;
@@ -33,6 +36,8 @@ pub enum Measurement {
         members: u16,
         transport: Transport,
     },
+    /// Small requests to each of three members; [`Measurement::Requests`] sends all to the leader.
+    Spread(Load),
     Filled(Filled),
     Watch(Watch),
     Large(Large),
@@ -51,7 +56,12 @@ impl Measurement {
     pub async fn run(self, target: &Target, port: u16) -> Result<Figures, BoxError> {
         match self {
             Measurement::Requests { load, members, transport } => {
-                requests::run(Cluster::start_with(target, members, port, transport).await?, load).await
+                let cluster = Cluster::start_with(target, members, port, transport).await?;
+                requests::run(&cluster, &[cluster.url().to_owned()], load).await
+            }
+            Measurement::Spread(load) => {
+                let cluster = Cluster::start(target, 3, port).await?;
+                requests::run(&cluster, &cluster.urls(), load).await
             }
             Measurement::Filled(filled) => filled.run(Cluster::start(target, 1, port).await?).await,
             Measurement::Watch(watch) => watch.run(Cluster::start(target, 1, port).await?).await,

@@ -3,11 +3,16 @@
 use super::{MIB, cpu_us_per_op};
 use crate::BoxError;
 use crate::cluster::Cluster;
+use crate::grpc::Connection;
 use crate::load::{self, Load};
 use crate::table::Figures;
 
-pub async fn run(cluster: Cluster, load: Load) -> Result<Figures, BoxError> {
-    let connections = load::connect(cluster.url(), load.connections).await?;
+/// The connections go to each of `urls` in turn.
+pub async fn run(cluster: &Cluster, urls: &[String], load: Load) -> Result<Figures, BoxError> {
+    let mut connections = Vec::new();
+    for url in urls.iter().cycle().take(load.connections) {
+        connections.push(Connection::open(url).await?);
+    }
     if load.operation.reads() {
         load::fill(&connections, load.dataset).await?;
     }

@@ -1,0 +1,63 @@
+//! The latency of puts during a snapshot, a compaction, a defragmentation and the arrival of a new member.
+
+use crate::BoxError;
+use crate::client::{Dataset, Operation};
+use crate::cluster::Cluster;
+use crate::grpc::Connection;
+use crate::load::{self, Load, Pace, Until};
+use crate::table::Figures;
+use prost::Message;
+use proto::etcdserverpb::{CompactionRequest, DefragmentRequest, RangeRequest, RangeResponse, SnapshotRequest};
+use std::time::Duration;
+
+const PUTS_PER_SEC: f64 = 500.0;
+
+/// Sends puts for `idle_time`, then for as long as each operation takes. Puts may fail then, since some servers stop
+/// responding for long.
+pub async fn run(cluster: &Cluster, dataset: Dataset, idle_time: Duration) -> Result<Figures, BoxError> {
+    let (writers, connection) = (load::connect(cluster.url(), 1).await?, Connection::open(cluster.url()).await?);
+    let (pace, until) = (Pace::Open { per_sec: PUTS_PER_SEC }, Until::Time(Duration::MAX));
+    let puts = Load { operation: Operation::Put, dataset, clients: 64, connections: 1, pace, until };
+    let idle = load::run(&writers, Load { until: Until::Time(idle_time), ..puts }).await?.require_success()?;
+    let mut learner_directory = None;
+    let join = async { cluster.join_learner().await.map(|directory| learner_directory = Some(directory)) };
+    let operations = [
+        ("snapshot s", "put p99 us, snapshot", load::run_during(&writers, puts, snapshot(cluster.url())).await?),
+        ("compaction s", "put p99 us, compaction", load::run_during(&writers, puts, compact(&connection)).await?),
+        ("defragmentation s", "put p99 us, defragm.", load::run_during(&writers, puts, defragment(&connection)).await?),
+        ("new member s", "put p99 us, new member", load::run_during(&writers, puts, join).await?),
+    ];
+    let (mut figures, mut failed) = (vec![("put p99 us, idle", idle.at(0.99))], 0);
+    for (time, p99, (outcome, took)) in operations {
+        figures.extend([(p99, outcome.at(0.99)), (time, took.as_secs_f64())]);
+        failed += outcome.failed;
+    }
+    figures.push(("puts that failed", failed as f64));
+    Ok(figures)
+}
+
+/// Reads a snapshot on a thread of its own, so that the puts wait for the server and not for this program.
+async fn snapshot(url: &str) -> Result<(), BoxError> {
+    let url = url.to_owned();
+    let read = async move {
+        let connection = Connection::open(&url).await?;
+        let route = connection.route("/etcdserverpb.Maintenance/Snapshot")?;
+        connection.drain(&route, &SnapshotRequest::default()).await.map(|_| ())
+    };
+    tokio::task::spawn_blocking(|| tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(read))
+        .await?
+}
+
+/// Compacts to the current revision and waits until the old revisions are removed.
+async fn compact(connection: &Connection) -> Result<(), BoxError> {
+    let probe = RangeRequest { key: "probe".into(), ..Default::default() };
+    let response = connection.call(&connection.route("/etcdserverpb.KV/Range")?, &probe).await?;
+    let revision = RangeResponse::decode(response)?.header.map_or(0, |header| header.revision);
+    let request = CompactionRequest { revision, physical: true };
+    connection.call(&connection.route("/etcdserverpb.KV/Compact")?, &request).await.map(|_| ())
+}
+
+async fn defragment(connection: &Connection) -> Result<(), BoxError> {
+    let route = connection.route("/etcdserverpb.Maintenance/Defragment")?;
+    connection.call(&route, &DefragmentRequest {}).await.map(|_| ())
+}

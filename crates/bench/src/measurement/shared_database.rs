@@ -1,0 +1,53 @@
+//! Starts and maintenance with a database of many gigabytes. Filling it takes long, so the first program does that
+//! once, and all programs run on its directory in turn.
+
+use super::{MIB, maintenance};
+use crate::BoxError;
+use crate::client::Dataset;
+use crate::cluster::{Cluster, Target, status};
+use crate::load;
+use crate::table::{self, Figures};
+use std::time::Duration;
+
+/// One key in this many is written twice, which gives the compaction and the defragmentation their work.
+const KEYS_PER_REWRITTEN: u64 = 20;
+const IDLE_TIME: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Copy, Debug)]
+pub struct SharedDatabase {
+    pub dataset: Dataset,
+    /// Whether to measure the first program during maintenance too.
+    pub with_maintenance: bool,
+}
+
+impl SharedDatabase {
+    /// Prints the figures. All programs must be able to open the first one's directory.
+    pub async fn run(self, targets: &[Target], port: u16) -> Result<(), BoxError> {
+        let first = targets.first().ok_or("no server")?;
+        let mut cluster = Cluster::start(first, 1, port).await?;
+        let connections = load::connect(cluster.url(), 8).await?;
+        let rewritten = Dataset { keys: self.dataset.keys.div_ceil(KEYS_PER_REWRITTEN), ..self.dataset };
+        for dataset in [rewritten, self.dataset] {
+            load::fill_in_batches(&connections, dataset).await?;
+        }
+        drop(connections);
+        let gib = status(cluster.url()).await?.db_size as f64 / MIB / 1024.0;
+        let title = format!("{} keys of {} bytes, {gib:.1} GiB", self.dataset.keys, self.dataset.value_bytes);
+        let mut own = vec![("start after a kill s", cluster.kill_and_restart().await?.as_secs_f64())];
+        if self.with_maintenance {
+            own.extend(maintenance::run(&cluster, self.dataset, IDLE_TIME).await?);
+        }
+        own.push(("stop s", cluster.stop()?.as_secs_f64()));
+        table::print(&title, &[first], &[own]);
+        let mut starts: Vec<Figures> = Vec::new();
+        for target in targets {
+            cluster.switch_to(target);
+            let start = cluster.restart(&[]).await?.as_secs_f64();
+            let resident = cluster.usage()?.resident_bytes as f64 / MIB;
+            eprintln!("{}: started in {start:.1} s, {resident:.0} MiB", target.name);
+            starts.push(vec![("start s", start), ("resident MiB, started", resident)]);
+        }
+        table::print(&title, &targets.iter().collect::<Vec<_>>(), &starts);
+        Ok(())
+    }
+}
