@@ -7,6 +7,7 @@ import os
 import sys
 import threading
 import time
+from typing import Any, Optional
 
 import etcd3
 
@@ -14,14 +15,14 @@ import etcd3
 class Balancer:
     """The live instances of one service, updated by a watch that starts at the revision after the list."""
 
-    def __init__(self, client, name):
+    def __init__(self, client: etcd3.Etcd3Client, name: str) -> None:
         self.client = client
         self.prefix = 'services/%s/' % name
         self.lock = threading.Lock()
         self.turns = itertools.count()
         self.load()
 
-    def load(self):
+    def load(self) -> int:
         while True:
             try:
                 response = self.client.get_prefix_response(self.prefix)
@@ -32,7 +33,7 @@ class Balancer:
             except etcd3.exceptions.Etcd3Exception:
                 time.sleep(1)
 
-    def follow(self, response):
+    def follow(self, response: Any) -> None:
         if isinstance(response, Exception):
             # The watch has ended. Restart it in another thread, because doing so in this callback would deadlock.
             threading.Thread(target=self.load, daemon=True).start()
@@ -44,7 +45,7 @@ class Balancer:
                 else:
                     self.instances.pop(event.key.decode(), None)
 
-    def pick(self):
+    def pick(self) -> Optional[str]:
         with self.lock:
             live = sorted(self.instances.values())
         return live[next(self.turns) % len(live)] if live else None

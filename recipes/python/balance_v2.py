@@ -7,6 +7,7 @@ import os
 import sys
 import threading
 import time
+from typing import Optional
 
 import etcd
 
@@ -14,14 +15,14 @@ import etcd
 class Balancer:
     """The live instances of one service, reloaded whenever one is added or removed."""
 
-    def __init__(self, client, name):
+    def __init__(self, client: etcd.Client, name: str) -> None:
         self.client = client
         self.folder = '/services/' + name
         self.turns = itertools.count()
         after = self.load()
         threading.Thread(target=self.follow, args=[after], daemon=True).start()
 
-    def load(self):
+    def load(self) -> int:
         """Returns the index of the next change."""
         try:
             listed = self.client.read(self.folder, sorted=True)
@@ -31,7 +32,7 @@ class Balancer:
             self.live = []
             return missing.payload['index'] + 1
 
-    def follow(self, after):
+    def follow(self, after: int) -> None:
         while True:
             try:
                 self.client.watch(self.folder, index=after, recursive=True, timeout=0)
@@ -41,7 +42,7 @@ class Balancer:
             except etcd.EtcdException:
                 time.sleep(1)
 
-    def pick(self):
+    def pick(self) -> Optional[str]:
         live = self.live
         return live[next(self.turns) % len(live)] if live else None
 

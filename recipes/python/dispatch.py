@@ -6,11 +6,12 @@ python dispatch.py send WORKER COMMAND   prints the answer
 import os
 import sys
 import uuid
+from typing import Callable
 
 import etcd3
 
 
-def send(client, worker, command):
+def send(client: etcd3.Etcd3Client, worker: str, command: str) -> str:
     job = str(uuid.uuid4())
     answers, cancel = client.watch('dispatch/%s/done/%s' % (worker, job))
     client.put('dispatch/%s/todo/%s' % (worker, job), command)
@@ -20,7 +21,7 @@ def send(client, worker, command):
     return answer
 
 
-def work(client, worker, do):
+def work(client: etcd3.Etcd3Client, worker: str, do: Callable[[bytes], bytes]) -> None:
     """Processes existing jobs, then new ones. One transaction deletes a job and writes its result."""
     todo = 'dispatch/%s/todo/' % worker
     waiting = client.get_prefix_response(todo, sort_order='ascend', sort_target='create')

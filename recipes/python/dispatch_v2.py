@@ -4,11 +4,12 @@ python dispatch_v2.py work WORKER | send WORKER COMMAND
 """
 import os
 import sys
+from typing import Callable
 
 import etcd
 
 
-def send(client, worker, command):
+def send(client: etcd.Client, worker: str, command: str) -> str:
     job = client.write('/dispatch/%s/todo' % worker, command, append=True)
     done = job.key.replace('/todo/', '/done/')
     answer = client.watch(done, index=job.createdIndex + 1, timeout=0)
@@ -16,7 +17,7 @@ def send(client, worker, command):
     return answer.value
 
 
-def work(client, worker, do):
+def work(client: etcd.Client, worker: str, do: Callable[[str], str]) -> None:
     index = 1
     while True:
         try:

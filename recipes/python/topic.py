@@ -5,16 +5,17 @@ python topic.py subscribe TOPIC [REVISION]    prints revision and text; resume w
 """
 import os
 import sys
+from typing import Iterator
 
 import etcd3
 
 
-def publish(client, topic, text):
+def publish(client: etcd3.Etcd3Client, topic: str, text: str) -> None:
     """One key serves the whole topic: its history is the queue, until it is compacted."""
     client.put('topics/' + topic, text)
 
 
-def subscribe(client, topic, revision):
+def subscribe(client: etcd3.Etcd3Client, topic: str, revision: int) -> Iterator[tuple[int, str]]:
     while True:
         events, _ = client.watch('topics/' + topic, start_revision=revision)
         try:

@@ -5,11 +5,12 @@ python topic_v2.py subscribe TOPIC [INDEX]    prints index and text; resume with
 """
 import os
 import sys
+from typing import Iterator
 
 import etcd
 
 
-def subscribe(client, topic, index):
+def subscribe(client: etcd.Client, topic: str, index: int) -> Iterator[tuple[int, str]]:
     while True:
         try:
             event = client.watch('/topics/' + topic, index=index, timeout=60)
