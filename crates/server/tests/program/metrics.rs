@@ -1,6 +1,6 @@
 //! Health, versions and metrics.
 
-use crate::common::{Server, get, http, put};
+use crate::common::{Server, get, http, put, until};
 use client::rpc::etcdserverpb::lease_client::LeaseClient;
 use client::rpc::health::health_client::HealthClient;
 use proto::etcdserverpb::*;
@@ -23,7 +23,8 @@ async fn health_and_version_over_http() {
     }
     let versions =
         concat!("{\"etcdserver\":\"", env!("CARGO_PKG_VERSION"), "\",\"etcdcluster\":\"3.7.0\",\"storage\":\"3.7.0\"}");
-    assert_eq!(http(server.port, "GET", "/version"), (200, versions.to_owned()));
+    // A member serves clients without waiting for the cluster version and the storage version.
+    until(versions, async || (http(server.port, "GET", "/version") == (200, versions.to_owned())).then_some(())).await;
     assert_eq!(http(metrics_port, "GET", "/version").0, 404);
     assert_eq!(http(server.port + 1, "GET", "/version").0, 200);
     server.stop();

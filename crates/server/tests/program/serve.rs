@@ -361,8 +361,8 @@ async fn a_directory_in_use_is_waited_for() {
     until("it listens", async || connect()).await;
     until("it wants the directory", async || second.log().contains("\"bootstrapping storage\"").then_some(())).await;
     assert!(connect().is_some(), "it listens and waits");
-    let began = Instant::now();
     first.stop();
+    let began = Instant::now();
     second.ready().await;
     assert!(began.elapsed() < Duration::from_secs(5));
     second.stop();

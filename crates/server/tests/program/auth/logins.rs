@@ -110,8 +110,9 @@ async fn unused_tokens_expire() {
     let scratch = TempDir::new("ttl");
     let flags = ["--bcrypt-cost=4", "--auth-token-ttl=1"];
     let server = Server::start(&scratch.path().join("m1.etcd"), &flags).await;
-    let root = enable(&server).await;
-    let idle = login(&server, "root", "root-pw").await.expect("root");
+    // The token in use comes last, so that it does not age while a login waits for the disk.
+    let idle = enable(&server).await;
+    let root = login(&server, "root", "root-pw").await.expect("root");
     let mut maintenance = MaintenanceClient::new(server.channel().await);
     let began = std::time::Instant::now();
     while began.elapsed().as_millis() < 1500 {

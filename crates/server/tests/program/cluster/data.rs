@@ -62,8 +62,8 @@ async fn a_member_that_lags_receives_a_snapshot() {
     let page = http(cluster.ports[behind], "GET", "/metrics").1;
     assert!(page.contains("etcd_network_snapshot_receive_success{From="), "{page}");
     assert!(page.contains("etcd_server_snapshot_apply_in_progress_total 0\n"), "{page}");
-    let page = http(cluster.ports[leader], "GET", "/metrics").1;
-    assert!(page.contains("etcd_network_snapshot_send_success{To="), "{page}");
+    let sent = "etcd_network_snapshot_send_success{To=";
+    until(sent, async || http(cluster.ports[leader], "GET", "/metrics").1.contains(sent).then_some(())).await;
     // The member becomes leader with the received data, including leases, and accepts writes.
     cluster.move_leader(leader, cluster.id(behind).await).await.expect("moved");
     assert_eq!(cluster.leader().await, behind);

@@ -125,6 +125,10 @@ async fn a_member_without_its_data_is_refused() {
     // There is no leader yet, and a request that is forwarded to a stopped one is lost.
     let leader = cluster.leader().await;
     let (wiped, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    // After a linearizable read, both know that the member has published its client URLs.
+    for index in [leader, other] {
+        cluster.members(index).await;
+    }
     cluster.take(wiped).kill();
     std::fs::remove_dir_all(cluster.data(wiped)).expect("wiped");
     cluster.start(wiped, "new", &cluster.names(3));

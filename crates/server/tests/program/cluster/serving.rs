@@ -120,10 +120,11 @@ async fn the_leadership_moves_on_request_after_a_stop_and_after_a_crash() {
 async fn a_member_without_a_quorum_refuses_requests_and_stops() {
     let mut cluster = Cluster::form("alone", &[]).await;
     cluster.put(0, "a", "1").await.expect("put");
-    cluster.get(0, "a").await;
     let follower = (0..3).find(|index| *index != 0).expect("there are three");
     let leader = cluster.leader().await;
     let rest = if leader == 0 { follower } else { 0 };
+    // The member must have applied the put before it loses the others.
+    cluster.get(rest, "a").await;
     for index in (0..3).filter(|index| *index != rest) {
         cluster.take(index).kill();
     }
