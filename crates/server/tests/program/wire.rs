@@ -75,12 +75,34 @@ fn passed(connection: &mut TcpStream, kind: u8, stream: u32) -> Option<Vec<(u8, 
 
 /// Type, stream and payload.
 pub fn next_frame(connection: &mut TcpStream) -> Option<(u8, u32, Vec<u8>)> {
+    next_frame_with_flags(connection).map(|(kind, _, stream, payload)| (kind, stream, payload))
+}
+
+fn next_frame_with_flags(connection: &mut TcpStream) -> Option<(u8, u8, u32, Vec<u8>)> {
     let mut head = [0; 9];
     connection.read_exact(&mut head).ok()?;
-    let [a, b, c, kind, _, id @ ..] = head;
+    let [a, b, c, kind, flags, id @ ..] = head;
     let mut payload = vec![0; u32::from_be_bytes([0, a, b, c]) as usize];
     connection.read_exact(&mut payload).ok()?;
-    Some((kind, u32::from_be_bytes(id), payload))
+    Some((kind, flags, u32::from_be_bytes(id), payload))
+}
+
+/// Leaves a response unread until the server resets its stream. If the deadline passes before there is a response,
+/// as on a stalled disk, calls again with a longer one. Returns the number of calls.
+fn call_until_reset(connection: &mut TcpStream, next_stream: &mut u32, path: &str) -> usize {
+    let reset = ["300m", "3S", "20S"].into_iter().position(|timeout| {
+        let (stream, head) = (*next_stream, head_of(path, &[("grpc-timeout", timeout)]));
+        *next_stream += 2;
+        connection.write_all(&frame(HEADERS, END_HEADERS, stream, &head)).expect("sent");
+        connection.write_all(&frame(DATA, END_STREAM, stream, &GET_A)).expect("sent");
+        loop {
+            let (kind, flags, id, _) = next_frame_with_flags(connection).expect(path);
+            if id == stream && (kind == RESET || flags & END_STREAM != 0) {
+                return kind == RESET;
+            }
+        }
+    });
+    1 + reset.expect(path)
 }
 
 pub fn message(message: &impl Message) -> Vec<u8> {
@@ -241,21 +263,17 @@ async fn a_small_response_waits_for_the_window_until_the_deadline() {
     let mut connection = connect_with(server.port, &NO_WINDOW);
     connection.set_read_timeout(Some(std::time::Duration::from_secs(60))).expect("set");
     // The first field of each response is a key.
-    for (stream, path) in
-        [(1, "/etcdserverpb.KV/Range"), (3, "/etcdserverpb.KV/Put"), (5, "/etcdserverpb.KV/RangeStream")]
-    {
-        let head = head_of(path, &[("grpc-timeout", "300m")]);
-        connection.write_all(&frame(HEADERS, END_HEADERS, stream, &head)).expect("sent");
-        connection.write_all(&frame(DATA, END_STREAM, stream, &GET_A)).expect("sent");
-        assert!(reads(&mut connection, RESET, stream), "{path}");
+    let mut stream = 1;
+    for path in ["/etcdserverpb.KV/Range", "/etcdserverpb.KV/Put", "/etcdserverpb.KV/RangeStream"] {
+        call_until_reset(&mut connection, &mut stream, path);
     }
     // After the window is increased, the response and the end of the stream are sent.
     let head = head_of("/etcdserverpb.KV/Range", &[]);
-    connection.write_all(&frame(HEADERS, END_HEADERS, 7, &head)).expect("sent");
-    connection.write_all(&frame(DATA, END_STREAM, 7, &GET_A)).expect("sent");
-    assert!(reads(&mut connection, HEADERS, 7));
-    connection.write_all(&frame(WINDOW_UPDATE, 0, 7, &1000u32.to_be_bytes())).expect("sent");
-    assert!(reads(&mut connection, DATA, 7) && reads(&mut connection, HEADERS, 7));
+    connection.write_all(&frame(HEADERS, END_HEADERS, stream, &head)).expect("sent");
+    connection.write_all(&frame(DATA, END_STREAM, stream, &GET_A)).expect("sent");
+    assert!(reads(&mut connection, HEADERS, stream));
+    connection.write_all(&frame(WINDOW_UPDATE, 0, stream, &1000u32.to_be_bytes())).expect("sent");
+    assert!(reads(&mut connection, DATA, stream) && reads(&mut connection, HEADERS, stream));
     drop(connection);
     server.stop();
 }
@@ -343,17 +361,13 @@ async fn an_unread_response_is_dropped_at_the_deadline() {
     put(&mut server.kv().await, "a", vec![7; 300_000]).await.expect("put");
     let mut connection = connect(&server);
     connection.set_read_timeout(Some(std::time::Duration::from_secs(60))).expect("set");
-    for (stream, path) in [(1, "/etcdserverpb.KV/Range"), (3, "/etcdserverpb.Maintenance/Snapshot")] {
-        let head = head_of(path, &[("grpc-timeout", "300m")]);
-        connection.write_all(&frame(HEADERS, END_HEADERS, stream, &head)).expect("sent");
-        connection.write_all(&frame(DATA, END_STREAM, stream, &GET_A)).expect("sent");
-        assert!(reads(&mut connection, RESET, stream), "{path}");
-    }
-    let page = http(server.port, "GET", "/metrics").1;
-    for method in ["Range", "Snapshot"] {
+    let mut stream = 1;
+    for (service, method) in [("KV", "Range"), ("Maintenance", "Snapshot")] {
+        let calls = call_until_reset(&mut connection, &mut stream, &format!("/etcdserverpb.{service}/{method}"));
+        let page = http(server.port, "GET", "/metrics").1;
         let series = format!("grpc_server_handled_total{{grpc_code=\"DeadlineExceeded\",grpc_method=\"{method}\"");
         let line = page.lines().find(|line| line.starts_with(&series)).expect("the series");
-        assert!(line.ends_with(" 1"), "{line}");
+        assert!(line.ends_with(&format!(" {calls}")), "{line}");
     }
     drop(connection);
     server.stop();
