@@ -164,7 +164,7 @@ impl<I: Borrow<Image>> Range<I> {
                 }
             }
         }
-        let sorted = sorter.finish()?;
+        let sorted = sorter.finish(self.at)?;
         self.cut(matched, limit(query));
         let metas =
             sorted.iter().map(OwnedHistory::borrowed).filter_map(|entry| Some((entry, entry.meta_at(self.at)?)));

@@ -72,9 +72,9 @@ impl<'a> Sorter<'a> {
         Ok(())
     }
 
-    pub fn finish(mut self) -> Result<Vec<OwnedHistory>> {
+    pub fn finish(mut self, at: i64) -> Result<Vec<OwnedHistory>> {
         self.cut()?;
-        Ok(self.candidates.into_iter().map(|candidate| candidate.entry.owned()).collect())
+        Ok(self.candidates.into_iter().map(|candidate| candidate.entry.owned_at(at)).collect())
     }
 
     /// Sorts the candidates and truncates them to the limit. Later keys stay after equal ones, because the sort is

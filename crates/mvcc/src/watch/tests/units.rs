@@ -24,7 +24,7 @@ fn events_are_shared_between_watchers() {
 }
 
 #[test]
-fn a_laggard_does_not_hold_up_those_who_are_nearly_there() {
+fn a_watcher_far_behind_does_not_delay_one_that_is_nearly_synced() {
     let config = HubConfig { slice_revisions: 10, ..HubConfig::default() };
     let mut fixture = Fixture::new(config);
     for i in 0..1000 {
