@@ -1,4 +1,5 @@
-//! Encoded messages of any method. Tests use them to send invalid requests.
+//! Encoded messages of any method. The client sends its unary calls like this, and tests use them
+//! to send invalid requests.
 
 use bytes::{Buf, BufMut, Bytes};
 use tonic::Status;

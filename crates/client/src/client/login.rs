@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use proto::errors::ClientError;
-use proto::etcdserverpb::AuthenticateRequest;
+use proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
 use tokio::time::Instant;
 
-use super::Client;
+use super::{BoxFuture, Client, EncodedCall, decode};
 use crate::auth::AuthToken;
 use crate::error::Error;
 use crate::method::methods;
@@ -40,21 +40,26 @@ impl Client {
     }
 
     /// Logs in, unless another call has done so since it got `old`.
-    pub(crate) async fn refresh_token(&self, old: &AuthToken) -> Result<AuthToken, Error> {
-        let Some(credentials) = &self.auth.credentials else { return Ok(self.auth.current()) };
-        let _guard = self.auth.login_lock.lock().await;
-        let current = self.auth.current();
-        if current.login > old.login {
-            return Ok(current);
-        }
-        let request = AuthenticateRequest { name: credentials.user.clone(), password: credentials.password.clone() };
-        let value = match self.call_with_token(&AuthToken::default(), &methods::AUTHENTICATE, request).await {
-            Ok(response) => Some(response.token.parse().map_err(|_| Error::BadToken)?),
-            Err(error) if error.known() == Some(ClientError::AuthNotEnabled) => None,
-            Err(error) => return Err(error),
-        };
-        let token = AuthToken { value, login: current.login + 1, issued_at: Some(Instant::now()) };
-        self.auth.replace(token.clone());
-        Ok(token)
+    pub(crate) fn refresh_token<'a>(&'a self, old: &'a AuthToken) -> BoxFuture<'a, Result<AuthToken, Error>> {
+        Box::pin(async move {
+            let Some(credentials) = &self.auth.credentials else { return Ok(self.auth.current()) };
+            let _guard = self.auth.login_lock.lock().await;
+            let current = self.auth.current();
+            if current.login > old.login {
+                return Ok(current);
+            }
+            let request =
+                AuthenticateRequest { name: credentials.user.clone(), password: credentials.password.clone() };
+            let call = EncodedCall::new(&methods::AUTHENTICATE, &request);
+            let response = self.call_with_token(&AuthToken::default(), &call).await;
+            let value = match response.and_then(decode::<AuthenticateResponse>) {
+                Ok(response) => Some(response.token.parse().map_err(|_| Error::BadToken)?),
+                Err(error) if error.known() == Some(ClientError::AuthNotEnabled) => None,
+                Err(error) => return Err(error),
+            };
+            let token = AuthToken { value, login: current.login + 1, issued_at: Some(Instant::now()) };
+            self.auth.replace(token.clone());
+            Ok(token)
+        })
     }
 }

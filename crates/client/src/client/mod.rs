@@ -2,9 +2,11 @@
 
 mod login;
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use prost::Message;
 use tokio::time::Instant;
 use tokio_stream::Stream;
@@ -21,6 +23,7 @@ use crate::error::Error;
 use crate::failure::{Failure, classify};
 use crate::method::Method;
 use crate::pool::{Connection, Pool};
+use crate::raw::RawCodec;
 
 const ATTEMPTS_MAX: u32 = 100;
 const RETRY_PAUSE: Duration = Duration::from_millis(25);
@@ -101,42 +104,40 @@ impl Client {
         Req: Message + Clone + 'static,
         Res: Message + Default + 'static,
     {
-        let mut token = self.with_deadline(self.token()).await??;
-        let mut attempt = 1;
-        loop {
-            match self.call_with_token(&token, method, request.clone()).await {
-                Err(error) if attempt < ATTEMPTS_MAX && self.auth.needs_new_token(&error) => {}
-                result => return result,
+        decode(self.call_encoded(EncodedCall::new(method, &request)).await?)
+    }
+
+    /// Boxed and not generic, so that it is compiled once and not for each method in each crate that calls it.
+    fn call_encoded(&self, call: EncodedCall) -> BoxFuture<'_, Result<Bytes, Error>> {
+        Box::pin(async move {
+            let mut token = self.with_deadline(self.token()).await??;
+            let mut attempt = 1;
+            loop {
+                match self.call_with_token(&token, &call).await {
+                    Err(error) if attempt < ATTEMPTS_MAX && self.auth.needs_new_token(&error) => {}
+                    result => return result,
+                }
+                if attempt > 1 {
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+                token = self.with_deadline(self.refresh_token(&token)).await??;
+                attempt += 1;
             }
-            if attempt > 1 {
-                tokio::time::sleep(RETRY_PAUSE).await;
-            }
-            token = self.with_deadline(self.refresh_token(&token)).await??;
-            attempt += 1;
-        }
+        })
     }
 
     /// Makes a unary call with this token, without renewing it.
-    pub(crate) async fn call_with_token<Req, Res>(
-        &self,
-        token: &AuthToken,
-        method: &Method<Req, Res>,
-        request: Req,
-    ) -> Result<Res, Error>
-    where
-        Req: Message + Clone + 'static,
-        Res: Message + Default + 'static,
-    {
+    async fn call_with_token(&self, token: &AuthToken, call: &EncodedCall) -> Result<Bytes, Error> {
         let mut attempt = 0;
         loop {
-            let (failure, endpoint, error) = match self.attempt(token, method, request.clone()).await {
+            let (failure, endpoint, error) = match self.attempt(token, call).await {
                 Ok(response) => return Ok(response),
                 Err(failed) => failed,
             };
-            self.report_attempt(method.path, &endpoint, attempt, &error);
+            self.report_attempt(call.path, &endpoint, attempt, &error);
             let is_repeatable = match failure {
                 Failure::NotSent => error.code() == Code::Unavailable,
-                Failure::Refused | Failure::Broken => method.read && error.code() == Code::Unavailable,
+                Failure::Refused | Failure::Broken => call.read && error.code() == Code::Unavailable,
             };
             attempt += 1;
             if !is_repeatable || attempt >= ATTEMPTS_MAX {
@@ -148,17 +149,8 @@ impl Client {
         }
     }
 
-    async fn attempt<Req, Res>(
-        &self,
-        token: &AuthToken,
-        method: &Method<Req, Res>,
-        request: Req,
-    ) -> Result<Res, (Failure, String, Error)>
-    where
-        Req: Message + Clone + 'static,
-        Res: Message + Default + 'static,
-    {
-        if let Err(error) = self.check_size(&request) {
+    async fn attempt(&self, token: &AuthToken, call: &EncodedCall) -> Result<Bytes, (Failure, String, Error)> {
+        if let Err(error) = self.check_size(call.request.len()) {
             return Err((Failure::Refused, self.pool.first_name().to_owned(), error));
         }
         let connection = self.with_deadline(self.pool.pick()).await;
@@ -167,8 +159,7 @@ impl Client {
         let mut grpc = self.grpc(connection.channel.clone());
         let response = self.with_deadline(async {
             grpc.ready().await.map_err(|error| Status::from_error(Box::new(error)))?;
-            grpc.unary(self.request(token, request), PathAndQuery::from_static(method.path), ProstCodec::default())
-                .await
+            grpc.unary(self.request(token, call.request.clone()), PathAndQuery::from_static(call.path), RawCodec).await
         });
         match response.await {
             Ok(Ok(response)) => Ok(response.into_inner()),
@@ -259,8 +250,8 @@ impl Client {
         request
     }
 
-    fn check_size(&self, request: &impl Message) -> Result<(), Error> {
-        let (size, limit) = (request.encoded_len(), self.config.max_send_bytes);
+    fn check_size(&self, size: usize) -> Result<(), Error> {
+        let limit = self.config.max_send_bytes;
         if size > limit {
             let text = format!("trying to send message larger than max ({size} vs. {limit})");
             return Err(Error::Status { code: Code::ResourceExhausted, text });
@@ -283,4 +274,23 @@ impl Client {
             observer(&FailedAttempt { method, endpoint, attempt, code: error.code(), text: error.rpc_text() });
         }
     }
+}
+
+type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// A unary call without its message types.
+struct EncodedCall {
+    path: &'static str,
+    read: bool,
+    request: Bytes,
+}
+
+impl EncodedCall {
+    fn new<Req: Message, Res>(method: &Method<Req, Res>, request: &Req) -> EncodedCall {
+        EncodedCall { path: method.path, read: method.read, request: request.encode_to_vec().into() }
+    }
+}
+
+fn decode<Res: Message + Default>(response: Bytes) -> Result<Res, Error> {
+    Res::decode(response).map_err(|error| Error::Status { code: Code::Internal, text: error.to_string() })
 }

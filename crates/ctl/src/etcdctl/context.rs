@@ -1,5 +1,6 @@
 //! The context of a command that calls a cluster: client, printer and deadline.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,9 +40,20 @@ pub fn run_with_login(
 
 /// Like [`run_with_login`], for commands that log in with their first call or with a client for each endpoint.
 pub fn run(invocation: &Invocation, work: impl AsyncFnOnce(&Context) -> Result<(), Exit>) -> Result<(), Exit> {
+    block_on(Box::pin(async { work(&open_boxed(invocation).await?).await }))
+}
+
+/// Futures are boxed so that the runtime and [`Context::open`] are compiled once, not for each command.
+type Step<'a, T> = Pin<Box<dyn Future<Output = Result<T, Exit>> + 'a>>;
+
+fn open_boxed(invocation: &Invocation) -> Step<'_, Context> {
+    Box::pin(Context::open(invocation))
+}
+
+fn block_on(command: Step<'_, ()>) -> Result<(), Exit> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Exit::error(format!("cannot start: {error}")))?;
-    let outcome = runtime.block_on(async { work(&Context::open(invocation).await?).await });
+    let outcome = runtime.block_on(command);
     runtime.shutdown_background();
     outcome
 }

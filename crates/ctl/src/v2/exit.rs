@@ -19,6 +19,8 @@ pub const UNHEALTHY: u8 = 5;
 pub fn run(command: impl Future<Output = Result<(), Exit>>) -> Result<(), Exit> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| fail(ERROR, format!("cannot start: {error}")))?;
+    // Boxed, so that the runtime is compiled once and not for each command.
+    let command: std::pin::Pin<Box<dyn Future<Output = _> + '_>> = Box::pin(command);
     let outcome = runtime.block_on(command);
     runtime.shutdown_background();
     outcome
