@@ -18,7 +18,10 @@ pub async fn run(cluster: &Cluster, dataset: Dataset, idle_time: Duration) -> Re
     let (writers, connection) = (load::connect(cluster.url(), 1).await?, Connection::open(cluster.url()).await?);
     let (pace, until) = (Pace::Open { per_sec: PUTS_PER_SEC }, Until::Time(Duration::MAX));
     let puts = Load { operation: Operation::Put, dataset, clients: 64, connections: 1, pace, until };
-    let idle = load::run(&writers, Load { until: Until::Time(idle_time), ..puts }).await?.require_success()?;
+    let idle = Load { until: Until::Time(idle_time), ..puts };
+    // Not counted: the disk is still busy with the log segments that the last start has removed.
+    load::run(&writers, idle).await?;
+    let idle = load::run(&writers, idle).await?.require_success()?;
     let mut learner_directory = None;
     let join = async { cluster.join_learner().await.map(|directory| learner_directory = Some(directory)) };
     let operations = [
