@@ -104,6 +104,14 @@ pub fn limit_retained_memory() {
     }
 }
 
+/// Returns free memory between used chunks to the system. By itself, glibc only shortens its arenas, so a process
+/// stays as large as it was during its last burst. Locks each arena meanwhile, so call it rarely.
+pub fn release_free_memory() {
+    // SAFETY: `malloc_trim` has no preconditions.
+    #[cfg(target_env = "gnu")]
+    let _released = unsafe { libc::malloc_trim(0) };
+}
+
 /// Enables the profiler until the process ends.
 pub fn enable() {
     ENABLED.store(true, Ordering::Relaxed);

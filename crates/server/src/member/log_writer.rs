@@ -164,12 +164,13 @@ fn is_quickly_applied(messages: &[ApplierMessage]) -> bool {
     })
 }
 
-/// Removes old log segments and snapshots each time a message arrives.
+/// Removes old log segments and snapshots, and returns free memory to the system, each time a message arrives.
 pub fn purge(purger: Purger, rounds: Receiver<()>) {
     while rounds.recv().is_ok() {
         match purger.purge() {
             Ok(paths) => paths.iter().for_each(|path| lines::purged(path)),
             Err(failure) => tracing::warn!(error = %failure, "failed to purge old files"),
         }
+        profile::heap::release_free_memory();
     }
 }

@@ -2,7 +2,7 @@
 //! no pages. Chunks are encoded where they are read, straight from the store's records.
 //!
 //! Once chunks have reached their full size, several are read at a time, which takes half the work (`mvcc`,
-//! `view/fields.rs`). They are held in memory while the client reads them, and read again if it takes too long.
+//! `view/kv_fields.rs`). They are held in memory while the client reads them, and read again if it takes too long.
 
 use super::range;
 use crate::access::Credentials;
@@ -45,8 +45,8 @@ pub const RESPONSE_TAG: u8 = 0x0a;
 
 /// The space reserved for the fields before the keys of a chunk: two tags, two lengths and a header of four numbers.
 const HEAD_ROOM: usize = 64;
-/// The initial capacity of a chunk.
-const FIRST_BYTES: usize = 16 << 10;
+/// The space reserved for the key with which a chunk exceeds its size, and for the fields after it.
+const TAIL_ROOM: usize = 16 << 10;
 
 pub fn serve(
     handle: Arc<MemberHandle>,
@@ -285,7 +285,8 @@ impl Plan {
 
 /// Takes keys until the chunk has `keys_max` keys or more than `bytes_max` bytes.
 fn take_chunk(prefetched: &mut Prefetched, keys_max: i64, bytes_max: usize) -> mvcc::Result<Chunk> {
-    let (mut kvs, mut size) = (BytesMut::with_capacity(FIRST_BYTES), Size::default());
+    let capacity = HEAD_ROOM + prefetched.size.bytes.min(bytes_max) + TAIL_ROOM;
+    let (mut kvs, mut size) = (BytesMut::with_capacity(capacity), Size::default());
     kvs.put_bytes(0, HEAD_ROOM);
     while size.keys < keys_max
         && size.bytes <= bytes_max
