@@ -27,7 +27,8 @@ fn recorded_command_lines_replay() {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../e2e/transcripts");
     let [etcd, etcdctl, etcdutl] = ["etcd", "etcdctl", "etcdutl"].map(|name| programs().join(name));
     let programs = testkit::transcripts::Programs { etcd, etcdctl, etcdutl };
-    let report = testkit::transcripts::replay(&folder, &programs, 23_400, &[]).expect("the scenarios can be read");
+    let report = testkit::transcripts::replay(&folder, testkit::transcripts::Suite::V3, &programs, 23_400, &[])
+        .expect("the scenarios can be read");
     assert!(report.wrong.is_empty(), "{}", report.wrong.join("\n"));
     assert!(report.same > 700, "only {} steps were compared", report.same);
 }

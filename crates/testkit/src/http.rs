@@ -5,7 +5,7 @@ use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
-/// A connection with one request.
+/// A connection with one request at a time.
 pub struct Exchange {
     stream: TcpStream,
     /// Bytes that were read from the socket but not returned yet.
@@ -32,7 +32,22 @@ impl Exchange {
         headers: &[(&str, &str)],
         body: Option<&[u8]>,
     ) -> io::Result<Exchange> {
-        let mut head = format!("{method} {path} HTTP/1.1\r\nHost: {address}\r\n");
+        let mut exchange = Exchange::connect(address)?;
+        exchange.request(address, method, path, headers, body)?;
+        Ok(exchange)
+    }
+
+    /// Sends a request on this connection. An earlier response must have had a length, and must have been read.
+    pub fn request(
+        &mut self,
+        host: &str,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: Option<&[u8]>,
+    ) -> io::Result<()> {
+        self.headers.clear();
+        let mut head = format!("{method} {path} HTTP/1.1\r\nHost: {host}\r\n");
         for (name, value) in headers {
             head.push_str(&format!("{name}: {value}\r\n"));
         }
@@ -40,10 +55,8 @@ impl Exchange {
             head.push_str(&format!("Content-Length: {}\r\n", body.len()));
         }
         head.push_str("\r\n");
-        let mut exchange = Exchange::connect(address)?;
-        exchange.send(head.as_bytes())?;
-        exchange.send(body.unwrap_or_default())?;
-        Ok(exchange)
+        self.send(head.as_bytes())?;
+        self.send(body.unwrap_or_default())
     }
 
     /// Connects without sending anything.
@@ -79,12 +92,8 @@ impl Exchange {
         let status = self.text_line()?;
         let status = status.split(' ').nth(1).and_then(|code| code.parse().ok());
         self.status = status.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "no status line"))?;
-        loop {
-            let line = self.text_line()?;
-            match line.split_once(':') {
-                Some((name, value)) => self.headers.push((name.to_ascii_lowercase(), value.trim().to_owned())),
-                None => break,
-            }
+        while let Some(header) = parse_header(&self.text_line()?) {
+            self.headers.push(header);
         }
         let length = self.header("content-length").and_then(|length| length.parse().ok());
         self.body = match length {
@@ -100,6 +109,11 @@ impl Exchange {
     pub fn header(&self, name: &str) -> Option<&str> {
         let name = name.to_ascii_lowercase();
         self.headers.iter().find(|(known, _)| *known == name).map(|(_, value)| value.as_str())
+    }
+
+    /// All response headers, with names in lower case.
+    pub fn headers(&self) -> &[(String, String)] {
+        &self.headers
     }
 
     /// The rest of the body.
@@ -175,4 +189,9 @@ impl Exchange {
         self.buffer.extend(&bytes[..count]);
         Ok(count > 0)
     }
+}
+
+/// Splits a header line into its name, in lower case, and its value.
+pub(crate) fn parse_header(line: &str) -> Option<(String, String)> {
+    line.split_once(':').map(|(name, value)| (name.to_ascii_lowercase(), value.trim().to_owned()))
 }

@@ -1,5 +1,5 @@
 //! Records what the command-line programs print in given scenarios, and compares it with earlier recordings. The formats of
-//! scenarios and transcripts are described in `e2e/transcripts/v3/README.md`.
+//! scenarios and transcripts are described in `e2e/transcripts/v3/README.md` and `e2e/transcripts/v2/README.md`.
 
 mod logs;
 mod normalise;
@@ -8,14 +8,27 @@ mod scenario;
 pub(crate) mod server;
 mod show;
 mod table;
+mod v2;
 mod wire;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use serde_json::Value;
+
+pub use v2::Comparison;
+
+/// A set of scenarios with its own format.
+#[derive(Clone, Copy, Debug)]
+pub enum Suite {
+    /// The v2 API and its command line.
+    V2(Comparison),
+    /// The command-line programs of the v3 API.
+    V3,
+}
 
 /// The programs under test.
 #[derive(Clone)]
@@ -36,7 +49,10 @@ pub struct Report {
     pub wrong: Vec<String>,
 }
 
-/// The number of ports per scenario.
+/// The id of each step with its differences from the recording.
+type StepDifferences = Vec<(String, Vec<String>)>;
+
+/// The number of ports per v3 scenario.
 const PORTS: u16 = 6;
 /// The number of port ranges to try for each scenario.
 const ALTERNATIVES: u16 = 8;
@@ -44,12 +60,18 @@ const ALTERNATIVES: u16 = 8;
 const WORKERS: usize = 4;
 
 /// Replays scenarios of `folder` (`e2e/transcripts`), on ports from `port` on. Without `names`, replays all.
-pub fn replay(folder: &Path, programs: &Programs, port: u16, names: &[&str]) -> Result<Report, String> {
-    let listed = read(&folder.join("expected-differences.json"))?;
+pub fn replay(folder: &Path, suite: Suite, programs: &Programs, port: u16, names: &[&str]) -> Result<Report, String> {
+    let listed: Value = read(&folder.join(match suite {
+        Suite::V2(_) => "v2/expected-differences.json",
+        Suite::V3 => "expected-differences.json",
+    }))?;
     let expected: BTreeMap<String, String> = serde_json::from_value(listed["steps"].clone()).map_err(text)?;
     let report = Mutex::new(Report::default());
-    for_each_scenario(folder, port, names, |scenarios, name, port| {
-        let found = port.and_then(|port| compare(scenarios, name, programs, port));
+    for_each_scenario(folder, suite, port, names, |scenarios, name, port| {
+        let found = port.and_then(|port| match suite {
+            Suite::V2(comparison) => v2::compare(folder, name, programs, port, comparison),
+            Suite::V3 => compare(scenarios, name, programs, port),
+        });
         let mut report = report.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         judge(name, found, &expected, &mut report);
     })?;
@@ -57,10 +79,14 @@ pub fn replay(folder: &Path, programs: &Programs, port: u16, names: &[&str]) -> 
 }
 
 /// Runs scenarios like [`replay`], but writes what they print as the new recordings. Returns the number of steps.
-pub fn record(folder: &Path, programs: &Programs, port: u16, names: &[&str]) -> Result<usize, String> {
+pub fn record(folder: &Path, suite: Suite, programs: &Programs, port: u16, names: &[&str]) -> Result<usize, String> {
     let (steps, errors) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
-    for_each_scenario(folder, port, names, |scenarios, name, port| {
-        match port.and_then(|port| recording::write(scenarios, name, programs, port)) {
+    for_each_scenario(folder, suite, port, names, |scenarios, name, port| {
+        let written = port.and_then(|port| match suite {
+            Suite::V2(_) => v2::write(folder, name, programs, port),
+            Suite::V3 => recording::write(scenarios, name, programs, port),
+        });
+        match written {
             Ok(count) => drop(steps.fetch_add(count, Ordering::Relaxed)),
             Err(error) => {
                 errors.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(format!("{name}: {error}"));
@@ -74,11 +100,15 @@ pub fn record(folder: &Path, programs: &Programs, port: u16, names: &[&str]) -> 
 /// Calls `run` for each scenario, several at a time, with the directory of the scenarios, the name and the first port.
 fn for_each_scenario(
     folder: &Path,
+    suite: Suite,
     port: u16,
     chosen: &[&str],
     run: impl Fn(&Path, &str, Result<u16, String>) + Sync,
 ) -> Result<(), String> {
-    let scenarios = folder.join("v3");
+    let (scenarios, ports) = match suite {
+        Suite::V2(_) => (folder.join("v2/scenarios"), v2::PORTS),
+        Suite::V3 => (folder.join("v3"), PORTS),
+    };
     let mut names = Vec::new();
     for entry in std::fs::read_dir(&scenarios).map_err(text)? {
         let name = entry.map_err(text)?.file_name().to_string_lossy().into_owned();
@@ -96,7 +126,7 @@ fn for_each_scenario(
                 loop {
                     let index = next.fetch_add(1, Ordering::Relaxed);
                     let Some(name) = names.get(index) else { return };
-                    run(&scenarios, name, free_from(port + index as u16 * PORTS, names.len() as u16 * PORTS));
+                    run(&scenarios, name, free_from(port + index as u16 * ports, ports, names.len() as u16 * ports));
                 }
             });
         }
@@ -104,37 +134,38 @@ fn for_each_scenario(
     Ok(())
 }
 
-/// The first of [`PORTS`] free ports: the scenario's own, or others that no other scenario tries.
-fn free_from(own: u16, stride: u16) -> Result<u16, String> {
-    let free = |port: &u16| (*port..port + PORTS).all(server::is_free);
+/// The first of `count` free ports: the scenario's own, or others that no other scenario tries.
+fn free_from(own: u16, count: u16, stride: u16) -> Result<u16, String> {
+    let free = |port: &u16| (*port..port + count).all(server::is_free);
     let mut candidates = (0..ALTERNATIVES).map(|number| own + number * stride);
     candidates.find(free).ok_or_else(|| format!("ports from {own} on, and the {ALTERNATIVES} alternatives, are taken"))
+}
+
+/// A command that runs in `dir` and inherits no variable except `PATH`.
+fn isolated_command(program: &Path, dir: &Path) -> Command {
+    let mut command = crate::process::command(program);
+    command.env_clear().env("PATH", std::env::var("PATH").unwrap_or_else(|_| "/usr/bin:/bin".into()));
+    command.current_dir(dir).env("HOME", dir).env("TZ", "UTC").env("LC_ALL", "C.UTF-8").env("TERM", "dumb");
+    command
 }
 
 fn text(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 
-fn read(path: &Path) -> Result<Value, String> {
+fn read<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T, String> {
     let json = std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))?;
     serde_json::from_str(&json).map_err(|error| format!("{}: {error}", path.display()))
 }
 
-/// Runs a scenario. Returns the id of each step with its differences from the recording.
-fn compare(folder: &Path, name: &str, programs: &Programs, port: u16) -> Result<Vec<(String, Vec<String>)>, String> {
+/// Runs a v3 scenario and compares it with its recording.
+fn compare(folder: &Path, name: &str, programs: &Programs, port: u16) -> Result<StepDifferences, String> {
     let scenario = read(&folder.join(format!("{name}.json")))?;
-    let recorded = read(&folder.join("recorded").join(format!("{name}.transcript.json")))?;
+    let recorded: Value = read(&folder.join("recorded").join(format!("{name}.transcript.json")))?;
     let mut runner = scenario::Runner::new(programs, port)?;
     let stopped_by = runner.run(&scenario).err();
     let wanted = recorded["steps"].as_array().map_or(&[][..], Vec::as_slice);
-    match &stopped_by {
-        // The remaining steps are reported as not reached.
-        Some(error) if runner.steps.len() >= wanted.len() => return Err(format!("after its last step: {error}")),
-        None if runner.steps.len() > wanted.len() => {
-            return Err(format!("{} steps, of which {} are recorded", runner.steps.len(), wanted.len()));
-        }
-        _ => {}
-    }
+    check_step_count(runner.steps.len(), wanted.len(), stopped_by.as_deref())?;
     let mut found = Vec::new();
     for (at, want) in wanted.iter().enumerate() {
         let id = want["id"].as_str().unwrap_or_default().to_owned();
@@ -147,12 +178,16 @@ fn compare(folder: &Path, name: &str, programs: &Programs, port: u16) -> Result<
     Ok(found)
 }
 
-fn judge(
-    name: &str,
-    found: Result<Vec<(String, Vec<String>)>, String>,
-    expected: &BTreeMap<String, String>,
-    report: &mut Report,
-) {
+/// Returns the errors that belong to no recorded step. The caller reports missing steps as not reached.
+fn check_step_count(run: usize, recorded: usize, stopped_by: Option<&str>) -> Result<(), String> {
+    match stopped_by {
+        Some(error) if run >= recorded => Err(format!("after its last step: {error}")),
+        None if run > recorded => Err(format!("{run} steps, of which {recorded} are recorded")),
+        _ => Ok(()),
+    }
+}
+
+fn judge(name: &str, found: Result<StepDifferences, String>, expected: &BTreeMap<String, String>, report: &mut Report) {
     let steps = match found {
         Ok(steps) => steps,
         Err(error) => return report.wrong.push(format!("{name}: {error}")),

@@ -1,7 +1,6 @@
 //! Volatile text becomes placeholders, so that two runs can be compared (format: e2e/transcripts/v3/README.md).
 
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
 
 use regex::Regex;
 
@@ -9,9 +8,11 @@ use super::table;
 
 macro_rules! pattern {
     ($name:ident, $text:expr) => {
-        static $name: LazyLock<Regex> = LazyLock::new(|| Regex::new($text).expect("invariant: the pattern is valid"));
+        static $name: std::sync::LazyLock<regex::Regex> =
+            std::sync::LazyLock::new(|| regex::Regex::new($text).expect("invariant: the pattern is valid"));
     };
 }
+pub(super) use pattern;
 
 const DURATION: &str = r"-?(?:\d+(?:\.\d+)?(?:h|ms|m|s|µs|us|ns))+";
 const SIZE: &str = r"\d+(?:\.\d+)? ?[kKMGT]?i?B";

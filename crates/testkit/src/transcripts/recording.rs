@@ -26,15 +26,15 @@ fn step(step: &Value) -> Result<String, String> {
     let mut lines = Vec::new();
     for name in FIELDS.into_iter().chain(others) {
         if let Some(value) = fields.get(name) {
-            lines.push(format!(" \"{name}\": {}", indented(value)?));
+            lines.push(format!(" \"{name}\": {}", indented(value)?.replace('\n', "\n ")));
         }
     }
     Ok(format!("{{\n{}\n}}", lines.join(",\n")))
 }
 
-fn indented(value: &Value) -> Result<String, String> {
+pub fn indented(value: &impl serde::Serialize) -> Result<String, String> {
     let mut bytes = Vec::new();
     let mut serializer = Serializer::with_formatter(&mut bytes, PrettyFormatter::with_indent(b" "));
     serde::Serialize::serialize(value, &mut serializer).map_err(text)?;
-    Ok(String::from_utf8(bytes).map_err(text)?.replace('\n', "\n "))
+    String::from_utf8(bytes).map_err(text)
 }

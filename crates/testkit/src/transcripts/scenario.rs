@@ -12,8 +12,8 @@ use serde_json::{Map, Value, json};
 
 use super::normalise::{NormaliseOptions, Normaliser, decode};
 use super::server::{Scheme, Server, is_free, words};
-use super::{Programs, logs, text, wire};
-use crate::process::{self, End, Process, signal};
+use super::{Programs, isolated_command, logs, text, wire};
+use crate::process::{End, Process, signal};
 
 /// The default server, and the only one in most scenarios.
 const MAIN: &str = "main";
@@ -144,8 +144,8 @@ impl Runner {
         let extra: Vec<String> = list(spec, "args").iter().map(|word| self.expanded(word)).collect();
         let name = word(spec, "member").unwrap_or(default);
         let ports = (self.ports.0 + offset, self.ports.1 + offset);
-        let mut command = process::command(&self.programs.etcd);
-        command.args(words(name, &data, self.scheme, ports, &extra)).current_dir(&self.dir);
+        let mut command = isolated_command(&self.programs.etcd, &self.dir);
+        command.args(words(name, &data, self.scheme, ports, &extra));
         self.environment(&mut command, spec);
         let log = self.dir.join(format!("server-{which}.log"));
         self.servers.insert(which.to_owned(), Server::start(&mut command, &log, self.scheme, ports.0)?);
@@ -153,8 +153,6 @@ impl Runner {
     }
 
     fn environment(&self, command: &mut Command, step: &Map<String, Value>) {
-        command.env_clear().env("PATH", std::env::var("PATH").unwrap_or_else(|_| "/usr/bin:/bin".into()));
-        command.env("HOME", &self.dir).env("TZ", "UTC").env("LC_ALL", "C.UTF-8").env("TERM", "dumb");
         for (name, value) in step.get("env").and_then(Value::as_object).into_iter().flatten() {
             command.env(name, self.expanded(value.as_str().unwrap_or_default()));
         }
@@ -174,7 +172,7 @@ impl Runner {
                 .into_iter()
                 .find(|(kind, _)| step.contains_key(*kind))
                 .ok_or_else(|| format!("step {id} is of no known kind"))?;
-        let mut command = process::command(program);
+        let mut command = isolated_command(program, &self.dir);
         if kind == "ctl" && !step.contains_key("bare") {
             command.args(["--endpoints", &self.variables["EP"]]);
         }
@@ -356,16 +354,16 @@ fn filter_log(step: &Map<String, Value>, log: &mut Vec<Value>) -> Result<(), Str
     Ok(())
 }
 
-/// The step's own replacements, whose `\1` is our `${1}`.
+/// The step's own replacements.
 fn replacements(step: &Map<String, Value>) -> Result<Vec<(Regex, String)>, String> {
+    let pairs = step.get("norm").and_then(Value::as_array).into_iter().flatten();
+    pairs.map(|pair| replacement(pair[0].as_str().unwrap_or_default(), pair[1].as_str().unwrap_or_default())).collect()
+}
+
+/// Compiles a replacement of a scenario, whose `\1` is our `${1}`.
+pub fn replacement(pattern: &str, with: &str) -> Result<(Regex, String), String> {
     let group = Regex::new(r"\\(\d)").expect("invariant: the pattern is valid");
-    let mut out = Vec::new();
-    for pair in step.get("norm").and_then(Value::as_array).into_iter().flatten() {
-        let (pattern, with) = (pair[0].as_str().unwrap_or_default(), pair[1].as_str().unwrap_or_default());
-        let with = group.replace_all(&with.replace('$', "$$"), "$${${1}}").into_owned();
-        out.push((Regex::new(pattern).map_err(text)?, with));
-    }
-    Ok(out)
+    Ok((Regex::new(pattern).map_err(text)?, group.replace_all(&with.replace('$', "$$"), "$${${1}}").into_owned()))
 }
 
 /// A pattern whose `^` and `$` stand for the ends of lines.

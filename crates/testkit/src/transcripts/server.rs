@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
@@ -45,14 +45,19 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts the server and waits until it is healthy, ignoring alarms. If it serves only TLS, waits until it logs
-    /// that it is ready.
-    pub fn start(command: &mut Command, log: &Path, scheme: Scheme, client: u16) -> Result<Server, String> {
+    /// Starts the server without waiting for it.
+    pub fn spawn(command: &mut Command, log: &Path) -> Result<Server, String> {
         let file = std::fs::OpenOptions::new().create(true).append(true).open(log).map_err(super::text)?;
         let other = file.try_clone().map_err(super::text)?;
         command.stdin(Stdio::null()).stdout(file).stderr(other);
         let child = command.spawn().map_err(|error| format!("cannot start the server: {error}"))?;
-        let mut server = Server { child };
+        Ok(Server { child })
+    }
+
+    /// Starts the server and waits until it is healthy, ignoring alarms. If it serves only TLS, waits until it logs
+    /// that it is ready.
+    pub fn start(command: &mut Command, log: &Path, scheme: Scheme, client: u16) -> Result<Server, String> {
+        let mut server = Server::spawn(command, log)?;
         let deadline = Instant::now() + READY;
         let ready = || match scheme {
             Scheme::Http => healthy(client),
@@ -73,9 +78,23 @@ impl Server {
 
     /// Stops the server with SIGTERM, then with SIGKILL if it does not exit.
     pub fn stop(mut self) {
-        send(&mut self.child, Signal::TERM);
-        let deadline = Instant::now() + STOPPED;
-        while matches!(self.child.try_wait(), Ok(None)) && Instant::now() < deadline {
+        self.signal(Signal::TERM);
+        // In any case, dropping the server kills it.
+        let _status = self.wait(STOPPED);
+    }
+
+    pub fn signal(&mut self, signal: Signal) {
+        send(&mut self.child, signal);
+    }
+
+    /// Waits for the server to exit. Returns `None` after the timeout.
+    pub fn wait(&mut self, timeout: Duration) -> Result<Option<ExitStatus>, String> {
+        let deadline = Instant::now() + timeout;
+        loop {
+            let status = self.child.try_wait().map_err(super::text)?;
+            if status.is_some() || Instant::now() >= deadline {
+                return Ok(status);
+            }
             std::thread::sleep(PAUSE);
         }
     }

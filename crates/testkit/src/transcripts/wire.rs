@@ -44,7 +44,7 @@ fn fields(bytes: &[u8], normaliser: &mut Normaliser, header: bool) -> Option<Vec
 }
 
 /// Everything else as JSON's escapes, which the transcripts use.
-fn ascii(text: &str) -> String {
+pub fn ascii(text: &str) -> String {
     let mut out = String::new();
     for c in text.chars() {
         if c.is_ascii() { out.push(c) } else { out.push_str(&format!("\\u{:04x}", c as u32)) }
@@ -52,7 +52,7 @@ fn ascii(text: &str) -> String {
     out
 }
 
-fn varint(rest: &mut &[u8]) -> Option<u64> {
+pub fn varint(rest: &mut &[u8]) -> Option<u64> {
     let (mut value, mut shift) = (0, 0);
     loop {
         let (byte, after) = rest.split_first()?;
