@@ -4,6 +4,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use proto::errors::ClientError;
+
 use crate::config::AutoCompaction;
 
 /// A periodic compactor compacts this often, unless its period is shorter.
@@ -25,6 +27,9 @@ pub(crate) struct Compactor {
     last_revision: i64,
     /// The revision of a proposed compaction without a response yet.
     proposed: Option<i64>,
+    proposed_at: Duration,
+    /// Whether the log already says that this proposal timed out.
+    timeout_logged: bool,
 }
 
 impl Compactor {
@@ -38,6 +43,8 @@ impl Compactor {
             compacted_once: false,
             last_revision: 0,
             proposed: None,
+            proposed_at: now,
+            timeout_logged: false,
         };
         if let Some(every) = compactor.check_interval() {
             compactor.next_check = now + every;
@@ -68,18 +75,57 @@ impl Compactor {
     }
 
     /// Records that a compaction to this revision was proposed.
-    pub fn proposed(&mut self, revision: i64) {
+    pub fn proposed(&mut self, revision: i64, now: Duration) {
         self.proposed = Some(revision);
-        self.log_stage("starting", revision);
+        self.proposed_at = now;
+        self.timeout_logged = false;
+        self.log_stage("starting", revision, None);
     }
 
-    fn log_stage(&self, stage: &str, revision: i64) {
+    /// Logs a failure, once, if the last proposal has had no effect within `timeout`.
+    pub fn log_if_overdue(&mut self, now: Duration, timeout: Duration) {
+        let Some(revision) = self.proposed else { return };
+        if !self.timeout_logged && now >= self.proposed_at + timeout {
+            self.timeout_logged = true;
+            self.log_failure(revision, ClientError::Timeout);
+        }
+    }
+
+    /// Logs that the compaction to this revision has failed. The leader tries again at its next check.
+    pub fn log_failure(&self, revision: i64, error: ClientError) {
+        let retry = self.check_interval().unwrap_or_default();
+        match self.mode {
+            AutoCompaction::Periodic(period) => tracing::warn!(
+                revision,
+                "compact-period" = ?period,
+                "retry-interval" = ?retry,
+                error = error.text(),
+                "failed auto periodic compaction"
+            ),
+            AutoCompaction::Revision(keep) => tracing::warn!(
+                revision,
+                "revision-compaction-retention" = keep,
+                "retry-interval" = ?retry,
+                error = error.text(),
+                "failed auto revision compaction"
+            ),
+            AutoCompaction::Off => {}
+        }
+    }
+
+    fn log_stage(&self, stage: &str, revision: i64, took: Option<Duration>) {
+        let took = took.map(tracing::field::debug);
         match self.mode {
             AutoCompaction::Periodic(period) => {
-                tracing::info!(revision, "compact-period" = ?period, "{stage} auto periodic compaction");
+                tracing::info!(revision, "compact-period" = ?period, took, "{stage} auto periodic compaction");
             }
             AutoCompaction::Revision(keep) => {
-                tracing::info!(revision, "revision-compaction-retention" = keep, "{stage} auto revision compaction");
+                tracing::info!(
+                    revision,
+                    "revision-compaction-retention" = keep,
+                    took,
+                    "{stage} auto revision compaction"
+                );
             }
             AutoCompaction::Off => {}
         }
@@ -92,7 +138,7 @@ impl Compactor {
         self.last_revision = target;
         self.last_success = now;
         self.compacted_once = true;
-        self.log_stage("completed", target);
+        self.log_stage("completed", target, Some(now.saturating_sub(self.proposed_at)));
     }
 
     fn periodic_target(&self, period: Duration, now: Duration) -> Option<i64> {
@@ -138,7 +184,7 @@ mod tests {
         for minute in 1..=minutes {
             let now = MINUTE * minute;
             if let Some(target) = compactor.check(now, i64::from(minute) + 1, true) {
-                compactor.proposed(target);
+                compactor.proposed(target, now);
                 compactor.compacted(target, now);
                 out.push((minute, target));
             }
@@ -166,7 +212,7 @@ mod tests {
         assert_eq!(compactor.check(5 * MINUTE, 900, true), None);
         assert_eq!(compactor.check(10 * MINUTE, 1000, true), None);
         assert_eq!(compactor.check(15 * MINUTE, 1500, true), Some(500));
-        compactor.proposed(500);
+        compactor.proposed(500, 15 * MINUTE);
         compactor.compacted(500, 15 * MINUTE);
         assert_eq!(compactor.check(20 * MINUTE, 1500, true), None, "nothing new");
         assert_eq!(compactor.check(25 * MINUTE, 1600, false), None, "not the leader");
@@ -180,7 +226,7 @@ mod tests {
             assert_eq!(compactor.check(MINUTE * minute, 50, true), None);
         }
         assert_eq!(compactor.check(MINUTE * 10, 60, true), Some(1));
-        compactor.proposed(1);
+        compactor.proposed(1, MINUTE * 10);
         assert_eq!(compactor.check(MINUTE * 11, 70, true), Some(1));
         assert_eq!(compactor.check(MINUTE * 12, 80, true), Some(50));
     }

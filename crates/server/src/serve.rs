@@ -223,7 +223,7 @@ async fn run(
     log_purging(config);
     let mut phase = member.phase.clone();
     let started = async {
-        let ready = phase.wait_for(|phase| *phase != Phase::Starting).await.is_ok_and(|phase| *phase == Phase::Ready);
+        let ready = wait_until_published(config, member.shared.member_id, &mut phase).await;
         if let Some(threshold) = config.bootstrap_defrag_bytes.filter(|_| ready) {
             bootstrap_defrag::defragment(handle, threshold).await;
         }
@@ -264,6 +264,17 @@ async fn run(
     }
     lines::closing(config, false);
     Ok(ended)
+}
+
+/// Waits until the member is ready, with a warning after each request timeout. Returns false if it stops instead.
+async fn wait_until_published(config: &Config, member_id: u64, phase: &mut watch::Receiver<Phase>) -> bool {
+    let timeout = config.request_timeout();
+    loop {
+        match tokio::time::timeout(timeout, phase.wait_for(|phase| *phase != Phase::Starting)).await {
+            Ok(reached) => return reached.is_ok_and(|phase| *phase == Phase::Ready),
+            Err(_) => lines::not_published(config, member_id, timeout),
+        }
+    }
 }
 
 /// Logs the limits on old files. Databases received with snapshots have none: they are removed once they are of no use.

@@ -127,13 +127,18 @@ impl Node {
         if now < self.compactor.next_check() {
             return;
         }
+        self.compactor.log_if_overdue(now, self.config.request_timeout());
         let active = self.is_leader() && self.stopping.is_none();
         if let Some(revision) = self.compactor.check(now, self.applied.revision, active) {
             let id = self.ids.next();
             let taken =
                 self.propose_as_leader(vec![(id, requests::compaction(id, revision))], ProposalKind::Client, now);
             if taken {
-                self.compactor.proposed(revision);
+                self.compactor.proposed(revision, now);
+            } else if self.is_overloaded(ProposalKind::Client) {
+                self.compactor.log_failure(revision, ClientError::RequestTooManyRequests);
+            } else {
+                self.compactor.log_failure(revision, ClientError::ProposalDropped);
             }
         }
     }

@@ -68,6 +68,7 @@ async fn try_promote(context: &RequestContext, request: &HeaderMap, text: &str) 
     match context.shared.host.promote(id, token).await {
         Ok(members) => response::ok(JSON, json::members(&members)),
         Err(error) => {
+            tracing::warn!("member-id" = format!("{id:x}"), error = %error, "failed to promote a member");
             let status = match error {
                 PromoteError::NotFound => StatusCode::NOT_FOUND,
                 PromoteError::NotLearner | PromoteError::NotReady => StatusCode::PRECONDITION_FAILED,
@@ -159,6 +160,7 @@ async fn try_hash_kv(context: &RequestContext, request: &HeaderMap, body: Incomi
     let malformed = |_| response::text(StatusCode::BAD_REQUEST, "error unmarshalling request");
     let revision = json::read_revision(&read_body(context, body).await?).map_err(malformed)?;
     let hash = context.shared.host.hash_kv(revision).await.map_err(|error| {
+        tracing::warn!("requested-revision" = revision, error = %error, "failed to get hashKV");
         let status = match error {
             HashKvError::Compacted | HashKvError::FutureRevision => StatusCode::BAD_REQUEST,
             HashKvError::ClusterMismatch => StatusCode::PRECONDITION_FAILED,

@@ -39,7 +39,9 @@ impl<S: Storage> Raft<S> {
             }
             MessageType::MsgTransferLeader | MessageType::MsgReadIndex => {
                 if self.leader == NONE {
-                    tracing::info!("{:x} no leader at term {}; dropping {:?}", self.id, self.term, message.msg_type());
+                    let is_read = message.msg_type() == MessageType::MsgReadIndex;
+                    let what = if is_read { "index reading" } else { "leader transfer" };
+                    tracing::info!("{:x} no leader at term {}; dropping {what} msg", self.id, self.term);
                     return Ok(());
                 }
                 self.forward(message);

@@ -23,13 +23,13 @@ impl Status for MemberStatus {
         self.handle.shared.status.get().leader != 0
     }
 
-    fn alarms(&self) -> Vec<Alarm> {
+    fn alarms(&self) -> Vec<(u64, Alarm)> {
         let kind = |alarm: &proto::etcdserverpb::AlarmMember| match alarm.alarm() {
             AlarmType::Nospace => Alarm::NoSpace,
             AlarmType::Corrupt => Alarm::Corrupt,
             AlarmType::None => Alarm::Unknown,
         };
-        self.handle.view().alarms().all().iter().map(kind).collect()
+        self.handle.view().alarms().all().iter().map(|alarm| (alarm.member_id, kind(alarm))).collect()
     }
 
     fn is_learner(&self) -> bool {

@@ -92,7 +92,9 @@ fn warn_unknown(excluded: &[String], checks: &[Check]) {
 async fn run_check(context: &Context, check: Check) -> Result<(), String> {
     let status = &context.status;
     match check {
-        Check::DataCorruption if status.alarms().contains(&Alarm::Corrupt) => Err("alarm activated: CORRUPT".into()),
+        Check::DataCorruption if status.alarms().iter().any(|(_, alarm)| *alarm == Alarm::Corrupt) => {
+            Err("alarm activated: CORRUPT".into())
+        }
         Check::DataCorruption => Ok(()),
         Check::SerializableRead => status.probe(Read::Serializable).await,
         Check::LinearizableRead => status.probe(Read::Linearizable).await,

@@ -27,8 +27,13 @@ pub(super) async fn health(context: &Context, uri: &Uri) -> Response<Body> {
 /// The reason why the member is unhealthy, or `None`.
 async fn reason(context: &Context, excluded: &[String], serializable: bool) -> Option<String> {
     let status = &context.status;
-    if let Some(alarm) = status.alarms().into_iter().find(|alarm| !excluded.iter().any(|name| name == alarm.name())) {
-        logging::warn("serving /health false due to an alarm", &[("alarm", alarm.name().into())]);
+    if let Some((member, alarm)) =
+        status.alarms().into_iter().find(|(_, alarm)| !excluded.iter().any(|name| name == alarm.name()))
+    {
+        // Go's text form of the message, which omits an ID of zero.
+        let member = if member == 0 { String::new() } else { format!("memberID:{member} ") };
+        let text = format!("{member}alarm:{}", alarm.name());
+        logging::warn("serving /health false due to an alarm", &[("alarm", text.into())]);
         return Some(format!("ALARM {}", alarm.name()));
     }
     if !serializable && !status.has_leader() {
@@ -36,7 +41,9 @@ async fn reason(context: &Context, excluded: &[String], serializable: bool) -> O
         return Some("RAFT NO LEADER".into());
     }
     let read = if serializable { Read::Serializable } else { Read::Linearizable };
-    status.probe(read).await.err().map(|why| format!("RANGE ERROR:{why}"))
+    let why = status.probe(read).await.err()?;
+    logging::warn("serving /health false; Range fails", &[("error", (&why).into())]);
+    Some(format!("RANGE ERROR:{why}"))
 }
 
 fn body(healthy: bool, reason: &str) -> String {

@@ -36,8 +36,8 @@ use crate::telemetry::metrics::{self, Metrics};
 /// What the HTTP endpoints need from the member.
 pub trait Status: Send + Sync + 'static {
     fn has_leader(&self) -> bool;
-    /// The active alarms.
-    fn alarms(&self) -> Vec<Alarm>;
+    /// The active alarms, each with the ID of its member.
+    fn alarms(&self) -> Vec<(u64, Alarm)>;
     fn is_learner(&self) -> bool;
     /// Reads one key as root, locally or through the leader. Errs with the text for the client. Gives up after the
     /// request timeout.

@@ -25,8 +25,8 @@ impl Status for FakeStatus {
         self.leader
     }
 
-    fn alarms(&self) -> Vec<Alarm> {
-        self.alarms.clone()
+    fn alarms(&self) -> Vec<(u64, Alarm)> {
+        self.alarms.iter().map(|alarm| (1, *alarm)).collect()
     }
 
     fn is_learner(&self) -> bool {

@@ -37,7 +37,6 @@ fn log_refusal(id: u64, change: &ConfChange, error: ClientError) {
             "rejecting member add request; local member has not been connected to majority peers, reconfigure breaks \
              active quorum"
         }
-        ClientError::LearnerNotReady => "rejecting promote learner: learner is not ready",
         _ => return,
     };
     let (local, requested) = (format!("{id:x}"), format!("{:x}", change.node_id));

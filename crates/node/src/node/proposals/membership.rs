@@ -138,6 +138,12 @@ impl ReconfigRules<'_> {
         let leader = matched.get(&self.own).copied().unwrap_or(0);
         let learner = matched.get(&id).copied().unwrap_or(0);
         if learner * 100 < leader * LEARNER_READY_PERCENT {
+            // Despite their names, etcd's fields are fractions of one.
+            tracing::error!(
+                "learner-ready-percent" = learner as f64 / leader as f64,
+                "ready-percent-threshold" = LEARNER_READY_PERCENT as f64 / 100.0,
+                "rejecting promote learner: learner is not ready"
+            );
             return Err(ClientError::LearnerNotReady);
         }
         let voters = self.voters().count();

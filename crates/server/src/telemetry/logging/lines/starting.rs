@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use gotext::human_bytes;
+use proto::errors::ClientError;
 use state::Version;
 use state::members::Membership;
 
@@ -214,18 +215,35 @@ pub fn serving_clients(traffic: &str, url: &Url) {
 /// The member's name and client URLs were committed.
 #[track_caller]
 pub fn published(config: &Config, member: u64, cluster: u64, timeout: Duration) {
-    let urls: Vec<String> = config.advertise_client_urls.iter().map(ToString::to_string).collect();
-    // As Go prints the structure.
-    let attributes = format!("{{Name:{} ClientURLs:[{}]}}", config.name, urls.join(" "));
     info(
         "published local member to cluster through raft",
         &[
             ("local-member-id", Value::id(member)),
-            ("local-member-attributes", attributes.into()),
+            ("local-member-attributes", attributes(config).into()),
             ("cluster-id", Value::id(cluster)),
             ("publish-timeout", timeout.into()),
         ],
     );
+}
+
+/// The member's name and client URLs are still not committed after another `timeout`.
+#[track_caller]
+pub fn not_published(config: &Config, member: u64, timeout: Duration) {
+    warn(
+        "failed to publish local member to cluster through raft",
+        &[
+            ("local-member-id", Value::id(member)),
+            ("local-member-attributes", attributes(config).into()),
+            ("publish-timeout", timeout.into()),
+            ("error", ClientError::Timeout.text().into()),
+        ],
+    );
+}
+
+/// The member's name and client URLs, as Go prints the structure.
+fn attributes(config: &Config) -> String {
+    let urls: Vec<String> = config.advertise_client_urls.iter().map(ToString::to_string).collect();
+    format!("{{Name:{} ClientURLs:[{}]}}", config.name, urls.join(" "))
 }
 
 /// The member serves clients from now on.
