@@ -125,7 +125,8 @@ fn etcdutl_repeats_usage_errors_and_refuses_invalid_databases() {
     let file = dir.path().join("garbage.db");
     std::fs::write(&file, b"not a database").unwrap();
     let (code, _, err) = seen(&etcdutl(&["snapshot", "status", file.to_str().unwrap()]));
-    let expected = format!("Error: invalid database: {}: no valid meta page\n", file.display());
+    let advice = "use an intact snapshot, or replace the member if the rest of its cluster is healthy";
+    let expected = format!("Error: invalid database: {}: no valid meta page; {advice}\n", file.display());
     assert_eq!((code, err), (Some(1), expected));
     let missing = dir.path().join("none.db");
     let (code, _, err) = seen(&etcdutl(&["snapshot", "status", missing.to_str().unwrap()]));

@@ -184,7 +184,7 @@ fn mistakes_and_damage_are_refused() {
     write(&disk, "/snapshot", &whole[..100]);
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
     let text = status(shared.clone(), Path::new("/snapshot")).unwrap_err().to_string();
-    assert_eq!(text, "invalid database: /snapshot: the file is cut short");
+    assert!(text.starts_with("invalid database: /snapshot: the file is cut short; use an intact"), "{text}");
     assert_eq!(
         status(shared, Path::new("/nothing")).unwrap_err().to_string(),
         "stat /nothing: no such file or directory"
@@ -200,12 +200,13 @@ fn what_is_no_whole_database_is_refused_by_name() {
     let whole = read(&disk, "/snapshot");
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
     let (snapshot, data) = (Path::new("/snapshot"), Path::new("/data"));
-    let damages: [(&[u8], &str); 5] = [
-        (b"", "the file is empty"),
-        (&whole[..32], "no valid meta page"),
-        (&whole[..whole.len() / 8192 * 4096], "the file is cut short"),
-        (&whole[..whole.len() / 2 + 77], "the file is cut short"),
-        (b"\x1f\x8b\x08\0 and so on", "the file is compressed with gzip, unpack it first"),
+    let advice = "use an intact snapshot, or replace the member if the rest of its cluster is healthy";
+    let damages: [(&[u8], String); 5] = [
+        (b"", format!("the file is empty; {advice}")),
+        (&whole[..32], format!("no valid meta page; {advice}")),
+        (&whole[..whole.len() / 8192 * 4096], format!("the file is cut short; {advice}")),
+        (&whole[..whole.len() / 2 + 77], format!("the file is cut short; {advice}")),
+        (b"\x1f\x8b\x08\0 and so on", "the file is compressed with gzip, unpack it first".to_owned()),
     ];
     for (bytes, why) in damages {
         write(&disk, "/snapshot", bytes);

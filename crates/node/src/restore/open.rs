@@ -12,6 +12,9 @@ use super::{ToolError, must_exist};
 const COMPRESSED: [(&[u8], &str); 4] =
     [(b"\x1f\x8b", "gzip"), (b"\x28\xb5\x2f\xfd", "zstd"), (b"\xfd7zXZ", "xz"), (b"BZh", "bzip2")];
 
+/// What to do about a damaged file, which may be a snapshot or the database of a member.
+const ADVICE: &str = "use an intact snapshot, or replace the member if the rest of its cluster is healthy";
+
 pub(super) fn open_db(disk: &Arc<dyn Disk>, path: &Path, options: bolt::Options) -> Result<bolt::Db, ToolError> {
     must_exist(disk.as_ref(), path)?;
     bolt::Db::open(disk.clone(), path, options).map_err(|error| of_bolt(error, disk, path))
@@ -30,11 +33,11 @@ fn of_bolt(error: bolt::Error, disk: &Arc<dyn Disk>, path: &Path) -> ToolError {
     match error {
         bolt::Error::Locked => ToolError::Locked { path },
         bolt::Error::Invalid { reason } => {
-            let reason = compression(disk.as_ref(), &path).unwrap_or_else(|| reason.to_owned());
+            let reason = compression(disk.as_ref(), &path).unwrap_or_else(|| format!("{reason}; {ADVICE}"));
             ToolError::InvalidDatabase { path, reason }
         }
         bolt::Error::Corrupt { page, reason } => {
-            ToolError::InvalidDatabase { path, reason: format!("page {page}: {reason}") }
+            ToolError::InvalidDatabase { path, reason: format!("page {page}: {reason}; {ADVICE}") }
         }
         other => other.into(),
     }
