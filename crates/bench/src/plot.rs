@@ -58,7 +58,8 @@ pub fn draw(labels: &Labels<'_>, series: &[Series]) -> Result<Option<String>, Bo
         header.draw(&Text::new(labels.machine, right, machine))?;
         let (x_count, y_count) = (x_values.len(), y_ticks.len());
         let mut chart = ChartBuilder::on(&body)
-            .margin_right(MARGIN)
+            // The last label of the axis is centred on its end.
+            .margin_right(2 * MARGIN)
             .margin_top(8)
             .x_label_area_size(44)
             .y_label_area_size(76)

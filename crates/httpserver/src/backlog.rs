@@ -3,6 +3,9 @@
 //! Only data that does not fit into the connection's output buffer counts, so most calls add nothing. The largest
 //! response does not count either: one slow watch must not block other calls. If the backlog is full, new requests and
 //! further parts of large responses wait until the client has read half of it.
+//!
+//! Many requests can begin before the first response is counted. So a call that will hold much memory reserves it
+//! first, from a budget of the connection.
 
 use fnv::FnvHashMap;
 use std::pin::pin;
@@ -16,6 +19,8 @@ const BYTES_MAX: usize = 32 << 20;
 const RESPONSE_BYTES: usize = 1 << 10;
 /// How many large responses are produced at a time, since their sizes are not known in advance.
 const LARGE_RESPONSES_MAX: usize = 8;
+/// The budget for data that was read for responses and is not passed to the connection yet.
+const BUFFERS_BYTES: usize = 48 << 20;
 
 /// See the module documentation.
 #[derive(Debug)]
@@ -26,8 +31,10 @@ pub struct Backlog {
     /// Notified when the backlog is no longer full.
     has_space: Notify,
     reads: Arc<Semaphore>,
-    /// Separate from `reads`, because proposals may wait for other members.
+    /// One permit a byte. Separate from the others, because proposals may wait for other members.
     proposals: Arc<Semaphore>,
+    /// One permit a byte.
+    buffers: Arc<Semaphore>,
 }
 
 /// Allows its holder to produce a large response, or a part of one.
@@ -45,13 +52,14 @@ struct Totals {
 
 impl Default for Backlog {
     fn default() -> Backlog {
-        let permits = || Arc::new(Semaphore::new(LARGE_RESPONSES_MAX));
+        let permits = |count| Arc::new(Semaphore::new(count));
         Backlog {
             totals: Mutex::default(),
             is_full: AtomicBool::new(false),
             has_space: Notify::new(),
-            reads: permits(),
-            proposals: permits(),
+            reads: permits(LARGE_RESPONSES_MAX),
+            proposals: permits(BYTES_MAX),
+            buffers: permits(BUFFERS_BYTES),
         }
     }
 }
@@ -106,7 +114,7 @@ impl Backlog {
     /// Waits for a permit to read a part of a large response from the store. The caller holds it until the part is
     /// produced. `has_begun` means that the client has read all earlier parts of this response.
     pub(crate) async fn acquire_read_for(&self, has_begun: bool) -> LargeResponsePermit {
-        self.acquire(&self.reads, has_begun).await
+        self.acquire(&self.reads, 1, has_begun).await
     }
 
     /// Like [`Backlog::acquire_read_for`], but returns `None` instead of waiting.
@@ -116,27 +124,42 @@ impl Backlog {
 
     /// Waits for a permit to read a potentially large response. The caller holds it during the read.
     pub async fn acquire_read(&self) -> LargeResponsePermit {
-        self.acquire(&self.reads, false).await
+        self.acquire(&self.reads, 1, false).await
     }
 
-    /// Waits for a permit to propose a request with a potentially large response. The caller holds it until the
-    /// response arrives.
-    pub async fn acquire_proposal(&self) -> LargeResponsePermit {
-        self.acquire(&self.proposals, false).await
+    /// Waits for a permit to propose a request whose response may have this size; `usize::MAX` if it is unknown. The
+    /// caller holds it until the response arrives.
+    pub async fn acquire_proposal(&self, bytes: usize) -> LargeResponsePermit {
+        self.acquire(&self.proposals, bytes.min(BYTES_MAX / LARGE_RESPONSES_MAX) as u32, false).await
     }
 
-    async fn acquire(&self, permits: &Arc<Semaphore>, has_begun: bool) -> LargeResponsePermit {
+    /// Waits for a permit to buffer this many bytes of a response. The caller holds it as long as the buffer.
+    pub async fn acquire_buffer(&self, bytes: usize) -> LargeResponsePermit {
+        self.acquire(&self.buffers, buffer_permits(bytes), false).await
+    }
+
+    /// Like [`Backlog::acquire_buffer`], but returns `None` instead of waiting.
+    pub fn try_acquire_buffer(&self, bytes: usize) -> Option<LargeResponsePermit> {
+        self.buffers.clone().try_acquire_many_owned(buffer_permits(bytes)).ok()
+    }
+
+    async fn acquire(&self, permits: &Arc<Semaphore>, count: u32, has_begun: bool) -> LargeResponsePermit {
         loop {
             if !has_begun {
                 self.wait_for_space().await;
             }
-            let permit = permits.clone().acquire_owned().await.expect("invariant: it is never closed");
+            let permit = permits.clone().acquire_many_owned(count).await.expect("invariant: it is never closed");
             // Other calls may have filled the backlog in the meantime.
             if has_begun || !self.is_full() {
                 return permit;
             }
         }
     }
+}
+
+/// One response never takes the whole budget, so it cannot block the others.
+fn buffer_permits(bytes: usize) -> u32 {
+    bytes.min(BUFFERS_BYTES / 3) as u32
 }
 
 impl Totals {
@@ -216,7 +239,7 @@ mod tests {
         }
         let mut next = pin!(backlog.acquire_read());
         assert!(poll!(&mut next).is_pending() && backlog.try_acquire_read().is_none());
-        assert!(poll!(pin!(backlog.acquire_proposal())).is_ready());
+        assert!(poll!(pin!(backlog.acquire_proposal(usize::MAX))).is_ready());
         [1, 3].iter().for_each(|stream| backlog.add(*stream, BYTES_MAX));
         permits.clear();
         assert!(poll!(&mut next).is_pending(), "the backlog is full");

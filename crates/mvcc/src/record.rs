@@ -22,7 +22,7 @@ impl FieldLengths {
         FieldLengths((value as u64) << FieldLengths::LEASE_BITS | number_len(lease) as u64)
     }
 
-    fn value(self) -> usize {
+    pub fn value(self) -> usize {
         (self.0 >> FieldLengths::LEASE_BITS) as usize
     }
 

@@ -29,6 +29,10 @@ pub struct KeyMeta {
 }
 
 impl KeyMeta {
+    pub fn value_len(&self) -> usize {
+        self.lengths.value()
+    }
+
     /// The main revision of the last change.
     pub fn mod_revision(&self) -> i64 {
         self.revision.main

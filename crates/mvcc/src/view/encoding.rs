@@ -12,7 +12,7 @@ use crate::view::range::Range;
 
 /// Up to this many records and bytes, a range is read in its own order and its records are kept without copying.
 const SMALL_RANGE_KEYS_MAX: usize = 512;
-const SMALL_RANGE_BYTES_MAX: usize = 1 << 20;
+const SMALL_RANGE_BYTES_MAX: usize = 256 << 10;
 /// Bytes after which a batch ends.
 const BATCH_BYTES: usize = 16 << 20;
 /// The same after [`EncodedRange::use_small_batches`].

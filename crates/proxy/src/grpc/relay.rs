@@ -30,6 +30,8 @@ pub struct RelayOptions {
     pub latest_header: Arc<LatestHeader>,
     /// The largest accepted message.
     pub message_bytes_max: usize,
+    /// Covers what the member has sent and the proxy has not relayed yet.
+    pub _permit: Option<httpserver::LargeResponsePermit>,
 }
 
 /// The body of a relayed response.
@@ -157,6 +159,7 @@ mod tests {
             map_status: Arc::new(|_| Status::unavailable("broken")),
             latest_header: latest_header.clone(),
             message_bytes_max: 100,
+            _permit: None,
         }
     }
 

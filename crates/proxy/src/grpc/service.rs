@@ -8,9 +8,9 @@ use futures_util::{Stream, StreamExt, stream};
 use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
-use httpserver::ConnectionState;
+use httpserver::{ConnectionState, LargeResponsePermit};
 use prost::Message;
-use proto::etcdserverpb::{CompactionRequest, RangeRequest};
+use proto::etcdserverpb::{CompactionRequest, PutRequest, RangeRequest};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::body::Body;
@@ -32,6 +32,10 @@ use super::registration::ProxyMembers;
 use super::relay::{MapMessage, MapStatus, RelayOptions, RelayedBody};
 use super::upstream::{Upstream, client_status};
 use super::watch::{self, WatchProxy};
+
+/// Reserved for each response that may hold values, whose size is unknown in advance. A member can send up to twice
+/// as much, the window of a stream, before the proxy reads it.
+const RESPONSE_BYTES: usize = 1 << 20;
 
 /// The proxy, which all connections share.
 pub struct Proxy {
@@ -73,9 +77,13 @@ impl Proxy {
             _ => {
                 let (head, body) = request.into_parts();
                 let peer = head.extensions.get::<Arc<ConnectionState>>();
+                let mut permit = None;
                 let response = match Call::read(method, head.headers, body, self.send_bytes_max).await {
                     Ok(call) => {
                         recorder.received();
+                        if let Some(peer) = peer.filter(|_| may_return_values(&call)) {
+                            permit = Some(peer.backlog.acquire_buffer(RESPONSE_BYTES).await);
+                        }
                         self.unary(call, peer).await
                     }
                     Err(status) => Err(status),
@@ -90,7 +98,7 @@ impl Proxy {
                         recorder.set_code(Code::Ok);
                         unary_response(&message)
                     }
-                    Ok(ProxyResponse::Relayed(response, settings)) => relayed(response, settings, recorder),
+                    Ok(ProxyResponse::Relayed(response, settings)) => relayed(response, settings, recorder, permit),
                     Err(status) => {
                         recorder.set_code(status.code());
                         status.into_http()
@@ -196,6 +204,13 @@ impl Proxy {
     }
 }
 
+fn may_return_values(call: &Call) -> bool {
+    match call.method.name {
+        "Put" => PutRequest::decode(call.message.clone()).is_ok_and(|put| put.prev_kv),
+        name => matches!(name, "Range" | "RangeStream" | "DeleteRange" | "Txn" | "Snapshot"),
+    }
+}
+
 /// The response to a call.
 enum ProxyResponse {
     Ready(Bytes),
@@ -211,7 +226,12 @@ struct PendingRelay {
     message_bytes_max: usize,
 }
 
-fn relayed(mut response: Response<Body>, settings: PendingRelay, mut recorder: CallRecorder) -> Response<Body> {
+fn relayed(
+    mut response: Response<Body>,
+    settings: PendingRelay,
+    mut recorder: CallRecorder,
+    permit: Option<LargeResponsePermit>,
+) -> Response<Body> {
     // If the call failed immediately, its status is in the headers.
     recorder.set_code_from(response.headers());
     // Mapped messages may have a different length.
@@ -220,7 +240,7 @@ fn relayed(mut response: Response<Body>, settings: PendingRelay, mut recorder: C
     response.map(|body| {
         Body::new(RelayedBody::new(
             body,
-            RelayOptions { map_message, recorder, map_status, latest_header, message_bytes_max },
+            RelayOptions { map_message, recorder, map_status, latest_header, message_bytes_max, _permit: permit },
         ))
     })
 }

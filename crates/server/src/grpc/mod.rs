@@ -169,8 +169,8 @@ impl Services {
             kv::range::PATH => return kv::range::serve(self.handle.clone(), request, call),
             "/etcdserverpb.KV/RangeStream" => return kv::range_stream::serve(self.handle.clone(), request, call),
             "/etcdserverpb.KV/Put" => {
-                let service = self.kv.clone();
-                return unary::serve(request, call, self.receive_bytes_max(), |request| service.put(request));
+                let (service, peer) = (self.kv.clone(), call.peer().clone());
+                return unary::serve(request, call, self.receive_bytes_max(), |request| service.put(request, peer));
             }
             "/etcdserverpb.KV/Txn" => {
                 let (service, peer) = (self.kv.clone(), call.peer().clone());

@@ -10,7 +10,7 @@ use client::rpc::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
-    LeaseKeepAliveRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest, WatchRequest,
+    LeaseKeepAliveRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest, WatchRequest,
 };
 use std::collections::HashSet;
 use std::io::Write;
@@ -154,6 +154,36 @@ async fn few_large_answers_are_read_on_a_connection_in_use() {
     let fitting = BYTES_MAX / (KEYS * VALUE_BYTES);
     let read = settled(fitting, || ranges() - before).await;
     assert!(read < fitting + 12, "{read} answers");
+    server.stop();
+}
+
+/// These calls wait for the cluster, so all have begun before the first response counts as unread.
+#[tokio::test]
+async fn few_large_values_are_read_for_calls_that_arrive_together() {
+    const CALLS: u32 = 400;
+    let scratch = TempDir::new("together");
+    let server = Server::start(&scratch.path().join("m1.etcd"), &[]).await;
+    let proxy = Proxy::start("grpc-proxy", &["--endpoints", &server.url()]).await;
+    put(&mut server.kv().await, "a", vec![7; 1 << 20]).await.expect("put");
+    let get = RangeRequest { key: "a".into(), ..Default::default() };
+    let write = Request::RequestPut(PutRequest { key: "b".into(), ..Default::default() });
+    let success =
+        [write, Request::RequestRange(get.clone())].map(|request| RequestOp { request: Some(request) }).into();
+    let txn = TxnRequest { success, ..Default::default() };
+    for (port, method, request, series, calls_max) in [
+        (server.port, "Range", message(&get), "etcd_mvcc_range_total ", 48),
+        (server.port, "Txn", message(&txn), "etcd_mvcc_put_total ", 66),
+        (proxy.port, "Range", message(&get), "grpc_server_started_total{grpc_method=\"Range\"", 48),
+    ] {
+        let before = count(server.port, "/metrics", series);
+        let mut connection = patient(connect_with(port, &NO_WINDOW));
+        let head = head_of(&format!("/etcdserverpb.KV/{method}"), &[]);
+        let call =
+            |stream| [frame(HEADERS, END_HEADERS, stream, &head), frame(DATA, END_STREAM, stream, &request)].concat();
+        connection.write_all(&(1..2 * CALLS).step_by(2).flat_map(call).collect::<Vec<u8>>()).expect("sent");
+        let calls = settled(20, || count(server.port, "/metrics", series) - before).await;
+        assert!(calls <= calls_max, "{calls} of {series}");
+    }
     server.stop();
 }
 

@@ -29,6 +29,7 @@ pub struct Call {
     deadline: Option<tokio::time::Instant>,
     /// The connection no longer counts this call as a pending write, because it was answered or only reads.
     answered: bool,
+    logged: bool,
     ended: bool,
     traced: Option<Box<TracedCall>>,
 }
@@ -54,6 +55,7 @@ impl Call {
             began: Instant::now(),
             deadline,
             answered: method.is_read(),
+            logged: false,
             ended: false,
             traced: None,
         }
@@ -107,10 +109,10 @@ impl Call {
         }
     }
 
-    /// The response is ready. Logs a unary call if it was slow, or at level debug.
+    /// The response is ready, or the caller has given up. Logs a unary call if it was slow, or at level debug.
     pub fn log_unary(&mut self, details: Option<&Details>) {
         self.finish_write();
-        if self.method.flow() != Flow::Unary {
+        if self.method.flow() != Flow::Unary || std::mem::replace(&mut self.logged, true) {
             return;
         }
         let spent = self.began.elapsed();
@@ -122,7 +124,7 @@ impl Drop for Call {
     fn drop(&mut self) {
         let late = !self.ended && self.deadline.is_some_and(|deadline| tokio::time::Instant::now() >= deadline);
         self.end(if late { Code::DeadlineExceeded } else { Code::Cancelled } as i32);
-        self.finish_write();
+        self.log_unary(None);
         self.peer.end_call();
     }
 }

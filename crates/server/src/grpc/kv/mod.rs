@@ -1,6 +1,7 @@
 //! The KV service, except ranges (see `range` and `range_stream`).
 
 mod abandoned;
+mod budget;
 pub mod range;
 pub mod range_stream;
 
@@ -55,7 +56,7 @@ impl KvService {
         request: Box<TxnRequest>,
         peer: &ConnectionState,
     ) -> Result<Response<TxnResponse>, Failure> {
-        let _turn = if returns_ranges(&request) { Some(Box::pin(peer.backlog.acquire_proposal()).await) } else { None };
+        let _permit = budget::for_write(peer, budget::txn_bytes(&self.handle, &request)).await;
         let began = Instant::now();
         credentials.write_txn(&self.handle, &request).await?;
         match self.handle.propose_key_request(Op::Txn, credentials, |entry| entry.txn = Some(*request)).await? {
@@ -141,16 +142,6 @@ struct Steps {
     success_label: Option<bool>,
 }
 
-/// Reports whether the response to a write transaction may hold a range of keys.
-fn returns_ranges(request: &TxnRequest) -> bool {
-    request.success.iter().chain(&request.failure).any(|op| match &op.request {
-        Some(OpRequest::RequestRange(range)) => !range.range_end.is_empty() && !range.count_only,
-        Some(OpRequest::RequestDeleteRange(delete)) => !delete.range_end.is_empty() && delete.prev_kv,
-        Some(OpRequest::RequestTxn(inner)) => returns_ranges(inner),
-        _ => false,
-    })
-}
-
 fn is_small(request: &TxnRequest) -> bool {
     let single = |op: &RequestOp| matches!(&op.request, Some(OpRequest::RequestRange(r)) if r.range_end.is_empty());
     let ops = request.success.len() + request.failure.len() + request.compare.len();
@@ -164,6 +155,7 @@ impl KvService {
     pub fn put(
         self: Arc<Self>,
         request: Request<PutRequest>,
+        peer: Arc<ConnectionState>,
     ) -> impl Future<Output = Result<Response<PutResponse>, Status>> + Send + 'static {
         let began = Instant::now();
         let credentials = admit(&self.handle, &request);
@@ -172,6 +164,7 @@ impl KvService {
             let credentials = credentials?;
             self.handle.check_quota(quota::put_cost(&request)).await?;
             checks::put(&request).map_err(status)?;
+            let _permit = budget::for_write(&peer, budget::put_bytes(&self.handle, &request)).await;
             match self.handle.propose_key_request(Op::Put, &credentials, |entry| entry.put = Some(*request)).await? {
                 (ApplyResponse::Put(mut response), entry) => {
                     self.handle.fill_header_ids(&mut response.header);
@@ -190,8 +183,7 @@ impl KvService {
         let credentials = admit(&self.handle, &request)?;
         let request = request.into_inner();
         checks::delete_range(&request).map_err(status)?;
-        let returns_range = request.prev_kv && !request.range_end.is_empty();
-        let _turn = if returns_range { Some(peer.backlog.acquire_proposal().await) } else { None };
+        let _permit = budget::for_write(peer, budget::delete_bytes(&self.handle, &request)).await;
         let began = Instant::now();
         match self
             .handle

@@ -3,6 +3,7 @@
 //! index.
 
 use super::abandoned::RangeInProgress;
+use super::budget;
 use super::range_stream::RESPONSE_TAG;
 use crate::access::Credentials;
 use crate::grpc::call::admission::{admit_headers, admit_range};
@@ -22,6 +23,7 @@ use crate::telemetry::logging::lines::{self, SlowApply};
 use crate::telemetry::metrics::Op;
 use bytes::{Bytes, BytesMut};
 use http_body::{Body, Frame, SizeHint};
+use httpserver::{ConnectionState, LargeResponsePermit};
 use mvcc::{EncodedRange, View};
 use prost::Message;
 use prost::encoding::encode_varint;
@@ -77,7 +79,7 @@ fn respond(
     Box::pin(async move {
         let admitted = admit_range(&handle, request.serializable).and(admitted);
         let outcome = match admitted.and_then(|()| checks::range(&request).map_err(status)) {
-            Ok(()) => prepare(&handle, &credentials, &request, call.deadline()).await,
+            Ok(()) => prepare(&handle, &credentials, &request, &call).await,
             Err(refusal) => Err(refusal),
         };
         Ok(match outcome {
@@ -98,7 +100,7 @@ pub async fn as_one_part(
     request: &RangeRequest,
     call: Call,
 ) -> http::Response<ResponseBody> {
-    match range(&handle, credentials, request).await {
+    match range(&handle, credentials, request, call.peer()).await {
         Ok(ready) => {
             let ready = EncodedResponse { is_part: true, ..ready };
             framing::response(ResponseBody::Range(Box::new(ready.into_body(handle, call))))
@@ -115,6 +117,7 @@ struct EncodedResponse {
     head: RangeResponse,
     tail: RangeResponse,
     range: EncodedRange<View>,
+    permit: Option<LargeResponsePermit>,
     details: Option<Details>,
     /// When the read began, after the read index and the permission check.
     began: Instant,
@@ -124,11 +127,11 @@ async fn prepare(
     handle: &MemberHandle,
     credentials: &Credentials,
     request: &RangeRequest,
-    deadline: Option<tokio::time::Instant>,
+    call: &Call,
 ) -> Result<EncodedResponse, Status> {
     let began = Instant::now();
-    let in_progress = RangeInProgress { handle, request, began, deadline };
-    let outcome = range(handle, credentials, request).await;
+    let in_progress = RangeInProgress { handle, request, began, deadline: call.deadline() };
+    let outcome = range(handle, credentials, request, call.peer()).await;
     let took = in_progress.finish();
     handle.shared.metrics.requests.observe(Op::Range, outcome.is_ok(), took);
     if took > handle.shared.limits.slow_apply {
@@ -145,25 +148,39 @@ async fn range(
     handle: &MemberHandle,
     credentials: &Credentials,
     request: &RangeRequest,
+    peer: &Arc<ConnectionState>,
 ) -> Result<EncodedResponse, Failure> {
     if !request.serializable {
         handle.read_index().await?;
     }
-    let view = handle.view();
-    credentials.range(handle, &view, &request.key, &request.range_end).await?;
-    let began = Instant::now();
-    let inline = is_small(&view, request);
-    let query = kv::query(request, handle.shared.version);
-    let keys = view.kv().clone();
-    let encode = move || keys.range(&query).and_then(|range| range.encode());
-    let encoded = if inline { encode() } else { on_reader_thread(encode).await? };
+    if peer.backlog.is_full() {
+        Box::pin(peer.backlog.wait_for_space()).await;
+    }
+    let mut permit = None;
+    let (view, began, encoded) = loop {
+        let view = handle.view();
+        credentials.range(handle, &view, &request.key, &request.range_end).await?;
+        let (began, inline) = (Instant::now(), is_small(&view, request));
+        let (keys, query, owner) = (view.kv().clone(), kv::query(request, handle.shared.version), peer.clone());
+        // A single piece from this thread is sent, or counts as unread, before the next call runs.
+        let unreserved_max = if inline { INLINE_BYTES_MAX } else { budget::SMALL_RESPONSE_BYTES };
+        let read = move || budget::read(&keys, &query, &owner, unreserved_max, permit);
+        match if inline { read() } else { on_reader_thread(read).await? } {
+            Ok(encoded) => break (view, began, encoded),
+            Err(budget::Exhausted { bytes }) => {
+                // A view must not wait for a client: it keeps pages of the file in use.
+                drop(view);
+                permit = Some(Box::pin(peer.backlog.acquire_buffer(bytes)).await);
+            }
+        }
+    };
     handle.shared.metrics.ranges_run.inc();
     handle.shared.metrics.ranges.observe(Op::Range, encoded.is_ok(), began.elapsed());
-    let range = encoded?;
+    let (range, permit) = encoded?;
     let found = range.range();
     let head = RangeResponse { header: Some(handle.header(&view, found.revision())), ..Default::default() };
     let tail = RangeResponse { more: found.more(), count: found.count(), ..Default::default() };
-    let ready = EncodedResponse { is_part: false, head, tail, range, details: None, began };
+    let ready = EncodedResponse { is_part: false, head, tail, range, permit, details: None, began };
     check_length(ready.message_len())?;
     Ok(ready)
 }
@@ -247,7 +264,7 @@ impl EncodedResponse {
         if !is_single_piece && budget.is_none() {
             self.range.use_small_batches();
         }
-        let rest = Remainder { range: self.range, tail, _budget: budget };
+        let rest = Remainder { range: self.range, tail, _budget: budget, _permit: self.permit };
         let stage = if is_single_piece { Stage::SinglePiece(first, rest) } else { Stage::First(first.freeze(), rest) };
         RangeBody { stage, call, handle, len: len as u64 }
     }
@@ -257,7 +274,9 @@ impl EncodedResponse {
 struct Remainder {
     range: EncodedRange<View>,
     tail: Bytes,
+    /// Shares of the budgets of the member and of the connection.
     _budget: Option<ReservedBytes>,
+    _permit: Option<LargeResponsePermit>,
 }
 
 impl Remainder {

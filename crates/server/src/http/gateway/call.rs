@@ -31,7 +31,8 @@ impl Call {
         let mut requests = self.requests(services, source);
         let request = requests.only().await?;
         // The whole response is held in memory before any of it is sent.
-        let _turn = if self.method.rpc == RANGE { Some(self.peer.backlog.acquire_proposal().await) } else { None };
+        let _turn =
+            if self.method.rpc == RANGE { Some(self.peer.backlog.acquire_proposal(usize::MAX).await) } else { None };
         let response = async move {
             let mut responses = self.begin(services, Body::from(request)).await;
             responses.only_json().await

@@ -152,6 +152,7 @@ async fn a_member_without_a_quorum_refuses_requests_and_stops() {
             && ["context deadline exceeded", "context canceled"].iter().any(|cause| line.contains(cause))
     };
     until("the log of the read", async || cluster.log(rest).lines().any(is_logged).then_some(())).await;
+    cluster.server(rest).writes("request stats").await;
     // The client library requires a leader for these streams.
     let requests =
         tokio_stream::StreamExt::chain(tokio_stream::iter([LeaseKeepAliveRequest { id: 7 }]), tokio_stream::pending());
