@@ -116,14 +116,6 @@ impl<'a> KeyHistory<'a> {
         }
     }
 
-    /// Like [`KeyHistory::owned`], but may leave out all changes except the one that a read at `at` sees.
-    pub fn owned_at(self, at: i64) -> OwnedHistory {
-        match (self, self.change_at(at)) {
-            (KeyHistory::Packed(_), Some(change)) => OwnedHistory::new(self.key(), change),
-            _ => self.owned(),
-        }
-    }
-
     pub fn key(self) -> &'a [u8] {
         match self {
             KeyHistory::Packed(bytes) => {

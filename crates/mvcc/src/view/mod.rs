@@ -7,6 +7,7 @@ mod image;
 mod kv_fields;
 mod query;
 mod range;
+mod selected;
 mod sort;
 
 use std::borrow::Borrow;

@@ -11,16 +11,14 @@ use proto::mvccpb::KeyValue;
 
 use crate::backend::Bucket;
 use crate::error::{Error, Result};
-use crate::index::{Direction, KeyHistory, KeyMeta, KeyRange, OwnedHistory};
+use crate::index::{Direction, KeyMeta, KeyRange};
 use crate::record::{self, FieldLengths};
 use crate::revision::Revision;
 use crate::view::image::Image;
 use crate::view::kv_fields::field_len;
 use crate::view::query::{Filter, KeysOnly, RangeQuery, SortOrder, SortTarget};
+use crate::view::selected::SelectedKeys;
 use crate::view::sort;
-
-/// Index entries copied at a time.
-const SLICE: usize = 64;
 
 /// The keys selected by a range, read one by one. `I` is `&Image` or [`crate::View`]. Holds no values; a sorted range
 /// holds the index entry of each key up to the limit.
@@ -36,17 +34,13 @@ pub struct Range<I: Borrow<Image>> {
     yielded: usize,
     /// Total length of all keys as fields of the response.
     encoded_len: usize,
-    order: Order,
+    /// `None` if `slice` holds all keys.
+    walk: Option<KeyWalk>,
     /// Copied index entries; those from `position` on are not yielded yet.
-    slice: Vec<(OwnedHistory, KeyMeta)>,
+    slice: SelectedKeys,
     position: usize,
     /// Where the last record was found. Keys that were written together are close to each other in the file.
     pub(super) lookup: bolt::SequentialLookup,
-}
-
-enum Order {
-    ByKey(KeyWalk),
-    Sorted(Vec<OwnedHistory>),
 }
 
 /// The position of a walk by key.
@@ -68,8 +62,8 @@ pub(super) struct FoundKey {
 }
 
 impl FoundKey {
-    fn new(keys_only: KeysOnly, entry: KeyHistory<'_>, meta: &KeyMeta) -> FoundKey {
-        FoundKey { revision: meta.revision, record_len: keys_only.record_len(entry, meta) }
+    fn new(keys_only: KeysOnly, key: &[u8], meta: &KeyMeta) -> FoundKey {
+        FoundKey { revision: meta.revision, record_len: keys_only.record_len(key, meta) }
     }
 }
 
@@ -103,8 +97,8 @@ impl<I: Borrow<Image>> Range<I> {
             len: 0,
             yielded: 0,
             encoded_len: 0,
-            order: Order::Sorted(Vec::new()),
-            slice: Vec::new(),
+            walk: None,
+            slice: SelectedKeys::default(),
             position: 0,
             lookup: bolt::SequentialLookup::default(),
         };
@@ -133,9 +127,9 @@ impl<I: Borrow<Image>> Range<I> {
             if matched > limit {
                 break;
             }
-            self.encoded_len += field_len(self.keys_only.record_len(entry, &meta));
-            if self.slice.len() < SLICE {
-                self.slice.push((entry.owned(), meta));
+            self.encoded_len += field_len(self.keys_only.record_len(entry.key(), &meta));
+            if !self.slice.is_full_slice() {
+                self.slice.push(entry.key(), meta);
             }
         }
         if matched > limit && !query.uncounted {
@@ -143,7 +137,7 @@ impl<I: Borrow<Image>> Range<I> {
         }
         self.cut(matched, limit);
         let (key, range_end) = (query.key.clone(), query.range_end.clone());
-        self.order = Order::ByKey(KeyWalk { key, range_end, filter, direction, at_first: true });
+        self.walk = Some(KeyWalk { key, range_end, filter, direction, at_first: true });
     }
 
     /// In another order than by key: keeps the sorted entries, up to the limit.
@@ -164,12 +158,12 @@ impl<I: Borrow<Image>> Range<I> {
                 }
             }
         }
-        let sorted = sorter.finish(self.at)?;
+        for entry in sorter.finish()? {
+            let meta = entry.meta_at(self.at).expect("a range selects only keys that exist at its revision");
+            self.encoded_len += field_len(self.keys_only.record_len(entry.key(), &meta));
+            self.slice.push(entry.key(), meta);
+        }
         self.cut(matched, limit(query));
-        let metas =
-            sorted.iter().map(OwnedHistory::borrowed).filter_map(|entry| Some((entry, entry.meta_at(self.at)?)));
-        self.encoded_len = metas.map(|(entry, meta)| field_len(self.keys_only.record_len(entry, &meta))).sum();
-        self.order = Order::Sorted(sorted);
         Ok(())
     }
 
@@ -227,38 +221,32 @@ impl<I: Borrow<Image>> Range<I> {
     /// The next key; `None` at the end.
     pub fn next_item(&mut self) -> Result<Option<RangeItem>> {
         let keys_only = self.keys_only;
-        let Some((entry, meta)) = self.next_entry() else { return Ok(None) };
+        let Some((key, meta)) = self.next_entry() else { return Ok(None) };
         if keys_only == KeysOnly::FromIndex {
             let KeyMeta { create_revision, version, .. } = meta;
-            let (record, _) = record::encode(entry.key(), b"", 0, create_revision, meta.mod_revision(), version);
+            let (record, _) = record::encode(key, b"", 0, create_revision, meta.mod_revision(), version);
             return Ok(Some(RangeItem { record }));
         }
-        let found = FoundKey::new(keys_only, entry, &meta);
+        let found = FoundKey::new(keys_only, key, &meta);
         Ok(Some(RangeItem { record: self.read_found(&found)? }))
     }
 
     /// The next key for [`Range::read_found`], as the index describes it.
     pub(super) fn next_found(&mut self) -> Option<FoundKey> {
         let keys_only = self.keys_only;
-        self.next_entry().map(|(entry, meta)| FoundKey::new(keys_only, entry, &meta))
+        self.next_entry().map(|(key, meta)| FoundKey::new(keys_only, key, &meta))
     }
 
-    fn next_entry(&mut self) -> Option<(KeyHistory<'_>, KeyMeta)> {
+    fn next_entry(&mut self) -> Option<(&[u8], KeyMeta)> {
         if self.is_exhausted() {
             return None;
         }
-        if let Order::ByKey(_) = self.order
-            && self.position == self.slice.len()
-        {
+        if self.position == self.slice.len() {
             self.next_slice();
         }
-        let (entry, meta) = match &self.order {
-            Order::Sorted(sorted) => (&sorted[self.yielded], sorted[self.yielded].borrowed().meta_at(self.at)),
-            Order::ByKey(_) => (&self.slice[self.position].0, Some(self.slice[self.position].1)),
-        };
         self.position += 1;
         self.yielded += 1;
-        Some((entry.borrowed(), meta.expect("a range selects only keys that exist at its revision")))
+        Some(self.slice.get(self.position - 1))
     }
 
     /// The record of a selected key, exactly as long as the index says.
@@ -296,7 +284,7 @@ impl<I: Borrow<Image>> Range<I> {
     pub fn rewind(&mut self) {
         self.yielded = 0;
         self.position = 0;
-        if let Order::ByKey(span) = &self.order
+        if let Some(span) = &self.walk
             && !span.at_first
         {
             self.slice.clear();
@@ -306,32 +294,36 @@ impl<I: Borrow<Image>> Range<I> {
 
     /// Copies the entries after the current slice; the first ones if it is empty.
     fn next_slice(&mut self) {
-        let Order::ByKey(span) = &mut self.order else { return };
-        let last = self.slice.pop();
+        let Some(span) = &mut self.walk else { return };
+        let last = self.slice.len().checked_sub(1).map(|last| self.slice.get(last).0.to_vec());
         self.slice.clear();
         self.position = 0;
         span.at_first = last.is_none();
         let mut bounds = KeyRange::new(&span.key, &span.range_end).bounds();
-        if let Some((last, _)) = &last {
+        if let Some(last) = &last {
             let from = if span.direction == Direction::Forward { &mut bounds.0 } else { &mut bounds.1 };
-            *from = Bound::Excluded(last.borrowed().key());
+            *from = Bound::Excluded(last);
         }
-        let selected = self.image.borrow().index.within(bounds, span.direction).filter_map(|entry| {
-            entry.meta_at(self.at).filter(|meta| span.filter.passes(meta)).map(|meta| (entry.owned(), meta))
-        });
-        self.slice.extend(selected.take(SLICE));
+        for entry in self.image.borrow().index.within(bounds, span.direction) {
+            if let Some(meta) = entry.meta_at(self.at).filter(|meta| span.filter.passes(meta)) {
+                self.slice.push(entry.key(), meta);
+            }
+            if self.slice.is_full_slice() {
+                break;
+            }
+        }
     }
 }
 
 impl KeysOnly {
     /// Length of a key's record as a range returns it.
-    fn record_len(self, entry: KeyHistory<'_>, meta: &KeyMeta) -> usize {
+    fn record_len(self, key: &[u8], meta: &KeyMeta) -> usize {
         let lengths = match self {
             KeysOnly::No => meta.lengths,
             KeysOnly::FromRecords => meta.lengths.without_value(),
             KeysOnly::FromIndex => FieldLengths::default(),
         };
-        record::encoded_len(entry.key().len(), lengths, meta.create_revision, meta.mod_revision(), meta.version)
+        record::encoded_len(key.len(), lengths, meta.create_revision, meta.mod_revision(), meta.version)
     }
 }
 

@@ -6,7 +6,7 @@
 use std::cmp::Ordering;
 
 use crate::error::Result;
-use crate::index::{KeyHistory, KeyMeta, OwnedHistory};
+use crate::index::{KeyHistory, KeyMeta};
 use crate::record;
 use crate::revision::Revision;
 use crate::view::image::Image;
@@ -72,9 +72,9 @@ impl<'a> Sorter<'a> {
         Ok(())
     }
 
-    pub fn finish(mut self, at: i64) -> Result<Vec<OwnedHistory>> {
+    pub fn finish(mut self) -> Result<Vec<KeyHistory<'a>>> {
         self.cut()?;
-        Ok(self.candidates.into_iter().map(|candidate| candidate.entry.owned_at(at)).collect())
+        Ok(self.candidates.into_iter().map(|candidate| candidate.entry).collect())
     }
 
     /// Sorts the candidates and truncates them to the limit. Later keys stay after equal ones, because the sort is
