@@ -51,12 +51,8 @@ fn a_range_is_encoded_alike_whatever_its_size() {
             assert!(all == whole[..all.len()] && all == *fields.bytes() && fields.is_empty(), "{keys} fields");
             assert!(all.len() > bytes_max || all == whole);
         }
-        let ways = [(10_000, false), (300_000, true), (300_000, false), (usize::MAX, true)];
-        for (step, use_small_batches) in ways.into_iter().take(if is_large { 1 } else { 4 }) {
+        for step in [10_000, 300_000, usize::MAX].into_iter().take(if is_large { 1 } else { 3 }) {
             let mut encoded = view.range(&query).unwrap().encode().unwrap();
-            if use_small_batches {
-                encoded.use_small_batches();
-            }
             assert_eq!(encoded.len(), whole.len());
             let (mut all, mut more) = (Vec::new(), true);
             while more {
@@ -64,7 +60,7 @@ fn a_range_is_encoded_alike_whatever_its_size() {
                 more = encoded.fill(&mut part, step).unwrap();
                 all.extend_from_slice(&part);
             }
-            assert!(all == whole, "{keys} records in steps of {step}, thin: {use_small_batches}");
+            assert!(all == whole, "{keys} records in steps of {step}");
         }
     }
 }
@@ -102,8 +98,7 @@ fn odd_records_are_as_long_as_announced(keys: i64) {
     tx.commit().unwrap();
     drop(db);
     let store = Store::open(disk, Path::new("/db"), Options::default()).unwrap();
-    let forms = [KeysOnly::No, KeysOnly::FromRecords, KeysOnly::FromIndex];
-    for (keys_only, use_small_batches) in forms.into_iter().flat_map(|form| [(form, false), (form, true)]) {
+    for keys_only in [KeysOnly::No, KeysOnly::FromRecords, KeysOnly::FromIndex] {
         let query = RangeQuery {
             key: b"k".as_slice().into(),
             range_end: b"l".as_slice().into(),
@@ -111,9 +106,6 @@ fn odd_records_are_as_long_as_announced(keys: i64) {
             ..Default::default()
         };
         let mut encoded = store.image().range(&query).unwrap().encode().unwrap();
-        if use_small_batches {
-            encoded.use_small_batches();
-        }
         let mut bytes = BytesMut::new();
         assert!(!encoded.fill(&mut bytes, usize::MAX).unwrap());
         assert_eq!(bytes.len(), encoded.len());

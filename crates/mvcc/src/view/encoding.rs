@@ -15,15 +15,12 @@ const SMALL_RANGE_KEYS_MAX: usize = 512;
 const SMALL_RANGE_BYTES_MAX: usize = 256 << 10;
 /// Bytes after which a batch ends.
 const BATCH_BYTES: usize = 16 << 20;
-/// The same after [`EncodedRange::use_small_batches`].
-const SMALL_BATCH_BYTES: usize = 256 << 10;
 
 /// Yields the field `kvs` (field 2) of a `RangeResponse`, exactly `len()` bytes in total.
 pub struct EncodedRange<I: Borrow<Image>> {
     /// Continues with the first key after the batch.
     range: Range<I>,
     batch: Batch,
-    batch_bytes: usize,
 }
 
 /// Data read but not returned yet.
@@ -38,19 +35,19 @@ impl<I: Borrow<Image>> Range<I> {
     /// Reads the first batch immediately if it is probably the only one.
     pub fn encode(mut self) -> Result<EncodedRange<I>> {
         self.rewind();
-        let (len, batch_bytes) = (self.encoded_len(), BATCH_BYTES);
+        let len = self.encoded_len();
         let batch = if self.len() <= SMALL_RANGE_KEYS_MAX && len <= SMALL_RANGE_BYTES_MAX {
             let mut kept = Vec::with_capacity(self.len());
             while let Some(item) = self.next_item()? {
                 kept.push(item.record);
             }
             Batch::Records(kept.into_iter())
-        } else if len <= batch_bytes {
-            Batch::Encoded(self.next_fields(batch_bytes)?.bytes().clone())
+        } else if len <= BATCH_BYTES {
+            Batch::Encoded(self.next_fields(BATCH_BYTES)?.bytes().clone())
         } else {
             Batch::Encoded(Bytes::new())
         };
-        Ok(EncodedRange { range: self, batch, batch_bytes })
+        Ok(EncodedRange { range: self, batch })
     }
 }
 
@@ -70,23 +67,6 @@ impl<I: Borrow<Image>> EncodedRange<I> {
         &self.range
     }
 
-    /// Memory that the range holds while it is being sent, in bytes.
-    pub fn buffered_bytes(&self) -> usize {
-        self.len().min(BATCH_BYTES)
-    }
-
-    /// Whether [`EncodedRange::fill`] can return this many bytes, or all that are left, without reading the file.
-    pub fn has_buffered(&self, bytes: usize) -> bool {
-        self.range.is_exhausted() || matches!(&self.batch, Batch::Encoded(fields) if fields.len() >= bytes)
-    }
-
-    /// Switches to small batches, to hold less memory. Must be called before any bytes were returned.
-    pub fn use_small_batches(&mut self) {
-        self.range.rewind();
-        self.batch = Batch::Encoded(Bytes::new());
-        self.batch_bytes = SMALL_BATCH_BYTES;
-    }
-
     /// Appends to `out` until it holds at least `bytes_min` bytes. Returns false at the end.
     pub fn fill(&mut self, out: &mut BytesMut, bytes_min: usize) -> Result<bool> {
         while let Some(missing) = bytes_min.checked_sub(out.len()).filter(|missing| *missing > 0) {
@@ -95,7 +75,7 @@ impl<I: Borrow<Image>> EncodedRange<I> {
             }
             // frees the old batch before the next one is read
             self.batch = Batch::Encoded(Bytes::new());
-            let fields = self.range.next_fields(self.batch_bytes)?;
+            let fields = self.range.next_fields(BATCH_BYTES)?;
             if fields.is_empty() {
                 return Ok(false);
             }

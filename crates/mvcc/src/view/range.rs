@@ -209,7 +209,7 @@ impl<I: Borrow<Image>> Range<I> {
     }
 
     /// Whether all keys were yielded.
-    pub(super) fn is_exhausted(&self) -> bool {
+    fn is_exhausted(&self) -> bool {
         self.yielded == self.len
     }
 
