@@ -2,7 +2,7 @@
 
 import { Code, explain, hasCode, logOut, session, start } from "./lib/api.js";
 import { clock, plural } from "./lib/format.js";
-import { cluster, startMonitor } from "./lib/monitor.js";
+import { cluster, readEarly, startMonitor } from "./lib/monitor.js";
 import { findProblems } from "./lib/problems.js";
 import { currentRoute } from "./lib/route.js";
 import { find, h, replace, update } from "./ui/dom.js";
@@ -106,21 +106,27 @@ find("#skip").onclick = () => find("h1").focus();
 find("#menu").onclick = () => (find("#menu").ariaExpanded = String(find("#menu").ariaExpanded !== "true"));
 find("#pages").onclick = () => (find("#menu").ariaExpanded = "false");
 
-try {
-  await start(async () => (await import("./ui/login.js")).askForLogin());
-  // Loaded now, because the member may be busy or restarting when the token ends.
-  if (session.auth_enabled) void import("./ui/login.js");
-  startMonitor(showFrame);
-  addEventListener("hashchange", navigate);
-  await navigate();
-} catch (error) {
-  replace(
-    find("#page"),
-    heading(
-      "The console could not start",
-      explain(error),
-      button("Try again", () => location.reload()),
-    ),
-  );
-  find("main").ariaBusy = "false";
+async function main() {
+  readEarly();
+  try {
+    await start(async () => (await import("./ui/login.js")).askForLogin());
+    // Loaded now, because the member may be busy or restarting when the token ends.
+    if (session.auth_enabled) void import("./ui/login.js");
+    startMonitor(showFrame);
+    addEventListener("hashchange", navigate);
+    await navigate();
+  } catch (error) {
+    replace(
+      find("#page"),
+      heading(
+        "The console could not start",
+        explain(error),
+        button("Try again", () => location.reload()),
+      ),
+    );
+    find("main").ariaBusy = "false";
+  }
 }
+
+// Not awaited: the pages import this module once it is joined with the others of the first view (../build/join.rs).
+void main();

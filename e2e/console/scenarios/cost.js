@@ -9,7 +9,10 @@ import { options } from "../support/options.js";
 
 const BATCH = 10_000;
 const FIRST_VIEW_BYTES_MAX = 300_000;
+/** The page, its icon, style and script, the session and the overview. */
+const FIRST_VIEW_RESPONSES_MAX = 6;
 const CALLS_PER_SECOND_MAX = 2;
+const SETTLE_MS = 1000;
 const POLL_MS = 2000;
 const HEAP_GROWTH_BYTES_MAX = 500_000;
 
@@ -83,22 +86,26 @@ export default function () {
 
   test(`the first view of ${options.keys} keys is small`, async (t) => {
     const times = [];
-    for (let round = 0; round < 3; round++) {
+    for (let round = 0; round < (options.long ? 9 : 3); round++) {
       const tab = await Tab.open(t, member);
       await tab.page.addInitScript(() => {
         const note = () => document.querySelector("main[aria-busy=false]") && requestAnimationFrame(() => (window.shownAt ??= performance.now()));
         new MutationObserver(note).observe(document, { subtree: true, attributeFilter: ["aria-busy"] });
       });
-      await tab.page.goto(member.console);
+      // The processes of a new profile are still starting, and nothing tells when they are done. Asking the page takes time too.
+      await sleep(SETTLE_MS);
+      await tab.page.goto(member.console, { waitUntil: "commit" });
+      await sleep(SETTLE_MS);
       times.push(Math.round(await (await tab.page.waitForFunction(() => window.shownAt, null, { polling: 500 })).jsonValue()));
       await tab.sees(options.keys.toLocaleString("en"));
-      const sizes = await tab.page.evaluate(() => performance.getEntries().flatMap((entry) => entry.transferSize ?? []));
+      const sizes = await tab.page.evaluate(() => performance.getEntries().flatMap((entry) => (entry.startTime < window.shownAt && entry.transferSize) || []));
       const bytes = sizes.reduce((sum, size) => sum + size);
       if (round === 0) t.diagnostic(`${bytes} bytes in ${sizes.length} responses`);
       assert(bytes > 10_000 && bytes < FIRST_VIEW_BYTES_MAX, `${bytes} bytes`);
+      assert(sizes.length <= FIRST_VIEW_RESPONSES_MAX, `${sizes.length} responses`);
       await tab.page.close();
     }
-    t.diagnostic(`with an empty cache, shown after ${times.join(", ")} ms`);
+    t.diagnostic(`with an empty cache, shown after ${times.sort((a, b) => a - b).join(", ")} ms`);
   });
 
   test("the tree pages through them", async (t) => {

@@ -149,6 +149,18 @@ export function call(path, body = {}, signal, timeoutMs) {
 }
 
 /**
+ * Like `call`, but gives `null` for any failure, and never asks for a login.
+ * @template {keyof Responses} Path
+ * @param {Path} path
+ * @param {number} timeoutMs
+ * @returns {Promise<Responses[Path] | null>}
+ */
+export const tryCall = (path, timeoutMs) =>
+  post(path, {}, AbortSignal.timeout(timeoutMs))
+    .then((response) => response.json())
+    .catch(() => null);
+
+/**
  * Passes each message of a stream to `receive`, until the stream ends or `receive` throws.
  * @template Message
  * @param {string} path

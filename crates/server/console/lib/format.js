@@ -2,17 +2,15 @@
 
 /** @typedef {string | number | bigint | undefined} Integer */
 
-const grouped = new Intl.NumberFormat("en-US");
-const threeDigits = new Intl.NumberFormat("en-US", { maximumSignificantDigits: 3 });
-
-/** @param {Integer} value */
-export const count = (value) => grouped.format(BigInt(value ?? 0));
+/** `Intl` would delay the first view while it loads its tables. @param {Integer} value */
+export const count = (value) => String(BigInt(value ?? 0)).replace(/\B(?=(\d{3})+$)/g, ",");
 
 /** @param {Integer} value @param {string} noun */
 export const plural = (value, noun) => `${count(value)} ${noun}${Number(value) === 1 ? "" : "s"}`;
 
 /** A measured figure, with three digits. @param {number} value */
-export const figure = (value) => (value >= 1000 ? grouped.format(Math.round(value)) : threeDigits.format(value));
+export const figure = (value) =>
+  value >= 999.5 && Number.isFinite(value) ? count(Math.round(value)) : String(Number(value.toPrecision(3)));
 
 /** @param {Integer} bytes */
 export function size(bytes) {

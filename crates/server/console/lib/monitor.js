@@ -1,6 +1,7 @@
 // Reads the state of the cluster for all pages, and keeps the last two minutes for the plots.
 
-import { call } from "./api.js";
+import { call, tryCall } from "./api.js";
+import { ascending } from "./format.js";
 import { repeat } from "./poll.js";
 import { sampleBetween } from "./samples.js";
 
@@ -17,16 +18,28 @@ const TIMEOUT_MS = 8000;
  */
 export const cluster = { overview: null, samples: [], failure: null };
 
-const byName = new Intl.Collator("en", { numeric: true }).compare;
+/** Puts etcd-2 before etcd-10. @param {string} name */
+const sortable = (name) => name.toLowerCase().replace(/\d+/g, (digits) => digits.padStart(20, "0"));
 const changes = new EventTarget();
 
+/** @type {Promise<Overview | null> | undefined} */
+let early;
+
+/** Asks for the first reading while the session is still unknown, which saves a round trip. */
+export function readEarly() {
+  early = tryCall("api/overview", TIMEOUT_MS);
+}
+
 export async function refresh() {
+  const asked = early;
+  early = undefined;
   try {
-    const [now, before] = [await call("api/overview", {}, undefined, TIMEOUT_MS), cluster.overview];
+    const now = (await asked) ?? (await call("api/overview", {}, undefined, TIMEOUT_MS));
+    const before = cluster.overview;
     // After a long pause, an average would be drawn as if it had been measured throughout.
     const sample = before && now.time_ms - before.time_ms < 5 * INTERVAL_MS ? sampleBetween(before, now) : null;
     cluster.samples = cluster.samples.concat(sample ?? []).filter(({ time }) => time > now.time_ms - WINDOW_MS);
-    now.members.sort((a, b) => Number(!a.name) - Number(!b.name) || byName(a.name, b.name));
+    now.members.sort((a, b) => Number(!a.name) - Number(!b.name) || ascending(sortable(a.name), sortable(b.name)));
     cluster.overview = now;
     cluster.failure = null;
   } catch (error) {

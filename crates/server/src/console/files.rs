@@ -1,4 +1,4 @@
-//! Serves the files of `crates/server/console`, which `build.rs` embeds.
+//! Serves the files of `crates/server/console`, as the build script has prepared them.
 
 use crate::http::{gzip, method_not_allowed_but, plain_text, with_type};
 use axum::body::{Body, Bytes};
