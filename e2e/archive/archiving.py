@@ -6,7 +6,6 @@ import random
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import NamedTuple
 
 import stores
 from cluster import Cluster
@@ -19,13 +18,6 @@ LAG_SECS_MAX = 10
 FAULT_SHARE = 0.15
 
 StartStore = Callable[[Sandbox, Path, int], stores.Store]
-
-
-class Restart(NamedTuple):
-    """The log has no times. A member that restarts gives its start time to the writes that the archive does not have yet."""
-
-    time: float
-    archived_revision: int
 
 
 class Archive:
@@ -54,19 +46,15 @@ class Archive:
         return old_revision
 
 
-def change_leader(cluster: Cluster, times: int, choose: random.Random, archived: Callable[[], int]) -> list[Restart]:
-    restarts = []
+def change_leader(cluster: Cluster, times: int, choose: random.Random) -> None:
     for turn in range(times):
         if turn % 2:
             leader = cluster.leader()
             cluster.move_leader(choose.choice([member for member in cluster.members if member is not leader]))
         else:
-            revision = archived()
             cluster.kill_leader()
-            restarts.append(Restart(time.time(), revision))
         # Some leaders get the time to write, others are replaced while they take over.
         time.sleep(choose.choice([0, 0.5, 2]))
-    return restarts
 
 
 def disaster(context: Context, start_store: StartStore, changes: int, outage_secs: int, moments: int) -> str:
@@ -80,12 +68,16 @@ def disaster(context: Context, start_store: StartStore, changes: int, outage_sec
     archive.wait_for(2)
     begin, store.proxy.fault_share = time.time(), FAULT_SHARE
 
-    restarts = change_leader(cluster, changes - changes // 3, choose, lambda: archive.revisions()[1])
+    change_leader(cluster, changes - changes // 3, choose)
     cluster.leader().call("kv/compaction", {"revision": history.settle()})
-    before_outage = archive.revisions()[1]
     outage_end, store.proxy.is_away = time.time() + outage_secs, True
-    restarts += change_leader(cluster, changes // 3, choose, lambda: before_outage)
+    change_leader(cluster, changes // 3, choose)
     time.sleep(max(0, outage_end - time.time()))
+    # Whichever member archives the changes of the outage has been killed since it applied them.
+    for member in cluster.members:
+        member.kill()
+        member.start()
+        cluster.wait()
     store.proxy.is_away = False
     archive.wait_for(history.settle())
 
@@ -101,7 +93,7 @@ def disaster(context: Context, start_store: StartStore, changes: int, outage_sec
     newest = archive.restore(history)
     check(newest >= history.acknowledged_before(end - LAG_SECS_MAX), f"the archive ends at {newest} of {last} revisions")
     for _ in range(moments):
-        restore_moment(archive, history, choose.uniform(begin, end), restarts)
+        restore_moment(archive, history, choose.uniform(begin, end))
         if choose.random() < 0.25:
             revision = choose.randint(history.acknowledged_before(begin), newest)
             check(archive.restore(history, "--to-revision", revision) == revision, f"another revision than {revision} was restored")
@@ -111,11 +103,10 @@ def disaster(context: Context, start_store: StartStore, changes: int, outage_sec
     return f"{last} revisions, {newest} archived, {changes} changes of the leader, {moments} moments; {dict(store.proxy.seen)}"
 
 
-def restore_moment(archive: Archive, history: History, moment: float, restarts: list[Restart]) -> None:
+def restore_moment(archive: Archive, history: History, moment: float) -> None:
     text = datetime.datetime.fromtimestamp(moment, datetime.UTC).isoformat()
     revision = archive.restore(history, "--to-time", text)
-    with_true_times = [restart.archived_revision for restart in restarts if restart.time > moment]
-    expected = min([history.acknowledged_before(moment - LAG_SECS_MAX), *with_true_times])
+    expected = history.acknowledged_before(moment - LAG_SECS_MAX)
     check(revision >= expected, f"{text} gives revision {revision}, but {expected} was acknowledged {LAG_SECS_MAX} s before")
     later = [step for step in range(2, revision + 1) if history.by_revision[step].sent > moment]
     check(not later, f"{text} gives revisions that were written later: {later[:5]}")

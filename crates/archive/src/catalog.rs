@@ -79,6 +79,13 @@ impl Archive {
         Ok(last.map_or(newest.position.revision, |piece| piece.end.revision))
     }
 
+    /// Ignores the pieces after the newest state that can be restored. Returns whether there were any.
+    pub fn end_at_gap(&mut self) -> Result<bool> {
+        let span = self.span(self.snapshots.len() - 1)?;
+        self.pieces.retain(|(number, _)| *number <= span.snapshot.number + span.pieces);
+        Ok(span.ends_in_gap)
+    }
+
     pub(crate) fn last_number(&self) -> u64 {
         self.pieces.last().map_or(0, |(number, _)| *number).max(self.snapshots[self.snapshots.len() - 1].number)
     }

@@ -4,6 +4,10 @@ use bytes::Bytes;
 
 use crate::time::Time;
 
+/// The revision that a piece names may be lower than its actual one, though not by this much. A restore raises it by
+/// more.
+pub const REVISION_LAG_MAX: i64 = 100_000_000;
+
 pub(crate) const DESCRIPTOR: &str = "descriptor";
 pub(crate) const PIECES: &str = "log";
 pub(crate) const MANIFESTS: &str = "snapshots";

@@ -39,13 +39,13 @@ impl Marks {
         }
     }
 
-    fn push(&self, mark: Mark) {
+    pub(crate) fn push(&self, mark: Mark) {
         let mut marks = self.lock();
         if marks.back().is_some_and(|last| last.index >= mark.index) {
             return;
         }
         if marks.len() >= MARKS_MAX {
-            thin_out(&mut marks);
+            thin_out(&mut marks, MARKS_MAX / 2, |mark| mark.at.monotonic);
         }
         marks.push_back(mark);
     }
@@ -73,20 +73,20 @@ impl Marks {
     }
 }
 
-/// Keeps at most half of the marks, evenly spaced in time: the last one of each interval, and the very first, whose age
-/// is the archive's lag.
-fn thin_out(marks: &mut VecDeque<Mark>) {
-    let (first, last) = (marks[0].at.monotonic, marks[marks.len() - 1].at.monotonic);
-    let interval = (last - first).as_nanos() / (MARKS_MAX as u128 / 2) + 1;
-    let slot = |mark: &Mark| (mark.at.monotonic - first).as_nanos() / interval;
+/// Keeps about `count` items, evenly spaced in time: the last one of each interval, and the very first, whose age is
+/// the archive's lag. Their times must be in order.
+pub(crate) fn thin_out<T: Copy>(items: &mut VecDeque<T>, count: usize, time: impl Fn(&T) -> Duration) {
+    let (first, last) = (time(&items[0]), time(&items[items.len() - 1]));
+    let interval = (last - first).as_nanos() / count as u128 + 1;
+    let slot = |item: &T| (time(item) - first).as_nanos() / interval;
     let mut kept = 1;
-    for at in 1..marks.len() {
-        if marks.get(at + 1).is_none_or(|next| slot(next) != slot(&marks[at])) {
-            marks[kept] = marks[at];
+    for at in 1..items.len() {
+        if items.get(at + 1).is_none_or(|next| slot(next) != slot(&items[at])) {
+            items[kept] = items[at];
             kept += 1;
         }
     }
-    marks.truncate(kept);
+    items.truncate(kept);
 }
 
 #[cfg(test)]

@@ -190,6 +190,14 @@ fn an_encrypted_archive_needs_its_key_from_the_start() {
     site.catch_up(&server);
     // Too short to be compressed.
     site.ctl(&server, "put k q8Zr1xWv");
+    let status = || site.run(&format!("etcdctl --endpoints {} archive status", server.address));
+    fs::rename(site.path("right"), site.path("moved")).unwrap();
+    eventually("the lost key is reported", || {
+        let Output { stdout, stderr, .. } = status();
+        String::from_utf8_lossy(&[stdout, stderr].concat()).contains("cannot use the archive's key file")
+    });
+    fs::rename(site.path("moved"), site.path("right")).unwrap();
+    eventually("the key is found again", || status().status.success());
     drop(server);
     for object in [site.objects("log"), site.objects("parts")].concat() {
         assert!(!fs::read(&object).unwrap().windows(8).any(|bytes| bytes == b"q8Zr1xWv"), "{object:?}");
@@ -313,4 +321,38 @@ fn a_damaged_end_starts_a_new_chain_and_is_never_passed_over_silently() {
     fs::remove_file(&site.objects("snapshots")[1]).unwrap();
     site.fails("etcdutl archive get archive a", "can be restored up to revision 2");
     site.fails("etcdutl archive verify archive", "is damaged");
+}
+
+#[test]
+fn changes_keep_their_times_through_an_outage_and_a_restart() {
+    let (site, port) = (Site::new("times"), free_ports(2));
+    site.catch_up(&site.archiving_at(port, "data", &[]));
+    // A file in its place makes every request to the folder fail.
+    fs::rename(site.path("archive/log"), site.path("away")).unwrap();
+    fs::write(site.path("archive/log"), "").unwrap();
+    let moments = ["1", "2"].map(|value| {
+        site.ctl(&site.archiving_at(port, "data", &[]), &format!("put a {value}"));
+        now()
+    });
+    fs::remove_file(site.path("archive/log")).unwrap();
+    fs::rename(site.path("away"), site.path("archive/log")).unwrap();
+    site.catch_up(&site.archiving_at(port, "data", &[]));
+    let values = moments.map(|moment| site.succeeds(&format!("etcdutl archive get archive a --at-time {moment}")));
+    assert_eq!(values, ["a\n1\n", "a\n2\n"]);
+}
+
+#[test]
+fn recover_takes_an_archive_up_to_its_damaged_end() {
+    let site = Site::new("recover");
+    let server = site.archiving(&[]);
+    site.catch_up(&server);
+    site.ctl(&server, "put a kept");
+    site.catch_up(&server);
+    site.ctl(&server, "put a lost");
+    drop(server);
+    flip(site.objects("log").last().expect("a piece"), 10);
+    let recover = "etcdutl recover --archive archive --yes --data-dir new --initial-cluster-token new";
+    site.fails(&format!("{recover} --keep-snapshot new/kept.db"), "--keep-snapshot must be outside --data-dir");
+    assert!(site.succeeds(recover).contains("ends with a damaged object"));
+    assert_eq!(site.ctl(&site.server_at(free_ports(2), "new", &[]), "get a"), "a\nkept\n");
 }

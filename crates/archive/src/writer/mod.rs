@@ -27,6 +27,7 @@ use crate::objects::Objects;
 use crate::retention::Policy;
 use crate::store::{Store, StoreError};
 use crate::time::Time;
+use crate::times::EarlierTimes;
 
 /// An entry waits this long for others to share its piece. Object stores charge by the request.
 const PIECE_DELAY: Duration = Duration::from_secs(3);
@@ -164,10 +165,10 @@ pub struct Writer {
 }
 
 impl Writer {
-    pub fn new(options: WriterOptions, marks: Marks, now: Now) -> Writer {
+    pub fn new(options: WriterOptions, marks: Marks, earlier: EarlierTimes, now: Now) -> Writer {
         Writer {
             objects: Objects { store: options.store.clone(), key: options.key.clone() },
-            log: LogReader::new(options.disk.clone(), options.wal_dir.clone(), marks.clone()),
+            log: LogReader::new(options.disk.clone(), options.wal_dir.clone(), marks.clone(), earlier),
             options,
             marks,
             head: None,
@@ -367,11 +368,14 @@ impl Writer {
 
     /// The header of an empty piece after the newest one.
     fn next_header(&self, member: &dyn Member) -> PieceHeader {
+        // The term of a member that is cut off and keeps campaigning may never become the cluster's.
+        let applied_term = self.marks.newest().map_or(0, |mark| mark.term);
+        let settled_term = self.head.map_or(applied_term, |head| head.writer_term.max(applied_term));
         PieceHeader {
             number: self.last_number + 1,
             after_index: self.archived_index(),
             writer_id: self.options.member_id,
-            writer_term: member.term(),
+            writer_term: if member.is_leader() { member.term() } else { settled_term },
             writer_leads: member.is_leader(),
             verified_us: self.verified.0,
             ..self.head.unwrap_or_default()

@@ -13,6 +13,7 @@ use wal::Tail;
 use crate::error::Result;
 use crate::format::{Change, Fingerprint, PieceHeader, Position};
 use crate::marks::{Mark, Marks};
+use crate::times::EarlierTimes;
 
 /// Marks that are copied at a time, so that the applier does not wait for their lock.
 const MARKS_AT_ONCE: usize = 256;
@@ -24,6 +25,7 @@ pub(super) struct LogReader {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     marks: Marks,
+    earlier: EarlierTimes,
     tail: Option<Tail>,
 }
 
@@ -35,8 +37,8 @@ pub(super) struct Cut {
 }
 
 impl LogReader {
-    pub fn new(disk: Arc<dyn Disk>, dir: PathBuf, marks: Marks) -> LogReader {
-        LogReader { disk, dir, marks, tail: None }
+    pub fn new(disk: Arc<dyn Disk>, dir: PathBuf, marks: Marks, earlier: EarlierTimes) -> LogReader {
+        LogReader { disk, dir, marks, earlier, tail: None }
     }
 
     /// Frees the buffers and the file.
@@ -68,10 +70,15 @@ impl LogReader {
             }
             let mark = marks.peek().copied().filter(|mark| mark.index <= last.index).unwrap_or(last);
             bytes += entry.data.len() + ENTRY_OVERHEAD_BYTES;
-            end = Position { index: entry.index, term: entry.term, time_us: end.time_us.max(mark.at.wall.0), ..end };
+            let earlier = self.earlier.of(entry.index, entry.term);
+            // The clock of the earlier run may have been ahead.
+            let time = earlier.map_or(mark.at.wall, |record| record.time.min(mark.at.wall));
+            end = Position { index: entry.index, term: entry.term, time_us: end.time_us.max(time.0), ..end };
             if may_change_data(&entry) {
                 let (index, term, data) = (entry.index, entry.term, entry.data.clone());
                 changes.push(Change { index, term, revision: 0, time_us: end.time_us, data });
+                let exact = earlier.filter(|record| (record.index, record.term) == (index, term));
+                end.revision = exact.map_or(end.revision, |record| record.revision);
             }
             if mark.index == entry.index {
                 marks.next();

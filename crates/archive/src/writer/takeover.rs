@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::{Member, Notice, Now, Writer};
 use crate::error::{Error, Result};
-use crate::format::{self, Descriptor, Fingerprint, PieceHeader};
+use crate::format::{self, Descriptor, Fingerprint, PieceHeader, REVISION_LAG_MAX};
 use crate::marks::Mark;
 use crate::objects::intact;
 use crate::store::StoreError;
@@ -26,8 +26,6 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 const REFRESH_PAUSE_MIN: Duration = Duration::from_secs(1);
 /// A leader may be behind the archive for a moment: if it is new, or deposed without knowing it.
 const BEHIND_MAX: Duration = Duration::from_secs(10);
-/// The revision that a piece names may be lower than its actual one, though not by this much.
-const REVISION_LAG_MAX: u64 = 100_000_000;
 /// How many damaged pieces at the end are skipped in search of an intact one.
 const DAMAGED_PIECES_MAX: usize = 100;
 
@@ -117,7 +115,7 @@ impl Writer {
     /// the lost one if its URLs and token are the same, so the id alone does not show that.
     fn continues_own_log(&mut self, head: &PieceHeader, applied: Mark) -> Result<bool> {
         // An entry adds one revision at most, while a restore raises it by far more.
-        let entries = (applied.index - head.end.index).saturating_add(REVISION_LAG_MAX);
+        let entries = (applied.index - head.end.index).saturating_add(REVISION_LAG_MAX.unsigned_abs());
         if !u64::try_from(applied.revision - head.end.revision).is_ok_and(|revisions| revisions <= entries) {
             let (theirs, ours) = (head.end.revision, applied.revision);
             return Err(Error::OtherHistory(format!("it is at revision {theirs}, the member at {ours}")));

@@ -42,6 +42,10 @@ impl ProgressLine {
             Progress::Replaying { done, total } => (format!("replaying changes: piece {} of {total}", done + 1), false),
             Progress::Checking => ("checking the database".to_owned(), true),
         };
+        self.show_text(&text, is_single);
+    }
+
+    fn show_text(&mut self, text: &str, is_single: bool) {
         if self.is_terminal && (is_single || self.shown_at.elapsed() >= TERMINAL_INTERVAL) {
             write(&format!("{ERASE_LINE}{text}"));
         } else if self.shown_at.elapsed() >= LOG_INTERVAL {
@@ -62,6 +66,32 @@ impl ProgressLine {
 impl Drop for ProgressLine {
     fn drop(&mut self) {
         self.erase();
+    }
+}
+
+/// A writer that shows how much it has written.
+pub struct Copying<W> {
+    inner: W,
+    bytes: u64,
+    line: ProgressLine,
+}
+
+impl<W> Copying<W> {
+    pub fn to(inner: W) -> Copying<W> {
+        Copying { inner, bytes: 0, line: ProgressLine::default() }
+    }
+}
+
+impl<W: Write> Write for Copying<W> {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        let written = self.inner.write(bytes)?;
+        self.bytes += written as u64;
+        self.line.show_text(&format!("copying the database: {}", human_bytes(self.bytes)), false);
+        Ok(written)
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        self.inner.flush()
     }
 }
 

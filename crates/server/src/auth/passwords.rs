@@ -6,7 +6,7 @@ use super::fair_queue::{FairQueue, Refused};
 use super::password_cache::{Mark, PasswordCache};
 use super::random::Random;
 use crate::config::processors;
-use crate::runtime::background::lower_priority;
+use crate::runtime::priority;
 use crate::runtime::spawn;
 use crate::telemetry::logging;
 use futures_util::FutureExt;
@@ -162,7 +162,7 @@ impl Drop for Passwords {
 }
 
 fn work(jobs: &FairQueue<Job>) {
-    lower_priority();
+    priority::background();
     while let Some(Job { work, reply }) = jobs.next() {
         if !reply.is_closed() {
             // The caller may have given up.

@@ -1,6 +1,5 @@
 //! What the process runs on: threads, clocks, work queues, signals and exit codes.
 
-pub mod background;
 pub mod clock;
 pub mod combiner;
 pub mod exit;

@@ -1,15 +1,25 @@
-//! The scheduling priority of threads.
+//! The scheduling priority of threads. If the system forbids a change, a thread keeps its priority.
+
+use std::time::Duration;
 
 /// Makes the calling thread give way to the other threads of the process: beside a busy one it gets about a quarter of
-/// a processor, and one that wakes up interrupts it. If the system forbids that, the thread keeps its priority.
+/// a processor, and one that wakes up interrupts it.
+pub fn lower() {
+    give_way(Duration::from_millis(4));
+}
+
+/// Like [`lower`], for work that no call waits for, or that takes long anyway. It is interrupted by lowered threads too.
+pub fn background() {
+    give_way(Duration::from_millis(100));
+}
+
+/// `slice` is longer than the default. Since Linux 6.12, a thread that wakes up interrupts one with a longer time slice
+/// at once, whatever their niceness. Older kernels ignore the value.
 #[cfg(target_os = "linux")]
 #[expect(unsafe_code, reason = "no library wraps sched_setattr")]
-pub fn lower() {
+fn give_way(slice: Duration) {
     const NICENESS: i32 = 5;
     const NICENESS_MAX: i32 = 19;
-    /// Longer than the default. Since Linux 6.12, a thread that wakes up interrupts one with a longer time slice at
-    /// once, whatever their niceness. Older kernels ignore the value.
-    const SLICE_NANOS: u64 = 4_000_000;
 
     let Ok(niceness) = rustix::process::getpriority_process(None) else { return };
     let attributes = libc::sched_attr {
@@ -18,7 +28,7 @@ pub fn lower() {
         sched_flags: 0,
         sched_nice: NICENESS_MAX.min(niceness + NICENESS),
         sched_priority: 0,
-        sched_runtime: SLICE_NANOS,
+        sched_runtime: slice.as_nanos() as u64,
         sched_deadline: 0,
         sched_period: 0,
     };
@@ -28,4 +38,4 @@ pub fn lower() {
 
 /// Other systems have no priority for single threads.
 #[cfg(not(target_os = "linux"))]
-pub fn lower() {}
+fn give_way(_slice: Duration) {}

@@ -63,7 +63,8 @@ pub fn choose(sources: &[Summary]) -> Result<usize, String> {
         }
         // A member with a leader may apply entries while it reports its index and its revision.
         let is_settled = !a.has_leader() && !b.has_leader();
-        if is_settled && a.commit_index >= b.commit_index && a.commit_revision < b.commit_revision {
+        let lag = if matches!(a.kind, Kind::Archive { .. }) { archive::REVISION_LAG_MAX } else { 0 };
+        if is_settled && a.commit_index >= b.commit_index && a.commit_revision.saturating_add(lag) < b.commit_revision {
             return Err(format!(
                 "{} and {} have the same cluster id but different histories, as after a restore or \
                  --force-new-cluster; leave one of them out",

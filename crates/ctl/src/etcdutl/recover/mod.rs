@@ -97,6 +97,10 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         return Err(Exit::bad_args("name at least one source: a data directory, --endpoints or --archive"));
     }
     let (target, kept) = (target(flags)?, kept_snapshot(flags)?);
+    let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    if kept.as_deref().is_some_and(|kept| absolute(kept).starts_with(absolute(&target.data_dir))) {
+        return Err(Exit::bad_args("--keep-snapshot must be outside --data-dir"));
+    }
     let cluster_id = refuse_inside_source(&target, kept.as_deref(), &directories)
         .and_then(|()| restore::check_restore(&target).map_err(offline::tool_error));
     let is_dry = flags.bool("dry-run");
@@ -219,9 +223,12 @@ impl Sources {
 }
 
 fn inspect_archive(url: &str, flags: &Values) -> Result<(Summary, Archive), Failure> {
-    let archive = crate::archive::open(url, flags).map_err(|exit| exit.message.unwrap_or_default())?;
+    let mut archive = crate::archive::open(url, flags).map_err(|exit| exit.message.unwrap_or_default())?;
     let (newest, highest) = (archive.newest()?, archive.highest_revision()?);
-    let gap = (highest > newest.revision).then(|| format!("has a gap, after which revisions up to {highest} are lost"));
+    let gap = archive.end_at_gap()?.then(|| match highest > newest.revision {
+        true => format!("has a gap, after which revisions up to {highest} are lost"),
+        false => "ends with a damaged object, whose changes are lost".to_owned(),
+    });
     let summary = Summary {
         name: archivestore::display_url(url),
         kind: Kind::Archive { time: newest.time().to_string() },

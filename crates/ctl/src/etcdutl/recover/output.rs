@@ -11,6 +11,7 @@ use node::restore::{self, RestoreOptions};
 use sha2::{Digest, Sha256};
 
 use super::{Content, Failure};
+use crate::archive::progress::Copying;
 use crate::archive::restore::Job;
 use crate::offline;
 
@@ -41,8 +42,8 @@ pub fn create(content: &Content, target: &RestoreOptions, kept: Option<&Path>) -
 /// Writes a file like that of `snapshot save`, or none.
 fn write_snapshot(content: &Content, path: &Path) -> Result<(), Failure> {
     match content {
-        Content::Directory(replayed) => write_new(path, |file| replayed.write(file)),
-        Content::Member(member) => write_new(path, |file| member.write(file)),
+        Content::Directory(replayed) => write_new(path, |file| replayed.write(&mut Copying::to(file))),
+        Content::Member(member) => write_new(path, |file| member.write(&mut Copying::to(file))),
         Content::Archive(archive) => {
             let job = Job { archive, target: Target::Newest, raise_to: None };
             Ok(job.to_snapshot_file(path).map(drop).map_err(|exit| exit.message.unwrap_or_default())?)

@@ -16,6 +16,7 @@ pub struct ArchiveBoard {
     pub(super) clock: Clock,
     status: Mutex<Status>,
     check_failure: Mutex<Option<String>>,
+    key_failure: Mutex<Option<String>>,
 }
 
 /// The state at one moment.
@@ -36,6 +37,7 @@ impl ArchiveBoard {
             clock,
             status: Mutex::default(),
             check_failure: Mutex::default(),
+            key_failure: Mutex::default(),
         }
     }
 
@@ -43,13 +45,23 @@ impl ArchiveBoard {
         *self.status.lock().unwrap_or_else(PoisonError::into_inner) = status;
     }
 
+    pub(super) fn archived_index(&self) -> u64 {
+        self.status.lock().unwrap_or_else(PoisonError::into_inner).end.index
+    }
+
     pub(super) fn set_check_failure(&self, failure: Option<String>) {
         *self.check_failure.lock().unwrap_or_else(PoisonError::into_inner) = failure;
     }
 
+    /// Returns the failure before.
+    pub(super) fn replace_key_failure(&self, failure: Option<String>) -> Option<String> {
+        std::mem::replace(&mut self.key_failure.lock().unwrap_or_else(PoisonError::into_inner), failure)
+    }
+
     /// The lag is computed here, so that it also grows while the archiver waits for the store.
     pub fn report(&self) -> ArchiveReport {
-        let status = self.status.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let mut status = self.status.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        status.error = status.error.or_else(|| self.key_failure.lock().unwrap_or_else(PoisonError::into_inner).clone());
         let lag = self.marks.age_after(status.end.index, super::now(self.clock)).unwrap_or_default();
         let check_failure = self.check_failure.lock().unwrap_or_else(PoisonError::into_inner).clone();
         ArchiveReport { status, lag, check_failure }

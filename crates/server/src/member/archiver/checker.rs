@@ -9,7 +9,7 @@ use std::time::Duration;
 use archive::{Archive, Error, Now, Workspace, Writer};
 
 use super::{ArchiveBoard, Destination};
-use crate::runtime::{background, spawn};
+use crate::runtime::{priority, spawn};
 use crate::telemetry::logging::lines::archive as lines;
 
 /// The database that a check rebuilds, in the data directory.
@@ -98,7 +98,7 @@ fn conclude(outcome: Option<Outcome>, writer: &mut Writer, board: &ArchiveBoard,
 }
 
 fn check(destination: &Destination, file: &Path) -> Outcome {
-    background::lower_priority();
+    priority::background();
     let workspace = Workspace { disk: Arc::new(disk::RealDisk), file: file.to_owned() };
     // The lines of the rebuilt state would look like those of the member's own.
     let verified = tracing::dispatcher::with_default(&tracing::Dispatch::none(), || {

@@ -3,6 +3,8 @@
 
 mod board;
 mod checker;
+mod key_watch;
+mod timekeeper;
 
 use std::io;
 use std::sync::Arc;
@@ -10,20 +12,22 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender, SyncSender};
 use std::time::{Duration, Instant, SystemTime};
 
 use archive::store::Store;
-use archive::{Key, Marks, Now, Writer, WriterOptions};
+use archive::{Key, Marks, Now, TimesFile, Writer, WriterOptions};
 use mvcc::SnapshotSource;
 use node::{Role, Ticket};
 use state::StateView;
 
 pub use self::board::{ArchiveBoard, ArchiveReport};
 use self::checker::Checker;
+use self::key_watch::KeyWatch;
+use self::timekeeper::Timekeeper;
 use super::applier::ApplierMessage;
 use super::handle::MemberContext;
 use super::startup::options;
 use crate::auth::random::Random;
 use crate::config::{ArchiveConfig, Config};
 use crate::runtime::clock::Clock;
-use crate::runtime::{background, spawn};
+use crate::runtime::{priority, spawn};
 use crate::telemetry::logging::lines::archive as lines;
 
 /// Bounds the archiver's memory, and the time for which a part of a snapshot delays the next piece.
@@ -91,10 +95,12 @@ pub struct PreparedArchiver {
     snapshots: Receiver<SnapshotSource>,
 }
 
-/// The running thread.
+/// The running threads.
 pub struct Archiver {
     stop: Sender<()>,
     ended: Receiver<()>,
+    timekeeper: Timekeeper,
+    _key_watch: Option<KeyWatch>,
 }
 
 pub fn prepare(destination: Destination, ticket: Ticket, clock: Clock) -> (PreparedArchiver, ArchiveFeed) {
@@ -121,16 +127,21 @@ impl PreparedArchiver {
             lease_checkpoint_persist: node.lease_checkpoint_persist,
         };
         lines::enabled(&board.url, destination.key.as_ref().map(Key::name), config.enable_v2);
-        let writer = Writer::new(options, board.marks.clone(), now(board.clock));
+        let times_path = wal::MemberDir::new(&config.data_dir, None).member().join(archive::TIMES_FILE);
+        let (times, earlier) =
+            TimesFile::open(options.disk.clone(), times_path, board.marks.clone(), shared.status.get().last_index);
+        let timekeeper = Timekeeper::start(times, board.clone())?;
+        let writer = Writer::new(options, board.marks.clone(), earlier, now(board.clock));
+        let key_watch = KeyWatch::start(&destination, board.clone())?;
         let checker = Checker::new(destination, &config.data_dir);
         let member = Host { shared, random: Random::new()?, ticket, snapshots, requested: None, was_asked: false };
         let ((stop, stopped), (ending, ended)) = (mpsc::channel(), mpsc::channel());
         spawn("archiver", move || {
-            background::lower_priority();
+            priority::background();
             run(writer, member, checker, &board, &stopped);
             drop::<Sender<()>>(ending);
         })?;
-        Ok(Archiver { stop, ended })
+        Ok(Archiver { stop, ended, timekeeper, _key_watch: key_watch })
     }
 }
 
@@ -138,6 +149,7 @@ impl Archiver {
     /// Archives what is left. Call it after the last entry was applied.
     pub fn stop(self) {
         drop(self.stop);
+        self.timekeeper.stop();
         if self.ended.recv_timeout(FLUSH_TIMEOUT) == Err(RecvTimeoutError::Timeout) {
             lines::not_flushed("the store does not answer");
         }

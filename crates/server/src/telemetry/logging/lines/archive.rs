@@ -12,6 +12,16 @@ pub fn enabled(url: &str, key: Option<String>, serves_v2: bool) {
     }
 }
 
+pub fn key_lost(url: &str, reason: &str) {
+    let message = "the archive's key is lost; without it, nothing can be restored and this member cannot start again";
+    error(message, &[("url", url.into()), ("error", reason.into())]);
+}
+
+pub fn times_not_saved(reason: &str) {
+    let message = "failed to save the times of unarchived changes; after a restart they will get its time";
+    warn(message, &[("error", reason.into())]);
+}
+
 pub fn notice(notice: &Notice, url: &str) {
     let url = ("url", url.into());
     match notice {
