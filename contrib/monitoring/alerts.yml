@@ -162,6 +162,13 @@ groups:
           summary: The audit log is incomplete.
           description: '{{ $labels.instance }} of {{ $labels.job }} has dropped {{ $value | humanize }} lines of its audit log in 15 minutes.'
 
+      - alert: quorateAuditLinesLate
+        expr: increase(quorate_audit_late_lines_total{job=~".*etcd.*"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The audit log is slower than the responses.
+          description: '{{ $labels.instance }} of {{ $labels.job }} has answered calls before their lines were written. A kill would lose such lines.'
+
       - alert: quorateManySlowRequests
         expr: rate(quorate_slow_requests_total{job=~".*etcd.*"}[5m]) > 1
         for: 10m

@@ -58,6 +58,8 @@ pub struct Verifier {
     unreadable: Option<((usize, u64), Hash)>,
     /// The lines that were reported since the last intact one.
     damaged: u64,
+    /// The last intact line says that the member has stopped.
+    has_stopped: bool,
 }
 
 impl Verifier {
@@ -119,6 +121,10 @@ impl Verifier {
             }
             None => {}
         }
+        if notice.event == "start" && self.report.last.is_some() && !self.has_stopped {
+            self.note(position, "the member was killed before this start; lines that were late then are missing");
+        }
+        self.has_stopped = notice.event == "stop";
         if notice.event == "lost" {
             self.problem(Some(position), format!("the member could not write {}", lines(notice.lines)));
         }
@@ -268,6 +274,6 @@ mod tests {
         let stored: Vec<u8> =
             split(&log).iter().flat_map(|line| [b"Jan 2 h etcd-audit[7]: ", *line].concat()).collect();
         let report = check(Verifier::default().with_syslog_headers(), &stored);
-        assert_eq!((report.intact_lines, report.notes, report.problems), (6, 1, 0));
+        assert_eq!((report.intact_lines, report.notes, report.problems), (6, 2, 0));
     }
 }

@@ -99,6 +99,8 @@ impl Writer {
                 logging::error("failed to write the audit log", &[("error", go_io_text(&error).into())]);
             }
             std::thread::sleep(RETRY_PAUSE);
+            // The file may have been moved or deleted to end the failure. If this fails, the next write does too.
+            let _reopened = self.destination.make_room(0);
         }
         if has_failed {
             self.shared.queue().error = None;

@@ -33,7 +33,8 @@ async fn work(mut kv: KvClient<Channel>, name: String, calls: Arc<AtomicU64>) ->
     }
 }
 
-async fn kill_under_load(policy: &str) {
+/// The policy promises a line for each acknowledged call of these methods.
+async fn kill_under_load(policy: &str, promised: &[&str]) {
     let kills = std::env::var("QUORATE_SEEDS").map_or(3, |count| count.parse().expect("a number"));
     let setup = Setup::new(policy, &[r#"--audit-log-rotation-config-json={"maxsize": 1}"#, "--unsafe-no-fsync"]);
     let (mut rng, mut acknowledged, port) = (Rng(21), Vec::new(), testkit::ports::free_ports(2));
@@ -61,11 +62,13 @@ async fn kill_under_load(policy: &str) {
         ))
     };
     let logged: HashSet<Call> = lines.iter().filter_map(call).collect();
+    acknowledged.retain(|(method, ..)| promised.contains(&method.as_str()));
     let missing = acknowledged.iter().filter(|call| !logged.contains(call)).count();
     assert_eq!(missing, 0, "of {} acknowledged calls", acknowledged.len());
     let report = verify(&text);
     assert_eq!((report.problems, report.first), (0, Some(1)), "{:?}", report.findings);
     assert_eq!(lines.iter().filter(|line| line["event"] == "start").count(), kills);
+    assert!(report.notes >= kills - 1, "each kill is noted: {:?}", report.findings);
     assert!(kills < 2 || setup.files().len() > 1, "the log was rotated");
     let at = rng.below_usize(text.len() / 2);
     text[at] ^= 1;
@@ -74,7 +77,12 @@ async fn kill_under_load(policy: &str) {
 
 #[tokio::test]
 async fn nothing_acknowledged_is_missing_after_kills() {
-    kill_under_load(PATIENT).await;
+    kill_under_load(PATIENT, &["Put", "Range"]).await;
+}
+
+#[tokio::test]
+async fn no_change_is_missing_after_kills_under_stop_writes_however_late_its_line() {
+    kill_under_load("onFailure: StopWrites\nmaxWait: 0s\n", &["Put"]).await;
 }
 
 #[tokio::test]
@@ -94,6 +102,6 @@ async fn the_chain_continues_after_a_torn_line_and_after_a_rotation_without_a_ne
     run().await;
     let (text, files) = (setup.text(), setup.files());
     let report = verify(&text);
-    assert_eq!((report.problems, report.notes, files.len()), (0, 1, 2), "{:?}", report.findings);
+    assert_eq!((report.problems, report.notes, files.len()), (0, 2, 2), "{:?}", report.findings);
     assert_eq!(parse(&text).last().expect("a line")["event"], "stop");
 }
