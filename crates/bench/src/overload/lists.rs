@@ -114,6 +114,9 @@ async fn measure(options: &Options, cluster: &mut Cluster) -> Result<Outcome, Bo
     if status(cluster.url()).await?.raft_term != term {
         return Err("the member has lost its leadership".into());
     }
+    // The disk may still be busy with the filling when the first program starts, which would flatter its ratios.
+    let later = probes::p99(cluster.url(), options.time.min(IDLE_TIME_MAX)).await?;
+    let idle = [0, 1, 2].map(|kind| idle[kind].min(later[kind]));
     Ok(Outcome { peak_bytes: cluster.usage()?.peak_bytes, lists, listed_bytes, idle, loaded })
 }
 

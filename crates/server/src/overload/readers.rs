@@ -10,30 +10,54 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// Two for each processor, since reads also wait for the disk.
-const THREADS_PER_PROCESSOR: usize = 2;
+/// Half of the processors stay free for small calls. Priority is not enough: a thread that wakes up may have to wait
+/// for the next tick of the scheduler, or for the end of a reader's system call.
+const PROCESSORS_PER_THREAD: usize = 2;
 const THREADS_MAX: usize = 32;
 const JOBS_MAX: usize = 1 << 16;
+/// With more open ranges for each thread, a large batch of one would hold up too many others.
+const RANGES_PER_THREAD_MAX: usize = 4;
 
 type Job = Box<dyn FnOnce() + Send>;
 
 /// The threads end when this is dropped.
-pub struct BulkReaders(Arc<FairQueue<Job>>);
+pub struct BulkReaders {
+    jobs: Arc<FairQueue<Job>>,
+    threads: usize,
+    /// Each open range has a clone.
+    open_range: OpenRange,
+}
+
+/// Counts a large range as open until it is dropped.
+#[derive(Clone, Default)]
+pub struct OpenRange(Arc<()>);
 
 impl BulkReaders {
     pub fn start(processors: usize) -> io::Result<BulkReaders> {
-        let readers = BulkReaders(Arc::new(FairQueue::new(JOBS_MAX)));
-        for _ in 0..THREADS_MAX.min(THREADS_PER_PROCESSOR * processors) {
-            let jobs = readers.0.clone();
+        let threads = (processors / PROCESSORS_PER_THREAD).clamp(1, THREADS_MAX);
+        let readers =
+            BulkReaders { jobs: Arc::new(FairQueue::new(JOBS_MAX)), threads, open_range: OpenRange::default() };
+        for _ in 0..threads {
+            let jobs = readers.jobs.clone();
             spawn("bulk-reader", move || {
                 priority::lower();
                 while let Some(job) = jobs.next() {
                     // A panic is logged, and ends only its request.
                     let _panic = catch_unwind(AssertUnwindSafe(job));
+                    std::thread::yield_now();
                 }
             })?;
         }
         Ok(readers)
+    }
+
+    pub fn open_range(&self) -> OpenRange {
+        self.open_range.clone()
+    }
+
+    /// Whether so many ranges are open that none should read ahead.
+    pub fn is_crowded(&self) -> bool {
+        Arc::strong_count(&self.open_range.0) - 1 > RANGES_PER_THREAD_MAX * self.threads
     }
 
     /// Queues blocking work. It is skipped if the result is dropped before its turn.
@@ -49,13 +73,13 @@ impl BulkReaders {
             }
         };
         // A job that is refused or displaced is dropped, which its receiver learns.
-        drop(self.0.put(&caller.to_string(), Box::new(job)));
+        drop(self.jobs.put(&caller.to_string(), Box::new(job)));
         async { outcome.await.map_err(|_| ClientError::RequestTooManyRequests) }
     }
 }
 
 impl Drop for BulkReaders {
     fn drop(&mut self) {
-        self.0.close();
+        self.jobs.close();
     }
 }

@@ -4,6 +4,7 @@ use crate::access::CallerId;
 use crate::grpc::kv::budget::{self, WHOLE_COPIES};
 use crate::member::handle::MemberContext;
 use crate::overload::memory::UNRESERVED_BYTES_MAX;
+use crate::overload::readers::OpenRange;
 use crate::overload::semaphore::Permit;
 use bytes::Bytes;
 use httpserver::{ConnectionState, LargeResponsePermit};
@@ -84,6 +85,7 @@ pub struct Batches {
     /// Small batches share it, so that it lasts until they are sent.
     member: Arc<Permit>,
     _connection: LargeResponsePermit,
+    _open: OpenRange,
     /// The connection's permit for the present batch, if that was read ahead.
     read_ahead: Option<LargeResponsePermit>,
     caller: CallerId,
@@ -95,6 +97,7 @@ impl Batches {
         let Reservation { member, connection, caller, peer } = reservation;
         Batches {
             unread_bytes: range.encoded_len(),
+            _open: shared.overload.readers.open_range(),
             range,
             batch: Bytes::new(),
             whole_batch: Bytes::new(),
@@ -128,7 +131,7 @@ impl Batches {
         if self.batch.len() > bytes_max { self.batch.split_to(bytes_max) } else { std::mem::take(&mut self.batch) }
     }
 
-    /// Reads the next batch, which blocks. It is a large one if both budgets have the memory free.
+    /// Reads the next batch, which blocks. It is a large one if few ranges are open and both budgets have the memory.
     pub fn read(&mut self) -> mvcc::Result<()> {
         self.read_ahead = None;
         let (bytes_max, permit) = self.try_read_ahead().unwrap_or_else(|| (SMALL_BATCH_BYTES, self.member.clone()));
@@ -143,7 +146,7 @@ impl Batches {
     fn try_read_ahead(&mut self) -> Option<(usize, Arc<Permit>)> {
         let memory = &self.shared.overload.memory;
         let bytes = self.unread_bytes.min(memory.batch_bytes_max);
-        if bytes <= Size::of(&self.range).small_batch_bytes() {
+        if bytes <= Size::of(&self.range).small_batch_bytes() || self.shared.overload.readers.is_crowded() {
             return None;
         }
         let permit = memory.try_read_ahead(&self.caller, bytes)?;

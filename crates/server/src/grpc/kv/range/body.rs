@@ -91,7 +91,7 @@ impl RangeBody {
 
     /// Whether the response is sent in pieces. A small one has been read already, and must not queue behind those.
     pub fn has_pieces(&self) -> bool {
-        !matches!(self.stage, Stage::SinglePiece(..))
+        !matches!(self.stage, Stage::SinglePiece(..) | Stage::Trailers | Stage::Ended)
     }
 
     /// The next data; `None` if none is left.
