@@ -9,3 +9,13 @@ pub struct ConnInfo {
     /// (`--client-cert-auth`). `None` if the certificate has none.
     pub common_name: Option<Arc<str>>,
 }
+
+/// The common name of a client of the JSON gateway. It names the caller in limits and logs, and grants nothing.
+#[derive(Clone, Debug)]
+pub struct GatewayName(pub Arc<str>);
+
+/// The common name of a request's client, whichever interface it uses.
+pub fn common_name(extensions: &http::Extensions) -> Option<Arc<str>> {
+    let direct = extensions.get::<ConnInfo>().and_then(|conn| conn.common_name.clone());
+    direct.or_else(|| extensions.get::<GatewayName>().map(|name| name.0.clone()))
+}

@@ -1,7 +1,7 @@
 //! The credentials of a call: a token, or the certificate of its connection.
 
 use super::table::{Call, Privilege};
-use crate::access::connection::ConnInfo;
+use crate::access::connection::{ConnInfo, GatewayName};
 use crate::auth::{self, Found};
 use crate::member::handle::MemberHandle;
 use crate::overload::caller::CallerId;
@@ -26,8 +26,8 @@ static GATEWAY: HeaderName = HeaderName::from_static("grpcgateway-accept");
 pub struct Credentials {
     token: Option<HeaderValue>,
     common_name: Option<Arc<str>>,
-    /// The name in the certificate of a call that also has a token. It proves no right.
-    name_beside_token: Option<Arc<str>>,
+    /// The name in the certificate of a call that also has a token, or comes through the gateway. It proves no right.
+    name_without_rights: Option<Arc<str>>,
     /// The member itself makes the call.
     is_member: bool,
 }
@@ -54,11 +54,13 @@ impl Credentials {
         let token = TOKEN_KEYS.iter().find_map(|key| headers.get(key)).cloned();
         let conn: Option<&ConnInfo> = extensions.get();
         let mut common_name = conn.and_then(|conn| conn.common_name.clone());
-        let name_beside_token = common_name.take_if(|_| token.is_some());
+        let name_without_rights = common_name
+            .take_if(|_| token.is_some())
+            .or_else(|| extensions.get::<GatewayName>().map(|name| name.0.clone()));
         if let Some(ignored) = common_name.take_if(|_| headers.contains_key(&GATEWAY)) {
             on_ignored_name(&ignored);
         }
-        Credentials { token, common_name, name_beside_token, is_member: false }
+        Credentials { token, common_name, name_without_rights, is_member: false }
     }
 
     /// Whether the headers hold a token.
@@ -98,7 +100,7 @@ impl Credentials {
                 guard.user_of(token.strip_prefix(SCHEME).unwrap_or(token)).map(CallerId::User)
             }
             (_, name) if guard.is_enabled() => name.map(CallerId::User),
-            (_, name) => name.or_else(|| self.name_beside_token.clone()).map(CallerId::Certificate),
+            (_, name) => name.or_else(|| self.name_without_rights.clone()).map(CallerId::Certificate),
         };
         named.unwrap_or_else(|| CallerId::of_address(remote))
     }

@@ -209,7 +209,7 @@ impl Services {
             "/etcdserverpb.KV/Compact" => return unary!(kv, compact),
             "/etcdserverpb.Watch/Watch" => return watch::serve(self.handle.clone(), request, call),
             "/etcdserverpb.Lease/LeaseGrant" => return unary!(lease, grant, peer),
-            "/etcdserverpb.Lease/LeaseRevoke" => return unary!(lease, revoke),
+            "/etcdserverpb.Lease/LeaseRevoke" => return unary!(lease, revoke, peer),
             "/etcdserverpb.Lease/LeaseKeepAlive" => {
                 return lease::keep_alive::serve(self.handle.clone(), request, call);
             }

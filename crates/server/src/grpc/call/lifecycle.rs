@@ -4,7 +4,7 @@ use super::partial_requests::PartialRequests;
 use super::request_body::RequestBody;
 use super::slow_log::{self, Details};
 use crate::access::Credentials;
-use crate::access::connection::ConnInfo;
+use crate::access::connection;
 use crate::activity::describe::Rpc;
 use crate::activity::{Observed, Origin, Recorder};
 use crate::config::LogLevel;
@@ -100,7 +100,7 @@ impl Call {
         let origin = Origin {
             interface: if request.body().is_from_gateway() { "json" } else { "grpc" },
             credentials,
-            certificate: request.extensions().get::<ConnInfo>().and_then(|conn| conn.common_name.clone()),
+            certificate: connection::common_name(request.extensions()),
             address: self.peer.remote,
         };
         let rpc = Rpc::of(self.method);

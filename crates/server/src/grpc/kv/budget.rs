@@ -89,7 +89,7 @@ impl Origin<'_> {
             self.credentials.key_request(self.handle, request).await?;
             return Err(too_large);
         }
-        let permit = self.reserve(&self.caller(), WHOLE_COPIES * bytes, request.cost().units()).await?;
+        let permit = self.reserve(&self.caller(), WHOLE_COPIES * bytes, request.cost().queued_units()).await?;
         Ok(WholeResponse(Some(Arc::new(permit))))
     }
 

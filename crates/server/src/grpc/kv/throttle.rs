@@ -14,10 +14,13 @@ use httpserver::ConnectionState;
 use proto::errors::ClientError;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use tokio::time::Instant;
 
-/// The deletion of this many keys takes the applier about as long as a small put takes the member.
-const DELETED_KEYS_PER_UNIT: u64 = 16;
+/// To delete, read or compare this many keys takes the applier about as long as a small put takes the member.
+const KEYS_PER_UNIT: u64 = 16;
+/// What a response needs for a key besides the key and its value, at most.
+const RECORD_OVERHEAD_BYTES: usize = 64;
 
 /// Who makes a request, on which connection, to which member.
 #[derive(Clone, Copy)]
@@ -32,8 +35,16 @@ pub struct Origin<'a> {
 pub struct Admitted(Option<Box<Passed>>);
 
 struct Passed {
-    limiters: Vec<(Arc<Limiter>, Cost)>,
+    charges: Vec<Charge>,
     _concurrency: Vec<Permit>,
+}
+
+/// What a request costs under one limit.
+struct Charge {
+    limiter: Arc<Limiter>,
+    cost: Cost,
+    /// How much more of the response may count. A range that reaches beyond a prefix pays only for the prefix's size.
+    read_bytes_left: AtomicUsize,
 }
 
 impl Admitted {
@@ -41,8 +52,10 @@ impl Admitted {
     pub fn count_read(&self, bytes: impl FnOnce() -> usize) {
         let Some(passed) = &self.0 else { return };
         let (bytes, now) = (bytes(), Instant::now());
-        for (limiter, _) in passed.limiters.iter().filter(|(_, cost)| cost.reads > 0) {
-            limiter.count_read(bytes, now);
+        for charge in passed.charges.iter().filter(|charge| charge.cost.reads > 0) {
+            let counted = bytes.min(charge.read_bytes_left.load(Relaxed));
+            charge.read_bytes_left.fetch_sub(counted, Relaxed);
+            charge.limiter.count_read(counted, now);
         }
     }
 }
@@ -77,14 +90,16 @@ impl<'a> Origin<'a> {
         let cost = request.map_or(Cost::ONE_WRITE, KvRequest::cost);
         loop {
             let rules = changes.borrow_and_update().clone();
-            let mut limiters = Vec::from_iter(rules.of_caller(&caller, Instant::now()).map(|limiter| (limiter, cost)));
+            let own = rules.of_caller(&caller, Instant::now());
+            let mut charges =
+                Vec::from_iter(own.map(|limiter| Charge { limiter, cost, read_bytes_left: usize::MAX.into() }));
             if let Some(request) = request {
-                limiters.extend(self.prefix_limiters(&rules, request).await);
+                charges.extend(self.prefix_charges(&rules, request).await);
             }
             // A request that waits starts again if a limit changes, so that a raised limit takes effect at once.
             tokio::select! {
                 biased;
-                passed = self.pass(&caller, limiters, cost.units()) => return passed,
+                passed = self.pass(&caller, charges, cost.queued_units()) => return passed,
                 () = self.handle.stopped() => return Err(ClientError::Stopped.into()),
                 _changed = changes.changed() => {}
             }
@@ -92,7 +107,7 @@ impl<'a> Origin<'a> {
     }
 
     /// In the order of the prefixes, so that no two requests wait for each other's permits.
-    async fn prefix_limiters(self, rules: &Rules, request: KvRequest<'_>) -> Vec<(Arc<Limiter>, Cost)> {
+    async fn prefix_charges(self, rules: &Rules, request: KvRequest<'_>) -> Vec<Charge> {
         let mut found = BTreeMap::new();
         request.for_each(&mut |op| {
             let (key, range_end) = op.keys();
@@ -102,17 +117,23 @@ impl<'a> Origin<'a> {
         if found.is_empty() || self.credentials.key_request(self.handle, request).await.is_err() {
             return Vec::new();
         }
-        let cost = |prefix| request.cost_of(&|key, range_end| overlaps(prefix, key, range_end));
-        found.into_iter().map(|(prefix, limiter)| (limiter.clone(), cost(prefix))).collect()
+        found.into_iter().map(|(prefix, limiter)| self.prefix_charge(prefix, limiter.clone(), request)).collect()
+    }
+
+    fn prefix_charge(self, prefix: &[u8], limiter: Arc<Limiter>, request: KvRequest<'_>) -> Charge {
+        let cost = request.cost_of(&|key, range_end| overlaps(prefix, key, range_end));
+        let outside = request.cost_of(&|key, range_end| !mvcc::prefix::covering(key, range_end).starts_with(prefix));
+        let mut read_bytes_max = usize::MAX;
+        if outside.reads > 0 {
+            let usage = self.handle.view().kv().usage(prefix);
+            let bytes = usage.bytes as usize + RECORD_OVERHEAD_BYTES * usage.keys as usize;
+            read_bytes_max = bytes.saturating_mul(cost.reads as usize);
+        }
+        Charge { limiter, cost, read_bytes_left: read_bytes_max.into() }
     }
 
     /// Rates come first, so that a request that waits for one takes no place among the concurrent ones.
-    async fn pass(
-        self,
-        caller: &CallerId,
-        limiters: Vec<(Arc<Limiter>, Cost)>,
-        units: u64,
-    ) -> Result<Admitted, Failure> {
+    async fn pass(self, caller: &CallerId, charges: Vec<Charge>, units: u64) -> Result<Admitted, Failure> {
         let shared = &self.handle.shared;
         let mut wait = None;
         let mut begin_wait = |limiter: &Limiter| match limiter.limit.when_exceeded.unwrap_or(shared.overload.action) {
@@ -122,14 +143,14 @@ impl<'a> Origin<'a> {
                 Ok(())
             }
         };
-        for (limiter, cost) in &limiters {
+        for Charge { limiter, cost, .. } in &charges {
             if !limiter.try_pass(*cost, Instant::now()) {
                 begin_wait(limiter)?;
                 limiter.pass(caller, *cost, units).await.map_err(|QueueFull| self.refuse())?;
             }
         }
         let mut permits = Vec::new();
-        for (limiter, _) in &limiters {
+        for Charge { limiter, .. } in &charges {
             let Some(concurrency) = &limiter.concurrency else { continue };
             permits.push(match concurrency.try_acquire(caller, 1) {
                 Some(permit) => permit,
@@ -139,21 +160,31 @@ impl<'a> Origin<'a> {
                 }
             });
         }
-        Ok(Admitted(Some(Box::new(Passed { limiters, _concurrency: permits }))))
+        Ok(Admitted(Some(Box::new(Passed { charges, _concurrency: permits }))))
     }
 
     /// Waits until the caller may propose this request.
     pub fn share_of_writes(self, request: KvRequest<'_>) -> impl Future<Output = Result<Share<'a>, Failure>> + use<'a> {
-        let size = request.cost().units();
-        let mut units = size;
-        request.for_each(&mut |op| {
-            if let KvRequest::Delete(delete) = op
-                && !delete.range_end.is_empty()
-            {
-                units += self.handle.view().kv().count(&delete.key, &delete.range_end) as u64 / DELETED_KEYS_PER_UNIT;
-            }
-        });
-        self.share(&self.handle.shared.overload.writes, units, size)
+        let cost = request.cost();
+        let units = cost.units() + self.keys_in_ranges(request) / KEYS_PER_UNIT;
+        self.share(&self.handle.shared.overload.writes, units, cost.queued_units())
+    }
+
+    /// Waits until the caller may propose a write without keys.
+    pub fn share_of_one_write(self) -> impl Future<Output = Result<Share<'a>, Failure>> {
+        self.share(&self.handle.shared.overload.writes, 1, 1)
+    }
+
+    /// The keys that the applier would visit now for the ranges, deletes and comparisons of a write.
+    fn keys_in_ranges(self, request: KvRequest<'_>) -> u64 {
+        let count = |(key, range_end): (&[u8], &[u8])| match range_end {
+            [] => 0,
+            _ => self.handle.view().kv().count(key, range_end) as u64,
+        };
+        let KvRequest::Txn(txn) = request else { return count(request.keys()) };
+        let compared = txn.compare.iter().map(|compare| count((&compare.key, &compare.range_end)));
+        let operations = KvRequest::of_branch(&txn.success).chain(KvRequest::of_branch(&txn.failure));
+        compared.chain(operations.map(|op| self.keys_in_ranges(op))).sum()
     }
 
     /// Waits until the caller may ask for a read index.

@@ -46,7 +46,8 @@ impl LeaseService {
         let mut request = request.into_inner();
         self.handle.check_quota(quota::lease_grant_cost()).await?;
         credentials.require(&self.handle, &table::LEASE_GRANT).await.map_err(status)?;
-        let _admitted = Origin { handle: &self.handle, credentials: &credentials, peer }.pass_limits(None).await?;
+        let origin = Origin { handle: &self.handle, credentials: &credentials, peer };
+        let _turn = (origin.pass_limits(None).await?, origin.share_of_one_write().await?);
         while request.id == 0 {
             // Lease IDs are positive, so the sign bit is cleared. 0 would request a generated ID again.
             request.id = (self.handle.shared.ids.next() & (u64::MAX >> 1)) as i64;
@@ -60,11 +61,17 @@ impl LeaseService {
         }
     }
 
-    pub async fn revoke(&self, request: Request<LeaseRevokeRequest>) -> Result<Response<LeaseRevokeResponse>, Status> {
+    pub async fn revoke(
+        &self,
+        request: Request<LeaseRevokeRequest>,
+        peer: &Arc<ConnectionState>,
+    ) -> Result<Response<LeaseRevokeResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         let request = request.into_inner();
         credentials.require(&self.handle, &table::LEASE_REVOKE).await.map_err(status)?;
         credentials.revoke_limits(&self.handle, request.id).await?;
+        let origin = Origin { handle: &self.handle, credentials: &credentials, peer };
+        let _turn = (origin.pass_limits(None).await?, origin.share_of_one_write().await?);
         match self.handle.propose(Op::LeaseRevoke, &credentials, |entry| entry.lease_revoke = Some(request)).await? {
             ApplyResponse::LeaseRevoke(mut response) => {
                 self.handle.fill_header_ids(&mut response.header);

@@ -5,6 +5,7 @@ use super::range_json;
 use super::read_only;
 use super::requests::{Requests, Source, text_bytes_max};
 use super::responses::Responses;
+use crate::access::connection::GatewayName;
 use crate::grpc::Services;
 use crate::grpc::call::{RequestBody, may_wait};
 use crate::grpc::kv::range::PATH as RANGE;
@@ -20,6 +21,7 @@ pub struct Call {
     pub method: &'static Method,
     pub metadata: Metadata,
     pub peer: Arc<ConnectionState>,
+    pub name: Option<GatewayName>,
     pub is_read_only: bool,
 }
 
@@ -82,7 +84,7 @@ impl Call {
     }
 
     pub async fn begin(self, services: &Services, body: Body) -> Responses {
-        let Call { method, metadata: Metadata { headers, timeout }, peer, .. } = self;
+        let Call { method, metadata: Metadata { headers, timeout }, peer, name, .. } = self;
         // Waits here again, because the message may be complete before the request has ended.
         if may_wait(method.rpc) {
             peer.backlog.wait_for_space().await;
@@ -92,6 +94,9 @@ impl Call {
         *request.uri_mut() = http::Uri::from_static(method.rpc);
         *request.version_mut() = http::Version::HTTP_2;
         *request.headers_mut() = headers;
+        if let Some(name) = name {
+            request.extensions_mut().insert(name);
+        }
         let deadline = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
         let response = services.serve(request, &peer, Ok(deadline)).await;
         let Ok(response) = response;

@@ -20,7 +20,7 @@ use self::requests::{Objects, Source};
 pub use self::responses::Responses;
 use super::{plain_text, with_type};
 use crate::access::Credentials;
-use crate::access::connection::ConnInfo;
+use crate::access::connection::{ConnInfo, GatewayName, common_name};
 use crate::grpc::Services;
 use crate::member::handle::MemberHandle;
 use axum::body::Body;
@@ -83,7 +83,7 @@ impl Gateway {
     ) -> Result<Responses, Status> {
         let method = protojson::table::Method::all().find(|method| method.rpc == rpc);
         let method = method.ok_or_else(|| Status::unimplemented(rpc))?;
-        let call = Call { method, metadata: metadata::of(headers)?, peer, is_read_only: false };
+        let call = Call { method, metadata: metadata::of(headers)?, peer, name: None, is_read_only: false };
         Ok(call.begin(&self.services, Body::from(requests::frame(request))).await)
     }
 
@@ -133,7 +133,8 @@ impl Gateway {
                 match metadata::of(&parts.headers) {
                     Err(status) => self.dialect.error(&status),
                     Ok(metadata) => {
-                        let call = Call { method, metadata, peer, is_read_only: self.is_read_only };
+                        let name = common_name(&parts.extensions).map(GatewayName);
+                        let call = Call { method, metadata, peer, name, is_read_only: self.is_read_only };
                         self.call(call, requests::of_body(body)).await
                     }
                 }

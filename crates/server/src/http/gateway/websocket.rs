@@ -4,6 +4,7 @@
 use super::call::Call;
 use super::requests::{Source, text_bytes_max};
 use super::{Gateway, lines, metadata};
+use crate::access::connection::{GatewayName, common_name};
 use axum::body::Body;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
 use axum::extract::{FromRequestParts, Request};
@@ -56,11 +57,12 @@ pub async fn upgrade(
         Ok(metadata) => metadata,
         Err(status) => return gateway.dialect.error(&status),
     };
+    let name = common_name(&parts.extensions).map(GatewayName);
     let (gateway, held) = (gateway.clone(), peer.hold_open());
     let bytes_max = text_bytes_max(gateway.services.receive_bytes_max());
     let upgrade = upgrade.max_message_size(bytes_max).max_frame_size(bytes_max).protocols([BEARER]);
     upgrade.on_upgrade(move |socket| async move {
-        let call = method.map(|method| Call { method, metadata, peer, is_read_only: gateway.is_read_only });
+        let call = method.map(|method| Call { method, metadata, peer, name, is_read_only: gateway.is_read_only });
         gateway.run_on_socket(call, socket).await;
         drop(held);
     })

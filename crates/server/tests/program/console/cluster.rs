@@ -104,3 +104,21 @@ async fn one_console_reaches_all_members_with_the_rights_of_its_user() {
     assert!(member(&alone, "m2")["error"].as_str().expect("a reason").contains("refused"), "{alone}");
     assert_eq!(root.ok("/api/children", "").await["count"], 1);
 }
+
+#[tokio::test]
+async fn a_call_through_the_gateway_counts_for_the_name_in_its_certificate() {
+    let scratch = TempDir::new("gateway-caller");
+    let tls = certificate(scratch.path());
+    let servers = form(scratch.path(), &tls).await;
+    let named = Browser {
+        tls: Some(tls::Connector::new(&tls, &[b"http/1.1"]).expect("TLS")),
+        ..Browser::new(&format!("https://127.0.0.1:{}", servers[0].port + 3))
+    };
+    let anonymous = Browser::new(&servers[0].url());
+    let limit = base64(r#"{"writes_per_second": 0.0001, "when_exceeded": "refuse"}"#);
+    anonymous.ok("/v3/kv/put", json!({ "key": base64("/quorate/limits/users/root"), "value": limit })).await;
+    let put = json!({ "key": base64("a") });
+    named.ok("/v3/kv/put", &put).await;
+    assert_eq!(named.error("/v3/kv/put", &put).await, "etcdserver: too many requests");
+    anonymous.ok("/v3/kv/put", &put).await;
+}

@@ -66,12 +66,13 @@ async fn a_rate_applies_to_its_user_in_all_calls() {
         text_of(ann.delete("k", "").await),
         text_of(ann.txn([Request::RequestPut(put_request("k", "2"))]).await),
         text_of(leases.lease_grant(ann.caller.ask(LeaseGrantRequest { ttl: 600, id: 5 })).await),
+        text_of(leases.lease_revoke(ann.caller.ask(LeaseRevokeRequest { id: 5 })).await),
         text_of(ann.range("k", "").await),
         text_of(ann.txn([Request::RequestRange(range_request("k", ""))]).await),
         text_of(ann.kv.clone().range_stream(ann.caller.ask(range_request("k", ""))).await),
     ];
-    assert_eq!(refusals, [TOO_MANY; 7]);
-    assert_eq!(metric(&server, "refused_total"), 7.0);
+    assert_eq!(refusals, [TOO_MANY; 8]);
+    assert_eq!(metric(&server, "refused_total"), 8.0);
     assert_eq!(bob.range("k", "").await.expect("no limit").kvs[0].value, "1");
     // Renewals and locks have no limit.
     leases.lease_grant(bob.caller.ask(LeaseGrantRequest { ttl: 600, id: 5 })).await.expect("no limit");
@@ -155,5 +156,41 @@ async fn a_range_is_concurrent_until_it_has_been_read() {
         drop(stalled);
     };
     tokio::join!(user.put("other", "1"), leave).0.expect("the ranges have ended");
+    server.stop();
+}
+
+#[tokio::test]
+async fn a_wide_range_costs_a_prefix_no_more_than_its_size() {
+    let (server, _scratch) = start("wide", &["--overload-action=refuse"]).await;
+    let user = User::of(&server, Caller::default()).await;
+    user.put("a/1", "1").await.expect("put");
+    user.put("b/1", &"v".repeat(1 << 20)).await.expect("put");
+    for prefix in ["a/", "b/"] {
+        user.limit(&format!("prefixes/{prefix}"), r#"{"read_bytes_per_second": 1000}"#).await;
+    }
+    assert_eq!(user.range("a", "c").await.expect("the first read").count, 2);
+    assert_eq!(user.range("a/1", "").await.expect("little of it was under this prefix").count, 1);
+    assert_eq!(text_of(user.range("b/1", "").await), TOO_MANY);
+    server.stop();
+}
+
+#[tokio::test]
+async fn hundreds_of_long_transactions_can_wait() {
+    const WAITING: usize = 250;
+    let (server, _scratch) = start("bulk", &[]).await;
+    let user = User::of(&server, Caller::default()).await;
+    user.limit("users/*", r#"{"writes_per_second": 0.0001}"#).await;
+    user.put("first", "1").await.expect("the first write");
+    let puts = || (0..128).map(|key| Request::RequestPut(put_request(&key.to_string(), "1")));
+    let mut writers = Vec::new();
+    // A connection has its own bound on calls that wait.
+    for _ in 0..WAITING {
+        writers.push(User::of(&server, Caller::default()).await);
+    }
+    let lift = async {
+        metric_becomes(&server, "waiting_requests", |count| count == WAITING as f64).await;
+        user.delete("/quorate/limits/users/*", "").await
+    };
+    tokio::try_join!(try_join_all(writers.iter().map(|writer| writer.txn(puts()))), lift).expect("none is refused");
     server.stop();
 }
