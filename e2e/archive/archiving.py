@@ -138,6 +138,23 @@ def retention(context: Context, start_store: StartStore) -> str:
     return f"revisions {oldest} to {last} are left"
 
 
+def over_tls(context: Context) -> str:
+    """A store is used only if its certificate is trusted."""
+    sandbox = context.sandbox
+    url = stores.minio_with_tls(sandbox, context.options.tools)
+    sandbox.refused("certificate", context.etcdutl, "archive", "list", url)
+    sandbox.variables["SSL_CERT_FILE"] = "ca.pem"
+    archive, cluster = Archive(context, url), Cluster(sandbox, [(context.etcd, ["--archive-to", url])])
+    history = History(cluster, context.options.seed)
+    archive.wait_for(20)
+    history.stop()
+    last = history.settle()
+    archive.wait_for(last)
+    cluster.destroy()
+    check(archive.restore(history) == last, "the newest revision was not restored")
+    return f"{last} revisions"
+
+
 def etcd_leads(context: Context) -> str:
     """Each of our members archives in turn behind a leader of etcd, which then restores the plain snapshot file."""
     sandbox, archive = context.sandbox, Archive(context, f"file://{context.sandbox.directory}/archive")

@@ -24,14 +24,30 @@ class Store:
     no_bucket: str
 
 
-def minio(sandbox: Sandbox, tools: Path, seed: int) -> Store:
-    port, proxy_port = sandbox.port(), sandbox.port()
-    words: list[Word] = [tools / "minio/bin/minio", "server", "--quiet", "--address", f"127.0.0.1:{port}", "minio"]
+def start_minio(sandbox: Sandbox, tools: Path, port: int, scheme: str) -> None:
+    words: list[Word] = [tools / "minio/bin/minio", "server", "--quiet", "--certs-dir", "certs", "--address", f"127.0.0.1:{port}", "minio"]
     sandbox.start("minio", words, MINIO_ROOT_USER=ACCOUNT, MINIO_ROOT_PASSWORD=SECRET, MINIO_BROWSER="off", MINIO_UPDATE="off")
     create = ["curl", "-sSf", "-X", "PUT", "--aws-sigv4", "aws:amz:us-east-1:s3", "--user", f"{ACCOUNT}:{SECRET}"]
-    create += ["-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", f"http://127.0.0.1:{port}/{BUCKET}"]
+    create += ["-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--cacert", "ca.pem", f"{scheme}://127.0.0.1:{port}/{BUCKET}"]
     eventually("MinIO", lambda: sandbox.run(*create) == "")
     sandbox.variables |= {"AWS_ACCESS_KEY_ID": ACCOUNT, "AWS_SECRET_ACCESS_KEY": SECRET}
+
+
+def minio_with_tls(sandbox: Sandbox, tools: Path) -> str:
+    """Returns the archive's URL. The server's certificate is signed by `ca.pem`."""
+    port = sandbox.port()
+    (sandbox.directory / "certs").mkdir()
+    new = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256".split()
+    sandbox.run(*new, "-subj", "/CN=ca", "-keyout", "ca.key", "-out", "ca.pem")
+    leaf = "-CA ca.pem -CAkey ca.key -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1".split()
+    sandbox.run(*new, *leaf, "-subj", "/CN=minio", "-keyout", "certs/private.key", "-out", "certs/public.crt")
+    start_minio(sandbox, tools, port, "https")
+    return f"s3://{BUCKET}/etcd/main?endpoint=https://127.0.0.1:{port}"
+
+
+def minio(sandbox: Sandbox, tools: Path, seed: int) -> Store:
+    port, proxy_port = sandbox.port(), sandbox.port()
+    start_minio(sandbox, tools, port, "http")
     url = f"s3://{BUCKET}/etcd/main?endpoint=http://127.0.0.1:{proxy_port}"
     return Store(url, Proxy(proxy_port, port, seed), "AWS_SECRET_ACCESS_KEY", "NoSuchBucket")
 
