@@ -68,6 +68,11 @@ impl Destination {
         }
     }
 
+    /// Whether it is a file that had no content at the last [`Destination::make_room`].
+    pub fn is_empty_file(&self) -> bool {
+        matches!(self, Destination::File { file, .. } if file.is_empty())
+    }
+
     /// Writes the beginning of `lines`, and returns its length. May block.
     pub fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
         match self {

@@ -100,7 +100,10 @@ impl Writer {
             }
             std::thread::sleep(RETRY_PAUSE);
             // The file may have been moved or deleted to end the failure. If this fails, the next write does too.
-            let _reopened = self.destination.make_room(0);
+            if self.destination.make_room(0).is_ok() && self.destination.is_empty_file() {
+                // A line that was begun in the old file is written again as a whole.
+                done = self.batch[..done].iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
+            }
         }
         if has_failed {
             self.shared.queue().error = None;

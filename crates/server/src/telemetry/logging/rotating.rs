@@ -77,6 +77,11 @@ impl RotatingFile {
         if is_full { self.files.rotate(&mut current, SystemTime::now()) } else { Ok(()) }
     }
 
+    /// Whether the file had no content at the last [`RotatingFile::make_room`].
+    pub fn is_empty(&self) -> bool {
+        self.current.lock().unwrap_or_else(PoisonError::into_inner).len == 0
+    }
+
     /// Writes the beginning of `bytes` and returns its length, for a caller that continues after a failure. It must call
     /// [`RotatingFile::make_room`] itself.
     pub fn write_part(&self, bytes: &[u8]) -> io::Result<usize> {
