@@ -90,7 +90,7 @@ function showFrame() {
     find("#connection"),
     Boolean(error) && notice("bad", h("strong", {}, cause), `${age} The console keeps trying.`),
   );
-  update(find("#member"), muted("Member "), session.member_name);
+  update(find("#member"), muted("Member "), session.member_name, muted(" · Cluster"));
   update(
     find("#account"),
     !session.write &&

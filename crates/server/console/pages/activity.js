@@ -65,7 +65,8 @@ function view({ window_ms, total = {}, callers = [], prefixes = [], methods = []
     ];
     const list = table(title, columns, rows, (load) => load.name ?? "");
     list.className = "loads";
-    return card(title, null, rows.length ? list : empty("No calls in this time"));
+    const none = Number(total.calls) ? "No call named a key in this time" : "No calls in this time";
+    return card(title, null, rows.length ? list : empty(none));
   }
   return [
     !seconds && notice("info", "The member counts only while somebody looks. The first figures come in a moment."),

@@ -69,7 +69,7 @@ export async function render({ root, signal }) {
     const { name, id, role, state, version, lag, database } = COLUMNS;
     update(
       description,
-      `Cluster ${hexId(overview.cluster_id)}, version ${overview.cluster_version ?? "not yet agreed"}`,
+      `Cluster ${hexId(overview.cluster_id)}, cluster version ${overview.cluster_version?.replace(/\.0$/, "") ?? "not yet agreed"}`,
     );
     update(
       content,
@@ -112,7 +112,7 @@ function problems(overview) {
 function totals(overview) {
   const { voters, needed, up } = quorum(overview.members);
   return figures([
-    ["Voting members", `${up} of ${voters} up`, `${needed} needed, term ${count(overview.term)}`],
+    ["Voting members", `${up} of ${voters} up`, `majority ${needed}, raft term ${count(overview.term)}`],
     [
       "Revision",
       count(overview.revision),

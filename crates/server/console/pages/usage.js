@@ -87,7 +87,7 @@ export function render(page) {
   page.root.append(
     heading(
       "Usage",
-      "Which prefixes take the space and the writes.",
+      "Which prefixes take the space and the writes. Each includes those below it.",
       h("a", { class: "button", href: prefixHref(prefix) }, "Browse these keys"),
     ),
     toolbar("Show", submit, field("Prefix", prefixField), field("Depth", depthField, { style: "short" })),

@@ -38,7 +38,7 @@ export const COLUMNS = {
   state: ["State", state],
   version: ["Version", (member) => member.version ?? muted("–")],
   lag: [
-    "Lag",
+    "Lag (entries)",
     ({ lag }) => (lag === null ? muted("–") : lag > LAG_MAX ? badge("warn", count(lag)) : count(lag)),
     "number",
   ],

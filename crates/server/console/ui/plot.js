@@ -77,7 +77,7 @@ export function plot({ title, unit, series, format, least, base }, samples, now)
   return h(
     "section",
     { class: "card plot" },
-    h("h2", {}, title, " ", h("span", { class: "muted" }, unit)),
+    h("h2", {}, title, " ", h("span", { class: "muted" }, samples.length ? unit : "measuring…")),
     h("dl", {}, legend),
     h(
       "div",

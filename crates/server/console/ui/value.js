@@ -60,7 +60,7 @@ export async function valueView(bytes) {
   return switchable(
     FORMATS.filter((format) => formats.has(format)),
     best,
-    muted(kind),
+    muted(`Detected: ${kind}`),
     (format) => {
       const lines = (formats.get(format)?.() ?? "").split(/(?<=\n)/);
       return listing(

@@ -40,14 +40,14 @@ function actions(member, overview) {
 function members(overview) {
   const { voters, needed, up } = quorum(overview.members);
   const margin =
-    up > needed ? `${up - needed} more may fail` : up === needed ? "no more may fail" : `${needed} are needed`;
+    up > needed ? `can lose ${up - needed}` : up === needed ? "cannot lose any" : `${needed} are needed`;
   /** @type {Column<Member>[]} */
   const columns = [
     COLUMNS.name,
     COLUMNS.role,
     COLUMNS.state,
     COLUMNS.peers,
-    ["File", ({ db_size }) => (db_size === null ? muted("–") : size(db_size)), "number"],
+    ["Database size", ({ db_size }) => (db_size === null ? muted("–") : size(db_size)), "number"],
     ["In use", ({ db_size_in_use }) => (db_size_in_use === null ? muted("–") : size(db_size_in_use)), "number"],
     ["Actions", (member) => actions(member, overview), "buttons"],
   ];

@@ -65,7 +65,7 @@ export async function historyView(key, present, context, signal) {
   };
   /** @param {Change} change */
   function action(change) {
-    if (BigInt(change.revision) === present?.modified) return muted("Present");
+    if (BigInt(change.revision) === present?.modified) return muted("Current");
     return (
       !change.deleted &&
       mayWrite(key) &&
