@@ -51,7 +51,12 @@ impl Credentials {
     }
 
     fn read(headers: &HeaderMap, extensions: &Extensions, on_ignored_name: impl FnOnce(&str)) -> Credentials {
-        let token = TOKEN_KEYS.iter().find_map(|key| headers.get(key)).cloned();
+        // Most calls have no token, and a look at their few names costs less than hashing these.
+        let token = headers
+            .keys()
+            .any(|name| TOKEN_KEYS.contains(name))
+            .then(|| TOKEN_KEYS.iter().find_map(|key| headers.get(key)).cloned())
+            .flatten();
         let conn: Option<&ConnInfo> = extensions.get();
         let mut common_name = conn.and_then(|conn| conn.common_name.clone());
         let name_without_rights = common_name

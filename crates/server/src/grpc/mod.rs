@@ -172,7 +172,6 @@ impl Services {
 
     fn call_service(&self, request: http::Request<CountedRequest<RequestBody>>, call: Call) -> ResponseFuture {
         let path = request.uri().path();
-        let service = path.split('/').nth(1).unwrap_or_default();
         if let Err(refusal) = admission::admit_path(&self.handle, path).and_then(|()| self.admit_listed(path)) {
             return Box::pin(std::future::ready(Ok(refused(refusal, call))));
         }
@@ -217,7 +216,7 @@ impl Services {
             "/etcdserverpb.Lease/LeaseLeases" => return unary!(lease, leases),
             _ => {}
         }
-        match service {
+        match path.split('/').nth(1).unwrap_or_default() {
             "etcdserverpb.Maintenance" => call!(maintenance),
             "quoratepb.Archive" => call!(archive),
             "etcdserverpb.Cluster" => call!(cluster),

@@ -54,9 +54,9 @@ where
 
 fn respond<R: Message>(result: Result<Response<R>, Status>, mut call: Call) -> http::Response<ResponseBody> {
     match result.and_then(bounded) {
-        Ok(response) => {
+        Ok((response, length)) => {
             call.log_unary(response.extensions().get::<Details>());
-            let mut message = framing::frame(response.get_ref());
+            let mut message = framing::frame(response.get_ref(), length);
             if let Some(memory) = response.extensions().get::<Arc<Permit>>() {
                 message = memory.clone().attach(message);
             }
@@ -67,10 +67,11 @@ fn respond<R: Message>(result: Result<Response<R>, Status>, mut call: Call) -> h
     }
 }
 
-/// Errs if the response is too long to be sent.
-fn bounded<R: Message>(response: Response<R>) -> Result<Response<R>, Status> {
-    check_length(response.get_ref().encoded_len())?;
-    Ok(response)
+/// The response and its length. Errs if it is too long to be sent.
+fn bounded<R: Message>(response: Response<R>) -> Result<(Response<R>, usize), Status> {
+    let length = response.get_ref().encoded_len();
+    check_length(length)?;
+    Ok((response, length))
 }
 
 enum UnaryStage {

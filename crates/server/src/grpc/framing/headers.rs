@@ -42,10 +42,10 @@ pub fn codec<M: Message + Default + 'static>() -> ProstCodec<M, M> {
     ProstCodec::default()
 }
 
-/// Encodes a message with its prefix. A `Vec` grows at less cost than a `BytesMut`.
-pub fn frame(message: &impl Message) -> Bytes {
-    let mut bytes = Vec::new();
-    put(&mut bytes, message);
+/// Encodes a message of this length with its prefix. A `Vec` grows at less cost than a `BytesMut`.
+pub fn frame(message: &impl Message, length: usize) -> Bytes {
+    let mut bytes = Vec::with_capacity(PREFIX_BYTES + length);
+    append(&mut bytes, length, |bytes| proto::encode(message, length, bytes));
     Bytes::from(bytes)
 }
 

@@ -128,13 +128,16 @@ fn join(rest: Bytes, data: Bytes) -> Bytes {
 
 #[cfg(test)]
 mod tests {
-    use super::super::frame;
     use super::*;
     use http_body_util::StreamBody;
     use proto::etcdserverpb::WatchRequest;
     use proto::etcdserverpb::{WatchCreateRequest, watch_request::RequestUnion};
 
     const BYTES_MAX: usize = 1000;
+
+    fn frame(request: &WatchRequest) -> bytes::Bytes {
+        super::super::frame(request, prost::Message::encoded_len(request))
+    }
 
     fn request(key_bytes: usize) -> WatchRequest {
         let create = WatchCreateRequest { key: vec![7; key_bytes].into(), ..Default::default() };

@@ -183,10 +183,9 @@ impl Method {
 
     /// Finds a method by the path of a request, such as `/etcdserverpb.KV/Put`.
     pub fn of_path(path: &str) -> Option<Method> {
-        let (service, name) = path.strip_prefix('/')?.split_once('/')?;
-        let mut index = 0u8;
+        let (path, mut index) = (path.strip_prefix('/')?, 0u8);
         for known in &SERVICES {
-            if known.name == service {
+            if let Some(name) = path.strip_prefix(known.name).and_then(|rest| rest.strip_prefix('/')) {
                 let at = known.methods.iter().position(|(known, _)| *known == name)?;
                 return Some(Method(index + u8::try_from(at).ok()?, known.methods[at].1));
             }

@@ -33,10 +33,9 @@ type Source = Pinned<Box<Batches>>;
 /// A piece, and the source of the next one if there is any.
 type Piece = (Bytes, Option<Source>);
 
-#[expect(clippy::large_enum_variant, reason = "a box would cost each small range an allocation")]
 enum Stage {
     /// Everything is sent in one piece after these bytes.
-    SinglePiece(BytesMut, EncodedRange<View>, Option<Box<Permit>>),
+    SinglePiece(BytesMut, Box<EncodedRange<View>>, Option<Box<Permit>>),
     /// These bytes are sent first, then pieces.
     First(Bytes, Box<Batches>),
     /// The client is still reading the last piece.

@@ -21,10 +21,9 @@ const FEW_KEYS: usize = 16;
 const INLINE_BYTES_MAX: usize = 256 << 10;
 
 /// The keys of a response.
-#[expect(clippy::large_enum_variant, reason = "a box would cost each small range an allocation")]
 pub enum Keys {
-    /// Read already. The permit is for their memory, unless they are very few.
-    Small(EncodedRange<View>, Option<Box<Permit>>),
+    /// Read already. The permit is for their memory, unless they are very few. The box costs less than the many moves.
+    Small(Box<EncodedRange<View>>, Option<Box<Permit>>),
     Large(Box<Batches>),
 }
 
@@ -45,7 +44,6 @@ pub struct Opened {
 }
 
 /// The outcome of an attempt to open a range with the memory at hand.
-#[expect(clippy::large_enum_variant, reason = "a box would cost each small range an allocation")]
 enum Attempt {
     Opened(Keys),
     Needs(Size),
@@ -111,7 +109,7 @@ fn open_small(origin: Origin<'_>, keys: &View, query: &RangeQuery) -> mvcc::Resu
             }
         }
     };
-    Ok(Attempt::Opened(Keys::Small(range.encode()?, permit)))
+    Ok(Attempt::Opened(Keys::Small(Box::new(range.encode()?), permit)))
 }
 
 /// Waits for the memory first, so that the range is opened and sorted once. Only if it turns out much larger than
