@@ -5,12 +5,11 @@ mod check;
 mod store;
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use archive::retention::Policy;
-use archive::{Key, Marks, Notice, Time, TimesFile, Writer, WriterOptions};
+use archive::{Key, Marks, Notice, Time, Writer, WriterOptions};
 use mvcc::SnapshotSource;
 use node::Role;
 
@@ -44,7 +43,6 @@ pub struct Archiving {
 pub struct Archiver {
     writer: Writer,
     marks: Marks,
-    times: TimesFile,
     next_step: Duration,
     pub snapshot: Option<SnapshotSource>,
     requested_at: Option<Duration>,
@@ -135,11 +133,8 @@ impl Simulation {
                 lease_checkpoint_persist: self.options.persist_checkpoints,
             };
             let marks = Marks::default();
-            let times_path = Path::new("/data/member").join(archive::TIMES_FILE);
-            let (times, earlier) =
-                TimesFile::open(options.disk.clone(), times_path, marks.clone(), booted.node.status().last_index);
-            let writer = Writer::new(options, marks.clone(), earlier, now);
-            Archiver { writer, marks, times, next_step: Duration::ZERO, snapshot: None, requested_at: None }
+            let writer = Writer::new(options, marks.clone(), archive::EarlierTimes::default(), now);
+            Archiver { writer, marks, next_step: Duration::ZERO, snapshot: None, requested_at: None }
         });
         archiver.marks.note(&booted.reader.view(), now);
     }
@@ -171,8 +166,6 @@ impl Simulation {
         let (local, is_paused) = (local_time(host, now), host.is_paused(now));
         let (Some(archiving), Some(running)) = (&mut self.archiving, &mut host.running) else { return };
         let Some(archiver) = running.archiver.as_mut().filter(|it| it.next_step <= now && !is_paused) else { return };
-        // The disk has faults too. The next call tries again.
-        let _failed = archiver.times.save(archiver.writer.status().end.index);
         let (status, snapshot) = (running.booted.node.status(), archiver.snapshot.take());
         archiver.requested_at.take_if(|at| snapshot.is_some() || now > *at + Duration::from_secs(5));
         let mut view = View { status, snapshot, lacks_snapshot: false, rng: &mut archiving.rng };
