@@ -1,8 +1,9 @@
 // Odd keys, and changes that must not lose anybody's data.
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { after, before, test } from "node:test";
-import { Tab } from "../support/browser.js";
+import { PHONE, Tab } from "../support/browser.js";
 import { startCluster } from "../support/cluster.js";
 
 const MARKUP = '<img src=x onerror="document.title=1"><script>document.title=1</script>';
@@ -63,6 +64,61 @@ export default function () {
     await tab.role("heading", "tree/a/2").waitFor();
   });
 
+  test("a long tree scrolls in its box, and splits at any separator", async (t) => {
+    await member.putAll(Array.from({ length: 120 }, (_, i) => [`app::${100 + i}::name`, "x"]));
+    const tab = await Tab.open(t, member);
+    await tab.visit("keys");
+    await tab.fill("Prefix", "app::");
+    await tab.fill("Separator", "::");
+    await tab.press("Search");
+    await tab.role("treeitem", /^100:: /).click();
+    assert(await tab.page.evaluate(() => document.documentElement.scrollHeight <= innerHeight));
+    await tab.role("treeitem", /^name /).click();
+    await tab.role("heading", "app::100::name").waitFor();
+    await tab.press("New key");
+    assert.equal(await tab.role("textbox", "Key").inputValue(), "app::100::");
+  });
+
+  test("an object of Kubernetes is shown as YAML, JSON and hex", async (t) => {
+    const { protobuf } = JSON.parse(readFileSync(new URL("../unit/kubernetes.json", import.meta.url))).find(({ json }) => json.kind === "Lease");
+    await member.put("lease", Buffer.from(protobuf, "base64"));
+    const tab = await Tab.open(t, member);
+    await tab.visit("keys", { key: "lease" });
+    for (const [format, text] of [["YAML", "holderIdentity: node-1"], ["JSON", '"leaseDurationSeconds": 40'], ["Hex", "6b 38 73 00"]]) {
+      await tab.role("radio", format).check({ force: true });
+      await tab.sees(text);
+    }
+  });
+
+  test("on a phone, the menu leads to a key, which is deleted, and to a lease, which is revoked", async (t) => {
+    await member.call("lease/grant", { ID: 0xb1, TTL: 3600 });
+    await member.put("leased", "x", 0xb1);
+    await member.put("doomed", "x");
+    const tab = await Tab.open(t, member);
+    await tab.page.setViewportSize(PHONE);
+    await tab.visit("overview");
+    async function choose(name) {
+      await tab.page.getByRole("button", { name: "Menu" }).click();
+      await tab.page.getByRole("navigation").getByRole("link", { name, exact: true }).click();
+    }
+    await choose("Keys");
+    await tab.role("treeitem", /^leased /).click();
+    await tab.role("link", "Back to the tree").click();
+    await tab.role("treeitem", /^doomed /).click();
+    await tab.role("heading", "doomed").waitFor();
+    await tab.press("Delete");
+    await tab.sees("This deletes 1 key");
+    await tab.press("Delete");
+    await tab.sees("Deleted 1 key");
+    await choose("Leases");
+    await tab.role("link", /b1$/).click();
+    await tab.press("Revoke");
+    await tab.sees("its 1 key will be deleted");
+    await tab.press("Revoke");
+    await tab.sees("Revoked lease");
+    assert.deepEqual([await member.get("doomed"), await member.get("leased")], [undefined, undefined]);
+  });
+
   test("an edit does not overwrite a change of somebody else, and can be undone", async (t) => {
     const tab = await Tab.open(t, member);
     await tab.visit("keys");
@@ -107,5 +163,21 @@ export default function () {
     await tab.press("Restore");
     await tab.sees("Restored 3 keys");
     assert.deepEqual(await values(), ["1", "3", "stays"]);
+  });
+
+  test("a paused watch goes on after a compaction and says so, but one cannot start before it", async (t) => {
+    const tab = await Tab.open(t, member);
+    await tab.visit("watch", { key: "quiet/" });
+    await tab.sees("Watching");
+    await tab.press("Pause");
+    await member.put("elsewhere", "1");
+    const { revision } = (await member.put("elsewhere", "2")).header;
+    await member.call("kv/compaction", { revision });
+    await member.put("quiet/a", "written meanwhile");
+    await tab.press("Resume");
+    await tab.sees("written meanwhile");
+    await tab.sees(`Changes before revision ${revision} may be missing`);
+    await tab.visit("watch", { key: "quiet/", rev: 1 });
+    await tab.sees("Start from that revision or a later one");
   });
 }

@@ -65,6 +65,16 @@ export default function () {
     }
   });
 
+  test("a filled button keeps its colour under the pointer", async (t) => {
+    const tab = await Tab.open(t, first);
+    await tab.visit("cluster");
+    const button = tab.role("button", "Add member");
+    const colour = () => button.evaluate((element) => getComputedStyle(element).backgroundColor);
+    const before = await colour();
+    await button.hover();
+    assert.equal(await colour(), before);
+  });
+
   test("a watch shows changes as they happen, and a lock passes to the next in its queue", async (t) => {
     const tab = await Tab.open(t, first);
     await tab.visit("watch", { key: "/live/" });

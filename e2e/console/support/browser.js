@@ -24,7 +24,7 @@ export const PAGES = Object.entries({
 });
 
 const DESKTOP = { width: 1280, height: 800 };
-const PHONE = { width: 375, height: 740 };
+export const PHONE = { width: 375, height: 740 };
 
 const executablePath = process.env.CHROMIUM ?? process.env.PATH.split(delimiter).map((folder) => join(folder, "chromium")).find(existsSync);
 assert(executablePath, "chromium is not in PATH; install it, or set CHROMIUM");

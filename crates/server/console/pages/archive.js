@@ -44,17 +44,18 @@ function view({
     );
   }
   const progress = figures([
-    ["Restorable up to revision", count(revision), `the store is at ${count(header.revision)}`],
+    ["Restorable revision", count(revision), `the store is at ${count(header.revision)}`],
     ["Behind by", span(Number(lag_ms ?? 0) / 1000)],
     moment("Last full snapshot", snapshot_time_ms),
     moment("Last passed check", verified_time_ms),
   ]);
   const source = `${quoteText(url)}${encrypted ? " --key-file KEY_FILE" : ""}`;
+  const earlier = [h("span", { class: "id" }, "--to-revision"), " or ", h("span", { class: "id" }, "--to-time")];
   const commands = [
     h("p", {}, mono(url)),
     h("p", { class: "label" }, "See what can be restored"),
     command(`etcdutl archive list ${source}`),
-    h("p", { class: "label" }, "Restore the newest state; add --to-revision or --to-time for an earlier one"),
+    h("p", { class: "label" }, "Restore the newest state; for an earlier one, add ", earlier),
     command(`etcdutl archive restore ${source} --data-dir restored.etcd`),
   ];
   return [

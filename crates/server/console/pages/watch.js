@@ -10,7 +10,7 @@ import { readableRanges, wireRange } from "../lib/store.js";
 import { preview } from "../lib/values.js";
 import { h, update } from "../ui/dom.js";
 import { field, input, toolbar } from "../ui/forms.js";
-import { badge, button, card, command, empty, failure, heading, muted, table } from "../ui/parts.js";
+import { badge, button, card, command, empty, failure, heading, muted, notice, table } from "../ui/parts.js";
 import { describeRange } from "../ui/ranges.js";
 
 /** @import { KeyRange } from "../lib/bytes.js" */
@@ -23,8 +23,14 @@ import { describeRange } from "../ui/ranges.js";
  *   string, size: number}} Row
  */
 /**
- * @typedef {{next: bigint, rows: Row[], total: number, state: "Connecting" | "Watching" | "Paused" | "Stopped", error:
- *   unknown}} Feed `next` 0 is now.
+ * @typedef {object} Feed
+ * @property {bigint} start The revision that was asked for; 0 is now.
+ * @property {bigint} next
+ * @property {bigint} missingBefore Changes before this revision may have been skipped; 0 if none were.
+ * @property {Row[]} rows
+ * @property {number} total
+ * @property {"Connecting" | "Watching" | "Paused" | "Stopped"} state
+ * @property {unknown} error
  */
 
 const ROWS_MAX = 200;
@@ -63,6 +69,11 @@ function toRow({ type, kv }) {
 
 /** @param {Feed} feed @param {WatchResponse} response */
 function receive(feed, { header, created, canceled, cancel_reason, compact_revision, events = [] }) {
+  if (compact_revision && feed.next !== feed.start) {
+    // Compacted while the watch was paused or disconnected. The next attempt goes on with what is left.
+    feed.next = feed.missingBefore = BigInt(compact_revision);
+    throw new ApiError(Code.UNAVAILABLE, "compacted");
+  }
   if (compact_revision)
     throw new Error(
       `The changes before revision ${count(compact_revision)} were compacted. Start from that revision or a later one.`,
@@ -138,13 +149,13 @@ export async function render({ root, params, signal }) {
   const range = params.get("match") === "key" && key ? singleKey(key) : prefixRange(key);
   const start = params.has("rev") ? parseRevision(params.get("rev") ?? "") : 0n;
   /** @type {Feed} */
-  const feed = { next: start, rows: [], total: 0, state: "Connecting", error: null };
+  const feed = { start, next: start, missingBefore: 0n, rows: [], total: 0, state: "Connecting", error: null };
   const nextSignal = latestOnly(signal);
   let [drawn, paused] = ["", false];
 
   function draw() {
-    const { rows, total, state, error } = feed;
-    if (drawn === (drawn = `${state} ${total} ${error && explain(error)}`)) return;
+    const { rows, total, state, error, missingBefore } = feed;
+    if (drawn === (drawn = `${state} ${total} ${missingBefore} ${error && explain(error)}`)) return;
     const status = h(
       "span",
       { role: "status" },
@@ -159,6 +170,11 @@ export async function render({ root, params, signal }) {
     update(
       content,
       Boolean(error) && failure(error),
+      missingBefore > 0n &&
+        notice(
+          "warn",
+          `The history was compacted while this page was not watching. Changes before revision ${count(missingBefore)} may be missing.`,
+        ),
       (state !== "Stopped" || total > 0) && card("Changes", [amount, status, toggle], list),
       // After `--`, `etcdctl watch` expects a command to execute, so it cannot be given a key that starts with a dash.
       ![range.key, range.end].some((key) => key.startsWith("-")) &&

@@ -112,6 +112,12 @@ function withoutRows({ root }, { prefix, from }, { link }) {
   );
 }
 
+/** The key up to and including its last separator. @param {string} key @param {string} separator */
+function folderOf(key, separator) {
+  const cut = key.lastIndexOf(separator);
+  return cut < 0 ? "" : key.slice(0, cut + separator.length);
+}
+
 /** @param {Page} page */
 export async function render(page) {
   const search = searchForm();
@@ -164,10 +170,7 @@ export async function render(page) {
 
   function create() {
     const selection = selectionOf(currentRoute().params);
-    const beside =
-      selection && !selection.folder && scope.separator
-        ? selection.key.slice(0, selection.key.lastIndexOf(scope.separator) + 1)
-        : null;
+    const beside = selection && !selection.folder && scope.separator ? folderOf(selection.key, scope.separator) : null;
     editKey(beside ?? selection?.key ?? scope.prefix, null, context);
   }
 

@@ -169,7 +169,7 @@ export class KeyTree {
       activate: () => this.#turn(prefix, to),
     });
     return [
-      ...(starts.length > 1 ? [turn("Previous page", starts.slice(0, -1))] : []),
+      ...(starts.length > 1 ? [turn(starts.length > 2 ? "Previous page" : "First page", starts.slice(0, -1))] : []),
       ...items.flatMap((item) => [
         this.#itemRow(item, prefix, depth),
         ...(item.folder ? this.#rowsOf(item.key, depth + 1) : []),
