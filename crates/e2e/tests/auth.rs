@@ -55,6 +55,7 @@ attacks! {
     guessing_passwords
     open_watches
     silent_connections
+    slow_streams
     floods_of_frames
     requests_without_end
     secrets_in_the_log

@@ -193,7 +193,7 @@ pub fn serve_with(config: &Config, commit: &str, timeout: SnapshotTimeout) -> Re
     peering.transport().spawn(Box::pin(corruption::watch(for_peers.clone(), times)));
     lines::now_serving(config, member.shared.member_id);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let dispatcher = Dispatcher::new(threads.connection_queues(), &limits);
+    let dispatcher = Dispatcher::new(threads.connection_queues(), &limits, http.partial_requests.clone());
     let ended = runtime.block_on(run(config, listeners, &member, dispatcher, &threads, &peering, &for_peers));
     // First the listeners close, so that no new connections arrive while the threads stop.
     let log_peers_closed =

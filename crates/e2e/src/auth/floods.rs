@@ -26,13 +26,28 @@ fn with_few_files(target: Target<'_>, scratch: &TempDir) -> Result<std::path::Pa
 /// Opens more connections than the server allows and keeps them open: some send nothing, some only the beginning of a
 /// request.
 pub async fn silent_connections(target: Target<'_>) -> Result<(), BoxError> {
+    let beginnings: [&[u8]; 5] = [b"", b"P", b"GET /health HTTP/1.1\r\nHost: ", &PREFACE[..20], &greeting()];
+    hold_connections(target, &[target.port, target.port + 1], &beginnings).await
+}
+
+/// Like [`silent_connections`], but each connection has a call whose request never ends.
+pub async fn slow_streams(target: Target<'_>) -> Result<(), BoxError> {
+    let call = [greeting(), frame(HEADERS, END_HEADERS, 1, &head("/etcdserverpb.KV/Put", &[]))].concat();
+    let with_a_part = [call.clone(), frame(DATA, 0, 1, &message(&[0; 100])[..50])].concat();
+    let post = b"POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100\r\n\r\n{";
+    for beginning in [&call[..], &with_a_part, post] {
+        hold_connections(target, &[target.port], &[beginning]).await?;
+    }
+    Ok(())
+}
+
+/// Users must be served while too many connections have sent one of these beginnings and nothing more.
+async fn hold_connections(target: Target<'_>, ports: &[u16], beginnings: &[&[u8]]) -> Result<(), BoxError> {
     let scratch = TempDir::new(&format!("few-files-{}", target.port));
     let binary = with_few_files(target, &scratch)?;
     let mut server = AuthServer::start(Target { binary: &binary, ..target }, FAST_PASSWORDS).await?;
-    let greeting = [PREFACE, &frame(SETTINGS, 0, 0, &[])].concat();
-    let beginnings: [&[u8]; 5] = [b"", b"P", b"GET /health HTTP/1.1\r\nHost: ", &PREFACE[..20], &greeting];
     let mut held = Vec::new();
-    for port in [target.port, target.port + 1] {
+    for &port in ports {
         for number in 0..300 {
             let mut socket = TcpStream::connect(("127.0.0.1", port)).await?;
             // The server may have closed this connection already.

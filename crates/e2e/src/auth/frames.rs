@@ -43,10 +43,15 @@ pub fn message(bytes: &[u8]) -> Vec<u8> {
     [&[0][..], &(bytes.len() as u32).to_be_bytes(), bytes].concat()
 }
 
+/// A client's preface and settings.
+pub fn greeting() -> Vec<u8> {
+    [PREFACE, &frame(SETTINGS, 0, 0, &[])].concat()
+}
+
 /// A connection on which the client has sent its preface and settings.
 pub async fn greet(address: &str) -> io::Result<TcpStream> {
     let mut socket = TcpStream::connect(address).await?;
-    socket.write_all(&[PREFACE, &frame(SETTINGS, 0, 0, &[])].concat()).await?;
+    socket.write_all(&greeting()).await?;
     Ok(socket)
 }
 

@@ -87,6 +87,7 @@ attacks! {
     guessing_passwords: tokens, Skipped("it checks all guesses at once, so the result depends on the machine");
     open_watches: watches, Vulnerable("watches continue after their permission, user or password is gone");
     silent_connections: floods, Vulnerable("idle connections prevent new ones");
+    slow_streams: floods, Vulnerable("unfinished requests prevent new connections");
     floods_of_frames: floods, Resists;
     requests_without_end: floods, Vulnerable("it keeps all unfinished requests");
     secrets_in_the_log: secrets, Skipped("the flags for a verbose log have other names");

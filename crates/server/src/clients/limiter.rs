@@ -1,11 +1,13 @@
 //! Limits the number of client connections. If one more arrives, the server closes connections that never sent a
 //! request, then those that have been idle longest. A well-behaved client just reconnects for its next request, and a
-//! client that only opens connections displaces its own.
+//! client that only opens connections displaces its own. If none is idle, requests that are slow to arrive are dropped,
+//! which makes their connections idle.
 
+use crate::grpc::call::PartialRequests;
 use httpserver::ConnectionState;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
@@ -13,12 +15,16 @@ use tokio::time::timeout;
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// One in this many connections is closed at a time, so that a flood does not cause a search for each new connection.
 const SHARE: usize = 64;
+/// How long an incomplete request may keep a slot that a new connection needs.
+const PARTIAL_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The connections of some listeners.
 pub struct ConnectionLimiter {
     permits: Arc<Semaphore>,
     max: usize,
     connections: Mutex<Connections>,
+    /// Those of these connections, if their requests can have a body.
+    partial_requests: Option<Arc<PartialRequests>>,
 }
 
 #[derive(Default)]
@@ -41,9 +47,10 @@ pub struct Slot {
 }
 
 impl ConnectionLimiter {
-    pub fn new(max: usize) -> Arc<ConnectionLimiter> {
+    pub fn new(max: usize, partial_requests: Option<Arc<PartialRequests>>) -> Arc<ConnectionLimiter> {
         let max = max.min(Semaphore::MAX_PERMITS);
-        Arc::new(ConnectionLimiter { permits: Arc::new(Semaphore::new(max)), max, connections: Mutex::default() })
+        let permits = Arc::new(Semaphore::new(max));
+        Arc::new(ConnectionLimiter { permits, max, connections: Mutex::default(), partial_requests })
     }
 
     fn lock(&self) -> MutexGuard<'_, Connections> {
@@ -70,6 +77,12 @@ impl ConnectionLimiter {
         // Read once, since other threads change these values during the selection.
         let idle = connections.open.values().filter(|peer| peer.is_evictable());
         let mut idle: Vec<_> = idle.map(|peer| ((peer.has_received_request(), peer.last_read()), peer)).collect();
+        if idle.is_empty()
+            && let Some(partial_requests) = &self.partial_requests
+            && let Some(time) = Instant::now().checked_sub(PARTIAL_REQUEST_TIMEOUT)
+        {
+            partial_requests.evict_before(time);
+        }
         let count = (self.max / SHARE).clamp(1, idle.len().max(1));
         if count < idle.len() {
             idle.select_nth_unstable_by_key(count, |(key, _)| *key);
@@ -106,7 +119,7 @@ mod tests {
 
     #[tokio::test]
     async fn unused_connections_close_first_and_busy_ones_never() {
-        let limiter = ConnectionLimiter::new(3);
+        let limiter = ConnectionLimiter::new(3, None);
         let [busy, served, silent, later] = [(); 4].map(|()| ConnectionState::new(None));
         busy.begin_call();
         served.begin_call();

@@ -6,6 +6,7 @@ use super::limiter::{ConnectionLimiter, Slot};
 use crate::access::connection::ConnInfo;
 use crate::clients::Routes;
 use crate::clients::routes::Http2Service;
+use crate::grpc::call::PartialRequests;
 use crate::member::active_calls::ActiveCalls;
 use crate::net::security::TlsListener;
 use crate::net::sockets::{Accepted, ConnectionLimits, Listening, Stream};
@@ -127,8 +128,13 @@ pub struct Dispatcher {
 }
 
 impl Dispatcher {
-    pub fn new(threads: Vec<mpsc::UnboundedSender<Assigned>>, limits: &ConnectionLimits) -> Dispatcher {
-        let (clients, metrics) = (ConnectionLimiter::new(limits.clients), ConnectionLimiter::new(limits.metrics));
+    pub fn new(
+        threads: Vec<mpsc::UnboundedSender<Assigned>>,
+        limits: &ConnectionLimits,
+        partial_requests: Arc<PartialRequests>,
+    ) -> Dispatcher {
+        let clients = ConnectionLimiter::new(limits.clients, Some(partial_requests));
+        let metrics = ConnectionLimiter::new(limits.metrics, None);
         Dispatcher { threads, turn: Arc::default(), clients, metrics }
     }
 

@@ -11,6 +11,7 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
+use std::time::Instant;
 use tonic::Status;
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
@@ -32,8 +33,14 @@ pub struct PartialRequests {
 struct All {
     next: u64,
     bytes: usize,
-    /// By age: the bytes that each request holds.
-    parts: BTreeMap<u64, (usize, Arc<Eviction>)>,
+    /// By age.
+    parts: BTreeMap<u64, Part>,
+}
+
+struct Part {
+    bytes: usize,
+    began: Instant,
+    eviction: Arc<Eviction>,
 }
 
 #[derive(Default)]
@@ -69,11 +76,16 @@ impl PartialRequests {
         let (number, eviction) = (all.next, Arc::new(Eviction::default()));
         all.next += 1;
         all.bytes += CALL_BYTES;
-        all.parts.insert(number, (CALL_BYTES, eviction.clone()));
+        all.parts.insert(number, Part { bytes: CALL_BYTES, began: Instant::now(), eviction: eviction.clone() });
         drop(all);
         let partial = PartialRequest { partial_requests: self.clone(), number, eviction };
         partial.set_received(bytes);
         partial
+    }
+
+    /// Drops the requests that began before this time.
+    pub fn evict_before(&self, time: Instant) {
+        self.lock().evict_while(|_, oldest| oldest.began < time);
     }
 
     /// Wraps the body of a request that is read as a whole, and keeps it registered until it ends.
@@ -84,9 +96,20 @@ impl PartialRequests {
 
 impl All {
     fn remove(&mut self, number: u64) -> Option<Arc<Eviction>> {
-        let (bytes, eviction) = self.parts.remove(&number)?;
+        let Part { bytes, eviction, .. } = self.parts.remove(&number)?;
         self.bytes -= bytes;
         Some(eviction)
+    }
+
+    /// Drops the oldest request for as long as `must_go` holds for the bytes of all and for that request.
+    fn evict_while(&mut self, must_go: impl Fn(usize, &Part) -> bool) {
+        while let Some((&number, oldest)) = self.parts.first_key_value()
+            && must_go(self.bytes, oldest)
+            && let Some(eviction) = self.remove(number)
+        {
+            eviction.is_evicted.store(true, Ordering::Release);
+            eviction.waker.wake();
+        }
     }
 }
 
@@ -94,16 +117,10 @@ impl PartialRequest {
     /// Updates the number of bytes that have arrived, and drops the oldest requests if the bound is exceeded.
     pub fn set_received(&self, bytes: usize) {
         let all = &mut *self.partial_requests.lock();
-        let Some((before, _)) = all.parts.get_mut(&self.number) else { return };
+        let Some(part) = all.parts.get_mut(&self.number) else { return };
         let now = CALL_BYTES.saturating_add(bytes);
-        all.bytes = all.bytes - std::mem::replace(before, now) + now;
-        while all.bytes > self.partial_requests.bytes_max
-            && let Some(oldest) = all.parts.keys().next().copied()
-            && let Some(eviction) = all.remove(oldest)
-        {
-            eviction.is_evicted.store(true, Ordering::Release);
-            eviction.waker.wake();
-        }
+        all.bytes = all.bytes - std::mem::replace(&mut part.bytes, now) + now;
+        all.evict_while(|bytes, _| bytes > self.partial_requests.bytes_max);
     }
 
     /// Resolves with the status for the caller if this request was dropped.
