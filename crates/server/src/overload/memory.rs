@@ -100,6 +100,15 @@ mod tests {
     }
 
     #[test]
+    fn a_response_in_one_piece_may_take_the_budget_or_a_quarter_of_the_memory() {
+        let whole = |budget, process_bytes| ResponseMemory::new(budget, process_bytes).whole_bytes_max as u64;
+        assert_eq!(whole(MemoryBudget::Percent(10), Some(1000)), 250);
+        assert_eq!(whole(MemoryBudget::Bytes(400), Some(1000)), 400);
+        assert_eq!(whole(MemoryBudget::Bytes(400), None), UNLIMITED);
+        assert_eq!(whole(MemoryBudget::Unlimited, Some(1000)), UNLIMITED);
+    }
+
+    #[test]
     fn the_lowest_limit_of_cgroups_and_machine_counts() {
         assert_eq!(limit("0::/a/b\n", &[("/sys/fs/cgroup/a/b/memory.max", "max\n")]), Some(8192));
         let nested = [("/sys/fs/cgroup/a/b/memory.max", "5000\n"), ("/sys/fs/cgroup/a/memory.high", "4000\n")];

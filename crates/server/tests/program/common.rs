@@ -199,3 +199,15 @@ pub async fn get(kv: &mut KvClient<Channel>, key: &str) -> RangeResponse {
     let request = RangeRequest { key: key.to_owned().into(), ..Default::default() };
     kv.range(request).await.expect("a range").into_inner()
 }
+
+/// A certificate for servers and clients that is its own authority, with the common name `root`.
+pub fn certificate(dir: &Path) -> tls::Settings {
+    let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).expect("a name");
+    params.distinguished_name.push(rcgen::DnType::CommonName, "root");
+    params.not_after = rcgen::date_time_ymd(2100, 1, 1);
+    let pair = rcgen::KeyPair::generate().expect("a key");
+    let (cert, key) = (dir.join("cert.pem"), dir.join("key.pem"));
+    std::fs::write(&cert, params.self_signed(&pair).expect("signed").pem()).expect("written");
+    std::fs::write(&key, pair.serialize_pem()).expect("written");
+    tls::Settings { trusted_ca: cert.clone(), cert, key, ..Default::default() }
+}

@@ -1,6 +1,7 @@
 //! `top`, slow requests and the audit log.
 
 mod calls;
+mod certificates;
 mod destinations;
 mod kills;
 mod top;

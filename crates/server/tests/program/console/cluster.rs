@@ -3,24 +3,13 @@
 
 use super::{Browser, base64, rows};
 use crate::auth::{self, DENIED, NO_CREDENTIALS};
-use crate::common::{Server, until};
+use crate::common::{Server, certificate, until};
 use client::rpc::etcdserverpb::auth_client::AuthClient;
 use proto::authpb::permission::Type;
 use serde_json::{Value, json};
 use std::path::Path;
 use testkit::TempDir;
 use testkit::ports::free_ports;
-
-fn certificate(dir: &Path) -> tls::Settings {
-    let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).expect("a name");
-    params.distinguished_name.push(rcgen::DnType::CommonName, "root");
-    params.not_after = rcgen::date_time_ymd(2100, 1, 1);
-    let pair = rcgen::KeyPair::generate().expect("a key");
-    let (cert, key) = (dir.join("cert.pem"), dir.join("key.pem"));
-    std::fs::write(&cert, params.self_signed(&pair).expect("signed").pem()).expect("written");
-    std::fs::write(&key, pair.serialize_pem()).expect("written");
-    tls::Settings { trusted_ca: cert.clone(), cert, key, ..Default::default() }
-}
 
 /// Each member has four ports: for the test's own calls, for peers, for the console, and the advertised one.
 async fn form(dir: &Path, tls: &tls::Settings) -> Vec<Server> {
