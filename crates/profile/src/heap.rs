@@ -5,7 +5,7 @@
 
 #![expect(unsafe_code, reason = "allocators have no safe interface")]
 
-use std::alloc::{GlobalAlloc, Layout, System};
+use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -13,6 +13,7 @@ use std::sync::{Mutex, PoisonError};
 
 use crate::DEPTH_MAX;
 use crate::profile::{Profile, Stack};
+use crate::thread_cache::Cached;
 
 /// The average distance between two samples.
 const SAMPLE_PERIOD_BYTES: f64 = 524_288.0;
@@ -37,7 +38,7 @@ thread_local! {
     };
 }
 
-/// The C library's allocator with a sampling heap profiler.
+/// The C library's allocator with a cache for each thread and a sampling heap profiler.
 pub struct ProfiledAllocator;
 
 struct ThreadState {
@@ -147,25 +148,24 @@ pub fn profile(memory: Memory) -> Profile {
     }
 }
 
-// If the profiler is disabled, each method tail-calls the system's allocator. SAFETY: every method passes its arguments
-// to the system's allocator.
+// SAFETY: every method passes its arguments to `Cached`.
 unsafe impl GlobalAlloc for ProfiledAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         if is_enabled() {
             // SAFETY: guaranteed by the caller.
-            return alloc_profiled(layout, || unsafe { System.alloc(layout) });
+            return alloc_profiled(layout, || unsafe { Cached.alloc(layout) });
         }
         // SAFETY: guaranteed by the caller.
-        unsafe { System.alloc(layout) }
+        unsafe { Cached.alloc(layout) }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         if is_enabled() {
             // SAFETY: guaranteed by the caller.
-            return alloc_profiled(layout, || unsafe { System.alloc_zeroed(layout) });
+            return alloc_profiled(layout, || unsafe { Cached.alloc_zeroed(layout) });
         }
         // SAFETY: guaranteed by the caller.
-        unsafe { System.alloc_zeroed(layout) }
+        unsafe { Cached.alloc_zeroed(layout) }
     }
 
     unsafe fn dealloc(&self, address: *mut u8, layout: Layout) {
@@ -174,7 +174,7 @@ unsafe impl GlobalAlloc for ProfiledAllocator {
             return unsafe { dealloc_profiled(address, layout) };
         }
         // SAFETY: guaranteed by the caller.
-        unsafe { System.dealloc(address, layout) };
+        unsafe { Cached.dealloc(address, layout) };
     }
 
     unsafe fn realloc(&self, address: *mut u8, layout: Layout, size: usize) -> *mut u8 {
@@ -183,7 +183,7 @@ unsafe impl GlobalAlloc for ProfiledAllocator {
             return unsafe { realloc_profiled(address, layout, size) };
         }
         // SAFETY: guaranteed by the caller.
-        unsafe { System.realloc(address, layout, size) }
+        unsafe { Cached.realloc(address, layout, size) }
     }
 }
 
@@ -205,7 +205,7 @@ fn alloc_profiled(layout: Layout, allocate: impl FnOnce() -> *mut u8) -> *mut u8
 unsafe fn dealloc_profiled(address: *mut u8, layout: Layout) {
     on_dealloc(address);
     // SAFETY: guaranteed by the caller.
-    unsafe { System.dealloc(address, layout) };
+    unsafe { Cached.dealloc(address, layout) };
 }
 
 /// # Safety
@@ -216,7 +216,7 @@ unsafe fn dealloc_profiled(address: *mut u8, layout: Layout) {
 unsafe fn realloc_profiled(address: *mut u8, layout: Layout, size: usize) -> *mut u8 {
     on_dealloc(address);
     // SAFETY: guaranteed by the caller.
-    let new = unsafe { System.realloc(address, layout, size) };
+    let new = unsafe { Cached.realloc(address, layout, size) };
     on_alloc(new, size);
     new
 }
