@@ -3,6 +3,7 @@
 //! [`count_instructions`] runs this program under `valgrind --tool=callgrind` with two numbers of rounds. The difference excludes the
 //! preparation.
 
+mod calls;
 mod log;
 mod pages;
 mod requests;
@@ -24,7 +25,9 @@ pub struct Benchmark {
     pub prepare: fn() -> Result<Round, BoxError>,
 }
 
-pub const BENCHMARKS: [Benchmark; 9] = [
+pub const BENCHMARKS: [Benchmark; 10] = [
+    // 16 small gRPC calls on an HTTP/2 connection, from the bytes of their requests to those of their responses.
+    Benchmark { name: "http2-calls", rounds: 500, prepare: calls::http2 },
     // The leader of three members proposes an entry, and a follower acknowledges it.
     Benchmark { name: "raft-step", rounds: 2000, prepare: requests::raft_step },
     // Encodes a put as a log entry, and decodes it.

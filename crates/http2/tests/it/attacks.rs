@@ -1,22 +1,31 @@
-//! Published attacks on HTTP/2 servers: each is stopped, or costs no more than its bytes.
+//! Published attacks on HTTP/2 servers: each is stopped, or costs no more than its bytes. Time is bounded by the number of
+//! frames that a connection accepts, memory by counting allocations.
 
 use crate::frames::*;
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use http2::{Config, ConnectionError, ErrorCode, Event};
 
+/// Runs `attack`, and fails if it takes this much memory at any time.
+fn within(bytes_max: u64, attack: impl FnOnce()) {
+    let bytes = allocation_counter::measure(attack).bytes_max;
+    assert!(bytes < bytes_max, "{bytes} bytes");
+}
+
 /// Sends the frames of each round and reads nothing. Returns the round in which the connection ended, and why.
 fn flood(mut server: Server, rounds: u32, frames: impl Fn(u32) -> Vec<u8>) -> Option<(u32, ConnectionError)> {
     let mut result = None;
-    for round in 0..rounds {
-        if let Err(error) = server.receive(&frames(round)) {
-            result = Some((round, error));
-            break;
+    within(4 << 20, || {
+        for round in 0..rounds {
+            if let Err(error) = server.receive(&frames(round)) {
+                result = Some((round, error));
+                break;
+            }
+            server.events();
+            let pending = server.connection.output().len();
+            assert!(pending < 1 << 20, "{pending} bytes wait for the client in round {round}");
         }
-        server.events();
-        let pending = server.connection.output().len();
-        assert!(pending < 1 << 20, "{pending} bytes wait for the client in round {round}");
-    }
+    });
     result
 }
 
@@ -56,10 +65,10 @@ fn endless_headers() {
 #[test]
 fn a_header_bomb_is_refused_without_its_memory() {
     let mut server = server();
-    // A value of 4000 bytes in the table, and a thousand references to it.
+    // A value of 4000 bytes in the table, and references to it that stand for 48 MB.
     let value = [&[0x40, 1, b'a', 0x7f, 0xa1, 0x1e][..], &[b'x'; 4000]].concat();
-    let block = [&POST[..], &value, &[0xbe; 1000]].concat();
-    server.receive(&frame(HEADERS, END_HEADERS | END_STREAM, 1, &block)).expect("a request");
+    let block = [&POST[..], &value, &[0xbe; 12_000]].concat();
+    within(2 << 20, || server.receive(&frame(HEADERS, END_HEADERS | END_STREAM, 1, &block)).expect("a request"));
     assert!(matches!(server.events()[..], [Event::OversizedRequest { stream: 1 }]));
 }
 
@@ -82,6 +91,22 @@ fn changing_windows() {
     server.receive(&get(1)).expect("a request");
     let setting = |round| frame(SETTINGS, 0, 0, &[0, 4, 0, 0, 0, (round % 2) as u8]);
     calm(flood(server, 100_000, setting), 202);
+}
+
+#[test]
+fn windows_of_one_byte_copy_no_response() {
+    let mut server = server();
+    server.receive(&frame(SETTINGS, 0, 0, &[0, 4, 0, 0, 0, 0])).expect("a setting");
+    server.receive(&get(1)).expect("a request");
+    server.connection.send_head(1, StatusCode::OK, &HeaderMap::new(), false);
+    server.connection.send_data(1, Bytes::from(vec![7; 1 << 20]));
+    server.written();
+    within(256 << 10, || {
+        for _ in 0..50_000 {
+            server.receive(&frame(WINDOW_UPDATE, 0, 1, &[0, 0, 0, 1])).expect("a window");
+            assert_eq!(server.written(), [(DATA, 1, vec![7])]);
+        }
+    });
 }
 
 #[test]
