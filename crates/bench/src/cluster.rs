@@ -8,7 +8,7 @@ use prost::Message;
 use proto::etcdserverpb::{
     MemberAddRequest, MemberAddResponse, MemberRemoveRequest, RangeRequest, StatusRequest, StatusResponse,
 };
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 use testkit::TempDir;
@@ -207,10 +207,13 @@ impl Cluster {
 
     /// Adds a learner to a cluster of one member, waits until it has all data, and removes it from the cluster.
     /// Returns its directory, whose removal keeps the disk busy.
-    pub async fn join_learner(&self) -> Result<TempDir, BoxError> {
+    ///
+    /// With `remote_disk`, the learner stands for another machine: it keeps its data in that directory, and runs only
+    /// when a processor is idle.
+    pub async fn join_learner(&self, remote_disk: Option<&Path>) -> Result<TempDir, BoxError> {
         let ServerConfig { binary, port, .. } = self.configs.first().ok_or("no member")?.clone();
-        let (target, scratch) =
-            (Target { name: String::new(), binary }, TempDir::new(&format!("bench-{port}-learner")));
+        let target = Target { name: String::new(), binary };
+        let scratch = TempDir::new_in(remote_disk.unwrap_or(&std::env::temp_dir()), &format!("bench-{port}-learner"));
         let config = configs(&target, 2, port, self.transport, &scratch).pop().ok_or("no member")?;
         let connection = Connection::open(&self.url).await?;
         let add =
@@ -220,6 +223,9 @@ impl Cluster {
         let index = status(&self.url).await?.raft_applied_index;
         let (url, began) = (self.transport.url(config.port), Instant::now());
         let mut learner = config.with(["--initial-cluster-state=existing"]).spawn()?;
+        if remote_disk.is_some() {
+            crate::priority::make_process_idle(learner.pid())?;
+        }
         while !status(&url).await.is_ok_and(|status| status.raft_applied_index >= index) {
             if !learner.alive()? || began.elapsed() > START_TIMEOUT {
                 return Err(format!("the learner has not joined:\n{}", tail(&learner.config().log())).into());

@@ -19,6 +19,7 @@ pub mod measurement;
 pub mod micro;
 pub mod overload;
 pub mod plot;
+mod priority;
 pub mod rows;
 pub mod sweep;
 pub mod table;

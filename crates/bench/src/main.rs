@@ -110,6 +110,9 @@ fn command() -> Command {
                 .action(ArgAction::SetTrue)
                 .help("also measure puts to the first program during maintenance; needs twice the disk space"),
         )
+        .arg(Arg::new("remote-disk").long("remote-disk").requires("maintenance").help(
+            "a directory on another disk for the joining member, which then also leaves the processors to the others",
+        ))
         .arg(option("port", "22700", "client port of the first member; the others use the ports after it"))
         .arg(server.clone());
     let overload = Command::new("overload")
@@ -284,7 +287,8 @@ async fn database(matches: &ArgMatches) -> Result<(), BoxError> {
     if dataset.keys == 0 {
         return Err("--keys must be at least 1".into());
     }
-    let database = SharedDatabase { dataset, with_maintenance: matches.get_flag("maintenance") };
+    let remote_disk = matches.get_one::<String>("remote-disk").map(Into::into);
+    let database = SharedDatabase { dataset, with_maintenance: matches.get_flag("maintenance"), remote_disk };
     database.run(&targets(matches)?, number(matches, "port")?).await
 }
 

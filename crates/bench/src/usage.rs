@@ -13,6 +13,8 @@ pub struct Usage {
     /// Bytes sent to the disk.
     pub written_bytes: u64,
     pub resident_bytes: u64,
+    /// The part of the resident bytes that is not a mapped file, such as etcd's database.
+    pub anonymous_bytes: u64,
     pub peak_bytes: u64,
 }
 
@@ -25,6 +27,7 @@ impl Usage {
             cpu: cpu(&stat).ok_or_else(|| io::Error::other("no CPU times in /proc/pid/stat"))?,
             written_bytes: field(&io, "write_bytes:").unwrap_or(0),
             resident_bytes: field(&status, "VmRSS:").unwrap_or(0) * 1024,
+            anonymous_bytes: field(&status, "RssAnon:").unwrap_or(0) * 1024,
             peak_bytes: field(&status, "VmHWM:").unwrap_or(0) * 1024,
         })
     }
@@ -37,6 +40,7 @@ impl Usage {
             cpu: self.cpu + other.cpu,
             written_bytes: self.written_bytes + other.written_bytes,
             resident_bytes: self.resident_bytes + other.resident_bytes,
+            anonymous_bytes: self.anonymous_bytes + other.anonymous_bytes,
             peak_bytes: self.peak_bytes + other.peak_bytes,
         }
     }

@@ -10,9 +10,14 @@ pub struct TempDir(PathBuf);
 impl TempDir {
     /// Creates a directory whose name contains `name`. Panics if that fails.
     pub fn new(name: &str) -> TempDir {
+        TempDir::new_in(&std::env::temp_dir(), name)
+    }
+
+    /// Like [`TempDir::new`], in this directory.
+    pub fn new_in(parent: &Path, name: &str) -> TempDir {
         static NEXT: AtomicUsize = AtomicUsize::new(0);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let path = std::env::temp_dir().join(format!("quorate-{name}-{}-{number}", std::process::id()));
+        let path = parent.join(format!("quorate-{name}-{}-{number}", std::process::id()));
         std::fs::create_dir_all(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         TempDir(path)
     }

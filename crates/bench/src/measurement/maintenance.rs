@@ -8,13 +8,19 @@ use crate::load::{self, Load, Pace, Until};
 use crate::table::Figures;
 use prost::Message;
 use proto::etcdserverpb::{CompactionRequest, DefragmentRequest, RangeRequest, RangeResponse, SnapshotRequest};
+use std::path::Path;
 use std::time::Duration;
 
 const PUTS_PER_SEC: f64 = 500.0;
 
 /// Sends puts for `idle_time`, then for as long as each operation takes. Puts may fail then, since some servers stop
-/// responding for long.
-pub async fn run(cluster: &Cluster, dataset: Dataset, idle_time: Duration) -> Result<Figures, BoxError> {
+/// responding for long. [`Cluster::join_learner`] explains `remote_disk`.
+pub async fn run(
+    cluster: &Cluster,
+    dataset: Dataset,
+    idle_time: Duration,
+    remote_disk: Option<&Path>,
+) -> Result<Figures, BoxError> {
     let (writers, connection) = (load::connect(cluster.url(), 1).await?, Connection::open(cluster.url()).await?);
     let (pace, until) = (Pace::Open { per_sec: PUTS_PER_SEC }, Until::Time(Duration::MAX));
     let puts = Load { operation: Operation::Put, dataset, clients: 64, connections: 1, pace, until };
@@ -23,7 +29,7 @@ pub async fn run(cluster: &Cluster, dataset: Dataset, idle_time: Duration) -> Re
     load::run(&writers, idle).await?;
     let idle = load::run(&writers, idle).await?.require_success()?;
     let mut learner_directory = None;
-    let join = async { cluster.join_learner().await.map(|directory| learner_directory = Some(directory)) };
+    let join = async { cluster.join_learner(remote_disk).await.map(|directory| learner_directory = Some(directory)) };
     let operations = [
         ("snapshot s", "put p99 us, snapshot", load::run_during(&writers, puts, snapshot(cluster.url())).await?),
         ("compaction s", "put p99 us, compaction", load::run_during(&writers, puts, compact(&connection)).await?),

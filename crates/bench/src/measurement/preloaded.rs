@@ -30,7 +30,7 @@ impl Preloaded {
             ("resident MiB, started", started.resident_bytes as f64 / MIB),
             ("start ms", start.as_secs_f64() * 1e3),
         ];
-        figures.extend(maintenance::run(&cluster, self.dataset, self.time).await?);
+        figures.extend(maintenance::run(&cluster, self.dataset, self.time, None).await?);
         Ok(figures)
     }
 }

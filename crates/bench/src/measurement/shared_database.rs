@@ -7,17 +7,20 @@ use crate::client::Dataset;
 use crate::cluster::{Cluster, Target, status};
 use crate::load;
 use crate::table::{self, Figures};
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// One key in this many is written twice, which gives the compaction and the defragmentation their work.
 const KEYS_PER_REWRITTEN: u64 = 20;
 const IDLE_TIME: Duration = Duration::from_secs(10);
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct SharedDatabase {
     pub dataset: Dataset,
     /// Whether to measure the first program during maintenance too.
     pub with_maintenance: bool,
+    /// See [`Cluster::join_learner`].
+    pub remote_disk: Option<PathBuf>,
 }
 
 impl SharedDatabase {
@@ -31,12 +34,13 @@ impl SharedDatabase {
             load::fill_in_batches(&connections, dataset).await?;
         }
         drop(connections);
-        let gib = status(cluster.url()).await?.db_size as f64 / MIB / 1024.0;
-        let title = format!("{} keys of {} bytes, {gib:.1} GiB", self.dataset.keys, self.dataset.value_bytes);
+        let title = self.title(&cluster).await?;
         let mut own = vec![("start after a kill s", cluster.kill_and_restart().await?.as_secs_f64())];
         if self.with_maintenance {
-            own.extend(maintenance::run(&cluster, self.dataset, IDLE_TIME).await?);
+            own.extend(maintenance::run(&cluster, self.dataset, IDLE_TIME, self.remote_disk.as_deref()).await?);
         }
+        // Maintenance has made the file smaller.
+        let starts_title = self.title(&cluster).await?;
         own.push(("stop s", cluster.stop()?.as_secs_f64()));
         table::print(&title, &[first], &[own]);
         let mut starts: Vec<Figures> = Vec::new();
@@ -47,7 +51,12 @@ impl SharedDatabase {
             eprintln!("{}: started in {start:.1} s, {resident:.0} MiB", target.name);
             starts.push(vec![("start s", start), ("resident MiB, started", resident)]);
         }
-        table::print(&title, &targets.iter().collect::<Vec<_>>(), &starts);
+        table::print(&starts_title, &targets.iter().collect::<Vec<_>>(), &starts);
         Ok(())
+    }
+
+    async fn title(&self, cluster: &Cluster) -> Result<String, BoxError> {
+        let gib = status(cluster.url()).await?.db_size as f64 / MIB / 1024.0;
+        Ok(format!("{} keys of {} bytes, {gib:.1} GiB", self.dataset.keys, self.dataset.value_bytes))
     }
 }

@@ -9,7 +9,6 @@ use crate::grpc::Connection;
 use crate::load;
 use crate::table::{self, Figures};
 use proto::etcdserverpb::RangeRequest;
-use std::process::Command;
 use std::time::Duration;
 use testkit::TempDir;
 use tokio::task::JoinSet;
@@ -102,7 +101,7 @@ async fn measure(options: &Options, cluster: &mut Cluster) -> Result<Outcome, Bo
         // These clients stand for other machines. They must not take the processors from the server or the probes.
         // On a busy machine they would not run at all then, so this is only done if latency counts.
         if judges_latency {
-            run_only_when_idle()?;
+            crate::priority::make_thread_idle()?;
         }
         tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(list(&url, clients, time))
     });
@@ -118,14 +117,6 @@ async fn measure(options: &Options, cluster: &mut Cluster) -> Result<Outcome, Bo
     let later = probes::p99(cluster.url(), options.time.min(IDLE_TIME_MAX)).await?;
     let idle = [0, 1, 2].map(|kind| idle[kind].min(later[kind]));
     Ok(Outcome { peak_bytes: cluster.usage()?.peak_bytes, lists, listed_bytes, idle, loaded })
-}
-
-/// Gives the calling thread the lowest priority. Unlike a high niceness, it lets other threads interrupt it at once.
-fn run_only_when_idle() -> Result<(), BoxError> {
-    let link = std::fs::read_link("/proc/thread-self")?;
-    let thread = link.file_name().ok_or("no thread id")?;
-    let status = Command::new("chrt").args(["--idle", "--pid", "0"]).arg(thread).status();
-    if status.map_err(|why| format!("chrt: {why}"))?.success() { Ok(()) } else { Err("chrt has failed".into()) }
 }
 
 /// Returns the number of complete lists, and the bytes of all. Errs if a list fails.

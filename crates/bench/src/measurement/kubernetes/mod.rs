@@ -59,14 +59,14 @@ impl Kubernetes {
         }
         tokio::time::sleep(PAUSE).await;
         cluster.reset_peak()?;
-        let before = cluster.usage()?;
+        let (before, start) = (cluster.usage()?, Instant::now());
         let (renewals, updates, gets, pages) = tokio::try_join!(
             self.send(&api_servers, Work::Renew, self.nodes as f64 / RENEWAL_INTERVAL_SECS),
             self.send(&api_servers, Work::UpdatePod, POD_UPDATES_PER_SEC),
             self.send(&api_servers, Work::GetPod, GETS_PER_SEC),
             self.send(&api_servers, Work::ListPage, PAGES_PER_SEC),
         )?;
-        let after = cluster.usage()?;
+        let (after, took) = (cluster.usage()?, start.elapsed());
         let mut delays = histogram()?;
         while let Some(watch) = watches.join_next().await {
             delays.add(&watch??)?;
@@ -76,13 +76,14 @@ impl Kubernetes {
         another.fill_caches(false).await?;
         let (pages_secs, middle, start_streamed) = (start.elapsed().as_secs_f64(), cluster.usage()?, Instant::now());
         // Servers before 3.7 have no such streams.
-        let has_streams = another.fill_caches(true).await.is_ok();
+        let has_streams = another.fill_caches(true).await.inspect_err(|why| eprintln!("no streams: {why}")).is_ok();
         let (stream_secs, end) = (start_streamed.elapsed().as_secs_f64(), cluster.usage()?);
         let streamed = |value: f64| if has_streams { value } else { f64::NAN };
         let p99 = |latency_us: &Histogram<u64>| latency_us.value_at_quantile(0.99) as f64;
         Ok(vec![
-            ("% of a core", (after.cpu - before.cpu).as_secs_f64() / self.time.as_secs_f64() * 100.0),
+            ("% of a core", (after.cpu - before.cpu).as_secs_f64() / took.as_secs_f64() * 100.0),
             ("resident MiB", after.resident_bytes as f64 / MIB),
+            ("without mapped files MiB", after.anonymous_bytes as f64 / MIB),
             ("peak MiB", after.peak_bytes as f64 / MIB),
             ("renewal p99 us", p99(&renewals)),
             ("pod update p99 us", p99(&updates)),
