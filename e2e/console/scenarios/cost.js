@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { PAGES, Tab } from "../support/browser.js";
+import { PAGES, Tab, browserRests } from "../support/browser.js";
 import { startCluster, stopAll } from "../support/cluster.js";
 import { options } from "../support/options.js";
 
@@ -12,7 +12,6 @@ const FIRST_VIEW_BYTES_MAX = 300_000;
 /** The page, its icon, style and script, the session and the overview. */
 const FIRST_VIEW_RESPONSES_MAX = 6;
 const CALLS_PER_SECOND_MAX = 2;
-const SETTLE_MS = 1000;
 const POLL_MS = 2000;
 const HEAP_GROWTH_BYTES_MAX = 500_000;
 
@@ -84,28 +83,40 @@ export default function () {
   });
   after(() => stopAll(members));
 
+  /** Opens the console with an empty cache. Returns when it was shown, in milliseconds after the navigation began. */
+  async function firstView(tab) {
+    await tab.page.addInitScript(() => {
+      const note = () => document.querySelector("main[aria-busy=false]") && requestAnimationFrame(() => (window.shownAt ??= performance.now()));
+      new MutationObserver(note).observe(document, { subtree: true, attributeFilter: ["aria-busy"] });
+    });
+    // A new window keeps Chromium busy for more than a second, and asking the page would delay it.
+    await browserRests();
+    await tab.page.goto(member.console, { waitUntil: "commit" });
+    await browserRests();
+    const shownAt = await (await tab.page.waitForFunction(() => window.shownAt, null, { polling: 500 })).jsonValue();
+    await tab.sees(options.keys.toLocaleString("en"));
+    const sizes = await tab.page.evaluate(() => performance.getEntries().flatMap((entry) => (entry.startTime < window.shownAt && entry.transferSize) || []));
+    const bytes = sizes.reduce((sum, size) => sum + size);
+    assert(bytes > 10_000 && bytes < FIRST_VIEW_BYTES_MAX, `${bytes} bytes`);
+    assert(sizes.length <= FIRST_VIEW_RESPONSES_MAX, `${sizes.length} responses`);
+    await tab.page.close();
+    return { ms: Math.round(shownAt), size: `${bytes} bytes in ${sizes.length} responses` };
+  }
+
   test(`the first view of ${options.keys} keys is small`, async (t) => {
-    const times = [];
-    for (let round = 0; round < (options.long ? 9 : 3); round++) {
+    const [cold, warm] = [[], []];
+    for (let round = 0; round < Number(options.rounds ?? (options.long ? 9 : 1)); round++) {
+      cold.push(await firstView(await Tab.open(t, member)));
+      // Chromium starts a process for each site. Any document of the console makes it do so beforehand.
       const tab = await Tab.open(t, member);
-      await tab.page.addInitScript(() => {
-        const note = () => document.querySelector("main[aria-busy=false]") && requestAnimationFrame(() => (window.shownAt ??= performance.now()));
-        new MutationObserver(note).observe(document, { subtree: true, attributeFilter: ["aria-busy"] });
-      });
-      // The processes of a new profile are still starting, and nothing tells when they are done. Asking the page takes time too.
-      await sleep(SETTLE_MS);
-      await tab.page.goto(member.console, { waitUntil: "commit" });
-      await sleep(SETTLE_MS);
-      times.push(Math.round(await (await tab.page.waitForFunction(() => window.shownAt, null, { polling: 500 })).jsonValue()));
-      await tab.sees(options.keys.toLocaleString("en"));
-      const sizes = await tab.page.evaluate(() => performance.getEntries().flatMap((entry) => (entry.startTime < window.shownAt && entry.transferSize) || []));
-      const bytes = sizes.reduce((sum, size) => sum + size);
-      if (round === 0) t.diagnostic(`${bytes} bytes in ${sizes.length} responses`);
-      assert(bytes > 10_000 && bytes < FIRST_VIEW_BYTES_MAX, `${bytes} bytes`);
-      assert(sizes.length <= FIRST_VIEW_RESPONSES_MAX, `${sizes.length} responses`);
-      await tab.page.close();
+      await tab.page.goto(`${member.console}/icon.svg`);
+      await (await tab.page.context().newCDPSession(tab.page)).send("Network.clearBrowserCache");
+      warm.push(await firstView(tab));
     }
-    t.diagnostic(`with an empty cache, shown after ${times.sort((a, b) => a - b).join(", ")} ms`);
+    const times = (views) => views.map(({ ms }) => ms).sort((a, b) => a - b).join(", ");
+    t.diagnostic(cold[0].size);
+    t.diagnostic(`with an empty cache, shown after ${times(warm)} ms`);
+    t.diagnostic(`including the start of the page's process, after ${times(cold)} ms`);
   });
 
   test("the tree pages through them", async (t) => {

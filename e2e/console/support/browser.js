@@ -4,8 +4,9 @@ import axe from "axe-core";
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { chromium } from "playwright-core";
-import { TIMEOUT_MS } from "./cluster.js";
+import { TIMEOUT_MS, eventually } from "./cluster.js";
 import { options } from "./options.js";
 
 /** Route and heading. */
@@ -30,6 +31,19 @@ const executablePath = process.env.CHROMIUM ?? process.env.PATH.split(delimiter)
 assert(executablePath, "chromium is not in PATH; install it, or set CHROMIUM");
 const args = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"];
 export const browser = await chromium.launch({ executablePath, args });
+
+/** Waits until Chromium's processes together use less than a tenth of a processor. */
+export async function browserRests() {
+  const SECONDS = 0.5;
+  const devtools = await browser.newBrowserCDPSession();
+  const used = async () => (await devtools.send("SystemInfo.getProcessInfo")).processInfo.reduce((sum, { cpuTime }) => sum + cpuTime, 0);
+  await eventually(async () => {
+    const before = await used();
+    await sleep(SECONDS * 1000);
+    assert(Math.abs((await used()) - before) < SECONDS / 10, "Chromium stays busy");
+  });
+  await devtools.detach();
+}
 
 export class Tab {
   /** Exceptions, violations of the content policy, and requests to other servers. */
