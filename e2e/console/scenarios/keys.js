@@ -65,18 +65,18 @@ export default function () {
   });
 
   test("a long tree scrolls in its box, and splits at any separator", async (t) => {
-    await member.putAll(Array.from({ length: 120 }, (_, i) => [`app::${100 + i}::name`, "x"]));
+    await member.putAll(Array.from({ length: 120 }, (_, i) => [`zone::${100 + i}::name`, "x"]));
     const tab = await Tab.open(t, member);
     await tab.visit("keys");
-    await tab.fill("Prefix", "app::");
+    await tab.fill("Prefix", "zone::");
     await tab.fill("Separator", "::");
     await tab.press("Search");
     await tab.role("treeitem", /^100:: /).click();
     assert(await tab.page.evaluate(() => document.documentElement.scrollHeight <= innerHeight));
     await tab.role("treeitem", /^name /).click();
-    await tab.role("heading", "app::100::name").waitFor();
+    await tab.role("heading", "zone::100::name").waitFor();
     await tab.press("New key");
-    assert.equal(await tab.role("textbox", "Key").inputValue(), "app::100::");
+    assert.equal(await tab.role("textbox", "Key").inputValue(), "zone::100::");
   });
 
   test("an object of Kubernetes is shown as YAML, JSON and hex", async (t) => {
