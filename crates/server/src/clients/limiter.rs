@@ -1,7 +1,7 @@
 //! Limits the number of client connections. If one more arrives, the server closes connections that never sent a
 //! request, then those that have been idle longest. A well-behaved client just reconnects for its next request, and a
-//! client that only opens connections displaces its own. If none is idle, requests that are slow to arrive are dropped,
-//! which makes their connections idle.
+//! client that only opens connections displaces its own. Requests that are slow to arrive are dropped then too, which
+//! makes their connections idle.
 
 use crate::grpc::call::PartialRequests;
 use httpserver::ConnectionState;
@@ -63,6 +63,7 @@ impl ConnectionLimiter {
             if let Ok(permit) = self.permits.clone().try_acquire_owned() {
                 return FreeSlot { limiter: self.clone(), permit };
             }
+            self.drop_slow_requests();
             self.close_idle();
             let free = self.permits.clone().acquire_owned();
             // Connections that are busy now may be idle at the next attempt.
@@ -72,17 +73,20 @@ impl ConnectionLimiter {
         }
     }
 
+    /// Also if a connection is idle: that may be the last newcomer, and newcomers would only displace each other.
+    fn drop_slow_requests(&self) {
+        if let Some(partial_requests) = &self.partial_requests
+            && let Some(time) = Instant::now().checked_sub(PARTIAL_REQUEST_TIMEOUT)
+        {
+            partial_requests.evict_before(time);
+        }
+    }
+
     fn close_idle(&self) {
         let connections = self.lock();
         // Read once, since other threads change these values during the selection.
         let idle = connections.open.values().filter(|peer| peer.is_evictable());
         let mut idle: Vec<_> = idle.map(|peer| ((peer.has_received_request(), peer.last_read()), peer)).collect();
-        if idle.is_empty()
-            && let Some(partial_requests) = &self.partial_requests
-            && let Some(time) = Instant::now().checked_sub(PARTIAL_REQUEST_TIMEOUT)
-        {
-            partial_requests.evict_before(time);
-        }
         let count = (self.max / SHARE).clamp(1, idle.len().max(1));
         if count < idle.len() {
             idle.select_nth_unstable_by_key(count, |(key, _)| *key);
