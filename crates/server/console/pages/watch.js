@@ -173,7 +173,7 @@ export async function render({ root, params, signal }) {
       missingBefore > 0n &&
         notice(
           "warn",
-          `The history was compacted while this page was not watching. Changes before revision ${count(missingBefore)} may be missing.`,
+          `The watch was interrupted, and the history is compacted. Changes before revision ${count(missingBefore)} may be missing.`,
         ),
       (state !== "Stopped" || total > 0) && card("Changes", [amount, status, toggle], list),
       // After `--`, `etcdctl watch` expects a command to execute, so it cannot be given a key that starts with a dash.
