@@ -38,7 +38,7 @@ async fn the_name_in_a_certificate_has_its_limit_and_is_audited() {
 
     let lines = parse(&setup.text());
     let puts = lines.iter().filter(|line| line["keys"][0]["key"] == "k");
-    let seen: Vec<_> = puts.map(|line| json!([line["certificate"], line["code"]])).collect();
-    assert_eq!(seen, [json!(["root", "OK"]), json!(["root", "ResourceExhausted"]), json!([null, "OK"])]);
+    let seen: Vec<_> = puts.map(|line| json!([line["certificate"], line["error"]])).collect();
+    assert_eq!(seen, [json!(["root", null]), json!(["root", "etcdserver: too many requests"]), json!([null, null])]);
     server.stop();
 }
