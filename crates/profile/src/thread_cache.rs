@@ -14,8 +14,8 @@ const BLOCK_BYTES_MIN: usize = 24;
 const STEP_BYTES: usize = 16;
 const CLASSES: usize = 64;
 const ALIGN: usize = 16;
-/// What a thread keeps of each class; less than 2 MiB in all. The number counts too, because each block keeps its page
-/// from going back to the system.
+/// The most that a thread keeps of each class; less than 2 MiB in all. The number of blocks is limited too, because each
+/// block keeps its page from going back to the system.
 const CACHED_BYTES_MAX: usize = 32 << 10;
 const CACHED_BLOCKS_MAX: usize = 256;
 

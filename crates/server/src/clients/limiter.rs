@@ -23,7 +23,7 @@ pub struct ConnectionLimiter {
     permits: Arc<Semaphore>,
     max: usize,
     connections: Mutex<Connections>,
-    /// Those of these connections, if their requests can have a body.
+    /// The incomplete requests on these connections. `None` for the metrics listeners, which read no request bodies.
     partial_requests: Option<Arc<PartialRequests>>,
 }
 
@@ -73,7 +73,8 @@ impl ConnectionLimiter {
         }
     }
 
-    /// Also if a connection is idle: that may be the last newcomer, and newcomers would only displace each other.
+    /// Runs even if a connection is idle. That one may just have been accepted, and new connections would otherwise
+    /// only displace each other.
     fn drop_slow_requests(&self) {
         if let Some(partial_requests) = &self.partial_requests
             && let Some(time) = Instant::now().checked_sub(PARTIAL_REQUEST_TIMEOUT)
