@@ -93,3 +93,68 @@ fn the_file_shrinks_while_the_store_works() {
     let store = Store::open(Arc::new(disk), Path::new(PATH), Options::default()).unwrap();
     assert_eq!(store.image().hash_kv(0, HashRule::V3_7).unwrap(), hash);
 }
+
+/// A store with `KEYS` values of 16 KiB in its file.
+fn large_store(disk: &MemDisk) -> Store {
+    let mut store = Store::open(Arc::new(disk.clone()), Path::new(PATH), Options::default()).unwrap();
+    (0..KEYS).for_each(|key| put(&mut store, key, 16 << 10));
+    commit(&mut store);
+    store
+}
+
+#[test]
+fn a_slice_of_a_sweep_ends_at_its_bytes() {
+    let mut store = large_store(&MemDisk::new(1));
+    (0..KEYS).for_each(|key| put(&mut store, key, 1));
+    let EntryId { term, index } = store.applied();
+    let mut txn = store.begin(EntryId { term, index: index + 1 });
+    txn.compact(txn.revision()).unwrap();
+    txn.commit();
+    for (bytes_max, records) in [(128 << 10, 8), (0, 2), (usize::MAX, 100)] {
+        let before = store.swept_records();
+        assert_eq!(store.sweep_within(100, bytes_max).unwrap(), SweepProgress::More);
+        assert_eq!(store.swept_records() - before, records, "within {bytes_max} bytes");
+    }
+}
+
+#[test]
+fn a_large_free_end_is_returned_in_small_parts_and_completely() {
+    let disk = MemDisk::new(1);
+    let mut store = large_store(&disk);
+    (0..KEYS).for_each(|key| put(&mut store, key, 1));
+    compact(&mut store);
+    let len = || disk.metadata(Path::new(PATH)).unwrap().len;
+    let mut cuts = Vec::new();
+    loop {
+        let (before, shrunk) = (len(), store.shrink_step(16).unwrap().run().unwrap());
+        cuts.extend(before.checked_sub(len()).filter(|cut| *cut > 0));
+        let is_done = shrunk.is_done();
+        store.shrunk(shrunk);
+        if is_done {
+            break;
+        }
+    }
+    // the first cut also removes preallocated space, which has no blocks on the disk
+    assert!(cuts.len() > 15 && cuts[1..].iter().all(|cut| *cut <= 256 << 10), "{cuts:?}");
+    assert!(len() < 256 << 10, "{} bytes are left", len());
+}
+
+#[test]
+fn a_view_that_is_open_briefly_does_not_end_a_series_of_small_steps() {
+    let mut store = large_store(&MemDisk::new(1));
+    (0..KEYS).for_each(|key| put(&mut store, key, 16 << 10));
+    compact(&mut store);
+    put(&mut store, 0, 1);
+    commit(&mut store);
+    let (full, mut view) = (store.image().size(), Some(store.reader().view()));
+    for step in 0.. {
+        view.take_if(|_| step == 6);
+        let shrunk = store.shrink_step(32).unwrap().run().unwrap();
+        let is_done = shrunk.is_done();
+        store.shrunk(shrunk);
+        if is_done {
+            break;
+        }
+    }
+    assert!(store.image().size() < full * 2 / 3, "{} of {full} bytes are left", store.image().size());
+}

@@ -251,6 +251,11 @@ impl State {
         Ok(self.store.sweep(budget)?)
     }
 
+    /// See [`Store::sweep_within`].
+    pub fn sweep_within(&mut self, budget: usize, bytes_max: usize) -> Result<SweepProgress> {
+        Ok(self.store.sweep_within(budget, bytes_max)?)
+    }
+
     /// See [`Store::next_sweep_stage`].
     pub fn next_sweep_stage(&self) -> SweepStage {
         self.store.next_sweep_stage()

@@ -25,6 +25,8 @@ pub struct ShrinkResult {
     pub moved: u64,
     /// High-water mark times page size after the step.
     pub new_size: u64,
+    /// Bytes at the end of the file that nothing needs any more. Later steps truncate them.
+    pub excess: u64,
     /// Whether the step changed nothing and another one would not help now: there is no free space in front, or a
     /// reader needs the remaining pages.
     pub done: bool,
@@ -34,6 +36,9 @@ pub struct ShrinkResult {
 
 /// Pages with more overflow pages than this are not moved.
 const RUN_PAGES_MAX: u64 = 1 << 16;
+/// A step truncates at most this many times its budget. A disk that is told to discard gigabytes at once serves no
+/// sync of the log for seconds.
+const TRUNCATED_PER_MOVED: u64 = 4;
 
 /// The page moves of one step.
 #[derive(Default)]
@@ -63,12 +68,21 @@ fn shrink_step(tx: WriteTx, shared: &Shared, writer: &mut Writer, budget_pages: 
     let moved = move_tail(&tx, writer, budget_pages)?;
     // the transaction's own pin would keep the last pages in use
     drop(tx);
-    let truncated = truncate_file(shared, writer)?;
+    let unused = unused_pages(shared, writer);
+    let truncated = unused.min(budget_pages.max(1).saturating_mul(TRUNCATED_PER_MOVED));
+    if truncated > 0 {
+        truncate_file(shared, writer, truncated)?;
+    }
+    if truncated < unused {
+        // A file system with a journal would collect the parts, and discard them all at once.
+        shared.store.file.sync_data().during("sync the length of the database")?;
+    }
     let published = shared.published();
     Ok(ShrinkResult {
         moved,
         new_size: published.meta.size(),
-        done: published.meta.txid == base.txid && !truncated,
+        excess: (unused - truncated) * shared.store.page_size as u64,
+        done: published.meta.txid == base.txid && truncated == 0,
         blocked_by_txid: if writer.free.pending_pages() > 0 { published.pins.keys().next().copied() } else { None },
     })
 }
@@ -92,22 +106,23 @@ fn move_tail(tx: &WriteTx, writer: &mut Writer, budget_pages: u64) -> Result<u64
     }
 }
 
-/// Truncates the file after the last page that a meta page or a reader needs. Returns false if nothing can be
-/// truncated.
-fn truncate_file(shared: &Shared, writer: &mut Writer) -> Result<bool> {
-    let Some(metas_end) = writer.metas.high_water_max() else { return Ok(false) };
+/// The number of written pages after the last one that a meta page or a reader needs.
+fn unused_pages(shared: &Shared, writer: &Writer) -> u64 {
+    let Some(metas_end) = writer.metas.high_water_max() else { return 0 };
     let readers_end = shared.published().pins.values().map(|pins| pins.high_water).max();
-    let end = metas_end.max(readers_end.unwrap_or(0));
-    if writer.written_end <= end {
-        return Ok(false);
-    }
+    writer.written_end.saturating_sub(metas_end.max(readers_end.unwrap_or(0)))
+}
+
+/// Removes the last `pages` written pages.
+fn truncate_file(shared: &Shared, writer: &mut Writer, pages: u64) -> Result<()> {
+    let end = writer.written_end - pages;
     let len = end * shared.store.page_size as u64;
     failpoint::hit!("defragBeforeRename");
     shared.store.file.set_len(len).during("cut the database")?;
     writer.file_len = len;
     writer.written_end = end;
     shared.published().counters.file_len = len;
-    Ok(true)
+    Ok(())
 }
 
 /// Selects pages from the end of the file, limited by the budget and the free space in front.

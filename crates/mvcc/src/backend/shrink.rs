@@ -9,23 +9,31 @@ use crate::error::Result;
 /// steps may gain nothing; and under constant writes every commit leaves a few pages to move, so shrinking would never
 /// end.
 const IDLE_STEPS_MAX: u32 = 3;
+/// Steps that use their whole budget continue until they have moved this many pages without a gain. Otherwise a view
+/// that is open briefly would end a series of small steps.
+const IDLE_PAGES_MAX: u64 = 768;
 
 /// How far shrinking has come since it last started.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ShrinkProgress {
     /// The smallest file size so far.
     lowest: u64,
-    /// Steps since the file last became smaller.
+    /// Steps since the high-water mark last fell or a part of the excess was truncated.
     idle: u32,
+    /// Pages that those steps have moved.
+    idle_pages: u64,
 }
 
 impl ShrinkProgress {
     pub fn new(size: u64) -> ShrinkProgress {
-        ShrinkProgress { lowest: size, idle: 0 }
+        ShrinkProgress { lowest: size, idle: 0, idle_pages: 0 }
     }
 
-    fn step(self, size: u64) -> ShrinkProgress {
-        if size < self.lowest { ShrinkProgress::new(size) } else { ShrinkProgress { idle: self.idle + 1, ..self } }
+    fn step(self, shrink: &bolt::ShrinkResult) -> ShrinkProgress {
+        if shrink.new_size < self.lowest || shrink.excess > 0 {
+            return ShrinkProgress::new(shrink.new_size.min(self.lowest));
+        }
+        ShrinkProgress { idle: self.idle + 1, idle_pages: self.idle_pages + shrink.moved, ..self }
     }
 }
 
@@ -45,7 +53,10 @@ impl ShrinkJob {
     /// the disk.
     pub fn run(self) -> Result<Shrunk> {
         let shrink = self.db.shrink(self.pages_max)?;
-        Ok(Shrunk { file: FileView::pin(&self.db)?, shrink, progress: self.progress.step(shrink.new_size) })
+        let progress = self.progress.step(&shrink);
+        let has_more = shrink.moved >= self.pages_max && progress.idle_pages < IDLE_PAGES_MAX;
+        let is_done = shrink.done || (progress.idle >= IDLE_STEPS_MAX && !has_more);
+        Ok(Shrunk { file: FileView::pin(&self.db)?, shrink, progress, is_done })
     }
 }
 
@@ -54,6 +65,7 @@ pub struct Shrunk {
     pub(crate) file: FileView,
     shrink: bolt::ShrinkResult,
     pub(crate) progress: ShrinkProgress,
+    is_done: bool,
 }
 
 impl Shrunk {
@@ -70,7 +82,7 @@ impl Shrunk {
     /// Whether another step would gain little now: no free pages are left in front, an open view holds the rest, or
     /// the last steps did not make the file smaller.
     pub fn is_done(&self) -> bool {
-        self.shrink.done || self.progress.idle >= IDLE_STEPS_MAX
+        self.is_done
     }
 
     /// Whether an open view prevents freed space from being returned. A later step can gain more.

@@ -22,6 +22,8 @@ use crate::view::{CompactionHash, HashKv, KeptRevisions};
 const HASHES_MAX: usize = 10;
 /// Index keys visited in the time of one record.
 const KEYS_PER_RECORD: usize = 10;
+/// A damaged file can hold a put and a tombstone with the same revision, which slices of one record would never pass.
+const SLICE_RECORDS_MIN: usize = 2;
 /// Compactions waiting to be swept. Above this number, adjacent ones are merged and leave no hash.
 const PENDING_COMPACTIONS_MAX: usize = 64;
 
@@ -111,11 +113,15 @@ impl Sweeper {
 impl Store {
     /// Sweeps about `budget` records or keys. Does not change the result of any read.
     pub fn sweep(&mut self, budget: usize) -> Result<SweepProgress> {
+        self.sweep_within(budget, usize::MAX)
+    }
+
+    /// Like [`Store::sweep`], and also ends after about `bytes_max` bytes of records.
+    pub fn sweep_within(&mut self, budget: usize, bytes_max: usize) -> Result<SweepProgress> {
         let Some(sweep) = self.next_sweep() else { return Ok(SweepProgress::Idle) };
         let Compaction { revision, previous, .. } = sweep.compaction;
-        // a damaged file can hold a put and a tombstone with the same revision, which a budget of 1 would never
-        // pass
-        let budget = budget.max(2);
+        let budget = budget.max(SLICE_RECORDS_MIN);
+        let is_full = |records, bytes| records == budget || (records >= SLICE_RECORDS_MIN && bytes >= bytes_max);
         let stage = match sweep.stage {
             Stage::Survivors(from, mut survivors) => {
                 let keys_max = budget.saturating_mul(KEYS_PER_RECORD);
@@ -123,11 +129,11 @@ impl Store {
                     Some(next) => Stage::Survivors(next, survivors),
                     None => {
                         let hash = CompactionHash::new(previous);
-                        self.sweep_records(revision, Revision::default(), survivors, hash, budget)?
+                        self.sweep_records(revision, Revision::default(), survivors, hash, is_full)?
                     }
                 }
             }
-            Stage::Records(from, survivors, hash) => self.sweep_records(revision, from, survivors, hash, budget)?,
+            Stage::Records(from, survivors, hash) => self.sweep_records(revision, from, survivors, hash, is_full)?,
             Stage::Index(from, hash) => match self.image.index.compact_slice(revision, &from, budget) {
                 Some(next) => Stage::Index(next.into(), hash),
                 None => {
@@ -154,18 +160,19 @@ impl Store {
         from: Revision,
         survivors: Survivors,
         mut hash: CompactionHash,
-        budget: usize,
+        is_full: impl Fn(usize, usize) -> bool,
     ) -> Result<Stage> {
         let keep = KeptRevisions::new(&self.image.index, revision);
         let end = Revision::first_of(revision.saturating_add(1));
         let mut removed = Vec::new();
-        let mut next = None;
+        let (mut next, mut bytes) = (None, 0);
         for (seen, record) in self.image.layers.records(from, end).enumerate() {
             let (key, value) = record?;
-            if seen == budget {
+            if is_full(seen, bytes) {
                 next = Some(key.revision);
                 break;
             }
+            bytes += value.len();
             let kept = match survivors.has(key.revision) {
                 Some(kept) => kept,
                 None => keep.by_compaction(&record::key_of(&value)?, key.revision),

@@ -9,6 +9,7 @@ mod effects;
 mod entry_summary;
 mod install;
 mod observer;
+mod step_size;
 mod v2;
 mod versions;
 
@@ -30,6 +31,7 @@ use self::effects::DelayedReplies;
 use self::entry_summary::summarize;
 pub(crate) use self::install::lease_changes;
 pub use self::observer::Observer;
+use self::step_size::StepSize;
 pub use self::v2::V2WatchEvent;
 use crate::action::ApplyBatch;
 use crate::event::{AppliedBatch, Event, Now, Ticket};
@@ -100,7 +102,8 @@ pub(crate) struct ApplierOptions {
     pub request_timeout: Duration,
 }
 
-/// Records in one slice of a sweep. Entries wait while a slice runs; a thousand records take milliseconds.
+/// The most records in one slice of a sweep. Entries wait while a slice runs; a thousand records take milliseconds.
+/// [`StepSize`] ends a slice of large records earlier.
 const SLICE_RECORDS: usize = 100;
 
 impl ApplierOptions {
@@ -128,6 +131,7 @@ pub struct Applier {
     commits: CommitScheduler,
     delayed_replies: DelayedReplies,
     sweep_at: Option<Duration>,
+    step_size: StepSize,
     migrate_at: Duration,
     /// The newest release that an entry in the log since the last snapshot requires, and the same since the snapshot
     /// in progress.
@@ -157,6 +161,7 @@ impl Applier {
             delayed_replies: DelayedReplies::default(),
             // resumes an interrupted compaction
             sweep_at: Some(now.monotonic),
+            step_size: StepSize::default(),
             migrate_at: now.monotonic,
             newest_entry: Version::V3_0,
             newest_unsealed: Version::V3_0,
@@ -334,6 +339,7 @@ impl Applier {
         let applied = self.state.apply_for(&entry, response_mode)?;
         v2::collect_watch_events(self.state.v2_tree(), &mut self.take_v2_events);
         self.observer.applied(&entry, &applied);
+        self.step_size.note_entry(entry.data.len(), now.monotonic);
         self.route_effects(applied, batch, out, now);
         Ok(Ok(()))
     }
@@ -360,7 +366,7 @@ impl Applier {
     fn sweep(&mut self, now: Duration) -> Result<(), ApplierError> {
         self.observer.sweeping(self.state.next_sweep_stage());
         let (records, pause) = self.options.slice();
-        let progress = self.state.sweep(records)?;
+        let progress = self.state.sweep_within(records, self.step_size.next(now))?;
         self.observer.swept(progress, self.state.swept_records(), self.state.image());
         match progress {
             mvcc::SweepProgress::Idle => self.sweep_at = None,

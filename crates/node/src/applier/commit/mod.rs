@@ -19,8 +19,8 @@ use sealed::SealedCommit;
 pub use job::{CommitJob, CommitResult};
 pub(super) use scheduler::CommitScheduler;
 
-/// Pages moved in one step of shrinking the file.
-const SHRINK_PAGES: usize = 256;
+/// The usual size of a page, to express a step of shrinking in pages.
+const PAGE_BYTES: usize = 4096;
 
 type Reply = (Ticket, Result<ApplyResponse, ApplyError>);
 
@@ -72,7 +72,7 @@ impl Applier {
         if self.release_sealed(out) || self.commits.waiting.is_some() {
             return Ok(());
         }
-        self.shrink(out);
+        self.shrink(now.monotonic, out);
         Ok(())
     }
 
@@ -155,11 +155,11 @@ impl Applier {
         true
     }
 
-    fn shrink(&mut self, out: &mut ApplierOutput) {
+    fn shrink(&mut self, now: Duration, out: &mut ApplierOutput) {
         if !self.commits.shrink || self.commits.stopping {
             return;
         }
-        match self.state.shrink_step(SHRINK_PAGES) {
+        match self.state.shrink_step(self.step_size.next(now) / PAGE_BYTES) {
             Some(job) => {
                 self.commits.running = Some(None);
                 out.job = Some(CommitJob(JobKind::Shrink(job)));

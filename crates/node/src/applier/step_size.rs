@@ -1,0 +1,62 @@
+//! The size of one step of background work on the database: a slice of a sweep, or a step of shrinking the file.
+//!
+//! A write may have to wait for a whole step, at the applier or at the disk. So steps are small while entries arrive.
+//! They grow with the time between them and with the amount that is written, so that the work also ends on a slow disk
+//! and on a busy member.
+
+use std::time::Duration;
+
+/// How long after an entry another one is expected.
+const BUSY_TIME: Duration = Duration::from_millis(100);
+const STEP_BYTES_MIN: usize = 128 << 10;
+const STEP_BYTES_MAX: usize = 1 << 20;
+/// The lowest speed that the steps aim for.
+const BYTES_PER_MILLISECOND: u128 = 48 << 10;
+/// Additional bytes of a step for each byte of the entries since the last step.
+const BYTES_PER_WRITTEN: usize = 4;
+
+#[derive(Default)]
+pub(super) struct StepSize {
+    busy_until: Duration,
+    last_step: Duration,
+    /// Bytes of the entries since the last step.
+    written: usize,
+}
+
+impl StepSize {
+    pub fn note_entry(&mut self, bytes: usize, now: Duration) {
+        self.busy_until = now + BUSY_TIME;
+        self.written = self.written.saturating_add(bytes);
+    }
+
+    /// The bytes that a step may read or move now.
+    pub fn next(&mut self, now: Duration) -> usize {
+        let elapsed = now.saturating_sub(std::mem::replace(&mut self.last_step, now));
+        let for_writes = std::mem::take(&mut self.written).saturating_mul(BYTES_PER_WRITTEN);
+        if now >= self.busy_until {
+            return STEP_BYTES_MAX;
+        }
+        let for_time = usize::try_from(elapsed.as_millis() * BYTES_PER_MILLISECOND).unwrap_or(usize::MAX);
+        for_time.max(STEP_BYTES_MIN).saturating_add(for_writes).min(STEP_BYTES_MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn steps_are_small_only_if_they_are_frequent_and_writes_are_few() {
+        let (mut size, at) = (StepSize::default(), Duration::from_millis);
+        assert_eq!(size.next(at(10)), 1 << 20, "no writes");
+        size.note_entry(1 << 10, at(10));
+        assert_eq!(size.next(at(11)), 132 << 10);
+        assert_eq!(size.next(at(13)), 128 << 10);
+        assert_eq!(size.next(at(23)), 480 << 10, "a slow disk, or a long pause");
+        assert_eq!(size.next(at(109)), 1 << 20);
+        assert_eq!(size.next(at(110)), 1 << 20, "the writes have ended");
+        size.note_entry(1 << 20, at(110));
+        assert_eq!(size.next(at(111)), 1 << 20, "many writes");
+        assert_eq!(size.next(at(112)), 128 << 10);
+    }
+}
