@@ -124,11 +124,17 @@ impl Node {
         snapshots.into_iter().for_each(|snapshot| self.send_snapshot(snapshot));
     }
 
+    /// The entries that stay in memory while a snapshot is sent. If more are appended before its receiver has caught
+    /// up, that one needs another snapshot.
+    pub fn entries_kept_while_sending(&self) -> u64 {
+        self.config.catch_up_entries.max(1).saturating_mul(CATCH_UP_FACTOR_SENDING)
+    }
+
     /// Compacts the in-memory log. Keeps more entries after a snapshot that is being sent, so that its receiver does
     /// not immediately need another one.
     fn compact(&mut self, now: Duration) {
-        let factor = if self.snapshots.keep_log(now) { CATCH_UP_FACTOR_SENDING } else { 1 };
-        let keep = self.config.catch_up_entries.max(1).saturating_mul(factor);
+        let is_sending = self.snapshots.keep_log(now);
+        let keep = if is_sending { self.entries_kept_while_sending() } else { self.config.catch_up_entries.max(1) };
         self.core.compact(keep, keep.min(COMPACTION_SLACK_MAX));
         if self.is_leader() {
             self.core.compact_replicated(REPLICATED_BYTES_MAX);

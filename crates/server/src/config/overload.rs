@@ -6,6 +6,8 @@ use super::size::parse_size;
 
 /// With less, large ranges would have to take turns one by one.
 const BUDGET_BYTES_MIN: u64 = 4 << 20;
+/// With less, several snapshots at once would exceed their time limit.
+const SNAPSHOT_RATE_MIN: u64 = 16 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OverloadConfig {
@@ -15,6 +17,8 @@ pub struct OverloadConfig {
     pub action: OverloadAction,
     /// `--fair-share-requests`; 0 means no limit.
     pub fair_share_requests: u64,
+    /// `--snapshot-send-rate`; 0 means no limit.
+    pub snapshot_bytes_per_second: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,12 +48,22 @@ impl OverloadAction {
 
 pub fn config(s: &Settings) -> Result<OverloadConfig, Failure> {
     let budget = memory_budget(s.text("response-memory-budget"));
+    let rate = snapshot_rate(s.text("snapshot-send-rate"));
     Ok(OverloadConfig {
         response_memory: budget.map_err(|why| Failure::verify(format!("--response-memory-budget: {why}")))?,
         // The table of flags allows no other word.
         action: OverloadAction::parse(s.text("overload-action")).unwrap_or(OverloadAction::Wait),
         fair_share_requests: s.uint("fair-share-requests"),
+        snapshot_bytes_per_second: rate.map_err(|why| Failure::verify(format!("--snapshot-send-rate: {why}")))?,
     })
+}
+
+fn snapshot_rate(text: &str) -> Result<u64, String> {
+    let size = text.trim();
+    match parse_size(size.strip_suffix("/s").unwrap_or(size))? {
+        1..SNAPSHOT_RATE_MIN => Err(format!("{} is less than 16MiB; 0 means no limit", gotext::quote(text))),
+        bytes => Ok(bytes),
+    }
 }
 
 fn memory_budget(text: &str) -> Result<MemoryBudget, String> {
@@ -77,6 +91,16 @@ mod tests {
         assert_eq!(memory_budget("0"), Ok(MemoryBudget::Unlimited));
         for wrong in ["", "25", "0%", "101%", "-1", "much"] {
             assert!(memory_budget(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_rate_is_a_size() {
+        assert_eq!(snapshot_rate("128MiB"), Ok(128 << 20));
+        assert_eq!(snapshot_rate("1 GiB/s"), Ok(1 << 30));
+        assert_eq!(snapshot_rate("0"), Ok(0));
+        for wrong in ["", "/s", "128", "-1", "fast"] {
+            assert!(snapshot_rate(wrong).is_err(), "{wrong}");
         }
     }
 }

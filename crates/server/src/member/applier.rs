@@ -8,7 +8,7 @@ use super::monitor::apply_observer;
 use super::monitor::gauges::Gauges;
 use super::replies::{PendingReplies, Reply};
 use crate::auth::Guard;
-use crate::member::snapshots::{SnapshotReader, SnapshotTimeout};
+use crate::member::snapshots::{Sending, SnapshotReader};
 use crate::overload::rules::RuleBoard;
 use crate::runtime::clock::Clock;
 use crate::runtime::combiner::{Next, Runner, Worker};
@@ -80,8 +80,7 @@ pub struct ApplierLinks {
     pub members: Arc<Membership>,
     /// The last report to the driver, except for the applied index.
     pub last_reported: AppliedBatch,
-    /// Time limit for peers that receive a database.
-    pub timeout: SnapshotTimeout,
+    pub sending: Arc<Sending>,
     pub archive: Option<ArchiveFeed>,
 }
 
@@ -221,7 +220,7 @@ fn deliver_output(output: &mut ApplierOutput, links: &mut ApplierLinks, pending_
                 _ => links.pending_replies.deliver([(ticket, Reply::Snapshot(ready.source))]),
             },
             SnapshotTo::Peer(message) => {
-                let source = SnapshotReader::new(&ready.source, &links.gauges.pins, links.timeout);
+                let source = SnapshotReader::new(&ready.source, &links.gauges.pins, links.sending.clone());
                 links.transport.send_snapshot(*message, Box::new(source));
             }
         }

@@ -1,10 +1,12 @@
 //! Databases that are sent to members that lag behind, and databases that are received.
 
 use crate::member::pins::{Pinned, Pins};
+use crate::overload::snapshot_pace::SnapshotPace;
 use ::peer::{SnapshotGuard, SnapshotSink, SnapshotSource};
 use bytes::Bytes;
 use mvcc::SnapshotChunks;
 use node::IncomingDb;
+use state::StateReader;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -30,23 +32,52 @@ impl SnapshotTimeout {
     }
 }
 
+/// What all databases that are sent to members have in common.
+pub struct Sending {
+    pub timeout: SnapshotTimeout,
+    /// Not that of the clients, whose snapshots must not hold up a member.
+    pub pace: SnapshotPace,
+    /// See [`node::Node::entries_kept_while_sending`].
+    pub entries_kept: u64,
+    pub state: StateReader,
+}
+
 /// Reads a database in chunks. Holds its pages until it is dropped, and for a limited time.
 pub struct SnapshotReader {
     chunks: SnapshotChunks,
     size: u64,
+    /// The index of the last entry in the database.
+    index: u64,
     until: Instant,
+    sending: Arc<Sending>,
     /// Counts as a held view in the metrics.
     _pin: Pinned<()>,
 }
 
 impl SnapshotReader {
-    pub fn new(source: &mvcc::SnapshotSource, pins: &Arc<Pins>, timeout: SnapshotTimeout) -> SnapshotReader {
-        let age_max = timeout.for_bytes(source.len());
+    pub fn new(source: &mvcc::SnapshotSource, pins: &Arc<Pins>, sending: Arc<Sending>) -> SnapshotReader {
+        let age_max = sending.timeout.for_bytes(source.len());
         let pin = pins.hold((), age_max);
         // A source that is taken out never expires: this reader has a limit of its own.
         pin.take();
-        SnapshotReader { chunks: source.stream(), size: source.len(), until: Instant::now() + age_max, _pin: pin }
+        let (size, index, until) = (source.len(), source.last().index, Instant::now() + age_max);
+        SnapshotReader { chunks: source.stream(), size, index, until, sending, _pin: pin }
     }
+
+    fn pause_after(&self, bytes: usize) {
+        let Sending { pace, entries_kept, state, .. } = &*self.sending;
+        let applied = state.view().applied_entry().index;
+        let sent = self.size - self.chunks.remaining();
+        if is_ahead_of_log((sent, self.size), (applied.saturating_sub(self.index), *entries_kept)) {
+            std::thread::sleep(pace.pause(bytes, applied, Instant::now()));
+        }
+    }
+}
+
+/// Whether a transfer is fast enough to end before half of the kept entries are used up. The other half is for the
+/// time in which the receiver installs the database.
+fn is_ahead_of_log((sent, size): (u64, u64), (appended, kept): (u64, u64)) -> bool {
+    u128::from(sent) * u128::from(kept / 2) >= u128::from(appended) * u128::from(size)
 }
 
 impl SnapshotSource for SnapshotReader {
@@ -58,7 +89,9 @@ impl SnapshotSource for SnapshotReader {
         if Instant::now() > self.until {
             return Err(io::Error::new(io::ErrorKind::TimedOut, "the receiver took too long"));
         }
-        self.chunks.next_chunk().map_err(io::Error::other)
+        let chunk = self.chunks.next_chunk().map_err(io::Error::other)?;
+        self.pause_after(chunk.as_ref().map_or(0, Bytes::len));
+        Ok(chunk)
     }
 }
 
@@ -135,6 +168,14 @@ impl Drop for SnapshotWriter {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_transfer_hurries_if_the_log_would_outrun_it() {
+        let quarter = (4 << 30, 16 << 30);
+        assert!(is_ahead_of_log(quarter, (12_500, 100_000)));
+        assert!(!is_ahead_of_log(quarter, (12_501, 100_000)));
+        assert!(is_ahead_of_log(quarter, (12_501, u64::MAX)));
+    }
 
     #[test]
     fn a_large_database_leaves_space_for_the_log() {

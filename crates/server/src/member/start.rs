@@ -17,9 +17,10 @@ use super::watch::hub::Hubs;
 use crate::auth::{Guard, Passwords, TokenOptions, bcrypt_cost};
 use crate::config::Config;
 use crate::member::monitor::v2_stats::V2Stats;
-use crate::member::snapshots::SnapshotTimeout;
+use crate::member::snapshots::{Sending, SnapshotTimeout};
 use crate::overload::Overload;
 use crate::overload::rules::RuleBoard;
+use crate::overload::snapshot_pace::SnapshotPace;
 use crate::runtime::clock::Clock;
 use crate::runtime::combiner::Combiner;
 use crate::runtime::fatal;
@@ -121,6 +122,8 @@ impl Member {
             heartbeat: config.heartbeat_interval,
             v2_stats,
         };
+        let pace = SnapshotPace::new(config.overload.snapshot_bytes_per_second);
+        let entries_kept = node.entries_kept_while_sending();
         let applier_links = applier::ApplierLinks {
             inbox: inbox.clone(),
             pending_replies: pending_replies.clone(),
@@ -138,7 +141,7 @@ impl Member {
             v2: super::v2::V2Watchers::default(),
             members: reader.view().members().clone(),
             last_reported: AppliedBatch::default(),
-            timeout,
+            sending: Arc::new(Sending { timeout, pace, entries_kept, state: reader.clone() }),
             archive,
         };
         let committer_applier = to_applier.clone();

@@ -12,11 +12,13 @@ pub mod readers;
 pub mod request;
 pub mod rules;
 pub mod semaphore;
+pub mod snapshot_pace;
 mod values;
 pub mod window;
 
 use self::memory::ResponseMemory;
 use self::readers::BulkReaders;
+use self::snapshot_pace::SnapshotPace;
 use self::window::Window;
 use crate::config::{OverloadAction, OverloadConfig, processors};
 use crate::telemetry::metrics::{Counter, Metrics};
@@ -33,6 +35,8 @@ pub struct Overload {
     /// Ranges that wait for a read index.
     pub reads: Window,
     pub readers: BulkReaders,
+    /// For the snapshots of clients.
+    pub snapshot_pace: SnapshotPace,
     /// What happens to a request that exceeds the memory budget, or a limit that does not say otherwise.
     pub action: OverloadAction,
     metrics: Arc<Metrics>,
@@ -46,6 +50,7 @@ impl Overload {
             writes: Window::new(config.fair_share_requests),
             reads: Window::new(config.fair_share_requests),
             readers: BulkReaders::start(processors::used())?,
+            snapshot_pace: SnapshotPace::new(config.snapshot_bytes_per_second),
             action: config.action,
             metrics,
             waiting: AtomicUsize::new(0),

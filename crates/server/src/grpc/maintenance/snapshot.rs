@@ -102,7 +102,13 @@ impl Progress {
         })
         .await?;
         (self.chunks, self.hash) = (Some(chunks), hash);
-        chunk?.ok_or_else(ended)
+        let chunk = chunk?.ok_or_else(ended)?;
+        let applied = self.handle.view().applied_entry().index;
+        let pause = self.handle.shared.overload.snapshot_pace.pause(chunk.len(), applied, Instant::now());
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
+        Ok(chunk)
     }
 
     fn message(&self, blob: Bytes) -> SnapshotResponse {
