@@ -10,6 +10,7 @@
 //! has used. [`echo`] is a minimal gRPC server to compare with.
 
 pub mod auth;
+mod cgroup;
 pub mod client;
 pub mod cluster;
 pub mod echo;
@@ -20,6 +21,7 @@ pub mod micro;
 pub mod overload;
 pub mod plot;
 mod priority;
+mod quiet_disk;
 pub mod rows;
 pub mod sweep;
 pub mod table;

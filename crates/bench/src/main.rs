@@ -111,8 +111,9 @@ fn command() -> Command {
                 .help("also measure puts to the first program during maintenance; needs twice the disk space"),
         )
         .arg(Arg::new("remote-disk").long("remote-disk").requires("maintenance").help(
-            "a directory on another disk for the joining member, which then also leaves the processors to the others",
+            "a directory on another disk for the joining member; it and the reader of the snapshot then get only idle processor time",
         ))
+        .arg(Arg::new("memory-mib").long("memory-mib").requires("maintenance").help("limit of a memory cgroup for the member during maintenance"))
         .arg(option("port", "22700", "client port of the first member; the others use the ports after it"))
         .arg(server.clone());
     let overload = Command::new("overload")
@@ -288,7 +289,9 @@ async fn database(matches: &ArgMatches) -> Result<(), BoxError> {
         return Err("--keys must be at least 1".into());
     }
     let remote_disk = matches.get_one::<String>("remote-disk").map(Into::into);
-    let database = SharedDatabase { dataset, with_maintenance: matches.get_flag("maintenance"), remote_disk };
+    let memory_mib = matches.contains_id("memory-mib").then(|| number(matches, "memory-mib")).transpose()?;
+    let database =
+        SharedDatabase { dataset, with_maintenance: matches.get_flag("maintenance"), remote_disk, memory_mib };
     database.run(&targets(matches)?, number(matches, "port")?).await
 }
 

@@ -3,12 +3,14 @@
 
 use super::{MIB, maintenance};
 use crate::BoxError;
+use crate::cgroup::MemoryCgroup;
 use crate::client::Dataset;
 use crate::cluster::{Cluster, Target, status};
 use crate::load;
 use crate::table::{self, Figures};
 use std::path::PathBuf;
 use std::time::Duration;
+use testkit::TempDir;
 
 /// One key in this many is written twice, which gives the compaction and the defragmentation their work.
 const KEYS_PER_REWRITTEN: u64 = 20;
@@ -21,12 +23,16 @@ pub struct SharedDatabase {
     pub with_maintenance: bool,
     /// See [`Cluster::join_learner`].
     pub remote_disk: Option<PathBuf>,
+    /// Limits the member's memory during maintenance, including its share of the page cache.
+    pub memory_mib: Option<u64>,
 }
 
 impl SharedDatabase {
     /// Prints the figures. All programs must be able to open the first one's directory.
     pub async fn run(self, targets: &[Target], port: u16) -> Result<(), BoxError> {
         let first = targets.first().ok_or("no server")?;
+        // Declared first, so that it is removed after the member has ended.
+        let cgroup = self.memory_mib.map(|mib| MemoryCgroup::create(mib.saturating_mul(1 << 20))).transpose()?;
         let mut cluster = Cluster::start(first, 1, port).await?;
         let connections = load::connect(cluster.url(), 8).await?;
         let rewritten = Dataset { keys: self.dataset.keys.div_ceil(KEYS_PER_REWRITTEN), ..self.dataset };
@@ -36,6 +42,9 @@ impl SharedDatabase {
         drop(connections);
         let title = self.title(&cluster).await?;
         let mut own = vec![("start after a kill s", cluster.kill_and_restart().await?.as_secs_f64())];
+        if let Some(cgroup) = &cgroup {
+            restart_in(cgroup, &mut cluster, first).await?;
+        }
         if self.with_maintenance {
             own.extend(maintenance::run(&cluster, self.dataset, IDLE_TIME, self.remote_disk.as_deref()).await?);
         }
@@ -59,4 +68,18 @@ impl SharedDatabase {
         let gib = status(cluster.url()).await?.db_size as f64 / MIB / 1024.0;
         Ok(format!("{} keys of {} bytes, {gib:.1} GiB", self.dataset.keys, self.dataset.value_bytes))
     }
+}
+
+/// Later starts, and a member that joins, are outside the cgroup again.
+async fn restart_in(cgroup: &MemoryCgroup, cluster: &mut Cluster, target: &Target) -> Result<(), BoxError> {
+    let scratch = TempDir::new("bench-cgroup");
+    let launcher = Target { name: target.name.clone(), binary: scratch.path().join("launch") };
+    cgroup.write_launcher(&target.binary, &launcher.binary)?;
+    cluster.stop()?;
+    // Cached pages count for the cgroup that read them first.
+    cluster.drop_cached_pages()?;
+    cluster.switch_to(&launcher);
+    cluster.restart(&[]).await?;
+    cluster.switch_to(target);
+    Ok(())
 }

@@ -1,8 +1,8 @@
 //! Many clients list all keys in a loop, on a member whose database is larger than its memory.
 
-use super::cgroup::MemoryCgroup;
 use super::probes;
 use crate::BoxError;
+use crate::cgroup::MemoryCgroup;
 use crate::client::Dataset;
 use crate::cluster::{Cluster, Target, status};
 use crate::grpc::Connection;

@@ -53,6 +53,7 @@ impl Kubernetes {
             api_servers.push(Arc::new(ApiServer::connect(cluster.url(), objects.clone()).await?));
         }
         api_servers[0].write_all().await?;
+        crate::quiet_disk::wait().await?;
         let mut watches = JoinSet::new();
         for api_server in &api_servers {
             watches.spawn(api_server.open_watches().await?.record_delays(self.time + PAUSE));
