@@ -1,11 +1,13 @@
 // Work on a cluster, and members that die while the page is open.
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Tab } from "../support/browser.js";
-import { Member, TIMING, base64, eventually, initialCluster, startCluster, stopAll } from "../support/cluster.js";
+import { Member, TIMING, base64, eventually, initialCluster, scratch, startCluster, stopAll } from "../support/cluster.js";
 
 /** Presses a dialog's button until the cluster accepts: it refuses changes of members for some seconds after the last one. */
 function confirm(tab, name, title) {
@@ -51,6 +53,36 @@ export default function () {
     const file = readFileSync(await download.path());
     assert(file.includes("in the snapshot"));
     assert.deepEqual(createHash("sha256").update(file.subarray(0, -32)).digest(), file.subarray(-32));
+  });
+
+  test("an alarm is explained and lifted", async (t) => {
+    const { header } = await members[0].call("maintenance/status");
+    await members[0].call("maintenance/alarm", { action: "ACTIVATE", memberID: header.member_id, alarm: "NOSPACE" });
+    const tab = await Tab.open(t, members[0]);
+    await tab.visit("overview");
+    await tab.sees("The database is full");
+    await tab.inspect("alarm");
+    await assert.rejects(members[0].put("key", "refused"), /database space exceeded/);
+    await tab.visit("cluster");
+    await tab.press("Lift alarms");
+    await confirm(tab, "Lift alarms", "Lift the alarms");
+    await tab.sees("Lifted the alarms");
+    await members[0].put("key", "accepted");
+  });
+
+  test("a certificate that ends soon is reported", async (t) => {
+    const [certificate, key] = ["soon.crt", "soon.key"].map((name) => join(scratch, name));
+    const request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 3 -subj /CN=ends-soon";
+    execFileSync("openssl", [...request.split(" "), "-out", certificate, "-keyout", key], { stdio: "pipe" });
+    const member = new Member("with-tls");
+    t.after(() => member.kill());
+    member.url = member.url.replace("http:", "https:");
+    await member.start([initialCluster([member]), `--cert-file=${certificate}`, `--key-file=${key}`]).ready();
+    const tab = await Tab.open(t, member);
+    await tab.visit("overview");
+    await tab.sees(`The certificate ${certificate} ends in 2`);
+    await tab.role("row", /--cert-file .*ends-soon/).waitFor();
+    await tab.inspect("certificate");
   });
 
   test("a member is added, promoted and removed step by step", async (t) => {
