@@ -26,11 +26,15 @@ fn commit(store: &mut Store) {
     store.publish();
 }
 
-fn compact(store: &mut Store) {
+fn set_compaction_mark(store: &mut Store) {
     let EntryId { term, index } = store.applied();
     let mut txn = store.begin(EntryId { term, index: index + 1 });
     txn.compact(txn.revision()).unwrap();
     txn.commit();
+}
+
+fn compact(store: &mut Store) {
+    set_compaction_mark(store);
     while store.sweep(100).unwrap() != SweepProgress::Idle {
         commit(store);
     }
@@ -106,10 +110,7 @@ fn large_store(disk: &MemDisk) -> Store {
 fn a_slice_of_a_sweep_ends_at_its_bytes() {
     let mut store = large_store(&MemDisk::new(1));
     (0..KEYS).for_each(|key| put(&mut store, key, 1));
-    let EntryId { term, index } = store.applied();
-    let mut txn = store.begin(EntryId { term, index: index + 1 });
-    txn.compact(txn.revision()).unwrap();
-    txn.commit();
+    set_compaction_mark(&mut store);
     for (bytes_max, records) in [(128 << 10, 8), (0, 2), (usize::MAX, 100)] {
         let before = store.swept_records();
         assert_eq!(store.sweep_within(100, bytes_max).unwrap(), SweepProgress::More);

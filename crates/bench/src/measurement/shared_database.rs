@@ -70,7 +70,7 @@ impl SharedDatabase {
     }
 }
 
-/// Later starts, and a member that joins, are outside the cgroup again.
+/// Restarts the member in the cgroup. Later starts, and a member that joins, are outside it.
 async fn restart_in(cgroup: &MemoryCgroup, cluster: &mut Cluster, target: &Target) -> Result<(), BoxError> {
     let scratch = TempDir::new("bench-cgroup");
     let launcher = Target { name: target.name.clone(), binary: scratch.path().join("launch") };

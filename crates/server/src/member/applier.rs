@@ -8,7 +8,7 @@ use super::monitor::apply_observer;
 use super::monitor::gauges::Gauges;
 use super::replies::{PendingReplies, Reply};
 use crate::auth::Guard;
-use crate::member::snapshots::{Sending, SnapshotReader};
+use crate::member::snapshots::{SendSettings, SnapshotReader};
 use crate::overload::rules::RuleBoard;
 use crate::runtime::clock::Clock;
 use crate::runtime::combiner::{Next, Runner, Worker};
@@ -80,7 +80,7 @@ pub struct ApplierLinks {
     pub members: Arc<Membership>,
     /// The last report to the driver, except for the applied index.
     pub last_reported: AppliedBatch,
-    pub sending: Arc<Sending>,
+    pub sending: Arc<SendSettings>,
     pub archive: Option<ArchiveFeed>,
 }
 

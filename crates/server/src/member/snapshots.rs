@@ -32,10 +32,10 @@ impl SnapshotTimeout {
     }
 }
 
-/// What all databases that are sent to members have in common.
-pub struct Sending {
+/// Limits of time and rate for all databases that are sent to members.
+pub struct SendSettings {
     pub timeout: SnapshotTimeout,
-    /// Not that of the clients, whose snapshots must not hold up a member.
+    /// Clients have a pace of their own, so that their snapshots don't hold up a member.
     pub pace: SnapshotPace,
     /// See [`node::Node::entries_kept_while_sending`].
     pub entries_kept: u64,
@@ -49,13 +49,13 @@ pub struct SnapshotReader {
     /// The index of the last entry in the database.
     index: u64,
     until: Instant,
-    sending: Arc<Sending>,
+    sending: Arc<SendSettings>,
     /// Counts as a held view in the metrics.
     _pin: Pinned<()>,
 }
 
 impl SnapshotReader {
-    pub fn new(source: &mvcc::SnapshotSource, pins: &Arc<Pins>, sending: Arc<Sending>) -> SnapshotReader {
+    pub fn new(source: &mvcc::SnapshotSource, pins: &Arc<Pins>, sending: Arc<SendSettings>) -> SnapshotReader {
         let age_max = sending.timeout.for_bytes(source.len());
         let pin = pins.hold((), age_max);
         // A source that is taken out never expires: this reader has a limit of its own.
@@ -65,7 +65,7 @@ impl SnapshotReader {
     }
 
     fn pause_after(&self, bytes: usize) {
-        let Sending { pace, entries_kept, state, .. } = &*self.sending;
+        let SendSettings { pace, entries_kept, state, .. } = &*self.sending;
         let applied = state.view().applied_entry().index;
         let sent = self.size - self.chunks.remaining();
         if is_ahead_of_log((sent, self.size), (applied.saturating_sub(self.index), *entries_kept)) {

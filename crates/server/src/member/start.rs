@@ -17,7 +17,7 @@ use super::watch::hub::Hubs;
 use crate::auth::{Guard, Passwords, TokenOptions, bcrypt_cost};
 use crate::config::Config;
 use crate::member::monitor::v2_stats::V2Stats;
-use crate::member::snapshots::{Sending, SnapshotTimeout};
+use crate::member::snapshots::{SendSettings, SnapshotTimeout};
 use crate::overload::Overload;
 use crate::overload::rules::RuleBoard;
 use crate::overload::snapshot_pace::SnapshotPace;
@@ -141,7 +141,7 @@ impl Member {
             v2: super::v2::V2Watchers::default(),
             members: reader.view().members().clone(),
             last_reported: AppliedBatch::default(),
-            sending: Arc::new(Sending { timeout, pace, entries_kept, state: reader.clone() }),
+            sending: Arc::new(SendSettings { timeout, pace, entries_kept, state: reader.clone() }),
             archive,
         };
         let committer_applier = to_applier.clone();

@@ -21,8 +21,8 @@ struct Schedule {
     /// The applied index at the last read, and when it was last seen to change.
     applied: u64,
     changed_at: Option<Instant>,
-    /// When the bytes read so far are paid for.
-    paid_at: Option<Instant>,
+    /// When the next read is due at the full rate.
+    due_at: Option<Instant>,
 }
 
 impl SnapshotPace {
@@ -42,10 +42,10 @@ impl SnapshotPace {
         if schedule.changed_at.is_none_or(|at| now >= at + BUSY_TIME) {
             return Duration::ZERO;
         }
-        let from = schedule.paid_at.filter(|at| *at + SLACK >= now).unwrap_or(now);
-        let paid_at = from + Duration::from_nanos((bytes as u64).saturating_mul(1_000_000_000) / rate);
-        schedule.paid_at = Some(paid_at);
-        paid_at.saturating_duration_since(now)
+        let from = schedule.due_at.filter(|at| *at + SLACK >= now).unwrap_or(now);
+        let due_at = from + Duration::from_nanos((bytes as u64).saturating_mul(1_000_000_000) / rate);
+        schedule.due_at = Some(due_at);
+        due_at.saturating_duration_since(now)
     }
 }
 

@@ -59,7 +59,7 @@ pub static FLAGS: &[Flag] = &[
     Flag { name: "fair-share-requests", kind: Uint, default: "128", since: "own", key: Key::Same, status: Supported, section: Section::Member,
         help: "Writes, and linearizable ranges, that one caller may have in progress while other callers are active.\nFurther ones wait. 0 means no limit." },
     Flag { name: "snapshot-send-rate", kind: Text, default: "128MiB", since: "own", key: Key::Same, status: Supported, section: Section::Member,
-        help: "Bytes per second at which snapshots are sent while clients write: to all clients together, and to all\nother members together. At least 16MiB; 0 means no limit." },
+        help: "Bytes per second at which snapshots are sent while clients write: to all clients together, and to all\nother members together. A member that could not catch up at this rate gets its snapshot faster.\nAt least 16MiB; 0 means no limit." },
     Flag { name: "grpc-keepalive-min-time", kind: Duration, default: "5s", since: "3.3", key: Key::Same, status: Supported, section: Section::Member,
         help: "Minimum interval between the pings of a client." },
     Flag { name: "grpc-keepalive-interval", kind: Duration, default: "2h", since: "3.3", key: Key::Same, status: Supported, section: Section::Member,
