@@ -21,8 +21,8 @@ enum Kind {
 }
 
 const OUTPUTS: [Output; 3] = [
-    Output { kind: Kind::Messages, folder: "crates/proto/src/generated" },
-    Output { kind: Kind::Clients, folder: "crates/client/src/generated" },
+    Output { kind: Kind::Messages, folder: "crates/base/proto/src/generated" },
+    Output { kind: Kind::Clients, folder: "crates/net/client/src/generated" },
     Output { kind: Kind::Servers, folder: "crates/server/src/grpc/generated" },
 ];
 

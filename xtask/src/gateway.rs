@@ -8,7 +8,7 @@ mod table;
 use crate::{BoxError, root};
 use std::fs;
 
-pub const FOLDER: &str = "crates/protojson/src/generated";
+pub const FOLDER: &str = "crates/base/protojson/src/generated";
 
 /// The names and contents of the files.
 pub fn generate() -> Result<Vec<(String, String)>, BoxError> {

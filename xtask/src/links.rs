@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
 const FILES: [&str; 3] = ["README.md", "ARCHITECTURE.md", "CHANGELOG.md"];
-const FOLDERS: [&str; 3] = ["docs", "e2e", "recipes"];
+const FOLDERS: [&str; 3] = ["docs", "tests", "recipes"];
 
 /// Directories with pages of other projects: installed packages and build output.
 const SKIPPED: [&str; 2] = ["node_modules", "target"];

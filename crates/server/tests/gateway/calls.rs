@@ -7,7 +7,7 @@ use testkit::gateway::replay;
 #[test]
 fn recorded_calls_replay() {
     let server = server(&[]);
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../e2e/transcripts/gateway");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/transcripts/gateway");
     let report = replay::replay(&folder, &server.address).expect("readable");
     assert!(report.wrong.is_empty(), "{}", report.wrong.join("\n"));
     assert_eq!(report.same + report.expected, 162);

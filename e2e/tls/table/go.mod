@@ -1,3 +1,0 @@
-module quorate/e2e/tls/table
-
-go 1.24

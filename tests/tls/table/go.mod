@@ -1,0 +1,3 @@
+module quorate/tests/tls/table
+
+go 1.24
