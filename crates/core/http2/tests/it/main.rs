@@ -2,5 +2,7 @@
 
 mod attacks;
 mod frames;
+mod fuzz_decoders;
 mod rules;
 mod sessions;
+mod targets;

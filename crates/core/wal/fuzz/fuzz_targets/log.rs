@@ -1,6 +1,6 @@
 #![no_main]
 
-#[path = "../../tests/common/targets.rs"]
+#[path = "../../tests/it/targets.rs"]
 mod targets;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| targets::log(bytes));

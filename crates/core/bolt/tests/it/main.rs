@@ -1,0 +1,13 @@
+//! The integration tests of this crate, in one program, which is linked once.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod bbolt;
+mod common;
+mod damage;
+mod faults;
+mod fixtures;
+mod model;
+mod power;
+mod transactions;
+mod waiting;

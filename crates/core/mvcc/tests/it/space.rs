@@ -1,0 +1,159 @@
+//! Compaction frees space in the file, which is returned to the disk step by step, while the store is in use and views
+//! are open.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use disk::{Disk, MemDisk};
+use mvcc::{EntryId, HashRule, Options, RangeQuery, Store, SweepProgress};
+
+const KEYS: u64 = 300;
+const PATH: &str = "/db";
+
+fn put(store: &mut Store, key: u64, length: usize) {
+    let EntryId { term, index } = store.applied();
+    let mut txn = store.begin(EntryId { term: term.max(1), index: index + 1 });
+    txn.put(format!("key{key:04}").as_bytes(), &vec![b'v'; length], 0);
+    txn.commit();
+}
+
+fn commit(store: &mut Store) {
+    if let Some(job) = store.seal(u64::MAX) {
+        store.committed(job.run().unwrap());
+    }
+    store.publish();
+}
+
+fn set_compaction_mark(store: &mut Store) {
+    let EntryId { term, index } = store.applied();
+    let mut txn = store.begin(EntryId { term, index: index + 1 });
+    txn.compact(txn.revision()).unwrap();
+    txn.commit();
+}
+
+fn compact(store: &mut Store) {
+    set_compaction_mark(store);
+    while store.sweep(100).unwrap() != SweepProgress::Idle {
+        commit(store);
+    }
+    commit(store);
+}
+
+#[test]
+fn the_file_shrinks_while_the_store_works() {
+    let disk = MemDisk::new(1);
+    let mut store = Store::open(Arc::new(disk.clone()), Path::new(PATH), Options::default()).unwrap();
+    for round in 0..10 {
+        for key in 0..KEYS {
+            put(&mut store, key, 1000);
+        }
+        if round % 2 == 0 {
+            commit(&mut store);
+        }
+    }
+    commit(&mut store);
+    let full = store.image().size();
+    assert!(full > 10 * KEYS * 1000, "{full}");
+    let held = store.reader().view();
+
+    compact(&mut store);
+    assert!(store.image().size() >= full);
+    let mut steps = 0;
+    let mut held = Some(held);
+    loop {
+        let shrunk = store.shrink_step(50).unwrap().run().unwrap();
+        let (is_done, is_held) = (shrunk.is_done(), shrunk.is_held());
+        store.shrunk(shrunk);
+        // writes continue between the steps
+        put(&mut store, steps % KEYS, 10);
+        commit(&mut store);
+        steps += 1;
+        assert!(steps < 100);
+        match (is_done, held.take()) {
+            // the view must not change until it is dropped
+            (true, Some(view)) => {
+                assert!(is_held);
+                assert_eq!(
+                    view.range(&RangeQuery { range_end: vec![0].into(), ..Default::default() }).unwrap().count(),
+                    KEYS as i64
+                );
+                assert!(view.get_kv(b"key0007", 5).unwrap().is_none());
+                view.events(2).unwrap().for_each(|event| assert!(event.is_ok()));
+            }
+            (true, None) => break,
+            (false, view) => held = view,
+        }
+    }
+    let small = store.image().size();
+    assert!(small < full / 5, "{small} of {full} bytes left after {steps} steps");
+    assert!(store.image().size_in_use() <= small);
+    let file = disk.metadata(Path::new(PATH)).unwrap().len;
+    assert!(file < full, "the file has {file} bytes");
+    assert!(store.check().unwrap().problems.is_empty());
+    let hash = store.image().hash_kv(0, HashRule::V3_7).unwrap();
+    drop(store);
+    let store = Store::open(Arc::new(disk), Path::new(PATH), Options::default()).unwrap();
+    assert_eq!(store.image().hash_kv(0, HashRule::V3_7).unwrap(), hash);
+}
+
+/// A store with `KEYS` values of 16 KiB in its file.
+fn large_store(disk: &MemDisk) -> Store {
+    let mut store = Store::open(Arc::new(disk.clone()), Path::new(PATH), Options::default()).unwrap();
+    (0..KEYS).for_each(|key| put(&mut store, key, 16 << 10));
+    commit(&mut store);
+    store
+}
+
+#[test]
+fn a_slice_of_a_sweep_ends_at_its_bytes() {
+    let mut store = large_store(&MemDisk::new(1));
+    (0..KEYS).for_each(|key| put(&mut store, key, 1));
+    set_compaction_mark(&mut store);
+    for (bytes_max, records) in [(128 << 10, 8), (0, 2), (usize::MAX, 100)] {
+        let before = store.swept_records();
+        assert_eq!(store.sweep_within(100, bytes_max).unwrap(), SweepProgress::More);
+        assert_eq!(store.swept_records() - before, records, "within {bytes_max} bytes");
+    }
+}
+
+#[test]
+fn a_large_free_end_is_returned_in_small_parts_and_completely() {
+    let disk = MemDisk::new(1);
+    let mut store = large_store(&disk);
+    (0..KEYS).for_each(|key| put(&mut store, key, 1));
+    compact(&mut store);
+    let len = || disk.metadata(Path::new(PATH)).unwrap().len;
+    let mut cuts = Vec::new();
+    loop {
+        let (before, shrunk) = (len(), store.shrink_step(16).unwrap().run().unwrap());
+        cuts.extend(before.checked_sub(len()).filter(|cut| *cut > 0));
+        let is_done = shrunk.is_done();
+        store.shrunk(shrunk);
+        if is_done {
+            break;
+        }
+    }
+    // the first cut also removes preallocated space, which has no blocks on the disk
+    assert!(cuts.len() > 15 && cuts[1..].iter().all(|cut| *cut <= 256 << 10), "{cuts:?}");
+    assert!(len() < 256 << 10, "{} bytes are left", len());
+}
+
+#[test]
+fn a_view_that_is_open_briefly_does_not_end_a_series_of_small_steps() {
+    let mut store = large_store(&MemDisk::new(1));
+    (0..KEYS).for_each(|key| put(&mut store, key, 16 << 10));
+    compact(&mut store);
+    put(&mut store, 0, 1);
+    commit(&mut store);
+    let (full, mut view) = (store.image().size(), Some(store.reader().view()));
+    for step in 0.. {
+        view.take_if(|_| step == 6);
+        let shrunk = store.shrink_step(32).unwrap().run().unwrap();
+        let is_done = shrunk.is_done();
+        store.shrunk(shrunk);
+        if is_done {
+            break;
+        }
+    }
+    assert!(store.image().size() < full * 2 / 3, "{} of {full} bytes are left", store.image().size());
+}

@@ -1,0 +1,15 @@
+//! The integration tests of this crate, in one program, which is linked once.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod alone;
+mod common;
+mod downgrade;
+mod handover;
+mod install;
+mod join;
+mod membership;
+mod mixtures;
+mod reference;
+mod starts;
+mod tools;

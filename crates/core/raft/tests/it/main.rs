@@ -1,0 +1,11 @@
+//! The integration tests of this crate, in one program, which is linked once.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod etcd_scripts;
+mod harness;
+mod hostile_peers;
+mod own_scripts;
+mod raw_node;
+mod safety;
+mod sim;

@@ -1,0 +1,13 @@
+//! The integration tests of this crate, in one program, which is linked once.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod common;
+mod damage;
+mod fuzz_decoders;
+mod member_dir;
+mod power_loss;
+mod real_logs;
+mod reference;
+mod tail;
+mod targets;

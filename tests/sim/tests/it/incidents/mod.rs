@@ -1,0 +1,6 @@
+//! Reproductions of historical bugs of etcd.
+
+mod leases;
+mod snapshots;
+mod store;
+mod watches;
