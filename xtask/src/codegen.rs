@@ -23,7 +23,7 @@ enum Kind {
 const OUTPUTS: [Output; 3] = [
     Output { kind: Kind::Messages, folder: "crates/base/proto/src/generated" },
     Output { kind: Kind::Clients, folder: "crates/net/client/src/generated" },
-    Output { kind: Kind::Servers, folder: "crates/server/src/grpc/generated" },
+    Output { kind: Kind::Servers, folder: "crates/server/grpc/src/generated" },
 ];
 
 const HEADER: &str = "// Made by `cargo xtask codegen`; not to be edited.\n";

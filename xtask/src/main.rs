@@ -3,9 +3,10 @@
 //! - `codegen [--check]`: writes the Rust code of `proto/*.proto` into the crates that hold it, or checks that it is
 //!   fresh. No system protoc is used.
 //! - `licences [--texts]`: checks the licences of all packages, or writes the texts of those that are linked into the programs.
-//! - `layers`: checks the direction of dependencies between the crates, and between the modules of `server`.
+//! - `layers`: checks the direction of dependencies between the crates.
 //! - `links`: checks the relative links of the documentation.
 
+mod cargo;
 mod codegen;
 mod gateway;
 mod layers;

@@ -9,7 +9,7 @@ use crate::BoxError;
 use crate::licences::metadata;
 
 /// What the released programs are built from.
-const ROOTS: [&str; 2] = ["quorate-server", "quorate-ctl"];
+const ROOTS: [&str; 1] = ["quorate"];
 const TARGET: &str = "x86_64-unknown-linux-gnu";
 const BEGINNINGS: [&str; 6] = ["LICENSE", "LICENCE", "COPYING", "COPYRIGHT", "NOTICE", "UNLICENSE"];
 

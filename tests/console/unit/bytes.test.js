@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import * as bytes from "../../../crates/server/console/lib/bytes.js";
-import { hexId, parseLeaseId, parseRevision, size, span } from "../../../crates/server/console/lib/format.js";
+import * as bytes from "../../../crates/server/console/assets/lib/bytes.js";
+import { hexId, parseLeaseId, parseRevision, size, span } from "../../../crates/server/console/assets/lib/format.js";
 import { seeded } from "./random.js";
 
 test("keys are shown so that nothing is invisible", () => {

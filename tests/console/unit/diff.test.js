@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import { aroundChanges, diffLines } from "../../../crates/server/console/lib/diff.js";
+import { aroundChanges, diffLines } from "../../../crates/server/console/assets/lib/diff.js";
 import { seeded } from "./random.js";
 
 const without = (lines, kind) => lines.filter((line) => line.kind !== kind).map((line) => line.text);

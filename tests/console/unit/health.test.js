@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import { findProblems } from "../../../crates/server/console/lib/problems.js";
-import { quantile } from "../../../crates/server/console/lib/samples.js";
+import { findProblems } from "../../../crates/server/console/assets/lib/problems.js";
+import { quantile } from "../../../crates/server/console/assets/lib/samples.js";
 
 function healthy() {
   const state = {

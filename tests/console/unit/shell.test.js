@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import test from "node:test";
-import { prefixRange, singleKey } from "../../../crates/server/console/lib/bytes.js";
-import { guardedPut, onRange, quote } from "../../../crates/server/console/lib/shell.js";
+import { prefixRange, singleKey } from "../../../crates/server/console/assets/lib/bytes.js";
+import { guardedPut, onRange, quote } from "../../../crates/server/console/assets/lib/shell.js";
 import { seeded } from "./random.js";
 
 test("bash reads every quoted word as its bytes", () => {

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import test from "node:test";
-import { decodeObject } from "../../../crates/server/console/kubernetes/object.js";
-import { parseJson, toJson, toYaml } from "../../../crates/server/console/lib/document.js";
+import { decodeObject } from "../../../crates/server/console/assets/kubernetes/object.js";
+import { parseJson, toJson, toYaml } from "../../../crates/server/console/assets/lib/document.js";
 import { seeded } from "./random.js";
 
 const schema = JSON.parse(
-  readFileSync(new URL("../../../crates/server/console/kubernetes/schema.json", import.meta.url)),
+  readFileSync(new URL("../../../crates/server/console/assets/kubernetes/schema.json", import.meta.url)),
 );
 // Each object as k8s.io/apimachinery v0.34.1 encodes it, in protobuf and in JSON.
 const objects = JSON.parse(readFileSync(new URL("kubernetes.json", import.meta.url)));

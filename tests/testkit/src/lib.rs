@@ -2,6 +2,7 @@
 
 pub mod datadriven;
 pub mod gateway;
+mod golden;
 pub mod http;
 pub mod ports;
 pub mod process;
@@ -9,5 +10,6 @@ mod rng;
 mod temp_dir;
 pub mod transcripts;
 
+pub use golden::golden;
 pub use rng::Rng;
 pub use temp_dir::TempDir;

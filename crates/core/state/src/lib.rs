@@ -26,6 +26,7 @@ pub mod quota;
 pub mod reader;
 pub mod state;
 mod tables;
+pub mod testing;
 pub mod v2;
 pub mod versions;
 

@@ -7,9 +7,9 @@ use bolt::{Db, Error, Options};
 use bytes::Bytes;
 use disk::{Disk, MemDisk, Open};
 
-const ETCD_3_4: &[u8] = include_bytes!("fixtures/etcd-3.4.23.db");
-const ETCD_3_5: &[u8] = include_bytes!("fixtures/etcd-3.5.1.db");
-const NESTED: &[u8] = include_bytes!("fixtures/nested.db");
+const ETCD_3_4: &[u8] = include_bytes!("../fixtures/etcd-3.4.23.db");
+const ETCD_3_5: &[u8] = include_bytes!("../fixtures/etcd-3.5.1.db");
+const NESTED: &[u8] = include_bytes!("../fixtures/nested.db");
 
 fn open_bytes(bytes: &[u8]) -> (MemDisk, Db) {
     let disk = MemDisk::new(1);

@@ -1,0 +1,76 @@
+//! Guards the keys under `/quorate/limits/`: their values must be valid, and with authentication on only root may
+//! change them. All of this is checked before the proposal, since members of etcd would apply the entry anyway.
+
+use super::Credentials;
+use member::failure::Failure;
+use member::handle::MemberHandle;
+use mvcc::Image;
+use overload::prefix_map::overlaps;
+use overload::request::KvRequest;
+use overload::rules::{self, PREFIX, PREFIX_END};
+use proto::etcdserverpb::PutRequest;
+use tonic::Code;
+
+/// The applier copies the table of limits for each change.
+const LIMIT_KEYS_MAX: i64 = 10_000;
+
+impl Credentials {
+    /// Errs if a write must not be proposed because of what it does to limits.
+    pub async fn change_limits(&self, handle: &MemberHandle, request: KvRequest<'_>) -> Result<(), Failure> {
+        let mut may_change = false;
+        request.for_each(&mut |op| may_change |= writes_limits(op));
+        if may_change { Box::pin(self.check_limit_keys(handle, request)).await } else { Ok(()) }
+    }
+
+    /// Errs if a lease must not be revoked because a limit is attached to it.
+    pub async fn revoke_limits(&self, handle: &MemberHandle, lease: i64) -> Result<(), Failure> {
+        if handle.shared.guard.is_enabled() && handle.shared.rules.current().uses_lease(lease) {
+            Box::pin(self.manage_users(handle)).await?;
+        }
+        Ok(())
+    }
+
+    async fn check_limit_keys(&self, handle: &MemberHandle, request: KvRequest<'_>) -> Result<(), Failure> {
+        let mut ops = Vec::new();
+        request.for_each(&mut |op| ops.extend(writes_limits(op).then_some(op)));
+        if let Err(refusal) = self.manage_users(handle).await {
+            // The refusal was decided by a linearizable view, so this one has all limits that were set before.
+            let view = handle.view();
+            return if ops.iter().any(|op| needs_root(view.kv(), *op)) { Err(refusal.into()) } else { Ok(()) };
+        }
+        let view = handle.view();
+        for op in ops {
+            let KvRequest::Put(put) = op else { continue };
+            check_put(view.kv(), put).map_err(|why| {
+                let key = gotext::quote_bytes(&put.key[..put.key.len().min(200)]);
+                Failure::Refused(Code::InvalidArgument, format!("etcdserver: invalid limit {key}: {why}"))
+            })?;
+        }
+        Ok(())
+    }
+}
+
+fn writes_limits(op: KvRequest<'_>) -> bool {
+    match op {
+        KvRequest::Put(put) => rules::is_limit_key(&put.key),
+        KvRequest::Delete(delete) => overlaps(PREFIX, &delete.key, &delete.range_end),
+        KvRequest::Range(_) | KvRequest::Txn(_) => false,
+    }
+}
+
+/// A wider range may be deleted by anyone with the permission, as in etcd, as long as it holds no limit.
+fn needs_root(keys: &Image, op: KvRequest<'_>) -> bool {
+    let (key, range_end) = op.keys();
+    let end = if range_end == [0] { PREFIX_END } else { range_end.min(PREFIX_END) };
+    rules::has_only_limit_keys(key, range_end) || keys.count(key.max(PREFIX), end) > 0
+}
+
+fn check_put(keys: &Image, put: &PutRequest) -> Result<(), String> {
+    if put.lease != 0 {
+        return Err("a limit can't have a lease".to_owned());
+    }
+    if keys.key_meta(&put.key).is_none() && keys.count(PREFIX, PREFIX_END) >= LIMIT_KEYS_MAX {
+        return Err(format!("there are {LIMIT_KEYS_MAX} limits already"));
+    }
+    if put.ignore_value { Ok(()) } else { rules::validate(&put.key, &put.value) }
+}

@@ -1,0 +1,74 @@
+//! Checks a write against the quotas on its prefixes before it is proposed. Never at apply: members of etcd, which
+//! know no such quotas, would then get another state.
+
+use super::Credentials;
+use bytes::Bytes;
+use member::failure::Failure;
+use member::handle::MemberHandle;
+use member::usage::reservations::Reservation;
+use member::usage::write::Write;
+use overload::rules::PrefixQuota;
+use proto::errors::ClientError;
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+/// The space that a write holds until its outcome is known.
+#[must_use]
+pub struct ReservedSpace(Option<Box<Reservation>>);
+
+impl ReservedSpace {
+    /// Takes the outcome of the proposal. After a timeout, or a change of the leader, the entry may still be applied.
+    pub fn settle<T>(self, outcome: Result<T, Failure>) -> Result<T, Failure> {
+        if let Some(reservation) = self.0
+            && !matches!(&outcome, Err(Failure::Client(error)) if is_undecided(*error))
+        {
+            reservation.release();
+        }
+        outcome
+    }
+}
+
+fn is_undecided(error: ClientError) -> bool {
+    use tonic::Code::{Cancelled, DeadlineExceeded, Unavailable};
+    matches!(tonic::Code::from(error.code() as i32), Cancelled | DeadlineExceeded | Unavailable)
+}
+
+impl Credentials {
+    /// Reserves the space that a write needs, or refuses it.
+    pub async fn reserve_space(&self, handle: &MemberHandle, write: Write<'_>) -> Result<ReservedSpace, Failure> {
+        if !handle.shared.rules.has_quotas() {
+            return Ok(ReservedSpace(None));
+        }
+        Box::pin(self.reserve_within_quotas(handle, write)).await
+    }
+
+    async fn reserve_within_quotas(&self, handle: &MemberHandle, write: Write<'_>) -> Result<ReservedSpace, Failure> {
+        let quotas = quotas_of(handle, write);
+        if quotas.is_empty() {
+            return Ok(ReservedSpace(None));
+        }
+        // A caller without permission must neither learn how full a prefix is, nor hold its space.
+        self.write(handle, write).await?;
+        let reserve = |quotas| {
+            let reservations = &handle.shared.accounting.reservations;
+            let reservation = reservations.reserve(write, &quotas, || handle.view().kv().clone(), Instant::now());
+            reservation.map(|reservation| ReservedSpace(Some(Box::new(reservation))))
+        };
+        if let Ok(reserved) = reserve(quotas) {
+            return Ok(reserved);
+        }
+        // The client may just have deleted keys or raised the quota through another member.
+        handle.read_index().await?;
+        reserve(quotas_of(handle, write)).map_err(|exceeded| {
+            handle.shared.metrics.prefix_quota_refusals.inc();
+            Failure::Refused(tonic::Code::ResourceExhausted, exceeded.to_string())
+        })
+    }
+}
+
+/// The quotas on all prefixes of the keys that a write may put.
+fn quotas_of(handle: &MemberHandle, write: Write<'_>) -> BTreeMap<Bytes, PrefixQuota> {
+    let rules = handle.shared.rules.current();
+    let covering = write.puts().into_iter().flat_map(|(key, _)| rules.quotas.covering(key));
+    covering.map(|(prefix, quota)| (prefix.clone(), *quota)).collect()
+}

@@ -1,0 +1,81 @@
+//! A public discovery service, in front of a cluster that stores the tokens.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use hyper::{Request, Response};
+use tls::{Acceptor, Connector, Settings};
+use tokio::sync::watch;
+use v2client::{DiscoveryService, ResponseBody};
+
+use config::Url;
+use net::security::{SecurityError, TlsListener};
+use net::sockets;
+use runtime::exit::Signals;
+use runtime::service_manager;
+use server::clients::http1::{self, Http1Service};
+use server::clients::listen::ListenerTls;
+use server::serve::{Ended, ServeError};
+use telemetry::logging;
+
+#[derive(Clone, Debug)]
+pub struct DiscoveryServerOptions {
+    pub listen: Url,
+    /// Client URLs of the cluster, which must serve the v2 API.
+    pub endpoints: Vec<Url>,
+    /// The URL in responses; `None` means the URL that the request was sent to.
+    pub advertise_url: Option<String>,
+    /// How long a token is valid; `None` means forever.
+    pub token_ttl: Option<Duration>,
+    /// TLS settings of the listener.
+    pub server_tls: Settings,
+    /// TLS settings for connections to the cluster.
+    pub cluster_tls: Settings,
+}
+
+/// Serves until a signal.
+pub fn serve(options: &DiscoveryServerOptions) -> Result<Ended, ServeError> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let ended = runtime.block_on(run(options));
+    runtime.shutdown_background();
+    ended
+}
+
+async fn run(options: &DiscoveryServerOptions) -> Result<Ended, ServeError> {
+    let mut signals = Signals::listen()?;
+    let listener_tls = match options.listen.is_tls() {
+        true => {
+            let acceptor = Acceptor::new(&options.server_tls, None).map_err(SecurityError::Clients)?;
+            ListenerTls::Secured(TlsListener { acceptor, names_callers: false })
+        }
+        false => ListenerTls::Plain,
+    };
+    let connector = Connector::new(&options.cluster_tls, &[]).map_err(SecurityError::Clients)?;
+    let endpoints: Vec<String> = options.endpoints.iter().map(ToString::to_string).collect();
+    let (advertised, secured) = (options.advertise_url.clone(), options.listen.is_tls());
+    let registry = DiscoveryService::new(&endpoints, connector, advertised, secured, options.token_ttl);
+    let connections = sockets::connections_max().map_err(ServeError::Config)?;
+    let listener = sockets::bind(&options.listen, false)?.listen()?;
+    let fields = [("address", options.listen.to_string().into()), ("endpoints", endpoints.into())];
+    logging::info("serving discovery tokens", &fields);
+    let (stop, stopping) = watch::channel(false);
+    let accepting =
+        tokio::spawn(http1::accept(listener, listener_tls, Arc::new(Registry(registry)), connections, stopping));
+    service_manager::ready();
+    let signal = signals.caught().await;
+    logging::info("received signal; shutting down", &[("signal", signal.name().into())]);
+    stop.send_replace(true);
+    // The task has ended in any case.
+    accepting.await.unwrap_or_default();
+    Ok(Ended::By(signal))
+}
+
+struct Registry(DiscoveryService);
+
+impl Http1Service for Registry {
+    async fn handle(&self, request: Request<Incoming>, remote: Option<IpAddr>) -> Response<ResponseBody> {
+        self.0.handle(request, remote).await
+    }
+}

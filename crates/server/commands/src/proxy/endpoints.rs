@@ -1,0 +1,97 @@
+//! Finds the endpoints of a cluster: from flags, or from the SRV records of a domain.
+
+use std::net::{IpAddr, SocketAddr};
+
+use cli::exit::Exit;
+use cli::{Flag, Values};
+use resolver::Endpoint;
+use tls::{Connector, Settings};
+use tokio::net::TcpStream;
+
+use super::refused;
+use discovery::StubResolver;
+use telemetry::logging;
+
+/// The timeout for the TLS handshake with an endpoint.
+const HANDSHAKE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
+
+/// The flags that `gateway` and `grpc-proxy` share.
+pub const DOMAIN: Flag = Flag::text("discovery-srv", "", "DNS domain whose SRV records list the endpoints");
+pub const SERVICE: Flag = Flag::text("discovery-srv-name", "", "suffix of the SRV service name");
+pub const INSECURE: Flag = Flag::bool(
+    "insecure-discovery",
+    "accept endpoints from SRV records without TLS or without verifying their certificates",
+);
+
+/// The endpoints from the flags, or from DNS. Endpoints from DNS must have a certificate for the domain, signed by an
+/// authority in the file `ca`, unless `--insecure-discovery` is set.
+pub async fn endpoints(flags: &Values, ca: &str) -> Result<Vec<Endpoint>, Exit> {
+    let domain = flags.text(DOMAIN.name);
+    if domain.is_empty() {
+        let given = gotext::split_endpoints(flags.list("endpoints")).into_iter();
+        return Ok(given.map(|url| Endpoint { url, priority: 0 }).collect());
+    }
+    let resolver = StubResolver::system().map_err(refused)?;
+    let found = resolver.endpoints(domain, flags.text(SERVICE.name)).await.map_err(refused)?;
+    let shown = |found: &[Endpoint]| found.iter().map(|found| found.url.clone()).collect::<Vec<_>>();
+    let fields = [("discovery-srv", domain.into()), ("endpoints", shown(&found).into())];
+    logging::info("discovered cluster from SRV", &fields);
+    if flags.bool(INSECURE.name) {
+        return Ok(found);
+    }
+    let settings = Settings { trusted_ca: ca.into(), server_name: domain.to_owned(), ..Settings::default() };
+    let connector = Connector::new(&settings, &[b"h2"]).map_err(refused)?;
+    let mut secure = Vec::new();
+    for found in found {
+        match check(&found.url, &connector).await {
+            Ok(()) => secure.push(found),
+            Err(why) => {
+                let fields = [("endpoint", found.url.into()), ("error", why.into())];
+                logging::warn("ignored a discovered endpoint that is not secure", &fields);
+            }
+        }
+    }
+    Ok(secure)
+}
+
+async fn check(endpoint: &str, connector: &Connector) -> Result<(), String> {
+    let address = endpoint.strip_prefix("https://").ok_or("its SRV record is for a service without TLS")?;
+    let connected = async {
+        let plain = TcpStream::connect(address).await?;
+        connector.connect(address, plain).await.map(drop)
+    };
+    let ended = tokio::time::timeout(HANDSHAKE_TIMEOUT, connected).await;
+    ended.map_err(|_elapsed| "i/o timeout".to_owned())?.map_err(|error| error.to_string())
+}
+
+/// Splits `host:port`. The host may be in brackets.
+pub fn host_and_port(address: &str) -> Option<(&str, u16)> {
+    let (host, port) = address.rsplit_once(':')?;
+    let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+    let host = bare.or_else(|| (!host.contains(':')).then_some(host))?;
+    Some((host, port.parse().ok()?))
+}
+
+/// The addresses of a host. An empty host means all addresses of this machine.
+pub async fn addresses(resolver: &StubResolver, host: &str, port: u16) -> Option<Vec<SocketAddr>> {
+    if host.is_empty() {
+        return Some(vec![SocketAddr::new(IpAddr::from([0, 0, 0, 0]), port)]);
+    }
+    let found = resolver.addresses(host).await.ok()?;
+    Some(found.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_are_split_into_host_and_port() {
+        assert_eq!(host_and_port("h:1"), Some(("h", 1)));
+        assert_eq!(host_and_port("[::1]:1"), Some(("::1", 1)));
+        assert_eq!(host_and_port(":1"), Some(("", 1)));
+        for wrong in ["h", "::1:1", "h:x", "h:70000", ""] {
+            assert_eq!(host_and_port(wrong), None, "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,314 @@
+//! The `etcd grpc-proxy start` command.
+
+use std::path::{Path, PathBuf};
+use std::pin::Pin;
+use std::time::Duration;
+
+use cli::exit::Exit;
+use cli::{Command, Flag, FlagType, Invocation, Values};
+use http::{Request, Response};
+use proxy::grpc::{ClientConnectionOptions, Listener, Options, Registration, serve};
+use tls::{Acceptor, Connector, ProtocolOptions, Purpose, Settings, Version};
+use tokio::sync::watch;
+use tonic::body::Body;
+
+use super::endpoints::{self, DOMAIN, INSECURE, SERVICE};
+use super::{listen, log, refused, runtime, until_signal};
+use runtime::exit;
+use telemetry::{logging, metrics};
+use web::{PROFILES, profile_page};
+
+/// The timeout of one attempt to connect to a member.
+const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Members that are silent for this long are pinged, unless `--dial-keepalive-time` says otherwise. Without pings, a
+/// member that vanished would keep the watches of clients open.
+const KEEPALIVE_DEFAULT: Duration = Duration::from_secs(10);
+
+pub const COMMAND: Command = Command {
+    name: "grpc-proxy",
+    short: "Proxies the v3 API of a cluster",
+    subcommands: &[Command {
+        name: "start",
+        short: "Starts the gRPC proxy",
+        long: "Serves the v3 API by forwarding calls to a cluster. Equal watches and reads of several clients are combined.",
+        flags: FLAGS,
+        run: Some(start),
+        ..Command::DEFAULT
+    }],
+    ..Command::DEFAULT
+};
+
+const fn duration(name: &'static str, default: &'static str, help: &'static str) -> Flag {
+    Flag::new(name, FlagType::Duration, default, help)
+}
+
+const FLAGS: &[Flag] = &[
+    Flag::text("listen-addr", "127.0.0.1:23790", "listen address for clients"),
+    Flag::new("endpoints", FlagType::List, "127.0.0.1:2379", "endpoints of the cluster"),
+    duration(
+        "endpoints-auto-sync-interval",
+        "0s",
+        "interval of updating the endpoints from the member list, 0 to disable",
+    ),
+    duration("dial-keepalive-time", "0s", "interval of keepalive pings to members, 0 for ten seconds"),
+    duration("dial-keepalive-timeout", "20s", "time to wait for a member's response to a ping"),
+    Flag::bool("permit-without-stream", "ping members even if no call is in progress"),
+    DOMAIN,
+    SERVICE,
+    INSECURE,
+    Flag::text("metrics-addr", "", "additional URL to listen on for /metrics and the health endpoints"),
+    Flag::text(
+        "advertise-client-url",
+        "127.0.0.1:23790",
+        "address of the proxy that is advertised to clients and registered",
+    ),
+    Flag::text("resolver-prefix", "", "key prefix for registering the proxy; the same for all proxies of a group"),
+    Flag::int("resolver-ttl", "0", "time to live of the registration in seconds"),
+    Flag::text("namespace", "", "prefix that is added to all keys"),
+    Flag::bool("enable-pprof", "serve profiles of the proxy under /debug/pprof/"),
+    Flag::text("data-dir", "default.proxy", "directory for generated certificates"),
+    Flag::int("max-send-bytes", "1572864", "maximum size of a request to the cluster in bytes"),
+    Flag::int("max-recv-bytes", "2147483647", "maximum size of a response from the cluster in bytes"),
+    duration("grpc-keepalive-min-time", "5s", "minimum interval between the pings of a client"),
+    duration("grpc-keepalive-interval", "2h0m0s", "interval at which the proxy pings clients, 0 to disable"),
+    duration("grpc-keepalive-timeout", "20s", "time to wait for a client's response to a ping"),
+    Flag::text("cert", "", "client certificate for connections to members; its common name must be empty"),
+    Flag::text("key", "", "key of the client certificate"),
+    Flag::text("cacert", "", "CA certificates that verify members"),
+    Flag::bool("insecure-skip-tls-verify", "skip verification of the members' certificates (insecure)"),
+    Flag::text("cert-file", "", "server certificate for clients"),
+    Flag::text("key-file", "", "key of the server certificate"),
+    Flag::text("trusted-ca-file", "", "CA certificates that verify clients; makes client certificates mandatory"),
+    Flag::new("listen-cipher-suites", FlagType::List, "", "TLS cipher suites for clients by their Go names"),
+    Flag::bool("auto-tls", "use a generated certificate for clients"),
+    Flag::text("client-crl-file", "", "revocation list for client certificates"),
+    Flag::new("self-signed-cert-validity", FlagType::Uint, "1", "validity of the generated certificate in years"),
+    Flag::text("tls-min-version", "TLS1.2", "minimum TLS version for clients (TLS1.2, TLS1.3)"),
+    Flag::text("tls-max-version", "", "maximum TLS version for clients (TLS1.2, TLS1.3)"),
+    Flag::bool(
+        "experimental-serializable-ordering",
+        "never return an older revision from a serializable read than before",
+    ),
+    Flag::text(
+        "experimental-leasing-prefix",
+        "",
+        "key prefix for leasing keys to proxies, which then answer linearizable reads locally; all writers must use such proxies",
+    ),
+    Flag::bool("experimental-enable-grpc-logging", "log all calls"),
+    Flag::bool("debug", "set the log level to debug"),
+    Flag::new(
+        "max-concurrent-streams",
+        FlagType::Uint,
+        "4294967295",
+        "maximum number of concurrent streams on a client connection",
+    ),
+];
+
+fn start(call: &Invocation) -> Result<(), Exit> {
+    check(&call.flags)?;
+    log(call.flags.bool("debug"))?;
+    if call.flags.bool("enable-pprof") {
+        profile::heap::enable();
+        logging::info("gRPC proxy enabled pprof", &[("path", PROFILES.into())]);
+    }
+    let ended = runtime()?.block_on(run(&call.flags))?;
+    match ended {
+        Err(signal) => exit::end_by(signal),
+        Ok(()) => Ok(()),
+    }
+}
+
+/// Checks what can be checked before anything is opened.
+fn check(flags: &Values) -> Result<(), Exit> {
+    let (prefix, ttl) = (flags.text("resolver-prefix"), flags.int("resolver-ttl"));
+    let address = flags.text("advertise-client-url");
+    if !prefix.is_empty() && ttl < 1 {
+        return Err(refused(format!("invalid resolver-ttl {ttl}")));
+    }
+    if prefix.is_empty() && ttl > 0 {
+        return Err(refused("invalid resolver-prefix \"\""));
+    }
+    if address.is_empty() {
+        return Err(refused("invalid advertise-client-url \"\""));
+    }
+    if flags.bool("auto-tls") && flags.uint("self-signed-cert-validity") == 0 {
+        return Err(refused("selfSignedCertValidity is invalid,it should be greater than 0"));
+    }
+    Ok(())
+}
+
+async fn run(flags: &Values) -> Result<Result<(), exit::Signal>, Exit> {
+    let to_members = member_settings(flags);
+    if let Some(settings) = &to_members {
+        check_common_name(&settings.cert)?;
+    }
+    let to_clients = client_settings(flags)?;
+    let listeners = listeners(flags, to_clients.as_ref()).await?;
+    let connector = |settings: &Settings, protocol| Connector::new(settings, &[protocol]).map_err(refused);
+    let optional_connector =
+        |settings: &Option<Settings>, protocol| settings.as_ref().map(|own| connector(own, protocol)).transpose();
+    let endpoints = endpoints::endpoints(flags, flags.text("cacert")).await?;
+    if endpoints.is_empty() {
+        return Err(refused("no endpoints found"));
+    }
+    let size_or = |name: &str, otherwise: usize| {
+        usize::try_from(flags.int(name)).ok().filter(|size| *size > 0).unwrap_or(otherwise)
+    };
+    let time = |name: &str| flags.duration(name).filter(|time| !time.is_zero());
+    let cluster = client::Config {
+        endpoints: endpoints.into_iter().map(|found| found.url).collect(),
+        tls: optional_connector(&to_members, b"h2")?,
+        dial_timeout: DIAL_TIMEOUT,
+        keepalive_time: time("dial-keepalive-time").unwrap_or(KEEPALIVE_DEFAULT),
+        keepalive_timeout: time("dial-keepalive-timeout").unwrap_or(KEEPALIVE_DEFAULT),
+        keepalive_while_idle: flags.bool("permit-without-stream"),
+        max_send_bytes: size_or("max-send-bytes", client::MAX_SEND_BYTES),
+        max_recv_bytes: size_or("max-recv-bytes", client::MAX_RECV_BYTES),
+        ..client::Config::default()
+    };
+    let own = to_clients.as_ref().map(|own| Settings {
+        cert: own.cert.clone(),
+        key: own.key.clone(),
+        // The proxy connects to itself.
+        skip_verify: true,
+        ..Settings::default()
+    });
+    let settings = to_members.clone().unwrap_or_default();
+    let http1_connector =
+        client::http1::connector(&settings, to_members.is_some(), &cluster.endpoints).map_err(refused)?;
+    let prefix = flags.text("resolver-prefix").to_owned();
+    let options = Options {
+        cluster,
+        http1_connector,
+        endpoint_sync_interval: time("endpoints-auto-sync-interval"),
+        advertise_client_url: flags.text("advertise-client-url").to_owned(),
+        self_connector: optional_connector(&own, b"h2")?,
+        registration: (!prefix.is_empty()).then(|| Registration { prefix, ttl_secs: flags.int("resolver-ttl") }),
+        namespace: flags.text("namespace").to_owned(),
+        leasing_prefix: Some(flags.text("experimental-leasing-prefix").to_owned()).filter(|prefix| !prefix.is_empty()),
+        serializable_ordering: flags.bool("experimental-serializable-ordering"),
+        log_calls: flags.bool("experimental-enable-grpc-logging"),
+        connections: ClientConnectionOptions {
+            client_ping_interval_min: flags.duration("grpc-keepalive-min-time").unwrap_or_default(),
+            ping_interval: time("grpc-keepalive-interval"),
+            ping_timeout: time("grpc-keepalive-timeout").unwrap_or(KEEPALIVE_DEFAULT),
+            streams_max: u32::try_from(flags.uint("max-concurrent-streams")).unwrap_or(u32::MAX),
+        },
+        process_metrics: metrics::process_page,
+        profiles: flags.bool("enable-pprof").then_some(profiles),
+    };
+    // Checks the configuration of the client before the log says that the proxy has started.
+    client::Client::new(options.cluster.clone()).map_err(refused)?;
+    let (stop, stopped) = watch::channel(false);
+    logging::info("started gRPC proxy", &[("address", flags.text("listen-addr").into())]);
+    let ended = until_signal(serve(options, listeners, stopped), stop).await?;
+    Ok(match ended {
+        Ok(served) => Ok(served.map_err(refused)?),
+        Err(signal) => Err(signal),
+    })
+}
+
+/// Serves [`PROFILES`] and everything below it.
+fn profiles(request: Request<Body>) -> Pin<Box<dyn Future<Output = Response<Body>> + Send>> {
+    Box::pin(async {
+        let page = profile_page(&logging::arguments(), request.map(axum::body::Body::new)).await;
+        page.map(Body::new)
+    })
+}
+
+/// The listener for clients, and one for metrics if `--metrics-addr` is set.
+async fn listeners(flags: &Values, to_clients: Option<&Settings>) -> Result<Vec<Listener>, Exit> {
+    let acceptor = match to_clients.map(|settings| Acceptor::new(settings, None)).transpose() {
+        Ok(acceptor) => acceptor,
+        Err(error) => logging::fatal("failed to create TLS listener", &[("error", error.to_string().into())]),
+    };
+    let address = flags.text("listen-addr");
+    let mut listeners = vec![Listener { tcp: listen(address).await?, tls: acceptor.clone() }];
+    logging::info("listening for gRPC proxy client requests", &[("address", address.into())]);
+    let url = flags.text("metrics-addr");
+    if url.is_empty() {
+        return Ok(listeners);
+    }
+    let (scheme, address) = url.split_once("://").unwrap_or(("http", url));
+    let acceptor = match scheme {
+        "http" => None,
+        "https" if acceptor.is_none() => {
+            return Err(refused(format!("--metrics-addr {url} needs --cert-file and --key-file")));
+        }
+        "https" => acceptor,
+        _ => return Err(refused(format!("--metrics-addr {url}: the scheme must be http or https"))),
+    };
+    listeners.push(Listener { tcp: listen(address.trim_end_matches('/')).await?, tls: acceptor });
+    logging::info("gRPC proxy listening for metrics", &[("address", url.into())]);
+    Ok(listeners)
+}
+
+/// TLS settings for connections to members; `None` if the endpoints decide.
+fn member_settings(flags: &Values) -> Option<Settings> {
+    let file = |name: &str| PathBuf::from(flags.text(name));
+    let settings = Settings {
+        cert: file("cert"),
+        key: file("key"),
+        trusted_ca: file("cacert"),
+        skip_verify: flags.bool("insecure-skip-tls-verify"),
+        ..Settings::default()
+    };
+    (settings != Settings::default()).then_some(settings)
+}
+
+/// Members that authenticate clients by the common name of their certificate would take every client for the proxy.
+fn check_common_name(cert: &Path) -> Result<(), Exit> {
+    if cert.as_os_str().is_empty() {
+        return Ok(());
+    }
+    for certificate in tls::read_certificates(cert).map_err(refused)? {
+        if !certificate.common_name().is_empty() {
+            let (name, cert) = (certificate.common_name(), cert.display());
+            return Err(refused(format!("cert has non empty Common Name ({name}): {cert}")));
+        }
+    }
+    Ok(())
+}
+
+/// TLS settings for clients; `None` means plain connections.
+fn client_settings(flags: &Values) -> Result<Option<Settings>, Exit> {
+    let file = |name: &str| PathBuf::from(flags.text(name));
+    let version = |name: &str| match flags.text(name) {
+        "" => Ok(None),
+        "TLS1.2" => Ok(Some(Version::Tls12)),
+        "TLS1.3" => Ok(Some(Version::Tls13)),
+        other => Err(refused(format!(
+            "{name} is invalid: unexpected TLS version {} (must be one of: TLS1.2, TLS1.3)",
+            gotext::quote(other)
+        ))),
+    };
+    let protocol = ProtocolOptions {
+        version_min: version("tls-min-version")?,
+        version_max: version("tls-max-version")?,
+        cipher_suites: flags.list("listen-cipher-suites").to_vec(),
+    };
+    if protocol.version_max.is_some() && protocol.version_max < protocol.version_min {
+        return Err(refused("min version (TLS1.3) is greater than max version (TLS1.2)"));
+    }
+    protocol.check().map_err(refused)?;
+    let files = Settings {
+        cert: file("cert-file"),
+        key: file("key-file"),
+        trusted_ca: file("trusted-ca-file"),
+        ..Settings::default()
+    };
+    let is_self_signed = flags.bool("auto-tls") && files == Settings::default();
+    if files == Settings::default() && !is_self_signed {
+        return Ok(None);
+    }
+    let mut settings = Settings { crl: file("client-crl-file"), protocol, ..files };
+    if is_self_signed {
+        let dir = Path::new(flags.text("data-dir")).join("fixtures").join("proxy");
+        let host = gotext::strip_port(flags.text("listen-addr")).to_owned();
+        let years = flags.uint("self-signed-cert-validity");
+        let made = tls::self_signed(&dir, &[host], years, &[Purpose::Server]).map_err(refused)?;
+        (settings.cert, settings.key) = made;
+        settings.self_signed = true;
+    }
+    Ok(Some(settings))
+}

@@ -1,0 +1,87 @@
+//! The HTTP services of the proxy: it forwards most requests and answers a few itself.
+
+use std::net::IpAddr;
+
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
+use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue, ORIGIN, X_CONTENT_TYPE_OPTIONS};
+use hyper::{Method, Request, Response, StatusCode};
+use v2client::{ResponseBody, ReverseProxy};
+
+use config::{Config, ProxyMode};
+use server::clients::http1::Http1Service;
+use telemetry::metrics;
+use web::Origins;
+
+const TEXT: &str = "text/plain; charset=utf-8";
+
+/// The service on client listeners.
+pub struct ProxyService {
+    proxy: ReverseProxy,
+    origins: Origins,
+    reads_only: bool,
+}
+
+impl ProxyService {
+    pub fn new(config: &Config, proxy: ReverseProxy) -> ProxyService {
+        let reads_only = config.proxy.mode == ProxyMode::ReadOnly;
+        ProxyService { proxy, origins: Origins::new(&config.cors), reads_only }
+    }
+
+    fn endpoints(&self, method: &Method) -> Response<ResponseBody> {
+        if method == Method::GET {
+            let endpoints = serde_json::json!({ "endpoints": self.proxy.endpoints() });
+            return text(StatusCode::OK, TEXT, format!("{endpoints}\n"));
+        }
+        let mut response = text(StatusCode::METHOD_NOT_ALLOWED, TEXT, "Method Not Allowed\n".to_owned());
+        response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET"));
+        response.headers_mut().insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+        response
+    }
+}
+
+impl Http1Service for ProxyService {
+    async fn handle(&self, request: Request<Incoming>, remote: Option<IpAddr>) -> Response<ResponseBody> {
+        if request.uri().path() == "/metrics" {
+            return metrics_page(&self.proxy);
+        }
+        if self.reads_only && request.method() != Method::GET {
+            return text(StatusCode::NOT_IMPLEMENTED, "", String::new());
+        }
+        let origin = request.headers().get(ORIGIN).cloned();
+        let mut response = match request.uri().path() {
+            _ if request.method() == Method::OPTIONS => text(StatusCode::OK, "", String::new()),
+            "/v2/config/local/proxy" => self.endpoints(request.method()),
+            _ => self.proxy.forward(request, remote).await,
+        };
+        self.origins.mark(&mut response, origin.as_ref());
+        response
+    }
+}
+
+/// The service on metrics listeners.
+pub struct ProxyStats(pub ReverseProxy);
+
+impl Http1Service for ProxyStats {
+    async fn handle(&self, request: Request<Incoming>, _: Option<IpAddr>) -> Response<ResponseBody> {
+        match request.uri().path() {
+            "/metrics" => metrics_page(&self.0),
+            _ => text(StatusCode::NOT_FOUND, TEXT, "404 page not found\n".to_owned()),
+        }
+    }
+}
+
+fn metrics_page(proxy: &ReverseProxy) -> Response<ResponseBody> {
+    text(StatusCode::OK, metrics::CONTENT_TYPE, metrics::proxy_page(&proxy.metrics()))
+}
+
+fn text(status: StatusCode, content_type: &'static str, body: String) -> Response<ResponseBody> {
+    let body = Full::<Bytes>::from(body).map_err(|never| match never {}).boxed_unsync();
+    let mut response = Response::new(body);
+    *response.status_mut() = status;
+    if !content_type.is_empty() {
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    }
+    response
+}

@@ -1,0 +1,170 @@
+//! The console's listener: the files of the web pages, the JSON gateway, and the endpoints under `/api/` for what the
+//! gateway lacks.
+//!
+//! The console has no rights of its own. Every call carries the token of the person at the browser, also to other
+//! members. A browser sends cookies and client certificates by itself, even for a foreign page, so neither identifies
+//! a caller here.
+
+mod certificates;
+mod files;
+mod guard;
+mod keys;
+mod maintenance;
+mod members;
+mod overview;
+mod session;
+mod snapshot;
+
+use access::Credentials;
+use access::table::Call;
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::{Extensions, HeaderMap, Method, Response, StatusCode, header};
+use config::Config;
+use grpc::Services;
+use httpserver::ConnectionState;
+use member::handle::MemberHandle;
+use net::security::ConsoleTls;
+use prost::Message;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::sync::Arc;
+use tonic::Status;
+use web::gateway::{Gateway, Responses, read_only};
+use web::with_type;
+
+/// What the consoles of all client threads share.
+pub struct Shared {
+    write: bool,
+    hosts: guard::Hosts,
+    files: files::Files,
+    certificates: certificates::Certificates,
+    members: members::Members,
+    tickets: snapshot::Tickets,
+}
+
+impl Shared {
+    pub fn new(config: &Config, tls: ConsoleTls) -> Arc<Shared> {
+        Arc::new(Shared {
+            write: config.console.write,
+            hosts: guard::Hosts::new(&config.console),
+            files: files::Files::default(),
+            certificates: certificates::Certificates::new(tls.certificate_files),
+            members: members::Members::new(tls.connector, config),
+            tickets: snapshot::Tickets::default(),
+        })
+    }
+}
+
+/// The console, as served by one client thread.
+struct Console {
+    shared: Arc<Shared>,
+    handle: MemberHandle,
+    gateway: Gateway,
+}
+
+/// The sender of a request to `/api/`.
+struct Caller {
+    /// Only `Authorization`, if it was sent.
+    headers: HeaderMap,
+    peer: Arc<ConnectionState>,
+}
+
+/// The router for console URLs. Without `shared` there are none.
+pub fn router(shared: Option<&Arc<Shared>>, services: &Arc<Services>, handle: &MemberHandle) -> Router {
+    let Some(shared) = shared.cloned() else { return Router::new() };
+    let gateway = Gateway::new(services, handle);
+    let gateway = if shared.write { gateway } else { gateway.read_only() };
+    Router::new().fallback(serve).with_state(Arc::new(Console { shared, handle: handle.clone(), gateway }))
+}
+
+async fn serve(State(console): State<Arc<Console>>, request: Request) -> Response<Body> {
+    let mut response = console.route(request).await;
+    guard::mark(response.headers_mut());
+    response
+}
+
+impl Console {
+    async fn route(&self, request: Request) -> Response<Body> {
+        if let Some(refusal) = self.shared.hosts.refuse(&request) {
+            return refusal;
+        }
+        let path = request.uri().path();
+        let is_api = path.starts_with("/api/");
+        if !is_api && !path.starts_with("/v3/") {
+            return self.shared.files.serve(&request);
+        }
+        let response = if path == snapshot::PATH && request.method() == Method::GET {
+            snapshot::download(self, request).await
+        } else if let Some(refusal) = guard::refuse_call(&request) {
+            Ok(refusal)
+        } else if is_api {
+            self.api(request).await.map(|json| with_type(StatusCode::OK, "application/json", json.to_string()))
+        } else {
+            Ok(self.gateway.serve(request).await)
+        };
+        response.unwrap_or_else(|status| self.gateway.error(&status))
+    }
+
+    async fn api(&self, request: Request) -> Result<Value, Status> {
+        let caller = Caller::of(&request);
+        let (parts, body) = request.into_parts();
+        match parts.uri.path() {
+            "/api/session" => session::serve(self, &caller).await,
+            "/api/overview" => overview::serve(self, &caller).await,
+            "/api/children" => keys::children(self, &caller, self.parse(body).await?).await,
+            "/api/history" => keys::history(self, &caller, self.parse(body).await?).await,
+            "/api/move-leader" | "/api/defragment" if !self.shared.write => Err(read_only::refusal()),
+            "/api/move-leader" => maintenance::move_leader(self, &caller, self.parse(body).await?).await,
+            "/api/defragment" => maintenance::defragment(self, &caller, self.parse(body).await?).await,
+            snapshot::PATH => snapshot::issue_ticket(self, &caller).await,
+            _ => Err(Status::not_found("Not Found")),
+        }
+    }
+
+    /// Reads a JSON object. An empty body stands for an empty object.
+    async fn parse<T: DeserializeOwned>(&self, body: Body) -> Result<T, Status> {
+        let text = self.gateway.read_object(body).await?;
+        let text = text.as_deref().unwrap_or(b"{}");
+        serde_json::from_slice(text).map_err(|error| Status::invalid_argument(format!("invalid request: {error}")))
+    }
+
+    /// Starts a call of this member as if the caller had sent it, so that permissions, limits and logs apply.
+    async fn open(&self, caller: &Caller, call: &Call, request: &impl Message) -> Result<Responses, Status> {
+        self.gateway.invoke(call.path, &caller.headers, caller.peer.clone(), &request.encode_to_vec()).await
+    }
+
+    /// Like [`Console::open`], for a unary call.
+    async fn call<T: Message + Default>(
+        &self,
+        caller: &Caller,
+        call: &Call,
+        request: &impl Message,
+    ) -> Result<T, Status> {
+        let response = self.open(caller, call, request).await?.only().await?;
+        T::decode(response).map_err(|error| Status::internal(error.to_string()))
+    }
+}
+
+impl Caller {
+    fn of(request: &Request) -> Caller {
+        let token = request.headers().get(header::AUTHORIZATION).map(|token| (header::AUTHORIZATION, token.clone()));
+        let peer = request.extensions().get::<Arc<ConnectionState>>().cloned();
+        Caller { headers: token.into_iter().collect(), peer: peer.unwrap_or_else(|| ConnectionState::new(None)) }
+    }
+
+    fn credentials(&self) -> Credentials {
+        Credentials::shown(&self.headers, &Extensions::new())
+    }
+}
+
+/// Bytes as the gateway writes them.
+fn base64(bytes: &[u8]) -> String {
+    base64::Engine::encode(&base64::engine::general_purpose::STANDARD, bytes)
+}
+
+/// Milliseconds since the Unix epoch.
+fn now_ms() -> u64 {
+    std::time::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64)
+}

@@ -1,0 +1,43 @@
+//! `/api/session`: who the caller is, and what the console permits.
+
+use super::{Caller, Console, base64};
+use access::table;
+use proto::authpb::Permission;
+use proto::authpb::permission::Type;
+use serde_json::{Value, json};
+use tonic::Status;
+
+/// Without a valid token, the response says no more than the open pages of a client URL.
+pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> {
+    let shared = &console.handle.shared;
+    // An invalid token is no error here: the page asks in order to learn whether it must show the login.
+    let known = caller.credentials().require(&console.handle, &table::MEMBER_LIST).await.ok();
+    let view = console.handle.view();
+    let auth = view.auth();
+    let name = known.as_ref().map(|caller| &caller.username).filter(|name| !name.is_empty());
+    let roles = name.and_then(|name| auth.user(name)).map_or(&[][..], |user| &user.stored.roles);
+    let permissions = roles.iter().filter_map(|role| auth.role(role)).flat_map(|role| &role.key_permission);
+    let member = known.as_ref().and_then(|_| view.members().get(shared.member_id));
+    Ok(json!({
+        "write": console.shared.write,
+        "auth_enabled": auth.is_enabled(),
+        "user": name,
+        "admin": known.as_ref().is_some_and(|caller| auth.check_admin(caller).is_ok()),
+        "roles": roles,
+        "permissions": permissions.map(permission).collect::<Value>(),
+        "member_id": shared.member_id.to_string(),
+        "member_name": member.map_or("", |member| &member.name),
+        "cluster_id": shared.cluster_id.to_string(),
+        "version": shared.version.to_string(),
+        "client_urls": member.map_or(&[][..], |member| &member.client_urls),
+    }))
+}
+
+fn permission(permission: &Permission) -> Value {
+    json!({
+        "key": base64(&permission.key),
+        "range_end": base64(&permission.range_end),
+        "read": permission.perm_type() != Type::Write,
+        "write": permission.perm_type() != Type::Read,
+    })
+}

@@ -1,0 +1,119 @@
+//! Compares URLs after resolving their host names.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use resolver::{LookupError, StubResolver};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use config::{Url, quote};
+use telemetry::logging::{self, Value};
+
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The result of resolving URLs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Resolved {
+    /// Each URL with a host name, and the same URL with an address instead.
+    pub urls: BTreeMap<String, String>,
+    /// The error for the first name that could not be resolved.
+    pub error: Option<String>,
+}
+
+/// Resolves the hosts of URLs. Repeats failed look-ups every second until the timeout of `resolver`. Texts that are not
+/// URLs are skipped.
+pub async fn resolve_urls<'a>(resolver: &StubResolver, urls: impl IntoIterator<Item = &'a str>) -> Resolved {
+    let deadline = Instant::now() + resolver.retry_timeout();
+    let mut resolved = Resolved::default();
+    for text in urls {
+        let Ok(url) = Url::parse(text) else { continue };
+        match resolve(resolver, &url, deadline).await {
+            Ok(Some(found)) => drop(resolved.urls.insert(text.to_owned(), found)),
+            Ok(None) => {}
+            Err(why) => {
+                let why = format!("failed to resolve {} ({why})", quote(text));
+                resolved.error = resolved.error.or(Some(why));
+            }
+        }
+    }
+    resolved
+}
+
+/// Checks that two lists of URLs have the same addresses. Errs with the difference.
+pub(super) async fn check_same(resolver: &StubResolver, left: &[Url], right: &[Url]) -> Result<(), String> {
+    let sorted = |urls: &[Url]| {
+        let mut texts: Vec<String> = urls.iter().map(ToString::to_string).collect();
+        texts.sort();
+        texts
+    };
+    let (mut left, mut right) = (sorted(left), sorted(right));
+    if left.len() != right.len() {
+        let list = |texts: &[String]| texts.iter().map(|text| quote(text)).collect::<Vec<_>>().join(" ");
+        return Err(format!("len([{}]) != len([{}])", list(&left), list(&right)));
+    }
+    if left == right {
+        return Ok(());
+    }
+    let resolved = resolve_urls(resolver, left.iter().chain(&right).map(String::as_str)).await;
+    if let Some(why) = resolved.error {
+        return Err(why);
+    }
+    for texts in [&mut left, &mut right] {
+        texts.iter_mut().for_each(|text| {
+            if let Some(found) = resolved.urls.get(text) {
+                text.clone_from(found);
+            }
+        });
+        texts.sort();
+    }
+    match left.iter().zip(&right).find(|(left, right)| left != right) {
+        Some((left, right)) => Err(format!("resolved urls: {} != {}", quote(left), quote(right))),
+        None => Ok(()),
+    }
+}
+
+/// Replaces the host name by an address. `None` if there is no name to resolve.
+async fn resolve(resolver: &StubResolver, url: &Url, deadline: Instant) -> Result<Option<String>, String> {
+    let host = url.host();
+    if url.socket_path().is_some() || host == "localhost" || host.parse::<std::net::IpAddr>().is_ok() {
+        return Ok(None);
+    }
+    let url_fields = || [("url", Value::from(url.to_string())), ("host", (&url.authority).into())];
+    loop {
+        let looked_up = timeout_at(deadline, address(resolver, url)).await;
+        let looked_up = looked_up.map_err(|_elapsed| "context deadline exceeded".to_owned());
+        let why = match looked_up.and_then(|found| found.map_err(|why| why.to_string())) {
+            Ok(found) => {
+                let mut fields = url_fields().to_vec();
+                fields.push(("resolved-addr", found.to_string().into()));
+                logging::info("resolved URL Host", &fields);
+                return Ok(Some(format!("{}://{found}", url.scheme)));
+            }
+            Err(why) => why,
+        };
+        let mut fields = url_fields().to_vec();
+        fields.extend([("retry-interval", Value::from(RETRY_INTERVAL)), ("error", Value::from(&why))]);
+        logging::warn("failed to resolve URL Host", &fields);
+        if Instant::now() + RETRY_INTERVAL >= deadline {
+            logging::warn("failed to resolve URL Host; returning", &fields);
+            return Err(why);
+        }
+        sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// Chooses the lowest address of the host, IPv4 before IPv6, so that the order of the DNS response does not matter.
+async fn address(resolver: &StubResolver, url: &Url) -> Result<SocketAddr, LookupError> {
+    let found = addresses(resolver, url).await?;
+    found.first().copied().ok_or_else(|| LookupError::NoSuchHost { name: url.host().to_owned() })
+}
+
+/// All addresses of the URL's host; never empty.
+pub(super) async fn addresses(resolver: &StubResolver, url: &Url) -> Result<Vec<SocketAddr>, LookupError> {
+    let port = url.port().unwrap_or_default();
+    let invalid = |_| LookupError::Invalid(format!("address {}: invalid port", url.authority));
+    let port: u16 = port.parse().map_err(invalid)?;
+    let found = resolver.addresses(url.host()).await?;
+    Ok(found.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
+}

@@ -1,0 +1,212 @@
+//! The Auth service. Permissions are checked when an entry is applied. Passwords leave this module hashed, unless a
+//! member of the cluster is older than 3.5 and can't read hashes from entries.
+
+use super::call::admission::admit;
+use crate::generated::etcdserverpb::auth_server::Auth;
+use access::{Credentials, table};
+use auth::NewToken;
+use member::failure::{Failure, status};
+use member::handle::{MemberHandle, on_reader_thread};
+use proto::errors::ClientError;
+use proto::etcdserverpb::*;
+use state::auth::password;
+use state::{ApplyResponse, Version};
+use telemetry::logging;
+use telemetry::metrics::Op;
+use tonic::{Request, Response, Status};
+
+#[derive(Clone)]
+pub struct AuthService {
+    pub handle: MemberHandle,
+}
+
+impl AuthService {
+    /// Checks a password. Returns the auth revision at which it was valid.
+    async fn check_password(&self, name: &str, password: &str) -> Result<u64, ClientError> {
+        let auth = self.handle.view().auth().clone();
+        if !auth.is_enabled() {
+            return Err(ClientError::AuthNotEnabled);
+        }
+        let passwords = &self.handle.shared.passwords;
+        let Some(user) = auth.user(name) else { return Err(passwords.refuse(name, password.to_owned()).await) };
+        passwords.verify(name, user, password.to_owned()).await?;
+        Ok(auth.revision())
+    }
+
+    /// Creates a token for a valid password. If users or permissions change before the token is ready, the password is
+    /// checked again.
+    async fn log_in(&self, name: &str, password: &str) -> Result<AuthenticateResponse, Failure> {
+        self.handle.read_index().await?;
+        loop {
+            let auth_revision = match self.check_password(name, password).await {
+                Err(ClientError::AuthNotEnabled) => return Err(ClientError::AuthNotEnabled.into()),
+                Err(refusal) => {
+                    let fields = [("user", name.into()), ("error", refusal.text().into())];
+                    logging::warn("invalid authentication was requested", &fields);
+                    return Err(refusal.into());
+                }
+                Ok(revision) => revision,
+            };
+            let simple_token = match self.new_token(name, auth_revision).await? {
+                NewToken::Prefix(prefix) => prefix,
+                NewToken::Whole(token) => {
+                    let view = self.handle.view();
+                    if view.auth().revision() == auth_revision {
+                        let header = Some(self.handle.header(&view, view.kv().revision()));
+                        return Ok(AuthenticateResponse { header, token });
+                    }
+                    continue;
+                }
+            };
+            let request = InternalAuthenticateRequest { name: name.to_owned(), simple_token, ..Default::default() };
+            let member = Credentials::of_member();
+            let outcome =
+                member.propose(&self.handle, Op::Authenticate, |entry| entry.authenticate = Some(request)).await?;
+            let ApplyResponse::Authenticate(mut response) = outcome else { return Err(Failure::wrong_reply()) };
+            if self.handle.view().auth().revision() == auth_revision {
+                self.handle.fill_header_ids(&mut response.header);
+                return Ok(response);
+            }
+        }
+    }
+
+    async fn new_token(&self, name: &str, revision: u64) -> Result<NewToken, Failure> {
+        let (guard, name) = (self.handle.shared.guard.clone(), name.to_owned());
+        Ok(on_reader_thread(move || guard.new_token(&name, revision)).await??)
+    }
+
+    /// The password and hash to put into an entry: only the hash, unless the cluster version is below 3.5.
+    async fn password_for_entry(&self, password: String) -> Result<(String, String), ClientError> {
+        let predates_hashes = |cluster: Version| cluster < Version::V3_5;
+        if self.handle.view().versions().cluster.is_some_and(predates_hashes) {
+            if password.len() > password::BYTES_MAX {
+                return Err(ClientError::PasswordTooLong);
+            }
+            return Ok((password, String::new()));
+        }
+        Ok((String::new(), self.handle.shared.passwords.hash(password).await?))
+    }
+}
+
+/// Proposes a request, and completes the header of the response.
+macro_rules! proposed {
+    ($self:ident, $credentials:ident, $name:ident, $field:ident, $message:expr) => {{
+        let message = $message;
+        match $credentials.propose(&$self.handle, Op::$name, |entry| entry.$field = Some(message)).await? {
+            ApplyResponse::$name(mut response) => {
+                $self.handle.fill_header_ids(&mut response.header);
+                Ok(Response::new(response))
+            }
+            _ => Err(Failure::wrong_reply().into()),
+        }
+    }};
+}
+
+/// Implements the service; the listed calls are proposed as they arrive.
+macro_rules! proposed_calls {
+    ($($method:ident, $name:ident, $field:ident, $request:ty, $response:ty;)*) => {
+        #[tonic::async_trait]
+        impl Auth for AuthService {
+            $(
+                async fn $method(&self, request: Request<$request>) -> Result<Response<$response>, Status> {
+                    let credentials = admit(&self.handle, &request)?;
+                    proposed!(self, credentials, $name, $field, request.into_inner())
+                }
+            )*
+
+            async fn auth_status(
+                &self,
+                request: Request<AuthStatusRequest>,
+            ) -> Result<Response<AuthStatusResponse>, Status> {
+                let credentials = admit(&self.handle, &request)?;
+                Ok(self.auth_status_response(&credentials).await?)
+            }
+
+            async fn authenticate(
+                &self,
+                request: Request<AuthenticateRequest>,
+            ) -> Result<Response<AuthenticateResponse>, Status> {
+                admit(&self.handle, &request)?;
+                let AuthenticateRequest { name, password } = request.into_inner();
+                Ok(Response::new(self.log_in(&name, &password).await?))
+            }
+
+            async fn user_add(
+                &self,
+                request: Request<AuthUserAddRequest>,
+            ) -> Result<Response<AuthUserAddResponse>, Status> {
+                let credentials = admit(&self.handle, &request)?;
+                self.add_user(&credentials, request.into_inner()).await
+            }
+
+            async fn user_change_password(
+                &self,
+                request: Request<AuthUserChangePasswordRequest>,
+            ) -> Result<Response<AuthUserChangePasswordResponse>, Status> {
+                let credentials = admit(&self.handle, &request)?;
+                self.change_password(&credentials, request.into_inner()).await
+            }
+        }
+    };
+}
+
+impl AuthService {
+    /// Answers from this member's state after a read index. etcd proposes an entry instead, which only reads and which
+    /// 3.4 does not know.
+    async fn auth_status_response(&self, credentials: &Credentials) -> Result<Response<AuthStatusResponse>, Failure> {
+        self.handle.read_index().await?;
+        let needs_no_role = self.handle.shared.version >= Version::V3_7;
+        let call = if needs_no_role { &table::AUTH_STATUS } else { &table::AUTH_STATUS_BEFORE_3_7 };
+        credentials.require(&self.handle, call).await?;
+        let view = self.handle.view();
+        let header = Some(self.handle.header(&view, view.kv().revision()));
+        let (enabled, auth_revision) = (view.auth().is_enabled(), view.auth().revision());
+        Ok(Response::new(AuthStatusResponse { header, enabled, auth_revision }))
+    }
+
+    async fn add_user(
+        &self,
+        credentials: &Credentials,
+        mut user: AuthUserAddRequest,
+    ) -> Result<Response<AuthUserAddResponse>, Status> {
+        credentials.manage_users(&self.handle).await.map_err(status)?;
+        let password = std::mem::take(&mut user.password);
+        user.hashed_password.clear();
+        if !user.options.is_some_and(|options| options.no_password) {
+            (user.password, user.hashed_password) = self.password_for_entry(password).await.map_err(status)?;
+        }
+        proposed!(self, credentials, AuthUserAdd, auth_user_add, user)
+    }
+
+    async fn change_password(
+        &self,
+        credentials: &Credentials,
+        mut change: AuthUserChangePasswordRequest,
+    ) -> Result<Response<AuthUserChangePasswordResponse>, Status> {
+        credentials.manage_users(&self.handle).await.map_err(status)?;
+        // As in etcd, an empty password keeps the hash that the request carries, which may be none.
+        if !change.password.is_empty() {
+            let password = std::mem::take(&mut change.password);
+            (change.password, change.hashed_password) = self.password_for_entry(password).await.map_err(status)?;
+        }
+        proposed!(self, credentials, AuthUserChangePassword, auth_user_change_password, change)
+    }
+}
+
+proposed_calls! {
+    auth_enable, AuthEnable, auth_enable, AuthEnableRequest, AuthEnableResponse;
+    auth_disable, AuthDisable, auth_disable, AuthDisableRequest, AuthDisableResponse;
+    user_get, AuthUserGet, auth_user_get, AuthUserGetRequest, AuthUserGetResponse;
+    user_list, AuthUserList, auth_user_list, AuthUserListRequest, AuthUserListResponse;
+    user_delete, AuthUserDelete, auth_user_delete, AuthUserDeleteRequest, AuthUserDeleteResponse;
+    user_grant_role, AuthUserGrantRole, auth_user_grant_role, AuthUserGrantRoleRequest, AuthUserGrantRoleResponse;
+    user_revoke_role, AuthUserRevokeRole, auth_user_revoke_role, AuthUserRevokeRoleRequest, AuthUserRevokeRoleResponse;
+    role_add, AuthRoleAdd, auth_role_add, AuthRoleAddRequest, AuthRoleAddResponse;
+    role_get, AuthRoleGet, auth_role_get, AuthRoleGetRequest, AuthRoleGetResponse;
+    role_list, AuthRoleList, auth_role_list, AuthRoleListRequest, AuthRoleListResponse;
+    role_delete, AuthRoleDelete, auth_role_delete, AuthRoleDeleteRequest, AuthRoleDeleteResponse;
+    role_grant_permission, AuthRoleGrantPermission, auth_role_grant_permission,
+        AuthRoleGrantPermissionRequest, AuthRoleGrantPermissionResponse;
+    role_revoke_permission, AuthRoleRevokePermission, auth_role_revoke_permission,
+        AuthRoleRevokePermissionRequest, AuthRoleRevokePermissionResponse;
+}

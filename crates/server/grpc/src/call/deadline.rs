@@ -1,0 +1,173 @@
+//! Deadlines that clients set with `grpc-timeout`. A call that has not finished by then ends with `DeadlineExceeded`,
+//! whatever it waits for.
+
+use super::response_body::{BoxError, ResponseBody};
+use crate::call::ResponseFuture;
+use bytes::Bytes;
+use gotext::quote;
+use http::{HeaderMap, HeaderName};
+use http_body::{Body, Frame, SizeHint};
+use httpserver::ResponseKind;
+use std::future::Future;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+use tokio::time::{Instant, Sleep, sleep_until};
+use tonic::Status;
+
+static GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
+/// The gRPC specification allows at most eight digits.
+const DIGITS_MAX: usize = 8;
+
+/// The deadline of a call; the status if the header is malformed.
+pub type Deadline = Result<Option<Instant>, Status>;
+
+/// Reads the deadline from the headers. Errs if the value is malformed or the deadline has passed.
+pub fn of(headers: &HeaderMap) -> Deadline {
+    let Some(value) = headers.get(&GRPC_TIMEOUT) else { return Ok(None) };
+    let text = String::from_utf8_lossy(value.as_bytes());
+    let timeout = parse_timeout(&text).map_err(|why| Status::internal(format!("malformed grpc-timeout: {why}")))?;
+    if timeout.is_zero() {
+        return Err(exceeded());
+    }
+    // A timeout beyond the range of the clock is no deadline.
+    Ok(Instant::now().checked_add(timeout))
+}
+
+/// Parses digits and a unit. The error texts are those of grpc-go.
+fn parse_timeout(text: &str) -> Result<Duration, String> {
+    let unit = text.chars().next_back().filter(|_| text.len() > 1);
+    let Some(unit) = unit else { return Err(format!("transport: timeout string is too short: {}", quote(text))) };
+    let digits = &text[..text.len() - unit.len_utf8()];
+    if digits.len() > DIGITS_MAX {
+        return Err(format!("transport: timeout string is too long: {}", quote(text)));
+    }
+    let unit = match unit {
+        'H' => Duration::from_secs(3600),
+        'M' => Duration::from_secs(60),
+        'S' => Duration::from_secs(1),
+        'm' => Duration::from_millis(1),
+        'u' => Duration::from_micros(1),
+        'n' => Duration::from_nanos(1),
+        _ => return Err(format!("transport: timeout unit is not recognized: {}", quote(text))),
+    };
+    let count = Some(digits).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_digit()));
+    let count = count.and_then(|digits| digits.parse::<u32>().ok());
+    Ok(unit * count.ok_or_else(|| format!("strconv.ParseUint: parsing {}: invalid syntax", quote(digits)))?)
+}
+
+fn exceeded() -> Status {
+    Status::deadline_exceeded("context deadline exceeded")
+}
+
+/// Ends a call at its deadline. `streams` says whether the response may continue after its first message.
+pub fn enforce(response: ResponseFuture, deadline: Option<Instant>, streams: bool) -> ResponseFuture {
+    match deadline {
+        Some(deadline) => Box::pin(WithDeadline { response, deadline, streams, sleep: None }),
+        None => response,
+    }
+}
+
+/// A call with a deadline. Most calls finish at once, so the timer is created only when one has to wait.
+struct WithDeadline {
+    response: ResponseFuture,
+    deadline: Instant,
+    streams: bool,
+    sleep: Option<Pin<Box<Sleep>>>,
+}
+
+impl Future for WithDeadline {
+    type Output = <ResponseFuture as Future>::Output;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let call = self.get_mut();
+        if let Poll::Ready(response) = call.response.as_mut().poll(context) {
+            let (deadline, streams) = (call.deadline, call.streams);
+            return Poll::Ready(
+                response
+                    .map(|response| response.map(|body| if streams { with_deadline(body, deadline) } else { body })),
+            );
+        }
+        let sleep = call.sleep.get_or_insert_with(|| Box::pin(sleep_until(call.deadline)));
+        ready!(sleep.as_mut().poll(context));
+        Poll::Ready(Ok(exceeded().into_http::<tonic::body::Body>().map(ResponseBody::plain)))
+    }
+}
+
+fn with_deadline(body: ResponseBody, deadline: Instant) -> ResponseBody {
+    match body {
+        // The body is complete already.
+        body @ ResponseBody::Plain(_) => body,
+        body => ResponseBody::WithDeadline(Box::new(DeadlineBody {
+            body: Some(body),
+            sleep: Box::pin(sleep_until(deadline)),
+        })),
+    }
+}
+
+/// The body of a streaming response with a deadline.
+pub struct DeadlineBody {
+    /// `None` after the deadline has ended the stream.
+    body: Option<ResponseBody>,
+    sleep: Pin<Box<Sleep>>,
+}
+
+impl DeadlineBody {
+    /// See [`ResponseBody::response_kind`].
+    pub fn response_kind(&self) -> ResponseKind {
+        self.body.as_ref().map_or(ResponseKind::Buffered, ResponseBody::response_kind)
+    }
+}
+
+impl Body for DeadlineBody {
+    type Data = Bytes;
+    type Error = BoxError;
+
+    fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
+        let this = self.get_mut();
+        let Some(body) = &mut this.body else { return Poll::Ready(None) };
+        if this.sleep.as_mut().poll(context).is_pending() {
+            return Pin::new(body).poll_frame(context);
+        }
+        this.body = None;
+        let mut trailers = HeaderMap::new();
+        let written = exceeded().add_header(&mut trailers);
+        Poll::Ready(Some(written.map(|()| Frame::trailers(trailers)).map_err(Into::into)))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.as_ref().is_none_or(Body::is_end_stream)
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        SizeHint::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timeouts_parse_as_in_grpc_go() {
+        for (text, nanos) in [
+            ("1H", 3_600_000_000_000),
+            ("2M", 120_000_000_000),
+            ("99999999S", 99_999_999_000_000_000),
+            ("250m", 250_000_000),
+            ("7u", 7000),
+            ("0n", 0),
+        ] {
+            assert_eq!(parse_timeout(text).map(|timeout| timeout.as_nanos()), Ok(nanos), "{text}");
+        }
+        for (text, why) in [
+            ("", "transport: timeout string is too short: \"\""),
+            ("5", "transport: timeout string is too short: \"5\""),
+            ("123456789S", "transport: timeout string is too long: \"123456789S\""),
+            ("5s", "transport: timeout unit is not recognized: \"5s\""),
+            ("-5S", "strconv.ParseUint: parsing \"-5\": invalid syntax"),
+        ] {
+            assert_eq!(parse_timeout(text), Err(why.to_owned()), "{text}");
+        }
+    }
+}

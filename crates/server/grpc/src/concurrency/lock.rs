@@ -1,0 +1,56 @@
+//! The Lock service.
+
+use super::queue::{self, without_code};
+use crate::call::admission::admit;
+use crate::generated::v3lockpb::lock_server::Lock;
+use access::Credentials;
+use member::failure::Failure;
+use member::handle::MemberHandle;
+use proto::errors::ClientError;
+use proto::etcdserverpb::RangeRequest;
+use proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
+use tonic::{Request, Response, Status};
+
+#[derive(Clone)]
+pub struct LockService {
+    pub handle: MemberHandle,
+}
+
+impl LockService {
+    async fn acquire(&self, credentials: &Credentials, request: LockRequest) -> Result<LockResponse, Failure> {
+        let handle = &self.handle;
+        let (position, mut guard) =
+            queue::enqueue(handle, credentials, &request.name, request.lease, Default::default()).await?;
+        let mut header = position.header;
+        if queue::wait_for_turn(handle, credentials, &request.name, &position, &mut guard).await? {
+            // The lease may have expired while the call waited.
+            let own = RangeRequest { key: position.key.clone(), ..Default::default() };
+            let found = queue::read(handle, credentials, &own).await?;
+            if found.first.is_none_or(|kv| kv.create_revision != position.revision) {
+                return Err(ClientError::SessionExpired.into());
+            }
+            header = found.header;
+        }
+        guard.keep();
+        Ok(LockResponse { header, key: position.key })
+    }
+}
+
+#[tonic::async_trait]
+impl Lock for LockService {
+    async fn lock(&self, request: Request<LockRequest>) -> Result<Response<LockResponse>, Status> {
+        let credentials = admit(&self.handle, &request)?;
+        self.handle
+            .unless_stopped(self.acquire(&credentials, request.into_inner()))
+            .await
+            .map(Response::new)
+            .map_err(without_code)
+    }
+
+    async fn unlock(&self, request: Request<UnlockRequest>) -> Result<Response<UnlockResponse>, Status> {
+        let credentials = admit(&self.handle, &request)?;
+        let deleted =
+            queue::delete(&self.handle, &credentials, request.into_inner().key).await.map_err(without_code)?;
+        Ok(Response::new(UnlockResponse { header: deleted.header }))
+    }
+}

@@ -1,0 +1,339 @@
+//! What locks and elections share: a queue of keys under a common prefix, ordered by create revision.
+
+use access::Credentials;
+use bytes::{BufMut, Bytes, BytesMut};
+use member::failure::Failure;
+use member::handle::{MemberHandle, on_reader_thread};
+use member::usage::write::Write;
+use member::watch::key_watchers::{KeyNotice, PREFIX_END};
+use mvcc::EventKind;
+use overload::request::KvRequest;
+use prost::Message;
+use proto::errors::ClientError;
+use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
+use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::response_op::Response;
+use proto::etcdserverpb::*;
+use proto::mvccpb::KeyValue;
+use state::{ApplyResponse, checks, kv, quota};
+use telemetry::metrics::Op;
+
+/// The TTL of a lease that the server grants itself, in seconds.
+const OWN_LEASE_SECS: i64 = 60;
+
+/// A key in a queue.
+#[derive(Clone, Debug)]
+pub struct QueuePosition {
+    pub key: Bytes,
+    pub lease: i64,
+    /// The create revision of the key.
+    pub revision: i64,
+    /// The existing pair, if the lease already had a key in this queue.
+    pub existing: Option<KeyValue>,
+    /// The header of the response that created or found the key.
+    pub header: Option<ResponseHeader>,
+}
+
+/// The first pair that a read found, and the header of its response.
+pub struct Found {
+    pub header: Option<ResponseHeader>,
+    pub first: Option<KeyValue>,
+}
+
+/// `name/`, the prefix of all keys in a queue.
+pub fn prefix(name: &Bytes) -> Bytes {
+    let mut prefix = BytesMut::with_capacity(name.len() + 1);
+    prefix.extend_from_slice(name);
+    prefix.put_u8(PREFIX_END);
+    prefix.freeze()
+}
+
+/// The key of a lease in a queue: the prefix and the lease ID in hexadecimal.
+fn queue_key(name: &Bytes, lease: i64) -> Bytes {
+    let mut key = BytesMut::from(prefix(name).as_ref());
+    let sign = if lease < 0 { "-" } else { "" };
+    key.extend_from_slice(format!("{sign}{:x}", lease.unsigned_abs()).as_bytes());
+    key.freeze()
+}
+
+/// The first key after all keys with this prefix. The prefix ends with `/`, so its last byte can be incremented.
+fn prefix_end(prefix: &Bytes) -> Bytes {
+    let mut end = BytesMut::from(prefix.as_ref());
+    if let Some(last) = end.last_mut() {
+        *last += 1;
+    }
+    end.freeze()
+}
+
+fn new_lease_id(handle: &MemberHandle) -> i64 {
+    // Lease IDs are positive, so the sign bit is cleared.
+    (handle.shared.ids.next() & (u64::MAX >> 1)) as i64
+}
+
+async fn grant(handle: &MemberHandle, credentials: &Credentials, id: i64) -> Result<(), Failure> {
+    handle.check_quota(quota::lease_grant_cost()).await?;
+    let request = LeaseGrantRequest { id, ttl: OWN_LEASE_SECS };
+    credentials.propose(handle, Op::LeaseGrant, |entry| entry.lease_grant = Some(request)).await.map(drop)
+}
+
+/// Returns the lease, or grants one if it is 0: a key without a lease would never leave its queue.
+pub async fn lease_or_own(handle: &MemberHandle, credentials: &Credentials, lease: i64) -> Result<i64, Failure> {
+    if lease != 0 {
+        return Ok(lease);
+    }
+    let id = new_lease_id(handle);
+    grant(handle, credentials, id).await.map(|()| id)
+}
+
+/// Enqueues a key for the lease, or finds the existing one. If the lease is 0, grants one first. Quota, size and
+/// permissions are checked before anything is written, because an abandoned key would block the others.
+pub async fn enqueue(
+    handle: &MemberHandle,
+    credentials: &Credentials,
+    name: &Bytes,
+    lease: i64,
+    value: Bytes,
+) -> Result<(QueuePosition, ReleaseGuard), Failure> {
+    let is_own = lease == 0;
+    let lease = if is_own { new_lease_id(handle) } else { lease };
+    let key = queue_key(name, lease);
+    let put = PutRequest { key: key.clone(), value, lease, ..Default::default() };
+    let get = RangeRequest { key: key.clone(), ..Default::default() };
+    let request = if_then_else(created_at(&key, 0), vec![Request::RequestPut(put)], vec![Request::RequestRange(get)]);
+    check(handle, &request).await?;
+    credentials.queue(handle, &below(&prefix(name))).await?;
+    let mut guard = ReleaseGuard { handle: handle.clone(), credentials: credentials.clone(), acquired: None };
+    if is_own {
+        grant(handle, credentials, lease).await?;
+        guard.acquired = Some(Acquired::Lease(lease));
+    }
+    let response = propose(handle, credentials, request).await?;
+    let existing = match response.responses.into_iter().next().and_then(|op| op.response) {
+        Some(Response::ResponseRange(found)) => found.kvs.into_iter().next(),
+        _ => None,
+    };
+    let revision = match (&existing, &response.header) {
+        (Some(kv), _) => kv.create_revision,
+        (None, header) => header.as_ref().map_or(0, |header| header.revision),
+    };
+    let position = QueuePosition { key, lease, revision, existing, header: response.header };
+    if position.existing.is_none() {
+        guard.release_on_drop(&position);
+    }
+    Ok((position, guard))
+}
+
+/// Waits until the queue has no older key. Returns whether there was one. From the first wait on, the key is deleted if
+/// the call fails; an existing key that is already first stays with its owner, even if the call fails.
+pub async fn wait_for_turn(
+    handle: &MemberHandle,
+    credentials: &Credentials,
+    name: &Bytes,
+    position: &QueuePosition,
+    guard: &mut ReleaseGuard,
+) -> Result<bool, Failure> {
+    let before = RangeRequest {
+        limit: 1,
+        max_create_revision: position.revision - 1,
+        sort_target: SortTarget::Create as i32,
+        sort_order: SortOrder::Descend as i32,
+        ..below(&prefix(name))
+    };
+    let mut has_waited = false;
+    // Every view since the key was created contains all older keys.
+    while let Some(older) = read_local(handle, credentials, &before).await?.first {
+        guard.release_on_drop(position);
+        has_waited = true;
+        wait_until_gone(handle, older.key).await?;
+    }
+    Ok(has_waited)
+}
+
+async fn wait_until_gone(handle: &MemberHandle, key: Bytes) -> Result<(), Failure> {
+    let mut watcher = handle.key_watchers.watch_key(key.clone());
+    while handle.view().kv().key_meta(&key).is_some() {
+        if let KeyNotice::Changed(event) = watcher.next().await
+            && event.kind == EventKind::Delete
+        {
+            return Ok(());
+        }
+    }
+    Ok(())
+}
+
+/// The oldest key of the queue, which holds the lock or leads.
+pub async fn oldest(handle: &MemberHandle, credentials: &Credentials, prefix: &Bytes) -> Result<Found, Failure> {
+    let request = RangeRequest {
+        limit: 1,
+        sort_target: SortTarget::Create as i32,
+        sort_order: SortOrder::Ascend as i32,
+        ..below(prefix)
+    };
+    read(handle, credentials, &request).await
+}
+
+fn below(prefix: &Bytes) -> RangeRequest {
+    RangeRequest { key: prefix.clone(), range_end: prefix_end(prefix), ..Default::default() }
+}
+
+/// The first pair of a linearizable range.
+pub async fn read(handle: &MemberHandle, credentials: &Credentials, request: &RangeRequest) -> Result<Found, Failure> {
+    handle.read_index().await?;
+    read_local(handle, credentials, request).await
+}
+
+/// The first pair of a range in this member's current state.
+async fn read_local(
+    handle: &MemberHandle,
+    credentials: &Credentials,
+    request: &RangeRequest,
+) -> Result<Found, Failure> {
+    let (view, request, release) = (handle.view(), request.clone(), handle.shared.version);
+    credentials.range(handle, &view, &request.key, &request.range_end).await?;
+    let header = Some(handle.header(&view, view.kv().revision()));
+    // Finding the oldest key reads the whole queue, which may be long.
+    let response = on_reader_thread(move || kv::range(view.kv(), &request, release)).await???;
+    Ok(Found { header, first: response.kvs.into_iter().next() })
+}
+
+/// A condition on the create revision of a key. 0 means that the key does not exist.
+pub fn created_at(key: &Bytes, revision: i64) -> Compare {
+    Compare {
+        result: CompareResult::Equal as i32,
+        target: CompareTarget::Create as i32,
+        key: key.clone(),
+        target_union: Some(TargetUnion::CreateRevision(revision)),
+        ..Default::default()
+    }
+}
+
+fn if_then_else(compare: Compare, success: Vec<Request>, failure: Vec<Request>) -> TxnRequest {
+    let ops = |requests: Vec<Request>| requests.into_iter().map(|r| RequestOp { request: Some(r) }).collect();
+    TxnRequest { compare: vec![compare], success: ops(success), failure: ops(failure) }
+}
+
+/// Errs if a transaction must be refused. The quota is checked only here, not again when the entry is applied.
+async fn check(handle: &MemberHandle, request: &TxnRequest) -> Result<(), Failure> {
+    handle.check_quota(quota::txn_cost(request)).await?;
+    checks::txn(request, handle.shared.limits.txn_ops_max)?;
+    if request.encoded_len() > handle.shared.limits.request_bytes_max {
+        return Err(ClientError::RequestTooLarge.into());
+    }
+    Ok(())
+}
+
+async fn propose(
+    handle: &MemberHandle,
+    credentials: &Credentials,
+    request: TxnRequest,
+) -> Result<TxnResponse, Failure> {
+    credentials.write_txn(handle, &request).await?;
+    credentials.change_limits(handle, KvRequest::Txn(&request)).await?;
+    let space = credentials.reserve_space(handle, Write::Txn(&request)).await?;
+    match space.settle(credentials.propose(handle, Op::Txn, |entry| entry.txn = Some(request)).await)? {
+        ApplyResponse::Txn(mut response) => {
+            handle.fill_header_ids(&mut response.header);
+            Ok(response)
+        }
+        _ => Err(Failure::wrong_reply()),
+    }
+}
+
+/// Runs `then` if the condition holds.
+pub async fn txn(
+    handle: &MemberHandle,
+    credentials: &Credentials,
+    compare: Compare,
+    then: Request,
+) -> Result<TxnResponse, Failure> {
+    let request = if_then_else(compare, vec![then], vec![]);
+    check(handle, &request).await?;
+    propose(handle, credentials, request).await
+}
+
+/// Deletes a key if it still has this create revision.
+pub async fn delete_created(
+    handle: &MemberHandle,
+    credentials: &Credentials,
+    key: &Bytes,
+    revision: i64,
+) -> Result<TxnResponse, Failure> {
+    let delete = DeleteRangeRequest { key: key.clone(), ..Default::default() };
+    txn(handle, credentials, created_at(key, revision), Request::RequestDeleteRange(delete)).await
+}
+
+pub async fn delete(
+    handle: &MemberHandle,
+    credentials: &Credentials,
+    key: Bytes,
+) -> Result<DeleteRangeResponse, Failure> {
+    let request = DeleteRangeRequest { key, ..Default::default() };
+    checks::delete_range(&request)?;
+    credentials.change_limits(handle, KvRequest::Delete(&request)).await?;
+    match credentials.propose(handle, Op::DeleteRange, |entry| entry.delete_range = Some(request)).await? {
+        ApplyResponse::DeleteRange(mut response) => {
+            handle.fill_header_ids(&mut response.header);
+            Ok(response)
+        }
+        _ => Err(Failure::wrong_reply()),
+    }
+}
+
+/// Releases what a call has acquired, if the call fails or its caller goes away before [`keep`](Self::keep).
+pub struct ReleaseGuard {
+    handle: MemberHandle,
+    credentials: Credentials,
+    acquired: Option<Acquired>,
+}
+
+enum Acquired {
+    /// A lease that this call granted. Revoking it also deletes the key.
+    Lease(i64),
+    /// A key and its create revision.
+    Key(Bytes, i64),
+}
+
+impl ReleaseGuard {
+    /// From now on, dropping the guard deletes the key.
+    pub fn release_on_drop(&mut self, position: &QueuePosition) {
+        // If the call granted the lease, revoking that deletes the key too.
+        self.acquired.get_or_insert_with(|| Acquired::Key(position.key.clone(), position.revision));
+    }
+
+    /// The call has succeeded: releases nothing.
+    pub fn keep(mut self) {
+        self.acquired = None;
+    }
+}
+
+impl Acquired {
+    async fn release(self, handle: &MemberHandle, credentials: &Credentials) -> Result<(), Failure> {
+        match self {
+            Acquired::Key(key, revision) => delete_created(handle, credentials, &key, revision).await.map(drop),
+            Acquired::Lease(id) => {
+                let request = LeaseRevokeRequest { id };
+                credentials.propose(handle, Op::LeaseRevoke, |entry| entry.lease_revoke = Some(request)).await.map(drop)
+            }
+        }
+    }
+}
+
+impl Drop for ReleaseGuard {
+    fn drop(&mut self) {
+        if let Some(acquired) = self.acquired.take() {
+            let (handle, credentials) = (self.handle.clone(), self.credentials.clone());
+            tokio::spawn(async move {
+                if let Err(failure) = acquired.release(&handle, &credentials).await {
+                    tracing::warn!(error = %failure, "failed to leave a queue; the key is deleted when its lease expires");
+                }
+            });
+        }
+    }
+}
+
+/// Maps errors to the code `Unknown`. etcd's lock and election services call the server through a client, which loses
+/// the code. Refusals that etcd does not have keep theirs.
+pub fn without_code(failure: Failure) -> tonic::Status {
+    if matches!(failure, Failure::Refused(..)) { failure.into() } else { tonic::Status::unknown(failure.to_string()) }
+}

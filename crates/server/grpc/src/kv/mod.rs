@@ -1,0 +1,319 @@
+//! The KV service, except ranges (see `range` and `range_stream`).
+
+mod abandoned;
+mod budget;
+pub mod range;
+pub mod range_stream;
+pub mod throttle;
+
+use self::abandoned::Waits;
+use self::budget::WholeResponse;
+use self::throttle::{Admitted, Origin, Share};
+use crate::call::admission::admit;
+use crate::call::slow_log::Details;
+use access::{Credentials, table};
+use activity::describe;
+use bytes::Bytes;
+use httpserver::{ConnectionState, LargeResponsePermit};
+use member::Operations;
+use member::failure::{Failure, status};
+use member::handle::{MemberHandle, on_reader_thread};
+use member::monitor::request_text;
+use member::usage::write::Write;
+use overload::request::KvRequest;
+use prost::Message;
+use proto::etcdserverpb::request_op::Request as OpRequest;
+use proto::etcdserverpb::*;
+use state::{ApplyResponse, checks, kv, quota};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use telemetry::logging::lines::{self, Caller, SlowApply};
+use telemetry::metrics::Op;
+use tonic::{Request, Response, Status};
+
+/// Read-only transactions with at most this many operations, all on single keys, run on the client thread.
+const INLINE_OPS_MAX: usize = 16;
+
+pub struct KvService {
+    pub handle: MemberHandle,
+}
+
+/// What a write holds from its admission until it is applied.
+struct AdmittedWrite<'a> {
+    limits: Admitted,
+    memory: WholeResponse,
+    _connection: Option<LargeResponsePermit>,
+    _share: Share<'a>,
+}
+
+impl AdmittedWrite<'_> {
+    fn finish<M: Message>(self, response: Response<M>) -> Response<M> {
+        self.limits.count_read(|| response.get_ref().encoded_len());
+        self.memory.attach_to(response)
+    }
+}
+
+impl KvService {
+    /// Waits until a write may be proposed. The fair share comes last, so that no other wait takes up a part of it.
+    async fn admit_write<'a>(
+        &'a self,
+        credentials: &'a Credentials,
+        peer: &'a Arc<ConnectionState>,
+        request: KvRequest<'_>,
+    ) -> Result<AdmittedWrite<'a>, Failure> {
+        let origin = Origin { handle: &self.handle, credentials, peer };
+        let limits = origin.pass_limits(Some(request)).await?;
+        let (connection, memory) = origin.reserve_for_write(request).await?;
+        let share = origin.share_of_writes(request).await?;
+        credentials.change_limits(&self.handle, request).await?;
+        Ok(AdmittedWrite { limits, memory, _connection: connection, _share: share })
+    }
+
+    /// A response, with the details for the log line if the call was slow.
+    fn with_details<M: Message>(&self, began: Instant, message: M, entry: &Bytes, counts: [i64; 2]) -> Response<M> {
+        if !self.handle.shared.limits.is_logged(began.elapsed()) {
+            return Response::new(message);
+        }
+        let response_size = message.encoded_len() as i64;
+        let [request_count, response_count] = counts;
+        let mut response = Response::new(message);
+        response.extensions_mut().insert(Details {
+            request_count,
+            request_size: request_text::request_len(entry) as i64,
+            response_count,
+            response_size,
+            content: request_text::of_request(entry),
+            key: describe::first_key_of_entry(entry),
+        });
+        response
+    }
+
+    async fn write_txn(
+        &self,
+        credentials: &Credentials,
+        request: Box<TxnRequest>,
+        peer: &Arc<ConnectionState>,
+    ) -> Result<Response<TxnResponse>, Failure> {
+        let admitted = self.admit_write(credentials, peer, KvRequest::Txn(&request)).await?;
+        let began = Instant::now();
+        credentials.write_txn(&self.handle, &request).await?;
+        let space = credentials.reserve_space(&self.handle, Write::Txn(&request)).await?;
+        let outcome = credentials.propose_key_request(&self.handle, Op::Txn, |entry| entry.txn = Some(*request)).await;
+        match space.settle(outcome)? {
+            (ApplyResponse::Txn(mut response), entry) => {
+                self.handle.fill_header_ids(&mut response.header);
+                let ops = response.responses.len() as i64;
+                Ok(admitted.finish(self.with_details(began, response, &entry, [ops, 0])))
+            }
+            _ => Err(Failure::wrong_reply()),
+        }
+    }
+
+    async fn read_txn(
+        &self,
+        credentials: &Credentials,
+        request: &Arc<TxnRequest>,
+        steps: &mut Steps,
+        peer: &Arc<ConnectionState>,
+    ) -> Result<TxnResponse, Failure> {
+        let origin = Origin { handle: &self.handle, credentials, peer };
+        if !checks::is_serializable(request) {
+            let began = Instant::now();
+            let _share = origin.share_of_reads().await?;
+            self.handle.read_index().await?;
+            steps.read_index_wait = began.elapsed();
+        }
+        // Before the turn: responses that hold memory need turns to finish.
+        steps.memory = steps.waits.exclude(origin.reserve_whole(KvRequest::Txn(request))).await?;
+        // Other responses may have been queued meanwhile. Ranges take turns, so that the size of each counts before the
+        // next one starts.
+        let _turn = if is_small(request) { None } else { Some(steps.waits.exclude(peer.backlog.acquire_read()).await) };
+        steps.waits.exclude(peer.backlog.wait_for_space()).await;
+        steps.success_label = Some(true);
+        let (view, release) = (self.handle.view(), self.handle.shared.version);
+        credentials.read_txn(&self.handle, &view, request).await?;
+        steps.success_label = Some(false);
+        let outcome = if is_small(request) {
+            kv::read_txn(view.kv(), request, release)
+        } else {
+            let (view, request) = (view.clone(), request.clone());
+            let read = move || kv::read_txn(view.kv(), &request, release);
+            if steps.memory.is_large() {
+                self.handle.shared.overload.readers.run(&origin.caller(), read).await?
+            } else {
+                on_reader_thread(read).await?
+            }
+        };
+        let mut response = outcome??;
+        let ops = Operations::of(&response);
+        self.handle.shared.metrics.ranges_run.add(ops.ranges);
+        response.header = response.header.map(|header| self.handle.header(&view, header.revision));
+        steps.success_label = Some(true);
+        Ok(response)
+    }
+
+    fn observe_read_txn(
+        &self,
+        took: Duration,
+        steps: &Steps,
+        request: &TxnRequest,
+        outcome: &Result<TxnResponse, Failure>,
+        caller: impl FnOnce() -> Caller,
+    ) {
+        let shared = &self.handle.shared;
+        if let Some(success) = steps.success_label {
+            shared.metrics.requests.observe(Op::ReadonlyTxn, success, took);
+        }
+        let took = took.saturating_sub(steps.waits.total());
+        let Some(slow) = shared.limits.slow(took, steps.read_index_wait) else { return };
+        shared.metrics.slow_apply.inc();
+        let error = outcome.as_ref().err().map(ToString::to_string);
+        let response = outcome.as_ref().map(request_text::of_read_txn).unwrap_or_default();
+        lines::apply_took_too_long(&SlowApply {
+            took,
+            expected: shared.limits.slow_apply,
+            prefix: "read-only txn ",
+            request: &request_text::txn(request),
+            response: &response,
+            error: error.as_deref(),
+            caller: Some(caller()),
+        });
+        if let Ok(response) = outcome {
+            slow.log_read_txn(request, response.header.as_ref());
+        }
+    }
+}
+
+/// The progress of a read-only transaction, for metrics and logs.
+#[derive(Default)]
+struct Steps {
+    /// How long it waited for the read index.
+    read_index_wait: Duration,
+    waits: Waits,
+    memory: WholeResponse,
+    /// The `success` label of the request metric, as in etcd: `None`, and not counted, before the read index is
+    /// confirmed; true for a caller without permission.
+    success_label: Option<bool>,
+}
+
+fn is_small(request: &TxnRequest) -> bool {
+    let single = |op: &RequestOp| matches!(&op.request, Some(OpRequest::RequestRange(r)) if r.range_end.is_empty());
+    let ops = request.success.len() + request.failure.len() + request.compare.len();
+    ops <= INLINE_OPS_MAX
+        && request.compare.iter().all(|compare| compare.range_end.is_empty())
+        && request.success.iter().chain(&request.failure).all(single)
+}
+
+impl KvService {
+    /// Not an `async fn`, whose future would hold the request several times.
+    pub fn put(
+        self: Arc<Self>,
+        request: Request<PutRequest>,
+        peer: Arc<ConnectionState>,
+    ) -> impl Future<Output = Result<Response<PutResponse>, Status>> + Send + 'static {
+        let began = Instant::now();
+        let credentials = admit(&self.handle, &request);
+        let request = Box::new(request.into_inner());
+        async move {
+            let credentials = credentials?;
+            self.handle.check_quota(quota::put_cost(&request)).await?;
+            checks::put(&request).map_err(status)?;
+            let admitted = self.admit_write(&credentials, &peer, KvRequest::Put(&request)).await?;
+            let space = credentials.reserve_space(&self.handle, Write::Put(&request)).await?;
+            let outcome =
+                credentials.propose_key_request(&self.handle, Op::Put, |entry| entry.put = Some(*request)).await;
+            match space.settle(outcome)? {
+                (ApplyResponse::Put(mut response), entry) => {
+                    self.handle.fill_header_ids(&mut response.header);
+                    Ok(admitted.finish(self.with_details(began, response, &entry, [1, 0])))
+                }
+                _ => Err(Failure::wrong_reply().into()),
+            }
+        }
+    }
+
+    pub async fn delete_range(
+        &self,
+        request: Request<DeleteRangeRequest>,
+        peer: &Arc<ConnectionState>,
+    ) -> Result<Response<DeleteRangeResponse>, Status> {
+        let credentials = admit(&self.handle, &request)?;
+        let request = request.into_inner();
+        checks::delete_range(&request).map_err(status)?;
+        let admitted = self.admit_write(&credentials, peer, KvRequest::Delete(&request)).await?;
+        let began = Instant::now();
+        match credentials
+            .propose_key_request(&self.handle, Op::DeleteRange, |entry| entry.delete_range = Some(request))
+            .await?
+        {
+            (ApplyResponse::DeleteRange(mut response), entry) => {
+                self.handle.fill_header_ids(&mut response.header);
+                let deleted = response.deleted;
+                Ok(admitted.finish(self.with_details(began, response, &entry, [0, deleted])))
+            }
+            _ => Err(Failure::wrong_reply().into()),
+        }
+    }
+
+    /// See [`KvService::put`].
+    pub fn txn(
+        self: Arc<Self>,
+        request: Request<TxnRequest>,
+        peer: Arc<ConnectionState>,
+    ) -> impl Future<Output = Result<Response<TxnResponse>, Status>> + Send + 'static {
+        let credentials = admit(&self.handle, &request);
+        let request = Box::new(request.into_inner());
+        async move {
+            let credentials = credentials?;
+            self.handle.check_quota(quota::txn_cost(&request)).await?;
+            checks::txn(&request, self.handle.shared.limits.txn_ops_max).map_err(status)?;
+            if !checks::is_read_only(&request) {
+                return Ok(self.write_txn(&credentials, request, &peer).await?);
+            }
+            Box::pin(self.observed_read_txn(&credentials, *request, &peer)).await
+        }
+    }
+
+    async fn observed_read_txn(
+        &self,
+        credentials: &Credentials,
+        request: TxnRequest,
+        peer: &Arc<ConnectionState>,
+    ) -> Result<Response<TxnResponse>, Status> {
+        let origin = Origin { handle: &self.handle, credentials, peer };
+        let admitted = origin.pass_limits(Some(KvRequest::Txn(&request))).await?;
+        let (began, request, mut steps) = (Instant::now(), Arc::new(request), Steps::default());
+        let outcome = self.read_txn(credentials, &request, &mut steps, peer).await;
+        let caller =
+            || Caller { name: credentials.caller_id(&self.handle, peer.remote).to_string(), remote: peer.remote };
+        self.observe_read_txn(began.elapsed(), &steps, &request, &outcome, caller);
+        let mut response = steps.memory.attach_to(Response::new(outcome?));
+        admitted.count_read(|| response.get_ref().encoded_len());
+        if self.handle.shared.limits.is_logged(began.elapsed()) {
+            let message = response.get_ref();
+            let details = Details {
+                request_count: message.responses.len() as i64,
+                request_size: request.encoded_len() as i64,
+                response_count: 0,
+                response_size: message.encoded_len() as i64,
+                content: request_text::txn(&request),
+                key: describe::first_key_of_txn(TxnRequest::clone(&request)),
+            };
+            response.extensions_mut().insert(details);
+        }
+        Ok(response)
+    }
+
+    pub async fn compact(&self, request: Request<CompactionRequest>) -> Result<Response<CompactionResponse>, Status> {
+        let credentials = admit(&self.handle, &request)?;
+        credentials.require(&self.handle, &table::COMPACT).await.map_err(status)?;
+        let request = request.into_inner();
+        match credentials.propose(&self.handle, Op::Compaction, |entry| entry.compaction = Some(request)).await? {
+            ApplyResponse::Compaction { mut response, .. } => {
+                self.handle.fill_header_ids(&mut response.header);
+                Ok(Response::new(response))
+            }
+            _ => Err(Failure::wrong_reply().into()),
+        }
+    }
+}

@@ -1,0 +1,234 @@
+//! Holds back a request that exceeds the limits of its caller or of its prefixes, or its caller's fair share.
+
+use access::{CallerId, Credentials};
+use config::OverloadAction;
+use httpserver::ConnectionState;
+use member::failure::Failure;
+use member::handle::MemberHandle;
+use overload::limiter::Limiter;
+use overload::prefix_map::overlaps;
+use overload::request::{Cost, KvRequest};
+use overload::rules::{Rules, has_only_limit_keys};
+use overload::semaphore::{Permit, QueueFull};
+use overload::window::{InProgress, Window};
+use proto::errors::ClientError;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use tokio::time::Instant;
+
+/// To delete, read or compare this many keys takes the applier about as long as a small put takes the member.
+const KEYS_PER_UNIT: u64 = 16;
+/// What a response needs for a key besides the key and its value, at most.
+const RECORD_OVERHEAD_BYTES: usize = 64;
+
+/// Who makes a request, on which connection, to which member.
+#[derive(Clone, Copy)]
+pub struct Origin<'a> {
+    pub handle: &'a MemberHandle,
+    pub credentials: &'a Credentials,
+    pub peer: &'a Arc<ConnectionState>,
+}
+
+/// A request that has passed its limits. It counts as concurrent until this is dropped.
+#[derive(Default)]
+pub struct Admitted(Option<Box<Passed>>);
+
+struct Passed {
+    charges: Vec<Charge>,
+    _concurrency: Vec<Permit>,
+}
+
+/// What a request costs under one limit.
+struct Charge {
+    limiter: Arc<Limiter>,
+    cost: Cost,
+    /// How much more of the response may count. A range that reaches beyond a prefix pays only for the prefix's size.
+    read_bytes_left: AtomicUsize,
+}
+
+impl Admitted {
+    /// Counts the size of the response for the limits under which the request reads.
+    pub fn count_read(&self, bytes: impl FnOnce() -> usize) {
+        let Some(passed) = &self.0 else { return };
+        let (bytes, now) = (bytes(), Instant::now());
+        for charge in passed.charges.iter().filter(|charge| charge.cost.reads > 0) {
+            let counted = bytes.min(charge.read_bytes_left.load(Relaxed));
+            charge.read_bytes_left.fetch_sub(counted, Relaxed);
+            charge.limiter.count_read(counted, now);
+        }
+    }
+}
+
+/// A request's part of its caller's window, until it is dropped.
+pub struct Share<'a> {
+    _in_progress: InProgress<'a>,
+    _permit: Option<Box<Permit>>,
+}
+
+impl<'a> Origin<'a> {
+    pub fn caller(self) -> CallerId {
+        self.credentials.caller_id(self.handle, self.peer.remote)
+    }
+
+    /// Counts a refusal, and returns its error.
+    pub fn refuse(self) -> Failure {
+        self.handle.shared.metrics.overload_refused.inc();
+        ClientError::RequestTooManyRequests.into()
+    }
+
+    /// Waits until the limits allow a request. `None` is a write without keys.
+    pub async fn pass_limits(self, request: Option<KvRequest<'_>>) -> Result<Admitted, Failure> {
+        if !self.handle.shared.rules.has_limiters() || request.is_some_and(is_about_limits) {
+            return Ok(Admitted(None));
+        }
+        Box::pin(self.pass_current_limits(request)).await
+    }
+
+    async fn pass_current_limits(self, request: Option<KvRequest<'_>>) -> Result<Admitted, Failure> {
+        let (caller, mut changes) = (self.caller(), self.handle.shared.rules.subscribe());
+        let cost = request.map_or(Cost::ONE_WRITE, KvRequest::cost);
+        loop {
+            let rules = changes.borrow_and_update().clone();
+            let own = rules.of_caller(&caller, Instant::now());
+            let mut charges =
+                Vec::from_iter(own.map(|limiter| Charge { limiter, cost, read_bytes_left: usize::MAX.into() }));
+            if let Some(request) = request {
+                charges.extend(self.prefix_charges(&rules, request).await);
+            }
+            // A request that waits starts again if a limit changes, so that a raised limit takes effect at once.
+            tokio::select! {
+                biased;
+                passed = self.pass(&caller, charges, cost.queued_units()) => return passed,
+                () = self.handle.stopped() => return Err(ClientError::Stopped.into()),
+                _changed = changes.changed() => {}
+            }
+        }
+    }
+
+    /// In the order of the prefixes, so that no two requests wait for each other's permits.
+    async fn prefix_charges(self, rules: &Rules, request: KvRequest<'_>) -> Vec<Charge> {
+        let mut found = BTreeMap::new();
+        request.for_each(&mut |op| {
+            let (key, range_end) = op.keys();
+            found.extend(rules.prefixes.overlapping(key, range_end));
+        });
+        // A request that is going to be denied must not use up the limits of other people's keys.
+        if found.is_empty() || self.credentials.key_request(self.handle, request).await.is_err() {
+            return Vec::new();
+        }
+        found.into_iter().map(|(prefix, limiter)| self.prefix_charge(prefix, limiter.clone(), request)).collect()
+    }
+
+    fn prefix_charge(self, prefix: &[u8], limiter: Arc<Limiter>, request: KvRequest<'_>) -> Charge {
+        let cost = request.cost_of(&|key, range_end| overlaps(prefix, key, range_end));
+        let outside = request.cost_of(&|key, range_end| !mvcc::prefix::covering(key, range_end).starts_with(prefix));
+        let mut read_bytes_max = usize::MAX;
+        if outside.reads > 0 {
+            let usage = self.handle.view().kv().usage(prefix);
+            let bytes = usage.bytes as usize + RECORD_OVERHEAD_BYTES * usage.keys as usize;
+            read_bytes_max = bytes.saturating_mul(cost.reads as usize);
+        }
+        Charge { limiter, cost, read_bytes_left: read_bytes_max.into() }
+    }
+
+    /// Rates come first, so that a request that waits for one takes no place among the concurrent ones.
+    async fn pass(self, caller: &CallerId, charges: Vec<Charge>, units: u64) -> Result<Admitted, Failure> {
+        let shared = &self.handle.shared;
+        let mut wait = None;
+        let mut begin_wait = |limiter: &Limiter| match limiter.limit.when_exceeded.unwrap_or(shared.overload.action) {
+            OverloadAction::Refuse => Err(self.refuse()),
+            OverloadAction::Wait => {
+                wait.get_or_insert_with(|| shared.overload.begin_wait(&shared.metrics.overload_limit_waits));
+                Ok(())
+            }
+        };
+        for Charge { limiter, cost, .. } in &charges {
+            if !limiter.try_pass(*cost, Instant::now()) {
+                begin_wait(limiter)?;
+                limiter.pass(caller, *cost, units).await.map_err(|QueueFull| self.refuse())?;
+            }
+        }
+        let mut permits = Vec::new();
+        for Charge { limiter, .. } in &charges {
+            let Some(concurrency) = &limiter.concurrency else { continue };
+            permits.push(match concurrency.try_acquire(caller, 1) {
+                Some(permit) => permit,
+                None => {
+                    begin_wait(limiter)?;
+                    concurrency.acquire(caller, 1, units).await.map_err(|QueueFull| self.refuse())?
+                }
+            });
+        }
+        Ok(Admitted(Some(Box::new(Passed { charges, _concurrency: permits }))))
+    }
+
+    /// Waits until the caller may propose this request.
+    pub fn share_of_writes(self, request: KvRequest<'_>) -> impl Future<Output = Result<Share<'a>, Failure>> + use<'a> {
+        let cost = request.cost();
+        let units = cost.units() + self.keys_in_ranges(request) / KEYS_PER_UNIT;
+        self.share(&self.handle.shared.overload.writes, units, cost.queued_units())
+    }
+
+    /// Waits until the caller may propose a write without keys.
+    pub fn share_of_one_write(self) -> impl Future<Output = Result<Share<'a>, Failure>> {
+        self.share(&self.handle.shared.overload.writes, 1, 1)
+    }
+
+    /// The keys that the applier would visit now for the ranges, deletes and comparisons of a write.
+    fn keys_in_ranges(self, request: KvRequest<'_>) -> u64 {
+        let count = |(key, range_end): (&[u8], &[u8])| match range_end {
+            [] => 0,
+            _ => self.handle.view().kv().count(key, range_end) as u64,
+        };
+        let KvRequest::Txn(txn) = request else { return count(request.keys()) };
+        let compared = txn.compare.iter().map(|compare| count((&compare.key, &compare.range_end)));
+        let operations = KvRequest::of_branch(&txn.success).chain(KvRequest::of_branch(&txn.failure));
+        compared.chain(operations.map(|op| self.keys_in_ranges(op))).sum()
+    }
+
+    /// Waits until the caller may ask for a read index.
+    pub fn share_of_reads(self) -> impl Future<Output = Result<Share<'a>, Failure>> {
+        self.share(&self.handle.shared.overload.reads, 1, 1)
+    }
+
+    /// `units` is the work of the request, and `size` what it takes up while it waits.
+    async fn share(self, window: &'a Window, units: u64, size: u64) -> Result<Share<'a>, Failure> {
+        let in_progress = window.enter(units);
+        let caller = in_progress.is_crowded.then(|| self.caller());
+        let permit = match caller.filter(|caller| window.is_shared(caller, std::time::Instant::now)) {
+            Some(caller) => Some(Box::new(Box::pin(self.wait_for_window(window, caller, units, size)).await?)),
+            None => None,
+        };
+        Ok(Share { _in_progress: in_progress, _permit: permit })
+    }
+
+    async fn wait_for_window(
+        self,
+        window: &Window,
+        caller: CallerId,
+        units: u64,
+        size: u64,
+    ) -> Result<Permit, Failure> {
+        if let Some(permit) = window.shares.try_acquire(&caller, units) {
+            return Ok(permit);
+        }
+        let shared = &self.handle.shared;
+        let _wait = shared.overload.begin_wait(&shared.metrics.overload_share_waits);
+        // Without a leader nothing moves, and the request must fail as it would have without the wait.
+        let acquiring =
+            tokio::time::timeout(shared.limits.request_timeout, window.shares.acquire(&caller, units, size));
+        acquiring.await.map_err(|_| ClientError::Timeout)?.map_err(|QueueFull| self.refuse())
+    }
+}
+
+/// No limit applies to a request that only reads or changes limits, so that an operator can always undo one.
+fn is_about_limits(request: KvRequest<'_>) -> bool {
+    let KvRequest::Txn(txn) = request else {
+        let (key, range_end) = request.keys();
+        return has_only_limit_keys(key, range_end);
+    };
+    txn.compare.iter().all(|compare| has_only_limit_keys(&compare.key, &compare.range_end))
+        && !(txn.success.is_empty() && txn.failure.is_empty())
+        && KvRequest::of_branch(&txn.success).chain(KvRequest::of_branch(&txn.failure)).all(is_about_limits)
+}

@@ -1,0 +1,98 @@
+//! Calls about one lease. The leader keeps the leases' deadlines, so it answers; other members forward the call to it.
+
+use crate::leader;
+use ::peer::{CallError, LeaseError};
+use member::failure::Failure;
+use member::handle::MemberHandle;
+use member::replies::Reply;
+use node::{Event, LeaseTime, NodeResponse, Ticket};
+use proto::errors::ClientError;
+use proto::etcdserverpb::{LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, ResponseHeader};
+
+/// Renews a lease. Returns its new TTL in seconds, or `None` if the lease does not exist.
+pub async fn renew(handle: &MemberHandle, id: i64) -> Result<Option<i64>, Failure> {
+    let deadline = leader::deadline(handle);
+    loop {
+        match ask_node(handle, |ticket| Event::LeaseKeepAlive { ticket, lease: id }).await? {
+            NodeResponse::LeaseRenewed { ttl_secs } => {
+                if ttl_secs.is_some() {
+                    handle.shared.metrics.leases_renewed.inc();
+                }
+                return Ok(ttl_secs);
+            }
+            NodeResponse::NotLeader { .. } => {}
+            _ => return Err(Failure::wrong_reply()),
+        }
+        let leader = leader::find(handle, deadline).await?;
+        for url in &leader.urls {
+            let call = handle.peer_client().lease_renew(url, id, leader::time_until(deadline));
+            match leader.while_leading(handle, call).await {
+                Some(Ok(ttl)) => return Ok(Some(ttl)),
+                Some(Err(CallError::Refused(LeaseError::NotFound))) => return Ok(None),
+                Some(Err(failure)) => leader::log_failure("failed to renew a lease at the leader", url, &failure),
+                None => break,
+            }
+        }
+        leader::wait_before_retry(deadline, ClientError::Timeout).await?;
+    }
+}
+
+/// The remaining time of a lease; `None` if the lease does not exist.
+pub async fn time_to_live(
+    handle: &MemberHandle,
+    id: i64,
+    keys: bool,
+) -> Result<Option<LeaseTimeToLiveResponse>, Failure> {
+    let deadline = leader::deadline(handle);
+    loop {
+        failpoint::wait!(
+            "beforeLookupWhenLeaseTimeToLive",
+            tokio::time::sleep,
+            if handle.shared.status.get().role == node::Role::Leader
+        );
+        match ask_node(handle, |ticket| Event::LeaseTimeToLive { ticket, lease: id }).await? {
+            NodeResponse::LeaseTimeLeft(time) => return Ok(time.map(|time| time_left(handle, id, time, keys))),
+            NodeResponse::NotLeader { .. } => {}
+            _ => return Err(Failure::wrong_reply()),
+        }
+        let request = LeaseTimeToLiveRequest { id, keys };
+        let leader = leader::find(handle, deadline).await?;
+        for url in &leader.urls {
+            let call = handle.peer_client().lease_time_to_live(url, request, leader::time_until(deadline));
+            match leader.while_leading(handle, call).await {
+                Some(Ok(response)) => {
+                    return Ok(Some(LeaseTimeToLiveResponse { header: local_header(handle), ..response }));
+                }
+                Some(Err(CallError::Refused(LeaseError::NotFound))) => return Ok(None),
+                Some(Err(failure)) => leader::log_failure("failed to ask the leader for a lease", url, &failure),
+                None => break,
+            }
+        }
+        leader::wait_before_retry(deadline, ClientError::Timeout).await?;
+    }
+}
+
+/// The response for a lease if this member is the leader.
+pub fn time_left(handle: &MemberHandle, id: i64, time: LeaseTime, keys: bool) -> LeaseTimeToLiveResponse {
+    let view = handle.view();
+    let keys = match view.leases().get(id) {
+        Some(lease) if keys => lease.keys.iter().cloned().collect(),
+        _ => Vec::new(),
+    };
+    let (ttl, granted_ttl) = (time.left_secs, time.granted_secs);
+    LeaseTimeToLiveResponse { header: Some(handle.header(&view, view.kv().revision())), id, ttl, granted_ttl, keys }
+}
+
+/// Responses that carry another member's data get the header of this one, as in etcd.
+fn local_header(handle: &MemberHandle) -> Option<ResponseHeader> {
+    let view = handle.view();
+    Some(handle.header(&view, view.kv().revision()))
+}
+
+async fn ask_node(handle: &MemberHandle, event: impl FnOnce(Ticket) -> Event) -> Result<NodeResponse, Failure> {
+    let ticket = handle.shared.ids.next();
+    match handle.ask(ticket, event(ticket)).await? {
+        Reply::Node(outcome) => Ok(outcome),
+        _ => Err(Failure::wrong_reply()),
+    }
+}

@@ -1,0 +1,75 @@
+//! Calls that only the leader can answer. This member answers them if it leads, and forwards them otherwise.
+
+pub mod leases;
+pub mod promotion;
+
+use member::failure::Failure;
+use member::handle::MemberHandle;
+use proto::errors::ClientError;
+use proto::etcdserverpb::Member;
+use std::fmt::Display;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The pause between two attempts.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// The time until which a call that begins now may be forwarded.
+pub fn deadline(handle: &MemberHandle) -> Instant {
+    Instant::now() + handle.shared.limits.request_timeout
+}
+
+pub fn time_until(deadline: Instant) -> Duration {
+    deadline.saturating_duration_since(Instant::now())
+}
+
+pub struct Leader {
+    id: u64,
+    pub urls: Vec<String>,
+}
+
+impl Leader {
+    /// Awaits a call to the leader. Returns `None` as soon as another member leads, so that a call that hangs does not
+    /// delay one that the new leader can answer.
+    pub async fn while_leading<T>(&self, handle: &MemberHandle, call: impl Future<Output = T>) -> Option<T> {
+        let mut leader = handle.shared.leader.clone();
+        tokio::select! {
+            response = call => Some(response),
+            Ok(_) = leader.wait_for(|leader| *leader != 0 && *leader != self.id) => None,
+        }
+    }
+}
+
+/// Waits for a leader. Its URLs are empty if it is this member. Errs with `NoLeader` if there is none by the deadline.
+pub async fn find(handle: &MemberHandle, deadline: Instant) -> Result<Leader, Failure> {
+    let mut leader = handle.shared.leader.clone();
+    let known = tokio::time::timeout_at(deadline, leader.wait_for(|leader| *leader != 0)).await;
+    let id = match known {
+        Ok(Ok(id)) => *id,
+        // The sender is gone: the member has stopped.
+        Ok(Err(_)) => return Err(ClientError::Stopped.into()),
+        Err(_) => return Err(ClientError::NoLeader.into()),
+    };
+    if id == handle.shared.member_id {
+        return Ok(Leader { id, urls: Vec::new() });
+    }
+    Ok(Leader { id, urls: urls_of(&handle.view().members().to_proto(), id) })
+}
+
+/// Waits before the next attempt. Errs with `timeout_error` if the deadline leaves no time for one.
+pub async fn wait_before_retry(deadline: Instant, timeout_error: ClientError) -> Result<(), Failure> {
+    if Instant::now() + PAUSE >= deadline {
+        return Err(timeout_error.into());
+    }
+    tokio::time::sleep(PAUSE).await;
+    Ok(())
+}
+
+/// Logged at level debug only, because the next attempt may succeed.
+pub fn log_failure(message: &str, url: &str, failure: &dyn Display) {
+    tracing::debug!(url, error = %failure, "{message}");
+}
+
+fn urls_of(members: &[Member], id: u64) -> Vec<String> {
+    members.iter().find(|member| member.id == id).map(|member| member.peer_urls.clone()).unwrap_or_default()
+}

@@ -1,0 +1,114 @@
+//! The Lease service, except renewals (see `keep_alive`).
+
+pub mod keep_alive;
+
+use crate::call::admission::admit;
+use crate::kv::throttle::Origin;
+use crate::leader::leases;
+use access::table;
+use bytes::Bytes;
+use httpserver::ConnectionState;
+use member::failure::{Failure, status};
+use member::handle::MemberHandle;
+use member::replies::Reply;
+use node::{Event, NodeResponse};
+use proto::etcdserverpb::*;
+use state::auth::Access;
+use state::{ApplyResponse, quota};
+use std::sync::Arc;
+use telemetry::metrics::Op;
+use tonic::{Request, Response, Status};
+
+pub struct LeaseService {
+    pub handle: MemberHandle,
+}
+
+impl LeaseService {
+    async fn ask(&self, event: impl FnOnce(u64) -> Event) -> Result<NodeResponse, Failure> {
+        let ticket = self.handle.shared.ids.next();
+        match self.handle.ask(ticket, event(ticket)).await? {
+            Reply::Node(outcome) => Ok(outcome),
+            _ => Err(Failure::wrong_reply()),
+        }
+    }
+
+    fn header(&self) -> Option<ResponseHeader> {
+        let view = self.handle.view();
+        Some(self.handle.header(&view, view.kv().revision()))
+    }
+
+    pub async fn grant(
+        &self,
+        request: Request<LeaseGrantRequest>,
+        peer: &Arc<ConnectionState>,
+    ) -> Result<Response<LeaseGrantResponse>, Status> {
+        let credentials = admit(&self.handle, &request)?;
+        let mut request = request.into_inner();
+        self.handle.check_quota(quota::lease_grant_cost()).await?;
+        credentials.require(&self.handle, &table::LEASE_GRANT).await.map_err(status)?;
+        let origin = Origin { handle: &self.handle, credentials: &credentials, peer };
+        let _turn = (origin.pass_limits(None).await?, origin.share_of_one_write().await?);
+        while request.id == 0 {
+            // Lease IDs are positive, so the sign bit is cleared. 0 would request a generated ID again.
+            request.id = (self.handle.shared.ids.next() & (u64::MAX >> 1)) as i64;
+        }
+        match credentials.propose(&self.handle, Op::LeaseGrant, |entry| entry.lease_grant = Some(request)).await? {
+            ApplyResponse::LeaseGrant(mut response) => {
+                self.handle.fill_header_ids(&mut response.header);
+                Ok(Response::new(response))
+            }
+            _ => Err(Failure::wrong_reply().into()),
+        }
+    }
+
+    pub async fn revoke(
+        &self,
+        request: Request<LeaseRevokeRequest>,
+        peer: &Arc<ConnectionState>,
+    ) -> Result<Response<LeaseRevokeResponse>, Status> {
+        let credentials = admit(&self.handle, &request)?;
+        let request = request.into_inner();
+        credentials.require(&self.handle, &table::LEASE_REVOKE).await.map_err(status)?;
+        credentials.revoke_limits(&self.handle, request.id).await?;
+        let origin = Origin { handle: &self.handle, credentials: &credentials, peer };
+        let _turn = (origin.pass_limits(None).await?, origin.share_of_one_write().await?);
+        match credentials.propose(&self.handle, Op::LeaseRevoke, |entry| entry.lease_revoke = Some(request)).await? {
+            ApplyResponse::LeaseRevoke(mut response) => {
+                self.handle.fill_header_ids(&mut response.header);
+                Ok(Response::new(response))
+            }
+            _ => Err(Failure::wrong_reply().into()),
+        }
+    }
+
+    pub async fn time_to_live(
+        &self,
+        request: Request<LeaseTimeToLiveRequest>,
+    ) -> Result<Response<LeaseTimeToLiveResponse>, Status> {
+        let credentials = admit(&self.handle, &request)?;
+        let LeaseTimeToLiveRequest { id, keys } = request.into_inner();
+        credentials.require(&self.handle, &table::LEASE_TIME_TO_LIVE).await.map_err(status)?;
+        if keys {
+            credentials.lease(&self.handle, Access::Read, id).await.map_err(status)?;
+        }
+        let found = leases::time_to_live(&self.handle, id, keys).await?;
+        if let Some(found) = found.as_ref().filter(|found| !found.keys.is_empty()) {
+            // The leader may list keys that this member has not applied yet.
+            credentials.keys(&self.handle, found.keys.iter().map(Bytes::as_ref)).await.map_err(status)?;
+        }
+        let unknown = || LeaseTimeToLiveResponse { header: self.header(), id, ttl: -1, ..Default::default() };
+        Ok(Response::new(found.unwrap_or_else(unknown)))
+    }
+
+    pub async fn leases(&self, request: Request<LeaseLeasesRequest>) -> Result<Response<LeaseLeasesResponse>, Status> {
+        let credentials = admit(&self.handle, &request)?;
+        credentials.all_leases(&self.handle).await.map_err(status)?;
+        match self.ask(|ticket| Event::Leases { ticket }).await? {
+            NodeResponse::Leases(ids) => {
+                let leases = ids.into_iter().map(|id| LeaseStatus { id }).collect();
+                Ok(Response::new(LeaseLeasesResponse { header: self.header(), leases }))
+            }
+            _ => Err(Failure::wrong_reply().into()),
+        }
+    }
+}

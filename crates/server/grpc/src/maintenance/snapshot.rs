@@ -1,0 +1,123 @@
+//! The database as a stream: parts of 32 KiB, then the SHA-256 of all of them. A slow client holds one chunk in memory,
+//! and the commit that the chunks are read from, whose pages are not reused meanwhile.
+
+use bytes::Bytes;
+use member::failure::Failure;
+use member::handle::{MemberHandle, on_reader_thread};
+use member::pins::Pinned;
+use mvcc::SnapshotChunks;
+use proto::errors::ClientError;
+use proto::etcdserverpb::SnapshotResponse;
+use sha2::{Digest, Sha256};
+use std::time::{Duration, Instant};
+use telemetry::logging::lines;
+use tokio_stream::Stream;
+use tonic::Status;
+
+/// The bytes in one message.
+const PART_BYTES: usize = 32 * 1024;
+
+struct Progress {
+    handle: MemberHandle,
+    /// `None` after a failed read.
+    chunks: Option<SnapshotChunks>,
+    version: String,
+    len: u64,
+    /// The bytes that have not been sent yet.
+    remaining: u64,
+    /// Bytes that were read but not sent yet.
+    unsent: Bytes,
+    hash: Sha256,
+    ended: bool,
+    began: Instant,
+    /// Counts this snapshot among the views that are held.
+    _pin: Pinned<()>,
+}
+
+/// The messages of a snapshot of the current applied state.
+pub async fn parts(
+    handle: MemberHandle,
+) -> Result<impl Stream<Item = Result<SnapshotResponse, Status>> + Send + use<>, Failure> {
+    let (began, source) = (Instant::now(), handle.snapshot_source().await?);
+    let versions = handle.view().versions();
+    let version = versions.storage.filter(|_| handle.shared.version >= state::Version::V3_6);
+    let (len, version) = (source.len(), version.map(|version| version.to_string()).unwrap_or_default());
+    lines::sending_snapshot(len, &version);
+    let pin = handle.shared.gauges.pins.hold((), Duration::MAX);
+    // Taking the value exempts the pin from the check that drops responses held for too long.
+    pin.take();
+    let progress = Progress {
+        chunks: Some(source.stream()),
+        handle,
+        version,
+        len,
+        remaining: len,
+        unsent: Bytes::new(),
+        hash: Sha256::new(),
+        ended: false,
+        began,
+        _pin: pin,
+    };
+    Ok(futures_util::stream::unfold(progress, |mut progress| async move {
+        if progress.ended {
+            return None;
+        }
+        let part = progress.next().await.map_err(Status::from);
+        progress.ended |= part.is_err();
+        Some((part, progress))
+    }))
+}
+
+impl Progress {
+    async fn next(&mut self) -> Result<SnapshotResponse, Failure> {
+        if self.remaining == 0 {
+            self.ended = true;
+            let sum = Bytes::copy_from_slice(&self.hash.finalize_reset());
+            lines::sending_checksum(self.len, sum.len());
+            lines::sent_snapshot(self.len, self.began.elapsed(), &self.version);
+            return Ok(self.message(sum));
+        }
+        if self.handle.is_stopping() {
+            return Err(ClientError::Stopped.into());
+        }
+        if self.unsent.is_empty() {
+            self.unsent = self.read().await?;
+        }
+        let part = self.unsent.split_to(self.unsent.len().min(PART_BYTES));
+        self.remaining = self.remaining.saturating_sub(part.len() as u64);
+        Ok(self.message(part))
+    }
+
+    async fn read(&mut self) -> Result<Bytes, Failure> {
+        let ended = || Failure::Other("the database is shorter than expected".to_owned());
+        let mut chunks = self.chunks.take().ok_or_else(ended)?;
+        let mut hash = std::mem::take(&mut self.hash);
+        // Hashed there too, so that the other clients of this thread don't wait for it.
+        let (chunks, hash, chunk) = on_reader_thread(move || {
+            let chunk = chunks.next_chunk();
+            if let Ok(Some(bytes)) = &chunk {
+                hash.update(bytes);
+            }
+            (chunks, hash, chunk)
+        })
+        .await?;
+        (self.chunks, self.hash) = (Some(chunks), hash);
+        let chunk = chunk?.ok_or_else(ended)?;
+        let applied = self.handle.view().applied_entry().index;
+        let pause = self.handle.shared.overload.snapshot_pace.pause(chunk.len(), applied, Instant::now());
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
+        Ok(chunk)
+    }
+
+    fn message(&self, blob: Bytes) -> SnapshotResponse {
+        SnapshotResponse { header: None, remaining_bytes: self.remaining, blob, version: self.version.clone() }
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        self.handle.shared.metrics.backend_snapshot.observe(self.began.elapsed());
+    }
+}

@@ -1,0 +1,222 @@
+//! The thread that keeps the continuous archive (`docs/backup.md`). It reads the log's files and never holds up the
+//! applier, which only notes when it applied what.
+
+mod board;
+mod checker;
+mod key_watch;
+mod timekeeper;
+
+use std::io;
+use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender, SyncSender};
+use std::time::{Duration, Instant, SystemTime};
+
+use archive::store::Store;
+use archive::{Key, Marks, Now, TimesFile, Writer, WriterOptions};
+use mvcc::SnapshotSource;
+use node::{Role, Ticket};
+use state::StateView;
+
+pub use self::board::{ArchiveBoard, ArchiveReport};
+use self::checker::Checker;
+use self::key_watch::KeyWatch;
+use self::timekeeper::Timekeeper;
+use super::applier::ApplierMessage;
+use super::handle::MemberContext;
+use super::startup::options;
+use auth::random::Random;
+use config::{ArchiveConfig, Config};
+use runtime::clock::Clock;
+use runtime::{priority, spawn};
+use telemetry::logging::lines::archive as lines;
+
+/// Bounds the archiver's memory, and the time for which a part of a snapshot delays the next piece.
+const OBJECT_BYTES: usize = 4 << 20;
+/// How long a start waits for the store to confirm the key.
+const KEY_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a stop waits for the last piece.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the writer waits for the applier's snapshot at a time, and in all before it asks again.
+const SNAPSHOT_WAIT: Duration = Duration::from_secs(1);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The configured archive.
+#[derive(Clone)]
+pub struct Destination {
+    config: ArchiveConfig,
+    store: Arc<dyn Store>,
+    key: Option<Key>,
+}
+
+impl Destination {
+    /// Fails if the settings are wrong or the archive needs another key. A store that is away does not keep a member
+    /// from starting.
+    pub fn open(config: &ArchiveConfig) -> Result<Destination, String> {
+        let key = config.key.as_ref().map(archivestore::KeySource::load).transpose()?;
+        let store = archivestore::open(&config.url).map_err(|error| format!("--archive-to: {error}"))?;
+        let (sender, checked) = mpsc::channel();
+        let (asked, given) = (store.clone(), key.clone());
+        // The receiver is gone after the timeout.
+        spawn("archiver", move || drop(sender.send(archive::check_key(asked, given)))).map_err(|e| e.to_string())?;
+        match checked.recv_timeout(KEY_CHECK_TIMEOUT) {
+            Ok(Err(error)) if error.is_about_key() => {
+                Err(format!("--archive-to {}: {error}", archivestore::display_url(&config.url)))
+            }
+            _ => Ok(Destination { config: config.clone(), store, key }),
+        }
+    }
+}
+
+/// The applier's end of the archiver.
+pub struct ArchiveFeed {
+    marks: Marks,
+    clock: Clock,
+    /// The archiver asks for snapshots with this ticket.
+    pub ticket: Ticket,
+    snapshots: SyncSender<SnapshotSource>,
+}
+
+impl ArchiveFeed {
+    pub fn note(&self, view: &StateView) {
+        self.marks.note(view, now(self.clock));
+    }
+
+    pub fn deliver(&self, snapshot: SnapshotSource) {
+        // If the archiver has one already or has ended, it needs none.
+        let _unwanted = self.snapshots.try_send(snapshot);
+    }
+}
+
+/// An archiver that waits for its member to start.
+pub struct PreparedArchiver {
+    destination: Destination,
+    pub board: Arc<ArchiveBoard>,
+    ticket: Ticket,
+    snapshots: Receiver<SnapshotSource>,
+}
+
+/// The running threads.
+pub struct Archiver {
+    stop: Sender<()>,
+    ended: Receiver<()>,
+    timekeeper: Timekeeper,
+    _key_watch: Option<KeyWatch>,
+}
+
+pub fn prepare(destination: Destination, ticket: Ticket, clock: Clock) -> (PreparedArchiver, ArchiveFeed) {
+    let (sender, snapshots) = mpsc::sync_channel(1);
+    let board = Arc::new(ArchiveBoard::new(&destination, clock));
+    let feed = ArchiveFeed { marks: board.marks.clone(), clock, ticket, snapshots: sender };
+    (PreparedArchiver { destination, board, ticket, snapshots }, feed)
+}
+
+impl PreparedArchiver {
+    pub fn start(self, config: &Config, shared: Arc<MemberContext>) -> io::Result<Archiver> {
+        let PreparedArchiver { destination, board, ticket, snapshots } = self;
+        let node = options::node_config(config).map_err(io::Error::other)?;
+        let options = WriterOptions {
+            store: destination.store.clone(),
+            key: destination.key.clone(),
+            disk: Arc::new(disk::RealDisk),
+            wal_dir: config.wal_path(),
+            cluster_id: shared.cluster_id,
+            member_id: shared.member_id,
+            policy: destination.config.policy,
+            object_bytes: OBJECT_BYTES,
+            lease_ttl_secs_min: node.lease_ttl_min_secs(),
+            lease_checkpoint_persist: node.lease_checkpoint_persist,
+        };
+        lines::enabled(&board.url, destination.key.as_ref().map(Key::name), config.enable_v2);
+        let times_path = wal::MemberDir::new(&config.data_dir, None).member().join(archive::TIMES_FILE);
+        let (times, earlier) =
+            TimesFile::open(options.disk.clone(), times_path, board.marks.clone(), shared.status.get().last_index);
+        let timekeeper = Timekeeper::start(times, board.clone())?;
+        let writer = Writer::new(options, board.marks.clone(), earlier, now(board.clock));
+        let key_watch = KeyWatch::start(&destination, board.clone())?;
+        let checker = Checker::new(destination, &config.data_dir);
+        let member = Host { shared, random: Random::new()?, ticket, snapshots, requested: None, was_asked: false };
+        let ((stop, stopped), (ending, ended)) = (mpsc::channel(), mpsc::channel());
+        spawn("archiver", move || {
+            priority::background();
+            run(writer, member, checker, &board, &stopped);
+            drop::<Sender<()>>(ending);
+        })?;
+        Ok(Archiver { stop, ended, timekeeper, _key_watch: key_watch })
+    }
+}
+
+impl Archiver {
+    /// Archives what is left. Call it after the last entry was applied.
+    pub fn stop(self) {
+        drop(self.stop);
+        self.timekeeper.stop();
+        if self.ended.recv_timeout(FLUSH_TIMEOUT) == Err(RecvTimeoutError::Timeout) {
+            lines::not_flushed("the store does not answer");
+        }
+    }
+}
+
+fn run(mut writer: Writer, mut member: Host, mut checker: Checker, board: &ArchiveBoard, stop: &Receiver<()>) {
+    loop {
+        let pause = writer.step(&mut member, now(board.clock));
+        member.drop_unwanted_snapshot();
+        checker.poll(&mut writer, board, now(board.clock));
+        writer.take_notices().iter().for_each(|notice| lines::notice(notice, &board.url));
+        board.set_status(writer.status());
+        if stop.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {
+            break;
+        }
+    }
+    if let Err(error) = writer.flush(&mut member, now(board.clock)) {
+        lines::not_flushed(&error.to_string());
+    }
+}
+
+fn now(clock: Clock) -> Now {
+    Now { monotonic: clock.elapsed(), wall: SystemTime::now().into() }
+}
+
+/// The member as the writer sees it.
+struct Host {
+    shared: Arc<MemberContext>,
+    random: Random,
+    ticket: Ticket,
+    snapshots: Receiver<SnapshotSource>,
+    /// When the applier was asked for the snapshot that has not arrived yet.
+    requested: Option<Instant>,
+    /// Whether the writer has asked for a snapshot in this step.
+    was_asked: bool,
+}
+
+impl Host {
+    /// A snapshot keeps the database from reusing pages.
+    fn drop_unwanted_snapshot(&mut self) {
+        if !std::mem::take(&mut self.was_asked) && self.snapshots.try_recv().is_ok() {
+            self.requested = None;
+        }
+    }
+}
+
+impl archive::Member for Host {
+    fn term(&self) -> u64 {
+        self.shared.status.get().term
+    }
+
+    fn is_leader(&self) -> bool {
+        self.shared.status.get().role == Role::Leader
+    }
+
+    fn snapshot(&mut self) -> Option<SnapshotSource> {
+        self.was_asked = true;
+        if self.requested.is_none_or(|at| at.elapsed() > SNAPSHOT_TIMEOUT) {
+            self.shared.applier.push(ApplierMessage::Snapshot(self.ticket)).ok()?;
+            self.shared.applier.wake();
+            self.requested = Some(Instant::now());
+        }
+        self.snapshots.recv_timeout(SNAPSHOT_WAIT).ok().inspect(|_| self.requested = None)
+    }
+
+    fn random(&mut self) -> [u8; 32] {
+        self.random.bytes()
+    }
+}

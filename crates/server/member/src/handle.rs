@@ -1,0 +1,407 @@
+//! How services use the member: requests to the driver and the applier, linearizable reads, views, response headers.
+
+use super::active_calls::ActiveCalls;
+use super::applier::ApplierMessage;
+use super::archiver::ArchiveBoard;
+use super::driver::StatusBoard;
+use super::failure::Failure;
+use super::inbox::Inbox;
+use super::limits::Limits;
+use super::monitor::gauges::Gauges;
+use super::replies::{PendingReplies, Reply};
+use super::watch::hub::{Hubs, WatchHub};
+use super::watch::key_watchers::KeyWatchers;
+use ::peer::{Dialing, PeerClient};
+use auth::{Guard, Passwords};
+use bytes::Bytes;
+use config::{Gate, Gates};
+use node::{Event, NodeResponse, Proposal, ProposalKind, RequestIds, Ticket};
+use overload::Overload;
+use overload::rules::RuleBoard;
+use overload::semaphore::{Capacity, FairSemaphore};
+use proto::errors::ClientError;
+use proto::etcdserverpb::alarm_request::AlarmAction;
+use proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest, RequestHeader, ResponseHeader};
+use runtime::combiner::Combiner;
+use state::command::Caller;
+use state::{ApplyError, EntryRequest, StateReader, StateView, Version};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+use telemetry::logging::lines::{self, DatabaseSize};
+use telemetry::metrics::{Metrics, Op};
+use tokio::sync::{oneshot, watch};
+use tokio::task::AbortHandle;
+
+/// Election timeouts without a leader after which streams that require one are cancelled.
+const LEADERLESS_TIMEOUTS_MAX: u32 = 3;
+
+/// What all client threads share.
+pub struct MemberContext {
+    pub member_id: u64,
+    pub cluster_id: u64,
+    /// The release that the member reports.
+    pub version: Version,
+    pub gates: Gates,
+    /// How to connect to other members.
+    pub dialing: Dialing,
+    pub hubs: Hubs,
+    pub accounting: super::usage::Accounting,
+    pub inbox: Inbox,
+    pub applier: Arc<Combiner<ApplierMessage>>,
+    pub pending_replies: Arc<PendingReplies>,
+    pub ids: Arc<RequestIds>,
+    pub reader: StateReader,
+    pub status: Arc<StatusBoard>,
+    /// The current leader; 0 if there is none.
+    pub leader: watch::Receiver<u64>,
+    pub quota: state::quota::Quota,
+    /// The effective `--quota-backend-bytes`; negative if the quota is off.
+    pub quota_bytes: i64,
+    pub limits: Limits,
+    pub overload: Overload,
+    /// The limits that are set at run time.
+    pub rules: Arc<RuleBoard>,
+    /// Verifies tokens, and knows whether authentication is on.
+    pub guard: Arc<Guard>,
+    pub passwords: Arc<Passwords>,
+    pub metrics: Arc<Metrics>,
+    pub gauges: Arc<Gauges>,
+    /// The database's file, as log lines name it.
+    pub database: PathBuf,
+    pub archive: Option<Arc<ArchiveBoard>>,
+}
+
+/// The member as one client thread uses it.
+#[derive(Clone)]
+pub struct MemberHandle {
+    pub shared: Arc<MemberContext>,
+    number: usize,
+    /// Events that are sent together: waking the driver for each would cost more than most of them.
+    outgoing: Arc<Mutex<Vec<Event>>>,
+    reads: Arc<Mutex<ReadRounds>>,
+    pub active_calls: ActiveCalls,
+    /// The large responses of this thread take turns to send a piece.
+    pub piece_turns: FairSemaphore,
+    pub key_watchers: KeyWatchers,
+    pub watch_hub: WatchHub,
+    peer_client: PeerClient,
+    stop: watch::Receiver<bool>,
+}
+
+/// While rounds are longer than this, reads don't wait for the end of the current one before they ask for the next.
+const MERGED_ROUND_MAX: Duration = Duration::from_secs(1);
+
+/// The linearizable reads of one thread. One read index serves all that wait when it is requested; reads that arrive
+/// during a round wait for the next one. The member has such rounds too, so without a leader a read would otherwise
+/// wait for twice as many timeouts as in etcd.
+#[derive(Default)]
+struct ReadRounds {
+    waiting: Vec<oneshot::Sender<Result<(), ClientError>>>,
+    /// When the last round in progress began.
+    round_began: Option<Instant>,
+}
+
+impl MemberHandle {
+    pub fn new(
+        shared: Arc<MemberContext>,
+        number: usize,
+        watch_hub: WatchHub,
+        key_watchers: KeyWatchers,
+        stop: watch::Receiver<bool>,
+    ) -> MemberHandle {
+        MemberHandle {
+            peer_client: PeerClient::new(shared.dialing.clone()),
+            shared,
+            number,
+            outgoing: Arc::default(),
+            reads: Arc::default(),
+            active_calls: ActiveCalls::default(),
+            piece_turns: FairSemaphore::new(Capacity::Total(1)),
+            key_watchers,
+            watch_hub,
+            stop,
+        }
+    }
+
+    /// Sends requests to other members, over connections of this thread.
+    pub fn peer_client(&self) -> &PeerClient {
+        &self.peer_client
+    }
+
+    /// Resolves when the process is asked to end. Streams must end then.
+    pub async fn stopped(&self) {
+        drop(self.stop.clone().wait_for(|stop| *stop).await);
+    }
+
+    /// Resolves once the leader has been unknown for so long that streams that require one are cancelled.
+    pub async fn leaderless(&self) {
+        let mut leader = self.shared.leader.clone();
+        let timeout = self.shared.limits.election_timeout * LEADERLESS_TIMEOUTS_MAX;
+        // It errs if the driver has ended; then the end of the process cancels the streams.
+        while leader.wait_for(|leader| *leader == 0).await.is_ok() {
+            if tokio::time::timeout(timeout, leader.wait_for(|leader| *leader != 0)).await.is_err() {
+                return;
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// Whether the process is asked to end.
+    pub fn is_stopping(&self) -> bool {
+        *self.stop.borrow()
+    }
+
+    /// Waits for `work`, or fails with `Stopped` if the process is asked to end first.
+    pub async fn unless_stopped<T>(&self, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+        tokio::select! {
+            outcome = work => outcome,
+            () = self.stopped() => Err(ClientError::Stopped.into()),
+        }
+    }
+
+    /// Queues an event that leaves with the others of this turn of the runtime.
+    fn send(&self, event: Event) -> Result<(), ClientError> {
+        self.shared.inbox.reserve()?;
+        let mut outgoing = self.outgoing.lock().unwrap_or_else(PoisonError::into_inner);
+        outgoing.push(event);
+        if outgoing.len() == 1 {
+            tokio::spawn(dispatch(self.outgoing.clone(), self.shared.clone(), self.active_calls.clone()));
+        }
+        Ok(())
+    }
+
+    /// Sends an event and waits for the reply to `ticket`.
+    pub async fn ask(&self, ticket: Ticket, event: Event) -> Result<Reply, ClientError> {
+        let waiting = self.shared.pending_replies.wait(self.number, ticket);
+        self.send(event)?;
+        match waiting.await {
+            Some(Reply::Node(NodeResponse::Failed(error))) => Err(error),
+            Some(reply) => Ok(reply),
+            None => Err(ClientError::Stopped),
+        }
+    }
+
+    /// Proposes a request for `caller` and waits until it is applied. `fill` sets the field of the request; the header
+    /// is set here. Also returns the entry's data, for the log line of a slow request.
+    pub async fn propose_as<R: EntryRequest>(
+        &self,
+        op: Op,
+        caller: Caller,
+        fill: impl FnOnce(&mut R),
+    ) -> Result<(state::ApplyResponse, Bytes), Failure> {
+        let began = Instant::now();
+        let ticket = self.shared.ids.next();
+        let data = encode(ticket, caller, fill);
+        if data.len() > self.shared.limits.request_bytes_max {
+            self.shared.metrics.requests.observe(op, true, began.elapsed());
+            return Err(ClientError::RequestTooLarge.into());
+        }
+        let kind = match op {
+            Op::LeaseRevoke if self.shared.gates.enabled(Gate::PriorityRequest) => ProposalKind::LeaseExpiry,
+            _ => ProposalKind::Client,
+        };
+        let proposal = Proposal { ticket, data: data.clone(), kind };
+        let outcome = match self.ask(ticket, Event::Propose(proposal)).await {
+            Ok(Reply::Applied(Ok(outcome))) => Ok((outcome, data)),
+            Ok(Reply::Applied(Err(ApplyError::Client(error)))) | Err(error) => Err(error.into()),
+            Ok(Reply::Applied(Err(other))) => Err(Failure::Other(other.to_string())),
+            Ok(_) => Err(Failure::wrong_reply()),
+        };
+        let took = began.elapsed();
+        if let Some(success) = label_of(&outcome) {
+            self.shared.metrics.requests.observe(op, success, took);
+        }
+        if let Some(slow) = self.shared.limits.slow(took, Duration::ZERO)
+            && let Ok((outcome, data)) = &outcome
+        {
+            slow.log_change(data, outcome);
+        }
+        outcome
+    }
+
+    /// Errs with `NoSpace` if the backend has no space for a request of this cost. The first such request raises the
+    /// alarm and fails only once that is applied, so that its client finds the alarm.
+    pub async fn check_quota(&self, cost_bytes: u64) -> Result<(), Failure> {
+        let view = self.view();
+        if self.shared.quota.fits(view.kv().size(), cost_bytes) {
+            return Ok(());
+        }
+        let member_id = self.shared.member_id;
+        let raised = view.alarms().of_type(AlarmType::Nospace as i32).iter().any(|alarm| alarm.member_id == member_id);
+        drop(view);
+        if !raised {
+            let (action, alarm) = (AlarmAction::Activate as i32, AlarmType::Nospace as i32);
+            let request = AlarmRequest { action, member_id, alarm };
+            // The request fails either way. If the alarm could not be raised, the next request tries again.
+            let raising = self.propose_as(Op::Alarm, Caller::default(), |entry: &mut InternalRaftRequest| {
+                entry.alarm = Some(request)
+            });
+            let _raised = Box::pin(raising).await;
+        }
+        Err(ClientError::NoSpace.into())
+    }
+
+    /// Rewrites the backend file without its free pages.
+    pub async fn defragment(&self) -> Result<(), Failure> {
+        let pauses = self.shared.gates.enabled(Gate::StopGRPCServiceOnDefrag);
+        if pauses {
+            lines::grpc_status("", "NOT_SERVING", "defrag is active");
+        }
+        let outcome = self.defragment_backend().await;
+        if pauses {
+            lines::grpc_status("", "SERVING", "defrag is finished");
+        }
+        outcome
+    }
+
+    fn database_size(&self) -> DatabaseSize {
+        let view = self.view();
+        DatabaseSize { bytes: view.kv().size(), bytes_in_use: view.kv().size_in_use() }
+    }
+
+    async fn defragment_backend(&self) -> Result<(), Failure> {
+        let (began, _running) = (Instant::now(), self.shared.gauges.defragmenting());
+        let before = self.database_size();
+        lines::defragmenting(&self.shared.database, before);
+        let ticket = self.shared.ids.next();
+        match self.ask_applier(ticket, ApplierMessage::Defragment(ticket)).await? {
+            Reply::Applied(Ok(_)) => {
+                self.shared.metrics.backend_defrag.observe(began.elapsed());
+                lines::defragmented(&self.shared.database, before, self.database_size(), began.elapsed());
+                Ok(())
+            }
+            Reply::Applied(Err(failure)) => Err(Failure::Other(failure.to_string())),
+            _ => Err(Failure::wrong_reply()),
+        }
+    }
+
+    /// Sends a message to the applier and waits for the reply to `ticket`.
+    pub async fn ask_applier(&self, ticket: Ticket, message: ApplierMessage) -> Result<Reply, ClientError> {
+        let waiting = self.shared.pending_replies.wait(self.number, ticket);
+        self.shared.applier.push(message).map_err(|_| ClientError::Stopped)?;
+        self.shared.applier.wake();
+        waiting.await.ok_or(ClientError::Stopped)
+    }
+
+    /// The database as of the last entry applied now.
+    pub async fn snapshot_source(&self) -> Result<mvcc::SnapshotSource, Failure> {
+        let ticket = self.shared.ids.next();
+        match self.ask_applier(ticket, ApplierMessage::Snapshot(ticket)).await? {
+            Reply::Snapshot(source) => Ok(source),
+            Reply::Applied(Err(failure)) => Err(Failure::Other(failure.to_string())),
+            _ => Err(Failure::wrong_reply()),
+        }
+    }
+
+    /// Waits until a view taken afterwards is linearizable.
+    pub async fn read_index(&self) -> Result<(), ClientError> {
+        let (sender, receiver) = oneshot::channel();
+        let start = {
+            let mut reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
+            reads.waiting.push(sender);
+            let starts = reads.round_began.is_none_or(|began| began.elapsed() > MERGED_ROUND_MAX);
+            if starts {
+                reads.round_began = Some(Instant::now());
+            }
+            starts
+        };
+        if start {
+            tokio::spawn(self.clone().read_rounds());
+        }
+        receiver.await.unwrap_or(Err(ClientError::Stopped))
+    }
+
+    /// Requests read indexes, one round after the other, until no read waits.
+    async fn read_rounds(self) {
+        loop {
+            let mut waiting = {
+                let mut reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
+                reads.round_began = (!reads.waiting.is_empty()).then(Instant::now);
+                std::mem::take(&mut reads.waiting)
+            };
+            if waiting.is_empty() {
+                return;
+            }
+            let ticket = self.shared.ids.next();
+            let began = Instant::now();
+            let outcome = self.ask(ticket, Event::ReadIndex { ticket }).await.map(|_| ());
+            if let Some(slow) = self.shared.limits.slow(began.elapsed(), Duration::ZERO) {
+                slow.log_read_round();
+            }
+            if outcome == Err(ClientError::Timeout) {
+                let mut reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
+                // Without a newer round, the rest arrived within MERGED_ROUND_MAX and has waited nearly as long.
+                if reads.round_began.is_some_and(|newest| newest <= began) {
+                    waiting.append(&mut reads.waiting);
+                }
+            }
+            for sender in waiting {
+                // The reader may have given up.
+                let _gone = sender.send(outcome);
+            }
+        }
+    }
+
+    /// The newest published state.
+    pub fn view(&self) -> StateView {
+        self.shared.reader.view()
+    }
+
+    /// The header of a response from this view.
+    pub fn header(&self, view: &StateView, revision: i64) -> ResponseHeader {
+        ResponseHeader {
+            cluster_id: self.shared.cluster_id,
+            member_id: self.shared.member_id,
+            revision,
+            raft_term: view.applied_entry().term,
+        }
+    }
+
+    /// Sets the member's identity in a header that apply has made.
+    pub fn fill_header_ids(&self, header: &mut Option<ResponseHeader>) {
+        if let Some(header) = header {
+            header.cluster_id = self.shared.cluster_id;
+            header.member_id = self.shared.member_id;
+        }
+    }
+}
+
+/// Waits until the thread has run all tasks that are ready, then sends the events that they have queued.
+async fn dispatch(outgoing: Arc<Mutex<Vec<Event>>>, shared: Arc<MemberContext>, active_calls: ActiveCalls) {
+    tokio::task::yield_now().await;
+    let events = std::mem::take(&mut *outgoing.lock().unwrap_or_else(PoisonError::into_inner));
+    // If the driver has ended, the pending replies resolve to an error.
+    let _ended = shared.inbox.submit_requests(events, active_calls.is_one());
+}
+
+/// The label `success` of the request metric: the proposal entered the log, whatever its outcome there. `None` if it
+/// was rejected before, since such requests are not counted.
+fn label_of<T>(outcome: &Result<T, Failure>) -> Option<bool> {
+    match outcome {
+        Err(Failure::Client(ClientError::RequestTooManyRequests)) => None,
+        Err(Failure::Client(ClientError::ContextDeadlineExceeded)) => Some(false),
+        _ => Some(true),
+    }
+}
+
+/// Encodes an entry. A function of its own, so that the large request does not become part of the caller's future.
+fn encode<R: EntryRequest>(id: Ticket, caller: Caller, fill: impl FnOnce(&mut R)) -> Bytes {
+    let header = RequestHeader { id, username: caller.username, auth_revision: caller.auth_revision };
+    let mut request = R::with_header(header);
+    fill(&mut request);
+    Bytes::from(request.encode_to_vec())
+}
+
+/// Runs blocking work on a thread for disk reads; skips it if the caller gives up before its turn.
+pub async fn on_reader_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Failure> {
+    struct Caller(AbortHandle);
+    impl Drop for Caller {
+        fn drop(&mut self) {
+            self.0.abort();
+        }
+    }
+    let task = tokio::task::spawn_blocking(work);
+    let _caller = Caller(task.abort_handle());
+    task.await.map_err(|_| Failure::Client(ClientError::Stopped))
+}

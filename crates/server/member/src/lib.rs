@@ -1,0 +1,28 @@
+//! The member: the threads that carry out the decisions of `node`, and [`handle::MemberHandle`], by which services use
+//! them.
+//!
+//! The driver owns the node. The log writer, the applier, the committer and the purger carry out its actions, each on a
+//! thread of its own. Driver, log writer and applier are combiners (`runtime::combiner`): another thread may run them
+//! when it has work for them. No thread holds a lock while it waits.
+
+pub mod active_calls;
+mod applier;
+pub mod archiver;
+mod committer;
+pub mod driver;
+pub mod failure;
+pub mod handle;
+pub mod inbox;
+pub mod limits;
+mod log_writer;
+pub mod monitor;
+pub mod pins;
+pub mod replies;
+pub mod snapshots;
+pub mod start;
+pub mod startup;
+pub mod usage;
+pub mod v2;
+pub mod watch;
+
+pub use monitor::Operations;

@@ -1,0 +1,41 @@
+//! Limits of requests and calls, from the configuration.
+
+use super::monitor::slow_requests::SlowRequest;
+use config::LogLevel;
+use std::time::Duration;
+use telemetry::logging;
+
+/// Limits that services enforce.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    pub request_bytes_max: usize,
+    pub txn_ops_max: usize,
+    pub election_timeout: Duration,
+    /// How long a request may wait for the consensus of the cluster.
+    pub request_timeout: Duration,
+    /// An applied request or a local read that takes longer is logged.
+    pub slow_apply: Duration,
+    /// A unary call that takes longer is logged.
+    pub slow_call: Duration,
+}
+
+/// Allowance for the message around the largest request.
+const REQUEST_OVERHEAD_BYTES: usize = 512 * 1024;
+
+impl Limits {
+    /// The largest message that is accepted. Watch responses above this size are split.
+    pub fn receive_bytes_max(&self) -> usize {
+        self.request_bytes_max.saturating_add(REQUEST_OVERHEAD_BYTES)
+    }
+
+    /// The details for the log if `took` is longer than expected; `agreed` is the part that was spent on the read
+    /// index.
+    pub fn slow(&self, took: Duration, agreed: Duration) -> Option<SlowRequest> {
+        (took > self.slow_apply).then_some(SlowRequest { took, agreed, expected: self.slow_apply })
+    }
+
+    /// Whether a unary call of this duration is logged.
+    pub fn is_logged(&self, took: Duration) -> bool {
+        took > self.slow_call || logging::enabled(LogLevel::Debug)
+    }
+}

@@ -1,0 +1,176 @@
+//! The log writer, and the purger of old log segments and snapshots.
+//!
+//! The log writer starts with the next batch right after a sync. A pause that lets more entries gather would save 8 %
+//! of the processor time with 100 clients, but cost 8 % with 1000, and delay every put.
+
+use super::applier::ApplierMessage;
+use super::inbox::Inbox;
+use super::monitor::request_text::op_of;
+use bytes::Bytes;
+use node::boot::Purger;
+use node::{Event, LogBatch, LogWriter};
+use proto::raftpb::EntryType;
+use runtime::combiner::{Combiner, Next, Runner, Worker};
+use runtime::fatal;
+use state::KeyRequest;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::Receiver;
+use std::time::{Duration, Instant};
+use telemetry::logging::lines;
+use telemetry::metrics::Op;
+
+/// Entries and bytes that the log writer applies itself if the applier is idle: for so few that costs less than
+/// waking the applier's thread. Anything that takes longer would delay the next write to the log.
+const APPLIED_MAX: usize = 16;
+const APPLIED_BYTES_MAX: usize = 64 << 10;
+
+/// An item of the log writer's queue.
+pub enum LogMessage {
+    Batch(LogBatch),
+    /// The last message.
+    Close,
+}
+
+/// Bytes that a client thread writes and syncs itself if a single proposal is all it has to do and the log writer is
+/// idle. For a single client, waking two threads in turn takes longer than a sync of a fast disk.
+const WRITTEN_BYTES_MAX: usize = 64 << 10;
+/// If recent syncs took longer, no client thread waits for one, since other clients may connect to it.
+const QUICK_SYNC: Duration = Duration::from_micros(500);
+
+/// The time that a write and sync of the log takes, in nanoseconds.
+#[derive(Default)]
+pub struct SyncLatency(AtomicU64);
+
+impl SyncLatency {
+    /// Keeps the longest recent time: shorter ones lower it by a sixteenth each.
+    pub fn observe(&self, took: Duration) {
+        let (took, before) = (took.as_nanos() as u64, self.0.load(Ordering::Relaxed));
+        self.0.store(took.max(before - before / 16), Ordering::Relaxed);
+    }
+
+    pub fn is_quick(&self) -> bool {
+        self.0.load(Ordering::Relaxed) < QUICK_SYNC.as_nanos() as u64
+    }
+}
+
+/// Whether the messages hold only a few entries.
+pub fn is_quickly_written(messages: &[LogMessage]) -> bool {
+    let mut bytes = 0;
+    messages.iter().all(|message| match message {
+        LogMessage::Batch(batch) => {
+            bytes += batch.entries.iter().map(|entry| entry.data.len()).sum::<usize>();
+            batch.snapshot.is_none() && batch.snapshot_record.is_none() && bytes <= WRITTEN_BYTES_MAX
+        }
+        LogMessage::Close => false,
+    })
+}
+
+/// The worker of the log writer's combiner. A failure ends the process, since a failed sync may have
+/// lost data.
+pub struct LogTask {
+    /// `None` once it is closed.
+    writer: Option<LogWriter>,
+    inbox: Inbox,
+    applier: Arc<Combiner<ApplierMessage>>,
+    sync_latency: Arc<SyncLatency>,
+    prepare_failed: bool,
+}
+
+impl LogTask {
+    pub fn new(
+        writer: LogWriter,
+        inbox: Inbox,
+        applier: Arc<Combiner<ApplierMessage>>,
+        sync_latency: Arc<SyncLatency>,
+    ) -> LogTask {
+        LogTask { writer: Some(writer), inbox, applier, sync_latency, prepare_failed: false }
+    }
+
+    /// Appends all messages, syncs once and reports to the driver. True after the last message.
+    fn write(&mut self, messages: &mut Vec<LogMessage>) -> bool {
+        let Some(writer) = &mut self.writer else { return true };
+        let (began, mut closes) = (Instant::now(), false);
+        for message in messages.drain(..) {
+            match message {
+                LogMessage::Close => closes = true,
+                LogMessage::Batch(batch) => {
+                    if let Err(failure) = writer.append(batch) {
+                        fatal("failed to save Raft hard state and entries", &failure);
+                    }
+                }
+            }
+        }
+        match writer.sync() {
+            Ok(Some(persisted)) => {
+                self.sync_latency.observe(began.elapsed());
+                self.inbox.persisted(Event::Persisted(persisted));
+                self.applier.run_if(is_quickly_applied);
+            }
+            Ok(None) => {}
+            Err(failure) => fatal("failed to save Raft hard state and entries", &failure),
+        }
+        closes
+    }
+
+    /// Creates the next segment in advance while the log is idle. A failure is only logged: the current segment is
+    /// allocated already, so a full disk stops the member only when it needs the next one.
+    fn prepare(&mut self) {
+        let Some(writer) = self.writer.as_mut() else { return };
+        if let Err(failure) = writer.prepare_next() {
+            tracing::warn!(error = %failure, "failed to preallocate space when creating a new WAL");
+            self.prepare_failed = true;
+        }
+    }
+}
+
+impl Worker<LogMessage> for LogTask {
+    fn turn(&mut self, messages: &mut Vec<LogMessage>, _: Runner) -> Next {
+        let idle = messages.is_empty();
+        let has_ended = if idle {
+            self.prepare();
+            false
+        } else {
+            self.write(messages)
+        };
+        if has_ended && let Some(Err(failure)) = self.writer.take().map(LogWriter::close) {
+            tracing::warn!(error = %failure, "failed to close WAL");
+        }
+        let should_prepare_next =
+            !self.prepare_failed && self.writer.as_ref().is_some_and(LogWriter::should_prepare_next);
+        let at = if should_prepare_next { Duration::ZERO } else { Duration::MAX };
+        Next { at, wants_lazy: false, has_ended }
+    }
+}
+
+/// Whether the messages hold only a few puts and small transactions.
+fn is_quickly_applied(messages: &[ApplierMessage]) -> bool {
+    let is_small = |data: &Bytes| op_of(data) == Op::Put || KeyRequest::is_small_txn(data);
+    let (mut entries, mut bytes) = (0, 0);
+    messages.iter().all(|message| match message {
+        ApplierMessage::Batch { batch, .. } => {
+            entries += batch.entries.len();
+            let are_small = entries <= APPLIED_MAX
+                && batch.entries.iter().all(|entry| {
+                    bytes += entry.data.len();
+                    entry.entry_type == EntryType::EntryNormal as i32
+                        && bytes <= APPLIED_BYTES_MAX
+                        && is_small(&entry.data)
+                });
+            are_small && batch.snapshot.is_none()
+        }
+        ApplierMessage::Durable { .. } => true,
+        _ => false,
+    })
+}
+
+/// Removes old log segments and snapshots, and returns free memory to the system, each time a message arrives.
+pub fn purge(purger: Purger, rounds: Receiver<()>) {
+    while rounds.recv().is_ok() {
+        match purger.purge() {
+            Ok(paths) => paths.iter().for_each(|path| lines::purged(path)),
+            Err(failure) => tracing::warn!(error = %failure, "failed to purge old files"),
+        }
+        profile::heap::release_free_memory();
+    }
+}

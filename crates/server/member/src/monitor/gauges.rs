@@ -1,0 +1,75 @@
+//! Values for the metrics page that no view and no status holds.
+
+use crate::pins::Pins;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use tokio::sync::watch;
+
+/// Updated by the threads that do the work.
+#[derive(Default)]
+pub struct Gauges {
+    /// The end of the last compaction, in seconds since 1970; 0 if there was none.
+    compaction_last: AtomicI64,
+    /// The number of defragmentations in progress.
+    defragmenting: watch::Sender<usize>,
+    installing: AtomicBool,
+    pub pins: Arc<Pins>,
+}
+
+/// A defragmentation in progress.
+pub struct Defragmenting<'a>(&'a Gauges);
+
+impl Gauges {
+    pub fn compacted_at(&self, unix_secs: i64) {
+        self.compaction_last.store(unix_secs, Ordering::Relaxed);
+    }
+
+    pub fn compaction_last(&self) -> i64 {
+        self.compaction_last.load(Ordering::Relaxed)
+    }
+
+    /// Counts a defragmentation until the guard is dropped.
+    pub fn defragmenting(&self) -> Defragmenting<'_> {
+        self.defragmenting.send_modify(|running| *running += 1);
+        Defragmenting(self)
+    }
+
+    /// Sets whether a received snapshot is being installed.
+    pub fn set_installing(&self, installing: bool) {
+        self.installing.store(installing, Ordering::Relaxed);
+    }
+
+    pub fn is_installing(&self) -> bool {
+        self.installing.load(Ordering::Relaxed)
+    }
+
+    pub fn is_defragmenting(&self) -> bool {
+        *self.defragmenting.borrow() > 0
+    }
+
+    /// Observes the number of defragmentations in progress.
+    pub fn defragmentations(&self) -> watch::Receiver<usize> {
+        self.defragmenting.subscribe()
+    }
+}
+
+impl Drop for Defragmenting<'_> {
+    fn drop(&mut self) {
+        self.0.defragmenting.send_modify(|running| *running -= 1);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_defragmentation_counts_while_it_runs() {
+        let gauges = Gauges::default();
+        let (first, second) = (gauges.defragmenting(), gauges.defragmenting());
+        drop(first);
+        assert!(gauges.is_defragmenting());
+        drop(second);
+        assert!(!gauges.is_defragmenting());
+    }
+}

@@ -1,0 +1,219 @@
+//! Starts the member's threads, connects them, and stops them in order.
+
+use super::applier::{self, ApplierMessage, ApplierTask};
+use super::archiver::{self, Archiver, Destination};
+use super::committer;
+use super::driver::{self, Driver, Phase, StatusBoard};
+use super::handle::MemberContext;
+use super::inbox::{Inbox, Queues};
+use super::limits::Limits;
+use super::log_writer::{self, LogTask};
+use super::monitor::apply_observer::{ApplyObserver, Times};
+use super::monitor::gauges::Gauges;
+use super::replies::PendingReplies;
+use super::startup::options;
+use super::watch::feeds::Feeds;
+use super::watch::hub::Hubs;
+use crate::monitor::v2_stats::V2Stats;
+use crate::snapshots::{SendSettings, SnapshotTimeout};
+use ::peer::{Dialing, Transport};
+use auth::{Guard, Passwords, TokenOptions, bcrypt_cost};
+use config::Config;
+use node::boot::BootedMember;
+use node::{AppliedBatch, Event};
+use overload::Overload;
+use overload::rules::RuleBoard;
+use overload::snapshot_pace::SnapshotPace;
+use runtime::clock::Clock;
+use runtime::combiner::Combiner;
+use runtime::fatal;
+use runtime::spawn;
+use state::quota::Quota;
+use std::io;
+use std::sync::Arc;
+use std::sync::mpsc;
+use std::thread::JoinHandle;
+use telemetry::metrics::Metrics;
+use tokio::sync::watch;
+
+/// What the threads are built from.
+pub struct Parts {
+    pub booted: BootedMember,
+    pub queues: Queues,
+    /// Connections to the other members.
+    pub transport: Transport,
+    pub pending_replies: Arc<PendingReplies>,
+    pub feeds: Feeds,
+    pub metrics: Arc<Metrics>,
+    pub clock: Clock,
+    pub dialing: Dialing,
+    pub tokens: TokenOptions,
+    pub v2_stats: Option<Arc<V2Stats>>,
+    pub timeout: SnapshotTimeout,
+    pub archive: Option<Destination>,
+}
+
+/// The running threads, and what is needed to stop them.
+pub struct Member {
+    pub shared: Arc<MemberContext>,
+    pub phase: watch::Receiver<Phase>,
+    inbox: Inbox,
+    applier: Arc<Combiner<ApplierMessage>>,
+    driver: JoinHandle<()>,
+    applier_thread: JoinHandle<()>,
+    log_thread: JoinHandle<()>,
+    archiver: Option<Archiver>,
+}
+
+impl Member {
+    pub fn start(config: &Config, parts: Parts) -> io::Result<Member> {
+        let Parts {
+            booted,
+            queues,
+            transport,
+            pending_replies,
+            feeds,
+            metrics,
+            clock,
+            dialing,
+            tokens,
+            v2_stats,
+            timeout,
+            archive,
+        } = parts;
+        let Queues { inbox, driver_queue, downstream } = queues;
+        let (to_log, to_applier, sync_latency) =
+            (downstream.log.clone(), downstream.applier.clone(), downstream.sync_latency.clone());
+        let (phase, phase_seen) = watch::channel(Phase::Starting);
+        let (leader, leader_seen) = watch::channel(0);
+        let version = options::version(config.compat_version);
+        let BootedMember { node, log_writer, mut applier, purger, reader, ids, member_id, cluster_id, .. } = booted;
+        let gauges = Arc::new(Gauges::default());
+        let guard = Arc::new(Guard::new(tokens, &reader.view())?);
+        let overload = Overload::start(&config.overload, metrics.clone())?;
+        let rules = Arc::new(RuleBoard::default());
+        rules.load(reader.view().kv()).map_err(io::Error::other)?;
+        let passwords = Arc::new(Passwords::start(bcrypt_cost(config.bcrypt_cost))?);
+        let apply_observer = ApplyObserver {
+            metrics: metrics.clone(),
+            gauges: gauges.clone(),
+            clock,
+            slow: config.warning_apply_duration,
+            times: Times::default(),
+        };
+        applier.observe(Box::new(apply_observer));
+
+        let (archiver, archive) = archive.map(|archive| archiver::prepare(archive, ids.next(), clock)).unzip();
+        let (to_committer, commit_queue) = mpsc::channel();
+        let (to_purger, purge_queue) = mpsc::channel();
+        let status = StatusBoard::new(node.status());
+        let driver_links = driver::DriverLinks {
+            log: to_log.clone(),
+            applier: to_applier.clone(),
+            purge: to_purger,
+            pending_replies: pending_replies.clone(),
+            status: status.clone(),
+            phase,
+            leader,
+            transport: transport.clone(),
+            inbox: inbox.clone(),
+            metrics: metrics.clone(),
+            clock,
+            heartbeat: config.heartbeat_interval,
+            v2_stats,
+        };
+        let pace = SnapshotPace::new(config.overload.snapshot_bytes_per_second);
+        let entries_kept = node.entries_kept_while_sending();
+        let applier_links = applier::ApplierLinks {
+            inbox: inbox.clone(),
+            pending_replies: pending_replies.clone(),
+            jobs: to_committer,
+            watchers: feeds,
+            clock,
+            metrics: metrics.clone(),
+            gauges: gauges.clone(),
+            reader: reader.clone(),
+            member_id,
+            cluster_id,
+            transport,
+            guard: guard.clone(),
+            rules: rules.clone(),
+            v2: super::v2::V2Watchers::default(),
+            members: reader.view().members().clone(),
+            last_reported: AppliedBatch::default(),
+            sending: Arc::new(SendSettings { timeout, pace, entries_kept, state: reader.clone() }),
+            archive,
+        };
+        let committer_applier = to_applier.clone();
+        let committer_metrics = metrics.clone();
+        let log = Box::new(LogTask::new(log_writer, inbox.clone(), to_applier.clone(), sync_latency));
+        let log_thread = spawn("log", move || to_log.serve(log, clock, || ()))?;
+        let (applier_combiner, task) = (to_applier.clone(), Box::new(ApplierTask::new(applier, applier_links)));
+        let applier_thread = spawn("applier", move || applier_combiner.serve(task, clock, || ()))?;
+        spawn("committer", move || committer::run(commit_queue, committer_applier, committer_metrics))?;
+        spawn("purger", move || log_writer::purge(purger, purge_queue))?;
+        let driver_combiner = driver_queue.combiner.clone();
+        let driver = Box::new(Driver::new(node, driver_queue, driver_links));
+        let driver = spawn("driver", move || driver_combiner.serve(driver, clock, || downstream.wake()))?;
+        let shared = Arc::new(MemberContext {
+            member_id,
+            cluster_id,
+            version,
+            gates: config.gates.clone(),
+            dialing,
+            hubs: Hubs::default(),
+            accounting: super::usage::Accounting::new(config.prefix_metrics),
+            inbox: inbox.clone(),
+            applier: to_applier.clone(),
+            pending_replies,
+            ids,
+            reader,
+            status,
+            leader: leader_seen,
+            quota: Quota::from_flag(config.quota_backend_bytes),
+            quota_bytes: config.quota_bytes(),
+            limits: limits(config),
+            overload,
+            rules,
+            metrics,
+            guard,
+            passwords,
+            gauges,
+            database: config.data_dir.join("member").join("snap").join("db"),
+            archive: archiver.as_ref().map(|archiver| archiver.board.clone()),
+        });
+        let archiver = archiver.map(|archiver| archiver.start(config, shared.clone())).transpose()?;
+        let (phase, applier) = (phase_seen, to_applier);
+        Ok(Member { shared, phase, inbox, applier, driver, applier_thread, log_thread, archiver })
+    }
+
+    /// Stops the driver, then the applier with its last commit, then the log writer and the archiver.
+    pub fn stop(self) {
+        self.inbox.send(Event::Stop);
+        join(self.driver, "the driver");
+        // If the applier has ended, there is nothing to commit.
+        if self.applier.push(ApplierMessage::Stop).is_ok() {
+            self.applier.wake();
+        }
+        join(self.applier_thread, "the applier");
+        join(self.log_thread, "the log writer");
+        self.archiver.into_iter().for_each(Archiver::stop);
+    }
+}
+
+fn join(thread: JoinHandle<()>, name: &str) {
+    if thread.join().is_err() {
+        fatal("a thread has failed", &name);
+    }
+}
+
+fn limits(config: &Config) -> Limits {
+    Limits {
+        request_bytes_max: usize::try_from(config.max_request_bytes).unwrap_or(usize::MAX),
+        txn_ops_max: usize::try_from(config.max_txn_ops).unwrap_or(usize::MAX),
+        election_timeout: config.election_timeout,
+        request_timeout: config.request_timeout(),
+        slow_apply: config.warning_apply_duration,
+        slow_call: config.warning_unary_request_duration,
+    }
+}

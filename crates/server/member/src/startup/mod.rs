@@ -1,0 +1,25 @@
+//! Turns the configuration and the data directory into a member that is ready to run.
+
+pub mod bootstrap_defrag;
+pub mod data_dir;
+pub mod joining;
+mod memory_lock;
+pub mod metered_disk;
+pub mod open;
+pub mod options;
+
+use discovery::DiscoveryError;
+use node::boot::BootError;
+
+/// Why a member can't start.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    #[error(transparent)]
+    Boot(#[from] BootError),
+    #[error(transparent)]
+    Discovery(#[from] DiscoveryError),
+    #[error("{0}")]
+    Config(String),
+    #[error("failed to start a thread: {0}")]
+    Thread(#[from] std::io::Error),
+}

@@ -1,0 +1,59 @@
+//! Who uses the space: reports and metrics by prefix, and quotas on prefixes.
+//!
+//! Keys, bytes and writes come from the key index of a published view, so nothing here runs in the applier, and a write
+//! does no work here unless there are quotas.
+
+mod metrics;
+mod report;
+pub mod reservations;
+mod window;
+pub mod write;
+
+use super::failure::Failure;
+use super::handle::{MemberContext, on_reader_thread};
+use config::PrefixMetricsConfig;
+use std::sync::Arc;
+use std::time::Instant;
+use tokio::sync::Semaphore;
+
+pub use report::{Report, ReportRequest};
+
+/// The state of accounting that all client threads share.
+pub struct Accounting {
+    window: window::WriteWindow,
+    /// Reports are made one at a time, so that they take at most one core.
+    report_turn: Arc<Semaphore>,
+    metrics: metrics::MetricsCache,
+    pub reservations: Arc<reservations::Reservations>,
+}
+
+impl Accounting {
+    pub fn new(metrics: PrefixMetricsConfig) -> Accounting {
+        Accounting {
+            window: window::WriteWindow::default(),
+            report_turn: Arc::new(Semaphore::new(1)),
+            metrics: metrics::MetricsCache::new(metrics),
+            reservations: Arc::default(),
+        }
+    }
+}
+
+impl MemberContext {
+    /// Notes the revision at intervals, which gives the window in which writes are counted. Never ends.
+    pub async fn sample_revisions(self: Arc<Self>) {
+        loop {
+            self.accounting.window.add(Instant::now(), self.reader.view().revision());
+            tokio::time::sleep(window::SAMPLE_INTERVAL).await;
+        }
+    }
+
+    /// Waits for its turn, then reports on the newest view, on a reader thread.
+    pub async fn usage_report(self: Arc<Self>, request: ReportRequest) -> Result<Report, Failure> {
+        let turn = self.accounting.report_turn.clone().acquire_owned().await;
+        on_reader_thread(move || {
+            let _turn = turn;
+            report::make(&self, &request, &self.rules.current().quotas)
+        })
+        .await
+    }
+}

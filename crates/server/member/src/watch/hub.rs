@@ -1,0 +1,268 @@
+//! The watch hub of one client thread. It receives published batches, reads history in slices between them, and wakes
+//! the streams that have output.
+
+use super::feeds::{FeedEnd, Listener, Listeners};
+use super::key_watchers::KeyWatchers;
+use crate::handle::MemberContext;
+use bytes::Bytes;
+use mvcc::EventBatch;
+use mvcc::watch::{Hub, HubConfig, HubStats, StreamId, StreamResponse};
+use proto::etcdserverpb::WatchRequest;
+use runtime::clock::Clock;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::{Duration, Instant};
+use tokio::sync::Notify;
+
+/// The interval of the feeding task if no watcher wants progress notifications.
+const IDLE: Duration = Duration::from_secs(3600);
+/// How many watchers another thread looks at before it lets the hub's own thread continue.
+const WATCHERS_PER_LOCK: usize = 1024;
+
+/// The hub and its streams. The lock is never held across an `await`.
+#[derive(Clone)]
+pub struct WatchHub {
+    inner: Arc<Mutex<Inner>>,
+    shared: Arc<MemberContext>,
+    clock: Clock,
+    progress_every: Duration,
+    listeners: Listeners,
+    /// Wakes the feeding task after a watcher was added that reads history or wants progress notifications.
+    feeder_wakeup: Arc<Notify>,
+}
+
+struct Inner {
+    hub: Hub,
+    wakeups: HashMap<StreamId, Arc<Notify>>,
+}
+
+/// The hubs of all threads, for the metrics.
+#[derive(Default)]
+pub struct Hubs(Mutex<Vec<Weak<Mutex<Inner>>>>);
+
+impl Hubs {
+    /// The sums over all hubs.
+    pub fn stats(&self) -> HubStats {
+        let hubs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sum = HubStats::default();
+        for hub in hubs.iter().filter_map(Weak::upgrade) {
+            let stats = hub.lock().unwrap_or_else(PoisonError::into_inner).hub.stats();
+            sum.streams += stats.streams;
+            sum.watchers += stats.watchers;
+            sum.slow_watchers += stats.slow_watchers;
+            sum.pending_events += stats.pending_events;
+            sum.events_total += stats.events_total;
+        }
+        sum
+    }
+
+    /// For each watcher within `prefix`, the longest prefix that covers all it watches.
+    pub fn watched_prefixes(&self, prefix: &[u8]) -> Vec<Bytes> {
+        let hubs = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let mut found = Vec::new();
+        for hub in hubs.iter().filter_map(Weak::upgrade) {
+            let mut next = Some(0);
+            while let Some(from) = next {
+                let mut slice = Vec::with_capacity(WATCHERS_PER_LOCK);
+                let inner = hub.lock().unwrap_or_else(PoisonError::into_inner);
+                next = inner.hub.watched_prefixes(from, WATCHERS_PER_LOCK, |watched| slice.push(watched));
+                drop(inner);
+                found.extend(slice.into_iter().filter(|watched| watched.starts_with(prefix)));
+            }
+        }
+        found
+    }
+
+    fn add(&self, hub: &Arc<Mutex<Inner>>) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(hub));
+    }
+}
+
+/// One open watch stream; its watchers end when it is dropped.
+pub struct WatchStream {
+    hub: WatchHub,
+    id: StreamId,
+    _listener: Listener,
+    /// Notified when there is output.
+    pub woken: Arc<Notify>,
+}
+
+impl WatchHub {
+    /// A hub that starts at the current state. It is fed while there are `listeners`.
+    pub fn new(shared: Arc<MemberContext>, clock: Clock, progress_every: Duration, listeners: Listeners) -> WatchHub {
+        let config = HubConfig {
+            cluster_id: shared.cluster_id,
+            member_id: shared.member_id,
+            fragment_bytes: shared.limits.receive_bytes_max(),
+            ..HubConfig::default()
+        };
+        let hub = Hub::new(shared.reader.view().kv(), config);
+        let inner = Arc::new(Mutex::new(Inner { hub, wakeups: HashMap::new() }));
+        shared.hubs.add(&inner);
+        WatchHub { inner, shared, clock, progress_every, listeners, feeder_wakeup: Arc::new(Notify::new()) }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Inner> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Opens a stream.
+    pub fn open(&self) -> WatchStream {
+        // Up to a tenth more, so that streams opened together do not send their progress notifications all at once.
+        let jitter =
+            self.progress_every.mul_f64(f64::from(self.clock.now().monotonic.subsec_nanos() % 1000) / 10_000.0);
+        let woken = Arc::new(Notify::new());
+        let listener = self.listeners.add();
+        let view = self.shared.reader.view();
+        let mut inner = self.lock();
+        if inner.wakeups.is_empty() {
+            // There may have been no listener: batches that were not fed will not arrive any more.
+            inner.hub.reset(view.kv());
+        }
+        let id = inner.hub.open_stream(self.clock.now().monotonic, self.progress_every + jitter);
+        inner.wakeups.insert(id, woken.clone());
+        WatchStream { hub: self.clone(), id, _listener: listener, woken }
+    }
+
+    /// Feeds the hub until the applier has ended.
+    pub async fn feed(self, mut feed: FeedEnd, key_watchers: KeyWatchers) {
+        let missed = feed.missed();
+        let mut epochs = self.shared.guard.epochs();
+        loop {
+            let (behind, tick) = {
+                let inner = self.lock();
+                (inner.hub.needs_sync(), inner.hub.next_tick())
+            };
+            let timeout = tick.map_or(IDLE, |at| at.saturating_sub(self.clock.now().monotonic));
+            tokio::select! {
+                biased;
+                () = missed.notified() => {
+                    self.catch_up();
+                    key_watchers.notify_missed();
+                }
+                batch = feed.next() => match batch {
+                    Some(batch) => {
+                        self.publish(&batch);
+                        key_watchers.notify(&batch);
+                    }
+                    None => return,
+                },
+                () = tokio::task::yield_now(), if behind => self.serve_history(),
+                () = self.feeder_wakeup.notified() => {}
+                // It errs if the member ends.
+                Ok(()) = epochs.changed() => self.wake_all(),
+                () = tokio::time::sleep(timeout) => self.tick(),
+            }
+        }
+    }
+
+    /// Continues from history after a loss. Batches that are still in the feed are then known, and skipped.
+    fn catch_up(&self) {
+        let view = self.shared.reader.view();
+        self.lock().hub.reset(view.kv());
+        self.wake();
+    }
+
+    fn tick(&self) {
+        let began = Instant::now();
+        self.lock().hub.tick(self.clock.now().monotonic);
+        self.wake();
+        self.shared.metrics.watch_progress.observe(began.elapsed());
+    }
+
+    fn publish(&self, batch: &Arc<EventBatch>) {
+        let term = self.shared.reader.view().applied_entry().term;
+        let outcome = {
+            let mut inner = self.lock();
+            inner.hub.set_raft_term(term);
+            inner.hub.publish(batch)
+        };
+        self.check(outcome);
+    }
+
+    fn serve_history(&self) {
+        let view = self.shared.reader.view();
+        let outcome = self.lock().hub.sync(view.kv());
+        self.check(outcome);
+    }
+
+    /// Ends the process if the database can't be read: watchers would silently miss events.
+    fn check(&self, outcome: mvcc::Result<()>) {
+        if let Err(failure) = outcome {
+            runtime::fatal("failed to read events for watchers", &failure);
+        }
+        self.wake();
+    }
+
+    /// Wakes all streams, so that they check whether their clients may still watch.
+    fn wake_all(&self) {
+        self.lock().wakeups.values().for_each(|wakeup| wakeup.notify_one());
+    }
+
+    fn wake(&self) {
+        let mut inner = self.lock();
+        for id in inner.hub.take_ready() {
+            if let Some(wakeup) = inner.wakeups.get(&id) {
+                wakeup.notify_one();
+            }
+        }
+    }
+}
+
+impl WatchStream {
+    /// Carries out a request.
+    pub fn request(&self, request: &WatchRequest) {
+        let view = self.hub.shared.reader.view();
+        let mut inner = self.hub.lock();
+        inner.hub.set_raft_term(view.applied_entry().term);
+        inner.hub.request(self.id, request, view.kv().revision());
+        drop(inner);
+        self.hub.feeder_wakeup.notify_one();
+    }
+
+    /// Rejects a request to create a watcher, since the caller lacks the permission.
+    pub fn refuse(&self, reason: &str) {
+        let view = self.hub.shared.reader.view();
+        let mut inner = self.hub.lock();
+        inner.hub.set_raft_term(view.applied_entry().term);
+        inner.hub.refuse(self.id, reason, view.kv().revision());
+    }
+
+    /// Its watchers: id, key and end of the range.
+    pub fn watched(&self) -> Vec<(i64, Bytes, Bytes)> {
+        self.hub.lock().hub.watched(self.id)
+    }
+
+    /// Cancels a watcher whose client has lost the permission.
+    pub fn revoke(&self, watch_id: i64, reason: &str) {
+        let view = self.hub.shared.reader.view();
+        let mut inner = self.hub.lock();
+        inner.hub.set_raft_term(view.applied_entry().term);
+        inner.hub.revoke(self.id, watch_id, reason, view.kv().revision());
+    }
+
+    /// The next thing to send.
+    pub fn next(&self) -> Option<StreamResponse> {
+        let mut inner = self.hub.lock();
+        let output = inner.hub.next_response(self.id);
+        let behind = inner.hub.needs_sync();
+        drop(inner);
+        if behind {
+            self.hub.feeder_wakeup.notify_one();
+        }
+        output
+    }
+
+    /// Whether so much output is queued that no request should be read.
+    pub fn is_full(&self) -> bool {
+        self.hub.lock().hub.is_full(self.id)
+    }
+}
+
+impl Drop for WatchStream {
+    fn drop(&mut self) {
+        let mut inner = self.hub.lock();
+        inner.hub.close_stream(self.id);
+        inner.wakeups.remove(&self.id);
+    }
+}

@@ -1,0 +1,313 @@
+//! TCP and Unix sockets behind one interface: binding the configured URLs, accepting, reading and writing.
+
+use super::tcp;
+use config::{Url, go_io_text};
+use std::io;
+use std::net::{SocketAddr, TcpListener, TcpStream, ToSocketAddrs};
+use std::os::unix::fs::FileTypeExt;
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::{Path, PathBuf};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::Semaphore;
+
+/// The pause after a failed accept, which is mostly due to a lack of file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// File descriptors reserved for the member's own files.
+const OWN_FDS: u64 = 150;
+
+/// Why a URL can't be bound.
+#[derive(Debug, thiserror::Error)]
+#[error("listen {network} {address}: {what}")]
+pub struct ListenError {
+    network: &'static str,
+    address: String,
+    what: String,
+}
+
+/// A bound socket, not yet on a runtime.
+pub enum Bound {
+    Tcp(TcpListener),
+    Unix(UnixListener, SocketFile),
+}
+
+/// The file of a Unix socket, removed on drop.
+pub struct SocketFile(PathBuf);
+
+/// A connection that was accepted.
+#[derive(Debug)]
+pub enum Accepted {
+    Tcp(TcpStream),
+    Unix(UnixStream),
+}
+
+/// A connection on a runtime.
+pub enum Stream {
+    Tcp(tokio::net::TcpStream),
+    Unix(tokio::net::UnixStream),
+    /// Either of them, secured.
+    Tls(Box<tls::ServerStream<Stream>>),
+}
+
+/// A listener on a runtime.
+pub enum Listening {
+    Tcp(tokio::net::TcpListener),
+    Unix(tokio::net::UnixListener, SocketFile),
+}
+
+/// Binds a URL.
+pub fn bind(url: &Url, reuse_port: bool) -> Result<Bound, ListenError> {
+    match url.socket_path() {
+        Some(path) => bind_unix(Path::new(&path)),
+        None => bind_tcp(&url.authority, reuse_port),
+    }
+}
+
+fn bind_tcp(address: &str, reuse_port: bool) -> Result<Bound, ListenError> {
+    let failed = |what: String| ListenError { network: "tcp", address: address.to_owned(), what };
+    let at = resolve(address).map_err(|failure| failed(go_io_text(&failure)))?;
+    let bound = tcp::listen(at, tcp::Options { reuse_port, ..tcp::Options::default() });
+    bound.map(Bound::Tcp).map_err(|failure| failed(format!("bind: {}", go_io_text(&failure.into()))))
+}
+
+/// The first IPv4 address, or else the first address. `localhost` resolves without a hosts file, as in an empty
+/// container.
+fn resolve(address: &str) -> io::Result<SocketAddr> {
+    let all: Vec<SocketAddr> = match (address.to_socket_addrs(), address.strip_prefix("localhost:")) {
+        (Err(_), Some(port)) => format!("127.0.0.1:{port}").to_socket_addrs()?.collect(),
+        (found, _) => found?.collect(),
+    };
+    let found = all.iter().find(|at| at.is_ipv4()).or(all.first());
+    found.copied().ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "no such host"))
+}
+
+fn bind_unix(path: &Path) -> Result<Bound, ListenError> {
+    let failed = |failure: io::Error| ListenError {
+        network: "unix",
+        address: path.display().to_string(),
+        what: format!("bind: {}", go_io_text(&failure)),
+    };
+    // A killed process may leave its socket behind. Any other file stays and causes an error.
+    if path.symlink_metadata().is_ok_and(|found| found.file_type().is_socket()) {
+        std::fs::remove_file(path).map_err(failed)?;
+    }
+    let listener = UnixListener::bind(path).map_err(failed)?;
+    listener.set_nonblocking(true).map_err(failed)?;
+    Ok(Bound::Unix(listener, SocketFile(path.to_owned())))
+}
+
+impl Drop for SocketFile {
+    fn drop(&mut self) {
+        // It may have been removed already.
+        let _gone = std::fs::remove_file(&self.0);
+    }
+}
+
+/// The maximum number of connections of each kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ConnectionLimits {
+    pub clients: usize,
+    pub metrics: usize,
+    pub peers: usize,
+    /// Peer connections whose TLS handshake is not complete.
+    pub peer_handshakes: usize,
+}
+
+impl ConnectionLimits {
+    /// Divides the file descriptors among the listeners, so that a full one takes none from the others or from the
+    /// member's own files.
+    fn of(files: u64) -> ConnectionLimits {
+        let rest = usize::try_from(files.saturating_sub(OWN_FDS)).unwrap_or(usize::MAX);
+        let share = |parts: usize, max: usize| (rest / parts).clamp(1, max);
+        let (metrics, peers, peer_handshakes) = (share(16, 256), share(8, 1024), share(8, 512));
+        let clients = rest.saturating_sub(metrics + peers + peer_handshakes).max(1);
+        ConnectionLimits { clients, metrics, peers, peer_handshakes }
+    }
+
+    /// Raises the limit of open files to its maximum, and divides it.
+    pub fn measure() -> Result<ConnectionLimits, String> {
+        use rustix::process::{Resource, getrlimit, setrlimit};
+        let mut limit = getrlimit(Resource::Nofile);
+        if limit.current != limit.maximum {
+            let raised = rustix::process::Rlimit { current: limit.maximum, ..limit };
+            if setrlimit(Resource::Nofile, raised).is_ok() {
+                limit.current = limit.maximum;
+            }
+        }
+        let files = limit.current.unwrap_or(u64::MAX);
+        if files <= OWN_FDS {
+            return Err(format!("the limit of open files is {files}, and must be above {OWN_FDS}"));
+        }
+        Ok(ConnectionLimits::of(files))
+    }
+}
+
+/// The connection limit of a process that is not a member and has no other listeners.
+pub fn connections_max() -> Result<Arc<Semaphore>, String> {
+    ConnectionLimits::measure().map(|limits| Arc::new(Semaphore::new(limits.clients.min(Semaphore::MAX_PERMITS))))
+}
+
+impl Bound {
+    /// Registers it with the runtime of this thread.
+    pub fn listen(self) -> io::Result<Listening> {
+        Ok(match self {
+            Bound::Tcp(listener) => Listening::Tcp(tokio::net::TcpListener::from_std(listener)?),
+            Bound::Unix(listener, file) => Listening::Unix(tokio::net::UnixListener::from_std(listener)?, file),
+        })
+    }
+}
+
+impl Listening {
+    /// Waits for the next connection, which is not bound to this runtime.
+    pub async fn next(&self) -> Accepted {
+        loop {
+            match self.accept().await {
+                Ok(accepted) => return accepted,
+                Err(failure) => {
+                    tracing::warn!(error = %failure, "failed to accept a connection");
+                    // There is no event for free file descriptors.
+                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    async fn accept(&self) -> io::Result<Accepted> {
+        match self {
+            Listening::Tcp(listener) => listener.accept().await?.0.into_std().map(Accepted::Tcp),
+            Listening::Unix(listener, _) => listener.accept().await?.0.into_std().map(Accepted::Unix),
+        }
+    }
+}
+
+impl Accepted {
+    /// The remote address; `None` for a Unix socket.
+    pub fn remote(&self) -> Option<SocketAddr> {
+        match self {
+            Accepted::Tcp(stream) => stream.peer_addr().ok().map(tcp::canonical),
+            Accepted::Unix(_) => None,
+        }
+    }
+
+    /// Registers it with the runtime of this thread.
+    pub fn connect(self) -> io::Result<Stream> {
+        Ok(match self {
+            Accepted::Tcp(stream) => {
+                stream.set_nodelay(true)?;
+                Stream::Tcp(tokio::net::TcpStream::from_std(stream)?)
+            }
+            Accepted::Unix(stream) => Stream::Unix(tokio::net::UnixStream::from_std(stream)?),
+        })
+    }
+}
+
+impl tls::Peek for Stream {
+    async fn first_byte(&self) -> io::Result<Option<u8>> {
+        match self {
+            Stream::Tcp(stream) => stream.first_byte().await,
+            Stream::Unix(stream) => stream.first_byte().await,
+            // The first byte is encrypted.
+            Stream::Tls(_) => Ok(None),
+        }
+    }
+}
+
+macro_rules! either {
+    ($this:expr, $stream:ident => $call:expr) => {
+        match $this.get_mut() {
+            Stream::Tcp(stream) => {
+                let $stream = Pin::new(stream);
+                $call
+            }
+            Stream::Unix(stream) => {
+                let $stream = Pin::new(stream);
+                $call
+            }
+            Stream::Tls(stream) => {
+                let $stream = Pin::new(stream.as_mut());
+                $call
+            }
+        }
+    };
+}
+
+impl AsyncRead for Stream {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        either!(self, stream => stream.poll_read(cx, buffer))
+    }
+}
+
+impl AsyncWrite for Stream {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        either!(self, stream => stream.poll_write(cx, bytes))
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        either!(self, stream => stream.poll_write_vectored(cx, slices))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        either!(self, stream => stream.poll_flush(cx))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        either!(self, stream => stream.poll_shutdown(cx))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_port_in_use_is_reported_with_gos_text() {
+        let Ok(Bound::Tcp(held)) = bind_tcp("127.0.0.1:0", false) else { panic!("no port to be had") };
+        let address = held.local_addr().expect("bound").to_string();
+        let failure = bind_tcp(&address, false).err().expect("in use");
+        assert_eq!(failure.to_string(), format!("listen tcp {address}: bind: address already in use"));
+    }
+
+    #[test]
+    fn file_descriptors_are_divided_among_the_listeners() {
+        let limits =
+            |clients, metrics, peers, peer_handshakes| ConnectionLimits { clients, metrics, peers, peer_handshakes };
+        assert_eq!(ConnectionLimits::of(151), limits(1, 1, 1, 1));
+        assert_eq!(ConnectionLimits::of(1024), limits(602, 54, 109, 109));
+        assert_eq!(ConnectionLimits::of(65_536), limits(63_594, 256, 1024, 512));
+        for files in [200, 1024, 4096, 1 << 20] {
+            let ConnectionLimits { clients, metrics, peers, peer_handshakes } = ConnectionLimits::of(files);
+            assert_eq!((clients + metrics + peers + peer_handshakes) as u64, files - OWN_FDS);
+        }
+    }
+
+    #[test]
+    fn a_port_can_be_shared_if_both_listeners_allow_it() {
+        let Ok(Bound::Tcp(held)) = bind_tcp("127.0.0.1:0", true) else { panic!("no port to be had") };
+        let address = held.local_addr().expect("bound").to_string();
+        assert!(bind_tcp(&address, true).is_ok());
+    }
+
+    #[test]
+    fn a_stale_unix_socket_is_replaced_and_removed_on_drop() {
+        let path = std::env::temp_dir().join(format!("quorate-socket-{}", std::process::id()));
+        drop(UnixListener::bind(&path).expect("left behind"));
+        let bound = bind_unix(&path).map_err(|e| e.to_string()).expect("replaced");
+        assert!(path.exists());
+        drop(bound);
+        assert!(!path.exists());
+        std::fs::write(&path, "a file").expect("written");
+        assert!(bind_unix(&path).is_err());
+        std::fs::remove_file(&path).expect("it stayed");
+    }
+}

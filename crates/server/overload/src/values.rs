@@ -1,0 +1,153 @@
+//! The JSON values of the keys under `/quorate/limits/`.
+
+use config::{OverloadAction, parse_size};
+use serde_json::{Map, Value};
+
+/// No valid value is nearly as long.
+const VALUE_BYTES_MAX: usize = 4 << 10;
+/// The lowest rate: about one a day.
+const RATE_MIN: f64 = 1e-5;
+
+/// The limits of a caller or a prefix, on each member. `None` means no limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Limit {
+    pub reads_per_second: Option<f64>,
+    pub writes_per_second: Option<f64>,
+    pub read_bytes_per_second: Option<f64>,
+    pub write_bytes_per_second: Option<f64>,
+    pub concurrent_requests: Option<u64>,
+    /// `None` leaves it to `--overload-action`.
+    pub when_exceeded: Option<OverloadAction>,
+}
+
+/// The most that may be stored under a prefix. `None` means no limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PrefixQuota {
+    pub bytes: Option<u64>,
+    pub keys: Option<u64>,
+}
+
+impl Limit {
+    pub fn parse(value: &[u8]) -> Result<Limit, String> {
+        let mut fields = Fields::parse(value, r#"{"writes_per_second": 100}"#)?;
+        let limit = Limit {
+            reads_per_second: fields.take("reads_per_second", rate)?,
+            writes_per_second: fields.take("writes_per_second", rate)?,
+            read_bytes_per_second: fields.take("read_bytes_per_second", byte_rate)?,
+            write_bytes_per_second: fields.take("write_bytes_per_second", byte_rate)?,
+            concurrent_requests: fields.take("concurrent_requests", |text| positive(count(text)?))?,
+            when_exceeded: fields.take("when_exceeded", action)?,
+        };
+        fields.finish().map(|()| limit)
+    }
+}
+
+impl PrefixQuota {
+    pub fn parse(value: &[u8]) -> Result<PrefixQuota, String> {
+        let mut fields = Fields::parse(value, r#"{"bytes": "100 MiB", "keys": 10000}"#)?;
+        let quota = PrefixQuota { bytes: fields.take("bytes", parse_size)?, keys: fields.take("keys", count)? };
+        fields.finish().map(|()| quota)
+    }
+}
+
+/// The fields of an object that were not taken yet.
+struct Fields {
+    rest: Map<String, Value>,
+    known: Vec<&'static str>,
+}
+
+impl Fields {
+    fn parse(value: &[u8], example: &str) -> Result<Fields, String> {
+        if value.len() > VALUE_BYTES_MAX {
+            return Err(format!("the value is longer than {VALUE_BYTES_MAX} bytes"));
+        }
+        let text = gotext::decode_text(value.to_vec())?;
+        let expected = format!("the value must be a JSON object such as {example}");
+        match serde_json::from_str(&text) {
+            Ok(Value::Object(rest)) => Ok(Fields { rest, known: Vec::new() }),
+            Ok(_) => Err(expected),
+            Err(error) => Err(format!("{expected} ({error})")),
+        }
+    }
+
+    /// Numbers may stand in quotes, and `null` is like a missing field.
+    fn take<T>(&mut self, name: &'static str, parse: fn(&str) -> Result<T, String>) -> Result<Option<T>, String> {
+        self.known.push(name);
+        let text = match self.rest.remove(name) {
+            None | Some(Value::Null) => return Ok(None),
+            Some(Value::String(text)) => text,
+            Some(Value::Number(number)) if number.is_f64() => number.as_f64().unwrap_or(f64::NAN).to_string(),
+            Some(other) => other.to_string(),
+        };
+        parse(text.trim()).map(Some).map_err(|why| format!("{name}: {why}"))
+    }
+
+    fn finish(self) -> Result<(), String> {
+        let Some(name) = self.rest.keys().next() else { return Ok(()) };
+        Err(format!("unknown field {}; the fields are {}", gotext::quote(name), self.known.join(", ")))
+    }
+}
+
+fn rate(text: &str) -> Result<f64, String> {
+    let rate = text.parse().ok().filter(|rate: &f64| rate.is_finite() && *rate >= RATE_MIN);
+    rate.ok_or_else(|| format!("{} is not a number of at least {RATE_MIN}", gotext::quote(text)))
+}
+
+fn byte_rate(text: &str) -> Result<f64, String> {
+    positive(parse_size(text.strip_suffix("/s").unwrap_or(text))?).map(|bytes| bytes as f64)
+}
+
+fn count(text: &str) -> Result<u64, String> {
+    text.parse().map_err(|_| format!("{} is not a whole number of 0 or more", gotext::quote(text)))
+}
+
+fn positive(number: u64) -> Result<u64, String> {
+    if number == 0 { Err("must be more than 0; leave the field out for no limit".to_owned()) } else { Ok(number) }
+}
+
+fn action(text: &str) -> Result<OverloadAction, String> {
+    OverloadAction::parse(text).ok_or_else(|| format!(r#"{} is neither "wait" nor "refuse""#, gotext::quote(text)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_read_as_people_write_them() {
+        let text = "\u{feff}{\"reads_per_second\": 0.5, \"writes_per_second\": \"20\", \"concurrent_requests\": 4.0,\r\n\
+                    \"read_bytes_per_second\": \"10 MiB/s\", \"write_bytes_per_second\": 1e6, \
+                    \"when_exceeded\": \"Refuse\"} \r\n";
+        let expected = Limit {
+            reads_per_second: Some(0.5),
+            writes_per_second: Some(20.0),
+            read_bytes_per_second: Some(10_485_760.0),
+            write_bytes_per_second: Some(1e6),
+            concurrent_requests: Some(4),
+            when_exceeded: Some(OverloadAction::Refuse),
+        };
+        assert_eq!(Limit::parse(text.as_bytes()), Ok(expected));
+        assert_eq!(Limit::parse(br#"{"reads_per_second": null}"#), Ok(Limit::default()));
+        let quota = PrefixQuota::parse(br#"{"bytes": "10MB", "keys": 0}"#);
+        assert_eq!(quota, Ok(PrefixQuota { bytes: Some(10_000_000), keys: Some(0) }));
+    }
+
+    #[test]
+    fn errors_name_the_cause() {
+        for (value, cause) in [
+            ("100", "must be a JSON object such as"),
+            ("{reads_per_second: 1}", "line 1 column 2"),
+            (r#"{"reads": 1}"#, r#"unknown field "reads"; the fields are reads_per_second, "#),
+            (r#"{"reads_per_second": 0}"#, r#"reads_per_second: "0" is not a number of at least 0.00001"#),
+            (r#"{"reads_per_second": "NaN"}"#, "is not a number"),
+            (r#"{"read_bytes_per_second": "3 apples"}"#, "is not a size"),
+            (r#"{"concurrent_requests": 0}"#, "must be more than 0"),
+            (r#"{"concurrent_requests": [1]}"#, "is not a whole number"),
+            (r#"{"when_exceeded": "drop"}"#, "is neither"),
+            (&" ".repeat(5000), "longer than 4096 bytes"),
+        ] {
+            let error = Limit::parse(value.as_bytes()).unwrap_err();
+            assert!(error.contains(cause), "{value}: {error}");
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! Notifies the service manager that the server is ready (`sd_notify`), over the socket named in `NOTIFY_SOCKET`.
+
+use std::ffi::OsStr;
+use std::io;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+
+use config::go_io_text;
+use telemetry::logging::lines;
+
+/// Sends `READY=1`, or nothing if no socket is named. A failure is only logged.
+pub fn ready() {
+    lines::notifying();
+    let outcome = std::env::var_os("NOTIFY_SOCKET").map_or(Ok(()), |path| send(&path, b"READY=1"));
+    lines::notified(outcome.err().map(|e| go_io_text(&e)).as_deref());
+}
+
+/// A name that starts with `@` denotes an abstract socket, which has no file.
+fn send(socket: &OsStr, message: &[u8]) -> io::Result<()> {
+    let address = match socket.as_bytes().split_first() {
+        Some((b'@', name)) => SocketAddr::from_abstract_name(name)?,
+        _ => SocketAddr::from_pathname(socket)?,
+    };
+    UnixDatagram::unbound()?.send_to_addr(message, &address).map(|_| ())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sockets_with_and_without_a_file_are_notified() {
+        let mut buffer = [0; 16];
+        let dir = std::env::temp_dir().join(format!("quorate-notify-{}", std::process::id()));
+        std::fs::create_dir_all(&dir).unwrap();
+        let path = dir.join("socket");
+        let with_file = UnixDatagram::bind(&path).unwrap();
+        send(path.as_os_str(), b"READY=1").unwrap();
+        let length = with_file.recv(&mut buffer).unwrap();
+        assert_eq!(&buffer[..length], b"READY=1");
+        std::fs::remove_dir_all(&dir).unwrap();
+
+        let name = format!("quorate-notify-{}", std::process::id());
+        let without_file = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
+        send(OsStr::new(&format!("@{name}")), b"READY=1").unwrap();
+        let length = without_file.recv(&mut buffer).unwrap();
+        assert_eq!(&buffer[..length], b"READY=1");
+        assert!(send(path.as_os_str(), b"READY=1").is_err());
+    }
+}

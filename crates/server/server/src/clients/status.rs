@@ -1,0 +1,133 @@
+//! The member's status for health checks and metrics.
+
+use activity::Activity;
+use member::handle::MemberHandle;
+use node::Role;
+use proto::errors::ClientError;
+use proto::etcdserverpb::AlarmType;
+use state::Version;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Instant;
+use telemetry::metrics::{ArchiveScrape, MemberAlarm, Metrics, Op, Scrape, V2Store};
+use web::{Alarm, Read, Status, Versions};
+
+/// The member as the HTTP handlers of one client thread see it.
+pub struct MemberStatus {
+    pub handle: MemberHandle,
+    pub metrics: Arc<Metrics>,
+    pub activity: Arc<Activity>,
+}
+
+impl Status for MemberStatus {
+    fn has_leader(&self) -> bool {
+        self.handle.shared.status.get().leader != 0
+    }
+
+    fn alarms(&self) -> Vec<(u64, Alarm)> {
+        let kind = |alarm: &proto::etcdserverpb::AlarmMember| match alarm.alarm() {
+            AlarmType::Nospace => Alarm::NoSpace,
+            AlarmType::Corrupt => Alarm::Corrupt,
+            AlarmType::None => Alarm::Unknown,
+        };
+        self.handle.view().alarms().all().iter().map(|alarm| (alarm.member_id, kind(alarm))).collect()
+    }
+
+    fn is_learner(&self) -> bool {
+        self.handle.view().members().is_learner(self.handle.shared.member_id)
+    }
+
+    fn probe(&self, read: Read) -> Pin<Box<dyn Future<Output = Result<(), String>> + Send + '_>> {
+        Box::pin(async move {
+            if read == Read::Linearizable {
+                self.handle.read_index().await.map_err(|error: ClientError| error.text().to_owned())?;
+            }
+            let (began, metrics) = (Instant::now(), &self.metrics);
+            let read = self.handle.view().kv().get_kv(b"a", 0);
+            metrics.ranges.observe(Op::Range, read.is_ok(), began.elapsed());
+            metrics.ranges_run.inc();
+            read.map(|_| ()).map_err(|error| error.to_string())
+        })
+    }
+
+    fn versions(&self) -> Versions {
+        let versions = self.handle.view().versions();
+        Versions {
+            server: self.handle.shared.version.to_string(),
+            cluster: versions.cluster.map(|version| version.to_string()),
+            storage: versions.storage.map(|version| version.to_string()),
+            shows_storage: self.handle.shared.version >= Version::V3_6,
+        }
+    }
+
+    fn refresh_metrics(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        Box::pin(self.handle.shared.clone().refresh_prefix_metrics())
+    }
+
+    fn metrics_page(&self) -> String {
+        self.metrics.render(&self.scrape())
+    }
+}
+
+impl MemberStatus {
+    fn scrape(&self) -> Scrape {
+        let shared = &self.handle.shared;
+        let (node, view) = (shared.status.get(), self.handle.view());
+        let alarm = |alarm: &proto::etcdserverpb::AlarmMember| {
+            let kind = match alarm.alarm() {
+                AlarmType::Nospace => "NOSPACE",
+                AlarmType::Corrupt => "CORRUPT",
+                AlarmType::None => return None,
+            };
+            Some(MemberAlarm { member: alarm.member_id, kind })
+        };
+        let audit_log = self.activity.audit_log.as_ref();
+        let watching = shared.hubs.stats();
+        Scrape {
+            has_leader: Some(i64::from(node.leader != 0)),
+            is_leader: Some(i64::from(node.role == Role::Leader)),
+            is_learner: Some(i64::from(view.members().is_learner(shared.member_id))),
+            installing_snapshots: Some(i64::from(shared.gauges.is_installing())),
+            proposals_committed: Some(node.committed as i64),
+            proposals_applied: Some(view.applied_entry().index as i64),
+            proposals_pending: Some(node.proposals_pending as i64),
+            quota_backend_bytes: Some(shared.quota_bytes),
+            db_total_bytes: Some(view.kv().size() as i64),
+            db_in_use_bytes: Some(view.kv().size_in_use() as i64),
+            open_read_transactions: Some(view.kv().open_readers() as i64),
+            keys: Some(view.kv().live_keys()),
+            current_revision: Some(view.kv().revision()),
+            compact_revision: Some(view.kv().compact_revision()),
+            compaction_last: Some(shared.gauges.compaction_last()),
+            defrag_inflight: Some(i64::from(shared.gauges.is_defragmenting())),
+            oldest_view_secs: Some(shared.gauges.pins.oldest().as_secs() as i64),
+            response_budget_bytes: shared.overload.memory.budget_bytes.map(|bytes| bytes as i64),
+            response_reserved_bytes: Some(shared.overload.memory.reserved_bytes() as i64),
+            waiting_requests: Some(shared.overload.waiting() as i64),
+            limit_keys: Some(shared.rules.current().valid_keys() as i64),
+            invalid_limit_keys: Some(shared.rules.current().invalid_keys() as i64),
+            pending_events: Some(watching.pending_events as i64),
+            watch_streams: Some(watching.streams as i64),
+            watchers: Some(watching.watchers as i64),
+            slow_watchers: Some(watching.slow_watchers as i64),
+            audit_failing: Some(i64::from(audit_log.is_some_and(|log| log.failure().is_some()))),
+            audit_queued_bytes: Some(audit_log.map_or(0, |log| log.queued_bytes() as i64)),
+            auth_revision: Some(view.auth().revision() as i64),
+            server_version: shared.version.to_string(),
+            server_id: Some(shared.member_id),
+            cluster_version: view.versions().cluster.map(|version| format!("{}.{}", version.major, version.minor)),
+            members: view.members().iter().map(|member| member.id).collect(),
+            alarms: view.alarms().all().iter().filter_map(alarm).collect(),
+            gates: Some(shared.gates.clone()),
+            prefixes: Some(shared.prefix_metrics()),
+            v2: Some(V2Store(view.v2().stats().clone())),
+            archive: shared.archive.as_ref().map(|board| board.report()).map(|report| ArchiveScrape {
+                revision: report.revision(),
+                lag: report.lag,
+                has_failed_check: report.check_failure.is_some(),
+                status: report.status,
+            }),
+        }
+    }
+}

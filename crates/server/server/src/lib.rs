@@ -1,0 +1,5 @@
+//! A running member: joins the services with the listeners for clients and for other members, starts it and stops it.
+
+pub mod clients;
+mod peers;
+pub mod serve;

@@ -1,0 +1,136 @@
+//! Log messages in etcd's formats: JSON, console and the one of etcd 3.3, with its field names, levels and sampling.
+//!
+//! There are two sources: other crates use `tracing`, whose events the module `bridge` receives; the server uses
+//! [`debug`] to [`fatal`], which also support lists and durations. [`lines`] defines the messages that operators search
+//! for. A disabled message costs one atomic load.
+
+mod args;
+mod bridge;
+mod journal;
+pub mod lines;
+mod render;
+mod rotating;
+mod sampler;
+mod sink;
+mod value;
+mod zone;
+
+use std::panic::Location;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU8, Ordering};
+
+use config::{LogFormat, LogLevel, Notice, Severity};
+
+pub use args::arguments;
+pub use rotating::RotatingFile;
+pub use sink::Sinks;
+pub use value::{Field, Value};
+
+/// The current level; info before [`init`].
+static LEVEL: AtomicU8 = AtomicU8::new(LogLevel::Info as u8);
+static LOGGER: OnceLock<Logger> = OnceLock::new();
+
+/// The outputs and format, set by [`init`].
+struct Logger {
+    sinks: Sinks,
+    format: LogFormat,
+    sampler: sampler::Sampler,
+}
+
+/// A log message before it is formatted.
+pub(crate) struct Line<'a> {
+    pub level: LogLevel,
+    /// The name of the logger, such as `raft`, if it has one.
+    pub logger: Option<&'a str>,
+    pub file: &'a str,
+    pub line: u32,
+    pub message: &'a str,
+    pub fields: &'a [Field<'a>],
+}
+
+/// Initializes the logger of the process and installs the `tracing` subscriber. Only the first call has an effect.
+pub fn init(sinks: Sinks, level: LogLevel, format: LogFormat) {
+    if LOGGER.set(Logger { sinks, format, sampler: sampler::Sampler::new() }).is_ok() {
+        LEVEL.store(level as u8, Ordering::Relaxed);
+        bridge::install();
+    }
+}
+
+/// Changes the level at run time.
+pub fn set_level(level: LogLevel) {
+    LEVEL.store(level as u8, Ordering::Relaxed);
+    // `tracing` caches for each event whether it is enabled.
+    tracing::callsite::rebuild_interest_cache();
+}
+
+/// A time in the format of the log.
+pub fn timestamp(at: std::time::SystemTime) -> String {
+    zone::text(at)
+}
+
+/// Reports whether messages of this level are written.
+pub fn enabled(level: LogLevel) -> bool {
+    level as u8 >= LEVEL.load(Ordering::Relaxed)
+}
+
+/// Writes a message, unless its level is disabled or sampling drops it.
+pub(crate) fn write(line: &Line<'_>) {
+    if !enabled(line.level) {
+        return;
+    }
+    let at = zone::now();
+    match LOGGER.get() {
+        Some(logger) if logger.sampler.allows(line.level, line.message) => {
+            logger.sinks.write(line, &render::render(logger.format, line, &at));
+        }
+        Some(_) => {}
+        // Before `init`, the outputs are unknown, and etcd uses stderr too.
+        None => sink::write_stderr(&render::render(LogFormat::Json, line, &at)),
+    }
+}
+
+#[track_caller]
+fn log(level: LogLevel, message: &str, fields: &[Field<'_>]) {
+    if enabled(level) {
+        let at = Location::caller();
+        write(&Line { level, logger: None, file: at.file(), line: at.line(), message, fields });
+    }
+}
+
+#[track_caller]
+pub fn debug(message: &str, fields: &[Field<'_>]) {
+    log(LogLevel::Debug, message, fields);
+}
+
+#[track_caller]
+pub fn info(message: &str, fields: &[Field<'_>]) {
+    log(LogLevel::Info, message, fields);
+}
+
+#[track_caller]
+pub fn warn(message: &str, fields: &[Field<'_>]) {
+    log(LogLevel::Warn, message, fields);
+}
+
+#[track_caller]
+pub fn error(message: &str, fields: &[Field<'_>]) {
+    log(LogLevel::Error, message, fields);
+}
+
+/// Logs the message and exits with code 1.
+#[track_caller]
+pub fn fatal(message: &str, fields: &[Field<'_>]) -> ! {
+    log(LogLevel::Fatal, message, fields);
+    std::process::exit(1)
+}
+
+/// Logs a notice of the configuration.
+#[track_caller]
+pub fn notice(notice: &Notice) {
+    let fields: Vec<Field<'_>> = notice.fields.iter().map(|(name, value)| (*name, Value::from(value))).collect();
+    let level = match notice.severity {
+        Severity::Info => LogLevel::Info,
+        Severity::Warn => LogLevel::Warn,
+    };
+    log(level, &notice.message, &fields);
+}

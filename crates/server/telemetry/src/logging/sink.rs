@@ -1,0 +1,93 @@
+//! The log outputs: standard streams, files and the journal.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+
+use super::Line;
+use super::journal::Journal;
+use super::rotating::RotatingFile;
+use config::{Rotation, go_io_text};
+
+#[derive(Debug)]
+pub struct Sinks(Vec<Sink>);
+
+#[derive(Debug)]
+enum Sink {
+    Stderr,
+    Stdout,
+    File(File),
+    RotatingFile(RotatingFile),
+    Journal(Journal),
+}
+
+impl Sinks {
+    /// Opens the outputs in `--log-outputs`. Errs with etcd's text.
+    pub fn open(outputs: &[String], rotation: Option<Rotation>) -> Result<Sinks, String> {
+        let mut sinks = Vec::new();
+        let mut dropped = false;
+        for output in outputs {
+            match output.as_str() {
+                "default" | "stderr" => sinks.push(Sink::Stderr),
+                "stdout" => sinks.push(Sink::Stdout),
+                "systemd/journal" => sinks.push(Sink::Journal(Journal::open()?)),
+                path => {
+                    dropped |= path == "/dev/null";
+                    sinks.push(match rotation {
+                        Some(rotation) if path != "/dev/null" => Sink::RotatingFile(
+                            RotatingFile::open(path.as_ref(), rotation).map_err(|e| refusal(path, &e))?,
+                        ),
+                        _ => Sink::File(open(path)?),
+                    });
+                }
+            }
+        }
+        if dropped {
+            sinks.clear();
+        }
+        Ok(Sinks(sinks))
+    }
+
+    /// Writes a message to all outputs. Errors are ignored, because there is no place to report them.
+    pub(super) fn write(&self, line: &Line<'_>, text: &str) {
+        for sink in &self.0 {
+            match sink {
+                Sink::Stderr => write_stderr(text),
+                Sink::Stdout => drop_failure(io::stdout().lock().write_all(text.as_bytes())),
+                Sink::File(file) => drop_failure((&*file).write_all(text.as_bytes())),
+                Sink::RotatingFile(file) => drop_failure(file.write(text)),
+                Sink::Journal(journal) => drop_failure(journal.write(line, text)),
+            }
+        }
+    }
+}
+
+/// Stderr is unbuffered, so each message is a single write.
+pub fn write_stderr(text: &str) {
+    drop_failure(io::stderr().lock().write_all(text.as_bytes()));
+}
+
+fn drop_failure(_: io::Result<()>) {}
+
+fn open(path: &str) -> Result<File, String> {
+    OpenOptions::new().append(true).create(true).mode(0o666).open(path).map_err(|e| refusal(path, &e))
+}
+
+fn refusal(path: &str, error: &io::Error) -> String {
+    format!("open sink {}: open {path}: {}", config::quote(path), go_io_text(error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unwritable_path_is_refused_and_dev_null_disables_all_outputs() {
+        let path = "/nonexistent/dir/x.log".to_owned();
+        assert_eq!(
+            Sinks::open(&[path], None).unwrap_err(),
+            "open sink \"/nonexistent/dir/x.log\": open /nonexistent/dir/x.log: no such file or directory"
+        );
+        assert!(Sinks::open(&["stderr".into(), "/dev/null".into()], None).unwrap().0.is_empty());
+    }
+}

@@ -1,0 +1,214 @@
+//! The JSON gateway at `/v3/`, and at its older name `/v3beta/`. It translates a request to gRPC and passes it to the
+//! services of the same thread, without a connection in between, so limits, permissions, metrics and errors are those
+//! of gRPC.
+//!
+//! The crate `protojson` converts between JSON and messages; this module handles HTTP.
+
+mod call;
+mod dialect;
+mod metadata;
+mod path;
+mod range_json;
+pub mod read_only;
+mod requests;
+mod responses;
+mod websocket;
+
+use self::call::Call;
+use self::dialect::Dialect;
+use self::requests::{Objects, Source};
+pub use self::responses::Responses;
+use super::{plain_text, with_type};
+use access::Credentials;
+use access::connection::{ConnInfo, GatewayName, common_name};
+use axum::body::Body;
+use axum::extract::Request;
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt, stream};
+use grpc::Services;
+use httpserver::ConnectionState;
+use member::handle::MemberHandle;
+use std::sync::Arc;
+use tonic::Status;
+
+/// The path of the OpenAPI document.
+pub const DOCUMENT: &str = "/v3/openapi.json";
+/// The path that issues tokens.
+const AUTHENTICATE: &str = "/v3/auth/authenticate";
+const PREFIX: &str = "/v3/";
+/// The prefix in etcd 3.3.
+const OLD_PREFIX: &str = "/v3beta/";
+/// Marks responses that were translated from gRPC, as grpc-gateway does.
+const GRPC_CONTENT_TYPE: HeaderName = HeaderName::from_static("grpc-metadata-content-type");
+const JSON: &str = "application/json";
+
+/// Calls that block until another client acts.
+const BLOCKING_CALLS: [&str; 2] = ["/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"];
+
+/// Reports whether the call behind a path may block until another client acts.
+pub fn waits_for_others(path: &str) -> bool {
+    path.starts_with("/v3")
+        && protojson::table::Method::by_path(&path::of(path)).is_some_and(|method| BLOCKING_CALLS.contains(&method.rpc))
+}
+
+/// The gateway, as served by one client thread.
+#[derive(Clone)]
+pub struct Gateway {
+    services: Arc<Services>,
+    handle: MemberHandle,
+    dialect: Dialect,
+    is_read_only: bool,
+}
+
+impl Gateway {
+    pub fn new(services: &Arc<Services>, handle: &MemberHandle) -> Gateway {
+        let dialect = Dialect::of(handle.shared.version);
+        Gateway { services: services.clone(), handle: handle.clone(), dialect, is_read_only: false }
+    }
+
+    /// The same gateway, but it refuses requests that may change something.
+    pub fn read_only(self) -> Gateway {
+        Gateway { is_read_only: true, ..self }
+    }
+
+    /// Starts a call whose one request is encoded already, for other HTTP handlers. It is up to them to change nothing
+    /// while the gateway is read-only.
+    pub async fn invoke(
+        &self,
+        rpc: &str,
+        headers: &HeaderMap,
+        peer: Arc<ConnectionState>,
+        request: &[u8],
+    ) -> Result<Responses, Status> {
+        let method = protojson::table::Method::all().find(|method| method.rpc == rpc);
+        let method = method.ok_or_else(|| Status::unimplemented(rpc))?;
+        let call = Call { method, metadata: metadata::of(headers)?, peer, name: None, is_read_only: false };
+        Ok(call.begin(&self.services, Body::from(requests::frame(request))).await)
+    }
+
+    /// Reads a JSON object for another HTTP handler, within the limits on requests. `None` if the body is empty.
+    pub async fn read_object(&self, body: Body) -> Result<Option<Vec<u8>>, Status> {
+        let text_bytes_max = requests::text_bytes_max(self.services.receive_bytes_max());
+        let mut objects = Objects::new(requests::of_body(body), text_bytes_max, self.services.partial_requests());
+        objects.next(|object| Ok(object.to_vec())).await
+    }
+
+    /// The response to a call that has failed.
+    pub fn error(&self, status: &Status) -> Response<Body> {
+        self.dialect.error(status)
+    }
+
+    /// Reports whether the gateway handles a path.
+    pub fn covers(path: &str) -> bool {
+        let path = path::clean(&path::of(path));
+        path.starts_with(PREFIX) || path == "/v3"
+    }
+
+    pub async fn serve(&self, request: Request) -> Response<Body> {
+        let path = path::of(request.uri().path());
+        if let Some(location) = path::redirect(&path, request.uri().query()) {
+            return self.dialect.redirect(&location);
+        }
+        if let Some(refusal) = self.refuse_name(&path, &request) {
+            return refusal;
+        }
+        if path == DOCUMENT && matches!(*request.method(), Method::GET | Method::HEAD) {
+            return with_type(StatusCode::OK, JSON, protojson::OPENAPI.to_owned());
+        }
+        let method = protojson::table::Method::by_path(&path);
+        if websocket::is_upgrade(&request) {
+            return websocket::upgrade(self, method, request).await;
+        }
+        match method {
+            None => self.dialect.not_found(),
+            Some(_) if metadata::http_method(&request) != Method::POST => self.dialect.method_not_allowed(),
+            Some(method) => {
+                let peer = request
+                    .extensions()
+                    .get::<Arc<ConnectionState>>()
+                    .cloned()
+                    .unwrap_or_else(|| ConnectionState::new(None));
+                let (parts, body) = request.into_parts();
+                match metadata::of(&parts.headers) {
+                    Err(status) => self.dialect.error(&status),
+                    Ok(metadata) => {
+                        let name = common_name(&parts.extensions).map(GatewayName);
+                        let call = Call { method, metadata, peer, name, is_read_only: self.is_read_only };
+                        self.call(call, requests::of_body(body)).await
+                    }
+                }
+            }
+        }
+    }
+
+    /// Refuses clients that expect to be authenticated by the common name of their certificate, which the gateway
+    /// ignores. A token, or a request for one, overrides that.
+    fn refuse_name(&self, path: &str, request: &Request) -> Option<Response<Body>> {
+        if path == AUTHENTICATE || Credentials::shows_token(request.headers()) {
+            return None;
+        }
+        let named = request.extensions().get::<ConnInfo>().and_then(|conn| conn.common_name.as_ref());
+        if named.is_none_or(|name| name.is_empty()) || !self.handle.shared.guard.is_enabled() {
+            return None;
+        }
+        let text = "The common name of a client certificate counts for nothing on these paths: \
+                    send a token, or use a certificate without a common name.";
+        Some(plain_text(StatusCode::BAD_REQUEST, text))
+    }
+
+    async fn call(&self, call: Call, source: Source) -> Response<Body> {
+        if call.method.server_streams {
+            return self.stream(call, source).await;
+        }
+        match call.unary_body(&self.services, source).await {
+            Ok(body) => {
+                let mut response = Response::new(body);
+                response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(JSON));
+                response.headers_mut().insert(GRPC_CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+                response
+            }
+            Err(status) => self.dialect.error(&status),
+        }
+    }
+
+    /// Waits for the first message before the headers, so that an earlier error gets its own HTTP status.
+    async fn stream(&self, call: Call, source: Source) -> Response<Body> {
+        let mut responses = match call.open(&self.services, source).await {
+            Ok(responses) => responses,
+            Err(status) => return self.dialect.error(&status),
+        };
+        let first = match responses.next_json().await {
+            Some(Ok(json)) => Some(line(&json)),
+            Some(Err(status)) => return self.dialect.stream_failed(&status),
+            None => None,
+        };
+        let is_empty = first.is_none();
+        let lines =
+            stream::iter(first).chain(lines(responses, self.dialect)).map(Ok::<Bytes, std::convert::Infallible>);
+        let mut response = Response::new(Body::from_stream(lines));
+        if !is_empty {
+            response.headers_mut().insert(GRPC_CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+        }
+        // Since 3.6, a response without messages has no content type.
+        if !is_empty || self.dialect != Dialect::V3_6 {
+            response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(JSON));
+        }
+        response
+    }
+}
+
+/// One line for each message, and one for an error at the end.
+fn lines(responses: Responses, dialect: Dialect) -> impl Stream<Item = Bytes> + Send {
+    stream::unfold(Some(responses), move |responses| async move {
+        let mut responses = responses?;
+        match responses.next_json().await? {
+            Ok(json) => Some((line(&json), Some(responses))),
+            Err(status) => Some((dialect.stream_error(&status).into(), None)),
+        }
+    })
+}
+
+fn line(json: &[u8]) -> Bytes {
+    [b"{\"result\":", json, b"}\n"].concat().into()
+}

@@ -1,0 +1,279 @@
+//! The HTTP endpoints: health, version, metrics, the JSON gateway and the v2 API. gRPC shares the port, but its
+//! requests do not reach this module.
+//!
+//! Client listeners serve everything, metrics listeners only health and metrics.
+
+mod checks;
+mod debug;
+pub mod gateway;
+pub mod gzip;
+mod health;
+mod log_level;
+mod origin;
+pub mod v2;
+
+pub use origin::{Origins, refuse_without_host};
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::{Body, Bytes};
+use axum::extract::{Query, Request, State};
+use axum::http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri, header};
+
+pub use self::debug::{DebugPages, PROFILES, profile_page};
+use self::gateway::Gateway;
+pub use self::log_level::LogLevelPage;
+use self::v2::V2;
+use self::v2::path::{self, RequestPath};
+use access::table;
+use activity::Recorder;
+use config::Config;
+use member::handle::on_reader_thread;
+use telemetry::metrics::{self, Metrics};
+
+/// What the HTTP endpoints need from the member.
+pub trait Status: Send + Sync + 'static {
+    fn has_leader(&self) -> bool;
+    /// The active alarms, each with the ID of its member.
+    fn alarms(&self) -> Vec<(u64, Alarm)>;
+    fn is_learner(&self) -> bool;
+    /// Reads one key as root, locally or through the leader. Errs with the text for the client. Gives up after the
+    /// request timeout.
+    fn probe(&self, read: Read) -> Pin<Box<dyn Future<Output = Result<(), String>> + Send + '_>>;
+    /// The response to `/version`.
+    fn versions(&self) -> Versions;
+    /// Computes those values of the metrics page that take too long for a client thread.
+    fn refresh_metrics(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        Box::pin(async {})
+    }
+    fn metrics_page(&self) -> String;
+}
+
+/// The consistency of a test read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Read {
+    Serializable,
+    Linearizable,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Alarm {
+    NoSpace,
+    Corrupt,
+    Unknown,
+}
+
+impl Alarm {
+    /// The name in health reports and in `?exclude=`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Alarm::NoSpace => "NOSPACE",
+            Alarm::Corrupt => "CORRUPT",
+            Alarm::Unknown => "UNKNOWN",
+        }
+    }
+}
+
+/// The versions that `/version` reports.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Versions {
+    /// For example `3.7.4`.
+    pub server: String,
+    /// For example `3.7.0`; `None` until the cluster has decided it.
+    pub cluster: Option<String>,
+    /// For example `3.7.0`; `None` if it is unknown.
+    pub storage: Option<String>,
+    /// Releases before 3.6 have no storage version.
+    pub shows_storage: bool,
+}
+
+/// The listener that accepted a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Listener {
+    Client,
+    Metrics,
+}
+
+/// Marks a request that came over TLS. DNS rebinding can't produce one, because the certificate would not match.
+#[derive(Clone, Copy, Debug)]
+pub struct Secured;
+
+/// The state that all requests share.
+struct Context {
+    listener: Listener,
+    status: Arc<dyn Status>,
+    metrics: Arc<Metrics>,
+    origins: origin::Origins,
+    hosts: origin::Hosts,
+    apis: Apis,
+}
+
+/// What client listeners serve in addition to the fixed pages.
+#[derive(Clone, Default)]
+pub struct Apis {
+    /// `None` without a member, as in tests.
+    pub recorder: Option<Arc<Recorder>>,
+    /// `None` if it is disabled.
+    pub gateway: Option<Gateway>,
+    /// `None` unless it is enabled.
+    pub v2: Option<V2>,
+    /// `None` without a member, as in tests.
+    pub debug: Option<DebugPages>,
+    /// Like `debug`.
+    pub log_level: Option<LogLevelPage>,
+}
+
+/// The router for client URLs.
+pub fn client_router(status: Arc<dyn Status>, metrics: Arc<Metrics>, config: &Config, apis: Apis) -> Router {
+    let (origins, hosts) = (origin::Origins::new(&config.cors), origin::Hosts::new(&config.host_whitelist));
+    router(Context { listener: Listener::Client, status, metrics, origins, hosts, apis })
+}
+
+/// The router for metrics URLs, without CORS and host checks.
+pub fn metrics_router(status: Arc<dyn Status>, metrics: Arc<Metrics>) -> Router {
+    plain(Listener::Metrics, status, metrics)
+}
+
+fn plain(listener: Listener, status: Arc<dyn Status>, metrics: Arc<Metrics>) -> Router {
+    let any = ["*".to_owned()];
+    let (origins, hosts) = (origin::Origins::new(&any), origin::Hosts::new(&any));
+    router(Context { listener, status, metrics, origins, hosts, apis: Apis::default() })
+}
+
+fn router(context: Context) -> Router {
+    Router::new().fallback(serve).with_state(Arc::new(context))
+}
+
+async fn serve(State(context): State<Arc<Context>>, request: Request) -> Response<Body> {
+    if context.listener != Listener::Client {
+        return route(&context, request.method(), request.uri(), request.headers()).await;
+    }
+    let origin = request.headers().get(header::ORIGIN).cloned();
+    let mut response = match context.hosts.refuse(&request).or_else(|| context.origins.refuse(&request)) {
+        Some(refusal) => refusal,
+        None if request.method() == Method::OPTIONS => Response::new(Body::empty()),
+        None => serve_client_request(&context, request).await,
+    };
+    context.origins.mark(&mut response, origin.as_ref());
+    response
+}
+
+async fn serve_client_request(context: &Context, request: Request) -> Response<Body> {
+    let Apis { recorder, gateway, v2, debug, log_level } = &context.apis;
+    if let Some(gateway) = gateway.as_ref().filter(|_| Gateway::covers(request.uri().path())) {
+        return gateway.serve(request).await;
+    }
+    if let Some(log_level) = log_level.as_ref().filter(|_| request.uri().path() == log_level::PATH) {
+        return v2::observe(recorder.as_ref(), request, |request| log_level.serve(request)).await;
+    }
+    if let Some(v2) = v2.as_ref().filter(|_| V2::covers(request.uri())) {
+        return v2::observe(recorder.as_ref(), request, |request| v2.serve(request)).await;
+    }
+    if let Some(debug) = debug.as_ref().filter(|_| DebugPages::covers(request.uri().path())) {
+        return debug.serve(request).await;
+    }
+    route(context, request.method(), request.uri(), request.headers()).await
+}
+
+async fn route(context: &Context, method: &Method, uri: &Uri, headers: &HeaderMap) -> Response<Body> {
+    let path = match path::classify(uri) {
+        RequestPath::Clean(path) => path,
+        RequestPath::Unclean(cleaned) => return path::redirect(&cleaned, method, uri),
+        RequestPath::Malformed => return with_type(StatusCode::BAD_REQUEST, TEXT, "400 Bad Request"),
+    };
+    let path = path.as_str();
+    if !table::is_open(path) {
+        return not_found();
+    }
+    let (health, metrics, version) = match context.listener {
+        Listener::Client => (true, true, true),
+        Listener::Metrics => (true, true, false),
+    };
+    match path {
+        "/version" if version => get_only(method, || versions(context)),
+        "/metrics" if metrics => metrics_page(context, headers).await,
+        "/health" if health && method == Method::GET => health::health(context, uri).await,
+        "/health" if health => method_not_allowed(),
+        _ if health => match checks::find(path) {
+            Some(_) if method != Method::GET => method_not_allowed(),
+            Some(set) => checks::run(context, set, uri).await,
+            None => not_found(),
+        },
+        _ => not_found(),
+    }
+}
+
+fn get_only(method: &Method, response: impl FnOnce() -> Response<Body>) -> Response<Body> {
+    if method == Method::GET { response() } else { method_not_allowed() }
+}
+
+fn versions(context: &Context) -> Response<Body> {
+    let versions = context.status.versions();
+    let cluster = versions.cluster.as_deref().unwrap_or("not_decided");
+    let mut body = format!("{{\"etcdserver\":\"{}\",\"etcdcluster\":\"{cluster}\"", versions.server);
+    if versions.shows_storage {
+        let storage = versions.storage.as_deref().unwrap_or("unknown");
+        body.push_str(&format!(",\"storage\":\"{storage}\""));
+    }
+    body.push('}');
+    with_type(StatusCode::OK, "application/json", body)
+}
+
+async fn metrics_page(context: &Context, headers: &HeaderMap) -> Response<Body> {
+    let _in_flight = context.metrics.page_requests.begin();
+    context.status.refresh_metrics().await;
+    let page = Bytes::from(context.status.metrics_page());
+    let compressed = if gzip::is_accepted(headers) {
+        let page = page.clone();
+        // Compression would block the other calls of this thread for too long.
+        on_reader_thread(move || gzip::compress(&page).ok()).await.ok().flatten()
+    } else {
+        None
+    };
+    let Some(compressed) = compressed else { return with_type(StatusCode::OK, metrics::CONTENT_TYPE, page) };
+    let mut response = with_type(StatusCode::OK, metrics::CONTENT_TYPE, compressed);
+    response.headers_mut().insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    response
+}
+
+const TEXT: &str = "text/plain; charset=utf-8";
+
+pub fn with_type(status: StatusCode, content_type: &'static str, body: impl Into<Body>) -> Response<Body> {
+    let mut response = Response::new(body.into());
+    *response.status_mut() = status;
+    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
+}
+
+/// An error page in the format of Go's `http.Error`. The header keeps browsers from guessing another content type.
+pub fn plain_text(status: StatusCode, text: &str) -> Response<Body> {
+    let mut response = with_type(status, TEXT, format!("{text}\n"));
+    response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    response
+}
+
+fn not_found() -> Response<Body> {
+    plain_text(StatusCode::NOT_FOUND, "404 page not found")
+}
+
+fn method_not_allowed() -> Response<Body> {
+    method_not_allowed_but("GET")
+}
+
+pub fn method_not_allowed_but(allowed: &'static str) -> Response<Body> {
+    let mut response = plain_text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
+    response.headers_mut().insert(header::ALLOW, HeaderValue::from_static(allowed));
+    response
+}
+
+/// All values of a query parameter, in order.
+fn parameters(uri: &Uri, name: &str) -> Vec<String> {
+    let Ok(Query(pairs)) = Query::<Vec<(String, String)>>::try_from_uri(uri) else { return Vec::new() };
+    pairs.into_iter().filter(|(key, _)| key == name).map(|(_, value)| value).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,116 @@
+//! Paths as Go's router handles them: it unescapes them, and redirects those that are not clean.
+
+use axum::body::Body;
+use axum::http::{HeaderValue, Method, Response, StatusCode, Uri, header};
+
+use super::super::not_found;
+
+/// The path of a request.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum RequestPath {
+    /// Without empty, `.` or `..` segments.
+    Clean(String),
+    /// The cleaned form of a path that had some.
+    Unclean(Vec<u8>),
+    /// The path has an invalid escape.
+    Malformed,
+}
+
+pub(crate) fn classify(uri: &Uri) -> RequestPath {
+    let Some(path) = unescape(uri.path().as_bytes(), false) else { return RequestPath::Malformed };
+    let cleaned = clean(&path);
+    if cleaned == path { RequestPath::Clean(state::v2::text(&path)) } else { RequestPath::Unclean(cleaned) }
+}
+
+/// Decodes `%xx`, and with `plus` also `+`, as in queries and forms. `None` if an escape is invalid.
+pub(super) fn unescape(text: &[u8], plus: bool) -> Option<Vec<u8>> {
+    let mut out = Vec::with_capacity(text.len());
+    let mut rest = text;
+    while let [first, tail @ ..] = rest {
+        rest = tail;
+        match first {
+            b'%' => {
+                let [high, low, tail @ ..] = rest else { return None };
+                let digit = |c: &u8| char::from(*c).to_digit(16);
+                out.push((digit(high)? * 16 + digit(low)?) as u8);
+                rest = tail;
+            }
+            b'+' if plus => out.push(b' '),
+            c => out.push(*c),
+        }
+    }
+    Some(out)
+}
+
+/// Removes empty, `.` and `..` segments. Keeps a trailing slash.
+fn clean(path: &[u8]) -> Vec<u8> {
+    let mut parts: Vec<&[u8]> = Vec::new();
+    for part in path.split(|c| *c == b'/') {
+        match part {
+            b"" | b"." => {}
+            b".." => {
+                parts.pop();
+            }
+            part => parts.push(part),
+        }
+    }
+    let mut out = Vec::with_capacity(path.len() + 1);
+    for part in &parts {
+        out.push(b'/');
+        out.extend_from_slice(part);
+    }
+    if out.is_empty() || path.ends_with(b"/") {
+        out.push(b'/');
+    }
+    out
+}
+
+/// Redirects the client to the cleaned path.
+pub(crate) fn redirect(cleaned: &[u8], method: &Method, uri: &Uri) -> Response<Body> {
+    let mut location = escape(cleaned);
+    if let Some(query) = uri.query() {
+        location.push('?');
+        location.push_str(query);
+    }
+    // Can't fail: the path is escaped, and the query arrived in a valid request line.
+    let Ok(value) = HeaderValue::from_str(&location) else { return not_found() };
+    let with_page = matches!(*method, Method::GET | Method::HEAD);
+    let page = format!("<a href=\"{}\">Moved Permanently</a>.\n\n", html(&location));
+    let mut response = Response::new(if with_page { Body::from(page) } else { Body::empty() });
+    *response.status_mut() = StatusCode::MOVED_PERMANENTLY;
+    let headers = response.headers_mut();
+    headers.insert(header::LOCATION, value);
+    if with_page {
+        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8"));
+    }
+    response
+}
+
+fn escape(path: &[u8]) -> String {
+    let mut out = String::with_capacity(path.len());
+    for c in path {
+        match c {
+            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' => out.push(char::from(*c)),
+            b'-' | b'_' | b'.' | b'~' | b'$' | b'&' | b'+' | b',' | b'/' | b':' | b';' | b'=' | b'@' => {
+                out.push(char::from(*c));
+            }
+            c => out.push_str(&format!("%{c:02X}")),
+        }
+    }
+    out
+}
+
+fn html(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    for c in text.chars() {
+        match c {
+            '&' => out.push_str("&amp;"),
+            '<' => out.push_str("&lt;"),
+            '>' => out.push_str("&gt;"),
+            '"' => out.push_str("&#34;"),
+            '\'' => out.push_str("&#39;"),
+            c => out.push(c),
+        }
+    }
+    out
+}

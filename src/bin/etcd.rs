@@ -1,0 +1,17 @@
+//! The server.
+
+#[cfg(all(target_feature = "crt-static", target_env = "gnu"))]
+#[path = "../../packaging/one_piece.rs"]
+mod one_piece;
+
+use std::process::ExitCode;
+
+/// Records allocations for heap profiles, once those are switched on; costs next to nothing before.
+#[global_allocator]
+static ALLOCATOR: profile::heap::ProfiledAllocator = profile::heap::ProfiledAllocator;
+
+fn main() -> ExitCode {
+    #[cfg(all(target_feature = "crt-static", target_env = "gnu"))]
+    one_piece::begin();
+    commands::main()
+}

@@ -1,0 +1,14 @@
+//! The command-line client of etcd clusters.
+
+#[cfg(all(target_feature = "crt-static", target_env = "gnu"))]
+#[path = "../../packaging/one_piece.rs"]
+mod one_piece;
+
+use std::process::ExitCode;
+
+fn main() -> ExitCode {
+    cli::signals::terminate_as_pid_1();
+    #[cfg(all(target_feature = "crt-static", target_env = "gnu"))]
+    one_piece::begin();
+    ctl::etcdctl()
+}

@@ -1,0 +1,9 @@
+//! `etcdctl` and `etcdutl`, alone and with a server.
+
+mod archive;
+mod audit;
+mod auth;
+mod commands;
+mod refusals;
+mod waiting;
+mod wrong_use;
