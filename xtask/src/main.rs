@@ -2,13 +2,13 @@
 //!
 //! - `codegen [--check]`: writes the Rust code of `proto/*.proto` into the crates that hold it, or checks that it is
 //!   fresh. No system protoc is used.
+//! - `features`: checks that the tests of one crate use the libraries that the tests of all have compiled.
 //! - `licences [--texts]`: checks the licences of all packages, or writes the texts of those that are linked into the programs.
 //! - `layers`: checks the direction of dependencies between the crates.
 //! - `links`: checks the relative links of the documentation.
 
 mod cargo;
-mod codegen;
-mod gateway;
+mod features;
 mod layers;
 mod licences;
 mod links;
@@ -19,14 +19,14 @@ use std::process::ExitCode;
 /// Any error that ends the program.
 type BoxError = Box<dyn std::error::Error>;
 
-const USAGE: &str = "usage: cargo xtask codegen [--check] | licences [--texts] | links | layers";
+const USAGE: &str = "usage: cargo xtask codegen [--check] | features | licences [--texts] | links | layers";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let outcome = match words.as_slice() {
-        ["codegen"] => codegen::write(),
-        ["codegen", "--check"] => codegen::check(),
+        ["codegen"] | ["codegen", "--check"] => codegen(&words[1..]),
+        ["features"] => features::check(),
         ["licences"] => licences::check(),
         ["licences", "--texts"] => notices::write(),
         ["links"] => links::check(),
@@ -40,6 +40,12 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// The generator is a package of its own, so that only those who run it compile its libraries.
+fn codegen(options: &[&str]) -> Result<(), BoxError> {
+    let status = cargo::command().args(["run", "--quiet", "--package", "codegen", "--"]).args(options).status()?;
+    if status.success() { Ok(()) } else { Err("the code generator has failed".into()) }
 }
 
 /// The root of the repository.

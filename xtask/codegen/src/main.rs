@@ -3,9 +3,14 @@
 //!
 //! The output is committed, so that a build needs neither this program nor its dependencies.
 
-use crate::{BoxError, gateway, root};
+mod gateway;
+
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+/// Any error that ends the program.
+type BoxError = Box<dyn std::error::Error>;
 
 /// The directory of a kind of output.
 struct Output {
@@ -28,8 +33,18 @@ const OUTPUTS: [Output; 3] = [
 
 const HEADER: &str = "// Made by `cargo xtask codegen`; not to be edited.\n";
 
+fn main() -> ExitCode {
+    let outcome = if std::env::args().any(|word| word == "--check") { check() } else { write() };
+    outcome.inspect_err(|failure| eprintln!("codegen: {failure}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}
+
+/// The root of the repository.
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+}
+
 /// Writes all outputs.
-pub fn write() -> Result<(), BoxError> {
+fn write() -> Result<(), BoxError> {
     for (folder, files) in all()? {
         let folder = root().join(folder);
         fs::create_dir_all(&folder)?;
@@ -41,7 +56,7 @@ pub fn write() -> Result<(), BoxError> {
 }
 
 /// Returns an error with the name of the first file that `write` would change.
-pub fn check() -> Result<(), BoxError> {
+fn check() -> Result<(), BoxError> {
     for (folder, files) in all()? {
         for (name, text) in files {
             let path = root().join(folder).join(name);
