@@ -7,9 +7,11 @@ pub mod http;
 pub mod ports;
 pub mod process;
 mod rng;
+mod skip;
 mod temp_dir;
 pub mod transcripts;
 
 pub use golden::golden;
 pub use rng::Rng;
+pub use skip::skip;
 pub use temp_dir::TempDir;
