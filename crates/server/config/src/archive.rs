@@ -7,6 +7,7 @@ use archive::retention::Policy;
 use archivestore::KeySource;
 
 use super::flags::settings::Settings;
+use super::flags::{self, Flag};
 
 /// Shorter intervals would keep a member busy with nothing else.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
@@ -21,21 +22,24 @@ pub struct ArchiveConfig {
 
 /// `None` if the archive is off.
 pub(super) fn archive(s: &Settings) -> Result<Option<ArchiveConfig>, String> {
-    let key = match (s.text("archive-key-file"), s.text("archive-key-command")) {
+    let key = match (s.get(flags::ARCHIVE_KEY_FILE), s.get(flags::ARCHIVE_KEY_COMMAND)) {
         ("", "") => None,
         (file, "") => Some(KeySource::File(PathBuf::from(file))),
         ("", command) => Some(KeySource::Command(command.to_owned())),
         _ => return Err("--archive-key-file and --archive-key-command cannot be combined".to_owned()),
     };
-    let duration = |name: &str| {
-        let duration = Duration::from_nanos(u64::try_from(s.duration(name)).unwrap_or(0));
+    let duration = |flag: Flag<Duration>| {
+        let (name, duration) = (flag.name(), s.get(flag));
         if duration < INTERVAL_MIN { Err(format!("--{name} must be at least 1s")) } else { Ok(duration) }
     };
-    let policy =
-        Policy { snapshot_interval: duration("archive-snapshot-interval")?, retention: duration("archive-retention")? };
-    let verify_interval =
-        (s.duration("archive-verify-interval") != 0).then(|| duration("archive-verify-interval")).transpose()?;
-    match s.text("archive-to").trim() {
+    let policy = Policy {
+        snapshot_interval: duration(flags::ARCHIVE_SNAPSHOT_INTERVAL)?,
+        retention: duration(flags::ARCHIVE_RETENTION)?,
+    };
+    let verify_interval = (s.signed_nanos(flags::ARCHIVE_VERIFY_INTERVAL) != 0)
+        .then(|| duration(flags::ARCHIVE_VERIFY_INTERVAL))
+        .transpose()?;
+    match s.get(flags::ARCHIVE_TO).trim() {
         "" if key.is_some() || verify_interval.is_some() => {
             Err("a key or a check for the archive is set, but --archive-to is missing".to_owned())
         }

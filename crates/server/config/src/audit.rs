@@ -1,6 +1,7 @@
 //! The settings of the audit log.
 
 use super::Rotation;
+use super::flags;
 use super::flags::settings::Settings;
 use std::fmt;
 use std::path::PathBuf;
@@ -35,7 +36,7 @@ impl fmt::Display for AuditOutput {
 
 /// `None` if the audit log is off.
 pub(super) fn config(s: &Settings) -> Result<Option<AuditConfig>, String> {
-    let (name, policy) = (s.text("audit-log").trim(), s.text("audit-policy").trim());
+    let (name, policy) = (s.get(flags::AUDIT_LOG).trim(), s.get(flags::AUDIT_POLICY).trim());
     let output = match name {
         "" if policy.is_empty() => return Ok(None),
         "" => return Err("--audit-policy requires --audit-log".to_owned()),
@@ -47,12 +48,12 @@ pub(super) fn config(s: &Settings) -> Result<Option<AuditConfig>, String> {
             None => AuditOutput::File(path.into()),
         },
     };
-    if s.words("log-outputs").contains(&output.to_string()) {
+    if s.get(flags::LOG_OUTPUTS).contains(&output.to_string()) {
         return Err(format!(
             "--audit-log and --log-outputs cannot both be {output}: other lines would break the chain"
         ));
     }
-    let rotation = Rotation::parse(s.text("audit-log-rotation-config-json"))
+    let rotation = Rotation::parse(s.get(flags::AUDIT_LOG_ROTATION_CONFIG_JSON))
         .map_err(|why| format!("--audit-log-rotation-config-json: {why}"))?;
     Ok(Some(AuditConfig { output, policy: (!policy.is_empty()).then(|| policy.into()), rotation }))
 }

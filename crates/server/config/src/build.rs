@@ -6,7 +6,7 @@ use std::time::Duration;
 use gotext::Url;
 
 use super::flags::settings::Settings;
-use super::flags::table;
+use super::flags::{self, Flag};
 use super::load::{Failure, Notice, Severity, Source};
 use super::{
     Compat, Config, Discovery, LogConfig, LogFormat, LogLevel, PEER_TIMEOUT_MIN, Rotation, SrvDiscovery, TracingConfig,
@@ -14,12 +14,8 @@ use super::{
 };
 
 /// For durations whose value 0 means a default.
-fn positive_or(nanos: i64, default: Duration) -> Duration {
-    u64::try_from(nanos).ok().filter(|n| *n > 0).map_or(default, Duration::from_nanos)
-}
-
-fn duration(nanos: i64) -> Duration {
-    Duration::from_nanos(u64::try_from(nanos).unwrap_or(0))
+fn positive_or(value: Duration, default: Duration) -> Duration {
+    if value.is_zero() { default } else { value }
 }
 
 fn or_default(value: u64, default: u64) -> u64 {
@@ -28,94 +24,94 @@ fn or_default(value: u64, default: u64) -> u64 {
 
 /// Builds the configuration. `is_from_flags` says that it comes from flags and variables, not from a file.
 pub fn config(s: &Settings, is_from_flags: bool) -> Result<Config, Failure> {
-    let optional = |name: &str| Some(s.duration(name)).filter(|nanos| *nanos > 0).map(duration);
+    let optional = |flag: Flag<Duration>| Some(s.get(flag)).filter(|time| !time.is_zero());
     Ok(Config {
-        name: s.text("name").into(),
-        data_dir: s.text("data-dir").into(),
-        wal_dir: Some(s.text("wal-dir")).filter(|dir| !dir.is_empty()).map(PathBuf::from),
-        snapshot_count: s.uint("snapshot-count"),
-        snapshot_catchup_entries: s.uint("snapshot-catchup-entries"),
-        max_snapshots: s.uint("max-snapshots"),
-        max_wals: s.uint("max-wals"),
-        quota_backend_bytes: s.int("quota-backend-bytes"),
-        backend_batch_interval: duration(s.duration("backend-batch-interval")),
-        backend_batch_limit: count_or(s.int("backend-batch-limit"), 0),
-        max_txn_ops: s.uint("max-txn-ops"),
-        max_request_bytes: s.uint("max-request-bytes"),
-        max_concurrent_streams: u32::try_from(s.uint("max-concurrent-streams")).unwrap_or(u32::MAX),
+        name: s.get(flags::NAME).into(),
+        data_dir: s.get(flags::DATA_DIR).into(),
+        wal_dir: Some(s.get(flags::WAL_DIR)).filter(|dir| !dir.is_empty()).map(PathBuf::from),
+        snapshot_count: s.get(flags::SNAPSHOT_COUNT),
+        snapshot_catchup_entries: s.get(flags::SNAPSHOT_CATCHUP_ENTRIES),
+        max_snapshots: s.get(flags::MAX_SNAPSHOTS),
+        max_wals: s.get(flags::MAX_WALS),
+        quota_backend_bytes: s.get(flags::QUOTA_BACKEND_BYTES),
+        backend_batch_interval: s.get(flags::BACKEND_BATCH_INTERVAL),
+        backend_batch_limit: count_or(s.get(flags::BACKEND_BATCH_LIMIT), 0),
+        max_txn_ops: s.get(flags::MAX_TXN_OPS),
+        max_request_bytes: s.get(flags::MAX_REQUEST_BYTES),
+        max_concurrent_streams: u32::try_from(s.get(flags::MAX_CONCURRENT_STREAMS)).unwrap_or(u32::MAX),
         overload: super::overload::config(s)?,
-        memory_mlock: s.bool("memory-mlock"),
-        bootstrap_defrag_bytes: Some(s.uint("bootstrap-defrag-threshold-megabytes"))
+        memory_mlock: s.get(flags::MEMORY_MLOCK),
+        bootstrap_defrag_bytes: Some(s.get(flags::BOOTSTRAP_DEFRAG_THRESHOLD_MEGABYTES))
             .filter(|mib| *mib > 0)
             .map(|mib| mib.saturating_mul(1 << 20)),
-        unsafe_no_fsync: s.bool("unsafe-no-fsync"),
-        force_new_cluster: s.bool("force-new-cluster"),
-        listen_peer_urls: s.urls("listen-peer-urls").to_vec(),
-        listen_client_urls: s.urls("listen-client-urls").to_vec(),
-        listen_metrics_urls: s.urls("listen-metrics-urls").to_vec(),
+        unsafe_no_fsync: s.get(flags::UNSAFE_NO_FSYNC),
+        force_new_cluster: s.get(flags::FORCE_NEW_CLUSTER),
+        listen_peer_urls: s.get(flags::LISTEN_PEER_URLS).to_vec(),
+        listen_client_urls: s.get(flags::LISTEN_CLIENT_URLS).to_vec(),
+        listen_metrics_urls: s.get(flags::LISTEN_METRICS_URLS).to_vec(),
         console: super::console::config(s),
-        listen_client_http_urls: s.urls("listen-client-http-urls").to_vec(),
-        initial_advertise_peer_urls: s.urls("initial-advertise-peer-urls").to_vec(),
+        listen_client_http_urls: s.get(flags::LISTEN_CLIENT_HTTP_URLS).to_vec(),
+        initial_advertise_peer_urls: s.get(flags::INITIAL_ADVERTISE_PEER_URLS).to_vec(),
         advertise_client_urls: advertise_client_urls(s, is_from_flags),
-        grpc_keepalive_min_time: duration(s.duration("grpc-keepalive-min-time")),
-        grpc_keepalive_interval: optional("grpc-keepalive-interval"),
-        grpc_keepalive_timeout: optional("grpc-keepalive-timeout"),
-        socket_reuse_port: s.bool("socket-reuse-port"),
-        socket_reuse_address: s.bool("socket-reuse-address"),
-        cors: s.words("cors").to_vec(),
-        host_whitelist: s.words("host-whitelist").to_vec(),
-        grpc_gateway: s.bool("enable-grpc-gateway"),
-        enable_v2: s.bool("enable-v2"),
+        grpc_keepalive_min_time: s.get(flags::GRPC_KEEPALIVE_MIN_TIME),
+        grpc_keepalive_interval: optional(flags::GRPC_KEEPALIVE_INTERVAL),
+        grpc_keepalive_timeout: optional(flags::GRPC_KEEPALIVE_TIMEOUT),
+        socket_reuse_port: s.get(flags::SOCKET_REUSE_PORT),
+        socket_reuse_address: s.get(flags::SOCKET_REUSE_ADDRESS),
+        cors: s.get(flags::CORS).to_vec(),
+        host_whitelist: s.get(flags::HOST_WHITELIST).to_vec(),
+        grpc_gateway: s.get(flags::ENABLE_GRPC_GATEWAY),
+        enable_v2: s.get(flags::ENABLE_V2),
         proxy: proxy::config(s),
         initial_cluster: initial_cluster(s),
-        join_existing: s.text("initial-cluster-state") == "existing",
-        initial_cluster_token: s.text("initial-cluster-token").into(),
-        strict_reconfig_check: s.bool("strict-reconfig-check"),
-        pre_vote: s.bool("pre-vote"),
-        heartbeat_interval: Duration::from_millis(s.uint("heartbeat-interval")),
-        election_timeout: Duration::from_millis(s.uint("election-timeout")),
-        initial_election_tick_advance: s.bool("initial-election-tick-advance"),
+        join_existing: s.get(flags::INITIAL_CLUSTER_STATE) == "existing",
+        initial_cluster_token: s.get(flags::INITIAL_CLUSTER_TOKEN).into(),
+        strict_reconfig_check: s.get(flags::STRICT_RECONFIG_CHECK),
+        pre_vote: s.get(flags::PRE_VOTE),
+        heartbeat_interval: Duration::from_millis(s.get(flags::HEARTBEAT_INTERVAL)),
+        election_timeout: Duration::from_millis(s.get(flags::ELECTION_TIMEOUT)),
+        initial_election_tick_advance: s.get(flags::INITIAL_ELECTION_TICK_ADVANCE),
         discovery: discovery(s),
-        max_learners: u64::try_from(s.int("max-learners")).unwrap_or(0),
-        raft_read_timeout: duration(s.duration("raft-read-timeout")).max(PEER_TIMEOUT_MIN),
-        raft_write_timeout: duration(s.duration("raft-write-timeout")).max(PEER_TIMEOUT_MIN),
-        downgrade_check_time: optional("downgrade-check-time"),
-        corrupt_check_time: optional("corrupt-check-time"),
-        compact_hash_check_time: duration(s.duration("compact-hash-check-time")),
-        auto_compaction_mode: s.text("auto-compaction-mode").into(),
-        auto_compaction_retention: s.text("auto-compaction-retention").into(),
-        compaction_batch_limit: count_or(s.int("compaction-batch-limit"), 1000),
-        compaction_sleep_interval: positive_or(s.duration("compaction-sleep-interval"), Duration::from_millis(10)),
+        max_learners: u64::try_from(s.get(flags::MAX_LEARNERS)).unwrap_or(0),
+        raft_read_timeout: s.get(flags::RAFT_READ_TIMEOUT).max(PEER_TIMEOUT_MIN),
+        raft_write_timeout: s.get(flags::RAFT_WRITE_TIMEOUT).max(PEER_TIMEOUT_MIN),
+        downgrade_check_time: optional(flags::DOWNGRADE_CHECK_TIME),
+        corrupt_check_time: optional(flags::CORRUPT_CHECK_TIME),
+        compact_hash_check_time: s.get(flags::COMPACT_HASH_CHECK_TIME),
+        auto_compaction_mode: s.get(flags::AUTO_COMPACTION_MODE).into(),
+        auto_compaction_retention: s.get(flags::AUTO_COMPACTION_RETENTION).into(),
+        compaction_batch_limit: count_or(s.get(flags::COMPACTION_BATCH_LIMIT), 1000),
+        compaction_sleep_interval: positive_or(s.get(flags::COMPACTION_SLEEP_INTERVAL), Duration::from_millis(10)),
         watch_progress_notify_interval: positive_or(
-            s.duration("watch-progress-notify-interval"),
+            s.get(flags::WATCH_PROGRESS_NOTIFY_INTERVAL),
             Duration::from_secs(600),
         ),
-        warning_apply_duration: duration(s.duration("warning-apply-duration")),
+        warning_apply_duration: s.get(flags::WARNING_APPLY_DURATION),
         warning_unary_request_duration: positive_or(
-            s.duration("warning-unary-request-duration"),
+            s.get(flags::WARNING_UNARY_REQUEST_DURATION),
             Duration::from_millis(300),
         ),
-        gates: s.gates().clone(),
+        gates: s.get(flags::FEATURE_GATES).clone(),
         log: log(s)?,
         audit: super::audit::config(s).map_err(Failure::verify)?,
-        enable_pprof: s.bool("enable-pprof"),
-        metrics_extensive: s.text("metrics") == "extensive",
+        enable_pprof: s.get(flags::ENABLE_PPROF),
+        metrics_extensive: s.get(flags::METRICS) == "extensive",
         prefix_metrics: super::prefix_metrics::config(s),
-        tracing: s.bool("enable-distributed-tracing").then(|| tracing(s)),
-        auth_token: s.text("auth-token").into(),
-        auth_token_ttl: or_default(s.uint("auth-token-ttl"), 300),
-        bcrypt_cost: s.uint("bcrypt-cost"),
+        tracing: s.get(flags::ENABLE_DISTRIBUTED_TRACING).then(|| tracing(s)),
+        auth_token: s.get(flags::AUTH_TOKEN).into(),
+        auth_token_ttl: or_default(s.get(flags::AUTH_TOKEN_TTL), 300),
+        bcrypt_cost: s.get(flags::BCRYPT_COST),
         client_tls: client_tls(s),
         peer_tls: peer_tls(s),
-        auto_tls: s.bool("auto-tls"),
-        peer_auto_tls: s.bool("peer-auto-tls"),
+        auto_tls: s.get(flags::AUTO_TLS),
+        peer_auto_tls: s.get(flags::PEER_AUTO_TLS),
         // In a file, 0 means the default.
-        self_signed_cert_validity: match s.uint("self-signed-cert-validity") {
+        self_signed_cert_validity: match s.get(flags::SELF_SIGNED_CERT_VALIDITY) {
             0 if !is_from_flags => 1,
             years => years,
         },
         archive: super::archive::archive(s).map_err(Failure::verify)?,
-        compat_version: match s.text("compat-version") {
+        compat_version: match s.get(flags::COMPAT_VERSION) {
             "3.4" => Compat::V3_4,
             "3.5" => Compat::V3_5,
             "3.6" => Compat::V3_6,
@@ -126,14 +122,14 @@ pub fn config(s: &Settings, is_from_flags: bool) -> Result<Config, Failure> {
 
 fn client_tls(s: &Settings) -> tls::Settings {
     tls::Settings {
-        cert: s.text("cert-file").into(),
-        key: s.text("key-file").into(),
-        client_cert: s.text("client-cert-file").into(),
-        client_key: s.text("client-key-file").into(),
-        trusted_ca: s.text("trusted-ca-file").into(),
-        client_cert_auth: s.bool("client-cert-auth"),
-        crl: s.text("client-crl-file").into(),
-        allowed_hostnames: non_empty(s, "client-cert-allowed-hostname"),
+        cert: s.get(flags::CERT_FILE).into(),
+        key: s.get(flags::KEY_FILE).into(),
+        client_cert: s.get(flags::CLIENT_CERT_FILE).into(),
+        client_key: s.get(flags::CLIENT_KEY_FILE).into(),
+        trusted_ca: s.get(flags::TRUSTED_CA_FILE).into(),
+        client_cert_auth: s.get(flags::CLIENT_CERT_AUTH),
+        crl: s.get(flags::CLIENT_CRL_FILE).into(),
+        allowed_hostnames: non_empty(s, flags::CLIENT_CERT_ALLOWED_HOSTNAME),
         protocol: tls_protocol(s),
         ..tls::Settings::default()
     }
@@ -141,56 +137,56 @@ fn client_tls(s: &Settings) -> tls::Settings {
 
 fn peer_tls(s: &Settings) -> tls::Settings {
     tls::Settings {
-        cert: s.text("peer-cert-file").into(),
-        key: s.text("peer-key-file").into(),
-        client_cert: s.text("peer-client-cert-file").into(),
-        client_key: s.text("peer-client-key-file").into(),
-        trusted_ca: s.text("peer-trusted-ca-file").into(),
-        client_cert_auth: s.bool("peer-client-cert-auth"),
-        crl: s.text("peer-crl-file").into(),
-        allowed_cns: non_empty(s, "peer-cert-allowed-cn"),
-        allowed_hostnames: non_empty(s, "peer-cert-allowed-hostname"),
-        skip_client_san: s.bool("peer-skip-client-san-verification"),
+        cert: s.get(flags::PEER_CERT_FILE).into(),
+        key: s.get(flags::PEER_KEY_FILE).into(),
+        client_cert: s.get(flags::PEER_CLIENT_CERT_FILE).into(),
+        client_key: s.get(flags::PEER_CLIENT_KEY_FILE).into(),
+        trusted_ca: s.get(flags::PEER_TRUSTED_CA_FILE).into(),
+        client_cert_auth: s.get(flags::PEER_CLIENT_CERT_AUTH),
+        crl: s.get(flags::PEER_CRL_FILE).into(),
+        allowed_cns: non_empty(s, flags::PEER_CERT_ALLOWED_CN),
+        allowed_hostnames: non_empty(s, flags::PEER_CERT_ALLOWED_HOSTNAME),
+        skip_client_san: s.get(flags::PEER_SKIP_CLIENT_SAN_VERIFICATION),
         protocol: tls_protocol(s),
         ..tls::Settings::default()
     }
 }
 
 /// The words of a list, without empty ones.
-fn non_empty(s: &Settings, name: &str) -> Vec<String> {
-    s.words(name).iter().filter(|word| !word.is_empty()).cloned().collect()
+fn non_empty(s: &Settings, flag: Flag<Vec<String>>) -> Vec<String> {
+    s.get(flag).iter().filter(|word| !word.is_empty()).cloned().collect()
 }
 
 /// [`super::validate`] has refused all other versions.
 fn tls_protocol(s: &Settings) -> tls::ProtocolOptions {
-    let version = |name: &str| match s.text(name) {
+    let version = |flag: Flag<String>| match s.get(flag) {
         "TLS1.2" => Some(tls::Version::Tls12),
         "TLS1.3" => Some(tls::Version::Tls13),
         _ => None,
     };
     tls::ProtocolOptions {
-        version_min: version("tls-min-version"),
-        version_max: version("tls-max-version"),
-        cipher_suites: s.words("cipher-suites").to_vec(),
+        version_min: version(flags::TLS_MIN_VERSION),
+        version_max: version(flags::TLS_MAX_VERSION),
+        cipher_suites: s.get(flags::CIPHER_SUITES).to_vec(),
     }
 }
 
 /// TLS settings for the discovery service. `None` means that the scheme of an endpoint decides.
 fn discovery_tls(s: &Settings) -> Option<Box<tls::Settings>> {
     let settings = tls::Settings {
-        cert: s.text("discovery-cert").into(),
-        key: s.text("discovery-key").into(),
-        trusted_ca: s.text("discovery-cacert").into(),
-        skip_verify: s.bool("discovery-insecure-skip-tls-verify"),
+        cert: s.get(flags::DISCOVERY_CERT).into(),
+        key: s.get(flags::DISCOVERY_KEY).into(),
+        trusted_ca: s.get(flags::DISCOVERY_CACERT).into(),
+        skip_verify: s.get(flags::DISCOVERY_INSECURE_SKIP_TLS_VERIFY),
         ..tls::Settings::default()
     };
-    let is_configured = settings != tls::Settings::default() || !s.bool("discovery-insecure-transport");
+    let is_configured = settings != tls::Settings::default() || !s.get(flags::DISCOVERY_INSECURE_TRANSPORT);
     is_configured.then(|| Box::new(settings))
 }
 
 /// `--discovery-user` may contain the password, unless that has its own flag.
 fn discovery_credentials(s: &Settings) -> Option<client::Credentials> {
-    let (user, password) = (s.text("discovery-user"), s.text("discovery-password"));
+    let (user, password) = (s.get(flags::DISCOVERY_USER), s.get(flags::DISCOVERY_PASSWORD));
     let (user, password) = match user.split_once(':') {
         Some(both) if password.is_empty() => both,
         _ => (user, password),
@@ -202,10 +198,10 @@ fn discovery_credentials(s: &Settings) -> Option<client::Credentials> {
 /// [`super::validate`] has refused rates out of range.
 fn tracing(s: &Settings) -> TracingConfig {
     TracingConfig {
-        address: s.text("distributed-tracing-address").into(),
-        service_name: s.text("distributed-tracing-service-name").into(),
-        instance_id: s.text("distributed-tracing-instance-id").into(),
-        sampling_per_million: u32::try_from(s.int("distributed-tracing-sampling-rate")).unwrap_or(0),
+        address: s.get(flags::DISTRIBUTED_TRACING_ADDRESS).into(),
+        service_name: s.get(flags::DISTRIBUTED_TRACING_SERVICE_NAME).into(),
+        instance_id: s.get(flags::DISTRIBUTED_TRACING_INSTANCE_ID).into(),
+        sampling_per_million: u32::try_from(s.get(flags::DISTRIBUTED_TRACING_SAMPLING_RATE)).unwrap_or(0),
     }
 }
 
@@ -217,40 +213,40 @@ fn count_or(value: i64, default: u64) -> u64 {
 fn advertise_client_urls(s: &Settings, is_from_flags: bool) -> Vec<Url> {
     if is_from_flags
         && !proxy::may_be_proxy(s)
-        && s.is_given("listen-client-urls")
-        && !s.is_given("advertise-client-urls")
+        && s.is_given(flags::LISTEN_CLIENT_URLS)
+        && !s.is_given(flags::ADVERTISE_CLIENT_URLS)
     {
         return Vec::new();
     }
-    s.urls("advertise-client-urls").to_vec()
+    s.get(flags::ADVERTISE_CLIENT_URLS).to_vec()
 }
 
 /// With discovery, `--initial-cluster` has no default.
 fn initial_cluster(s: &Settings) -> String {
-    let named = ["discovery", "discovery-srv"].iter().any(|name| !s.text(name).is_empty());
-    let discovery = named || !s.words("discovery-endpoints").is_empty();
-    if discovery && !s.is_given("initial-cluster") {
+    let named = !s.get(flags::DISCOVERY).is_empty() || !s.get(flags::DISCOVERY_SRV).is_empty();
+    let discovery = named || !s.get(flags::DISCOVERY_ENDPOINTS).is_empty();
+    if discovery && !s.is_given(flags::INITIAL_CLUSTER) {
         return String::new();
     }
-    s.text("initial-cluster").into()
+    s.get(flags::INITIAL_CLUSTER).into()
 }
 
 /// A discovery service takes precedence over DNS, as in etcd. [`super::validate`] refuses both together.
 fn discovery(s: &Settings) -> Discovery {
-    let url = s.text("discovery");
+    let url = s.get(flags::DISCOVERY);
     if !url.is_empty() {
-        return Discovery::Url(UrlDiscovery { url: url.into(), proxy: s.text("discovery-proxy").into() });
+        return Discovery::Url(UrlDiscovery { url: url.into(), proxy: s.get(flags::DISCOVERY_PROXY).into() });
     }
-    let endpoints = gotext::split_endpoints(s.words("discovery-endpoints"));
-    let domain = s.text("discovery-srv");
+    let endpoints = gotext::split_endpoints(s.get(flags::DISCOVERY_ENDPOINTS));
+    let domain = s.get(flags::DISCOVERY_SRV);
     if !endpoints.is_empty() {
         return Discovery::Registry(Box::new(V3Discovery {
-            token: s.text("discovery-token").into(),
+            token: s.get(flags::DISCOVERY_TOKEN).into(),
             endpoints,
-            dial_timeout: duration(s.duration("discovery-dial-timeout")),
-            request_timeout: duration(s.duration("discovery-request-timeout")),
-            keepalive_time: duration(s.duration("discovery-keepalive-time")),
-            keepalive_timeout: duration(s.duration("discovery-keepalive-timeout")),
+            dial_timeout: s.get(flags::DISCOVERY_DIAL_TIMEOUT),
+            request_timeout: s.get(flags::DISCOVERY_REQUEST_TIMEOUT),
+            keepalive_time: s.get(flags::DISCOVERY_KEEPALIVE_TIME),
+            keepalive_timeout: s.get(flags::DISCOVERY_KEEPALIVE_TIMEOUT),
             tls: discovery_tls(s),
             credentials: discovery_credentials(s),
         }));
@@ -258,18 +254,18 @@ fn discovery(s: &Settings) -> Discovery {
     if domain.is_empty() {
         return Discovery::Static;
     }
-    Discovery::Srv(SrvDiscovery { domain: domain.into(), service: s.text("discovery-srv-name").into() })
+    Discovery::Srv(SrvDiscovery { domain: domain.into(), service: s.get(flags::DISCOVERY_SRV_NAME).into() })
 }
 
 /// Checked first: if the logger is misconfigured, no other error is reported.
 fn log(s: &Settings) -> Result<LogConfig, Failure> {
-    let is_capnslog = match s.text("logger") {
+    let is_capnslog = match s.get(flags::LOGGER) {
         "zap" => false,
         "capnslog" => true,
         other => return Err(Failure::verify(format!("unknown logger option {}", super::number::quote(other)))),
     };
     let mut outputs: Vec<String> = Vec::new();
-    for output in s.words("log-outputs") {
+    for output in s.get(flags::LOG_OUTPUTS) {
         if !outputs.contains(output) {
             outputs.push(output.clone());
         }
@@ -280,8 +276,9 @@ fn log(s: &Settings) -> Result<LogConfig, Failure> {
     if outputs.len() > 1 && outputs.iter().any(|output| output == "default") {
         return Err(Failure::verify("multi logoutput for \"default\" is not supported yet"));
     }
-    let rotation = s.bool("enable-log-rotation").then(|| rotation(s, &outputs)).transpose().map_err(Failure::verify)?;
-    let format = match s.text("log-format") {
+    let rotation =
+        s.get(flags::ENABLE_LOG_ROTATION).then(|| rotation(s, &outputs)).transpose().map_err(Failure::verify)?;
+    let format = match s.get(flags::LOG_FORMAT) {
         _ if is_capnslog => LogFormat::Capnslog,
         "json" => LogFormat::Json,
         "console" => LogFormat::Console,
@@ -289,7 +286,7 @@ fn log(s: &Settings) -> Result<LogConfig, Failure> {
             return Err(Failure::verify(format!("unknown log format: {other}, supported values json, console")));
         }
     };
-    Ok(LogConfig { outputs, level: log_level(s.text("log-level"))?, format, rotation })
+    Ok(LogConfig { outputs, level: log_level(s.get(flags::LOG_LEVEL))?, format, rotation })
 }
 
 /// Only one file can be rotated; the other outputs must be streams.
@@ -298,7 +295,7 @@ fn rotation(s: &Settings, outputs: &[String]) -> Result<Rotation, String> {
     if files > 1 || (files == 0 && outputs.len() == 1) {
         return Err("--log-outputs requires a single file path when --log-rotate-config-json is defined".to_owned());
     }
-    Rotation::parse(s.text("log-rotation-config-json"))
+    Rotation::parse(s.get(flags::LOG_ROTATION_CONFIG_JSON))
 }
 
 fn log_level(word: &str) -> Result<LogLevel, Failure> {
@@ -314,21 +311,24 @@ fn log_level(word: &str) -> Result<LogLevel, Failure> {
     })
 }
 
-/// The default of a URL list in the table of flags.
-fn default_urls(name: &str) -> Vec<Url> {
-    table::find(name).and_then(|(_, flag)| Url::parse_list(flag.default).ok()).unwrap_or_default()
+fn default_urls(flag: Flag<Vec<Url>>) -> Vec<Url> {
+    Url::parse_list(flag.row().default).expect("invariant: the defaults in the table are valid")
 }
 
 /// If a member listens on all IPv4 addresses but would advertise the default `localhost`, it advertises the address of
 /// the machine instead.
 pub fn advertise_default_host(config: &mut Config, source: &mut dyn Source, notices: &mut Vec<Notice>) {
-    let port_to_advertise = |listen: &[Url], advertised: &[Url], name: &str| {
-        let first = listen.first().filter(|url| url.host() == "0.0.0.0" && advertised == default_urls(name))?;
+    let port_to_advertise = |listen: &[Url], advertised: &[Url], flag: Flag<Vec<Url>>| {
+        let first = listen.first().filter(|url| url.host() == "0.0.0.0" && advertised == default_urls(flag))?;
         first.port().map(str::to_owned)
     };
-    let peer =
-        port_to_advertise(&config.listen_peer_urls, &config.initial_advertise_peer_urls, "initial-advertise-peer-urls");
-    let client = port_to_advertise(&config.listen_client_urls, &config.advertise_client_urls, "advertise-client-urls");
+    let peer = port_to_advertise(
+        &config.listen_peer_urls,
+        &config.initial_advertise_peer_urls,
+        flags::INITIAL_ADVERTISE_PEER_URLS,
+    );
+    let client =
+        port_to_advertise(&config.listen_client_urls, &config.advertise_client_urls, flags::ADVERTISE_CLIENT_URLS);
     if peer.is_none() && client.is_none() {
         return;
     }
@@ -348,9 +348,9 @@ pub fn advertise_default_host(config: &mut Config, source: &mut dyn Source, noti
 
 /// If only the name was set, the default initial cluster contains it.
 pub fn name_initial_cluster(config: &mut Config) {
-    let default_of = |name: &str| table::find(name).map_or("", |(_, flag)| flag.default);
-    if config.name != default_of("name") && config.initial_cluster == default_of("initial-cluster") {
-        let name = if config.name.is_empty() { default_of("name") } else { &config.name };
+    let default_name = flags::NAME.row().default;
+    if config.name != default_name && config.initial_cluster == flags::INITIAL_CLUSTER.row().default {
+        let name = if config.name.is_empty() { default_name } else { &config.name };
         let parts = config.initial_advertise_peer_urls.iter().map(|url| format!("{name}={url}"));
         config.initial_cluster = parts.collect::<Vec<_>>().join(",");
     }

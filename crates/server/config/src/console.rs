@@ -1,5 +1,6 @@
 //! The flags of the console.
 
+use super::flags;
 use super::flags::settings::Settings;
 use super::{ProxyMode, Url};
 
@@ -13,10 +14,10 @@ pub struct ConsoleConfig {
 }
 
 pub(super) fn config(s: &Settings) -> ConsoleConfig {
-    let hosts = s.words("console-allowed-hosts").iter().map(|word| word.trim()).filter(|word| !word.is_empty());
+    let hosts = s.get(flags::CONSOLE_ALLOWED_HOSTS).iter().map(|word| word.trim()).filter(|word| !word.is_empty());
     ConsoleConfig {
-        urls: s.urls("listen-console-urls").to_vec(),
-        write: s.bool("console-write"),
+        urls: s.get(flags::LISTEN_CONSOLE_URLS).to_vec(),
+        write: s.get(flags::CONSOLE_WRITE),
         allowed_hosts: hosts.map(|word| host_name(authority(word))).collect(),
     }
 }

@@ -5,6 +5,7 @@ use std::path::Path;
 
 pub use gotext::io_error_text as go_io_text;
 
+use super::flags;
 use super::flags::renamed_flags;
 use super::flags::settings::Settings;
 use super::sources::quoted::{self, Quoted};
@@ -122,10 +123,10 @@ fn read(
     if let Some(arg) = rest.first() {
         return Err(Failure::verify(format!("{} is not a valid flag", number::quote(arg))));
     }
-    if settings.bool("version") {
+    if settings.get(flags::VERSION) {
         return Ok(Loaded::Version);
     }
-    let path = match settings.text("config-file") {
+    let path = match settings.get(flags::CONFIG_FILE) {
         "" => {
             let variable = variables.iter().find(|(name, _)| name == "ETCD_CONFIG_FILE");
             variable.map_or("", |(_, value)| gotext::trim_env_value(value)).to_owned()

@@ -1,5 +1,6 @@
 //! The flags that protect a member from overload.
 
+use super::flags;
 use super::flags::settings::Settings;
 use super::load::Failure;
 use super::size::parse_size;
@@ -47,13 +48,13 @@ impl OverloadAction {
 }
 
 pub fn config(s: &Settings) -> Result<OverloadConfig, Failure> {
-    let budget = memory_budget(s.text("response-memory-budget"));
-    let rate = snapshot_rate(s.text("snapshot-send-rate"));
+    let budget = memory_budget(s.get(flags::RESPONSE_MEMORY_BUDGET));
+    let rate = snapshot_rate(s.get(flags::SNAPSHOT_SEND_RATE));
     Ok(OverloadConfig {
         response_memory: budget.map_err(|why| Failure::verify(format!("--response-memory-budget: {why}")))?,
         // The table of flags allows no other word.
-        action: OverloadAction::parse(s.text("overload-action")).unwrap_or(OverloadAction::Wait),
-        fair_share_requests: s.uint("fair-share-requests"),
+        action: OverloadAction::parse(s.get(flags::OVERLOAD_ACTION)).unwrap_or(OverloadAction::Wait),
+        fair_share_requests: s.get(flags::FAIR_SHARE_REQUESTS),
         snapshot_bytes_per_second: rate.map_err(|why| Failure::verify(format!("--snapshot-send-rate: {why}")))?,
     })
 }

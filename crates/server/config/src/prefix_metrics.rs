@@ -1,5 +1,6 @@
 //! Whether `/metrics` names prefixes. The page needs no credentials, and a prefix is a part of a key.
 
+use super::flags;
 use super::flags::settings::Settings;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,10 +21,13 @@ pub enum ShowPrefixes {
 /// By default, prefixes are shown only to those who could read the keys as well. A listener for metrics alone may be
 /// open to others.
 pub(super) fn config(settings: &Settings) -> PrefixMetricsConfig {
-    let show = match settings.text("metrics-prefixes") {
+    let show = match settings.get(flags::METRICS_PREFIXES) {
         "always" => ShowPrefixes::Always,
-        "auto" if settings.urls("listen-metrics-urls").is_empty() => ShowPrefixes::WithoutUsers,
+        "auto" if settings.get(flags::LISTEN_METRICS_URLS).is_empty() => ShowPrefixes::WithoutUsers,
         _ => ShowPrefixes::Never,
     };
-    PrefixMetricsConfig { show, depth: usize::try_from(settings.uint("metrics-prefix-depth")).unwrap_or(usize::MAX) }
+    PrefixMetricsConfig {
+        show,
+        depth: usize::try_from(settings.get(flags::METRICS_PREFIX_DEPTH)).unwrap_or(usize::MAX),
+    }
 }

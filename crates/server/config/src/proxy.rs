@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::flags::settings::Settings;
+use super::flags::{self, Flag};
 
 /// `--proxy`, `--discovery-fallback` and the `--proxy-*` flags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,32 +28,32 @@ pub enum ProxyMode {
 }
 
 pub(super) fn config(s: &Settings) -> ProxyConfig {
-    let time = |name: &str| Duration::from_millis(s.uint(name));
-    let limit = |name: &str| Some(time(name)).filter(|time| !time.is_zero());
+    let time = |flag: Flag<u64>| Duration::from_millis(s.get(flag));
+    let limit = |flag| Some(time(flag)).filter(|time| !time.is_zero());
     ProxyConfig {
-        mode: match s.text("proxy") {
+        mode: match s.get(flags::PROXY) {
             "readonly" => ProxyMode::ReadOnly,
             "on" => ProxyMode::On,
             _ => ProxyMode::Off,
         },
         is_fallback: is_fallback(s),
-        failure_wait: time("proxy-failure-wait"),
-        refresh_interval: time("proxy-refresh-interval"),
-        dial_timeout: limit("proxy-dial-timeout"),
-        write_timeout: limit("proxy-write-timeout"),
-        read_timeout: limit("proxy-read-timeout"),
+        failure_wait: time(flags::PROXY_FAILURE_WAIT),
+        refresh_interval: time(flags::PROXY_REFRESH_INTERVAL),
+        dial_timeout: limit(flags::PROXY_DIAL_TIMEOUT),
+        write_timeout: limit(flags::PROXY_WRITE_TIMEOUT),
+        read_timeout: limit(flags::PROXY_READ_TIMEOUT),
     }
 }
 
 /// Up to 3.5, etcd becomes a proxy by default if the cluster is full.
 fn is_fallback(s: &Settings) -> bool {
-    match s.text("discovery-fallback") {
+    match s.get(flags::DISCOVERY_FALLBACK) {
         "proxy" => true,
-        _ => !s.is_given("discovery-fallback") && matches!(s.text("compat-version"), "3.4" | "3.5"),
+        _ => !s.is_given(flags::DISCOVERY_FALLBACK) && matches!(s.get(flags::COMPAT_VERSION), "3.4" | "3.5"),
     }
 }
 
 /// Reports whether the process may become a proxy, which advertises nothing.
 pub(super) fn may_be_proxy(s: &Settings) -> bool {
-    s.text("proxy") != "off" || !s.text("discovery").is_empty() && is_fallback(s)
+    s.get(flags::PROXY) != "off" || !s.get(flags::DISCOVERY).is_empty() && is_fallback(s)
 }

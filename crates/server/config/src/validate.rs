@@ -4,6 +4,7 @@
 use gotext::Url;
 
 use super::flags::settings::Settings;
+use super::flags::{self, Flag};
 use super::load::{Failure, Notice, Severity};
 use super::{Config, Discovery, PEER_TIMEOUT_MIN, ProxyMode, format_duration, proxy};
 
@@ -33,8 +34,8 @@ pub fn check(s: &Settings, config: &Config, notices: &mut Vec<Notice>) -> Result
     }
     tls_versions(s).map_err(Failure::verify)?;
     tracing_rate(s).map_err(Failure::verify)?;
-    if s.duration("compact-hash-check-time") <= 0 {
-        let set = format_duration(s.duration("compact-hash-check-time").into());
+    if s.get(flags::COMPACT_HASH_CHECK_TIME).is_zero() {
+        let set = format_duration(s.signed_nanos(flags::COMPACT_HASH_CHECK_TIME).into());
         return Err(Failure::verify(format!("--compact-hash-check-time must be >0 (set to {set})")));
     }
     config.gates.check().map_err(Failure::verify)?;
@@ -44,31 +45,30 @@ pub fn check(s: &Settings, config: &Config, notices: &mut Vec<Notice>) -> Result
 
 fn warn_deprecated(s: &Settings, notices: &mut Vec<Notice>) {
     let lines = [
-        ("max-snapshots", "--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8."),
+        (s.is_given(flags::MAX_SNAPSHOTS), "--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8."),
         (
-            "v2-deprecation",
+            s.is_given(flags::V2_DEPRECATION),
             "--v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is enforced, ignoring user \
              input.",
         ),
     ];
-    for (name, text) in lines.into_iter().filter(|(name, _)| s.is_given(name)) {
-        debug_assert!(text.contains(name), "a warning names its flag");
+    for (_, text) in lines.into_iter().filter(|(is_given, _)| *is_given) {
         notices.push(Notice::new(Severity::Warn, text));
     }
 }
 
 fn report_raised_timeouts(s: &Settings, notices: &mut Vec<Notice>) {
     let min = PEER_TIMEOUT_MIN.as_nanos() as i128;
-    for name in ["raft-read-timeout", "raft-write-timeout"] {
-        if i128::from(s.duration(name)) < min {
-            let text = format!("{name} increased to minimum value: {}", format_duration(min));
+    for flag in [flags::RAFT_READ_TIMEOUT, flags::RAFT_WRITE_TIMEOUT] {
+        if s.get(flag) < PEER_TIMEOUT_MIN {
+            let text = format!("{} increased to minimum value: {}", flag.name(), format_duration(min));
             notices.push(Notice::new(Severity::Info, text));
         }
     }
 }
 
 fn endpoints(s: &Settings) -> Result<(), String> {
-    if s.words("discovery-endpoints").iter().any(|endpoint| endpoint.trim().is_empty()) {
+    if s.get(flags::DISCOVERY_ENDPOINTS).iter().any(|endpoint| endpoint.trim().is_empty()) {
         return Err("--discovery-endpoints must not contain empty endpoints".into());
     }
     Ok(())
@@ -99,9 +99,9 @@ fn listeners(config: &Config, notices: &mut Vec<Notice>) -> Result<(), String> {
 }
 
 fn discovery(s: &Settings, config: &Config) -> Result<(), String> {
-    let (endpoints, token) = (!s.words("discovery-endpoints").is_empty(), !s.text("discovery-token").is_empty());
-    let by_url = !s.text("discovery").is_empty();
-    let methods = [!config.initial_cluster.is_empty(), by_url, endpoints, !s.text("discovery-srv").is_empty()];
+    let (endpoints, token) = (!s.get(flags::DISCOVERY_ENDPOINTS).is_empty(), !s.get(flags::DISCOVERY_TOKEN).is_empty());
+    let by_url = !s.get(flags::DISCOVERY).is_empty();
+    let methods = [!config.initial_cluster.is_empty(), by_url, endpoints, !s.get(flags::DISCOVERY_SRV).is_empty()];
     if methods.into_iter().filter(|is_set| *is_set).count() > 1 {
         let service = if by_url { "discovery" } else { "discovery-endpoints" };
         return Err(format!(
@@ -122,7 +122,7 @@ fn discovery(s: &Settings, config: &Config) -> Result<(), String> {
 
 /// Like etcd's client, ours does not authenticate with only a user or only a password.
 fn warn_incomplete_credentials(s: &Settings, config: &Config, notices: &mut Vec<Notice>) {
-    let is_given = ["discovery-user", "discovery-password"].iter().any(|name| !s.text(name).is_empty());
+    let is_given = !s.get(flags::DISCOVERY_USER).is_empty() || !s.get(flags::DISCOVERY_PASSWORD).is_empty();
     if is_given && matches!(&config.discovery, Discovery::Registry(service) if service.credentials.is_none()) {
         let text = "the discovery service is used without a login: it needs both a user and a password";
         notices.push(Notice::new(Severity::Warn, text));
@@ -130,7 +130,7 @@ fn warn_incomplete_credentials(s: &Settings, config: &Config, notices: &mut Vec<
 }
 
 fn timing(s: &Settings) -> Result<(), String> {
-    let (heartbeat, election) = (s.uint("heartbeat-interval"), s.uint("election-timeout"));
+    let (heartbeat, election) = (s.get(flags::HEARTBEAT_INTERVAL), s.get(flags::ELECTION_TIMEOUT));
     if heartbeat == 0 {
         return Err(format!("--heartbeat-interval must be >0 (set to {heartbeat}ms)"));
     }
@@ -165,7 +165,7 @@ fn compaction_mode(mode: &str) -> Result<(), String> {
 }
 
 fn tls_versions(s: &Settings) -> Result<(), String> {
-    let version = |name: &str| match s.text(name) {
+    let version = |flag: Flag<String>| match s.get(flag) {
         "" => Ok(0),
         "TLS1.2" => Ok(2),
         "TLS1.3" => Ok(3),
@@ -173,24 +173,24 @@ fn tls_versions(s: &Settings) -> Result<(), String> {
             Err(format!("unexpected TLS version {} (must be one of: TLS1.2, TLS1.3)", super::number::quote(other)))
         }
     };
-    let (min, max) = (version("tls-min-version")?, version("tls-max-version")?);
+    let (min, max) = (version(flags::TLS_MIN_VERSION)?, version(flags::TLS_MAX_VERSION)?);
     if max != 0 && min > max {
         return Err(format!(
             "min version ({}) is greater than max version ({})",
-            s.text("tls-min-version"),
-            s.text("tls-max-version")
+            s.get(flags::TLS_MIN_VERSION),
+            s.get(flags::TLS_MAX_VERSION)
         ));
     }
-    if min == 3 && !s.words("cipher-suites").is_empty() {
+    if min == 3 && !s.get(flags::CIPHER_SUITES).is_empty() {
         return Err("cipher suites cannot be configured when only TLS1.3 is enabled".into());
     }
     Ok(())
 }
 
 fn tracing_rate(s: &Settings) -> Result<(), String> {
-    let rate = s.int("distributed-tracing-sampling-rate");
+    let rate = s.get(flags::DISTRIBUTED_TRACING_SAMPLING_RATE);
     let wrong = match rate {
-        _ if !s.bool("enable-distributed-tracing") => return Ok(()),
+        _ if !s.get(flags::ENABLE_DISTRIBUTED_TRACING) => return Ok(()),
         0..=SAMPLING_RATE_MAX => return Ok(()),
         i64::MIN..0 => "tracing sampling rate must be positive",
         _ => "tracing sampling rate must be less than 1000000",

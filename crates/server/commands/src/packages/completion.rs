@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 
 use crate::proxy;
-use config::table::{FLAGS, Flag, SettingType, Status};
+use config::table::{FLAGS, Row, SettingType, Status};
 
 /// The value of a flag, as far as shells can complete it.
 enum ValueHint {
@@ -129,7 +129,7 @@ fn subcommands() -> String {
 }
 
 fn server_flags() -> Vec<Completion> {
-    let hint = |flag: &Flag| match flag.kind {
+    let hint = |flag: &Row| match flag.kind {
         SettingType::Bool | SettingType::Ignored => ValueHint::Nothing,
         SettingType::Choice(words) => ValueHint::OneOf(words),
         SettingType::Text => text_hint(flag.name),

@@ -3,7 +3,7 @@
 use roff::{Roff, bold, italic, roman};
 
 use crate::proxy;
-use config::table::{FLAGS, Flag, Key, Section, SettingType, Status};
+use config::table::{FLAGS, Key, Row, Section, SettingType, Status};
 
 const DESCRIPTION: &str = "etcd is a key-value store for the most critical data of a distributed system, replicated by the members of a \
     cluster. It serves the v3 API (gRPC, and JSON over HTTP) on port 2379 and communicates with the other members on port 2380. \
@@ -63,7 +63,7 @@ pub fn page() -> String {
     page.render()
 }
 
-fn option(page: &mut Roff, flag: &Flag) {
+fn option(page: &mut Roff, flag: &Row) {
     let mut head = vec![bold(format!("--{}", flag.name))];
     if let Some(value) = value(flag.kind) {
         head.extend([roman(" "), italic(value)]);

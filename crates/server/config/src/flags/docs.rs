@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::table::{FLAGS, Flag, Key, Section, SettingType, Status};
+use super::table::{FLAGS, Key, Row, Section, SettingType, Status};
 
 pub fn flags_page() -> String {
     let mut out = String::from(
@@ -33,7 +33,7 @@ fn put(out: &mut String, text: std::fmt::Arguments<'_>) {
     out.write_fmt(text).unwrap_or_default();
 }
 
-fn row(out: &mut String, flag: &Flag) {
+fn row(out: &mut String, flag: &Row) {
     let default = if flag.default.is_empty() { String::new() } else { format!("`{}`", flag.default) };
     let key = match flag.key {
         Key::Same => "same".to_owned(),

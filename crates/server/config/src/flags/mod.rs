@@ -8,3 +8,7 @@ pub mod renamed_flags;
 mod rows;
 pub mod settings;
 pub mod table;
+mod typed;
+
+pub use rows::*;
+pub use typed::Flag;

@@ -1,6 +1,6 @@
 //! Redacts settings for the log and `/debug/vars`: removes passwords, and the users in URLs.
 
-use super::table::{FLAGS, Flag};
+use super::table::{FLAGS, Row};
 
 /// Replaces a secret.
 const HIDDEN: &str = "(not shown)";
@@ -27,7 +27,7 @@ pub fn redacted_args(args: impl IntoIterator<Item = String>) -> Vec<String> {
 }
 
 /// Redacts the value of `flag`.
-pub fn redacted_value(flag: &Flag, value: &str) -> String {
+pub fn redacted_value(flag: &Row, value: &str) -> String {
     if flag.is_secret() { HIDDEN.to_owned() } else { without_users(value) }
 }
 

@@ -5,19 +5,22 @@
 //! ignores them.
 
 use super::settings::{Settings, Value};
-use super::table;
+use super::table::FLAGS;
+use crate::flags::{self, Flag};
 use crate::gates::Gate;
 use crate::load::{Failure, Notice, Severity};
 
 /// The replacement of a name.
 #[derive(Clone, Copy)]
 enum Replacement {
-    Flag(&'static str),
-    Gate(Gate),
+    /// The flag with this index in the table.
+    Flag(usize),
+    /// The gate that the former flag switches.
+    Gate(Flag<bool>, Gate),
     /// `--log-level=debug`, if the value is true.
     Debug,
-    /// CA certificates, and with them the requirement of client certificates: the two flags.
-    Authorities(&'static str, &'static str),
+    /// CA certificates, and with them the requirement of client certificates.
+    Authorities { old: Flag<String>, file: Flag<String>, ask: Flag<bool> },
     /// Always in effect, for this reason.
     Always(&'static str),
     /// Not supported, for this reason.
@@ -26,82 +29,84 @@ enum Replacement {
 
 /// A former name, and the last release that had it.
 struct Former {
-    name: &'static str,
+    /// In the table of flags.
+    index: usize,
     last: &'static str,
     replacement: Replacement,
 }
 
-const fn former(last: &'static str, name: &'static str, replacement: Replacement) -> Former {
-    Former { name, last, replacement }
+const fn former<T>(last: &'static str, old: Flag<T>, replacement: Replacement) -> Former {
+    Former { index: old.index, last, replacement }
+}
+
+/// Both flags have the same type.
+const fn renamed<T>(last: &'static str, old: Flag<T>, new: Flag<T>) -> Former {
+    former(last, old, Replacement::Flag(new.index))
+}
+
+const fn gate(last: &'static str, old: Flag<bool>, gate: Gate) -> Former {
+    former(last, old, Replacement::Gate(old, gate))
+}
+
+const fn authorities(last: &'static str, old: Flag<String>, file: Flag<String>, ask: Flag<bool>) -> Former {
+    former(last, old, Replacement::Authorities { old, file, ask })
 }
 
 const NAMES: &[Former] = &[
-    former("3.6", "experimental-initial-corrupt-check", Replacement::Gate(Gate::InitialCorruptCheck)),
-    former("3.6", "experimental-corrupt-check-time", Replacement::Flag("corrupt-check-time")),
-    former("3.6", "experimental-compact-hash-check-enabled", Replacement::Gate(Gate::CompactHashCheck)),
-    former("3.6", "experimental-compact-hash-check-time", Replacement::Flag("compact-hash-check-time")),
-    former("3.6", "experimental-enable-lease-checkpoint", Replacement::Gate(Gate::LeaseCheckpoint)),
-    former("3.6", "experimental-enable-lease-checkpoint-persist", Replacement::Gate(Gate::LeaseCheckpointPersist)),
-    former("3.6", "experimental-compaction-batch-limit", Replacement::Flag("compaction-batch-limit")),
-    former("3.6", "experimental-compaction-sleep-interval", Replacement::Flag("compaction-sleep-interval")),
-    former("3.6", "experimental-watch-progress-notify-interval", Replacement::Flag("watch-progress-notify-interval")),
-    former("3.6", "experimental-warning-apply-duration", Replacement::Flag("warning-apply-duration")),
-    former("3.6", "experimental-warning-unary-request-duration", Replacement::Flag("warning-unary-request-duration")),
-    former("3.6", "experimental-memory-mlock", Replacement::Flag("memory-mlock")),
-    former(
+    gate("3.6", flags::EXPERIMENTAL_INITIAL_CORRUPT_CHECK, Gate::InitialCorruptCheck),
+    renamed("3.6", flags::EXPERIMENTAL_CORRUPT_CHECK_TIME, flags::CORRUPT_CHECK_TIME),
+    gate("3.6", flags::EXPERIMENTAL_COMPACT_HASH_CHECK_ENABLED, Gate::CompactHashCheck),
+    renamed("3.6", flags::EXPERIMENTAL_COMPACT_HASH_CHECK_TIME, flags::COMPACT_HASH_CHECK_TIME),
+    gate("3.6", flags::EXPERIMENTAL_ENABLE_LEASE_CHECKPOINT, Gate::LeaseCheckpoint),
+    gate("3.6", flags::EXPERIMENTAL_ENABLE_LEASE_CHECKPOINT_PERSIST, Gate::LeaseCheckpointPersist),
+    renamed("3.6", flags::EXPERIMENTAL_COMPACTION_BATCH_LIMIT, flags::COMPACTION_BATCH_LIMIT),
+    renamed("3.6", flags::EXPERIMENTAL_COMPACTION_SLEEP_INTERVAL, flags::COMPACTION_SLEEP_INTERVAL),
+    renamed("3.6", flags::EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL, flags::WATCH_PROGRESS_NOTIFY_INTERVAL),
+    renamed("3.6", flags::EXPERIMENTAL_WARNING_APPLY_DURATION, flags::WARNING_APPLY_DURATION),
+    renamed("3.6", flags::EXPERIMENTAL_WARNING_UNARY_REQUEST_DURATION, flags::WARNING_UNARY_REQUEST_DURATION),
+    renamed("3.6", flags::EXPERIMENTAL_MEMORY_MLOCK, flags::MEMORY_MLOCK),
+    gate("3.6", flags::EXPERIMENTAL_TXN_MODE_WRITE_WITH_SHARED_BUFFER, Gate::TxnModeWriteWithSharedBuffer),
+    renamed(
         "3.6",
-        "experimental-txn-mode-write-with-shared-buffer",
-        Replacement::Gate(Gate::TxnModeWriteWithSharedBuffer),
+        flags::EXPERIMENTAL_BOOTSTRAP_DEFRAG_THRESHOLD_MEGABYTES,
+        flags::BOOTSTRAP_DEFRAG_THRESHOLD_MEGABYTES,
     ),
-    former(
-        "3.6",
-        "experimental-bootstrap-defrag-threshold-megabytes",
-        Replacement::Flag("bootstrap-defrag-threshold-megabytes"),
-    ),
-    former("3.6", "experimental-stop-grpc-service-on-defrag", Replacement::Gate(Gate::StopGRPCServiceOnDefrag)),
-    former("3.6", "experimental-snapshot-catchup-entries", Replacement::Flag("snapshot-catchup-entries")),
-    former("3.6", "experimental-downgrade-check-time", Replacement::Flag("downgrade-check-time")),
-    former(
-        "3.6",
-        "experimental-peer-skip-client-san-verification",
-        Replacement::Flag("peer-skip-client-san-verification"),
-    ),
-    former("3.6", "experimental-enable-distributed-tracing", Replacement::Flag("enable-distributed-tracing")),
-    former("3.6", "experimental-distributed-tracing-address", Replacement::Flag("distributed-tracing-address")),
-    former(
-        "3.6",
-        "experimental-distributed-tracing-service-name",
-        Replacement::Flag("distributed-tracing-service-name"),
-    ),
-    former("3.6", "experimental-distributed-tracing-instance-id", Replacement::Flag("distributed-tracing-instance-id")),
-    former(
-        "3.6",
-        "experimental-distributed-tracing-sampling-rate",
-        Replacement::Flag("distributed-tracing-sampling-rate"),
-    ),
+    gate("3.6", flags::EXPERIMENTAL_STOP_GRPC_SERVICE_ON_DEFRAG, Gate::StopGRPCServiceOnDefrag),
+    renamed("3.6", flags::EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES, flags::SNAPSHOT_CATCHUP_ENTRIES),
+    renamed("3.6", flags::EXPERIMENTAL_DOWNGRADE_CHECK_TIME, flags::DOWNGRADE_CHECK_TIME),
+    renamed("3.6", flags::EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION, flags::PEER_SKIP_CLIENT_SAN_VERIFICATION),
+    renamed("3.6", flags::EXPERIMENTAL_ENABLE_DISTRIBUTED_TRACING, flags::ENABLE_DISTRIBUTED_TRACING),
+    renamed("3.6", flags::EXPERIMENTAL_DISTRIBUTED_TRACING_ADDRESS, flags::DISTRIBUTED_TRACING_ADDRESS),
+    renamed("3.6", flags::EXPERIMENTAL_DISTRIBUTED_TRACING_SERVICE_NAME, flags::DISTRIBUTED_TRACING_SERVICE_NAME),
+    renamed("3.6", flags::EXPERIMENTAL_DISTRIBUTED_TRACING_INSTANCE_ID, flags::DISTRIBUTED_TRACING_INSTANCE_ID),
+    renamed("3.6", flags::EXPERIMENTAL_DISTRIBUTED_TRACING_SAMPLING_RATE, flags::DISTRIBUTED_TRACING_SAMPLING_RATE),
     former(
         "3.5",
-        "experimental-enable-v2v3",
+        flags::EXPERIMENTAL_ENABLE_V2V3,
         Replacement::Nothing("the v2 API has a store of its own, see --enable-v2"),
     ),
-    former("3.4", "experimental-backend-bbolt-freelist-type", Replacement::Flag("backend-bbolt-freelist-type")),
-    former("3.4", "next-cluster-version-compatible", Replacement::Always("data of a newer cluster is always taken")),
-    former("3.4", "log-output", Replacement::Flag("log-outputs")),
-    former("3.4", "debug", Replacement::Debug),
-    former("3.4", "log-package-levels", Replacement::Always("one level holds for all packages, see --log-level")),
-    former("3.3", "ca-file", Replacement::Authorities("trusted-ca-file", "client-cert-auth")),
-    former("3.3", "peer-ca-file", Replacement::Authorities("peer-trusted-ca-file", "peer-client-cert-auth")),
+    renamed("3.4", flags::EXPERIMENTAL_BACKEND_BBOLT_FREELIST_TYPE, flags::BACKEND_BBOLT_FREELIST_TYPE),
+    former(
+        "3.4",
+        flags::NEXT_CLUSTER_VERSION_COMPATIBLE,
+        Replacement::Always("data of a newer cluster is always taken"),
+    ),
+    renamed("3.4", flags::LOG_OUTPUT, flags::LOG_OUTPUTS),
+    former("3.4", flags::DEBUG, Replacement::Debug),
+    former("3.4", flags::LOG_PACKAGE_LEVELS, Replacement::Always("one level holds for all packages, see --log-level")),
+    authorities("3.3", flags::CA_FILE, flags::TRUSTED_CA_FILE, flags::CLIENT_CERT_AUTH),
+    authorities("3.3", flags::PEER_CA_FILE, flags::PEER_TRUSTED_CA_FILE, flags::PEER_CLIENT_CERT_AUTH),
 ];
 
 /// Reports whether a release does not know `name`. Then only the command line accepts it.
 pub fn is_unknown(name: &str, compat: &str) -> bool {
-    NAMES.iter().any(|former| former.name == name && former.last < compat)
+    NAMES.iter().any(|former| FLAGS[former.index].name == name && former.last < compat)
 }
 
 /// Moves the values of former names to their replacements.
 pub fn apply(settings: &mut Settings, notices: &mut Vec<Notice>) -> Result<(), Failure> {
-    let compat = settings.text("compat-version").to_owned();
-    for former in NAMES.iter().filter(|former| settings.is_given(former.name)).collect::<Vec<_>>() {
+    let compat = settings.get(flags::COMPAT_VERSION).to_owned();
+    for former in NAMES.iter().filter(|former| settings.given_at(former.index).is_some()).collect::<Vec<_>>() {
         let replacement_name = replace(settings, former)?;
         notices.push(Notice::new(Severity::Warn, deprecated(former, &compat, &replacement_name)));
     }
@@ -110,7 +115,7 @@ pub fn apply(settings: &mut Settings, notices: &mut Vec<Notice>) -> Result<(), F
 
 /// Has the text of etcd 3.6 if the member reports that release.
 fn deprecated(former: &Former, compat: &str, replacement_name: &str) -> String {
-    let name = former.name;
+    let name = FLAGS[former.index].name;
     match former.last {
         "3.6" if compat <= "3.6" => {
             format!(
@@ -126,41 +131,41 @@ fn deprecated(former: &Former, compat: &str, replacement_name: &str) -> String {
 
 /// Moves the value. Returns the replacement for the warning.
 fn replace(settings: &mut Settings, former: &Former) -> Result<String, Failure> {
-    let name = former.name;
+    let name = FLAGS[former.index].name;
     match former.replacement {
-        Replacement::Flag(flag) => move_flag(settings, name, flag),
-        Replacement::Gate(gate) => move_gate(settings, name, gate),
+        Replacement::Flag(flag) => move_flag(settings, former.index, flag),
+        Replacement::Gate(old, gate) => move_gate(settings, old, gate),
         Replacement::Debug => {
-            if settings.bool(name) && !settings.is_given("log-level") {
-                put(settings, "log-level", Value::Text("debug".to_owned()));
+            if settings.get(flags::DEBUG) && !settings.is_given(flags::LOG_LEVEL) {
+                settings.put(flags::LOG_LEVEL.index, Value::Text("debug".to_owned()));
             }
             Ok("log-level=debug".to_owned())
         }
-        Replacement::Authorities(file, ask) => {
-            if !settings.text(name).is_empty() {
-                put(settings, ask, Value::Bool(true));
-                move_flag(settings, name, file)?;
+        Replacement::Authorities { old, file, ask } => {
+            if !settings.get(old).is_empty() {
+                settings.put(ask.index, Value::Bool(true));
+                move_flag(settings, old.index, file.index)?;
             }
-            Ok(format!("{file}' and '--{ask}"))
+            Ok(format!("{}' and '--{}", file.name(), ask.name()))
         }
         Replacement::Always(_) => Ok(String::new()),
         Replacement::Nothing(why) => Err(Failure::verify(format!("--{name} is not supported: {why}"))),
     }
 }
 
-fn move_flag(settings: &mut Settings, name: &str, flag: &str) -> Result<String, Failure> {
-    if settings.is_given(flag) {
+fn move_flag(settings: &mut Settings, from: usize, to: usize) -> Result<String, Failure> {
+    let (name, flag) = (FLAGS[from].name, FLAGS[to].name);
+    if settings.given_at(to).is_some() {
         let text = format!("cannot set --{name} and --{flag} at the same time, please use --{flag} only");
         return Err(Failure::verify(text));
     }
-    let value = settings.value(name).clone();
-    put(settings, flag, value);
+    settings.copy(from, to);
     Ok(flag.to_owned())
 }
 
-fn move_gate(settings: &mut Settings, name: &str, gate: Gate) -> Result<String, Failure> {
-    let on = settings.bool(name);
-    let mut gates = settings.gates().clone();
+fn move_gate(settings: &mut Settings, old: Flag<bool>, gate: Gate) -> Result<String, Failure> {
+    let (name, on) = (old.name(), settings.get(old));
+    let mut gates = settings.get(flags::FEATURE_GATES).clone();
     let (word, named) = gates.word(gate);
     if named {
         let both = format!("--feature-gates={word}={}", gates.enabled(gate));
@@ -169,31 +174,6 @@ fn move_gate(settings: &mut Settings, name: &str, gate: Gate) -> Result<String, 
         )));
     }
     gates.switch(gate, on);
-    put(settings, "feature-gates", Value::Gates(gates));
+    settings.put(flags::FEATURE_GATES.index, Value::Gates(gates));
     Ok(format!("feature-gates={word}=true"))
-}
-
-fn put(settings: &mut Settings, flag: &str, value: Value) {
-    let (index, _) = table::find(flag).expect("invariant: what a former name stands for is in the table");
-    settings.put(index, value);
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn former_names_and_their_replacements_are_in_the_table() {
-        assert!(table::find("feature-gates").is_some() && table::find("log-level").is_some());
-        for former in NAMES {
-            assert!(table::find(former.name).is_some(), "{}", former.name);
-            match former.replacement {
-                Replacement::Flag(flag) => assert!(table::find(flag).is_some(), "{flag}"),
-                Replacement::Authorities(file, ask) => {
-                    assert!(table::find(file).is_some() && table::find(ask).is_some())
-                }
-                Replacement::Gate(_) | Replacement::Debug | Replacement::Always(_) | Replacement::Nothing(_) => {}
-            }
-        }
-    }
 }

@@ -1,8 +1,12 @@
 //! Typed values of flags, parsed from the command line, variables or a file.
 
+use std::mem::discriminant;
+use std::time::Duration;
+
 use gotext::Url;
 
-use super::table::{self, FLAGS, Flag, SettingType};
+use super::table::{FLAGS, Row, SettingType};
+use super::typed::{Flag, FlagValue};
 use crate::gates::Gates;
 use crate::number::{self, NumberError};
 
@@ -48,12 +52,13 @@ impl Settings {
 
     /// Sets a value that was decoded from a file.
     pub fn put(&mut self, index: usize, value: Value) {
+        debug_assert_eq!(discriminant(&value), discriminant(&self.values[index]), "{}", FLAGS[index].name);
         self.given[index] = Some(String::new());
         self.values[index] = value;
     }
 
-    pub fn is_given(&self, name: &str) -> bool {
-        self.given[index_of(name)].is_some()
+    pub fn is_given<T>(&self, flag: Flag<T>) -> bool {
+        self.given[flag.index].is_some()
     }
 
     /// The last string that the flag was set to.
@@ -67,73 +72,24 @@ impl Settings {
         other.set(index, word).is_ok() && other.values[index] == self.values[index]
     }
 
-    pub fn value(&self, name: &str) -> &Value {
-        &self.values[index_of(name)]
+    /// The value of a flag. A negative duration is read as zero.
+    pub fn get<T: FlagValue>(&self, flag: Flag<T>) -> T::Read<'_> {
+        T::read(&self.values[flag.index]).expect(OF_ITS_TYPE)
     }
 
-    pub fn bool(&self, name: &str) -> bool {
-        matches!(self.value(name), Value::Bool(true))
+    /// A duration in nanoseconds, with its sign.
+    pub fn signed_nanos(&self, flag: Flag<Duration>) -> i64 {
+        let Value::Duration(nanos) = self.values[flag.index] else { unreachable!("{OF_ITS_TYPE}") };
+        nanos
     }
 
-    pub fn uint(&self, name: &str) -> u64 {
-        match self.value(name) {
-            Value::Uint(n) => *n,
-            _ => mismatch(name),
-        }
-    }
-
-    pub fn int(&self, name: &str) -> i64 {
-        match self.value(name) {
-            Value::Int(n) => *n,
-            _ => mismatch(name),
-        }
-    }
-
-    /// In nanoseconds.
-    pub fn duration(&self, name: &str) -> i64 {
-        match self.value(name) {
-            Value::Duration(n) => *n,
-            _ => mismatch(name),
-        }
-    }
-
-    pub fn text(&self, name: &str) -> &str {
-        match self.value(name) {
-            Value::Text(text) => text,
-            _ => mismatch(name),
-        }
-    }
-
-    pub fn urls(&self, name: &str) -> &[Url] {
-        match self.value(name) {
-            Value::Urls(urls) => urls,
-            _ => mismatch(name),
-        }
-    }
-
-    pub fn words(&self, name: &str) -> &[String] {
-        match self.value(name) {
-            Value::Words(words) => words,
-            _ => mismatch(name),
-        }
-    }
-
-    pub fn gates(&self) -> &Gates {
-        match self.value("feature-gates") {
-            Value::Gates(gates) => gates,
-            _ => mismatch("feature-gates"),
-        }
+    /// Gives a flag the value of another one.
+    pub fn copy(&mut self, from: usize, to: usize) {
+        self.put(to, self.values[from].clone());
     }
 }
 
-/// Panics for names that are not in the table, which is a bug. A test looks up every name.
-fn index_of(name: &str) -> usize {
-    table::find(name).map_or_else(|| panic!("no flag {name} in the table"), |(index, _)| index)
-}
-
-fn mismatch(name: &str) -> ! {
-    panic!("flag {name} is of another kind in the table")
-}
+const OF_ITS_TYPE: &str = "invariant: a value has the type of its row";
 
 /// Parses a string as this type.
 pub fn read(kind: SettingType, word: &str) -> Result<Value, String> {
@@ -194,7 +150,7 @@ fn unique(word: &str) -> Vec<String> {
 }
 
 /// The Go type that etcd's decoder names in its errors.
-pub fn go_type(flag: &Flag) -> &'static str {
+pub fn go_type(flag: &Row) -> &'static str {
     match flag.kind {
         SettingType::Bool => "bool",
         SettingType::Uint => "uint",

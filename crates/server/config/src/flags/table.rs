@@ -2,9 +2,11 @@
 //! variables, file keys and `--help` are derived from it. The module `rows` has its rows.
 
 pub use super::rows::FLAGS;
+use super::rows::{ARCHIVE_KEY_COMMAND, DISCOVERY_PASSWORD, DISCOVERY_USER};
 
+/// The definition of a flag.
 #[derive(Debug)]
-pub struct Flag {
+pub struct Row {
     /// Without the leading dashes.
     pub name: &'static str,
     pub kind: SettingType,
@@ -121,7 +123,13 @@ impl Section {
     }
 }
 
-impl Flag {
+impl Row {
+    /// An old name that is accepted without effect.
+    pub(super) const fn ignored(name: &'static str) -> Row {
+        let (kind, status, section) = (SettingType::Ignored, Status::Hidden, Section::None);
+        Row { name, kind, default: "", since: "0", key: Key::None, status, section, help: "" }
+    }
+
     /// The environment variable of this flag.
     pub fn variable(&self) -> String {
         format!("ETCD_{}", self.name.replace('-', "_").to_ascii_uppercase())
@@ -138,7 +146,7 @@ impl Flag {
 
     /// Reports whether the value must not appear in the log.
     pub fn is_secret(&self) -> bool {
-        matches!(self.name, "discovery-user" | "discovery-password" | "archive-key-command")
+        [DISCOVERY_USER, DISCOVERY_PASSWORD, ARCHIVE_KEY_COMMAND].iter().any(|secret| secret.name() == self.name)
     }
 
     /// Reports whether the flag takes no separate argument.
@@ -147,7 +155,7 @@ impl Flag {
     }
 }
 
-/// Finds a flag and its index in the table.
-pub fn find(name: &str) -> Option<(usize, &'static Flag)> {
+/// Finds a flag that a user has named, and its index in the table.
+pub fn find(name: &str) -> Option<(usize, &'static Row)> {
     FLAGS.iter().enumerate().find(|(_, flag)| flag.name == name)
 }

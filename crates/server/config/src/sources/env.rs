@@ -3,6 +3,7 @@
 //! If a flag and its variable are both set, the flag takes precedence, as in etcd 3.2 and 3.3. Later releases refuse to
 //! start, so every configuration that they accept has the same meaning here.
 
+use crate::flags;
 use crate::flags::redact::{redacted_value, redacted_variable};
 use crate::flags::renamed_flags;
 use crate::flags::settings::Settings;
@@ -33,14 +34,14 @@ pub fn apply(
         }
         let Some((_, given)) = variables.iter().find(|(key, _)| *key == name) else { continue };
         // The quotes may belong to a password.
-        let value = if flag.name == "discovery-password" { given } else { gotext::trim_env_value(given) };
+        let value = if index == flags::DISCOVERY_PASSWORD.index { given } else { gotext::trim_env_value(given) };
         if value != given {
             let text = "environment variable has quotes or a carriage return around its value, which are left out";
             notices.push(Notice::new(Severity::Warn, text).with("variable-name", &name));
         }
         if value.is_empty() {
             // An empty variable has no effect. Without its flag, it is reported as unknown, as in etcd.
-            if settings.is_given(flag.name) {
+            if settings.given_at(index).is_some() {
                 notices.push(Notice::new(Severity::Info, shadowed_text(&name)));
                 known.push(name);
             }
@@ -69,7 +70,10 @@ pub fn apply(
 fn compat_version(variables: &[(String, String)], settings: &Settings) -> String {
     let given = variables.iter().find(|(name, _)| name == "ETCD_COMPAT_VERSION");
     let given = given.map(|(_, value)| gotext::trim_env_value(value)).filter(|value| !value.is_empty());
-    given.filter(|_| !settings.is_given("compat-version")).unwrap_or(settings.text("compat-version")).to_owned()
+    given
+        .filter(|_| !settings.is_given(flags::COMPAT_VERSION))
+        .unwrap_or(settings.get(flags::COMPAT_VERSION))
+        .to_owned()
 }
 
 fn shadowed_text(name: &str) -> String {

@@ -2,9 +2,10 @@
 //! values, with the types and error texts of etcd's decoder.
 
 use super::yaml::{self, Tree};
+use crate::flags;
 use crate::flags::renamed_flags;
 use crate::flags::settings::{self, Settings, Value};
-use crate::flags::table::{FLAGS, Flag, SettingType, Status};
+use crate::flags::table::{FLAGS, Row, SettingType, Status};
 use crate::gates::Gates;
 use crate::load::Failure;
 use crate::number;
@@ -21,7 +22,7 @@ pub fn apply(text: &str, settings: &mut Settings) -> Result<Vec<String>, Failure
     let keys = sorted(keys);
     let compat = match keys.iter().find(|(key, _)| key.eq_ignore_ascii_case("compat-version")) {
         Some((_, Tree::Text(compat))) => compat.clone(),
-        _ => settings.text("compat-version").to_owned(),
+        _ => settings.get(flags::COMPAT_VERSION).to_owned(),
     };
     let mut decoder = Decoder { settings, compat: &compat, texts: Vec::new(), unknown: Vec::new() };
     walk(&keys, &mut Vec::new(), &mut decoder)?;
@@ -174,7 +175,7 @@ enum ParseOrder {
 }
 
 impl ParseOrder {
-    fn of(flag: &Flag) -> ParseOrder {
+    fn of(flag: &Row) -> ParseOrder {
         match flag.kind {
             SettingType::Urls => ParseOrder::Urls,
             SettingType::Origins => ParseOrder::Origins,
@@ -196,9 +197,11 @@ fn parse_text(index: usize, text: &str, settings: &mut Settings) -> Result<(), F
             return Ok(());
         }
         // etcd reports this flag under another name.
-        (SettingType::Urls, "advertise-client-urls") => "unexpected error setting up advertise-peer-urls: ".to_owned(),
+        _ if index == flags::ADVERTISE_CLIENT_URLS.index => {
+            "unexpected error setting up advertise-peer-urls: ".to_owned()
+        }
         (SettingType::Urls | SettingType::Origins, name) => format!("unexpected error setting up {name}: "),
-        (_, "initial-cluster-state") => {
+        _ if index == flags::INITIAL_CLUSTER_STATE.index => {
             let wrong = format!("unexpected clusterState {}", number::quote(text));
             return settings.set(index, text).map_err(|_| Failure::verify(wrong));
         }

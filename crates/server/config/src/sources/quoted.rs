@@ -3,9 +3,10 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::Config;
 use crate::flags::settings::Settings;
+use crate::flags::{self, Flag};
 use crate::load::{Notice, Severity, Source};
-use crate::{Config, table};
 
 /// Values with their quotes, if there are any and the flag is not set.
 #[derive(Default)]
@@ -18,12 +19,12 @@ pub struct Quoted {
 impl Quoted {
     /// `settings` must contain only what the command line has set.
     pub fn new(variables: &[(String, String)], settings: &Settings) -> Quoted {
-        let literal = |flag: &str| {
-            let variable = table::find(flag).filter(|_| !settings.is_given(flag))?.1.variable();
+        let literal = |flag: Flag<String>| {
+            let variable = (!settings.is_given(flag)).then(|| flag.row().variable())?;
             let (_, value) = variables.iter().find(|(name, _)| *name == variable)?;
             (gotext::trim_env_value(value) != value).then(|| value.clone())
         };
-        Quoted { name: literal("name"), data_dir: literal("data-dir"), wal_dir: literal("wal-dir") }
+        Quoted { name: literal(flags::NAME), data_dir: literal(flags::DATA_DIR), wal_dir: literal(flags::WAL_DIR) }
     }
 
     /// Keeps using a directory with quotes in its name if that one has a member's data and the one without quotes has
