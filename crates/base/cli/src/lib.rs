@@ -15,6 +15,7 @@ mod number;
 mod parse;
 pub mod signals;
 mod suggest;
+mod typed;
 
 pub use command::{Command, CompletionHandler, Flag, FlagType, HELP_FLAG, PositionalArgs, Program, Run};
 pub use find::{all_flags, find_command};
@@ -22,6 +23,7 @@ pub use help::{flag_list, usage};
 pub use number::{parse_bool, parse_int, parse_uint};
 pub use parse::{ParseError, Values, parse_flags};
 pub use suggest::suggestions;
+pub use typed::{FlagValue, TypedFlag};
 
 use std::ffi::OsString;
 use std::io::Write;

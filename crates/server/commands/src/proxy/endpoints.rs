@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use cli::exit::Exit;
-use cli::{Flag, Values};
+use cli::{TypedFlag, Values};
 use resolver::Endpoint;
 use tls::{Connector, Settings};
 use tokio::net::TcpStream;
@@ -16,27 +16,29 @@ use telemetry::logging;
 const HANDSHAKE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// The flags that `gateway` and `grpc-proxy` share.
-pub const DOMAIN: Flag = Flag::text("discovery-srv", "", "DNS domain whose SRV records list the endpoints");
-pub const SERVICE: Flag = Flag::text("discovery-srv-name", "", "suffix of the SRV service name");
-pub const INSECURE: Flag = Flag::bool(
+pub const DOMAIN: TypedFlag<String> =
+    TypedFlag::new("discovery-srv", "", "DNS domain whose SRV records list the endpoints");
+pub const SERVICE: TypedFlag<String> = TypedFlag::new("discovery-srv-name", "", "suffix of the SRV service name");
+pub const INSECURE: TypedFlag<bool> = TypedFlag::new(
     "insecure-discovery",
+    "false",
     "accept endpoints from SRV records without TLS or without verifying their certificates",
 );
 
-/// The endpoints from the flags, or from DNS. Endpoints from DNS must have a certificate for the domain, signed by an
-/// authority in the file `ca`, unless `--insecure-discovery` is set.
-pub async fn endpoints(flags: &Values, ca: &str) -> Result<Vec<Endpoint>, Exit> {
-    let domain = flags.text(DOMAIN.name);
+/// The endpoints from the flag `listed`, or from DNS. Endpoints from DNS must have a certificate for the domain, signed
+/// by an authority in the file `ca`, unless `--insecure-discovery` is set.
+pub async fn endpoints(flags: &Values, listed: TypedFlag<Vec<String>>, ca: &str) -> Result<Vec<Endpoint>, Exit> {
+    let domain = flags.get(DOMAIN);
     if domain.is_empty() {
-        let given = gotext::split_endpoints(flags.list("endpoints")).into_iter();
+        let given = gotext::split_endpoints(flags.get(listed)).into_iter();
         return Ok(given.map(|url| Endpoint { url, priority: 0 }).collect());
     }
     let resolver = StubResolver::system().map_err(refused)?;
-    let found = resolver.endpoints(domain, flags.text(SERVICE.name)).await.map_err(refused)?;
+    let found = resolver.endpoints(domain, flags.get(SERVICE)).await.map_err(refused)?;
     let shown = |found: &[Endpoint]| found.iter().map(|found| found.url.clone()).collect::<Vec<_>>();
     let fields = [("discovery-srv", domain.into()), ("endpoints", shown(&found).into())];
     logging::info("discovered cluster from SRV", &fields);
-    if flags.bool(INSECURE.name) {
+    if flags.get(INSECURE) {
         return Ok(found);
     }
     let settings = Settings { trusted_ca: ca.into(), server_name: domain.to_owned(), ..Settings::default() };

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use cli::exit::{ERROR, Exit};
-use cli::{Command, Flag, FlagType, Invocation};
+use cli::{Command, Invocation};
 use gotext::Url;
 use proxy::gateway::{Endpoint, Options, serve};
 use tokio::sync::watch;
@@ -24,25 +24,24 @@ pub const COMMAND: Command = Command {
         name: "start",
         short: "Starts the gateway",
         long: "Accepts TCP connections and forwards each to an available endpoint.",
-        flags: &[
-            Flag::text("listen-addr", "127.0.0.1:23790", "listen address"),
-            Flag::new(
-                "endpoints",
-                FlagType::List,
-                "127.0.0.1:2379",
-                "endpoints of the cluster; of a URL, only host and port are used",
-            ),
-            DOMAIN,
-            SERVICE,
-            INSECURE,
-            Flag::text("trusted-ca-file", "", "CA certificates that verify endpoints from SRV records"),
-            Flag::new("retry-delay", FlagType::Duration, "1m0s", "delay before a failed endpoint is tried again"),
-        ],
+        flags: FLAGS,
         run: Some(start),
         ..Command::DEFAULT
     }],
     ..Command::DEFAULT
 };
+
+cli::flags! {
+    FLAGS:
+    LISTEN_ADDR: String = "listen-addr", "127.0.0.1:23790", "listen address";
+    ENDPOINTS: Vec<String> = "endpoints", "127.0.0.1:2379",
+        "endpoints of the cluster; of a URL, only host and port are used";
+    DOMAIN;
+    SERVICE;
+    INSECURE;
+    TRUSTED_CA_FILE: String = "trusted-ca-file", "", "CA certificates that verify endpoints from SRV records";
+    RETRY_DELAY: Duration = "retry-delay", "1m0s", "delay before a failed endpoint is tried again";
+}
 
 /// Exits with a message on stdout, as etcd's gateway does for these errors.
 fn exit_with(text: &str) -> Exit {
@@ -61,11 +60,11 @@ fn start(call: &Invocation) -> Result<(), Exit> {
 }
 
 async fn run(call: &Invocation) -> Result<Result<(), exit::Signal>, Exit> {
-    let listen = call.flags.text("listen-addr");
+    let listen = call.flags.get(LISTEN_ADDR);
     let Some((host, port)) = host_and_port(listen) else {
         return Err(exit_with(&format!("failed to validate listen address: {listen}\n")));
     };
-    let found = endpoints::endpoints(&call.flags, call.flags.text("trusted-ca-file")).await?;
+    let found = endpoints::endpoints(&call.flags, ENDPOINTS, call.flags.get(TRUSTED_CA_FILE)).await?;
     let resolver = StubResolver::system().map_err(refused)?;
     let Some(own) = addresses(&resolver, host, port).await else {
         return Err(exit_with(&format!("failed to resolve listen host: {host}\n")));
@@ -85,7 +84,7 @@ async fn run(call: &Invocation) -> Result<Result<(), exit::Signal>, Exit> {
     let addresses: Vec<String> = endpoints.iter().map(|endpoint| endpoint.address.clone()).collect();
     logging::info("ready to proxy client requests", &[("endpoints", addresses.into())]);
     // A delay of zero would retry in a busy loop.
-    let retry_delay = call.flags.duration("retry-delay").unwrap_or_default().max(Duration::from_millis(10));
+    let retry_delay = call.flags.get(RETRY_DELAY).max(Duration::from_millis(10));
     let (stop, mut stopped) = watch::channel(false);
     let serving = async {
         tokio::select! {

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use cli::exit::Exit;
-use cli::{Command, Flag, FlagType, Invocation, Values};
+use cli::{Command, Invocation, TypedFlag, Values};
 use http::{Request, Response};
 use proxy::grpc::{ClientConnectionOptions, Listener, Options, Registration, serve};
 use tls::{Acceptor, Connector, ProtocolOptions, Purpose, Settings, Version};
@@ -38,76 +38,66 @@ pub const COMMAND: Command = Command {
     ..Command::DEFAULT
 };
 
-const fn duration(name: &'static str, default: &'static str, help: &'static str) -> Flag {
-    Flag::new(name, FlagType::Duration, default, help)
+cli::flags! {
+    FLAGS:
+    LISTEN_ADDR: String = "listen-addr", "127.0.0.1:23790", "listen address for clients";
+    ENDPOINTS: Vec<String> = "endpoints", "127.0.0.1:2379", "endpoints of the cluster";
+    ENDPOINTS_AUTO_SYNC_INTERVAL: Duration = "endpoints-auto-sync-interval", "0s",
+        "interval of updating the endpoints from the member list, 0 to disable";
+    DIAL_KEEPALIVE_TIME: Duration = "dial-keepalive-time", "0s",
+        "interval of keepalive pings to members, 0 for ten seconds";
+    DIAL_KEEPALIVE_TIMEOUT: Duration = "dial-keepalive-timeout", "20s",
+        "time to wait for a member's response to a ping";
+    PERMIT_WITHOUT_STREAM: bool = "permit-without-stream", "false", "ping members even if no call is in progress";
+    DOMAIN;
+    SERVICE;
+    INSECURE;
+    METRICS_ADDR: String = "metrics-addr", "", "additional URL to listen on for /metrics and the health endpoints";
+    ADVERTISE_CLIENT_URL: String = "advertise-client-url", "127.0.0.1:23790",
+        "address of the proxy that is advertised to clients and registered";
+    RESOLVER_PREFIX: String = "resolver-prefix", "",
+        "key prefix for registering the proxy; the same for all proxies of a group";
+    RESOLVER_TTL: i64 = "resolver-ttl", "0", "time to live of the registration in seconds";
+    NAMESPACE: String = "namespace", "", "prefix that is added to all keys";
+    ENABLE_PPROF: bool = "enable-pprof", "false", "serve profiles of the proxy under /debug/pprof/";
+    DATA_DIR: String = "data-dir", "default.proxy", "directory for generated certificates";
+    MAX_SEND_BYTES: i64 = "max-send-bytes", "1572864", "maximum size of a request to the cluster in bytes";
+    MAX_RECV_BYTES: i64 = "max-recv-bytes", "2147483647", "maximum size of a response from the cluster in bytes";
+    GRPC_KEEPALIVE_MIN_TIME: Duration = "grpc-keepalive-min-time", "5s",
+        "minimum interval between the pings of a client";
+    GRPC_KEEPALIVE_INTERVAL: Duration = "grpc-keepalive-interval", "2h0m0s",
+        "interval at which the proxy pings clients, 0 to disable";
+    GRPC_KEEPALIVE_TIMEOUT: Duration = "grpc-keepalive-timeout", "20s",
+        "time to wait for a client's response to a ping";
+    CERT: String = "cert", "", "client certificate for connections to members; its common name must be empty";
+    KEY: String = "key", "", "key of the client certificate";
+    CACERT: String = "cacert", "", "CA certificates that verify members";
+    INSECURE_SKIP_TLS_VERIFY: bool = "insecure-skip-tls-verify", "false",
+        "skip verification of the members' certificates (insecure)";
+    CERT_FILE: String = "cert-file", "", "server certificate for clients";
+    KEY_FILE: String = "key-file", "", "key of the server certificate";
+    TRUSTED_CA_FILE: String = "trusted-ca-file", "",
+        "CA certificates that verify clients; makes client certificates mandatory";
+    LISTEN_CIPHER_SUITES: Vec<String> = "listen-cipher-suites", "", "TLS cipher suites for clients by their Go names";
+    AUTO_TLS: bool = "auto-tls", "false", "use a generated certificate for clients";
+    CLIENT_CRL_FILE: String = "client-crl-file", "", "revocation list for client certificates";
+    SELF_SIGNED_CERT_VALIDITY: u64 = "self-signed-cert-validity", "1", "validity of the generated certificate in years";
+    TLS_MIN_VERSION: String = "tls-min-version", "TLS1.2", "minimum TLS version for clients (TLS1.2, TLS1.3)";
+    TLS_MAX_VERSION: String = "tls-max-version", "", "maximum TLS version for clients (TLS1.2, TLS1.3)";
+    EXPERIMENTAL_SERIALIZABLE_ORDERING: bool = "experimental-serializable-ordering", "false",
+        "never return an older revision from a serializable read than before";
+    EXPERIMENTAL_LEASING_PREFIX: String = "experimental-leasing-prefix", "",
+        "key prefix for leasing keys to proxies, which then answer linearizable reads locally; all writers must use such proxies";
+    EXPERIMENTAL_ENABLE_GRPC_LOGGING: bool = "experimental-enable-grpc-logging", "false", "log all calls";
+    DEBUG: bool = "debug", "false", "set the log level to debug";
+    MAX_CONCURRENT_STREAMS: u64 = "max-concurrent-streams", "4294967295",
+        "maximum number of concurrent streams on a client connection";
 }
-
-const FLAGS: &[Flag] = &[
-    Flag::text("listen-addr", "127.0.0.1:23790", "listen address for clients"),
-    Flag::new("endpoints", FlagType::List, "127.0.0.1:2379", "endpoints of the cluster"),
-    duration(
-        "endpoints-auto-sync-interval",
-        "0s",
-        "interval of updating the endpoints from the member list, 0 to disable",
-    ),
-    duration("dial-keepalive-time", "0s", "interval of keepalive pings to members, 0 for ten seconds"),
-    duration("dial-keepalive-timeout", "20s", "time to wait for a member's response to a ping"),
-    Flag::bool("permit-without-stream", "ping members even if no call is in progress"),
-    DOMAIN,
-    SERVICE,
-    INSECURE,
-    Flag::text("metrics-addr", "", "additional URL to listen on for /metrics and the health endpoints"),
-    Flag::text(
-        "advertise-client-url",
-        "127.0.0.1:23790",
-        "address of the proxy that is advertised to clients and registered",
-    ),
-    Flag::text("resolver-prefix", "", "key prefix for registering the proxy; the same for all proxies of a group"),
-    Flag::int("resolver-ttl", "0", "time to live of the registration in seconds"),
-    Flag::text("namespace", "", "prefix that is added to all keys"),
-    Flag::bool("enable-pprof", "serve profiles of the proxy under /debug/pprof/"),
-    Flag::text("data-dir", "default.proxy", "directory for generated certificates"),
-    Flag::int("max-send-bytes", "1572864", "maximum size of a request to the cluster in bytes"),
-    Flag::int("max-recv-bytes", "2147483647", "maximum size of a response from the cluster in bytes"),
-    duration("grpc-keepalive-min-time", "5s", "minimum interval between the pings of a client"),
-    duration("grpc-keepalive-interval", "2h0m0s", "interval at which the proxy pings clients, 0 to disable"),
-    duration("grpc-keepalive-timeout", "20s", "time to wait for a client's response to a ping"),
-    Flag::text("cert", "", "client certificate for connections to members; its common name must be empty"),
-    Flag::text("key", "", "key of the client certificate"),
-    Flag::text("cacert", "", "CA certificates that verify members"),
-    Flag::bool("insecure-skip-tls-verify", "skip verification of the members' certificates (insecure)"),
-    Flag::text("cert-file", "", "server certificate for clients"),
-    Flag::text("key-file", "", "key of the server certificate"),
-    Flag::text("trusted-ca-file", "", "CA certificates that verify clients; makes client certificates mandatory"),
-    Flag::new("listen-cipher-suites", FlagType::List, "", "TLS cipher suites for clients by their Go names"),
-    Flag::bool("auto-tls", "use a generated certificate for clients"),
-    Flag::text("client-crl-file", "", "revocation list for client certificates"),
-    Flag::new("self-signed-cert-validity", FlagType::Uint, "1", "validity of the generated certificate in years"),
-    Flag::text("tls-min-version", "TLS1.2", "minimum TLS version for clients (TLS1.2, TLS1.3)"),
-    Flag::text("tls-max-version", "", "maximum TLS version for clients (TLS1.2, TLS1.3)"),
-    Flag::bool(
-        "experimental-serializable-ordering",
-        "never return an older revision from a serializable read than before",
-    ),
-    Flag::text(
-        "experimental-leasing-prefix",
-        "",
-        "key prefix for leasing keys to proxies, which then answer linearizable reads locally; all writers must use such proxies",
-    ),
-    Flag::bool("experimental-enable-grpc-logging", "log all calls"),
-    Flag::bool("debug", "set the log level to debug"),
-    Flag::new(
-        "max-concurrent-streams",
-        FlagType::Uint,
-        "4294967295",
-        "maximum number of concurrent streams on a client connection",
-    ),
-];
 
 fn start(call: &Invocation) -> Result<(), Exit> {
     check(&call.flags)?;
-    log(call.flags.bool("debug"))?;
-    if call.flags.bool("enable-pprof") {
+    log(call.flags.get(DEBUG))?;
+    if call.flags.get(ENABLE_PPROF) {
         profile::heap::enable();
         logging::info("gRPC proxy enabled pprof", &[("path", PROFILES.into())]);
     }
@@ -120,8 +110,8 @@ fn start(call: &Invocation) -> Result<(), Exit> {
 
 /// Checks what can be checked before anything is opened.
 fn check(flags: &Values) -> Result<(), Exit> {
-    let (prefix, ttl) = (flags.text("resolver-prefix"), flags.int("resolver-ttl"));
-    let address = flags.text("advertise-client-url");
+    let (prefix, ttl) = (flags.get(RESOLVER_PREFIX), flags.get(RESOLVER_TTL));
+    let address = flags.get(ADVERTISE_CLIENT_URL);
     if !prefix.is_empty() && ttl < 1 {
         return Err(refused(format!("invalid resolver-ttl {ttl}")));
     }
@@ -131,7 +121,7 @@ fn check(flags: &Values) -> Result<(), Exit> {
     if address.is_empty() {
         return Err(refused("invalid advertise-client-url \"\""));
     }
-    if flags.bool("auto-tls") && flags.uint("self-signed-cert-validity") == 0 {
+    if flags.get(AUTO_TLS) && flags.get(SELF_SIGNED_CERT_VALIDITY) == 0 {
         return Err(refused("selfSignedCertValidity is invalid,it should be greater than 0"));
     }
     Ok(())
@@ -147,23 +137,23 @@ async fn run(flags: &Values) -> Result<Result<(), exit::Signal>, Exit> {
     let connector = |settings: &Settings, protocol| Connector::new(settings, &[protocol]).map_err(refused);
     let optional_connector =
         |settings: &Option<Settings>, protocol| settings.as_ref().map(|own| connector(own, protocol)).transpose();
-    let endpoints = endpoints::endpoints(flags, flags.text("cacert")).await?;
+    let endpoints = endpoints::endpoints(flags, ENDPOINTS, flags.get(CACERT)).await?;
     if endpoints.is_empty() {
         return Err(refused("no endpoints found"));
     }
-    let size_or = |name: &str, otherwise: usize| {
-        usize::try_from(flags.int(name)).ok().filter(|size| *size > 0).unwrap_or(otherwise)
+    let size_or = |flag: TypedFlag<i64>, otherwise: usize| {
+        usize::try_from(flags.get(flag)).ok().filter(|size| *size > 0).unwrap_or(otherwise)
     };
-    let time = |name: &str| flags.duration(name).filter(|time| !time.is_zero());
+    let time = |flag: TypedFlag<Duration>| Some(flags.get(flag)).filter(|time| !time.is_zero());
     let cluster = client::Config {
         endpoints: endpoints.into_iter().map(|found| found.url).collect(),
         tls: optional_connector(&to_members, b"h2")?,
         dial_timeout: DIAL_TIMEOUT,
-        keepalive_time: time("dial-keepalive-time").unwrap_or(KEEPALIVE_DEFAULT),
-        keepalive_timeout: time("dial-keepalive-timeout").unwrap_or(KEEPALIVE_DEFAULT),
-        keepalive_while_idle: flags.bool("permit-without-stream"),
-        max_send_bytes: size_or("max-send-bytes", client::MAX_SEND_BYTES),
-        max_recv_bytes: size_or("max-recv-bytes", client::MAX_RECV_BYTES),
+        keepalive_time: time(DIAL_KEEPALIVE_TIME).unwrap_or(KEEPALIVE_DEFAULT),
+        keepalive_timeout: time(DIAL_KEEPALIVE_TIMEOUT).unwrap_or(KEEPALIVE_DEFAULT),
+        keepalive_while_idle: flags.get(PERMIT_WITHOUT_STREAM),
+        max_send_bytes: size_or(MAX_SEND_BYTES, client::MAX_SEND_BYTES),
+        max_recv_bytes: size_or(MAX_RECV_BYTES, client::MAX_RECV_BYTES),
         ..client::Config::default()
     };
     let own = to_clients.as_ref().map(|own| Settings {
@@ -176,31 +166,31 @@ async fn run(flags: &Values) -> Result<Result<(), exit::Signal>, Exit> {
     let settings = to_members.clone().unwrap_or_default();
     let http1_connector =
         client::http1::connector(&settings, to_members.is_some(), &cluster.endpoints).map_err(refused)?;
-    let prefix = flags.text("resolver-prefix").to_owned();
+    let prefix = flags.get(RESOLVER_PREFIX).to_owned();
     let options = Options {
         cluster,
         http1_connector,
-        endpoint_sync_interval: time("endpoints-auto-sync-interval"),
-        advertise_client_url: flags.text("advertise-client-url").to_owned(),
+        endpoint_sync_interval: time(ENDPOINTS_AUTO_SYNC_INTERVAL),
+        advertise_client_url: flags.get(ADVERTISE_CLIENT_URL).to_owned(),
         self_connector: optional_connector(&own, b"h2")?,
-        registration: (!prefix.is_empty()).then(|| Registration { prefix, ttl_secs: flags.int("resolver-ttl") }),
-        namespace: flags.text("namespace").to_owned(),
-        leasing_prefix: Some(flags.text("experimental-leasing-prefix").to_owned()).filter(|prefix| !prefix.is_empty()),
-        serializable_ordering: flags.bool("experimental-serializable-ordering"),
-        log_calls: flags.bool("experimental-enable-grpc-logging"),
+        registration: (!prefix.is_empty()).then(|| Registration { prefix, ttl_secs: flags.get(RESOLVER_TTL) }),
+        namespace: flags.get(NAMESPACE).to_owned(),
+        leasing_prefix: Some(flags.get(EXPERIMENTAL_LEASING_PREFIX).to_owned()).filter(|prefix| !prefix.is_empty()),
+        serializable_ordering: flags.get(EXPERIMENTAL_SERIALIZABLE_ORDERING),
+        log_calls: flags.get(EXPERIMENTAL_ENABLE_GRPC_LOGGING),
         connections: ClientConnectionOptions {
-            client_ping_interval_min: flags.duration("grpc-keepalive-min-time").unwrap_or_default(),
-            ping_interval: time("grpc-keepalive-interval"),
-            ping_timeout: time("grpc-keepalive-timeout").unwrap_or(KEEPALIVE_DEFAULT),
-            streams_max: u32::try_from(flags.uint("max-concurrent-streams")).unwrap_or(u32::MAX),
+            client_ping_interval_min: flags.get(GRPC_KEEPALIVE_MIN_TIME),
+            ping_interval: time(GRPC_KEEPALIVE_INTERVAL),
+            ping_timeout: time(GRPC_KEEPALIVE_TIMEOUT).unwrap_or(KEEPALIVE_DEFAULT),
+            streams_max: u32::try_from(flags.get(MAX_CONCURRENT_STREAMS)).unwrap_or(u32::MAX),
         },
         process_metrics: metrics::process_page,
-        profiles: flags.bool("enable-pprof").then_some(profiles),
+        profiles: flags.get(ENABLE_PPROF).then_some(profiles),
     };
     // Checks the configuration of the client before the log says that the proxy has started.
     client::Client::new(options.cluster.clone()).map_err(refused)?;
     let (stop, stopped) = watch::channel(false);
-    logging::info("started gRPC proxy", &[("address", flags.text("listen-addr").into())]);
+    logging::info("started gRPC proxy", &[("address", flags.get(LISTEN_ADDR).into())]);
     let ended = until_signal(serve(options, listeners, stopped), stop).await?;
     Ok(match ended {
         Ok(served) => Ok(served.map_err(refused)?),
@@ -222,10 +212,10 @@ async fn listeners(flags: &Values, to_clients: Option<&Settings>) -> Result<Vec<
         Ok(acceptor) => acceptor,
         Err(error) => logging::fatal("failed to create TLS listener", &[("error", error.to_string().into())]),
     };
-    let address = flags.text("listen-addr");
+    let address = flags.get(LISTEN_ADDR);
     let mut listeners = vec![Listener { tcp: listen(address).await?, tls: acceptor.clone() }];
     logging::info("listening for gRPC proxy client requests", &[("address", address.into())]);
-    let url = flags.text("metrics-addr");
+    let url = flags.get(METRICS_ADDR);
     if url.is_empty() {
         return Ok(listeners);
     }
@@ -245,12 +235,12 @@ async fn listeners(flags: &Values, to_clients: Option<&Settings>) -> Result<Vec<
 
 /// TLS settings for connections to members; `None` if the endpoints decide.
 fn member_settings(flags: &Values) -> Option<Settings> {
-    let file = |name: &str| PathBuf::from(flags.text(name));
+    let file = |flag: TypedFlag<String>| PathBuf::from(flags.get(flag));
     let settings = Settings {
-        cert: file("cert"),
-        key: file("key"),
-        trusted_ca: file("cacert"),
-        skip_verify: flags.bool("insecure-skip-tls-verify"),
+        cert: file(CERT),
+        key: file(KEY),
+        trusted_ca: file(CACERT),
+        skip_verify: flags.get(INSECURE_SKIP_TLS_VERIFY),
         ..Settings::default()
     };
     (settings != Settings::default()).then_some(settings)
@@ -272,40 +262,41 @@ fn check_common_name(cert: &Path) -> Result<(), Exit> {
 
 /// TLS settings for clients; `None` means plain connections.
 fn client_settings(flags: &Values) -> Result<Option<Settings>, Exit> {
-    let file = |name: &str| PathBuf::from(flags.text(name));
-    let version = |name: &str| match flags.text(name) {
+    let file = |flag: TypedFlag<String>| PathBuf::from(flags.get(flag));
+    let version = |typed: TypedFlag<String>| match flags.get(typed) {
         "" => Ok(None),
         "TLS1.2" => Ok(Some(Version::Tls12)),
         "TLS1.3" => Ok(Some(Version::Tls13)),
         other => Err(refused(format!(
-            "{name} is invalid: unexpected TLS version {} (must be one of: TLS1.2, TLS1.3)",
+            "{} is invalid: unexpected TLS version {} (must be one of: TLS1.2, TLS1.3)",
+            typed.flag.name,
             gotext::quote(other)
         ))),
     };
     let protocol = ProtocolOptions {
-        version_min: version("tls-min-version")?,
-        version_max: version("tls-max-version")?,
-        cipher_suites: flags.list("listen-cipher-suites").to_vec(),
+        version_min: version(TLS_MIN_VERSION)?,
+        version_max: version(TLS_MAX_VERSION)?,
+        cipher_suites: flags.get(LISTEN_CIPHER_SUITES).to_vec(),
     };
     if protocol.version_max.is_some() && protocol.version_max < protocol.version_min {
         return Err(refused("min version (TLS1.3) is greater than max version (TLS1.2)"));
     }
     protocol.check().map_err(refused)?;
     let files = Settings {
-        cert: file("cert-file"),
-        key: file("key-file"),
-        trusted_ca: file("trusted-ca-file"),
+        cert: file(CERT_FILE),
+        key: file(KEY_FILE),
+        trusted_ca: file(TRUSTED_CA_FILE),
         ..Settings::default()
     };
-    let is_self_signed = flags.bool("auto-tls") && files == Settings::default();
+    let is_self_signed = flags.get(AUTO_TLS) && files == Settings::default();
     if files == Settings::default() && !is_self_signed {
         return Ok(None);
     }
-    let mut settings = Settings { crl: file("client-crl-file"), protocol, ..files };
+    let mut settings = Settings { crl: file(CLIENT_CRL_FILE), protocol, ..files };
     if is_self_signed {
-        let dir = Path::new(flags.text("data-dir")).join("fixtures").join("proxy");
-        let host = gotext::strip_port(flags.text("listen-addr")).to_owned();
-        let years = flags.uint("self-signed-cert-validity");
+        let dir = Path::new(flags.get(DATA_DIR)).join("fixtures").join("proxy");
+        let host = gotext::strip_port(flags.get(LISTEN_ADDR)).to_owned();
+        let years = flags.get(SELF_SIGNED_CERT_VALIDITY);
         let made = tls::self_signed(&dir, &[host], years, &[Purpose::Server]).map_err(refused)?;
         (settings.cert, settings.key) = made;
         settings.self_signed = true;
