@@ -159,7 +159,7 @@ async fn a_service_may_ask_for_a_name() {
         client.call(&methods::AUTH_ENABLE, AuthEnableRequest {}).await.expect("authentication");
         let member = service.member("a", 1, "t");
         let Discovery::Registry(mut settings) = member.discovery.clone() else { panic!("{member:?}") };
-        settings.credentials = Some(client::Credentials { user: "root".into(), password: "pw".into() });
+        settings.credentials = Some(config::Credentials { user: "root".into(), password: "pw".into() });
         let found = join(&Config { discovery: Discovery::Registry(settings), ..member }).await.unwrap();
         assert_eq!(shown(&found), "a=http://127.0.0.1:1");
     }

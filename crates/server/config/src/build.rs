@@ -9,8 +9,8 @@ use super::flags::settings::Settings;
 use super::flags::{self, Flag};
 use super::load::{Failure, Notice, Severity, Source};
 use super::{
-    Compat, Config, Discovery, LogConfig, LogFormat, LogLevel, PEER_TIMEOUT_MIN, Rotation, SrvDiscovery, TracingConfig,
-    UrlDiscovery, V3Discovery, proxy,
+    Compat, Config, Credentials, Discovery, LogConfig, LogFormat, LogLevel, PEER_TIMEOUT_MIN, Rotation, SrvDiscovery,
+    TracingConfig, UrlDiscovery, V3Discovery, proxy,
 };
 
 /// For durations whose value 0 means a default.
@@ -185,14 +185,14 @@ fn discovery_tls(s: &Settings) -> Option<Box<tls::Settings>> {
 }
 
 /// `--discovery-user` may contain the password, unless that has its own flag.
-fn discovery_credentials(s: &Settings) -> Option<client::Credentials> {
+fn discovery_credentials(s: &Settings) -> Option<Credentials> {
     let (user, password) = (s.get(flags::DISCOVERY_USER), s.get(flags::DISCOVERY_PASSWORD));
     let (user, password) = match user.split_once(':') {
         Some(both) if password.is_empty() => both,
         _ => (user, password),
     };
     let is_complete = !user.is_empty() && !password.is_empty();
-    is_complete.then(|| client::Credentials { user: user.to_owned(), password: password.to_owned() })
+    is_complete.then(|| Credentials { user: user.to_owned(), password: password.to_owned() })
 }
 
 /// [`super::validate`] has refused rates out of range.

@@ -49,6 +49,14 @@ const ROWS: [Row; 9] = [
     row(Gate::TxnModeWriteWithSharedBuffer, "TxnModeWriteWithSharedBuffer", Maturity::Beta, true),
 ];
 
+const _: () = {
+    let mut at = 0;
+    while at < ROWS.len() {
+        assert!(ROWS[at].gate as usize == at, "the rows are in the order of the gates");
+        at += 1;
+    }
+};
+
 /// The state of all gates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Gates {
@@ -109,20 +117,19 @@ impl Gates {
         }
     }
 
+    /// Inlined, because requests call it and this crate is compiled without optimisation.
+    #[inline]
     pub fn enabled(&self, gate: Gate) -> bool {
-        ROWS.iter().position(|row| row.gate == gate).is_some_and(|at| self.on[at])
+        self.on[gate as usize]
     }
 
     /// The name of a gate, and whether it was set by that name.
     pub(super) fn word(&self, gate: Gate) -> (&'static str, bool) {
-        let at = ROWS.iter().position(|row| row.gate == gate);
-        at.map_or(("", false), |at| (ROWS[at].name, self.named[at]))
+        (ROWS[gate as usize].name, self.named[gate as usize])
     }
 
     pub(super) fn switch(&mut self, gate: Gate, on: bool) {
-        if let Some(at) = ROWS.iter().position(|row| row.gate == gate) {
-            self.on[at] = on;
-        }
+        self.on[gate as usize] = on;
     }
 
     /// Name, stage and state of all gates, sorted by name. `AllAlpha` and `AllBeta` are included.

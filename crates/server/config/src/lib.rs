@@ -29,6 +29,7 @@ mod validate;
 mod tests;
 
 use state::quota::Quota;
+use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -279,7 +280,20 @@ pub struct V3Discovery {
     pub keepalive_timeout: Duration,
     /// `None` means that the scheme of an endpoint decides.
     pub tls: Option<Box<tls::Settings>>,
-    pub credentials: Option<client::Credentials>,
+    pub credentials: Option<Credentials>,
+}
+
+/// A user name and its password. `Debug` doesn't show the password.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Credentials {
+    pub user: String,
+    pub password: String,
+}
+
+impl fmt::Debug for Credentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Credentials").field("user", &self.user).finish_non_exhaustive()
+    }
 }
 
 /// When the history is compacted automatically.

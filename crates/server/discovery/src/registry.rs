@@ -12,7 +12,7 @@ use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse, WatchCreateRe
 use proto::mvccpb::KeyValue;
 use tokio::time::{Instant, sleep};
 
-use config::V3Discovery;
+use config::{Credentials, V3Discovery};
 use telemetry::logging::{self, Field};
 
 const PREFIX: &str = "/_etcd/registry";
@@ -77,7 +77,10 @@ impl<'a> Registry<'a> {
             dial_timeout: settings.dial_timeout,
             keepalive_time: settings.keepalive_time,
             keepalive_timeout: settings.keepalive_timeout,
-            credentials: settings.credentials.clone(),
+            credentials: settings
+                .credentials
+                .clone()
+                .map(|Credentials { user, password }| client::Credentials { user, password }),
             ..client::Config::default()
         };
         let client = Client::new(config).map_err(|why| failed(why.to_string()))?;
