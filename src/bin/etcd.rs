@@ -13,5 +13,6 @@ static ALLOCATOR: profile::heap::ProfiledAllocator = profile::heap::ProfiledAllo
 fn main() -> ExitCode {
     #[cfg(all(target_feature = "crt-static", target_env = "gnu"))]
     one_piece::begin();
+    buildinfo::set_commit(env!("BUILT_FROM_COMMIT"));
     commands::main()
 }

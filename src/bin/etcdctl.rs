@@ -10,5 +10,6 @@ fn main() -> ExitCode {
     cli::signals::terminate_as_pid_1();
     #[cfg(all(target_feature = "crt-static", target_env = "gnu"))]
     one_piece::begin();
+    buildinfo::set_commit(env!("BUILT_FROM_COMMIT"));
     ctl::etcdctl()
 }

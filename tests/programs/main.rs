@@ -26,6 +26,7 @@ mod tools;
 mod traces;
 mod unread;
 mod usage;
+mod version;
 mod wire;
 
 use std::path::Path;

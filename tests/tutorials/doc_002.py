@@ -17,7 +17,7 @@ OPTIONS = """--cacert="" --cert="" --command-timeout=5s --debug[=false] --dial-t
     --insecure-transport[=true] --keepalive-time=2s --keepalive-timeout=6s --key="" --password="" --user="" --write-out="simple" """
 GET_OPTIONS = """--consistency="l" --count-only[=false] --from-key[=false] --help[=false] --keys-only[=false] --limit=0 --order=""
     --prefix[=false] --print-value-only[=false] --rev=0 --sort-by="" """
-VERSION = {"N": r"3\.\d+\.\d+"}
+VERSION = {"N": r"3\.\d+\.\d+", "BUILD": r"[\d.]+ \(commit \S+\)"}
 # Log messages, some with their fields.
 LOG = """
 "msg":"Running: "

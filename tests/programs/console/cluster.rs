@@ -111,3 +111,11 @@ async fn a_call_through_the_gateway_counts_for_the_name_in_its_certificate() {
     assert_eq!(named.error("/v3/kv/put", &put).await, "etcdserver: too many requests");
     anonymous.ok("/v3/kv/put", &put).await;
 }
+
+#[tokio::test]
+async fn the_overview_says_which_quorate_the_member_is() {
+    let console = super::start("build", &[]).await;
+    let overview = console.browser.overview("an overview", |_| true).await;
+    assert_eq!(overview["build"]["version"], buildinfo::VERSION);
+    assert_eq!(overview["build"]["commit"], env!("BUILT_FROM_COMMIT"));
+}

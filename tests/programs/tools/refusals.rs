@@ -89,9 +89,9 @@ fn a_flag_and_its_variable_together_are_fatal() {
 fn the_variable_or_the_command_selects_the_api() {
     let seen = |words: &[&str], api: &str| seen(&etcdctl(words, &[("ETCDCTL_API", api)]));
     assert_eq!(seen(&["version"], "4"), (Some(1), String::new(), "unsupported API version 4\n".into()));
-    assert!(seen(&["version"], "3").1.ends_with("API version: 3.7\n"));
+    assert!(seen(&["version"], "3").1.contains("\nAPI version: 3.7\n"));
     assert_eq!(seen(&["version"], "2"), (Some(3), String::new(), "No help topic for 'version'\n".into()));
-    assert!(seen(&["--version"], "2").1.ends_with("API version: 2\n"));
+    assert!(seen(&["--version"], "2").1.contains("\nAPI version: 2\n"));
     let (code, out, err) = seen(&["mk"], "");
     assert_eq!((code, out.as_str()), (Some(1), ""));
     assert!(

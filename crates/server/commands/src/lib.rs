@@ -15,12 +15,6 @@ use runtime::exit;
 use server::serve::{Ended, ServeError};
 use telemetry::logging::{self, Sinks, lines};
 
-/// The commit of this build, if the build environment names it.
-const COMMIT: &str = match option_env!("QUORATE_COMMIT") {
-    Some(commit) => commit,
-    None => "unknown",
-};
-
 /// Runs the program with the arguments and variables of this process.
 pub fn main() -> ExitCode {
     cli::signals::terminate_as_pid_1();
@@ -46,7 +40,9 @@ pub fn main() -> ExitCode {
     let (notices, loaded) = config::load(args, &variables, &mut environment);
     match loaded {
         Ok(Loaded::Help) => help(),
-        Ok(Loaded::Version) => to_stdout(&config::version_text(env!("CARGO_PKG_VERSION"), COMMIT)),
+        Ok(Loaded::Version) => {
+            to_stdout(&(config::version_text(env!("CARGO_PKG_VERSION"), buildinfo::commit()) + &buildinfo::line()));
+        }
         Ok(Loaded::Run(config, later_notices)) => {
             environment.init(&config);
             log(&notices);
@@ -107,7 +103,7 @@ fn run(config: &Config) {
     {
         logging::fatal("discovery failed", &[("error", error.into())]);
     }
-    match server::serve::serve(config, COMMIT) {
+    match server::serve::serve(config, buildinfo::commit()) {
         Err(ServeError::Discovery(full)) if full.is_full() && config.proxy.is_fallback => {
             let fields = [("fallback-proxy", "proxy".into()), ("error", full.to_string().into())];
             logging::warn("discovery cluster is full, falling back to proxy", &fields);

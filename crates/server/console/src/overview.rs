@@ -49,6 +49,7 @@ pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> 
     Ok(json!({
         "time_ms": super::now_ms(),
         "member_id": shared.member_id.to_string(),
+        "build": { "version": buildinfo::VERSION, "commit": buildinfo::commit() },
         "cluster_id": shared.cluster_id.to_string(),
         "cluster_version": view.versions().cluster.map(|version| version.to_string()),
         "leader": (node.leader != 0).then(|| node.leader.to_string()),

@@ -22,10 +22,15 @@ pub use api_version::run as etcdctl;
 pub use etcdctl::ETCDCTL;
 pub use etcdutl::ETCDUTL;
 
-/// The version of both programs.
+/// The etcd release that both programs report.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The major and minor version, such as `3.7`.
 pub fn api_version() -> &'static str {
     VERSION.rsplit_once('.').map_or(VERSION, |(minor, _)| minor)
+}
+
+/// etcd's two lines come first, because scripts parse them.
+fn version_text(program: &str, api: &str) -> String {
+    format!("{program} version: {VERSION}\nAPI version: {api}\n{}", buildinfo::line())
 }

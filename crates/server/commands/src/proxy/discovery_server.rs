@@ -18,7 +18,7 @@ use runtime::service_manager;
 use server::clients::http1::{self, Http1Service};
 use server::clients::listen::ListenerTls;
 use server::serve::{Ended, ServeError};
-use telemetry::logging;
+use telemetry::logging::{self, lines};
 
 #[derive(Clone, Debug)]
 pub struct DiscoveryServerOptions {
@@ -58,7 +58,8 @@ async fn run(options: &DiscoveryServerOptions) -> Result<Ended, ServeError> {
     let registry = DiscoveryService::new(&endpoints, connector, advertised, secured, options.token_ttl);
     let connections = sockets::connections_max().map_err(ServeError::Config)?;
     let listener = sockets::bind(&options.listen, false)?.listen()?;
-    let fields = [("address", options.listen.to_string().into()), ("endpoints", endpoints.into())];
+    let [version, commit] = lines::build_fields();
+    let fields = [("address", options.listen.to_string().into()), ("endpoints", endpoints.into()), version, commit];
     logging::info("serving discovery tokens", &fields);
     let (stop, stopping) = watch::channel(false);
     let accepting =

@@ -15,7 +15,7 @@ use super::{bind, log, refused, runtime, until_signal};
 use discovery::StubResolver;
 use net::tcp;
 use runtime::exit;
-use telemetry::logging;
+use telemetry::logging::{self, lines};
 
 pub const COMMAND: Command = Command {
     name: "gateway",
@@ -82,7 +82,8 @@ async fn run(call: &Invocation) -> Result<Result<(), exit::Signal>, Exit> {
     }
     let listener = bind(listen, own[0], tcp::Options::of_gateway())?;
     let addresses: Vec<String> = endpoints.iter().map(|endpoint| endpoint.address.clone()).collect();
-    logging::info("ready to proxy client requests", &[("endpoints", addresses.into())]);
+    let [version, commit] = lines::build_fields();
+    logging::info("ready to proxy client requests", &[("endpoints", addresses.into()), version, commit]);
     // A delay of zero would retry in a busy loop.
     let retry_delay = call.flags.get(RETRY_DELAY).max(Duration::from_millis(10));
     let (stop, mut stopped) = watch::channel(false);

@@ -15,7 +15,8 @@ use tonic::body::Body;
 use super::endpoints::{self, DOMAIN, INSECURE, SERVICE};
 use super::{listen, log, refused, runtime, until_signal};
 use runtime::exit;
-use telemetry::{logging, metrics};
+use telemetry::logging::{self, lines};
+use telemetry::metrics;
 use web::{PROFILES, profile_page};
 
 /// The timeout of one attempt to connect to a member.
@@ -190,7 +191,8 @@ async fn run(flags: &Values) -> Result<Result<(), exit::Signal>, Exit> {
     // Checks the configuration of the client before the log says that the proxy has started.
     client::Client::new(options.cluster.clone()).map_err(refused)?;
     let (stop, stopped) = watch::channel(false);
-    logging::info("started gRPC proxy", &[("address", flags.get(LISTEN_ADDR).into())]);
+    let [version, commit] = lines::build_fields();
+    logging::info("started gRPC proxy", &[("address", flags.get(LISTEN_ADDR).into()), version, commit]);
     let ended = until_signal(serve(options, listeners, stopped), stop).await?;
     Ok(match ended {
         Ok(served) => Ok(served.map_err(refused)?),

@@ -54,7 +54,7 @@ fn line(out: &mut String, text: std::fmt::Arguments<'_>) {
     writeln!(out, "{text}").unwrap_or_default();
 }
 
-/// The output of `--version`. `version` is the reported release, `commit` the one of this build.
+/// etcd's lines of `--version`. `version` is the reported release, `commit` the one of this build.
 pub fn version_text(version: &str, commit: &str) -> String {
     let (os, arch) = (std::env::consts::OS, go_arch());
     format!("etcd Version: {version}\nGit SHA: {commit}\nGo Version: none (Rust)\nGo OS/Arch: {os}/{arch}\n")

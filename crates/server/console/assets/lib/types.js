@@ -35,6 +35,7 @@
 /**
  * @typedef {object} Overview
  * @property {number} time_ms
+ * @property {{version: string, commit: string}} build Which Quorate the member is that serves the console.
  * @property {string} cluster_id
  * @property {string | null} cluster_version
  * @property {string | null} leader

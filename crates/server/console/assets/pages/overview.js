@@ -69,7 +69,8 @@ export async function render({ root, signal }) {
     const { name, id, role, state, version, lag, database } = COLUMNS;
     update(
       description,
-      `Cluster ${hexId(overview.cluster_id)}, cluster version ${overview.cluster_version?.replace(/\.0$/, "") ?? "not yet agreed"}`,
+      `Cluster ${hexId(overview.cluster_id)}, cluster version ${overview.cluster_version?.replace(/\.0$/, "") ?? "not yet agreed"}. ` +
+        `This member runs Quorate ${overview.build.version} (commit ${overview.build.commit}).`,
     );
     update(
       content,

@@ -122,7 +122,7 @@ impl Metrics {
     }
 }
 
-/// The system's metrics of this process, for programs without a member.
+/// The metrics of this process and its build, for programs without a member.
 pub fn process_page() -> String {
     let mut page = Page::default();
     page.process();
@@ -134,7 +134,13 @@ pub fn process_page() -> String {
 pub(crate) struct Page(Vec<(&'static str, String)>);
 
 impl Page {
+    /// The metrics that members and proxies have alike.
     fn process(&mut self) {
+        let name = "quorate_build_info";
+        let labels = [text::label("commit", buildinfo::commit()), text::label("version", buildinfo::VERSION)].join(",");
+        self.family(name, "Quorate's own version and commit.", text::MetricType::Gauge, |out| {
+            text::sample(out, name, &labels, 1.0);
+        });
         for (name, help, kind, value) in process::samples() {
             self.family(name, help, kind, |out| text::sample(out, name, "", value));
         }

@@ -2,9 +2,9 @@
 
 use v2client::{LATENCY_BOUNDS, ProxyMetrics};
 
+use super::Page;
 use super::buckets::Buckets;
 use super::text::{self, MetricType, label};
-use super::{Page, process};
 
 /// The `/metrics` page of a proxy.
 pub fn proxy_page(metrics: &ProxyMetrics) -> String {
@@ -39,8 +39,6 @@ pub fn proxy_page(metrics: &ProxyMetrics) -> String {
     page.family(name, "The server's version.", MetricType::Gauge, |out| {
         text::sample(out, name, &label("server_version", env!("CARGO_PKG_VERSION")), 1.0);
     });
-    for (name, help, kind, value) in process::samples() {
-        page.family(name, help, kind, |out| text::sample(out, name, "", value));
-    }
+    page.process();
     page.finish()
 }

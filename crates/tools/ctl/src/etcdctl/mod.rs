@@ -81,7 +81,7 @@ const HELP: Command =
     Command { name: "help", args_usage: "[command]", short: "Shows the help of a command", ..Command::DEFAULT };
 
 fn version(_: &Invocation) -> Result<(), Exit> {
-    print(&format!("etcdctl version: {}\nAPI version: {}\n", crate::VERSION, crate::api_version()))
+    print(&crate::version_text("etcdctl", crate::api_version()))
 }
 
 fn options(_: &Invocation) -> Result<(), Exit> {

@@ -112,5 +112,5 @@ fn defrag(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn version(_: &Invocation) -> Result<(), Exit> {
-    print(&format!("etcdutl version: {}\nAPI version: {}\n", crate::VERSION, crate::api_version()))
+    print(&crate::version_text("etcdutl", crate::api_version()))
 }

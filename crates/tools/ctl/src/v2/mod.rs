@@ -56,7 +56,7 @@ pub fn dispatch(args: Vec<Vec<u8>>) -> Result<(), Exit> {
             None => print(&help::help(&invocation.path)),
         },
         Ok(CommandLine::Help(path)) => print(&help::help(&path)),
-        Ok(CommandLine::Version) => print(&format!("etcdctl version: {}\nAPI version: 2\n", crate::VERSION)),
+        Ok(CommandLine::Version) => print(&crate::version_text("etcdctl", "2")),
         Err(ParseError::Flag(text)) => Err(fail(ERROR, text)),
         Err(ParseError::Command(name)) => Err(fail(UNKNOWN_COMMAND, format!("No help topic for '{name}'"))),
     }

@@ -20,10 +20,10 @@ use runtime::service_manager;
 use server::clients::http1;
 use server::clients::listen::Listener;
 use server::serve::{self, Ended, OpenListener, ServeError};
-use telemetry::logging;
+use telemetry::logging::{self, lines};
 
 pub fn serve(config: &Config) -> Result<Ended, ServeError> {
-    logging::info("v2 API proxy starting", &[]);
+    logging::info("v2 API proxy starting", &lines::build_fields());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let ended = runtime.block_on(run(config));
     runtime.shutdown_background();

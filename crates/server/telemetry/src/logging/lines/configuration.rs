@@ -40,6 +40,7 @@ pub fn starting(config: &Config, local_address: Option<IpAddr>, version: &str, c
     fields.push(("downgrade-check-interval", config.downgrade_check_time.unwrap_or_default().into()));
     fields.push(("max-learners", config.max_learners.into()));
     fields.push(("v2-deprecation", "write-only".into()));
+    fields.extend(super::build_fields());
     info("starting an etcd server", &fields);
 }
 

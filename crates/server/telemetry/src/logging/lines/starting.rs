@@ -10,13 +10,18 @@ use state::Version;
 use state::members::Membership;
 
 use super::path;
-use crate::logging::{Value, error, info, warn};
+use crate::logging::{Field, Value, error, info, warn};
 use config::{Config, Url};
 
 /// The process has started with these arguments.
 #[track_caller]
 pub fn running(args: &[String]) {
     info("Running: ", &[("args", args.into())]);
+}
+
+/// Which Quorate this is, for the message about the start of a member or a proxy.
+pub fn build_fields<'a>() -> [Field<'a>; 2] {
+    [("quorate-version", buildinfo::VERSION.into()), ("quorate-commit", buildinfo::commit().into())]
 }
 
 /// An environment variable sets failpoints. `has_them` says whether this build supports them.
