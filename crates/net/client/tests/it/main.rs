@@ -5,3 +5,5 @@
 mod auth;
 mod client;
 mod fake;
+#[rustfmt::skip]
+mod released;

@@ -1,0 +1,167 @@
+"""Makes the recording of a release in a folder, and checks a build against one. README.md lists its files."""
+
+import json
+import os
+import shutil
+import signal
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+from programs import Failure, Programs, Server
+
+ROOT = "--user=root:secret"
+COMPACTED_REVISION = 30
+OLD_REVISION = 60
+
+
+def record(programs: Programs, folder: Path) -> None:
+    programs.run("etcdutl", "archive", "keygen", folder / "archive.key")
+    with programs.server(folder / "stopped", *_archive_and_audit_flags(folder)) as server:
+        _fill(server)
+        _wait_for_archive(server)
+        facts = {"limits": _limits(server), "contents": _contents(server), "surface": sorted(_surface(server))}
+        server.ctl(ROOT, "snapshot", "save", folder / "snapshot.db")
+        # The files of a process that stands still are those that a kill would leave.
+        server.process.send_signal(signal.SIGSTOP)
+        os.waitpid(server.process.pid, os.WUNTRACED)
+        shutil.copytree(folder / "stopped", folder / "killed")
+        server.process.send_signal(signal.SIGCONT)
+    (folder / "facts.json").write_text(json.dumps(facts))
+
+
+def check(programs: Programs, folder: Path) -> list[str]:
+    """Returns all broken promises. Changes the folder."""
+    release = _Release(programs, folder)
+    steps: dict[str, Callable[[], Iterator[str]]] = {"killed": release.killed, "snapshot.db": release.snapshot}
+    if release.has_archive:
+        steps |= {"archive": release.archive, "audit.log": release.audit_log}
+    # Last, because it adds to the archive and to the audit log.
+    steps["stopped"] = release.stopped
+    faults: list[str] = []
+    for name, step in steps.items():
+        try:
+            faults.extend(f"{name}: {fault}" for fault in step())
+        except Failure as failure:
+            faults.append(f"{name}: {failure}")
+    return faults
+
+
+class _Release:
+    """The checks of one recording. Each yields the differences that it finds."""
+
+    def __init__(self, programs: Programs, folder: Path) -> None:
+        self.programs, self.folder = programs, folder
+        self.facts = json.loads((folder / "facts.json").read_text())
+        # The first release had no archive, no audit log and no limits.
+        self.has_archive = "limits" in self.facts
+
+    def killed(self) -> Iterator[str]:
+        yield from self._open(self.folder / "killed")
+
+    def snapshot(self) -> Iterator[str]:
+        data = self.folder / "from-snapshot"
+        self.programs.run("etcdutl", "snapshot", "restore", self.folder / "snapshot.db", "--data-dir", data)
+        yield from self._open(data)
+
+    def archive(self) -> Iterator[str]:
+        data = self.folder / "from-archive"
+        self._read_archive("verify")
+        self._read_archive("restore", "--bump-revision", 0, "--data-dir", data)
+        yield from self._open(data)
+
+    def audit_log(self) -> Iterator[str]:
+        if self._verify_audit_log() == 0:
+            yield "no line was read"
+
+    def stopped(self) -> Iterator[str]:
+        """An upgrade: the member goes on with the data, the archive and the audit log of the release."""
+        flags = _archive_and_audit_flags(self.folder) if self.has_archive else []
+        lines_before = self._verify_audit_log() if self.has_archive else 0
+        with self.programs.server(self.folder / "stopped", *flags) as server:
+            yield from self._compare_and_write(server)
+            if self.has_archive:
+                _wait_for_archive(server)
+            # Some metrics appear with the first compaction.
+            server.ctl(ROOT, "compaction", COMPACTED_REVISION + 1, "--physical")
+            yield from (f"gone: {item}" for item in sorted(set(self.facts["surface"]) - _surface(server)))
+        if self.has_archive:
+            self._read_archive("verify")
+            if "after the upgrade" not in self._read_archive("get", "/new"):
+                yield "the archive lacks the write after the upgrade"
+            if self._verify_audit_log() <= lines_before:
+                yield "the audit log has not grown"
+
+    def _open(self, data: Path) -> Iterator[str]:
+        with self.programs.server(data) as server:
+            yield from self._compare_and_write(server)
+
+    def _compare_and_write(self, server: Server) -> Iterator[str]:
+        contents = _contents(server)
+        yield from (f"another answer for: {part}" for part, value in self.facts["contents"].items() if contents[part] != value)
+        if self.has_archive and _limits(server) != self.facts["limits"]:
+            yield "another answer for: limits"
+        server.ctl(ROOT, "put", "/new", "after the upgrade")
+
+    def _read_archive(self, command: str, *args: object) -> str:
+        url = f"file://{self.folder}/archive"
+        return self.programs.run("etcdutl", "archive", command, url, *args, "--key-file", self.folder / "archive.key")
+
+    def _verify_audit_log(self) -> int:
+        """Returns the number of intact lines."""
+        report = self.programs.run("etcdutl", "audit", "verify", self.folder / "audit.log")
+        return sum(int(line.split()[0]) for line in report.splitlines() if " intact line" in line)
+
+
+def _archive_and_audit_flags(folder: Path) -> list[object]:
+    return ["--archive-to", f"file://{folder}/archive", "--archive-key-file", folder / "archive.key", "--audit-log", folder / "audit.log"]
+
+
+def _fill(server: Server) -> None:
+    """Writes some of everything that is stored, and enough entries for raft snapshots."""
+    for i in range(120):
+        server.ctl("put", f"/app/{i % 40}", f"value {i} 鍵")
+    server.ctl("put", "/large", stdin="0123456789" * 20_000)
+    server.ctl("del", "--prefix", "/app/1")
+    lease = server.ctl("lease", "grant", 900_000).split()[1]
+    for line in (
+        f"put /leased x --lease {lease}",
+        f"compaction {COMPACTED_REVISION} --physical",
+        "limit set quota /full/ --keys 1",
+        "put /full/1 x",
+        "user add root:secret",
+        "role add root",
+        "user grant-role root root",
+        "user add reader:other",
+        "role add readers",
+        "role grant-permission readers --prefix read /app/",
+        "user grant-role reader readers",
+        "auth enable",
+    ):
+        server.ctl(*line.split())
+
+
+def _contents(server: Server) -> dict[str, Any]:
+    def keys(*flags: str) -> Any:
+        return json.loads(server.ctl(ROOT, "get", "", "--from-key", "-w", "json", *flags)).get("kvs")
+
+    return {
+        "keys": keys(),
+        "history": keys(f"--rev={OLD_REVISION}"),
+        "leases": server.ctl(ROOT, "lease", "list"),
+        "user": server.ctl(ROOT, "user", "get", "reader"),
+        "role": server.ctl(ROOT, "role", "get", "readers"),
+        "login": server.ctl("--user=reader:other", "get", "/app/3"),
+    }
+
+
+def _limits(server: Server) -> Any:
+    return json.loads(server.ctl(ROOT, "limit", "list", "-w", "json"))
+
+
+def _surface(server: Server) -> set[str]:
+    return server.programs.command_lines | server.metrics()
+
+
+def _wait_for_archive(server: Server) -> None:
+    server.ctl(ROOT, "archive", "status", "--wait", "1m")
