@@ -1,4 +1,4 @@
-// What the console costs on a large store. Times are reported; sizes and counts are checked.
+// What the console costs on a large store. Sizes and counts are checked; times only with --first-view-ms.
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
@@ -7,10 +7,11 @@ import { PAGES, Tab, browserRests } from "../support/browser.js";
 import { startCluster, stopAll } from "../support/cluster.js";
 import { options } from "../support/options.js";
 
-const BATCH = 10_000;
+/** Keys in one transaction, which a debug build must apply within the request timeout. */
+const BATCH = 1000;
 const FIRST_VIEW_BYTES_MAX = 300_000;
-/** The page, its icon, style and script, the session and the overview. */
-const FIRST_VIEW_RESPONSES_MAX = 6;
+/** What the first view fetches besides the files that the page names. */
+const FIRST_VIEW_CALLS = ["/api/overview", "/api/session"];
 const CALLS_PER_SECOND_MAX = 2;
 const POLL_MS = 2000;
 const HEAP_GROWTH_BYTES_MAX = 500_000;
@@ -39,7 +40,7 @@ function countPolls([fast, pollMs]) {
 /** Leaves a page open, and compares its memory after plots and lists have filled up with that at the end. */
 async function keepsMemory(t, member, route, params) {
   const tab = await Tab.open(t, member);
-  await tab.page.addInitScript(countPolls, [!options.long, POLL_MS]);
+  await tab.page.addInitScript(countPolls, [!options.full, POLL_MS]);
   await tab.visit(route, params);
   const devtools = await tab.page.context().newCDPSession(tab.page);
   let polls = 0;
@@ -63,7 +64,7 @@ async function keepsMemory(t, member, route, params) {
     const least = (name) => Math.min(...readings.map((reading) => reading[name]));
     return { heap: least("heap"), nodes: least("nodes"), listeners: least("listeners") };
   }
-  const minutes = Number(options.minutes ?? (options.long ? 60 : 8));
+  const { minutes } = options;
   const [first, last] = [await memoryAfter(4), await memoryAfter(minutes)];
   t.diagnostic(`${route}: ${JSON.stringify(first)}, and ${minutes} minutes later ${JSON.stringify(last)}`);
   assert(last.heap - first.heap < HEAP_GROWTH_BYTES_MAX);
@@ -98,14 +99,19 @@ export default function () {
     const sizes = await tab.page.evaluate(() => performance.getEntries().flatMap((entry) => (entry.startTime < window.shownAt && entry.transferSize) || []));
     const bytes = sizes.reduce((sum, size) => sum + size);
     assert(bytes > 10_000 && bytes < FIRST_VIEW_BYTES_MAX, `${bytes} bytes`);
-    assert(sizes.length <= FIRST_VIEW_RESPONSES_MAX, `${sizes.length} responses`);
+    const unnamed = await tab.page.evaluate(() => {
+      const named = [...document.head.querySelectorAll("link, script")].map(({ href, src }) => href ?? src);
+      const fetched = performance.getEntriesByType("resource").filter(({ startTime }) => startTime < window.shownAt);
+      return fetched.filter(({ name }) => !named.includes(name)).map(({ name }) => new URL(name).pathname);
+    });
+    assert.deepEqual([...new Set(unnamed)].sort(), FIRST_VIEW_CALLS);
     await tab.page.close();
     return { ms: Math.round(shownAt), size: `${bytes} bytes in ${sizes.length} responses` };
   }
 
   test(`the first view of ${options.keys} keys is small`, async (t) => {
     const [cold, warm] = [[], []];
-    for (let round = 0; round < Number(options.rounds ?? (options.long ? 9 : 1)); round++) {
+    for (let round = 0; round < options.rounds; round++) {
       cold.push(await firstView(await Tab.open(t, member)));
       // Chromium starts a process for each site. Any document of the console makes it do so beforehand.
       const tab = await Tab.open(t, member);
@@ -113,10 +119,12 @@ export default function () {
       await (await tab.page.context().newCDPSession(tab.page)).send("Network.clearBrowserCache");
       warm.push(await firstView(tab));
     }
-    const times = (views) => views.map(({ ms }) => ms).sort((a, b) => a - b).join(", ");
+    const times = (views) => views.map(({ ms }) => ms).sort((a, b) => a - b);
     t.diagnostic(cold[0].size);
-    t.diagnostic(`with an empty cache, shown after ${times(warm)} ms`);
-    t.diagnostic(`including the start of the page's process, after ${times(cold)} ms`);
+    t.diagnostic(`with an empty cache, shown after ${times(warm).join(", ")} ms`);
+    t.diagnostic(`including the start of the page's process, after ${times(cold).join(", ")} ms`);
+    const median = times(warm)[Math.floor(warm.length / 2)];
+    assert(median <= options.firstViewMs, `the median is ${median} ms`);
   });
 
   test("the tree pages through them", async (t) => {
@@ -139,7 +147,7 @@ export default function () {
   });
 
   test("an open page makes few calls", async (t) => {
-    const seconds = options.long ? 60 : 6;
+    const seconds = options.full ? 60 : 6;
     async function percentOfCore() {
       const [used, began] = [member.processorMs(), performance.now()];
       await sleep(seconds * 1000);
@@ -149,7 +157,7 @@ export default function () {
     const tab = await Tab.open(t, member);
     let calls = 0;
     tab.page.on("request", () => calls++);
-    for (const [route] of options.long ? PAGES : PAGES.slice(0, 1)) {
+    for (const [route] of options.full ? PAGES : PAGES.slice(0, 1)) {
       await tab.visit(route);
       const [before, began] = [calls, performance.now()];
       t.diagnostic(`with the page ${route}, ${await percentOfCore()} %`);

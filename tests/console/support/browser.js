@@ -1,13 +1,17 @@
 // Chromium, and a page of the console in it.
 
-import axe from "axe-core";
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { createRequire } from "node:module";
+import { delimiter, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { chromium } from "playwright-core";
 import { TIMEOUT_MS, eventually } from "./cluster.js";
 import { options } from "./options.js";
+
+// The packages are outside the checkout, where `install` has put them.
+const require = createRequire(resolve(process.env.QUORATE_CONSOLE_PACKAGES, "package.json"));
+const axe = require("axe-core");
+const { chromium } = require("playwright-core");
 
 /** Route and heading. */
 export const PAGES = Object.entries({

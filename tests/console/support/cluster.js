@@ -47,7 +47,7 @@ export class Member {
     this.flags = flags;
     const urls = { "listen-client": this.url, "advertise-client": this.url, "listen-peer": this.peerUrl, "initial-advertise-peer": this.peerUrl, "listen-console": this.console };
     const own = [`--name=${this.name}`, `--data-dir=${this.data}`, "--bcrypt-cost=4", ...Object.entries(urls).map(([flag, url]) => `--${flag}-urls=${url}`)];
-    this.child = spawn(join(options.bin, "etcd"), [...own, ...flags], { stdio: ["ignore", "ignore", openSync(`${this.data}.log`, "a")] });
+    this.child = spawn(join(options.ours, "etcd"), [...own, ...flags], { stdio: ["ignore", "ignore", openSync(`${this.data}.log`, "a")] });
     children.add(this.child);
     return this;
   }

@@ -120,7 +120,6 @@ async fn files_are_compressed_and_revalidated() {
     let plain = console.browser.send("GET /", &[], "").await;
     let page = String::from_utf8_lossy(plain.body());
     assert!(page.starts_with("<!doctype html>") && page.ends_with("</html>\n"), "{page}");
-    assert_eq!(page.matches("stylesheet").count(), 1, "{page}");
     assert_eq!(plain.headers()["content-type"], "text/html; charset=utf-8");
     let compressed = console.browser.send("GET /index.html", &[("accept-encoding", "gzip, br")], "").await;
     assert_eq!(compressed.headers()["content-encoding"], "gzip");

@@ -128,5 +128,4 @@ async function main() {
   }
 }
 
-// Not awaited: the pages import this module once it is joined with the others of the first view (../build/join.rs).
-void main();
+await main();

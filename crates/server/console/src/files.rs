@@ -1,4 +1,4 @@
-//! Serves the files of `crates/server/console/assets`, as the build script has prepared them.
+//! Serves the files of the folder `assets`, which the build script lists.
 
 use axum::body::{Body, Bytes};
 use axum::extract::Request;

@@ -1,8 +1,5 @@
-//! Prepares the files of the folder `assets` for `src/files.rs`, which embeds them.
+//! Lists the files of the folder `assets` for `src/files.rs`, which embeds them as they are.
 
-mod join;
-
-use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -18,19 +15,17 @@ const TYPES: [(&str, &str); 5] = [
     ("svg", "image/svg+xml"),
 ];
 
-/// Texts by their path within the folder.
-type Files = BTreeMap<String, String>;
-
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed={FOLDER}");
-    let mut files = Files::new();
-    collect(Path::new(FOLDER), &mut files)?;
-    join::modules(&mut files)?;
-    join::style_sheets(&mut files)?;
+    let mut paths = Vec::new();
+    collect(Path::new(FOLDER), &mut paths)?;
+    paths.sort();
     let mut list = String::from("&[\n");
-    for (path, text) in files {
-        let (name, content_type) = (format!("/{path}"), content_type(Path::new(&path)).unwrap_or_default());
-        writeln!(list, "    File {{ path: {name:?}, content_type: {content_type:?}, bytes: {text:?}.as_bytes() }},")?;
+    for path in paths {
+        let Some(content_type) = content_type(&path) else { continue };
+        let name = format!("/{}", path.strip_prefix(FOLDER)?.display());
+        let bytes = format!("include_bytes!(concat!(env!(\"CARGO_MANIFEST_DIR\"), \"/{FOLDER}\", {name:?}))");
+        writeln!(list, "    File {{ path: {name:?}, content_type: {content_type:?}, bytes: {bytes} }},")?;
     }
     list.push(']');
     Ok(std::fs::write(PathBuf::from(std::env::var("OUT_DIR")?).join("console_files.rs"), list)?)
@@ -41,18 +36,17 @@ fn content_type(path: &Path) -> Option<&'static str> {
     TYPES.iter().find(|(known, _)| extension == *known).map(|(_, content_type)| *content_type)
 }
 
-fn collect(folder: &Path, files: &mut Files) -> Result<(), Box<dyn Error>> {
+fn collect(folder: &Path, paths: &mut Vec<PathBuf>) -> std::io::Result<()> {
     for entry in std::fs::read_dir(folder)? {
         let entry = entry?;
-        let (name, path) = (entry.file_name().to_string_lossy().into_owned(), entry.path());
+        let name = entry.file_name().to_string_lossy().into_owned();
         if name.starts_with('.') || LEFT_OUT.contains(&name.as_str()) {
             continue;
         }
         if entry.file_type()?.is_dir() {
-            collect(&path, files)?;
-        } else if content_type(&path).is_some() {
-            let text = std::fs::read_to_string(&path)?.replace("\r\n", "\n");
-            files.insert(path.strip_prefix(FOLDER)?.display().to_string(), text);
+            collect(&entry.path(), paths)?;
+        } else {
+            paths.push(entry.path());
         }
     }
     Ok(())
