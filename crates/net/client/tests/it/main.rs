@@ -4,6 +4,7 @@
 
 mod auth;
 mod client;
+mod example;
 mod fake;
 #[rustfmt::skip]
 mod released;
