@@ -69,7 +69,7 @@ async function keepsMemory(t, member, route, params) {
   t.diagnostic(`${route}: ${JSON.stringify(first)}, and ${minutes} minutes later ${JSON.stringify(last)}`);
   assert(last.heap - first.heap < HEAP_GROWTH_BYTES_MAX);
   // Fewer than one for each reading.
-  assert(last.nodes - first.nodes < 200);
+  assert(last.nodes - first.nodes < Math.min(200, (minutes * 60_000) / POLL_MS));
   assert(last.listeners - first.listeners < 20);
 }
 

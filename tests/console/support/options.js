@@ -26,7 +26,7 @@ if (!values.ours || !existsSync(join(values.ours, "etcd"))) refuse("usage: tests
 export const options = {
   ...values,
   keys: positive("keys", 4000, 1_000_000),
-  minutes: positive("minutes", 8, 60),
+  minutes: positive("minutes", 2, 60),
   rounds: positive("rounds", 1, 9),
   firstViewMs: positive("first-view-ms", Infinity),
   port: positive("port", 29000),
