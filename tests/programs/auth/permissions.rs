@@ -4,11 +4,12 @@ use super::gateway::{self, Outcome};
 use super::raw::call;
 use super::{Caller, DENIED, NO_CREDENTIALS, add, enable, error_of, login};
 use crate::common::{Server, http};
-use access::table::{self, Audience, CALLS, Call, PATHS, Privilege};
+use access::table::{Audience, PATHS};
 use bytes::Bytes;
 use client::rpc::etcdserverpb::auth_client::AuthClient;
 use prost::Message;
 use proto::authpb::permission::Type;
+use proto::calls::{Method, Privilege};
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::*;
 use proto::v3electionpb::{CampaignRequest, LeaderKey, LeaderRequest, ProclaimRequest, ResignRequest};
@@ -19,45 +20,65 @@ use tonic::{Code, Status};
 /// A lease of a key that only root may change.
 const LEASE: i64 = 77;
 
+/// A kind of request, and the privilege that it needs.
+#[derive(Clone, Copy, Debug)]
+struct Call {
+    method: Method,
+    privilege: Privilege,
+}
+
+impl Call {
+    fn of(method: Method) -> Call {
+        Call { method, privilege: method.privilege() }
+    }
+}
+
+/// Requests that need more than the least of their method: to change an alarm, and to list the keys of a lease.
+const STRICTER: [Call; 2] = [
+    Call { method: Method::Alarm, privilege: Privilege::Admin },
+    Call { method: Method::LeaseTimeToLive, privilege: Privilege::Keys },
+];
+
 /// A request of a method: about the secret key, about other users, or about the member.
 fn request(call: &Call) -> Vec<u8> {
     let (key, name) = (Bytes::from_static(b"secret"), Bytes::from_static(b"queue"));
     let leader = || Some(LeaderKey { name: name.clone(), key: key.clone(), rev: 1, lease: LEASE });
-    match *call {
-        table::RANGE | table::RANGE_STREAM => RangeRequest { key, ..Default::default() }.encode_to_vec(),
-        table::PUT => PutRequest { key, value: "v".into(), lease: LEASE, ..Default::default() }.encode_to_vec(),
-        table::DELETE_RANGE => DeleteRangeRequest { key: "secret-not".into(), ..Default::default() }.encode_to_vec(),
-        table::TXN => {
+    match call.method {
+        Method::Range | Method::RangeStream => RangeRequest { key, ..Default::default() }.encode_to_vec(),
+        Method::Put => PutRequest { key, value: "v".into(), lease: LEASE, ..Default::default() }.encode_to_vec(),
+        Method::DeleteRange => DeleteRangeRequest { key: "secret-not".into(), ..Default::default() }.encode_to_vec(),
+        Method::Txn => {
             let put = PutRequest { key, lease: LEASE, ..Default::default() };
             let op = RequestOp { request: Some(request_op::Request::RequestPut(put)) };
             TxnRequest { success: vec![op], ..Default::default() }.encode_to_vec()
         }
-        table::COMPACT => CompactionRequest { revision: 1, physical: false }.encode_to_vec(),
-        table::WATCH => {
+        Method::Compact => CompactionRequest { revision: 1, physical: false }.encode_to_vec(),
+        Method::Watch => {
             let create = WatchCreateRequest { key, ..Default::default() };
             WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }.encode_to_vec()
         }
-        table::LEASE_GRANT => LeaseGrantRequest { id: 0, ttl: 600 }.encode_to_vec(),
-        table::LEASE_REVOKE => LeaseRevokeRequest { id: LEASE }.encode_to_vec(),
-        table::LEASE_KEEP_ALIVE => LeaseKeepAliveRequest { id: LEASE }.encode_to_vec(),
-        table::LEASE_TIME_TO_LIVE => LeaseTimeToLiveRequest { id: LEASE, keys: false }.encode_to_vec(),
-        table::LEASE_TIME_TO_LIVE_KEYS => LeaseTimeToLiveRequest { id: LEASE, keys: true }.encode_to_vec(),
-        table::ALARM_SET => {
+        Method::LeaseGrant => LeaseGrantRequest { id: 0, ttl: 600 }.encode_to_vec(),
+        Method::LeaseRevoke => LeaseRevokeRequest { id: LEASE }.encode_to_vec(),
+        Method::LeaseKeepAlive => LeaseKeepAliveRequest { id: LEASE }.encode_to_vec(),
+        Method::LeaseTimeToLive => {
+            LeaseTimeToLiveRequest { id: LEASE, keys: call.privilege == Privilege::Keys }.encode_to_vec()
+        }
+        Method::Alarm if call.privilege == Privilege::Admin => {
             AlarmRequest { action: alarm_request::AlarmAction::Deactivate as i32, ..Default::default() }.encode_to_vec()
         }
-        table::USER_ADD => {
+        Method::UserAdd => {
             // She exists already. Without a name, the error would be that of a call without credentials.
             let (name, password) = ("eve".into(), "x".into());
             AuthUserAddRequest { name, password, ..Default::default() }.encode_to_vec()
         }
-        table::USER_GET => AuthUserGetRequest { name: "root".into() }.encode_to_vec(),
-        table::ROLE_GET => AuthRoleGetRequest { role: "owner".into() }.encode_to_vec(),
-        table::LOCK => LockRequest { name, lease: 0 }.encode_to_vec(),
-        table::UNLOCK => UnlockRequest { key: "queue/none".into() }.encode_to_vec(),
-        table::CAMPAIGN => CampaignRequest { name: "election".into(), lease: 0, value: "v".into() }.encode_to_vec(),
-        table::PROCLAIM => ProclaimRequest { leader: leader(), value: "v".into() }.encode_to_vec(),
-        table::LEADER | table::OBSERVE => LeaderRequest { name: "election".into() }.encode_to_vec(),
-        table::RESIGN => ResignRequest { leader: leader() }.encode_to_vec(),
+        Method::UserGet => AuthUserGetRequest { name: "root".into() }.encode_to_vec(),
+        Method::RoleGet => AuthRoleGetRequest { role: "owner".into() }.encode_to_vec(),
+        Method::Lock => LockRequest { name, lease: 0 }.encode_to_vec(),
+        Method::Unlock => UnlockRequest { key: "queue/none".into() }.encode_to_vec(),
+        Method::Campaign => CampaignRequest { name: "election".into(), lease: 0, value: "v".into() }.encode_to_vec(),
+        Method::Proclaim => ProclaimRequest { leader: leader(), value: "v".into() }.encode_to_vec(),
+        Method::Leader | Method::Observe => LeaderRequest { name: "election".into() }.encode_to_vec(),
+        Method::Resign => ResignRequest { leader: leader() }.encode_to_vec(),
         // Requests that would change nothing even with permission.
         _ => Vec::new(),
     }
@@ -72,7 +93,7 @@ fn refused(call: &Call, outcome: Result<Bytes, Status>) -> Option<(Code, String)
         "etcdserver: revision of auth store is old",
     ];
     match outcome {
-        Ok(answer) if *call == table::WATCH => {
+        Ok(answer) if call.method == Method::Watch => {
             let answer = WatchResponse::decode(answer).expect("a watch response");
             answer.canceled.then(|| {
                 let reason = answer.cancel_reason;
@@ -87,8 +108,10 @@ fn refused(call: &Call, outcome: Result<Bytes, Status>) -> Option<(Code, String)
 
 /// The JSON gateway must refuse the same calls with the same errors.
 fn expect_same_through_gateway(port: u16, call: &Call, who: &Caller, refusal: &Option<(Code, String)>) {
-    let Some(outcome) = gateway::call(port, who, call.path, &request(call)) else {
-        assert!([table::RANGE_STREAM, table::HEALTH_CHECK, table::HEALTH_LIST, table::HEALTH_WATCH].contains(call));
+    let Some(outcome) = gateway::call(port, who, call.method.path(), &request(call)) else {
+        assert!(
+            [Method::RangeStream, Method::HealthCheck, Method::HealthList, Method::HealthWatch].contains(&call.method)
+        );
         return;
     };
     let outcome = match outcome {
@@ -100,7 +123,7 @@ fn expect_same_through_gateway(port: u16, call: &Call, who: &Caller, refusal: &O
 
 /// Lock and election errors have no codes.
 fn is_uncoded(call: &Call) -> bool {
-    call.path.starts_with("/v3")
+    call.method.path().starts_with("/v3")
 }
 
 fn expect_refusal(call: &Call, got: Option<(Code, String)>, expected: (Code, &str)) {
@@ -118,15 +141,17 @@ async fn the_server_enforces_the_table() {
     add(&mut auth, &root, "owner", Type::Readwrite, ("secret", "")).await;
     add(&mut auth, &root, "eve", Type::Readwrite, ("eve/", "eve0")).await;
     let lease = LeaseGrantRequest { id: LEASE, ttl: 600 }.encode_to_vec();
-    call(&channel, &root, table::LEASE_GRANT.path, lease).await.expect("a lease");
-    call(&channel, &root, table::PUT.path, request(&table::PUT)).await.expect("a key on the lease");
+    call(&channel, &root, Method::LeaseGrant.path(), lease).await.expect("a lease");
+    call(&channel, &root, Method::Put.path(), request(&Call::of(Method::Put))).await.expect("a key on the lease");
     let eve = login(&server, "eve", "eve-pw").await.expect("eve logs in");
     // Calls that end leases or disable authentication are last.
+    let calls: Vec<Call> = STRICTER.into_iter().chain(Method::all().map(|row| Call::of(row.method))).collect();
     let (last, first): (Vec<&Call>, Vec<&Call>) =
-        CALLS.iter().partition(|call| **call == table::LEASE_REVOKE || **call == table::AUTH_DISABLE);
-    for wanted in first.into_iter().chain(last).filter(|call| **call != table::AUTH_STATUS_BEFORE_3_7) {
-        let anonymous = refused(wanted, call(&channel, &Caller::default(), wanted.path, request(wanted)).await);
-        let unprivileged = refused(wanted, call(&channel, &eve, wanted.path, request(wanted)).await);
+        calls.iter().partition(|call| matches!(call.method, Method::LeaseRevoke | Method::AuthDisable));
+    for wanted in first.into_iter().chain(last) {
+        let anonymous =
+            refused(wanted, call(&channel, &Caller::default(), wanted.method.path(), request(wanted)).await);
+        let unprivileged = refused(wanted, call(&channel, &eve, wanted.method.path(), request(wanted)).await);
         expect_same_through_gateway(server.port, wanted, &Caller::default(), &anonymous);
         expect_same_through_gateway(server.port, wanted, &eve, &unprivileged);
         match wanted.privilege {
@@ -140,10 +165,10 @@ async fn the_server_enforces_the_table() {
                 expect_refusal(wanted, unprivileged, DENIED);
             }
         }
-        let administrator = refused(wanted, call(&channel, &root, wanted.path, request(wanted)).await);
+        let administrator = refused(wanted, call(&channel, &root, wanted.method.path(), request(wanted)).await);
         assert_eq!(administrator, None, "{wanted:?}");
         // A lock that is held already would block the call.
-        if ![table::LOCK, table::CAMPAIGN].contains(wanted) {
+        if ![Method::Lock, Method::Campaign].contains(&wanted.method) {
             expect_same_through_gateway(server.port, wanted, &root, &None);
         }
     }

@@ -3,9 +3,10 @@
 
 use super::{Caller, add, enable, login};
 use crate::common::Server;
-use access::table::{self, Call, Privilege, V2_CALLS};
+use access::table::{self, Call, V2_CALLS};
 use client::rpc::etcdserverpb::auth_client::AuthClient;
 use proto::authpb::permission::Type;
+use proto::calls::Privilege;
 use std::time::Duration;
 use testkit::TempDir;
 use testkit::http::Exchange;

@@ -1,12 +1,13 @@
 //! The messages of all wire and disk formats of etcd, and its client-visible errors.
 //!
-//! `cargo xtask codegen` generates the messages from the `.proto` files in `/proto`. The crate knows no transport: the
-//! services are generated in the crates that serve or call them (`server`, `client`).
+//! `cargo xtask codegen` generates the messages from the `.proto` files in `/proto`. The crate knows no transport:
+//! [`calls`] only says what each call is.
 //!
 //! The packages `raftpb`, `walpb` and `snappb` are proto2 in etcd and proto3 here: fields that are zero are not
 //! encoded, and missing fields are decoded as zero. All releases since 3.4 can read that. Where a release expects
 //! fields that are always present, as in HardState, the crate `wal` encodes them.
 
+pub mod calls;
 pub mod errors;
 mod secrets;
 

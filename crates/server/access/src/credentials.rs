@@ -1,11 +1,11 @@
 //! The credentials of a call: a token, or the certificate of its connection.
 
-use super::table::{Call, Privilege};
 use crate::connection::{ConnInfo, GatewayName};
 use auth::Found;
 use http::{Extensions, HeaderMap, HeaderName, HeaderValue, header};
 use member::handle::MemberHandle;
 use overload::caller::CallerId;
+use proto::calls::Privilege;
 use proto::errors::ClientError;
 use state::auth::AuthStore;
 use state::command::Caller;
@@ -148,21 +148,20 @@ impl Credentials {
         }
     }
 
-    /// The caller, if it has the privilege that [`table`](super::table) requires for the call. Permissions on keys are
-    /// checked by the functions in `key_rights`.
-    pub async fn require(&self, handle: &MemberHandle, call: &Call) -> Result<Caller, ClientError> {
+    /// The caller, if it has this privilege. Permissions on keys are checked by the functions in `key_rights`.
+    pub async fn require(&self, handle: &MemberHandle, privilege: Privilege) -> Result<Caller, ClientError> {
         if !handle.shared.guard.is_enabled() {
             return Ok(Caller::default());
         }
         let caller = self.caller(handle).await?;
-        check(handle.view().auth(), &caller, call.privilege)?;
+        check(handle.view().auth(), &caller, privilege)?;
         Ok(caller)
     }
 
     /// Like [`Credentials::require`], for a caller that sends its name and password with each call, as in the v2 API.
     pub async fn require_with_password(
         handle: &MemberHandle,
-        call: &Call,
+        privilege: Privilege,
         username: String,
         password: String,
     ) -> Result<(), ClientError> {
@@ -170,7 +169,7 @@ impl Credentials {
         let Some(user) = user else { return Err(passwords.refuse(&username, password).await) };
         passwords.verify(&username, &user, password).await?;
         let view = handle.view();
-        check(view.auth(), &Caller { username, auth_revision: view.auth().revision() }, call.privilege)
+        check(view.auth(), &Caller { username, auth_revision: view.auth().revision() }, privilege)
     }
 
     /// The caller of a proposal. If it has no name, every member would refuse the entry, so it is refused before it

@@ -5,10 +5,10 @@
 //! ([`Credentials::write_txn`]), or before costly work.
 
 use super::credentials::Credentials;
-use super::table;
 use member::handle::MemberHandle;
 use member::usage::write::Write;
 use overload::request::KvRequest;
+use proto::calls::Method;
 use proto::errors::ClientError;
 use proto::etcdserverpb::{RangeRequest, TxnRequest, WatchCreateRequest};
 use state::StateView;
@@ -191,6 +191,6 @@ impl Credentials {
 
     /// Permission for a promotion that another member forwards, as for the call itself.
     pub async fn promote(&self, handle: &MemberHandle) -> Check {
-        self.require(handle, &table::MEMBER_PROMOTE).await.map(|_| ())
+        self.require(handle, Method::MemberPromote.privilege()).await.map(|_| ())
     }
 }

@@ -1,5 +1,5 @@
-//! Authorization. [`table`] lists every call with the privilege that it requires; calls that are not listed are denied
-//! while authentication is on. [`Credentials`] identify the caller and check its privileges.
+//! Authorization. `proto::calls` and [`table`] list every call with the privilege that it requires. [`Credentials`]
+//! identify the caller and check its privileges.
 //!
 //! Permissions on keys are checked in the same view that is read. A proposal carries its caller, and every member
 //! checks the permissions at apply. Proposals of callers without credentials never enter the log.

@@ -5,13 +5,13 @@ use audit::{KeyAccess, Kind, Request};
 use bytes::Bytes;
 use prost::Message;
 use prost::encoding::{WireType, decode_key, decode_varint};
+use proto::calls::{AuditKind, Method, Row};
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::request_op::Request as Op;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::*;
 use proto::{v3electionpb as election, v3lockpb as lock};
 use std::sync::LazyLock;
-use telemetry::metrics::{Method, MethodInfo};
 
 /// Larger messages are left out of a line.
 const MESSAGE_BYTES_MAX: usize = 2 << 20;
@@ -60,6 +60,7 @@ pub struct Rpc {
     /// Unique among all services.
     pub name: &'static str,
     pub kind: Kind,
+    method: Method,
     json: Option<&'static protojson::table::Method>,
 }
 
@@ -70,27 +71,21 @@ impl Rpc {
         &RPCS[method.index()]
     }
 
-    fn new(info: MethodInfo) -> Rpc {
-        let name = match (info.service, info.name) {
-            ("grpc.health.v1.Health", "Check") => "HealthCheck",
-            ("grpc.health.v1.Health", "List") => "HealthList",
-            ("grpc.health.v1.Health", _) => "HealthWatch",
-            (_, name) => name,
-        };
-        let path = info.method.path();
-        Rpc { name, kind: kind_of(name), json: protojson::table::Method::all().find(|method| method.rpc == path) }
+    fn new(row: &'static Row) -> Rpc {
+        let json = protojson::table::Method::all().find(|method| method.rpc == row.path);
+        Rpc { name: row.name, kind: kind_of(row.audit), method: row.method, json }
     }
 
     /// Whether the duration of a call says how much work it was. A lock waits for another client.
     pub fn is_timed(&self) -> bool {
-        !matches!(self.name, "Lock" | "Campaign" | "Observe" | "HealthWatch")
+        !self.method.row().may_block
     }
 
     /// Describes an encoded request. If it is invalid, only its kind is known; the service will refuse it.
     pub fn request(&self, wire: Bytes) -> Description {
         let mut request = Request { kind: self.kind, ..Request::default() };
         let received_bytes = wire.len();
-        let shown = read_request(self.name, wire, &mut request).filter(|wire| !wire.is_empty());
+        let shown = read_request(self.method, wire, &mut request).filter(|wire| !wire.is_empty());
         let body = self.json.zip(shown).map(|(method, wire)| Body::Encoded(method.request(), wire));
         let is_body_private = !request.keys.is_empty() && request.kind != Kind::Auth;
         Description { request, body, is_body_private, received_bytes }
@@ -101,7 +96,7 @@ impl Rpc {
     pub fn response(&self, wire: Option<Bytes>) -> Option<Body> {
         let method = self.json.filter(|method| !method.server_streams)?;
         let body = wire.map_or(Body::TooLarge, |wire| Body::Encoded(method.response(), wire));
-        (!matches!(self.name, "Authenticate" | "AuditStatus")).then_some(body)
+        (!matches!(self.method, Method::Authenticate | Method::AuditStatus)).then_some(body)
     }
 
     /// The revision of a response and what else tells its effect, from the beginning of the message.
@@ -113,37 +108,34 @@ impl Rpc {
         let Some(header) = header.flatten() else { return Vec::new() };
         let second = decode_key(&mut wire).ok().filter(|key| *key == (2, WireType::Varint));
         let second = second.and_then(|_| decode_varint(&mut wire).ok()).unwrap_or(0) as i64;
-        let effect = match self.name {
-            "Txn" => Some(("succeeded", (second != 0).to_string())),
-            "DeleteRange" => Some(("deleted", second.to_string())),
-            "LeaseGrant" => Some(("lease", format!("\"{second}\""))),
+        let effect = match self.method {
+            Method::Txn => Some(("succeeded", (second != 0).to_string())),
+            Method::DeleteRange => Some(("deleted", second.to_string())),
+            Method::LeaseGrant => Some(("lease", format!("\"{second}\""))),
             _ => None,
         };
         (header.revision != 0).then(|| ("revision", header.revision.to_string())).into_iter().chain(effect).collect()
     }
 }
 
-fn kind_of(name: &str) -> Kind {
-    match name {
-        "Range" | "RangeStream" | "Leader" | "Observe" | "Usage" | "LeaseTimeToLive" | "LeaseLeases" | "UserGet"
-        | "UserList" | "RoleGet" | "RoleList" => Kind::Read,
-        "Put" | "DeleteRange" | "Txn" => Kind::Write,
-        "Watch" => Kind::Watch,
-        "LeaseGrant" | "LeaseRevoke" => Kind::Lease,
-        "LeaseKeepAlive" => Kind::KeepAlive,
-        "Lock" | "Unlock" | "Campaign" | "Proclaim" | "Resign" => Kind::Lock,
-        "Authenticate" => Kind::Login,
-        "AuthEnable" | "AuthDisable" => Kind::Auth,
-        _ if name.starts_with("User") || name.starts_with("Role") => Kind::Auth,
-        "MemberAdd" | "MemberRemove" | "MemberUpdate" | "MemberPromote" => Kind::Member,
-        "MemberList" | "Status" | "AuthStatus" | "HealthCheck" | "HealthList" | "HealthWatch" | "Top"
-        | "AuditStatus" | "ArchiveStatus" => Kind::Status,
-        _ => Kind::Maintenance,
+fn kind_of(kind: AuditKind) -> Kind {
+    match kind {
+        AuditKind::Read => Kind::Read,
+        AuditKind::Write => Kind::Write,
+        AuditKind::Watch => Kind::Watch,
+        AuditKind::Lease => Kind::Lease,
+        AuditKind::KeepAlive => Kind::KeepAlive,
+        AuditKind::Lock => Kind::Lock,
+        AuditKind::Login => Kind::Login,
+        AuditKind::Auth => Kind::Auth,
+        AuditKind::Member => Kind::Member,
+        AuditKind::Maintenance => Kind::Maintenance,
+        AuditKind::Status => Kind::Status,
     }
 }
 
 /// Fills in `request`. Returns the message as it may be shown.
-fn read_request(name: &str, wire: Bytes, request: &mut Request) -> Option<Bytes> {
+fn read_request(method: Method, wire: Bytes, request: &mut Request) -> Option<Bytes> {
     fn decode<M: Message + Default>(wire: &Bytes) -> Option<M> {
         M::decode(wire.clone()).ok()
     }
@@ -151,11 +143,11 @@ fn read_request(name: &str, wire: Bytes, request: &mut Request) -> Option<Bytes>
     let range = |op, key, range_end| vec![KeyAccess::new(op, key, range_end)];
     // Locks and elections use the keys below their name; `0` follows `/`.
     let below = |op, name: Bytes| range(op, [&name[..], b"/"].concat().into(), [&name[..], b"0"].concat().into());
-    request.keys = match name {
-        "Range" | "RangeStream" => decode(&wire).map(|r: RangeRequest| range("get", r.key, r.range_end))?,
-        "Put" => one("put", decode::<PutRequest>(&wire)?.key),
-        "DeleteRange" => decode(&wire).map(|r: DeleteRangeRequest| range("delete", r.key, r.range_end))?,
-        "Txn" => {
+    request.keys = match method {
+        Method::Range | Method::RangeStream => decode(&wire).map(|r: RangeRequest| range("get", r.key, r.range_end))?,
+        Method::Put => one("put", decode::<PutRequest>(&wire)?.key),
+        Method::DeleteRange => decode(&wire).map(|r: DeleteRangeRequest| range("delete", r.key, r.range_end))?,
+        Method::Txn => {
             let mut keys = Vec::new();
             add_txn_keys(decode(&wire)?, "", &mut keys);
             if keys.iter().all(|access| matches!(access.op, "compare" | "get")) {
@@ -163,36 +155,36 @@ fn read_request(name: &str, wire: Bytes, request: &mut Request) -> Option<Bytes>
             }
             keys
         }
-        "Watch" => match decode::<WatchRequest>(&wire)?.request_union? {
+        Method::Watch => match decode::<WatchRequest>(&wire)?.request_union? {
             RequestUnion::CreateRequest(create) => range("watch", create.key, create.range_end),
             _ => Vec::new(),
         },
-        "Lock" => below("lock", decode::<lock::LockRequest>(&wire)?.name),
-        "Unlock" => one("unlock", decode::<lock::UnlockRequest>(&wire)?.key),
-        "Campaign" => below("campaign", decode::<election::CampaignRequest>(&wire)?.name),
-        "Proclaim" => one("proclaim", decode::<election::ProclaimRequest>(&wire)?.leader?.key),
-        "Resign" => one("resign", decode::<election::ResignRequest>(&wire)?.leader?.key),
-        "Leader" | "Observe" => below("get", decode::<election::LeaderRequest>(&wire)?.name),
-        "RoleGrantPermission" => {
+        Method::Lock => below("lock", decode::<lock::LockRequest>(&wire)?.name),
+        Method::Unlock => one("unlock", decode::<lock::UnlockRequest>(&wire)?.key),
+        Method::Campaign => below("campaign", decode::<election::CampaignRequest>(&wire)?.name),
+        Method::Proclaim => one("proclaim", decode::<election::ProclaimRequest>(&wire)?.leader?.key),
+        Method::Resign => one("resign", decode::<election::ResignRequest>(&wire)?.leader?.key),
+        Method::Leader | Method::Observe => below("get", decode::<election::LeaderRequest>(&wire)?.name),
+        Method::RoleGrantPermission => {
             let permission = decode::<AuthRoleGrantPermissionRequest>(&wire)?.perm?;
             range("grant", permission.key, permission.range_end)
         }
-        "RoleRevokePermission" => {
+        Method::RoleRevokePermission => {
             decode(&wire).map(|r: AuthRoleRevokePermissionRequest| range("revoke", r.key, r.range_end))?
         }
-        "Alarm" if decode::<AlarmRequest>(&wire)?.action == AlarmAction::Get as i32 => {
+        Method::Alarm if decode::<AlarmRequest>(&wire)?.action == AlarmAction::Get as i32 => {
             request.kind = Kind::Status;
             Vec::new()
         }
-        "Authenticate" => {
+        Method::Authenticate => {
             request.login = Some(decode::<AuthenticateRequest>(&wire)?.name);
             return None;
         }
-        "UserAdd" => {
+        Method::UserAdd => {
             let AuthUserAddRequest { name, options, .. } = decode(&wire)?;
             return Some(AuthUserAddRequest { name, options, ..Default::default() }.encode_to_vec().into());
         }
-        "UserChangePassword" => {
+        Method::UserChangePassword => {
             let name = decode::<AuthUserChangePasswordRequest>(&wire)?.name;
             return Some(AuthUserChangePasswordRequest { name, ..Default::default() }.encode_to_vec().into());
         }
@@ -250,11 +242,5 @@ mod tests {
             RPCS.iter().filter(|rpc| rpc.json.is_some_and(|m| has_secret(m.request()) || has_secret(m.response())));
         let names: Vec<_> = with_secrets.map(|rpc| rpc.name).collect();
         assert_eq!(names, ["Authenticate", "UserAdd", "UserChangePassword"]);
-    }
-
-    #[test]
-    fn only_maintenance_falls_to_the_default_kind() {
-        let names: Vec<_> = RPCS.iter().filter(|rpc| rpc.kind == Kind::Maintenance).map(|rpc| rpc.name).collect();
-        assert_eq!(names, ["Compact", "Alarm", "Defragment", "Hash", "HashKV", "Snapshot", "MoveLeader", "Downgrade"]);
     }
 }

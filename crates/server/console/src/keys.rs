@@ -2,13 +2,13 @@
 //! member's key index, like a serializable range.
 
 use super::{Caller, Console, base64};
-use access::table;
 use base64::Engine;
 use bytes::Bytes;
 use client::concurrency::prefix_end;
 use member::failure::{Failure, status};
 use member::handle::on_reader_thread;
 use mvcc::{Image, KeyChange, KeyMeta};
+use proto::calls::Method;
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -101,7 +101,7 @@ async fn readable(console: &Console, caller: &Caller, key: &Bytes, range_end: &B
     // A count is cheap, and makes the read pass the same limits and logs as a client's.
     let (key, range_end) = (key.clone(), range_end.clone());
     let count = RangeRequest { key, range_end, count_only: true, serializable: true, ..Default::default() };
-    console.call::<RangeResponse>(caller, &table::RANGE, &count).await?;
+    console.call::<RangeResponse>(caller, Method::Range, &count).await?;
     let view = console.handle.view();
     caller.credentials().range(&console.handle, &view, &count.key, &count.range_end).await.map_err(status)?;
     Ok(view)

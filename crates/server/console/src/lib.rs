@@ -16,7 +16,6 @@ mod session;
 mod snapshot;
 
 use access::Credentials;
-use access::table::Call;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -27,6 +26,7 @@ use httpserver::ConnectionState;
 use member::handle::MemberHandle;
 use net::security::ConsoleTls;
 use prost::Message;
+use proto::calls::Method as GrpcMethod;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::sync::Arc;
@@ -131,18 +131,18 @@ impl Console {
     }
 
     /// Starts a call of this member as if the caller had sent it, so that permissions, limits and logs apply.
-    async fn open(&self, caller: &Caller, call: &Call, request: &impl Message) -> Result<Responses, Status> {
-        self.gateway.invoke(call.path, &caller.headers, caller.peer.clone(), &request.encode_to_vec()).await
+    async fn open(&self, caller: &Caller, method: GrpcMethod, request: &impl Message) -> Result<Responses, Status> {
+        self.gateway.invoke(method.path(), &caller.headers, caller.peer.clone(), &request.encode_to_vec()).await
     }
 
     /// Like [`Console::open`], for a unary call.
     async fn call<T: Message + Default>(
         &self,
         caller: &Caller,
-        call: &Call,
+        method: GrpcMethod,
         request: &impl Message,
     ) -> Result<T, Status> {
-        let response = self.open(caller, call, request).await?.only().await?;
+        let response = self.open(caller, method, request).await?.only().await?;
         T::decode(response).map_err(|error| Status::internal(error.to_string()))
     }
 }

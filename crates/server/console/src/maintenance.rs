@@ -2,8 +2,8 @@
 
 use super::members::{self, Reached};
 use super::{Caller, Console};
-use access::table::{self, Call};
 use member::failure::status;
+use proto::calls::Method;
 use proto::errors::ClientError;
 use proto::etcdserverpb::{DefragmentRequest, DefragmentResponse, MoveLeaderRequest, MoveLeaderResponse};
 use serde::Deserialize;
@@ -28,29 +28,29 @@ pub async fn move_leader(console: &Console, caller: &Caller, request: MemberRequ
     if leader == 0 {
         return Err(status(ClientError::NoLeader));
     }
-    match other_member(console, caller, &table::MOVE_LEADER, leader).await? {
+    match other_member(console, caller, Method::MoveLeader, leader).await? {
         Some(mut other) => other.maintenance.move_leader(members::request(caller, request)).await?.into_inner(),
-        None => console.call::<MoveLeaderResponse>(caller, &table::MOVE_LEADER, &request).await?,
+        None => console.call::<MoveLeaderResponse>(caller, Method::MoveLeader, &request).await?,
     };
     Ok(json!({}))
 }
 
 pub async fn defragment(console: &Console, caller: &Caller, request: MemberRequest) -> Result<Value, Status> {
     let (id, request) = (request.id()?, DefragmentRequest {});
-    match other_member(console, caller, &table::DEFRAGMENT, id).await? {
+    match other_member(console, caller, Method::Defragment, id).await? {
         Some(mut other) => other.maintenance.defragment(members::request(caller, request)).await?.into_inner(),
-        None => console.call::<DefragmentResponse>(caller, &table::DEFRAGMENT, &request).await?,
+        None => console.call::<DefragmentResponse>(caller, Method::Defragment, &request).await?,
     };
     Ok(json!({}))
 }
 
 /// Connects to a member if the caller may make the call. `None` stands for this member.
-async fn other_member(console: &Console, caller: &Caller, call: &Call, id: u64) -> Result<Option<Reached>, Status> {
+async fn other_member(console: &Console, caller: &Caller, method: Method, id: u64) -> Result<Option<Reached>, Status> {
     let handle = &console.handle;
     if id == handle.shared.member_id {
         return Ok(None);
     }
-    caller.credentials().require(handle, call).await.map_err(status)?;
+    caller.credentials().require(handle, method.privilege()).await.map_err(status)?;
     let member = handle.view().members().get(id).cloned().ok_or_else(|| status(ClientError::MemberNotFound))?;
     console.shared.members.reach(&member, caller, handle.shared.limits.request_timeout).await.map(Some)
 }

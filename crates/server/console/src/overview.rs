@@ -2,9 +2,9 @@
 //! here reads the database or needs a leader.
 
 use super::{Caller, Console};
-use access::table;
 use futures_util::future::join_all;
 use member::failure::status;
+use proto::calls::Method;
 use proto::etcdserverpb::{AlarmMember, StatusResponse};
 use serde_json::{Value, json};
 use state::members::Member;
@@ -34,7 +34,7 @@ enum Probe {
 
 pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> {
     let (handle, shared) = (&console.handle, &console.handle.shared);
-    caller.credentials().require(handle, &table::STATUS).await.map_err(status)?;
+    caller.credentials().require(handle, Method::Status.privilege()).await.map_err(status)?;
     let members: Vec<Member> = handle.view().members().iter().cloned().collect();
     let probes = join_all(members.iter().map(|member| probe(console, caller, member))).await;
     let certificates = console.shared.certificates.ends().await?;

@@ -1,9 +1,9 @@
 //! `/api/session`: who the caller is, and what the console permits.
 
 use super::{Caller, Console, base64};
-use access::table;
 use proto::authpb::Permission;
 use proto::authpb::permission::Type;
+use proto::calls::Method;
 use serde_json::{Value, json};
 use tonic::Status;
 
@@ -11,7 +11,7 @@ use tonic::Status;
 pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> {
     let shared = &console.handle.shared;
     // An invalid token is no error here: the page asks in order to learn whether it must show the login.
-    let known = caller.credentials().require(&console.handle, &table::MEMBER_LIST).await.ok();
+    let known = caller.credentials().require(&console.handle, Method::MemberList.privilege()).await.ok();
     let view = console.handle.view();
     let auth = view.auth();
     let name = known.as_ref().map(|caller| &caller.username).filter(|name| !name.is_empty());

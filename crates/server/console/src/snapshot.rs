@@ -2,7 +2,6 @@
 //! link can't carry a token in a header. So a `POST` with the token gets a ticket, and a `GET` redeems it.
 
 use super::{Caller, Console};
-use access::table;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, header};
@@ -10,6 +9,7 @@ use base64::Engine;
 use futures_util::{StreamExt, stream};
 use member::failure::status;
 use prost::Message;
+use proto::calls::Method;
 use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use ring::rand::{SecureRandom, SystemRandom};
 use serde_json::{Value, json};
@@ -55,7 +55,7 @@ impl Tickets {
 }
 
 pub async fn issue_ticket(console: &Console, caller: &Caller) -> Result<Value, Status> {
-    caller.credentials().require(&console.handle, &table::SNAPSHOT).await.map_err(status)?;
+    caller.credentials().require(&console.handle, Method::Snapshot.privilege()).await.map_err(status)?;
     let mut secret = [0; 24];
     SystemRandom::new().fill(&mut secret).map_err(|_| Status::internal("the system gives no random numbers"))?;
     let query = format!("ticket={}", base64::engine::general_purpose::URL_SAFE.encode(secret));
@@ -69,7 +69,7 @@ pub async fn download(console: &Console, request: Request) -> Result<Response<Bo
     let ticket = console.shared.tickets.redeem(request.uri().query().unwrap_or_default(), Instant::now());
     let ticket = ticket.ok_or_else(|| Status::permission_denied("the link to the snapshot is used up or too old"))?;
     let caller = Caller { headers: ticket.headers, ..Caller::of(&request) };
-    let mut responses = console.open(&caller, &table::SNAPSHOT, &SnapshotRequest {}).await?;
+    let mut responses = console.open(&caller, Method::Snapshot, &SnapshotRequest {}).await?;
     let first = next_part(&mut responses).await?.ok_or_else(|| Status::internal("the snapshot is empty"))?;
     // With the length, the browser shows progress, and discards a file that ends early.
     let length = first.blob.len() as u64 + first.remaining_bytes + CHECKSUM_BYTES;

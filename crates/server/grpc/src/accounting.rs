@@ -1,7 +1,6 @@
 //! The Accounting service.
 
 use crate::call::admission::admit;
-use crate::generated::quoratepb::accounting_server::Accounting;
 use member::failure::status;
 use member::handle::MemberHandle;
 use member::usage::ReportRequest;
@@ -16,9 +15,8 @@ pub struct AccountingService {
     pub handle: MemberHandle,
 }
 
-#[tonic::async_trait]
-impl Accounting for AccountingService {
-    async fn usage(&self, request: Request<UsageRequest>) -> Result<Response<UsageResponse>, Status> {
+impl AccountingService {
+    pub async fn usage(&self, request: Request<UsageRequest>) -> Result<Response<UsageResponse>, Status> {
         let handle = &self.handle;
         let credentials = admit(handle, &request)?;
         let UsageRequest { prefix, depth, limit } = request.into_inner();

@@ -1,11 +1,10 @@
 //! The Activity service: who is busy on this member, and the state of its audit log.
 
 use super::call::admission::admit;
-use crate::generated::quoratepb::activity_server::Activity;
-use access::table;
 use activity::Recorder;
 use member::failure::status;
 use member::handle::on_reader_thread;
+use proto::calls::Method;
 use proto::etcdserverpb::ResponseHeader;
 use proto::quoratepb::{AuditStatusRequest, AuditStatusResponse, TopRequest, TopResponse};
 use std::sync::Arc;
@@ -30,11 +29,10 @@ fn limit_of(limit: i64) -> Result<usize, Status> {
     usize::try_from(limit).map_err(|_| Status::invalid_argument("etcdserver: limit must not be negative"))
 }
 
-#[tonic::async_trait]
-impl Activity for ActivityService {
-    async fn top(&self, request: Request<TopRequest>) -> Result<Response<TopResponse>, Status> {
+impl ActivityService {
+    pub async fn top(&self, request: Request<TopRequest>) -> Result<Response<TopResponse>, Status> {
         let handle = &self.recorder.handle;
-        admit(handle, &request)?.require(handle, &table::TOP).await.map_err(status)?;
+        admit(handle, &request)?.require(handle, Method::Top.privilege()).await.map_err(status)?;
         let limit = match limit_of(request.get_ref().limit)? {
             0 => ROWS_DEFAULT,
             limit => limit.min(ROWS_MAX),
@@ -45,12 +43,12 @@ impl Activity for ActivityService {
         Ok(Response::new(TopResponse { header: self.header(), ..report }))
     }
 
-    async fn audit_status(
+    pub async fn audit_status(
         &self,
         request: Request<AuditStatusRequest>,
     ) -> Result<Response<AuditStatusResponse>, Status> {
         let handle = &self.recorder.handle;
-        admit(handle, &request)?.require(handle, &table::AUDIT_STATUS).await.map_err(status)?;
+        admit(handle, &request)?.require(handle, Method::AuditStatus.privilege()).await.map_err(status)?;
         let limit = limit_of(request.get_ref().limit)?;
         let state = self.recorder.activity.audit_log.as_ref().map(|log| log.status(limit)).unwrap_or_default();
         Ok(Response::new(AuditStatusResponse { header: self.header(), ..state }))

@@ -2,11 +2,11 @@
 //! member of the cluster is older than 3.5 and can't read hashes from entries.
 
 use super::call::admission::admit;
-use crate::generated::etcdserverpb::auth_server::Auth;
-use access::{Credentials, table};
+use access::Credentials;
 use auth::NewToken;
 use member::failure::{Failure, status};
 use member::handle::{MemberHandle, on_reader_thread};
+use proto::calls::{Method, Privilege};
 use proto::errors::ClientError;
 use proto::etcdserverpb::*;
 use state::auth::password;
@@ -102,50 +102,16 @@ macro_rules! proposed {
     }};
 }
 
-/// Implements the service; the listed calls are proposed as they arrive.
+/// Defines the handlers of calls that are proposed as they arrive.
 macro_rules! proposed_calls {
     ($($method:ident, $name:ident, $field:ident, $request:ty, $response:ty;)*) => {
-        #[tonic::async_trait]
-        impl Auth for AuthService {
+        impl AuthService {
             $(
-                async fn $method(&self, request: Request<$request>) -> Result<Response<$response>, Status> {
+                pub async fn $method(&self, request: Request<$request>) -> Result<Response<$response>, Status> {
                     let credentials = admit(&self.handle, &request)?;
                     proposed!(self, credentials, $name, $field, request.into_inner())
                 }
             )*
-
-            async fn auth_status(
-                &self,
-                request: Request<AuthStatusRequest>,
-            ) -> Result<Response<AuthStatusResponse>, Status> {
-                let credentials = admit(&self.handle, &request)?;
-                Ok(self.auth_status_response(&credentials).await?)
-            }
-
-            async fn authenticate(
-                &self,
-                request: Request<AuthenticateRequest>,
-            ) -> Result<Response<AuthenticateResponse>, Status> {
-                admit(&self.handle, &request)?;
-                let AuthenticateRequest { name, password } = request.into_inner();
-                Ok(Response::new(self.log_in(&name, &password).await?))
-            }
-
-            async fn user_add(
-                &self,
-                request: Request<AuthUserAddRequest>,
-            ) -> Result<Response<AuthUserAddResponse>, Status> {
-                let credentials = admit(&self.handle, &request)?;
-                self.add_user(&credentials, request.into_inner()).await
-            }
-
-            async fn user_change_password(
-                &self,
-                request: Request<AuthUserChangePasswordRequest>,
-            ) -> Result<Response<AuthUserChangePasswordResponse>, Status> {
-                let credentials = admit(&self.handle, &request)?;
-                self.change_password(&credentials, request.into_inner()).await
-            }
         }
     };
 }
@@ -153,22 +119,36 @@ macro_rules! proposed_calls {
 impl AuthService {
     /// Answers from this member's state after a read index. etcd proposes an entry instead, which only reads and which
     /// 3.4 does not know.
-    async fn auth_status_response(&self, credentials: &Credentials) -> Result<Response<AuthStatusResponse>, Failure> {
-        self.handle.read_index().await?;
+    pub async fn auth_status(
+        &self,
+        request: Request<AuthStatusRequest>,
+    ) -> Result<Response<AuthStatusResponse>, Status> {
+        let credentials = admit(&self.handle, &request)?;
+        self.handle.read_index().await.map_err(status)?;
         let needs_no_role = self.handle.shared.version >= Version::V3_7;
-        let call = if needs_no_role { &table::AUTH_STATUS } else { &table::AUTH_STATUS_BEFORE_3_7 };
-        credentials.require(&self.handle, call).await?;
+        let privilege = if needs_no_role { Method::AuthStatus.privilege() } else { Privilege::Admin };
+        credentials.require(&self.handle, privilege).await.map_err(status)?;
         let view = self.handle.view();
         let header = Some(self.handle.header(&view, view.kv().revision()));
         let (enabled, auth_revision) = (view.auth().is_enabled(), view.auth().revision());
         Ok(Response::new(AuthStatusResponse { header, enabled, auth_revision }))
     }
 
-    async fn add_user(
+    pub async fn authenticate(
         &self,
-        credentials: &Credentials,
-        mut user: AuthUserAddRequest,
+        request: Request<AuthenticateRequest>,
+    ) -> Result<Response<AuthenticateResponse>, Status> {
+        admit(&self.handle, &request)?;
+        let AuthenticateRequest { name, password } = request.into_inner();
+        Ok(Response::new(self.log_in(&name, &password).await?))
+    }
+
+    pub async fn user_add(
+        &self,
+        request: Request<AuthUserAddRequest>,
     ) -> Result<Response<AuthUserAddResponse>, Status> {
+        let credentials = admit(&self.handle, &request)?;
+        let mut user = request.into_inner();
         credentials.manage_users(&self.handle).await.map_err(status)?;
         let password = std::mem::take(&mut user.password);
         user.hashed_password.clear();
@@ -178,11 +158,12 @@ impl AuthService {
         proposed!(self, credentials, AuthUserAdd, auth_user_add, user)
     }
 
-    async fn change_password(
+    pub async fn user_change_password(
         &self,
-        credentials: &Credentials,
-        mut change: AuthUserChangePasswordRequest,
+        request: Request<AuthUserChangePasswordRequest>,
     ) -> Result<Response<AuthUserChangePasswordResponse>, Status> {
+        let credentials = admit(&self.handle, &request)?;
+        let mut change = request.into_inner();
         credentials.manage_users(&self.handle).await.map_err(status)?;
         // As in etcd, an empty password keeps the hash that the request carries, which may be none.
         if !change.password.is_empty() {

@@ -1,15 +1,14 @@
 //! The Cluster service: the member list and changes to it.
 
 use super::call::admission::admit;
-use crate::generated::etcdserverpb::cluster_server::Cluster;
 use crate::leader::promotion;
-use access::table;
 use bytes::Bytes;
 use config::Url;
 use member::failure::{Failure, status};
 use member::handle::MemberHandle;
 use member::replies::Reply;
 use node::{Event, NodeResponse, Ticket, member_id};
+use proto::calls::Method;
 use proto::errors::ClientError;
 use proto::etcdserverpb::*;
 use proto::raftpb::{ConfChange, ConfChangeType};
@@ -91,22 +90,24 @@ impl ClusterService {
     }
 }
 
-#[tonic::async_trait]
-impl Cluster for ClusterService {
-    async fn member_list(&self, request: Request<MemberListRequest>) -> Result<Response<MemberListResponse>, Status> {
+impl ClusterService {
+    pub async fn member_list(
+        &self,
+        request: Request<MemberListRequest>,
+    ) -> Result<Response<MemberListResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         if request.into_inner().linearizable {
             self.handle.read_index().await.map_err(status)?;
         }
-        credentials.require(&self.handle, &table::MEMBER_LIST).await.map_err(status)?;
+        credentials.require(&self.handle, Method::MemberList.privilege()).await.map_err(status)?;
         let view = self.handle.view();
         let header = Some(self.handle.header(&view, 0));
         Ok(Response::new(MemberListResponse { header, members: view.members().to_proto() }))
     }
 
-    async fn member_add(&self, request: Request<MemberAddRequest>) -> Result<Response<MemberAddResponse>, Status> {
+    pub async fn member_add(&self, request: Request<MemberAddRequest>) -> Result<Response<MemberAddResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
-        credentials.require(&self.handle, &table::MEMBER_ADD).await.map_err(status)?;
+        credentials.require(&self.handle, Method::MemberAdd.privilege()).await.map_err(status)?;
         let MemberAddRequest { peer_urls: urls, is_learner } = request.into_inner();
         let mut peer_urls = peer_urls(&urls).map_err(status)?;
         peer_urls.sort();
@@ -122,23 +123,23 @@ impl Cluster for ClusterService {
         Ok(Response::new(MemberAddResponse { header, member, members: changed.members }))
     }
 
-    async fn member_remove(
+    pub async fn member_remove(
         &self,
         request: Request<MemberRemoveRequest>,
     ) -> Result<Response<MemberRemoveResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
-        credentials.require(&self.handle, &table::MEMBER_REMOVE).await.map_err(status)?;
+        credentials.require(&self.handle, Method::MemberRemove.privilege()).await.map_err(status)?;
         let id = request.into_inner().id;
         let changed = change(&self.handle, ConfChangeType::ConfChangeRemoveNode, id, None).await?;
         Ok(Response::new(MemberRemoveResponse { header: self.header(), members: changed.members }))
     }
 
-    async fn member_update(
+    pub async fn member_update(
         &self,
         request: Request<MemberUpdateRequest>,
     ) -> Result<Response<MemberUpdateResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
-        credentials.require(&self.handle, &table::MEMBER_UPDATE).await.map_err(status)?;
+        credentials.require(&self.handle, Method::MemberUpdate.privilege()).await.map_err(status)?;
         let MemberUpdateRequest { id, peer_urls: urls } = request.into_inner();
         // Members of other releases would fail on an invalid URL.
         let peer_urls = peer_urls(&urls).map_err(status)?;
@@ -152,7 +153,7 @@ impl Cluster for ClusterService {
         Ok(Response::new(MemberUpdateResponse { header: self.header(), members: changed.members }))
     }
 
-    async fn member_promote(
+    pub async fn member_promote(
         &self,
         request: Request<MemberPromoteRequest>,
     ) -> Result<Response<MemberPromoteResponse>, Status> {

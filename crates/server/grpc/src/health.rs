@@ -2,16 +2,14 @@
 
 use super::call::admission::admit;
 use super::call::streams::Termination;
-use crate::generated::health::health_server::Health;
+use crate::call::streams::ResponseStream;
 use config::Gate;
 use member::failure::status;
 use member::handle::MemberHandle;
 use proto::errors::ClientError;
 use proto::health::health_check_response::ServingStatus;
 use proto::health::{HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse};
-use std::pin::Pin;
 use std::sync::Arc;
-use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 
 /// Reports `Serving`, except during a defragmentation with the feature gate `StopGRPCServiceOnDefrag`.
@@ -43,11 +41,8 @@ impl HealthService {
     }
 }
 
-type Changes = Pin<Box<dyn Stream<Item = Result<HealthCheckResponse, Status>> + Send>>;
-
-#[tonic::async_trait]
-impl Health for HealthService {
-    async fn check(&self, request: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {
+impl HealthService {
+    pub async fn check(&self, request: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {
         admit(&self.handle, &request)?;
         if !request.into_inner().service.is_empty() {
             return Err(Status::not_found("unknown service"));
@@ -55,14 +50,15 @@ impl Health for HealthService {
         Ok(Response::new(self.state()))
     }
 
-    async fn list(&self, request: Request<HealthListRequest>) -> Result<Response<HealthListResponse>, Status> {
+    pub async fn list(&self, request: Request<HealthListRequest>) -> Result<Response<HealthListResponse>, Status> {
         admit(&self.handle, &request)?;
         Ok(Response::new(HealthListResponse { statuses: [(String::new(), self.state())].into() }))
     }
 
-    type WatchStream = Changes;
-
-    async fn watch(&self, request: Request<HealthCheckRequest>) -> Result<Response<Changes>, Status> {
+    pub async fn watch(
+        &self,
+        request: Request<HealthCheckRequest>,
+    ) -> Result<ResponseStream<HealthCheckResponse>, Status> {
         admit(&self.handle, &request)?;
         let termination = Termination::of(&Arc::new(self.handle.clone()), request.metadata());
         let known = request.into_inner().service.is_empty();
@@ -79,7 +75,7 @@ impl Health for HealthService {
             }
         });
         let changes = futures_util::StreamExt::chain(tokio_stream::once(Ok(first)), rest);
-        Ok(Response::new(Box::pin(changes)))
+        Ok(Box::pin(changes))
     }
 }
 

@@ -13,14 +13,6 @@ use proto::etcdserverpb::*;
 use proto::{v3electionpb, v3lockpb};
 use tonic::Status;
 
-/// The definitions of all services.
-const SERVICES: &[&str] = &[
-    include_str!("../../../../proto/etcdserverpb_service.proto"),
-    include_str!("../../../../proto/v3lockpb_service.proto"),
-    include_str!("../../../../proto/v3electionpb_service.proto"),
-    include_str!("../../../../proto/health_service.proto"),
-];
-
 /// The methods that need no credentials: to log in, to ask whether authentication is on, and to check the server's
 /// health.
 const OPEN: [&str; 5] = [
@@ -31,26 +23,10 @@ const OPEN: [&str; 5] = [
     "grpc.health.v1.Health/Watch",
 ];
 
-/// The path `package.Service/Method` of each RPC in a definition.
-fn methods_of(text: &str) -> Vec<String> {
-    let (mut package, mut service, mut found) = ("", "", Vec::new());
-    for line in text.lines() {
-        let words: Vec<&str> = line.split([' ', ';', '(']).filter(|word| !word.is_empty()).collect();
-        match words.as_slice() {
-            ["package", name, ..] => package = name,
-            ["service", name, ..] => service = name,
-            ["rpc", name, ..] => found.push(format!("{package}.{service}/{name}")),
-            _ => {}
-        }
-    }
-    found
-}
-
 /// A request that would do harm if the server accepted it.
-fn message(method: &str, lease: i64) -> Option<Vec<u8>> {
+fn message(method: &str, lease: i64) -> Vec<u8> {
     let name = || "eve".to_owned();
-    let (_, rpc) = method.split_once('/')?;
-    Some(match rpc {
+    match method.split_once('/').map_or(method, |(_, rpc)| rpc) {
         "Range" | "RangeStream" => range(SECRET, "").encode_to_vec(),
         "Put" => put_of(SECRET, "x").encode_to_vec(),
         "DeleteRange" => DeleteRangeRequest { key: SECRET.into(), ..Default::default() }.encode_to_vec(),
@@ -99,12 +75,9 @@ fn message(method: &str, lease: i64) -> Option<Vec<u8>> {
         "Leader" | "Observe" => v3electionpb::LeaderRequest { name: "secret".into() }.encode_to_vec(),
         "Proclaim" => v3electionpb::ProclaimRequest { leader: Some(leader(lease)), value: "v".into() }.encode_to_vec(),
         "Resign" => v3electionpb::ResignRequest { leader: Some(leader(lease)) }.encode_to_vec(),
-        "LeaseLeases" | "MemberList" | "Status" | "Defragment" | "Hash" | "HashKV" | "Snapshot" | "MoveLeader"
-        | "AuthEnable" | "AuthDisable" | "AuthStatus" | "UserList" | "RoleList" | "Check" | "List" | "Watch" => {
-            Vec::new()
-        }
-        _ => return None,
-    })
+        // The empty request is a valid one.
+        _ => Vec::new(),
+    }
 }
 
 fn leader(lease: i64) -> v3electionpb::LeaderKey {
@@ -130,8 +103,8 @@ pub async fn no_credentials_on_every_rpc(target: Target<'_>) -> Result<(), BoxEr
     root.call(&methods::PUT, PutRequest { lease, ..put_of("secret/leased", "x") }).await?;
     let channel = server.channel().await?;
     let (mut walked, mut let_in) = (0, Vec::new());
-    for method in SERVICES.iter().flat_map(|text| methods_of(text)) {
-        let message = message(&method, lease).ok_or_else(|| format!("no request is known for {method}"))?;
+    for method in proto::calls::Method::all().map(|row| row.path[1..].to_owned()) {
+        let message = message(&method, lease);
         let outcome = raw::call(&channel, &method, message.into(), Default::default()).await;
         walked += 1;
         let unknown = matches!(&outcome, Err(status) if status.code() == tonic::Code::Unimplemented);

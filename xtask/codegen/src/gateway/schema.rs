@@ -1,11 +1,10 @@
 //! The messages, enums and methods that the gateway can reach.
 
 use crate::BoxError;
+use crate::calls::Call;
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto};
 use std::collections::BTreeMap;
-use std::fs;
-use std::path::Path;
 
 /// All types that the methods use, by full name without the leading dot.
 pub struct Schema {
@@ -46,21 +45,11 @@ pub enum FieldType {
 }
 
 impl Schema {
-    /// Reads a directory with `.proto` files.
-    pub fn read(folder: &Path) -> Result<Schema, BoxError> {
-        let mut files = Vec::new();
-        let mut names: Vec<_> =
-            fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect::<Result<_, BoxError>>()?;
-        names.sort();
-        for path in names.iter().filter(|path| path.extension().is_some_and(|extension| extension == "proto")) {
-            // The files are parsed but not compiled: only the parsed form shows whether a `json_name` was given or
-            // derived.
-            files.push(protox_parse::parse(&path.to_string_lossy(), &fs::read_to_string(path)?)?);
-        }
-        let paths = paths(&fs::read_to_string(folder.join("http_paths.txt"))?)?;
-        let all = Declared::of(&files);
-        let mut schema =
-            Schema { methods: methods(&files, &all, paths)?, messages: BTreeMap::new(), enums: BTreeMap::new() };
+    pub fn of(files: &[FileDescriptorProto], calls: &[Call]) -> Result<Schema, BoxError> {
+        let all = Declared::of(files);
+        let methods = calls.iter().filter(|call| !call.json.is_empty()).map(|call| method(call, &all));
+        let methods = methods.collect::<Result<_, _>>()?;
+        let mut schema = Schema { methods, messages: BTreeMap::new(), enums: BTreeMap::new() };
         let roots: Vec<String> =
             schema.methods.iter().flat_map(|method| [method.request.clone(), method.response.clone()]).collect();
         roots.iter().try_for_each(|name| schema.add(name, &all))?;
@@ -135,51 +124,17 @@ impl<'a> Declared<'a> {
     }
 }
 
-/// Parses `http_paths.txt`.
-fn paths(text: &str) -> Result<BTreeMap<String, Vec<String>>, BoxError> {
-    let mut paths = BTreeMap::new();
-    for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
-        let mut words = line.split_whitespace().map(str::to_owned);
-        let method = words.next().ok_or("a line without a method")?;
-        let given: Vec<String> = words.filter(|word| word != "-").collect();
-        if paths.insert(method.clone(), given).is_some() {
-            return Err(format!("http_paths.txt names {method} twice").into());
-        }
-    }
-    Ok(paths)
-}
-
-fn methods(
-    files: &[FileDescriptorProto],
-    all: &Declared,
-    mut paths: BTreeMap<String, Vec<String>>,
-) -> Result<Vec<Method>, BoxError> {
-    let mut methods = Vec::new();
-    for file in files {
-        for service in &file.service {
-            let service_name = format!("{}.{}", file.package(), service.name());
-            for method in &service.method {
-                let full = format!("{service_name}.{}", method.name());
-                let paths = paths.remove(&full).ok_or_else(|| format!("http_paths.txt does not know {full}"))?;
-                if paths.is_empty() {
-                    continue;
-                }
-                methods.push(Method {
-                    service: service_name.clone(),
-                    name: method.name().to_owned(),
-                    paths,
-                    request: all.resolve(method.input_type(), file.package())?,
-                    response: all.resolve(method.output_type(), file.package())?,
-                    client_streams: method.client_streaming(),
-                    server_streams: method.server_streaming(),
-                });
-            }
-        }
-    }
-    match paths.keys().next() {
-        Some(name) => Err(format!("http_paths.txt names {name}, which there is not").into()),
-        None => Ok(methods),
-    }
+fn method(call: &Call, all: &Declared) -> Result<Method, BoxError> {
+    let ((service, name), rpc) = (call.service_and_method(), &call.rpc);
+    Ok(Method {
+        service: service.to_owned(),
+        name: name.to_owned(),
+        paths: call.json.clone(),
+        request: all.resolve(&rpc.request, &rpc.package)?,
+        response: all.resolve(&rpc.response, &rpc.package)?,
+        client_streams: rpc.client_streams,
+        server_streams: rpc.server_streams,
+    })
 }
 
 fn read_field(

@@ -332,34 +332,18 @@ pub static METHODS: &[Method] = &[
         server_streams: false,
     },
     Method {
-        rpc: "/quoratepb.Accounting/Usage",
-        paths: &["/v3/quorate/usage"],
-        request: 106,
-        response: 107,
+        rpc: "/v3lockpb.Lock/Lock",
+        paths: &["/v3/lock/lock"],
+        request: 117,
+        response: 118,
         client_streams: false,
         server_streams: false,
     },
     Method {
-        rpc: "/quoratepb.Activity/Top",
-        paths: &["/v3/quorate/top"],
-        request: 104,
-        response: 105,
-        client_streams: false,
-        server_streams: false,
-    },
-    Method {
-        rpc: "/quoratepb.Activity/AuditStatus",
-        paths: &["/v3/quorate/audit/status"],
-        request: 99,
-        response: 100,
-        client_streams: false,
-        server_streams: false,
-    },
-    Method {
-        rpc: "/quoratepb.Archive/ArchiveStatus",
-        paths: &["/v3/quorate/archive/status"],
-        request: 97,
-        response: 98,
+        rpc: "/v3lockpb.Lock/Unlock",
+        paths: &["/v3/lock/unlock"],
+        request: 119,
+        response: 120,
         client_streams: false,
         server_streams: false,
     },
@@ -404,18 +388,34 @@ pub static METHODS: &[Method] = &[
         server_streams: false,
     },
     Method {
-        rpc: "/v3lockpb.Lock/Lock",
-        paths: &["/v3/lock/lock"],
-        request: 117,
-        response: 118,
+        rpc: "/quoratepb.Accounting/Usage",
+        paths: &["/v3/quorate/usage"],
+        request: 106,
+        response: 107,
         client_streams: false,
         server_streams: false,
     },
     Method {
-        rpc: "/v3lockpb.Lock/Unlock",
-        paths: &["/v3/lock/unlock"],
-        request: 119,
-        response: 120,
+        rpc: "/quoratepb.Activity/Top",
+        paths: &["/v3/quorate/top"],
+        request: 104,
+        response: 105,
+        client_streams: false,
+        server_streams: false,
+    },
+    Method {
+        rpc: "/quoratepb.Activity/AuditStatus",
+        paths: &["/v3/quorate/audit/status"],
+        request: 99,
+        response: 100,
+        client_streams: false,
+        server_streams: false,
+    },
+    Method {
+        rpc: "/quoratepb.Archive/ArchiveStatus",
+        paths: &["/v3/quorate/archive/status"],
+        request: 97,
+        response: 98,
         client_streams: false,
         server_streams: false,
     },
@@ -433,14 +433,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 2,
-                name: "key",
-                camel: "key",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 2, name: "key", camel: "key", kind: FieldType::Bytes, repeated: false, oneof: None },
             Field {
                 number: 3,
                 name: "range_end",
@@ -473,14 +466,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 2,
-                name: "alarm",
-                camel: "alarm",
-                kind: FieldType::Enum(2),
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 2, name: "alarm", camel: "alarm", kind: FieldType::Enum(2), repeated: false, oneof: None },
         ],
     },
     Message {
@@ -502,14 +488,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 3,
-                name: "alarm",
-                camel: "alarm",
-                kind: FieldType::Enum(2),
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 3, name: "alarm", camel: "alarm", kind: FieldType::Enum(2), repeated: false, oneof: None },
         ],
     },
     Message {
@@ -533,10 +512,7 @@ pub static MESSAGES: &[Message] = &[
             },
         ],
     },
-    Message {
-        name: "etcdserverpb.AuthDisableRequest",
-        fields: &[],
-    },
+    Message { name: "etcdserverpb.AuthDisableRequest", fields: &[] },
     Message {
         name: "etcdserverpb.AuthDisableResponse",
         fields: &[Field {
@@ -548,10 +524,7 @@ pub static MESSAGES: &[Message] = &[
             oneof: None,
         }],
     },
-    Message {
-        name: "etcdserverpb.AuthEnableRequest",
-        fields: &[],
-    },
+    Message { name: "etcdserverpb.AuthEnableRequest", fields: &[] },
     Message {
         name: "etcdserverpb.AuthEnableResponse",
         fields: &[Field {
@@ -629,35 +602,14 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 2,
-                name: "perm",
-                camel: "perm",
-                kind: FieldType::Message(0),
-                repeated: true,
-                oneof: None,
-            },
+            Field { number: 2, name: "perm", camel: "perm", kind: FieldType::Message(0), repeated: true, oneof: None },
         ],
     },
     Message {
         name: "etcdserverpb.AuthRoleGrantPermissionRequest",
         fields: &[
-            Field {
-                number: 1,
-                name: "name",
-                camel: "name",
-                kind: FieldType::String,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 2,
-                name: "perm",
-                camel: "perm",
-                kind: FieldType::Message(0),
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "name", camel: "name", kind: FieldType::String, repeated: false, oneof: None },
+            Field { number: 2, name: "perm", camel: "perm", kind: FieldType::Message(0), repeated: false, oneof: None },
         ],
     },
     Message {
@@ -671,10 +623,7 @@ pub static MESSAGES: &[Message] = &[
             oneof: None,
         }],
     },
-    Message {
-        name: "etcdserverpb.AuthRoleListRequest",
-        fields: &[],
-    },
+    Message { name: "etcdserverpb.AuthRoleListRequest", fields: &[] },
     Message {
         name: "etcdserverpb.AuthRoleListResponse",
         fields: &[
@@ -686,35 +635,14 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 2,
-                name: "roles",
-                camel: "roles",
-                kind: FieldType::String,
-                repeated: true,
-                oneof: None,
-            },
+            Field { number: 2, name: "roles", camel: "roles", kind: FieldType::String, repeated: true, oneof: None },
         ],
     },
     Message {
         name: "etcdserverpb.AuthRoleRevokePermissionRequest",
         fields: &[
-            Field {
-                number: 1,
-                name: "role",
-                camel: "role",
-                kind: FieldType::String,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 2,
-                name: "key",
-                camel: "key",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "role", camel: "role", kind: FieldType::String, repeated: false, oneof: None },
+            Field { number: 2, name: "key", camel: "key", kind: FieldType::Bytes, repeated: false, oneof: None },
             Field {
                 number: 3,
                 name: "range_end",
@@ -736,10 +664,7 @@ pub static MESSAGES: &[Message] = &[
             oneof: None,
         }],
     },
-    Message {
-        name: "etcdserverpb.AuthStatusRequest",
-        fields: &[],
-    },
+    Message { name: "etcdserverpb.AuthStatusRequest", fields: &[] },
     Message {
         name: "etcdserverpb.AuthStatusResponse",
         fields: &[
@@ -751,14 +676,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 2,
-                name: "enabled",
-                camel: "enabled",
-                kind: FieldType::Bool,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 2, name: "enabled", camel: "enabled", kind: FieldType::Bool, repeated: false, oneof: None },
             Field {
                 number: 3,
                 name: "authRevision",
@@ -772,14 +690,7 @@ pub static MESSAGES: &[Message] = &[
     Message {
         name: "etcdserverpb.AuthUserAddRequest",
         fields: &[
-            Field {
-                number: 1,
-                name: "name",
-                camel: "name",
-                kind: FieldType::String,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "name", camel: "name", kind: FieldType::String, repeated: false, oneof: None },
             Field {
                 number: 2,
                 name: "password",
@@ -820,14 +731,7 @@ pub static MESSAGES: &[Message] = &[
     Message {
         name: "etcdserverpb.AuthUserChangePasswordRequest",
         fields: &[
-            Field {
-                number: 1,
-                name: "name",
-                camel: "name",
-                kind: FieldType::String,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "name", camel: "name", kind: FieldType::String, repeated: false, oneof: None },
             Field {
                 number: 2,
                 name: "password",
@@ -901,35 +805,14 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 2,
-                name: "roles",
-                camel: "roles",
-                kind: FieldType::String,
-                repeated: true,
-                oneof: None,
-            },
+            Field { number: 2, name: "roles", camel: "roles", kind: FieldType::String, repeated: true, oneof: None },
         ],
     },
     Message {
         name: "etcdserverpb.AuthUserGrantRoleRequest",
         fields: &[
-            Field {
-                number: 1,
-                name: "user",
-                camel: "user",
-                kind: FieldType::String,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 2,
-                name: "role",
-                camel: "role",
-                kind: FieldType::String,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "user", camel: "user", kind: FieldType::String, repeated: false, oneof: None },
+            Field { number: 2, name: "role", camel: "role", kind: FieldType::String, repeated: false, oneof: None },
         ],
     },
     Message {
@@ -943,10 +826,7 @@ pub static MESSAGES: &[Message] = &[
             oneof: None,
         }],
     },
-    Message {
-        name: "etcdserverpb.AuthUserListRequest",
-        fields: &[],
-    },
+    Message { name: "etcdserverpb.AuthUserListRequest", fields: &[] },
     Message {
         name: "etcdserverpb.AuthUserListResponse",
         fields: &[
@@ -958,35 +838,14 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 2,
-                name: "users",
-                camel: "users",
-                kind: FieldType::String,
-                repeated: true,
-                oneof: None,
-            },
+            Field { number: 2, name: "users", camel: "users", kind: FieldType::String, repeated: true, oneof: None },
         ],
     },
     Message {
         name: "etcdserverpb.AuthUserRevokeRoleRequest",
         fields: &[
-            Field {
-                number: 1,
-                name: "name",
-                camel: "name",
-                kind: FieldType::String,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 2,
-                name: "role",
-                camel: "role",
-                kind: FieldType::String,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "name", camel: "name", kind: FieldType::String, repeated: false, oneof: None },
+            Field { number: 2, name: "role", camel: "role", kind: FieldType::String, repeated: false, oneof: None },
         ],
     },
     Message {
@@ -1003,14 +862,7 @@ pub static MESSAGES: &[Message] = &[
     Message {
         name: "etcdserverpb.AuthenticateRequest",
         fields: &[
-            Field {
-                number: 1,
-                name: "name",
-                camel: "name",
-                kind: FieldType::String,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "name", camel: "name", kind: FieldType::String, repeated: false, oneof: None },
             Field {
                 number: 2,
                 name: "password",
@@ -1032,14 +884,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 2,
-                name: "token",
-                camel: "token",
-                kind: FieldType::String,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 2, name: "token", camel: "token", kind: FieldType::String, repeated: false, oneof: None },
         ],
     },
     Message {
@@ -1093,14 +938,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 3,
-                name: "key",
-                camel: "key",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 3, name: "key", camel: "key", kind: FieldType::Bytes, repeated: false, oneof: None },
             Field {
                 number: 4,
                 name: "version",
@@ -1151,10 +989,7 @@ pub static MESSAGES: &[Message] = &[
             },
         ],
     },
-    Message {
-        name: "etcdserverpb.DefragmentRequest",
-        fields: &[],
-    },
+    Message { name: "etcdserverpb.DefragmentRequest", fields: &[] },
     Message {
         name: "etcdserverpb.DefragmentResponse",
         fields: &[Field {
@@ -1169,14 +1004,7 @@ pub static MESSAGES: &[Message] = &[
     Message {
         name: "etcdserverpb.DeleteRangeRequest",
         fields: &[
-            Field {
-                number: 1,
-                name: "key",
-                camel: "key",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "key", camel: "key", kind: FieldType::Bytes, repeated: false, oneof: None },
             Field {
                 number: 2,
                 name: "range_end",
@@ -1185,14 +1013,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 3,
-                name: "prev_kv",
-                camel: "prevKv",
-                kind: FieldType::Bool,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 3, name: "prev_kv", camel: "prevKv", kind: FieldType::Bool, repeated: false, oneof: None },
         ],
     },
     Message {
@@ -1227,14 +1048,7 @@ pub static MESSAGES: &[Message] = &[
     Message {
         name: "etcdserverpb.DowngradeInfo",
         fields: &[
-            Field {
-                number: 1,
-                name: "enabled",
-                camel: "enabled",
-                kind: FieldType::Bool,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "enabled", camel: "enabled", kind: FieldType::Bool, repeated: false, oneof: None },
             Field {
                 number: 2,
                 name: "targetVersion",
@@ -1309,14 +1123,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 2,
-                name: "hash",
-                camel: "hash",
-                kind: FieldType::Uint32,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 2, name: "hash", camel: "hash", kind: FieldType::Uint32, repeated: false, oneof: None },
             Field {
                 number: 3,
                 name: "compact_revision",
@@ -1335,10 +1142,7 @@ pub static MESSAGES: &[Message] = &[
             },
         ],
     },
-    Message {
-        name: "etcdserverpb.HashRequest",
-        fields: &[],
-    },
+    Message { name: "etcdserverpb.HashRequest", fields: &[] },
     Message {
         name: "etcdserverpb.HashResponse",
         fields: &[
@@ -1350,35 +1154,14 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 2,
-                name: "hash",
-                camel: "hash",
-                kind: FieldType::Uint32,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 2, name: "hash", camel: "hash", kind: FieldType::Uint32, repeated: false, oneof: None },
         ],
     },
     Message {
         name: "etcdserverpb.LeaseGrantRequest",
         fields: &[
-            Field {
-                number: 1,
-                name: "TTL",
-                camel: "TTL",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 2,
-                name: "ID",
-                camel: "ID",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "TTL", camel: "TTL", kind: FieldType::Int64, repeated: false, oneof: None },
+            Field { number: 2, name: "ID", camel: "ID", kind: FieldType::Int64, repeated: false, oneof: None },
         ],
     },
     Message {
@@ -1392,42 +1175,14 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 2,
-                name: "ID",
-                camel: "ID",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 3,
-                name: "TTL",
-                camel: "TTL",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 4,
-                name: "error",
-                camel: "error",
-                kind: FieldType::String,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 2, name: "ID", camel: "ID", kind: FieldType::Int64, repeated: false, oneof: None },
+            Field { number: 3, name: "TTL", camel: "TTL", kind: FieldType::Int64, repeated: false, oneof: None },
+            Field { number: 4, name: "error", camel: "error", kind: FieldType::String, repeated: false, oneof: None },
         ],
     },
     Message {
         name: "etcdserverpb.LeaseKeepAliveRequest",
-        fields: &[Field {
-            number: 1,
-            name: "ID",
-            camel: "ID",
-            kind: FieldType::Int64,
-            repeated: false,
-            oneof: None,
-        }],
+        fields: &[Field { number: 1, name: "ID", camel: "ID", kind: FieldType::Int64, repeated: false, oneof: None }],
     },
     Message {
         name: "etcdserverpb.LeaseKeepAliveResponse",
@@ -1440,28 +1195,11 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 2,
-                name: "ID",
-                camel: "ID",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 3,
-                name: "TTL",
-                camel: "TTL",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 2, name: "ID", camel: "ID", kind: FieldType::Int64, repeated: false, oneof: None },
+            Field { number: 3, name: "TTL", camel: "TTL", kind: FieldType::Int64, repeated: false, oneof: None },
         ],
     },
-    Message {
-        name: "etcdserverpb.LeaseLeasesRequest",
-        fields: &[],
-    },
+    Message { name: "etcdserverpb.LeaseLeasesRequest", fields: &[] },
     Message {
         name: "etcdserverpb.LeaseLeasesResponse",
         fields: &[
@@ -1485,14 +1223,7 @@ pub static MESSAGES: &[Message] = &[
     },
     Message {
         name: "etcdserverpb.LeaseRevokeRequest",
-        fields: &[Field {
-            number: 1,
-            name: "ID",
-            camel: "ID",
-            kind: FieldType::Int64,
-            repeated: false,
-            oneof: None,
-        }],
+        fields: &[Field { number: 1, name: "ID", camel: "ID", kind: FieldType::Int64, repeated: false, oneof: None }],
     },
     Message {
         name: "etcdserverpb.LeaseRevokeResponse",
@@ -1507,34 +1238,13 @@ pub static MESSAGES: &[Message] = &[
     },
     Message {
         name: "etcdserverpb.LeaseStatus",
-        fields: &[Field {
-            number: 1,
-            name: "ID",
-            camel: "ID",
-            kind: FieldType::Int64,
-            repeated: false,
-            oneof: None,
-        }],
+        fields: &[Field { number: 1, name: "ID", camel: "ID", kind: FieldType::Int64, repeated: false, oneof: None }],
     },
     Message {
         name: "etcdserverpb.LeaseTimeToLiveRequest",
         fields: &[
-            Field {
-                number: 1,
-                name: "ID",
-                camel: "ID",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 2,
-                name: "keys",
-                camel: "keys",
-                kind: FieldType::Bool,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "ID", camel: "ID", kind: FieldType::Int64, repeated: false, oneof: None },
+            Field { number: 2, name: "keys", camel: "keys", kind: FieldType::Bool, repeated: false, oneof: None },
         ],
     },
     Message {
@@ -1548,22 +1258,8 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 2,
-                name: "ID",
-                camel: "ID",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 3,
-                name: "TTL",
-                camel: "TTL",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 2, name: "ID", camel: "ID", kind: FieldType::Int64, repeated: false, oneof: None },
+            Field { number: 3, name: "TTL", camel: "TTL", kind: FieldType::Int64, repeated: false, oneof: None },
             Field {
                 number: 4,
                 name: "grantedTTL",
@@ -1572,35 +1268,14 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 5,
-                name: "keys",
-                camel: "keys",
-                kind: FieldType::Bytes,
-                repeated: true,
-                oneof: None,
-            },
+            Field { number: 5, name: "keys", camel: "keys", kind: FieldType::Bytes, repeated: true, oneof: None },
         ],
     },
     Message {
         name: "etcdserverpb.Member",
         fields: &[
-            Field {
-                number: 1,
-                name: "ID",
-                camel: "ID",
-                kind: FieldType::Uint64,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 2,
-                name: "name",
-                camel: "name",
-                kind: FieldType::String,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "ID", camel: "ID", kind: FieldType::Uint64, repeated: false, oneof: None },
+            Field { number: 2, name: "name", camel: "name", kind: FieldType::String, repeated: false, oneof: None },
             Field {
                 number: 3,
                 name: "peerURLs",
@@ -1711,14 +1386,7 @@ pub static MESSAGES: &[Message] = &[
     },
     Message {
         name: "etcdserverpb.MemberPromoteRequest",
-        fields: &[Field {
-            number: 1,
-            name: "ID",
-            camel: "ID",
-            kind: FieldType::Uint64,
-            repeated: false,
-            oneof: None,
-        }],
+        fields: &[Field { number: 1, name: "ID", camel: "ID", kind: FieldType::Uint64, repeated: false, oneof: None }],
     },
     Message {
         name: "etcdserverpb.MemberPromoteResponse",
@@ -1743,14 +1411,7 @@ pub static MESSAGES: &[Message] = &[
     },
     Message {
         name: "etcdserverpb.MemberRemoveRequest",
-        fields: &[Field {
-            number: 1,
-            name: "ID",
-            camel: "ID",
-            kind: FieldType::Uint64,
-            repeated: false,
-            oneof: None,
-        }],
+        fields: &[Field { number: 1, name: "ID", camel: "ID", kind: FieldType::Uint64, repeated: false, oneof: None }],
     },
     Message {
         name: "etcdserverpb.MemberRemoveResponse",
@@ -1776,14 +1437,7 @@ pub static MESSAGES: &[Message] = &[
     Message {
         name: "etcdserverpb.MemberUpdateRequest",
         fields: &[
-            Field {
-                number: 1,
-                name: "ID",
-                camel: "ID",
-                kind: FieldType::Uint64,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "ID", camel: "ID", kind: FieldType::Uint64, repeated: false, oneof: None },
             Field {
                 number: 2,
                 name: "peerURLs",
@@ -1840,38 +1494,10 @@ pub static MESSAGES: &[Message] = &[
     Message {
         name: "etcdserverpb.PutRequest",
         fields: &[
-            Field {
-                number: 1,
-                name: "key",
-                camel: "key",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 2,
-                name: "value",
-                camel: "value",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 3,
-                name: "lease",
-                camel: "lease",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 4,
-                name: "prev_kv",
-                camel: "prevKv",
-                kind: FieldType::Bool,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "key", camel: "key", kind: FieldType::Bytes, repeated: false, oneof: None },
+            Field { number: 2, name: "value", camel: "value", kind: FieldType::Bytes, repeated: false, oneof: None },
+            Field { number: 3, name: "lease", camel: "lease", kind: FieldType::Int64, repeated: false, oneof: None },
+            Field { number: 4, name: "prev_kv", camel: "prevKv", kind: FieldType::Bool, repeated: false, oneof: None },
             Field {
                 number: 5,
                 name: "ignore_value",
@@ -1914,14 +1540,7 @@ pub static MESSAGES: &[Message] = &[
     Message {
         name: "etcdserverpb.RangeRequest",
         fields: &[
-            Field {
-                number: 1,
-                name: "key",
-                camel: "key",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "key", camel: "key", kind: FieldType::Bytes, repeated: false, oneof: None },
             Field {
                 number: 2,
                 name: "range_end",
@@ -1930,14 +1549,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 3,
-                name: "limit",
-                camel: "limit",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 3, name: "limit", camel: "limit", kind: FieldType::Int64, repeated: false, oneof: None },
             Field {
                 number: 4,
                 name: "revision",
@@ -2031,30 +1643,9 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 2,
-                name: "kvs",
-                camel: "kvs",
-                kind: FieldType::Message(96),
-                repeated: true,
-                oneof: None,
-            },
-            Field {
-                number: 3,
-                name: "more",
-                camel: "more",
-                kind: FieldType::Bool,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 4,
-                name: "count",
-                camel: "count",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 2, name: "kvs", camel: "kvs", kind: FieldType::Message(96), repeated: true, oneof: None },
+            Field { number: 3, name: "more", camel: "more", kind: FieldType::Bool, repeated: false, oneof: None },
+            Field { number: 4, name: "count", camel: "count", kind: FieldType::Int64, repeated: false, oneof: None },
         ],
     },
     Message {
@@ -2168,10 +1759,7 @@ pub static MESSAGES: &[Message] = &[
             },
         ],
     },
-    Message {
-        name: "etcdserverpb.SnapshotRequest",
-        fields: &[],
-    },
+    Message { name: "etcdserverpb.SnapshotRequest", fields: &[] },
     Message {
         name: "etcdserverpb.SnapshotResponse",
         fields: &[
@@ -2191,14 +1779,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 3,
-                name: "blob",
-                camel: "blob",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 3, name: "blob", camel: "blob", kind: FieldType::Bytes, repeated: false, oneof: None },
             Field {
                 number: 4,
                 name: "version",
@@ -2209,10 +1790,7 @@ pub static MESSAGES: &[Message] = &[
             },
         ],
     },
-    Message {
-        name: "etcdserverpb.StatusRequest",
-        fields: &[],
-    },
+    Message { name: "etcdserverpb.StatusRequest", fields: &[] },
     Message {
         name: "etcdserverpb.StatusResponse",
         fields: &[
@@ -2232,22 +1810,8 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 3,
-                name: "dbSize",
-                camel: "dbSize",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 4,
-                name: "leader",
-                camel: "leader",
-                kind: FieldType::Uint64,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 3, name: "dbSize", camel: "dbSize", kind: FieldType::Int64, repeated: false, oneof: None },
+            Field { number: 4, name: "leader", camel: "leader", kind: FieldType::Uint64, repeated: false, oneof: None },
             Field {
                 number: 5,
                 name: "raftIndex",
@@ -2272,14 +1836,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 8,
-                name: "errors",
-                camel: "errors",
-                kind: FieldType::String,
-                repeated: true,
-                oneof: None,
-            },
+            Field { number: 8, name: "errors", camel: "errors", kind: FieldType::String, repeated: true, oneof: None },
             Field {
                 number: 9,
                 name: "dbSizeInUse",
@@ -2394,14 +1951,7 @@ pub static MESSAGES: &[Message] = &[
     Message {
         name: "etcdserverpb.WatchCreateRequest",
         fields: &[
-            Field {
-                number: 1,
-                name: "key",
-                camel: "key",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "key", camel: "key", kind: FieldType::Bytes, repeated: false, oneof: None },
             Field {
                 number: 2,
                 name: "range_end",
@@ -2434,14 +1984,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: true,
                 oneof: None,
             },
-            Field {
-                number: 6,
-                name: "prev_kv",
-                camel: "prevKv",
-                kind: FieldType::Bool,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 6, name: "prev_kv", camel: "prevKv", kind: FieldType::Bool, repeated: false, oneof: None },
             Field {
                 number: 7,
                 name: "watch_id",
@@ -2460,10 +2003,7 @@ pub static MESSAGES: &[Message] = &[
             },
         ],
     },
-    Message {
-        name: "etcdserverpb.WatchProgressRequest",
-        fields: &[],
-    },
+    Message { name: "etcdserverpb.WatchProgressRequest", fields: &[] },
     Message {
         name: "etcdserverpb.WatchRequest",
         fields: &[
@@ -2512,14 +2052,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 3,
-                name: "created",
-                camel: "created",
-                kind: FieldType::Bool,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 3, name: "created", camel: "created", kind: FieldType::Bool, repeated: false, oneof: None },
             Field {
                 number: 4,
                 name: "canceled",
@@ -2565,22 +2098,8 @@ pub static MESSAGES: &[Message] = &[
     Message {
         name: "mvccpb.Event",
         fields: &[
-            Field {
-                number: 1,
-                name: "type",
-                camel: "type",
-                kind: FieldType::Enum(9),
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 2,
-                name: "kv",
-                camel: "kv",
-                kind: FieldType::Message(96),
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "type", camel: "type", kind: FieldType::Enum(9), repeated: false, oneof: None },
+            Field { number: 2, name: "kv", camel: "kv", kind: FieldType::Message(96), repeated: false, oneof: None },
             Field {
                 number: 3,
                 name: "prev_kv",
@@ -2594,14 +2113,7 @@ pub static MESSAGES: &[Message] = &[
     Message {
         name: "mvccpb.KeyValue",
         fields: &[
-            Field {
-                number: 1,
-                name: "key",
-                camel: "key",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "key", camel: "key", kind: FieldType::Bytes, repeated: false, oneof: None },
             Field {
                 number: 2,
                 name: "create_revision",
@@ -2626,28 +2138,11 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 5,
-                name: "value",
-                camel: "value",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 6,
-                name: "lease",
-                camel: "lease",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 5, name: "value", camel: "value", kind: FieldType::Bytes, repeated: false, oneof: None },
+            Field { number: 6, name: "lease", camel: "lease", kind: FieldType::Int64, repeated: false, oneof: None },
         ],
     },
-    Message {
-        name: "quoratepb.ArchiveStatusRequest",
-        fields: &[],
-    },
+    Message { name: "quoratepb.ArchiveStatusRequest", fields: &[] },
     Message {
         name: "quoratepb.ArchiveStatusResponse",
         fields: &[
@@ -2659,22 +2154,8 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 2,
-                name: "enabled",
-                camel: "enabled",
-                kind: FieldType::Bool,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 3,
-                name: "url",
-                camel: "url",
-                kind: FieldType::String,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 2, name: "enabled", camel: "enabled", kind: FieldType::Bool, repeated: false, oneof: None },
+            Field { number: 3, name: "url", camel: "url", kind: FieldType::String, repeated: false, oneof: None },
             Field {
                 number: 4,
                 name: "encrypted",
@@ -2683,14 +2164,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 5,
-                name: "writing",
-                camel: "writing",
-                kind: FieldType::Bool,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 5, name: "writing", camel: "writing", kind: FieldType::Bool, repeated: false, oneof: None },
             Field {
                 number: 6,
                 name: "revision",
@@ -2699,14 +2173,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 7,
-                name: "lag_ms",
-                camel: "lagMs",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 7, name: "lag_ms", camel: "lagMs", kind: FieldType::Int64, repeated: false, oneof: None },
             Field {
                 number: 8,
                 name: "snapshot_time_ms",
@@ -2723,14 +2190,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 10,
-                name: "error",
-                camel: "error",
-                kind: FieldType::String,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 10, name: "error", camel: "error", kind: FieldType::String, repeated: false, oneof: None },
         ],
     },
     Message {
@@ -2755,14 +2215,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 2,
-                name: "enabled",
-                camel: "enabled",
-                kind: FieldType::Bool,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 2, name: "enabled", camel: "enabled", kind: FieldType::Bool, repeated: false, oneof: None },
             Field {
                 number: 3,
                 name: "destination",
@@ -2787,51 +2240,16 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 6,
-                name: "error",
-                camel: "error",
-                kind: FieldType::String,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 7,
-                name: "lines",
-                camel: "lines",
-                kind: FieldType::String,
-                repeated: true,
-                oneof: None,
-            },
+            Field { number: 6, name: "error", camel: "error", kind: FieldType::String, repeated: false, oneof: None },
+            Field { number: 7, name: "lines", camel: "lines", kind: FieldType::String, repeated: true, oneof: None },
         ],
     },
     Message {
         name: "quoratepb.Load",
         fields: &[
-            Field {
-                number: 1,
-                name: "name",
-                camel: "name",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 2,
-                name: "calls",
-                camel: "calls",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 3,
-                name: "errors",
-                camel: "errors",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "name", camel: "name", kind: FieldType::Bytes, repeated: false, oneof: None },
+            Field { number: 2, name: "calls", camel: "calls", kind: FieldType::Int64, repeated: false, oneof: None },
+            Field { number: 3, name: "errors", camel: "errors", kind: FieldType::Int64, repeated: false, oneof: None },
             Field {
                 number: 4,
                 name: "received_bytes",
@@ -2869,38 +2287,10 @@ pub static MESSAGES: &[Message] = &[
     Message {
         name: "quoratepb.PrefixUsage",
         fields: &[
-            Field {
-                number: 1,
-                name: "prefix",
-                camel: "prefix",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 2,
-                name: "keys",
-                camel: "keys",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 3,
-                name: "bytes",
-                camel: "bytes",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 4,
-                name: "writes",
-                camel: "writes",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "prefix", camel: "prefix", kind: FieldType::Bytes, repeated: false, oneof: None },
+            Field { number: 2, name: "keys", camel: "keys", kind: FieldType::Int64, repeated: false, oneof: None },
+            Field { number: 3, name: "bytes", camel: "bytes", kind: FieldType::Int64, repeated: false, oneof: None },
+            Field { number: 4, name: "writes", camel: "writes", kind: FieldType::Int64, repeated: false, oneof: None },
             Field {
                 number: 5,
                 name: "watchers",
@@ -2930,22 +2320,8 @@ pub static MESSAGES: &[Message] = &[
     Message {
         name: "quoratepb.SlowRequest",
         fields: &[
-            Field {
-                number: 1,
-                name: "time_ms",
-                camel: "timeMs",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 2,
-                name: "caller",
-                camel: "caller",
-                kind: FieldType::String,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "time_ms", camel: "timeMs", kind: FieldType::Int64, repeated: false, oneof: None },
+            Field { number: 2, name: "caller", camel: "caller", kind: FieldType::String, repeated: false, oneof: None },
             Field {
                 number: 3,
                 name: "address",
@@ -2954,22 +2330,8 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 4,
-                name: "method",
-                camel: "method",
-                kind: FieldType::String,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 5,
-                name: "key",
-                camel: "key",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 4, name: "method", camel: "method", kind: FieldType::String, repeated: false, oneof: None },
+            Field { number: 5, name: "key", camel: "key", kind: FieldType::Bytes, repeated: false, oneof: None },
             Field {
                 number: 6,
                 name: "range_end",
@@ -2994,14 +2356,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 9,
-                name: "code",
-                camel: "code",
-                kind: FieldType::String,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 9, name: "code", camel: "code", kind: FieldType::String, repeated: false, oneof: None },
         ],
     },
     Message {
@@ -3079,30 +2434,9 @@ pub static MESSAGES: &[Message] = &[
     Message {
         name: "quoratepb.UsageRequest",
         fields: &[
-            Field {
-                number: 1,
-                name: "prefix",
-                camel: "prefix",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 2,
-                name: "depth",
-                camel: "depth",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 3,
-                name: "limit",
-                camel: "limit",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "prefix", camel: "prefix", kind: FieldType::Bytes, repeated: false, oneof: None },
+            Field { number: 2, name: "depth", camel: "depth", kind: FieldType::Int64, repeated: false, oneof: None },
+            Field { number: 3, name: "limit", camel: "limit", kind: FieldType::Int64, repeated: false, oneof: None },
         ],
     },
     Message {
@@ -3132,14 +2466,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: true,
                 oneof: None,
             },
-            Field {
-                number: 4,
-                name: "more",
-                camel: "more",
-                kind: FieldType::Bool,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 4, name: "more", camel: "more", kind: FieldType::Bool, repeated: false, oneof: None },
             Field {
                 number: 5,
                 name: "window_ms",
@@ -3153,30 +2480,9 @@ pub static MESSAGES: &[Message] = &[
     Message {
         name: "v3electionpb.CampaignRequest",
         fields: &[
-            Field {
-                number: 1,
-                name: "name",
-                camel: "name",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 2,
-                name: "lease",
-                camel: "lease",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 3,
-                name: "value",
-                camel: "value",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "name", camel: "name", kind: FieldType::Bytes, repeated: false, oneof: None },
+            Field { number: 2, name: "lease", camel: "lease", kind: FieldType::Int64, repeated: false, oneof: None },
+            Field { number: 3, name: "value", camel: "value", kind: FieldType::Bytes, repeated: false, oneof: None },
         ],
     },
     Message {
@@ -3203,38 +2509,10 @@ pub static MESSAGES: &[Message] = &[
     Message {
         name: "v3electionpb.LeaderKey",
         fields: &[
-            Field {
-                number: 1,
-                name: "name",
-                camel: "name",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 2,
-                name: "key",
-                camel: "key",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 3,
-                name: "rev",
-                camel: "rev",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 4,
-                name: "lease",
-                camel: "lease",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "name", camel: "name", kind: FieldType::Bytes, repeated: false, oneof: None },
+            Field { number: 2, name: "key", camel: "key", kind: FieldType::Bytes, repeated: false, oneof: None },
+            Field { number: 3, name: "rev", camel: "rev", kind: FieldType::Int64, repeated: false, oneof: None },
+            Field { number: 4, name: "lease", camel: "lease", kind: FieldType::Int64, repeated: false, oneof: None },
         ],
     },
     Message {
@@ -3259,14 +2537,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 2,
-                name: "kv",
-                camel: "kv",
-                kind: FieldType::Message(96),
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 2, name: "kv", camel: "kv", kind: FieldType::Message(96), repeated: false, oneof: None },
         ],
     },
     Message {
@@ -3280,14 +2551,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 2,
-                name: "value",
-                camel: "value",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 2, name: "value", camel: "value", kind: FieldType::Bytes, repeated: false, oneof: None },
         ],
     },
     Message {
@@ -3326,22 +2590,8 @@ pub static MESSAGES: &[Message] = &[
     Message {
         name: "v3lockpb.LockRequest",
         fields: &[
-            Field {
-                number: 1,
-                name: "name",
-                camel: "name",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
-            Field {
-                number: 2,
-                name: "lease",
-                camel: "lease",
-                kind: FieldType::Int64,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 1, name: "name", camel: "name", kind: FieldType::Bytes, repeated: false, oneof: None },
+            Field { number: 2, name: "lease", camel: "lease", kind: FieldType::Int64, repeated: false, oneof: None },
         ],
     },
     Message {
@@ -3355,26 +2605,12 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
-            Field {
-                number: 2,
-                name: "key",
-                camel: "key",
-                kind: FieldType::Bytes,
-                repeated: false,
-                oneof: None,
-            },
+            Field { number: 2, name: "key", camel: "key", kind: FieldType::Bytes, repeated: false, oneof: None },
         ],
     },
     Message {
         name: "v3lockpb.UnlockRequest",
-        fields: &[Field {
-            number: 1,
-            name: "key",
-            camel: "key",
-            kind: FieldType::Bytes,
-            repeated: false,
-            oneof: None,
-        }],
+        fields: &[Field { number: 1, name: "key", camel: "key", kind: FieldType::Bytes, repeated: false, oneof: None }],
     },
     Message {
         name: "v3lockpb.UnlockResponse",
@@ -3390,56 +2626,26 @@ pub static MESSAGES: &[Message] = &[
 ];
 
 pub static ENUMS: &[Enum] = &[
-    Enum {
-        name: "authpb.Permission.Type",
-        values: &[("READ", 0), ("WRITE", 1), ("READWRITE", 2)],
-    },
-    Enum {
-        name: "etcdserverpb.AlarmRequest.AlarmAction",
-        values: &[("GET", 0), ("ACTIVATE", 1), ("DEACTIVATE", 2)],
-    },
-    Enum {
-        name: "etcdserverpb.AlarmType",
-        values: &[("NONE", 0), ("NOSPACE", 1), ("CORRUPT", 2)],
-    },
+    Enum { name: "authpb.Permission.Type", values: &[("READ", 0), ("WRITE", 1), ("READWRITE", 2)] },
+    Enum { name: "etcdserverpb.AlarmRequest.AlarmAction", values: &[("GET", 0), ("ACTIVATE", 1), ("DEACTIVATE", 2)] },
+    Enum { name: "etcdserverpb.AlarmType", values: &[("NONE", 0), ("NOSPACE", 1), ("CORRUPT", 2)] },
     Enum {
         name: "etcdserverpb.Compare.CompareResult",
         values: &[("EQUAL", 0), ("GREATER", 1), ("LESS", 2), ("NOT_EQUAL", 3)],
     },
     Enum {
         name: "etcdserverpb.Compare.CompareTarget",
-        values: &[
-            ("VERSION", 0),
-            ("CREATE", 1),
-            ("MOD", 2),
-            ("VALUE", 3),
-            ("LEASE", 4),
-        ],
+        values: &[("VERSION", 0), ("CREATE", 1), ("MOD", 2), ("VALUE", 3), ("LEASE", 4)],
     },
     Enum {
         name: "etcdserverpb.DowngradeRequest.DowngradeAction",
         values: &[("VALIDATE", 0), ("ENABLE", 1), ("CANCEL", 2)],
     },
-    Enum {
-        name: "etcdserverpb.RangeRequest.SortOrder",
-        values: &[("NONE", 0), ("ASCEND", 1), ("DESCEND", 2)],
-    },
+    Enum { name: "etcdserverpb.RangeRequest.SortOrder", values: &[("NONE", 0), ("ASCEND", 1), ("DESCEND", 2)] },
     Enum {
         name: "etcdserverpb.RangeRequest.SortTarget",
-        values: &[
-            ("KEY", 0),
-            ("VERSION", 1),
-            ("CREATE", 2),
-            ("MOD", 3),
-            ("VALUE", 4),
-        ],
+        values: &[("KEY", 0), ("VERSION", 1), ("CREATE", 2), ("MOD", 3), ("VALUE", 4)],
     },
-    Enum {
-        name: "etcdserverpb.WatchCreateRequest.FilterType",
-        values: &[("NOPUT", 0), ("NODELETE", 1)],
-    },
-    Enum {
-        name: "mvccpb.Event.EventType",
-        values: &[("PUT", 0), ("DELETE", 1)],
-    },
+    Enum { name: "etcdserverpb.WatchCreateRequest.FilterType", values: &[("NOPUT", 0), ("NODELETE", 1)] },
+    Enum { name: "mvccpb.Event.EventType", values: &[("PUT", 0), ("DELETE", 1)] },
 ];

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::methods::Method;
+use proto::calls::Method;
 
 /// The length of the prefix of each message, which has a compression flag and the length of the message.
 pub const PREFIX_BYTES: usize = 5;
@@ -25,7 +25,7 @@ const CALLER_HEADERS: [&str; 3] = ["token", "authorization", "hasleader"];
 /// A call with one request.
 #[derive(Clone, Debug)]
 pub struct Call {
-    pub method: &'static Method,
+    pub method: Method,
     /// The headers to forward.
     pub metadata: HeaderMap,
     /// The request without its prefix.
@@ -52,12 +52,7 @@ impl Caller {
 
 impl Call {
     /// Reads the only request of a call. Errs if it is larger than `bytes_max`.
-    pub async fn read(
-        method: &'static Method,
-        headers: HeaderMap,
-        body: Body,
-        bytes_max: usize,
-    ) -> Result<Call, Status> {
+    pub async fn read(method: Method, headers: HeaderMap, body: Body, bytes_max: usize) -> Result<Call, Status> {
         let deadline = deadline(&headers);
         let message = read_message(body, bytes_max).await?;
         Ok(Call { method, metadata: forwarded_metadata(headers), message, deadline })

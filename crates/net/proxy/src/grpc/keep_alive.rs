@@ -15,9 +15,9 @@ use tokio::time::Instant;
 use tonic::{Status, Streaming};
 
 use super::call::Caller;
-use super::methods::Method;
 use super::metrics::Metrics;
 use super::upstream::{BidiStream, Upstream, is_transient};
+use proto::calls::Method;
 
 /// The maximum number of renewals in progress on a client stream.
 const IN_FLIGHT_MAX: usize = 64;
@@ -67,7 +67,7 @@ impl KeepAliveStreams {
         caller: &Caller,
         requests: Streaming<LeaseKeepAliveRequest>,
         metrics: Arc<Metrics>,
-        method: &'static Method,
+        method: Method,
     ) -> impl Stream<Item = KeepAliveResult> + Send + 'static {
         let sender = self.renewal_sender(caller);
         let results = requests.map(move |request| {

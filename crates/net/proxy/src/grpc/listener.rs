@@ -28,8 +28,8 @@ use tokio::task::JoinSet;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::methods::{Method, method};
 use super::service::Proxy;
+use proto::calls::{Changes, Method};
 
 /// The delay after a failed accept, which is usually due to a lack of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -170,7 +170,7 @@ impl Service for Http2Service {
     type Guard = ActiveCall;
 
     fn may_wait(&self, path: &str) -> bool {
-        method(path).is_none_or(Method::may_wait)
+        Method::of_path(path).is_none_or(|method| method.row().may_delay)
     }
 
     fn call(&self, mut request: Request<IncomingBody>, authority: Option<HeaderValue>) -> CallParts<Http2Service> {
@@ -178,10 +178,13 @@ impl Service for Http2Service {
             request.headers_mut().entry(HOST).or_insert(authority);
         }
         request.extensions_mut().insert(self.peer.clone());
-        let method = method(request.uri().path());
+        let method = Method::of_path(request.uri().path());
         // Responses to lease renewals are small, so they count as buffered.
-        let kind =
-            if method.is_some_and(|method| method.is_read) { ResponseKind::Events } else { ResponseKind::Buffered };
+        let kind = if method.is_some_and(|method| method.row().changes == Changes::Nothing) {
+            ResponseKind::Events
+        } else {
+            ResponseKind::Buffered
+        };
         let proxy = self.proxy.clone();
         let response =
             async move { Ok(proxy.handle(request.map(canceled)).await.map(|body| ProxyBody { body, kind })) };

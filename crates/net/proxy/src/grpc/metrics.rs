@@ -9,7 +9,7 @@ use std::time::Instant;
 use http::HeaderMap;
 use tonic::Code;
 
-use super::methods::Method;
+use proto::calls::{Method, Row};
 
 #[derive(Default)]
 struct CallCounts {
@@ -61,24 +61,24 @@ impl Metrics {
         self.events.fetch_add(count as u64, Ordering::Relaxed);
     }
 
-    fn update(&self, method: &'static Method, change: impl FnOnce(&mut CallCounts)) {
+    fn update(&self, method: Method, change: impl FnOnce(&mut CallCounts)) {
         let mut calls = self.calls.lock().unwrap_or_else(PoisonError::into_inner);
-        change(calls.entry([method.call_type.label(), method.service, method.name]).or_default());
+        change(calls.entry([method.flow().label(), method.row().service, method.row().short_name]).or_default());
     }
 
-    pub fn call_started(&self, method: &'static Method) {
+    pub fn call_started(&self, method: Method) {
         self.update(method, |calls| calls.started += 1);
     }
 
-    pub fn received(&self, method: &'static Method) {
+    pub fn received(&self, method: Method) {
         self.update(method, |calls| calls.received += 1);
     }
 
-    pub fn sent(&self, method: &'static Method) {
+    pub fn sent(&self, method: Method) {
         self.update(method, |calls| calls.sent += 1);
     }
 
-    pub fn call_handled(&self, method: &'static Method, code: Code) {
+    pub fn call_handled(&self, method: Method, code: Code) {
         self.update(method, |calls| *calls.handled.entry(code.into()).or_default() += 1);
     }
 
@@ -148,13 +148,13 @@ fn put(out: &mut String, text: std::fmt::Arguments<'_>) {
 /// Counts a call when it starts and when it ends, even if it is canceled.
 pub struct CallRecorder {
     metrics: Arc<Metrics>,
-    method: &'static Method,
+    method: Method,
     code: Code,
     started_at: Instant,
 }
 
 impl CallRecorder {
-    pub fn begin(metrics: &Arc<Metrics>, method: &'static Method) -> CallRecorder {
+    pub fn begin(metrics: &Arc<Metrics>, method: Method) -> CallRecorder {
         metrics.call_started(method);
         // If no other code is set, the client has canceled the call.
         CallRecorder { metrics: metrics.clone(), method, code: Code::Cancelled, started_at: Instant::now() }
@@ -184,7 +184,7 @@ impl Drop for CallRecorder {
     fn drop(&mut self) {
         self.metrics.call_handled(self.method, self.code);
         if self.metrics.log_calls {
-            let Method { service, name, .. } = self.method;
+            let Row { service, short_name: name, .. } = self.method.row();
             let (code, took) = (client::code_name(self.code), self.started_at.elapsed());
             tracing::info!("grpc.service" = service, "grpc.method" = name, "grpc.code" = code, ?took, "finished call");
         }

@@ -12,7 +12,6 @@ mod keep_alive;
 mod latest_header;
 mod leasing;
 mod listener;
-mod methods;
 mod metrics;
 mod namespace;
 mod range_cache;

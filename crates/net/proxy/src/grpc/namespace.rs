@@ -9,12 +9,13 @@ use proto::etcdserverpb::{
     RangeResponse, RangeStreamResponse, RequestOp, ResponseOp, TxnRequest, TxnResponse,
 };
 use proto::mvccpb::{Event, KeyValue};
+use proto::quoratepb::{UsageRequest, UsageResponse};
 use proto::v3electionpb::{
     CampaignRequest, CampaignResponse, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest, ResignRequest,
 };
 use proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest};
 
-use super::methods::Method;
+use proto::calls::Method;
 
 /// The end of a range without an upper bound.
 const OPEN_END: &[u8] = b"\0";
@@ -39,79 +40,70 @@ impl Namespace {
         self.0.is_empty()
     }
 
-    /// Adds the prefix to the keys in a request.
-    pub fn map_request(&self, method: &Method, message: Bytes) -> Result<Bytes, DecodeError> {
-        if self.is_empty() {
-            return Ok(message);
+    /// Adds the prefix to the keys in a request. `None` if the call names keys and is not mapped here: it must not
+    /// leave the namespace.
+    pub fn map_request(&self, method: Method, message: Bytes) -> Option<Result<Bytes, DecodeError>> {
+        if !self.maps_keys_of(method) {
+            return Some(Ok(message));
         }
-        match (method.service, method.name) {
-            ("etcdserverpb.KV", "Range" | "RangeStream") => {
+        Some(match method {
+            Method::Range | Method::RangeStream => {
                 map_message(message, |m: &mut RangeRequest| self.add_to_range(&mut m.key, &mut m.range_end))
             }
-            ("etcdserverpb.KV", "Put") => map_message(message, |m: &mut PutRequest| self.add_to_key(&mut m.key)),
-            ("etcdserverpb.KV", "DeleteRange") => {
+            Method::Put => map_message(message, |m: &mut PutRequest| self.add_to_key(&mut m.key)),
+            Method::DeleteRange => {
                 map_message(message, |m: &mut DeleteRangeRequest| self.add_to_range(&mut m.key, &mut m.range_end))
             }
-            ("etcdserverpb.KV", "Txn") => map_message(message, |m: &mut TxnRequest| self.add_to_txn(m)),
-            ("v3lockpb.Lock", "Lock") => map_message(message, |m: &mut LockRequest| self.add_to_name(&mut m.name)),
-            ("v3lockpb.Lock", "Unlock") => map_message(message, |m: &mut UnlockRequest| self.add_to_key(&mut m.key)),
-            ("v3electionpb.Election", "Campaign") => {
-                map_message(message, |m: &mut CampaignRequest| self.add_to_name(&mut m.name))
-            }
-            ("v3electionpb.Election", "Leader" | "Observe") => {
+            Method::Txn => map_message(message, |m: &mut TxnRequest| self.add_to_txn(m)),
+            Method::Lock => map_message(message, |m: &mut LockRequest| self.add_to_name(&mut m.name)),
+            Method::Unlock => map_message(message, |m: &mut UnlockRequest| self.add_to_key(&mut m.key)),
+            Method::Campaign => map_message(message, |m: &mut CampaignRequest| self.add_to_name(&mut m.name)),
+            Method::Leader | Method::Observe => {
                 map_message(message, |m: &mut LeaderRequest| self.add_to_name(&mut m.name))
             }
-            ("v3electionpb.Election", "Proclaim") => {
-                map_message(message, |m: &mut ProclaimRequest| self.add_to_leader(&mut m.leader))
-            }
-            ("v3electionpb.Election", "Resign") => {
-                map_message(message, |m: &mut ResignRequest| self.add_to_leader(&mut m.leader))
-            }
-            _ => Ok(message),
-        }
+            Method::Proclaim => map_message(message, |m: &mut ProclaimRequest| self.add_to_leader(&mut m.leader)),
+            Method::Resign => map_message(message, |m: &mut ResignRequest| self.add_to_leader(&mut m.leader)),
+            Method::Usage => map_message(message, |m: &mut UsageRequest| self.add_to_name(&mut m.prefix)),
+            // Only its response names keys.
+            Method::LeaseTimeToLive => Ok(message),
+            _ => return None,
+        })
     }
 
-    /// Whether [`Namespace::map_response`] must be applied to the responses of a call.
-    pub fn maps_responses_of(&self, method: &Method) -> bool {
-        let has_keys = match method.service {
-            "etcdserverpb.KV" => method.name != "Compact",
-            "v3lockpb.Lock" => method.name == "Lock",
-            "v3electionpb.Election" => matches!(method.name, "Campaign" | "Leader" | "Observe"),
-            _ => method.name == "LeaseTimeToLive",
-        };
-        has_keys && !self.is_empty()
+    /// Whether the messages of a call must be mapped.
+    pub fn maps_keys_of(&self, method: Method) -> bool {
+        method.row().names_keys && !self.is_empty()
     }
 
     /// Removes the prefix from the keys in a response.
-    pub fn map_response(&self, method: &Method, message: Bytes) -> Result<Bytes, DecodeError> {
-        match (method.service, method.name) {
-            ("etcdserverpb.KV", "Range") => {
-                map_message(message, |m: &mut RangeResponse| self.strip_from_kvs(&mut m.kvs))
-            }
-            ("etcdserverpb.KV", "RangeStream") => map_message(message, |m: &mut RangeStreamResponse| {
+    pub fn map_response(&self, method: Method, message: Bytes) -> Result<Bytes, DecodeError> {
+        match method {
+            Method::Range => map_message(message, |m: &mut RangeResponse| self.strip_from_kvs(&mut m.kvs)),
+            Method::RangeStream => map_message(message, |m: &mut RangeStreamResponse| {
                 m.range_response.iter_mut().for_each(|part| self.strip_from_kvs(&mut part.kvs));
             }),
-            ("etcdserverpb.KV", "Put") => {
-                map_message(message, |m: &mut PutResponse| self.strip_from_kvs(&mut m.prev_kv))
-            }
-            ("etcdserverpb.KV", "DeleteRange") => {
+            Method::Put => map_message(message, |m: &mut PutResponse| self.strip_from_kvs(&mut m.prev_kv)),
+            Method::DeleteRange => {
                 map_message(message, |m: &mut DeleteRangeResponse| self.strip_from_kvs(&mut m.prev_kvs))
             }
-            ("etcdserverpb.KV", "Txn") => map_message(message, |m: &mut TxnResponse| self.strip_from_txn(m)),
-            ("v3lockpb.Lock", "Lock") => map_message(message, |m: &mut LockResponse| self.strip_from_key(&mut m.key)),
-            ("v3electionpb.Election", "Campaign") => map_message(message, |m: &mut CampaignResponse| {
+            Method::Txn => map_message(message, |m: &mut TxnResponse| self.strip_from_txn(m)),
+            Method::Lock => map_message(message, |m: &mut LockResponse| self.strip_from_key(&mut m.key)),
+            Method::Campaign => map_message(message, |m: &mut CampaignResponse| {
                 m.leader.iter_mut().for_each(|leader| {
                     self.strip_from_key(&mut leader.name);
                     self.strip_from_key(&mut leader.key);
                 });
             }),
-            ("v3electionpb.Election", "Leader" | "Observe") => {
+            Method::Leader | Method::Observe => {
                 map_message(message, |m: &mut LeaderResponse| self.strip_from_kvs(&mut m.kv))
             }
-            ("etcdserverpb.Lease", "LeaseTimeToLive") => map_message(message, |m: &mut LeaseTimeToLiveResponse| {
+            Method::LeaseTimeToLive => map_message(message, |m: &mut LeaseTimeToLiveResponse| {
                 // Clients must not see keys outside of the namespace.
                 m.keys.retain(|key| key.starts_with(&self.0));
                 m.keys.iter_mut().for_each(|key| self.strip_from_key(key));
+            }),
+            Method::Usage => map_message(message, |m: &mut UsageResponse| {
+                m.total.iter_mut().chain(&mut m.prefixes).for_each(|usage| self.strip_from_key(&mut usage.prefix));
             }),
             _ => Ok(message),
         }
@@ -212,7 +204,6 @@ pub fn prefix_end(prefix: &[u8]) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::grpc::methods::method;
 
     fn range_in_namespace(namespace: &str, key: &[u8], end: &[u8]) -> (Bytes, Bytes) {
         let (mut key, mut end) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(end));
@@ -233,7 +224,7 @@ mod tests {
 
     #[test]
     fn nested_requests_and_responses_are_mapped() {
-        let txn = method("/etcdserverpb.KV/Txn").expect("it is known");
+        let txn = Method::Txn;
         let namespace = Namespace::new("n/");
         let put = |key: &'static [u8]| RequestOp {
             request: Some(Request::RequestPut(PutRequest { key: Bytes::from_static(key), ..PutRequest::default() })),
@@ -241,21 +232,26 @@ mod tests {
         let nested = |key| TxnRequest { success: vec![put(key)], ..TxnRequest::default() };
         let outer = |key| RequestOp { request: Some(Request::RequestTxn(nested(key))) };
         let request = TxnRequest { failure: vec![outer(b"k")], ..TxnRequest::default() };
-        let sent = namespace.map_request(txn, request.encode_to_vec().into()).expect("it can be read");
+        let sent =
+            namespace.map_request(txn, request.encode_to_vec().into()).expect("it is mapped").expect("it can be read");
         let wanted = TxnRequest { failure: vec![outer(b"n/k")], ..TxnRequest::default() };
         assert_eq!(TxnRequest::decode(sent).expect("it can be read"), wanted);
-        assert!(namespace.map_request(txn, Bytes::from_static(b"\xff")).is_err());
-        let ttl = method("/etcdserverpb.Lease/LeaseTimeToLive").expect("it is known");
+        assert!(namespace.map_request(txn, Bytes::from_static(b"\xff")).is_some_and(|mapped| mapped.is_err()));
+        let ttl = Method::LeaseTimeToLive;
         let keys = |keys: &[&'static [u8]]| LeaseTimeToLiveResponse {
             keys: keys.iter().map(|key| Bytes::from_static(key)).collect(),
             ..Default::default()
         };
         let seen = namespace.map_response(ttl, keys(&[b"n/a", b"m/b"]).encode_to_vec().into()).expect("it can be read");
         assert_eq!(LeaseTimeToLiveResponse::decode(seen).expect("it can be read"), keys(&[b"a"]));
-        assert!(
-            namespace.maps_responses_of(txn)
-                && namespace.maps_responses_of(ttl)
-                && !Namespace::default().maps_responses_of(txn)
-        );
+        assert!(namespace.maps_keys_of(txn) && namespace.maps_keys_of(ttl) && !Namespace::default().maps_keys_of(txn));
+    }
+
+    #[test]
+    fn every_call_with_keys_is_mapped() {
+        // Watches have a route of their own, which maps their keys.
+        for row in Method::all().filter(|row| row.method != Method::Watch) {
+            assert!(Namespace::new("n/").map_request(row.method, Bytes::new()).is_some(), "{}", row.name);
+        }
     }
 }

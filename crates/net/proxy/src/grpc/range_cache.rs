@@ -17,6 +17,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{Shared, WeakShared};
 use prost::Message;
+use proto::calls::Method;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest};
 use tokio::time::Instant;
@@ -99,14 +100,14 @@ impl KeyRange {
 }
 
 /// The keys that a request may change; all keys if the request is unknown or malformed.
-pub fn written_keys(name: &str, message: &Bytes) -> Vec<KeyRange> {
+pub fn written_keys(method: Method, message: &Bytes) -> Vec<KeyRange> {
     let everything = || vec![KeyRange(Bytes::new(), Bytes::from_static(b"\0"))];
-    match name {
-        "Put" => PutRequest::decode(message.clone()).map(|put| vec![KeyRange(put.key, Bytes::new())]),
-        "DeleteRange" => {
+    match method {
+        Method::Put => PutRequest::decode(message.clone()).map(|put| vec![KeyRange(put.key, Bytes::new())]),
+        Method::DeleteRange => {
             DeleteRangeRequest::decode(message.clone()).map(|delete| vec![KeyRange(delete.key, delete.range_end)])
         }
-        "Txn" => TxnRequest::decode(message.clone()).map(|txn| {
+        Method::Txn => TxnRequest::decode(message.clone()).map(|txn| {
             let mut keys = Vec::new();
             collect_written_keys(&txn, &mut keys);
             keys
@@ -132,7 +133,7 @@ fn collect_written_keys(txn: &TxnRequest, keys: &mut Vec<KeyRange>) {
 /// A change in progress. When it is dropped, earlier reads of its keys are invalidated, even if the change has failed.
 pub struct InvalidateOnDrop<'a> {
     cache: &'a RangeCache,
-    name: &'static str,
+    method: Method,
     message: Bytes,
 }
 
@@ -142,7 +143,7 @@ impl Drop for InvalidateOnDrop<'_> {
         if state.responses.is_empty() && state.pending.is_empty() {
             return;
         }
-        let changed = written_keys(self.name, &self.message);
+        let changed = written_keys(self.method, &self.message);
         let is_unchanged = |keys: &KeyRange| !changed.iter().any(|changed| changed.overlaps(keys));
         state.pending.retain(|_, pending| is_unchanged(&pending.keys));
         let invalidated: Vec<CacheKey> = state
@@ -189,8 +190,8 @@ impl RangeCache {
     }
 
     /// The caller must hold the returned guard while the change is in progress.
-    pub fn invalidate_on_drop(&self, name: &'static str, message: &Bytes) -> InvalidateOnDrop<'_> {
-        InvalidateOnDrop { cache: self, name, message: message.clone() }
+    pub fn invalidate_on_drop(&self, method: Method, message: &Bytes) -> InvalidateOnDrop<'_> {
+        InvalidateOnDrop { cache: self, method, message: message.clone() }
     }
 
     /// Serves a serializable read. Returns the encoded response.
@@ -320,7 +321,7 @@ mod tests {
             failure: vec![op(Request::RequestTxn(inner))],
             compare: vec![],
         };
-        let changed = written_keys("Txn", &txn.encode_to_vec().into());
+        let changed = written_keys(Method::Txn, &txn.encode_to_vec().into());
         let names: Vec<&[u8]> = changed.iter().map(|keys| keys.0.as_ref()).collect();
         assert_eq!(names, [&b"a"[..], b"deep"]);
     }

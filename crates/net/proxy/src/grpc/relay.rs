@@ -142,10 +142,10 @@ pub fn response_header(message: &[u8]) -> Option<ResponseHeader> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::grpc::methods::method;
     use crate::grpc::metrics::Metrics;
     use http_body_util::BodyExt;
     use http_body_util::{Full, StreamBody};
+    use proto::calls::Method;
     use proto::etcdserverpb::PutResponse;
 
     fn relay_options(
@@ -155,7 +155,7 @@ mod tests {
     ) -> RelayOptions {
         RelayOptions {
             map_message,
-            recorder: CallRecorder::begin(metrics, method("/etcdserverpb.KV/Put").expect("it is known")),
+            recorder: CallRecorder::begin(metrics, Method::Put),
             map_status: Arc::new(|_| Status::unavailable("broken")),
             latest_header: latest_header.clone(),
             message_bytes_max: 100,

@@ -24,7 +24,6 @@ use super::http_pages::HttpPages;
 use super::keep_alive::KeepAliveStreams;
 use super::latest_header::LatestHeader;
 use super::leasing::Leasing;
-use super::methods::{Method, Route, method};
 use super::metrics::{CallRecorder, Metrics};
 use super::namespace::Namespace;
 use super::range_cache::RangeCache;
@@ -32,6 +31,7 @@ use super::registration::ProxyMembers;
 use super::relay::{MapMessage, MapStatus, RelayOptions, RelayedBody};
 use super::upstream::{Upstream, client_status};
 use super::watch::{self, WatchProxy};
+use proto::calls::{Changes, Method, ProxyRoute};
 
 /// Reserved for each response that may hold values, whose size is unknown in advance. A member can send up to twice
 /// as much, the window of a stream, before the proxy reads it.
@@ -58,7 +58,7 @@ impl Proxy {
         if !kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
             return self.http_pages.handle(request).await;
         }
-        let Some(method) = method(request.uri().path()) else {
+        let Some(method) = Method::of_path(request.uri().path()) else {
             let path = request.uri().path().trim_start_matches('/');
             return Status::unimplemented(format!("the gRPC proxy does not support the call {path}")).into_http();
         };
@@ -69,11 +69,11 @@ impl Proxy {
         }
     }
 
-    async fn handle_call(self: Arc<Self>, method: &'static Method, request: Request<Body>) -> Response<Body> {
+    async fn handle_call(self: Arc<Self>, method: Method, request: Request<Body>) -> Response<Body> {
         let mut recorder = CallRecorder::begin(&self.metrics, method);
-        match method.route {
-            Route::Watch => self.watch(method, request, recorder),
-            Route::KeepAlive => self.keep_alive(method, request, recorder),
+        match method.row().proxy {
+            ProxyRoute::Watch => self.watch(method, request, recorder),
+            ProxyRoute::KeepAlive => self.keep_alive(method, request, recorder),
             _ => {
                 let (head, body) = request.into_parts();
                 let peer = head.extensions.get::<Arc<ConnectionState>>();
@@ -91,7 +91,7 @@ impl Proxy {
                 match response {
                     Ok(ProxyResponse::Ready(message)) => {
                         // Several callers may have shared this message. From here on, each has its own copy.
-                        if let Some(peer) = peer.filter(|_| method.is_read) {
+                        if let Some(peer) = peer.filter(|_| method.row().changes == Changes::Nothing) {
                             peer.backlog.wait_for_space().await;
                         }
                         recorder.sent();
@@ -113,10 +113,12 @@ impl Proxy {
         let method = call.method;
         let malformed =
             |error: prost::DecodeError| Status::internal(format!("grpc: error unmarshalling request: {error}"));
-        call.message = self.namespace.map_request(method, call.message).map_err(malformed)?;
-        match method.route {
-            Route::MemberList => Ok(ProxyResponse::Ready(self.proxy_members.list().encode_to_vec().into())),
-            Route::Range => {
+        let unmapped =
+            || Status::unimplemented(format!("the gRPC proxy can't keep {} within its namespace", method.path()));
+        call.message = self.namespace.map_request(method, call.message).ok_or_else(unmapped)?.map_err(malformed)?;
+        match method.row().proxy {
+            ProxyRoute::MemberList => Ok(ProxyResponse::Ready(self.proxy_members.list().encode_to_vec().into())),
+            ProxyRoute::Range => {
                 let range = RangeRequest::decode(call.message.clone()).map_err(malformed)?;
                 // The response to such a read may be large, and is buffered as a whole.
                 let _permit = match peer {
@@ -132,26 +134,26 @@ impl Proxy {
                 };
                 self.ready_or_forward(&call, response).await
             }
-            Route::Write => {
-                let _invalidation = self.range_cache.invalidate_on_drop(method.name, &call.message);
+            ProxyRoute::Write => {
+                let _invalidation = self.range_cache.invalidate_on_drop(method, &call.message);
                 let response = match &self.leasing {
                     Some(leasing) => leasing.write(&call).await?,
                     None => None,
                 };
                 self.ready_or_forward(&call, response).await
             }
-            Route::InvalidateAll => {
-                let _invalidation = self.range_cache.invalidate_on_drop(method.name, &call.message);
+            ProxyRoute::InvalidateAll => {
+                let _invalidation = self.range_cache.invalidate_on_drop(method, &call.message);
                 self.forward(&call).await
             }
-            Route::Compact => {
-                let _invalidation = self.range_cache.invalidate_on_drop(method.name, &call.message);
+            ProxyRoute::Compact => {
+                let _invalidation = self.range_cache.invalidate_on_drop(method, &call.message);
                 let response = self.upstream.call(&call).await?;
                 let compaction = CompactionRequest::decode(call.message).map_err(malformed)?;
                 self.watches.compacted(compaction.revision);
                 Ok(ProxyResponse::Ready(response))
             }
-            Route::Forward | Route::Watch | Route::KeepAlive => self.forward(&call).await,
+            ProxyRoute::Forward | ProxyRoute::Watch | ProxyRoute::KeepAlive => self.forward(&call).await,
         }
     }
 
@@ -163,8 +165,8 @@ impl Proxy {
         }
     }
 
-    fn strip_namespace(&self, method: &Method, response: Bytes) -> Result<Bytes, Status> {
-        if !self.namespace.maps_responses_of(method) {
+    fn strip_namespace(&self, method: Method, response: Bytes) -> Result<Bytes, Status> {
+        if !self.namespace.maps_keys_of(method) {
             return Ok(response);
         }
         let malformed = |error| Status::internal(format!("grpc: failed to unmarshal the received message: {error}"));
@@ -175,7 +177,7 @@ impl Proxy {
     async fn forward(&self, call: &Call) -> Result<ProxyResponse, Status> {
         let (response, client, connection) = self.upstream.send(call).await?;
         let (namespace, method) = (self.namespace.clone(), call.method);
-        let map_message = namespace.maps_responses_of(method).then(|| -> MapMessage {
+        let map_message = namespace.maps_keys_of(method).then(|| -> MapMessage {
             let malformed =
                 |error| Status::internal(format!("grpc: failed to unmarshal the received message: {error}"));
             Arc::new(move |message| namespace.map_response(method, message).map_err(malformed))
@@ -189,14 +191,14 @@ impl Proxy {
         ))
     }
 
-    fn watch(&self, method: &'static Method, request: Request<Body>, recorder: CallRecorder) -> Response<Body> {
+    fn watch(&self, method: Method, request: Request<Body>, recorder: CallRecorder) -> Response<Body> {
         let (caller, deadline) = (Caller::from_metadata(request.headers()), deadline(request.headers()));
         let requests = requests(request, self.send_bytes_max);
         let responses = watch::serve(self.watches.clone(), caller, requests, self.metrics.clone(), method);
         stream_response(ReceiverStream::new(responses), recorder, deadline)
     }
 
-    fn keep_alive(&self, method: &'static Method, request: Request<Body>, recorder: CallRecorder) -> Response<Body> {
+    fn keep_alive(&self, method: Method, request: Request<Body>, recorder: CallRecorder) -> Response<Body> {
         let (caller, deadline) = (Caller::from_metadata(request.headers()), deadline(request.headers()));
         let requests = requests(request, self.send_bytes_max);
         let responses = self.keep_alives.serve(&caller, requests, self.metrics.clone(), method);
@@ -205,9 +207,11 @@ impl Proxy {
 }
 
 fn may_return_values(call: &Call) -> bool {
-    match call.method.name {
-        "Put" => PutRequest::decode(call.message.clone()).is_ok_and(|put| put.prev_kv),
-        name => matches!(name, "Range" | "RangeStream" | "DeleteRange" | "Txn" | "Snapshot"),
+    match call.method {
+        Method::Put => PutRequest::decode(call.message.clone()).is_ok_and(|put| put.prev_kv),
+        method => {
+            matches!(method, Method::Range | Method::RangeStream | Method::DeleteRange | Method::Txn | Method::Snapshot)
+        }
     }
 }
 

@@ -104,7 +104,7 @@ impl Upstream {
             let should_retry = match failure {
                 // Each endpoint may fail twice: its old connection, and a new one while it restarts.
                 Failure::NotSent => attempts <= 2 * client.endpoints().len(),
-                Failure::Broken => call.method.is_read && attempts <= READ_RETRIES_MAX,
+                Failure::Broken => call.method.row().may_repeat && attempts <= READ_RETRIES_MAX,
                 Failure::Refused => false,
             };
             if !should_retry {
@@ -169,7 +169,7 @@ fn check_status(headers: &HeaderMap) -> Result<(), Status> {
 }
 
 fn path(call: &Call) -> PathAndQuery {
-    let path = format!("/{}/{}", call.method.service, call.method.name);
+    let path = call.method.path();
     PathAndQuery::from_maybe_shared(path).expect("invariant: names in the table of calls are valid in paths")
 }
 

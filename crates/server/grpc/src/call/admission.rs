@@ -4,6 +4,7 @@ use access::Credentials;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use member::failure::status;
 use member::handle::MemberHandle;
+use proto::calls::Method;
 use proto::errors::ClientError;
 use state::Version;
 use tonic::metadata::MetadataMap;
@@ -30,16 +31,12 @@ pub fn admit_headers(handle: &MemberHandle, headers: &HeaderMap) -> Result<(), t
     Ok(())
 }
 
-/// The calls that a learner serves. Of ranges, it serves only serializable ones.
-const FOR_LEARNERS: [&str; 3] =
-    ["/etcdserverpb.Maintenance/Status", "/etcdserverpb.Maintenance/Snapshot", crate::kv::range::PATH];
-
-/// Errs if this member is a learner and learners do not serve this call.
-pub fn admit_path(handle: &MemberHandle, path: &str) -> Result<(), tonic::Status> {
-    if is_learner(handle) && !FOR_LEARNERS.contains(&path) { Err(not_for_learners(handle)) } else { Ok(()) }
+/// Errs if this member is a learner and learners do not serve this call. Of ranges, they serve only serializable ones.
+pub fn admit_method(handle: &MemberHandle, method: Method) -> Result<(), tonic::Status> {
+    if !method.row().for_learners && is_learner(handle) { Err(not_for_learners(handle)) } else { Ok(()) }
 }
 
-/// Like [`admit_path`], for a range.
+/// Like [`admit_method`], for a range.
 pub fn admit_range(handle: &MemberHandle, serializable: bool) -> Result<(), tonic::Status> {
     if is_learner(handle) && !serializable { Err(not_for_learners(handle)) } else { Ok(()) }
 }

@@ -12,12 +12,12 @@ use bytes::Bytes;
 use http::HeaderMap;
 use http_body::{Body, Frame};
 use httpserver::ResponseKind;
+use proto::calls::Flow;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
-use telemetry::metrics::Flow;
 use tonic::Status;
 
 /// Collects the only message of a request.

@@ -1,7 +1,6 @@
-//! Request and response bodies that count their messages and bytes as they pass.
+//! The body of a request, which counts its messages and bytes as they pass.
 
 use super::audited::RequestTap;
-use super::code_in;
 use super::lifecycle::{Call, CallContext};
 use super::message_counter::MessageCounter;
 use super::partial_requests::PartialRequest;
@@ -9,10 +8,10 @@ use super::response_body::BoxError;
 use bytes::{Buf, Bytes};
 use http_body::{Body, Frame, SizeHint};
 use httpserver::{DecodeError, MessageDecoder};
+use proto::calls::Method;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
-use telemetry::metrics::Method;
+use std::task::{Context, Poll};
 use tonic::{Code, Status};
 
 /// The body of a request, which counts messages as they are read. An incomplete message is registered as a
@@ -143,48 +142,5 @@ fn decompress(
         },
         None => unpacker.end().err().and_then(refuse),
         failed => failed,
-    }
-}
-
-/// The body of a response, which counts messages as they are sent and ends its call.
-pub struct CountedResponse {
-    body: tonic::body::Body,
-    call: Call,
-    counter: MessageCounter,
-}
-
-impl CountedResponse {
-    pub fn new(body: tonic::body::Body, call: Call) -> CountedResponse {
-        CountedResponse { body, call, counter: MessageCounter::default() }
-    }
-}
-
-impl Body for CountedResponse {
-    type Data = Bytes;
-    type Error = Status;
-
-    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
-        match &frame {
-            Some(Ok(frame)) => {
-                if let Some(data) = frame.data_ref() {
-                    let (messages, bytes) = self.counter.count(data);
-                    self.call.sent(messages, bytes);
-                } else if let Some(trailers) = frame.trailers_ref() {
-                    self.call.end(code_in(trailers).unwrap_or(Code::Unknown) as i32);
-                }
-            }
-            Some(Err(status)) => self.call.end(status.code() as i32),
-            None => self.call.end(Code::Ok as i32),
-        }
-        Poll::Ready(frame)
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
     }
 }

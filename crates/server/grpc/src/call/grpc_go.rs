@@ -1,9 +1,9 @@
 //! Translates errors that tonic raises itself into the codes and texts of grpc-go, which clients of etcd match on.
 
 use http::{HeaderMap, HeaderValue, StatusCode, header};
-use telemetry::metrics::Method;
+use proto::calls::Method;
+use tonic::Status;
 use tonic::body::Body;
-use tonic::{Code, Status};
 
 /// tonic's error for a message above the limit: `found N bytes, the limit is: M bytes`.
 const TOO_LARGE: &str = "Error, decoded message length too large: found ";
@@ -19,7 +19,7 @@ pub fn unknown_method(path: &str) -> Status {
     let Some((service, method)) = path.strip_prefix('/').unwrap_or(path).rsplit_once('/') else {
         return Status::unimplemented(format!("malformed method name: \"{}\"", path.escape_default()));
     };
-    if Method::knows_service(service) {
+    if Method::all().any(|row| row.service == service) {
         Status::unimplemented(format!("unknown method {method} for service {service}"))
     } else {
         Status::unimplemented(format!("unknown service {service}"))
@@ -46,17 +46,6 @@ pub fn not_grpc(headers: &HeaderMap) -> http::Response<Body> {
     let mut response = Status::invalid_argument(text).into_http();
     *response.status_mut() = StatusCode::UNSUPPORTED_MEDIA_TYPE;
     response
-}
-
-/// Translates a response that tonic refused before the service sent anything. Other responses stay as they are.
-pub fn translate(response: http::Response<Body>) -> http::Response<Body> {
-    if !matches!(super::code_in(response.headers()), Some(Code::OutOfRange | Code::Internal)) {
-        return response;
-    }
-    match Status::from_header_map(response.headers()).and_then(|status| grpc_go_status(status.message())) {
-        Some(status) => status.into_http(),
-        None => response,
-    }
 }
 
 /// Translates an error that tonic raised while it read a request.
@@ -99,6 +88,7 @@ fn too_large(message: &str) -> Option<Status> {
 mod tests {
     use super::*;
     use prost::Message;
+    use tonic::Code;
 
     #[test]
     fn a_message_above_the_limit_fails_with_grpc_gos_error() {
@@ -106,8 +96,6 @@ mod tests {
         let translated = translate_status(Status::out_of_range(tonic_text));
         assert_eq!(translated.code(), Code::ResourceExhausted);
         assert_eq!(translated.message(), "grpc: received message larger than max (3000000 vs. 2097152)");
-        let response = translate(Status::out_of_range(tonic_text).into_http());
-        assert_eq!(crate::call::code_in(response.headers()), Some(Code::ResourceExhausted));
         let other = Status::out_of_range("etcdserver: mvcc: required revision has been compacted");
         assert_eq!(translate_status(other).code(), Code::OutOfRange);
     }
@@ -131,8 +119,6 @@ mod tests {
         ] {
             let translated = translate_status(Status::internal(tonic_text));
             assert_eq!((translated.code(), translated.message()), (code, text));
-            let response = translate(Status::internal(tonic_text).into_http());
-            assert_eq!(crate::call::code_in(response.headers()), Some(code));
         }
         let own = Status::internal("etcdserver: something else");
         assert_eq!(translate_status(own.clone()).message(), own.message());

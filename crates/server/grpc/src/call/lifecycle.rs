@@ -9,11 +9,12 @@ use activity::describe::Rpc;
 use activity::{Observed, Origin, Recorder};
 use config::LogLevel;
 use httpserver::ConnectionState;
+use proto::calls::{Flow, Method};
 use proto::quoratepb::SlowRequest;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use telemetry::logging::{self, lines::Caller};
-use telemetry::metrics::{CODES, Flow, Method, Metrics};
+use telemetry::metrics::{CODES, Metrics};
 use telemetry::traces::{TracedCall, Tracer};
 use tonic::Code;
 
@@ -64,7 +65,8 @@ impl Call {
         context.metrics.grpc.started(method);
         context.metrics.client_requests.count(method.flow() != Flow::Unary, version);
         peer.begin_call();
-        if !method.is_read() {
+        let is_write = method.row().changes.is_write();
+        if is_write {
             peer.begin_write();
         }
         Call {
@@ -73,7 +75,7 @@ impl Call {
             peer: peer.clone(),
             began: Instant::now(),
             deadline,
-            answered: method.is_read(),
+            answered: !is_write,
             logged: false,
             ended: false,
             traced: None,

@@ -21,7 +21,6 @@ pub use self::priority::may_wait;
 pub use self::request_body::RequestBody;
 pub use self::response_body::ResponseBody;
 
-use self::counted::CountedResponse;
 use self::lifecycle::Call;
 use std::convert::Infallible;
 use std::future::Future;
@@ -34,19 +33,6 @@ pub type ResponseFuture = Pin<Box<dyn Future<Output = Result<http::Response<Resp
 pub fn refuse(status: Status) -> ResponseFuture {
     let response = status.into_http::<tonic::body::Body>().map(ResponseBody::plain);
     Box::pin(async move { Ok(response) })
-}
-
-/// Completes the response of a call. A response without messages ends the call here, any other when its body has been
-/// sent.
-pub fn finish(response: http::Response<tonic::body::Body>, mut call: Call) -> http::Response<ResponseBody> {
-    call.log_unary(response.extensions().get());
-    match code_in(response.headers()) {
-        Some(code) => {
-            call.end(code as i32);
-            response.map(ResponseBody::plain)
-        }
-        None => response.map(|body| ResponseBody::Grpc(CountedResponse::new(body, call))),
-    }
 }
 
 /// The response to a call that its service refuses.
@@ -62,9 +48,4 @@ pub fn code_of(status: &Status) -> i32 {
         Code::Ok => Code::Unknown as i32,
         code => code as i32,
     }
-}
-
-/// The status code in headers or trailers.
-pub fn code_in(headers: &http::HeaderMap) -> Option<Code> {
-    headers.get(Status::GRPC_STATUS).map(|code| Code::from_bytes(code.as_bytes()))
 }

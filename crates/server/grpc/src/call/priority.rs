@@ -1,46 +1,32 @@
 //! Which requests may wait while their client does not read its responses.
 
-/// Requests that never wait: long-lived streams, lease renewals and health checks. Matched by the ends of their paths,
-/// which the JSON gateway spells differently.
-const URGENT: [&str; 12] = [
-    "/Watch",
-    "/LeaseKeepAlive",
-    "/Status",
-    "/Check",
-    "/List",
-    "/watch",
-    "/lease/keepalive",
-    "/maintenance/status",
-    "/health",
-    "/livez",
-    "/readyz",
-    "/version",
-];
+use proto::calls::Method;
 
-/// See the module documentation.
+/// Pages that never wait.
+const URGENT_PAGES: [&str; 4] = ["/health", "/livez", "/readyz", "/version"];
+
+/// Long-lived streams, lease renewals and health checks never wait, whether they come by gRPC or as JSON.
 pub fn may_wait(path: &str) -> bool {
-    // Most requests take this branch.
-    path.starts_with("/etcdserverpb.KV/") || !URGENT.iter().any(|end| path.ends_with(end))
+    let in_gateway = || {
+        let path = format!("/v3/{}", path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/"))?);
+        Method::of_path(protojson::table::Method::by_path(&path)?.rpc)
+    };
+    Method::of_path(path).or_else(in_gateway).map_or(!URGENT_PAGES.contains(&path), |method| method.row().may_delay)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use telemetry::metrics::{Flow, Method};
 
     #[test]
     fn streams_renewals_and_health_checks_never_wait() {
-        for known in Method::all() {
-            let (path, name) = (&*known.method.path(), known.name);
-            let asks_on = matches!(name, "Watch" | "LeaseKeepAlive");
-            let is_health = path.starts_with("/grpc.health.v1.Health/");
-            assert_eq!(!may_wait(path), asks_on || name == "Status" || is_health, "{path}");
-            assert!(asks_on || known.method.flow() == Flow::Unary || may_wait(path) || is_health, "{path}");
+        for method in [Method::Watch, Method::LeaseKeepAlive, Method::Status, Method::HealthCheck] {
+            assert!(!may_wait(method.path()), "{method:?}");
         }
         for path in ["/v3/watch", "/v3beta/lease/keepalive", "/v3/maintenance/status", "/health"] {
             assert!(!may_wait(path), "{path}");
         }
-        for path in ["/metrics", "/v3/kv/put", "/v2/keys/a", "/v3/lock/lock"] {
+        for path in [Method::Range.path(), "/metrics", "/v3/kv/put", "/v2/keys/a", "/v3/lock/lock"] {
             assert!(may_wait(path), "{path}");
         }
     }

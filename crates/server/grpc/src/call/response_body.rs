@@ -1,7 +1,6 @@
 //! The bodies of responses.
 
 use super::audited::AuditedBody;
-use super::counted::CountedResponse;
 use super::deadline::DeadlineBody;
 use super::streams::StreamBody;
 use super::unary::MessageBody;
@@ -25,7 +24,6 @@ pub fn check_length(bytes: usize) -> Result<(), Failure> {
 }
 
 pub enum ResponseBody {
-    Grpc(CountedResponse),
     /// gRPC without a message: the headers carry the status.
     Plain(tonic::body::Body),
     /// One message.
@@ -82,7 +80,6 @@ impl Body for ResponseBody {
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
         match self.get_mut() {
-            ResponseBody::Grpc(body) => Pin::new(body).poll_frame(context).map_err(Into::into),
             ResponseBody::Plain(body) => Pin::new(body).poll_frame(context).map_err(Into::into),
             ResponseBody::Message(body) => Pin::new(body).poll_frame(context).map_err(Into::into),
             ResponseBody::Stream(body) => Pin::new(body).poll_frame(context).map_err(Into::into),
@@ -96,7 +93,6 @@ impl Body for ResponseBody {
 
     fn is_end_stream(&self) -> bool {
         match self {
-            ResponseBody::Grpc(body) => body.is_end_stream(),
             ResponseBody::Plain(body) => body.is_end_stream(),
             ResponseBody::Message(body) => body.is_end_stream(),
             ResponseBody::Stream(body) => body.is_end_stream(),
@@ -110,7 +106,6 @@ impl Body for ResponseBody {
 
     fn size_hint(&self) -> SizeHint {
         match self {
-            ResponseBody::Grpc(body) => body.size_hint(),
             ResponseBody::Plain(body) => body.size_hint(),
             ResponseBody::Message(body) => body.size_hint(),
             ResponseBody::Stream(body) => body.size_hint(),

@@ -1,9 +1,9 @@
 //! The log line of a unary call: a warning if the call was slow, a debug message otherwise.
 
 use audit::KeyAccess;
+use proto::calls::Method;
 use std::time::{Duration, SystemTime};
 use telemetry::logging::{self, lines, lines::Caller, lines::RequestStats};
-use telemetry::metrics::Method;
 
 /// The request and response of a slow call, for its log line. The service puts them into the extensions of its
 /// response.
@@ -42,7 +42,7 @@ pub fn log(method: Method, caller: &Caller, spent: Duration, slow: bool, details
             start: &logging::timestamp(start),
             spent,
             caller,
-            method: &method.path(),
+            method: method.path(),
             request_count: details.request_count,
             request_size: details.request_size,
             response_count: details.response_count,

@@ -17,12 +17,13 @@ use http_body::{Body, Frame};
 use httpserver::ResponseKind;
 use member::handle::MemberHandle;
 use prost::Message;
+use proto::calls::Method;
 use proto::errors::ClientError;
 use std::future::ready;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use telemetry::metrics::{Direction, Flow, StreamApi};
+use telemetry::metrics::{Direction, StreamApi};
 use tokio_stream::Stream;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Status};
@@ -166,10 +167,9 @@ pub struct StreamBody {
 impl StreamBody {
     /// See [`ResponseBody::response_kind`].
     pub fn response_kind(&self) -> ResponseKind {
-        match self.call.method().flow() {
-            // Streamed ranges.
-            Flow::ServerStream => ResponseKind::Paged,
-            _ if self.call.method().is_read() => ResponseKind::Events,
+        match self.call.method() {
+            Method::RangeStream => ResponseKind::Paged,
+            Method::Watch => ResponseKind::Events,
             _ => ResponseKind::Buffered,
         }
     }

@@ -52,12 +52,29 @@ where
     }
 }
 
-fn respond<R: Message>(result: Result<Response<R>, Status>, mut call: Call) -> http::Response<ResponseBody> {
-    match result.and_then(bounded) {
-        Ok((response, length)) => {
-            call.log_unary(response.extensions().get::<Details>());
-            let mut message = framing::frame(response.get_ref(), length);
-            if let Some(memory) = response.extensions().get::<Arc<Permit>>() {
+fn respond<R: Message>(result: Result<Response<R>, Status>, call: Call) -> http::Response<ResponseBody> {
+    respond_framed(result.and_then(framed), call)
+}
+
+/// Encodes a response with its prefix. Errs if it is too long to be sent.
+pub fn framed<R: Message>(response: Response<R>) -> Result<Framed, Status> {
+    let length = response.get_ref().encoded_len();
+    check_length(length)?;
+    let message = framing::frame(response.get_ref(), length);
+    Ok(Framed { message, extensions: response.into_parts().2 })
+}
+
+/// An encoded response, and what its service has attached to it.
+pub struct Framed {
+    message: Bytes,
+    extensions: http::Extensions,
+}
+
+pub fn respond_framed(result: Result<Framed, Status>, mut call: Call) -> http::Response<ResponseBody> {
+    match result {
+        Ok(Framed { mut message, extensions }) => {
+            call.log_unary(extensions.get::<Details>());
+            if let Some(memory) = extensions.get::<Arc<Permit>>() {
                 message = memory.clone().attach(message);
             }
             let body = MessageBody { stage: UnaryStage::Message(message), call };
@@ -65,13 +82,6 @@ fn respond<R: Message>(result: Result<Response<R>, Status>, mut call: Call) -> h
         }
         Err(refusal) => refused(refusal, call),
     }
-}
-
-/// The response and its length. Errs if it is too long to be sent.
-fn bounded<R: Message>(response: Response<R>) -> Result<(Response<R>, usize), Status> {
-    let length = response.get_ref().encoded_len();
-    check_length(length)?;
-    Ok((response, length))
 }
 
 enum UnaryStage {

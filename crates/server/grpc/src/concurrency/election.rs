@@ -2,8 +2,8 @@
 
 use super::queue::{self, without_code};
 use crate::call::admission::admit;
+use crate::call::streams::ResponseStream;
 use crate::call::streams::Termination;
-use crate::generated::v3electionpb::election_server::Election;
 use access::Credentials;
 use bytes::Bytes;
 use member::failure::{Failure, status};
@@ -15,17 +15,13 @@ use proto::etcdserverpb::request_op::Request as Op;
 use proto::etcdserverpb::{PutRequest, TxnResponse};
 use proto::mvccpb::KeyValue;
 use proto::v3electionpb::*;
-use std::pin::Pin;
 use std::sync::Arc;
-use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 
 #[derive(Clone)]
 pub struct ElectionService {
     pub handle: MemberHandle,
 }
-
-type Leaders = Pin<Box<dyn Stream<Item = Result<LeaderResponse, Status>> + Send>>;
 
 impl ElectionService {
     async fn win_election(
@@ -66,9 +62,8 @@ fn require_leader(leader: Option<LeaderKey>) -> Result<LeaderKey, Status> {
     leader.ok_or_else(|| without_code(ClientError::LeaderFieldMissing.into()))
 }
 
-#[tonic::async_trait]
-impl Election for ElectionService {
-    async fn campaign(&self, request: Request<CampaignRequest>) -> Result<Response<CampaignResponse>, Status> {
+impl ElectionService {
+    pub async fn campaign(&self, request: Request<CampaignRequest>) -> Result<Response<CampaignResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         self.handle
             .unless_stopped(self.win_election(&credentials, request.into_inner()))
@@ -77,7 +72,7 @@ impl Election for ElectionService {
             .map_err(without_code)
     }
 
-    async fn proclaim(&self, request: Request<ProclaimRequest>) -> Result<Response<ProclaimResponse>, Status> {
+    pub async fn proclaim(&self, request: Request<ProclaimRequest>) -> Result<Response<ProclaimResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         let request = request.into_inner();
         let LeaderKey { key, rev, lease, .. } = require_leader(request.leader)?;
@@ -86,7 +81,7 @@ impl Election for ElectionService {
         Ok(Response::new(ProclaimResponse { header: response.header }))
     }
 
-    async fn leader(&self, request: Request<LeaderRequest>) -> Result<Response<LeaderResponse>, Status> {
+    pub async fn leader(&self, request: Request<LeaderRequest>) -> Result<Response<LeaderResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         let prefix = queue::prefix(&request.into_inner().name);
         let found = queue::oldest(&self.handle, &credentials, &prefix).await.map_err(without_code)?;
@@ -94,9 +89,7 @@ impl Election for ElectionService {
         Ok(Response::new(LeaderResponse { header: found.header, kv: Some(leader) }))
     }
 
-    type ObserveStream = Leaders;
-
-    async fn observe(&self, request: Request<LeaderRequest>) -> Result<Response<Leaders>, Status> {
+    pub async fn observe(&self, request: Request<LeaderRequest>) -> Result<ResponseStream<LeaderResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         let termination = Termination::of(&Arc::new(self.handle.clone()), request.metadata());
         let prefix = queue::prefix(&request.into_inner().name);
@@ -118,10 +111,10 @@ impl Election for ElectionService {
             let rest = response.is_ok().then_some((observer, termination));
             Some((response, rest))
         });
-        Ok(Response::new(Box::pin(leaders)))
+        Ok(Box::pin(leaders))
     }
 
-    async fn resign(&self, request: Request<ResignRequest>) -> Result<Response<ResignResponse>, Status> {
+    pub async fn resign(&self, request: Request<ResignRequest>) -> Result<Response<ResignResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         let LeaderKey { key, rev, .. } = require_leader(request.into_inner().leader)?;
         // Resigning succeeds even if the leadership was already lost.

@@ -2,7 +2,6 @@
 
 use super::queue::{self, without_code};
 use crate::call::admission::admit;
-use crate::generated::v3lockpb::lock_server::Lock;
 use access::Credentials;
 use member::failure::Failure;
 use member::handle::MemberHandle;
@@ -36,9 +35,8 @@ impl LockService {
     }
 }
 
-#[tonic::async_trait]
-impl Lock for LockService {
-    async fn lock(&self, request: Request<LockRequest>) -> Result<Response<LockResponse>, Status> {
+impl LockService {
+    pub async fn lock(&self, request: Request<LockRequest>) -> Result<Response<LockResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         self.handle
             .unless_stopped(self.acquire(&credentials, request.into_inner()))
@@ -47,7 +45,7 @@ impl Lock for LockService {
             .map_err(without_code)
     }
 
-    async fn unlock(&self, request: Request<UnlockRequest>) -> Result<Response<UnlockResponse>, Status> {
+    pub async fn unlock(&self, request: Request<UnlockRequest>) -> Result<Response<UnlockResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         let deleted =
             queue::delete(&self.handle, &credentials, request.into_inner().key).await.map_err(without_code)?;

@@ -12,7 +12,7 @@ mod unary;
 
 pub use self::headers::{PREFIX_BYTES, append, frame, put, put_prefix, response, success};
 pub use self::messages::Messages;
-pub use self::unary::{Reading, read};
+pub use self::unary::{Reading, decode, read, read_encoded};
 pub use httpserver::IncomingBody;
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;

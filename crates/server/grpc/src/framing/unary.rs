@@ -1,16 +1,17 @@
 //! Reads the single message of a unary call.
 
 use super::BoxError;
-use super::headers::{Prefix, codec};
+use super::headers::Prefix;
 use super::replayed::{First, Replayed};
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
+use futures_util::FutureExt;
 use http_body::Body;
 use prost::Message;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use tonic::Status;
-use tonic::codec::{Codec, Streaming};
+use tonic::codec::{DecodeBuf, Decoder, Streaming};
 
 /// The single message of a call: complete at once if it arrived together with the headers, as small ones do.
 pub enum Reading<M> {
@@ -35,33 +36,59 @@ where
     M: Message + Default + 'static,
     B: Body<Data = Bytes, Error: Into<BoxError> + Send + Unpin> + Send + Unpin + 'static,
 {
-    let decode = move |first: &First<B::Error>, body: &B| {
-        let Some(Ok(frame)) = first.as_ref().filter(|_| body.is_end_stream()) else { return None };
-        M::decode(single_message(frame.data_ref()?, bytes_max)?).ok()
-    };
     // If nothing is there yet, the body is polled again below.
     let first = match Pin::new(&mut body).poll_frame(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(first) => Some(first),
         Poll::Pending => None,
     };
-    if let Some(message) = first.as_ref().and_then(|first| decode(first, &body)) {
+    let whole = first.as_ref().and_then(|first| whole_message(first, &body, bytes_max));
+    if let Some(message) = whole.and_then(|message| M::decode(message).ok()) {
         return Reading::Complete(message);
     }
-    Reading::Pending(Box::pin(async move {
-        let first = match first {
-            Some(first) => first,
-            None => poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await,
-        };
-        if let Some(message) = decode(&first, &body) {
-            return Ok(message);
-        }
-        let mut messages =
-            Streaming::new_request(codec::<M>().decoder(), Replayed::new(first, body), None, Some(bytes_max));
-        let message = messages.message().await?.ok_or_else(|| Status::internal("Missing request message."))?;
-        // Reads to the end, so that the stream is not reset.
-        messages.trailers().await?;
-        Ok(message)
-    }))
+    Reading::Pending(Box::pin(read_encoded(first, body, bytes_max).map(|message| decode(message?))))
+}
+
+/// Decodes a request. Errs as tonic does.
+pub fn decode<M: Message + Default>(message: Bytes) -> Result<M, Status> {
+    M::decode(message).map_err(|error| Status::internal(error.to_string()))
+}
+
+/// Reads the single message of a call without decoding it, so that all calls share this code. `first` is the first
+/// frame, if it was read already.
+pub async fn read_encoded<B>(first: Option<First<B::Error>>, mut body: B, bytes_max: usize) -> Result<Bytes, Status>
+where
+    B: Body<Data = Bytes, Error: Into<BoxError> + Send + Unpin> + Send + Unpin + 'static,
+{
+    let first = match first {
+        Some(first) => first,
+        None => poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await,
+    };
+    if let Some(message) = whole_message(&first, &body, bytes_max) {
+        return Ok(message);
+    }
+    let mut messages = Streaming::new_request(Encoded, Replayed::new(first, body), None, Some(bytes_max));
+    let message = messages.message().await?.ok_or_else(|| Status::internal("Missing request message."))?;
+    // Reads to the end, so that the stream is not reset.
+    messages.trailers().await?;
+    Ok(message)
+}
+
+/// Leaves messages encoded.
+struct Encoded;
+
+impl Decoder for Encoded {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn decode(&mut self, message: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
+        Ok(Some(message.copy_to_bytes(message.remaining())))
+    }
+}
+
+/// The message, if the first frame is all of the request.
+fn whole_message<B: Body>(first: &First<B::Error>, body: &B, bytes_max: usize) -> Option<Bytes> {
+    let Some(Ok(frame)) = first.as_ref().filter(|_| body.is_end_stream()) else { return None };
+    single_message(frame.data_ref()?, bytes_max)
 }
 
 /// The message, if `data` is exactly one uncompressed message within the limit.

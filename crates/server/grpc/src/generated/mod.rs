@@ -1,21 +1,3 @@
-//! The services, as generated from `/proto`, one module for each package.
+//! What `cargo xtask codegen` makes from `proto/calls.txt`.
 
-macro_rules! packages {
-    ($($name:ident, $file:literal;)*) => {
-        $(
-            #[allow(clippy::all, missing_docs, reason = "generated code")]
-            #[rustfmt::skip]
-            pub mod $name {
-                include!($file);
-            }
-        )*
-    };
-}
-
-packages! {
-    etcdserverpb, "etcdserverpb.rs";
-    health, "grpc.health.v1.rs";
-    quoratepb, "quoratepb.rs";
-    v3electionpb, "v3electionpb.rs";
-    v3lockpb, "v3lockpb.rs";
-}
+mod dispatch;

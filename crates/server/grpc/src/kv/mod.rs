@@ -11,7 +11,7 @@ use self::budget::WholeResponse;
 use self::throttle::{Admitted, Origin, Share};
 use crate::call::admission::admit;
 use crate::call::slow_log::Details;
-use access::{Credentials, table};
+use access::Credentials;
 use activity::describe;
 use bytes::Bytes;
 use httpserver::{ConnectionState, LargeResponsePermit};
@@ -22,6 +22,7 @@ use member::monitor::request_text;
 use member::usage::write::Write;
 use overload::request::KvRequest;
 use prost::Message;
+use proto::calls::Method;
 use proto::etcdserverpb::request_op::Request as OpRequest;
 use proto::etcdserverpb::*;
 use state::{ApplyResponse, checks, kv, quota};
@@ -306,7 +307,7 @@ impl KvService {
 
     pub async fn compact(&self, request: Request<CompactionRequest>) -> Result<Response<CompactionResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
-        credentials.require(&self.handle, &table::COMPACT).await.map_err(status)?;
+        credentials.require(&self.handle, Method::Compact.privilege()).await.map_err(status)?;
         let request = request.into_inner();
         match credentials.propose(&self.handle, Op::Compaction, |entry| entry.compaction = Some(request)).await? {
             ApplyResponse::Compaction { mut response, .. } => {

@@ -5,13 +5,13 @@ pub mod keep_alive;
 use crate::call::admission::admit;
 use crate::kv::throttle::Origin;
 use crate::leader::leases;
-use access::table;
 use bytes::Bytes;
 use httpserver::ConnectionState;
 use member::failure::{Failure, status};
 use member::handle::MemberHandle;
 use member::replies::Reply;
 use node::{Event, NodeResponse};
+use proto::calls::Method;
 use proto::etcdserverpb::*;
 use state::auth::Access;
 use state::{ApplyResponse, quota};
@@ -45,7 +45,7 @@ impl LeaseService {
         let credentials = admit(&self.handle, &request)?;
         let mut request = request.into_inner();
         self.handle.check_quota(quota::lease_grant_cost()).await?;
-        credentials.require(&self.handle, &table::LEASE_GRANT).await.map_err(status)?;
+        credentials.require(&self.handle, Method::LeaseGrant.privilege()).await.map_err(status)?;
         let origin = Origin { handle: &self.handle, credentials: &credentials, peer };
         let _turn = (origin.pass_limits(None).await?, origin.share_of_one_write().await?);
         while request.id == 0 {
@@ -68,7 +68,7 @@ impl LeaseService {
     ) -> Result<Response<LeaseRevokeResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         let request = request.into_inner();
-        credentials.require(&self.handle, &table::LEASE_REVOKE).await.map_err(status)?;
+        credentials.require(&self.handle, Method::LeaseRevoke.privilege()).await.map_err(status)?;
         credentials.revoke_limits(&self.handle, request.id).await?;
         let origin = Origin { handle: &self.handle, credentials: &credentials, peer };
         let _turn = (origin.pass_limits(None).await?, origin.share_of_one_write().await?);
@@ -87,7 +87,7 @@ impl LeaseService {
     ) -> Result<Response<LeaseTimeToLiveResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         let LeaseTimeToLiveRequest { id, keys } = request.into_inner();
-        credentials.require(&self.handle, &table::LEASE_TIME_TO_LIVE).await.map_err(status)?;
+        credentials.require(&self.handle, Method::LeaseTimeToLive.privilege()).await.map_err(status)?;
         if keys {
             credentials.lease(&self.handle, Access::Read, id).await.map_err(status)?;
         }

@@ -1,10 +1,9 @@
 //! The Archive service.
 
 use crate::call::admission::admit;
-use crate::generated::quoratepb::archive_server::Archive;
-use access::table;
 use member::failure::status;
 use member::handle::MemberHandle;
+use proto::calls::Method;
 use proto::quoratepb::{ArchiveStatusRequest, ArchiveStatusResponse};
 use tonic::{Request, Response, Status};
 
@@ -12,13 +11,15 @@ pub struct ArchiveService {
     pub handle: MemberHandle,
 }
 
-#[tonic::async_trait]
-impl Archive for ArchiveService {
-    async fn archive_status(
+impl ArchiveService {
+    pub async fn archive_status(
         &self,
         request: Request<ArchiveStatusRequest>,
     ) -> Result<Response<ArchiveStatusResponse>, Status> {
-        admit(&self.handle, &request)?.require(&self.handle, &table::ARCHIVE_STATUS).await.map_err(status)?;
+        admit(&self.handle, &request)?
+            .require(&self.handle, Method::ArchiveStatus.privilege())
+            .await
+            .map_err(status)?;
         let view = self.handle.view();
         let header = Some(self.handle.header(&view, view.revision()));
         let Some(board) = &self.handle.shared.archive else {

@@ -5,29 +5,26 @@ mod downgrade;
 mod snapshot;
 
 use crate::call::admission::admit;
-use crate::generated::etcdserverpb::maintenance_server::Maintenance;
-use access::table;
+use crate::call::streams::ResponseStream;
 use member::failure::{Failure, status};
 use member::handle::{MemberHandle, on_reader_thread};
 use member::replies::Reply;
 use node::{Event, NodeResponse};
+use proto::calls::Method;
+use proto::calls::Privilege;
 use proto::errors::ClientError;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::*;
 use state::{ApplyResponse, Version};
-use std::pin::Pin;
 use std::time::Instant;
 use telemetry::logging::lines;
 use telemetry::metrics::Op;
-use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 
 #[derive(Clone)]
 pub struct MaintenanceService {
     pub handle: MemberHandle,
 }
-
-type Parts = Pin<Box<dyn Stream<Item = Result<SnapshotResponse, Status>> + Send>>;
 
 impl MaintenanceService {
     fn header(&self) -> Option<ResponseHeader> {
@@ -85,13 +82,12 @@ fn alarm_text(alarm: &AlarmMember, spaced: bool) -> String {
     if spaced { text + " " } else { text }
 }
 
-#[tonic::async_trait]
-impl Maintenance for MaintenanceService {
-    async fn alarm(&self, request: Request<AlarmRequest>) -> Result<Response<AlarmResponse>, Status> {
+impl MaintenanceService {
+    pub async fn alarm(&self, request: Request<AlarmRequest>) -> Result<Response<AlarmResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         let request = request.into_inner();
         if AlarmAction::try_from(request.action) == Ok(AlarmAction::Get) {
-            credentials.require(&self.handle, &table::ALARM_GET).await.map_err(status)?;
+            credentials.require(&self.handle, Method::Alarm.privilege()).await.map_err(status)?;
             let began = Instant::now();
             let read = self.handle.read_index().await;
             self.handle.shared.metrics.requests.observe(Op::Alarm, read.is_ok(), began.elapsed());
@@ -100,7 +96,7 @@ impl Maintenance for MaintenanceService {
             let header = Some(self.handle.header(&view, view.kv().revision()));
             return Ok(Response::new(AlarmResponse { header, alarms: view.alarms().of_type(request.alarm) }));
         }
-        credentials.require(&self.handle, &table::ALARM_SET).await.map_err(status)?;
+        credentials.require(&self.handle, Privilege::Admin).await.map_err(status)?;
         if AlarmAction::try_from(request.action).is_err() {
             return Err(Failure::Other(format!("etcdserver: unknown alarm action {}", request.action)).into());
         }
@@ -113,24 +109,27 @@ impl Maintenance for MaintenanceService {
         }
     }
 
-    async fn status(&self, request: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
+    pub async fn status(&self, request: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
-        credentials.require(&self.handle, &table::STATUS).await.map_err(status)?;
+        credentials.require(&self.handle, Method::Status.privilege()).await.map_err(status)?;
         Ok(Response::new(self.status_now()))
     }
 
-    async fn defragment(&self, request: Request<DefragmentRequest>) -> Result<Response<DefragmentResponse>, Status> {
+    pub async fn defragment(
+        &self,
+        request: Request<DefragmentRequest>,
+    ) -> Result<Response<DefragmentResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
-        credentials.require(&self.handle, &table::DEFRAGMENT).await.map_err(status)?;
+        credentials.require(&self.handle, Method::Defragment.privilege()).await.map_err(status)?;
         lines::defragment(false);
         self.handle.defragment().await?;
         lines::defragment(true);
         Ok(Response::new(DefragmentResponse { header: None }))
     }
 
-    async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
+    pub async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
-        credentials.require(&self.handle, &table::HASH).await.map_err(status)?;
+        credentials.require(&self.handle, Method::Hash.privilege()).await.map_err(status)?;
         let (began, view) = (Instant::now(), self.handle.view());
         let moved = view.clone();
         let hash = on_reader_thread(move || moved.kv().hash(moved.hash_rule())).await?.map_err(Failure::from)?;
@@ -139,9 +138,9 @@ impl Maintenance for MaintenanceService {
         Ok(Response::new(HashResponse { header, hash }))
     }
 
-    async fn hash_kv(&self, request: Request<HashKvRequest>) -> Result<Response<HashKvResponse>, Status> {
+    pub async fn hash_kv(&self, request: Request<HashKvRequest>) -> Result<Response<HashKvResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
-        credentials.require(&self.handle, &table::HASH_KV).await.map_err(status)?;
+        credentials.require(&self.handle, Method::HashKv.privilege()).await.map_err(status)?;
         let (began, revision, view) = (Instant::now(), request.into_inner().revision, self.handle.view());
         let moved = view.clone();
         let hash = on_reader_thread(move || moved.kv().hash_kv(revision, moved.hash_rule())).await?;
@@ -155,17 +154,21 @@ impl Maintenance for MaintenanceService {
         }))
     }
 
-    type SnapshotStream = Parts;
-
-    async fn snapshot(&self, request: Request<SnapshotRequest>) -> Result<Response<Parts>, Status> {
+    pub async fn snapshot(
+        &self,
+        request: Request<SnapshotRequest>,
+    ) -> Result<ResponseStream<SnapshotResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
-        credentials.require(&self.handle, &table::SNAPSHOT).await.map_err(status)?;
-        Ok(Response::new(Box::pin(snapshot::parts(self.handle.clone()).await?)))
+        credentials.require(&self.handle, Method::Snapshot.privilege()).await.map_err(status)?;
+        Ok(Box::pin(snapshot::parts(self.handle.clone()).await?))
     }
 
-    async fn move_leader(&self, request: Request<MoveLeaderRequest>) -> Result<Response<MoveLeaderResponse>, Status> {
+    pub async fn move_leader(
+        &self,
+        request: Request<MoveLeaderRequest>,
+    ) -> Result<Response<MoveLeaderResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
-        credentials.require(&self.handle, &table::MOVE_LEADER).await.map_err(status)?;
+        credentials.require(&self.handle, Method::MoveLeader.privilege()).await.map_err(status)?;
         let target = request.into_inner().target_id;
         let ticket = self.handle.shared.ids.next();
         match self.handle.ask(ticket, Event::MoveLeader { ticket, target }).await.map_err(status)? {
@@ -174,9 +177,9 @@ impl Maintenance for MaintenanceService {
         }
     }
 
-    async fn downgrade(&self, request: Request<DowngradeRequest>) -> Result<Response<DowngradeResponse>, Status> {
+    pub async fn downgrade(&self, request: Request<DowngradeRequest>) -> Result<Response<DowngradeResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
-        credentials.require(&self.handle, &table::DOWNGRADE).await.map_err(status)?;
+        credentials.require(&self.handle, Method::Downgrade.privilege()).await.map_err(status)?;
         Ok(Response::new(downgrade::serve(&self.handle, &credentials, &request.into_inner()).await?))
     }
 }

@@ -4,11 +4,33 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use proto::calls::{Method, Row};
+
 use super::Page;
 use super::buckets::GRPC;
 use super::cells::{Counter, Histogram, Slab};
-use super::methods::{CODES, Method, MethodInfo};
 use super::text::{self, MetricType, label};
+
+/// The names of the gRPC status codes, ordered by number.
+pub const CODES: [&str; 17] = [
+    "OK",
+    "Canceled",
+    "Unknown",
+    "InvalidArgument",
+    "DeadlineExceeded",
+    "NotFound",
+    "AlreadyExists",
+    "PermissionDenied",
+    "ResourceExhausted",
+    "FailedPrecondition",
+    "Aborted",
+    "OutOfRange",
+    "Unimplemented",
+    "Internal",
+    "Unavailable",
+    "DataLoss",
+    "Unauthenticated",
+];
 
 /// The families `grpc_server_*`.
 #[derive(Debug)]
@@ -18,7 +40,7 @@ pub struct Grpc {
 
 #[derive(Debug)]
 struct Calls {
-    known: MethodInfo,
+    known: &'static Row,
     started: Counter,
     received: Counter,
     sent: Counter,
@@ -103,13 +125,15 @@ impl Grpc {
 }
 
 impl Calls {
+    /// As in etcd, the series of the main services exist from the start, others from their first call.
     fn is_shown(&self) -> bool {
-        self.known.from_start || self.started.value() > 0
+        ["etcdserverpb.", "grpc.health."].iter().any(|package| self.known.service.starts_with(package))
+            || self.started.value() > 0
     }
 
     fn labels(&self) -> String {
-        let MethodInfo { service, name, flow, .. } = self.known;
-        let (method, service) = (label("grpc_method", name), label("grpc_service", service));
+        let Row { service, short_name, flow, .. } = self.known;
+        let (method, service) = (label("grpc_method", short_name), label("grpc_service", service));
         format!("{method},{service},{}", label("grpc_type", flow.label()))
     }
 }

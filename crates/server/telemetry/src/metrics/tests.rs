@@ -1,5 +1,6 @@
 //! Tests of the whole page.
 
+use proto::calls::Method;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;

@@ -20,7 +20,7 @@ use tokio::sync::mpsc;
 
 use self::context::Parent;
 pub use self::export::Exporter;
-use crate::metrics::Method;
+use proto::calls::{Method, Row};
 
 /// Decides which calls are traced, and queues their spans.
 pub struct Tracer {
@@ -89,9 +89,8 @@ impl TracedCall {
     pub fn end(self, code: i32) {
         let start = self.start.duration_since(UNIX_EPOCH).unwrap_or_default();
         let nanos = |since: std::time::Duration| u64::try_from(since.as_nanos()).unwrap_or(u64::MAX);
-        let path = self.method.path();
+        let Row { path, service, short_name: method, .. } = *self.method.row();
         let name = path.trim_start_matches('/');
-        let (service, method) = name.split_once('/').unwrap_or((name, ""));
         let mut attributes = vec![
             attribute::text("rpc.system", "grpc"),
             attribute::text("rpc.service", service),

@@ -9,7 +9,6 @@ use access::connection::GatewayName;
 use axum::body::Body;
 use grpc::Services;
 use grpc::call::{RequestBody, may_wait};
-use grpc::kv::range::PATH as RANGE;
 use httpserver::ConnectionState;
 use protojson::table::Method;
 use std::sync::Arc;
@@ -38,7 +37,7 @@ impl Call {
 
     /// Like [`Call::unary`], but a large range is converted while the client reads it.
     pub async fn unary_body(self, services: &Services, source: Source) -> Result<Body, Status> {
-        let is_range = self.method.rpc == RANGE;
+        let is_range = self.method.rpc == proto::calls::Method::Range.path();
         let convert = |mut responses: Responses| async move {
             if is_range && let Some(len) = responses.begin_longer_than(range_json::WHOLE_BYTES_MAX).await? {
                 return Ok(Body::from_stream(range_json::parts(responses, len)));
@@ -60,8 +59,11 @@ impl Call {
             read_only::check_request(self.method.rpc, &request)?;
         }
         // The whole response may be held in memory before any of it is sent.
-        let _turn =
-            if self.method.rpc == RANGE { Some(self.peer.backlog.acquire_proposal(usize::MAX).await) } else { None };
+        let _turn = if self.method.rpc == proto::calls::Method::Range.path() {
+            Some(self.peer.backlog.acquire_proposal(usize::MAX).await)
+        } else {
+            None
+        };
         let response = async move { convert(self.begin(services, Body::from(request)).await).await };
         tokio::select! {
             response = response => response,

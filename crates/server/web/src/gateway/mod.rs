@@ -43,13 +43,12 @@ const OLD_PREFIX: &str = "/v3beta/";
 const GRPC_CONTENT_TYPE: HeaderName = HeaderName::from_static("grpc-metadata-content-type");
 const JSON: &str = "application/json";
 
-/// Calls that block until another client acts.
-const BLOCKING_CALLS: [&str; 2] = ["/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"];
-
 /// Reports whether the call behind a path may block until another client acts.
 pub fn waits_for_others(path: &str) -> bool {
-    path.starts_with("/v3")
-        && protojson::table::Method::by_path(&path::of(path)).is_some_and(|method| BLOCKING_CALLS.contains(&method.rpc))
+    let method = path.starts_with("/v3").then(|| protojson::table::Method::by_path(&path::of(path))).flatten();
+    let method =
+        method.filter(|method| !method.server_streams).and_then(|method| proto::calls::Method::of_path(method.rpc));
+    method.is_some_and(|method| method.row().may_block)
 }
 
 /// The gateway, as served by one client thread.

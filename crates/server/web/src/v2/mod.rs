@@ -18,6 +18,7 @@ mod watch;
 #[cfg(test)]
 mod tests;
 
+use proto::calls::Privilege;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -30,7 +31,7 @@ pub(super) use self::audited::observe;
 use self::path::RequestPath;
 use super::{method_not_allowed_but, not_found};
 use access::Credentials;
-use access::table::{self, Call, Privilege};
+use access::table::{self, Call};
 use grpc::call::PartialRequests;
 use member::handle::MemberHandle;
 use member::monitor::v2_stats::V2Stats;
@@ -102,14 +103,14 @@ pub async fn is_authorized(handle: &MemberHandle, call: &Call, parts: &request::
         return true;
     }
     if let Some((name, password)) = auth::basic_credentials(&parts.headers) {
-        let checked = Credentials::require_with_password(handle, call, name.clone(), password).await;
+        let checked = Credentials::require_with_password(handle, call.privilege, name.clone(), password).await;
         // The password was right, even if the user lacks the privilege.
         if matches!(checked, Ok(()) | Err(ClientError::PermissionDenied)) {
             audited::set_user(parts, &name);
         }
         return checked.is_ok();
     }
-    Credentials::shown(&parts.headers, &parts.extensions).require(handle, call).await.is_ok()
+    Credentials::shown(&parts.headers, &parts.extensions).require(handle, call.privilege).await.is_ok()
 }
 
 /// Splits a path below one of the roots. The rest begins with `/`.

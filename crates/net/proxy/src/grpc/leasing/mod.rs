@@ -34,10 +34,10 @@ use tonic::Status;
 use self::cache::{CachedValue, LeasingCache, Lookup};
 use self::ownership_keys::{OwnershipKeys, REVOKE, compare_create_revision, found_keys, range_op, unwrap_response};
 use super::call::{Call, Caller, with_deadline};
-use super::methods::method;
 use super::metrics::Metrics;
 use super::range_cache::written_keys;
 use super::upstream::Upstream;
+use proto::calls::Method;
 
 /// The time to live of a session, as in etcd's clients. After a crash, the proxy's keys can't be changed for up to this
 /// time.
@@ -130,7 +130,7 @@ impl Leasing {
 
     /// Sends a transaction on behalf of a caller.
     async fn txn(&self, call: &Call, txn: &TxnRequest) -> Result<TxnResponse, Status> {
-        let method = method("/etcdserverpb.KV/Txn").expect("invariant: it is in the table of calls");
+        let method = Method::Txn;
         let call = Call { method, message: txn.encode_to_vec().into(), ..call.clone() };
         TxnResponse::decode(self.upstream.call(&call).await?).map_err(malformed)
     }
@@ -204,11 +204,11 @@ impl Leasing {
     /// Applies a change once no other client owns its keys. `None` if the call must be forwarded, because it changes
     /// nothing or is invalid.
     pub async fn write(&self, call: &Call) -> Result<Option<Bytes>, Status> {
-        let keys = written_keys(call.method.name, &call.message);
+        let keys = written_keys(call.method, &call.message);
         let message = call.message.clone();
-        let change = match call.method.name {
-            "Put" => PutRequest::decode(message).map(Request::RequestPut),
-            "DeleteRange" => DeleteRangeRequest::decode(message).map(Request::RequestDeleteRange),
+        let change = match call.method {
+            Method::Put => PutRequest::decode(message).map(Request::RequestPut),
+            Method::DeleteRange => DeleteRangeRequest::decode(message).map(Request::RequestDeleteRange),
             _ => TxnRequest::decode(message).map(Request::RequestTxn),
         };
         let change = change.map_err(malformed)?;

@@ -14,8 +14,8 @@ use tonic::{Status, Streaming};
 use super::WatchProxy;
 use super::group::{CoalescedWatcher, PendingCreate, ResponseSender, WatchTarget, WatcherId, close};
 use crate::grpc::call::Caller;
-use crate::grpc::methods::Method;
 use crate::grpc::metrics::Metrics;
+use proto::calls::Method;
 
 /// The capacity of a client's response queue. If it is full, the client's watches no longer share those of other
 /// clients.
@@ -38,7 +38,7 @@ pub fn serve(
     caller: Caller,
     mut requests: Streaming<WatchRequest>,
     metrics: Arc<Metrics>,
-    method: &'static Method,
+    method: Method,
 ) -> mpsc::Receiver<Result<WatchResponse, Status>> {
     let (responses, receiver) = mpsc::channel(RESPONSES_MAX);
     let stream = STREAMS.fetch_add(1, Ordering::Relaxed);

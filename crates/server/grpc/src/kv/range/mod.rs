@@ -35,8 +35,6 @@ use telemetry::logging::lines::{self, SlowApply};
 use telemetry::metrics::Op;
 use tonic::Status;
 
-pub const PATH: &str = "/etcdserverpb.KV/Range";
-
 pub fn serve(
     handle: Arc<MemberHandle>,
     request: http::Request<CountedRequest<RequestBody>>,

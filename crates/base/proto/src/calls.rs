@@ -1,0 +1,201 @@
+//! What each gRPC call is and may do. `proto/calls.txt` is the table; server, proxy and client all go by it.
+
+#[path = "generated/calls.rs"]
+mod generated;
+
+pub use self::generated::Method;
+
+/// One row of the table.
+#[derive(Debug)]
+pub struct Row {
+    pub method: Method,
+    /// Unique among all services, such as `HealthWatch`.
+    pub name: &'static str,
+    /// Such as `/grpc.health.v1.Health/Watch`.
+    pub path: &'static str,
+    pub service: &'static str,
+    /// The name within the service, such as `Watch`.
+    pub short_name: &'static str,
+    pub flow: Flow,
+    /// The least that a caller needs; some requests need more.
+    pub privilege: Privilege,
+    pub audit: AuditKind,
+    pub changes: Changes,
+    /// It may be sent again if its result is unknown.
+    pub may_repeat: bool,
+    /// Its messages name keys, which a proxy's namespace must map.
+    pub names_keys: bool,
+    /// It may wait while its client does not read its responses.
+    pub may_delay: bool,
+    /// It may wait for other clients, so its duration says nothing about its cost.
+    pub may_block: bool,
+    pub for_learners: bool,
+    pub proxy: ProxyRoute,
+}
+
+impl Method {
+    /// All rows, ordered by [`Method::index`].
+    pub fn all() -> impl Iterator<Item = &'static Row> {
+        generated::ROWS.iter()
+    }
+
+    /// Finds a call by the path of a request.
+    pub fn of_path(path: &str) -> Option<Method> {
+        generated::by_path(path)
+    }
+
+    #[inline]
+    pub fn row(self) -> &'static Row {
+        &generated::ROWS[self.index()]
+    }
+
+    #[inline]
+    pub fn index(self) -> usize {
+        self as usize
+    }
+
+    #[inline]
+    pub fn path(self) -> &'static str {
+        self.row().path
+    }
+
+    #[inline]
+    pub fn flow(self) -> Flow {
+        self.row().flow
+    }
+
+    #[inline]
+    pub fn privilege(self) -> Privilege {
+        self.row().privilege
+    }
+}
+
+/// Which side sends a stream of messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Flow {
+    Unary,
+    ServerStream,
+    BidiStream,
+}
+
+impl Flow {
+    /// The value of the label `grpc_type` in metrics.
+    pub fn label(self) -> &'static str {
+        match self {
+            Flow::Unary => "unary",
+            Flow::ServerStream => "server_stream",
+            Flow::BidiStream => "bidi_stream",
+        }
+    }
+}
+
+/// What a call requires while authentication is on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Privilege {
+    /// Nothing.
+    Open,
+    /// To be an existing user.
+    AnyUser,
+    /// Role root.
+    Admin,
+    /// To be the user in question, or an administrator.
+    SameUser,
+    /// To have the role in question, or to be an administrator.
+    RoleHolder,
+    /// Permission on the keys that the request names or that are attached to its lease.
+    Keys,
+}
+
+/// The kinds of calls in the audit log (`docs/audit.md`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AuditKind {
+    Read,
+    Write,
+    Watch,
+    Lease,
+    KeepAlive,
+    Lock,
+    Login,
+    Auth,
+    Member,
+    Maintenance,
+    Status,
+}
+
+/// What a call may change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Changes {
+    Nothing,
+    /// It only issues a token.
+    Token,
+    /// How a member stores its data, but not the data.
+    Storage,
+    /// Like `State`, except for requests that only read.
+    ByRequest,
+    /// Keys, leases, users, members or the leader.
+    State,
+}
+
+impl Changes {
+    /// Whether the client of an interrupted call would have to find out if it was executed.
+    #[inline]
+    pub fn is_write(self) -> bool {
+        match self {
+            Changes::Nothing | Changes::Token | Changes::Storage => false,
+            Changes::ByRequest | Changes::State => true,
+        }
+    }
+}
+
+/// What the gRPC proxy does with a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProxyRoute {
+    /// Forwards it.
+    Forward,
+    /// Serves it from a cache or forwards it.
+    Range,
+    /// Forwards it, and invalidates cached reads of the keys that it changes.
+    Write,
+    /// Forwards it, and invalidates all cached reads, because it changes permissions or keys that it doesn't name.
+    InvalidateAll,
+    /// Forwards it, and tells caches and watches of the compaction.
+    Compact,
+    /// Combines it with other watches of the same keys.
+    Watch,
+    /// Sends it over a shared stream.
+    KeepAlive,
+    /// Returns the proxies, because clients should use these as members.
+    MemberList,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn calls_are_found_by_path_and_index() {
+        for (index, row) in Method::all().enumerate() {
+            assert_eq!((Method::of_path(row.path), row.method.index()), (Some(row.method), index));
+            assert_eq!(row.path, format!("/{}/{}", row.service, row.short_name));
+        }
+        for path in ["/etcdserverpb.KV/Nope", "/x/y", "KV", "/etcdserverpb.KV", ""] {
+            assert_eq!(Method::of_path(path), None);
+        }
+    }
+
+    /// The columns of a row must not contradict each other.
+    #[test]
+    fn a_write_is_a_write_in_every_column() {
+        use AuditKind::*;
+        for row in Method::all() {
+            let is_write = row.changes.is_write();
+            assert!(!is_write || !matches!(row.audit, Read | Watch | Login | Status), "{}: audit", row.name);
+            assert!(!is_write || row.privilege != Privilege::Open, "{}: privilege", row.name);
+            assert!(!is_write || !row.for_learners, "{}: learner", row.name);
+            let changes_keys = is_write && row.names_keys;
+            assert!(!changes_keys || row.proxy != ProxyRoute::Forward, "{}: the proxy's cache gets stale", row.name);
+            assert!(!changes_keys || row.audit != Maintenance, "{}: StopWrites would let it pass", row.name);
+            assert!(row.changes != Changes::State || !row.may_repeat, "{}: repeat", row.name);
+        }
+    }
+}
