@@ -99,7 +99,7 @@ impl Credentials {
 
     /// Whom the call counts for. This grants nothing: a call with an invalid token counts for its address.
     pub fn caller_id(&self, handle: &MemberHandle, remote: Option<SocketAddr>) -> CallerId {
-        let guard = &handle.shared.guard;
+        let guard = &handle.shared.auth.guard;
         let named = match (self.token(), self.common_name.clone()) {
             (Some(token), _) if guard.is_enabled() => {
                 guard.user_of(token.strip_prefix(SCHEME).unwrap_or(token)).map(CallerId::User)
@@ -113,7 +113,7 @@ impl Credentials {
     /// The caller. It is empty if authentication is off, and has neither a name nor a revision if the call has no
     /// credentials.
     pub async fn caller(&self, handle: &MemberHandle) -> Result<Caller, ClientError> {
-        let guard = &handle.shared.guard;
+        let guard = &handle.shared.auth.guard;
         if !guard.is_enabled() || self.is_member {
             return Ok(Caller::default());
         }
@@ -130,7 +130,8 @@ impl Credentials {
             (Found::After(_), Ok(token)) => {
                 // The entry that issues the token may not be applied here yet. Waits no longer than for any other
                 // request.
-                let found = tokio::time::timeout(handle.shared.limits.request_timeout, guard.find_in_time(token));
+                let found =
+                    tokio::time::timeout(handle.shared.settings.limits.request_timeout, guard.find_in_time(token));
                 Box::pin(found).await.unwrap_or(Found::Unknown)
             }
             (found, _) => found,
@@ -150,7 +151,7 @@ impl Credentials {
 
     /// The caller, if it has this privilege. Permissions on keys are checked by the functions in `key_rights`.
     pub async fn require(&self, handle: &MemberHandle, privilege: Privilege) -> Result<Caller, ClientError> {
-        if !handle.shared.guard.is_enabled() {
+        if !handle.shared.auth.guard.is_enabled() {
             return Ok(Caller::default());
         }
         let caller = self.caller(handle).await?;
@@ -165,7 +166,7 @@ impl Credentials {
         username: String,
         password: String,
     ) -> Result<(), ClientError> {
-        let (user, passwords) = (handle.view().auth().user(&username).cloned(), &handle.shared.passwords);
+        let (user, passwords) = (handle.view().auth().user(&username).cloned(), &handle.shared.auth.passwords);
         let Some(user) = user else { return Err(passwords.refuse(&username, password).await) };
         passwords.verify(&username, &user, password).await?;
         let view = handle.view();
@@ -177,7 +178,7 @@ impl Credentials {
     pub async fn proposer(&self, handle: &MemberHandle) -> Result<Caller, ClientError> {
         let caller = self.caller(handle).await?;
         let is_anonymous = |caller: &Caller| caller.username.is_empty() && caller.auth_revision == 0;
-        if self.is_member || !is_anonymous(&caller) || !handle.shared.guard.is_enabled() {
+        if self.is_member || !is_anonymous(&caller) || !handle.shared.auth.guard.is_enabled() {
             return Ok(caller);
         }
         Box::pin(handle.read_index()).await?;

@@ -24,7 +24,7 @@ impl Credentials {
 
     /// Errs if a lease must not be revoked because a limit is attached to it.
     pub async fn revoke_limits(&self, handle: &MemberHandle, lease: i64) -> Result<(), Failure> {
-        if handle.shared.guard.is_enabled() && handle.shared.rules.current().uses_lease(lease) {
+        if handle.shared.auth.guard.is_enabled() && handle.shared.sharing.rules.current().uses_lease(lease) {
             Box::pin(self.manage_users(handle)).await?;
         }
         Ok(())

@@ -36,7 +36,7 @@ fn is_undecided(error: ClientError) -> bool {
 impl Credentials {
     /// Reserves the space that a write needs, or refuses it.
     pub async fn reserve_space(&self, handle: &MemberHandle, write: Write<'_>) -> Result<ReservedSpace, Failure> {
-        if !handle.shared.rules.has_quotas() {
+        if !handle.shared.sharing.rules.has_quotas() {
             return Ok(ReservedSpace(None));
         }
         Box::pin(self.reserve_within_quotas(handle, write)).await
@@ -50,7 +50,7 @@ impl Credentials {
         // A caller without permission must neither learn how full a prefix is, nor hold its space.
         self.write(handle, write).await?;
         let reserve = |quotas| {
-            let reservations = &handle.shared.accounting.reservations;
+            let reservations = &handle.shared.sharing.accounting.reservations;
             let reservation = reservations.reserve(write, &quotas, || handle.view().kv().clone(), Instant::now());
             reservation.map(|reservation| ReservedSpace(Some(Box::new(reservation))))
         };
@@ -68,7 +68,7 @@ impl Credentials {
 
 /// The quotas on all prefixes of the keys that a write may put.
 fn quotas_of(handle: &MemberHandle, write: Write<'_>) -> BTreeMap<Bytes, PrefixQuota> {
-    let rules = handle.shared.rules.current();
+    let rules = handle.shared.sharing.rules.current();
     let covering = write.puts().into_iter().flat_map(|(key, _)| rules.quotas.covering(key));
     covering.map(|(prefix, quota)| (prefix.clone(), *quota)).collect()
 }

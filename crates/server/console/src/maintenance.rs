@@ -24,7 +24,7 @@ impl MemberRequest {
 
 pub async fn move_leader(console: &Console, caller: &Caller, request: MemberRequest) -> Result<Value, Status> {
     let request = MoveLeaderRequest { target_id: request.id()? };
-    let leader = console.handle.shared.status.get().leader;
+    let leader = console.handle.shared.published.status.get().leader;
     if leader == 0 {
         return Err(status(ClientError::NoLeader));
     }
@@ -47,10 +47,10 @@ pub async fn defragment(console: &Console, caller: &Caller, request: MemberReque
 /// Connects to a member if the caller may make the call. `None` stands for this member.
 async fn other_member(console: &Console, caller: &Caller, method: Method, id: u64) -> Result<Option<Reached>, Status> {
     let handle = &console.handle;
-    if id == handle.shared.member_id {
+    if id == handle.shared.identity.member_id {
         return Ok(None);
     }
     caller.credentials().require(handle, method.privilege()).await.map_err(status)?;
     let member = handle.view().members().get(id).cloned().ok_or_else(|| status(ClientError::MemberNotFound))?;
-    console.shared.members.reach(&member, caller, handle.shared.limits.request_timeout).await.map(Some)
+    console.shared.members.reach(&member, caller, handle.shared.settings.limits.request_timeout).await.map(Some)
 }

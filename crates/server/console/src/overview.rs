@@ -38,19 +38,19 @@ pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> 
     let members: Vec<Member> = handle.view().members().iter().cloned().collect();
     let probes = join_all(members.iter().map(|member| probe(console, caller, member))).await;
     let certificates = console.shared.certificates.ends().await?;
-    let (node, view, watching) = (shared.status.get(), handle.view(), shared.hubs.stats());
+    let (node, view, watching) = (shared.published.status.get(), handle.view(), shared.hubs.stats());
     // The statuses are of slightly different moments, so a busy cluster shows a small lag.
     let committed = probes.iter().filter_map(Probe::status).map(|status| status.raft_index).max().unwrap_or(0);
     let rows = members.iter().zip(&probes).map(|(member, probe)| {
-        member_row(member, probe, Cluster { own_id: shared.member_id, leader: node.leader, committed })
+        member_row(member, probe, Cluster { own_id: shared.identity.member_id, leader: node.leader, committed })
     });
     let alarm =
         |alarm: &AlarmMember| json!({ "member_id": alarm.member_id.to_string(), "alarm": alarm.alarm().as_str_name() });
     Ok(json!({
         "time_ms": super::now_ms(),
-        "member_id": shared.member_id.to_string(),
         "build": { "version": buildinfo::VERSION, "commit": buildinfo::commit() },
-        "cluster_id": shared.cluster_id.to_string(),
+        "member_id": shared.identity.member_id.to_string(),
+        "cluster_id": shared.identity.cluster_id.to_string(),
         "cluster_version": view.versions().cluster.map(|version| version.to_string()),
         "leader": (node.leader != 0).then(|| node.leader.to_string()),
         "term": node.term,
@@ -70,7 +70,7 @@ pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> 
 }
 
 async fn probe(console: &Console, caller: &Caller, member: &Member) -> Probe {
-    if member.id == console.handle.shared.member_id {
+    if member.id == console.handle.shared.identity.member_id {
         return Probe::Status(grpc::maintenance::status_of(&console.handle));
     }
     let error = match console.shared.members.reach(member, caller, STATUS_TIMEOUT).await {

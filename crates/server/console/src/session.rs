@@ -17,7 +17,7 @@ pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> 
     let name = known.as_ref().map(|caller| &caller.username).filter(|name| !name.is_empty());
     let roles = name.and_then(|name| auth.user(name)).map_or(&[][..], |user| &user.stored.roles);
     let permissions = roles.iter().filter_map(|role| auth.role(role)).flat_map(|role| &role.key_permission);
-    let member = known.as_ref().and_then(|_| view.members().get(shared.member_id));
+    let member = known.as_ref().and_then(|_| view.members().get(shared.identity.member_id));
     Ok(json!({
         "write": console.shared.write,
         "auth_enabled": auth.is_enabled(),
@@ -25,10 +25,10 @@ pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> 
         "admin": known.as_ref().is_some_and(|caller| auth.check_admin(caller).is_ok()),
         "roles": roles,
         "permissions": permissions.map(permission).collect::<Value>(),
-        "member_id": shared.member_id.to_string(),
+        "member_id": shared.identity.member_id.to_string(),
         "member_name": member.map_or("", |member| &member.name),
-        "cluster_id": shared.cluster_id.to_string(),
-        "version": shared.version.to_string(),
+        "cluster_id": shared.identity.cluster_id.to_string(),
+        "version": shared.identity.version.to_string(),
         "client_urls": member.map_or(&[][..], |member| &member.client_urls),
     }))
 }

@@ -27,7 +27,7 @@ impl AuthService {
         if !auth.is_enabled() {
             return Err(ClientError::AuthNotEnabled);
         }
-        let passwords = &self.handle.shared.passwords;
+        let passwords = &self.handle.shared.auth.passwords;
         let Some(user) = auth.user(name) else { return Err(passwords.refuse(name, password.to_owned()).await) };
         passwords.verify(name, user, password.to_owned()).await?;
         Ok(auth.revision())
@@ -71,7 +71,7 @@ impl AuthService {
     }
 
     async fn new_token(&self, name: &str, revision: u64) -> Result<NewToken, Failure> {
-        let (guard, name) = (self.handle.shared.guard.clone(), name.to_owned());
+        let (guard, name) = (self.handle.shared.auth.guard.clone(), name.to_owned());
         Ok(on_reader_thread(move || guard.new_token(&name, revision)).await??)
     }
 
@@ -84,7 +84,7 @@ impl AuthService {
             }
             return Ok((password, String::new()));
         }
-        Ok((String::new(), self.handle.shared.passwords.hash(password).await?))
+        Ok((String::new(), self.handle.shared.auth.passwords.hash(password).await?))
     }
 }
 
@@ -125,7 +125,7 @@ impl AuthService {
     ) -> Result<Response<AuthStatusResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         self.handle.read_index().await.map_err(status)?;
-        let needs_no_role = self.handle.shared.version >= Version::V3_7;
+        let needs_no_role = self.handle.shared.identity.version >= Version::V3_7;
         let privilege = if needs_no_role { Method::AuthStatus.privilege() } else { Privilege::Admin };
         credentials.require(&self.handle, privilege).await.map_err(status)?;
         let view = self.handle.view();

@@ -36,7 +36,7 @@ struct PendingChange<'a> {
 impl Drop for PendingChange<'_> {
     fn drop(&mut self) {
         if let Some(ticket) = self.change {
-            self.handle.shared.inbox.send(Event::CancelConfChange { ticket });
+            self.handle.shared.notify(Event::CancelConfChange { ticket });
         }
     }
 }
@@ -48,7 +48,7 @@ pub async fn change(
     node_id: u64,
     context: Option<ChangeContext>,
 ) -> Result<Changed, Failure> {
-    let ticket = handle.shared.ids.next();
+    let ticket = handle.shared.next_id();
     let context = context.map_or_else(Bytes::new, |context| context.to_json().into());
     let change = ConfChange { id: ticket, change_type: kind as i32, node_id, context };
     let mut pending = PendingChange { handle, change: Some(ticket) };

@@ -21,7 +21,7 @@ pub struct HealthService {
 impl HealthService {
     fn state(&self) -> HealthCheckResponse {
         let shared = &self.handle.shared;
-        let pauses = shared.gates.enabled(Gate::StopGRPCServiceOnDefrag) && shared.gauges.is_defragmenting();
+        let pauses = shared.settings.gates.enabled(Gate::StopGRPCServiceOnDefrag) && shared.gauges.is_defragmenting();
         let status = if pauses { ServingStatus::NotServing } else { ServingStatus::Serving };
         HealthCheckResponse { status: status as i32 }
     }

@@ -58,7 +58,7 @@ impl Services {
         let context = CallContext {
             metrics,
             partial_requests,
-            slow: handle.shared.limits.slow_call,
+            slow: handle.shared.settings.limits.slow_call,
             tracer,
             recorder: Some(recorder.clone()),
         };
@@ -81,7 +81,7 @@ impl Services {
 
     /// The largest message received.
     pub fn receive_bytes_max(&self) -> usize {
-        self.handle.shared.limits.receive_bytes_max()
+        self.handle.shared.settings.limits.receive_bytes_max()
     }
 
     /// The requests that have arrived only in part.

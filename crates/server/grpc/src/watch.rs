@@ -45,7 +45,7 @@ fn open(
         requests: Some(request.into_inner()),
         credentials,
         watcher: Caller::default(),
-        epoch: handle.shared.guard.epoch(),
+        epoch: handle.shared.auth.guard.epoch(),
         handle,
     });
     Ok(Box::pin(futures_util::stream::unfold(Some(session), |session| async move {
@@ -90,8 +90,8 @@ impl Session {
     async fn next(&mut self) -> Result<StreamResponse, Status> {
         loop {
             // While this reads the old epoch, no event that followed a permission change has reached the stream yet.
-            while self.epoch != self.handle.shared.guard.epoch() {
-                self.epoch = self.handle.shared.guard.epoch();
+            while self.epoch != self.handle.shared.auth.guard.epoch() {
+                self.epoch = self.handle.shared.auth.guard.epoch();
                 recheck_permissions(&self.handle, &self.credentials, &self.watcher, &self.stream).await;
             }
             if let Some(output) = self.stream.next() {

@@ -2,75 +2,30 @@
 
 use super::active_calls::ActiveCalls;
 use super::applier::ApplierMessage;
-use super::archiver::ArchiveBoard;
-use super::driver::StatusBoard;
+use super::context::MemberContext;
 use super::failure::Failure;
-use super::inbox::Inbox;
-use super::limits::Limits;
-use super::monitor::gauges::Gauges;
-use super::replies::{PendingReplies, Reply};
-use super::watch::hub::{Hubs, WatchHub};
+use super::replies::Reply;
+use super::watch::hub::WatchHub;
 use super::watch::key_watchers::KeyWatchers;
-use ::peer::{Dialing, PeerClient};
-use auth::{Guard, Passwords};
+use ::peer::PeerClient;
 use bytes::Bytes;
-use config::{Gate, Gates};
-use node::{Event, NodeResponse, Proposal, ProposalKind, RequestIds, Ticket};
-use overload::Overload;
-use overload::rules::RuleBoard;
+use config::Gate;
+use node::{Event, NodeResponse, Proposal, ProposalKind, Ticket};
 use overload::semaphore::{Capacity, FairSemaphore};
 use proto::errors::ClientError;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest, RequestHeader, ResponseHeader};
-use runtime::combiner::Combiner;
 use state::command::Caller;
-use state::{ApplyError, EntryRequest, StateReader, StateView, Version};
-use std::path::PathBuf;
+use state::{ApplyError, EntryRequest, StateView};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use telemetry::logging::lines::{self, DatabaseSize};
-use telemetry::metrics::{Metrics, Op};
+use telemetry::metrics::Op;
 use tokio::sync::{oneshot, watch};
 use tokio::task::AbortHandle;
 
 /// Election timeouts without a leader after which streams that require one are cancelled.
 const LEADERLESS_TIMEOUTS_MAX: u32 = 3;
-
-/// What all client threads share.
-pub struct MemberContext {
-    pub member_id: u64,
-    pub cluster_id: u64,
-    /// The release that the member reports.
-    pub version: Version,
-    pub gates: Gates,
-    /// How to connect to other members.
-    pub dialing: Dialing,
-    pub hubs: Hubs,
-    pub accounting: super::usage::Accounting,
-    pub inbox: Inbox,
-    pub applier: Arc<Combiner<ApplierMessage>>,
-    pub pending_replies: Arc<PendingReplies>,
-    pub ids: Arc<RequestIds>,
-    pub reader: StateReader,
-    pub status: Arc<StatusBoard>,
-    /// The current leader; 0 if there is none.
-    pub leader: watch::Receiver<u64>,
-    pub quota: state::quota::Quota,
-    /// The effective `--quota-backend-bytes`; negative if the quota is off.
-    pub quota_bytes: i64,
-    pub limits: Limits,
-    pub overload: Overload,
-    /// The limits that are set at run time.
-    pub rules: Arc<RuleBoard>,
-    /// Verifies tokens, and knows whether authentication is on.
-    pub guard: Arc<Guard>,
-    pub passwords: Arc<Passwords>,
-    pub metrics: Arc<Metrics>,
-    pub gauges: Arc<Gauges>,
-    /// The database's file, as log lines name it.
-    pub database: PathBuf,
-    pub archive: Option<Arc<ArchiveBoard>>,
-}
 
 /// The member as one client thread uses it.
 #[derive(Clone)]
@@ -111,7 +66,7 @@ impl MemberHandle {
         stop: watch::Receiver<bool>,
     ) -> MemberHandle {
         MemberHandle {
-            peer_client: PeerClient::new(shared.dialing.clone()),
+            peer_client: PeerClient::new(shared.settings.dialing.clone()),
             shared,
             number,
             outgoing: Arc::default(),
@@ -136,8 +91,8 @@ impl MemberHandle {
 
     /// Resolves once the leader has been unknown for so long that streams that require one are cancelled.
     pub async fn leaderless(&self) {
-        let mut leader = self.shared.leader.clone();
-        let timeout = self.shared.limits.election_timeout * LEADERLESS_TIMEOUTS_MAX;
+        let mut leader = self.shared.published.leader.clone();
+        let timeout = self.shared.settings.limits.election_timeout * LEADERLESS_TIMEOUTS_MAX;
         // It errs if the driver has ended; then the end of the process cancels the streams.
         while leader.wait_for(|leader| *leader == 0).await.is_ok() {
             if tokio::time::timeout(timeout, leader.wait_for(|leader| *leader != 0)).await.is_err() {
@@ -162,7 +117,7 @@ impl MemberHandle {
 
     /// Queues an event that leaves with the others of this turn of the runtime.
     fn send(&self, event: Event) -> Result<(), ClientError> {
-        self.shared.inbox.reserve()?;
+        self.shared.queues.inbox.reserve()?;
         let mut outgoing = self.outgoing.lock().unwrap_or_else(PoisonError::into_inner);
         outgoing.push(event);
         if outgoing.len() == 1 {
@@ -173,7 +128,7 @@ impl MemberHandle {
 
     /// Sends an event and waits for the reply to `ticket`.
     pub async fn ask(&self, ticket: Ticket, event: Event) -> Result<Reply, ClientError> {
-        let waiting = self.shared.pending_replies.wait(self.number, ticket);
+        let waiting = self.shared.queues.pending_replies.wait(self.number, ticket);
         self.send(event)?;
         match waiting.await {
             Some(Reply::Node(NodeResponse::Failed(error))) => Err(error),
@@ -191,14 +146,14 @@ impl MemberHandle {
         fill: impl FnOnce(&mut R),
     ) -> Result<(state::ApplyResponse, Bytes), Failure> {
         let began = Instant::now();
-        let ticket = self.shared.ids.next();
+        let ticket = self.shared.next_id();
         let data = encode(ticket, caller, fill);
-        if data.len() > self.shared.limits.request_bytes_max {
+        if data.len() > self.shared.settings.limits.request_bytes_max {
             self.shared.metrics.requests.observe(op, true, began.elapsed());
             return Err(ClientError::RequestTooLarge.into());
         }
         let kind = match op {
-            Op::LeaseRevoke if self.shared.gates.enabled(Gate::PriorityRequest) => ProposalKind::LeaseExpiry,
+            Op::LeaseRevoke if self.shared.settings.gates.enabled(Gate::PriorityRequest) => ProposalKind::LeaseExpiry,
             _ => ProposalKind::Client,
         };
         let proposal = Proposal { ticket, data: data.clone(), kind };
@@ -212,7 +167,7 @@ impl MemberHandle {
         if let Some(success) = label_of(&outcome) {
             self.shared.metrics.requests.observe(op, success, took);
         }
-        if let Some(slow) = self.shared.limits.slow(took, Duration::ZERO)
+        if let Some(slow) = self.shared.settings.limits.slow(took, Duration::ZERO)
             && let Ok((outcome, data)) = &outcome
         {
             slow.log_change(data, outcome);
@@ -224,10 +179,10 @@ impl MemberHandle {
     /// alarm and fails only once that is applied, so that its client finds the alarm.
     pub async fn check_quota(&self, cost_bytes: u64) -> Result<(), Failure> {
         let view = self.view();
-        if self.shared.quota.fits(view.kv().size(), cost_bytes) {
+        if self.shared.settings.quota.fits(view.kv().size(), cost_bytes) {
             return Ok(());
         }
-        let member_id = self.shared.member_id;
+        let member_id = self.shared.identity.member_id;
         let raised = view.alarms().of_type(AlarmType::Nospace as i32).iter().any(|alarm| alarm.member_id == member_id);
         drop(view);
         if !raised {
@@ -244,7 +199,7 @@ impl MemberHandle {
 
     /// Rewrites the backend file without its free pages.
     pub async fn defragment(&self) -> Result<(), Failure> {
-        let pauses = self.shared.gates.enabled(Gate::StopGRPCServiceOnDefrag);
+        let pauses = self.shared.settings.gates.enabled(Gate::StopGRPCServiceOnDefrag);
         if pauses {
             lines::grpc_status("", "NOT_SERVING", "defrag is active");
         }
@@ -263,12 +218,12 @@ impl MemberHandle {
     async fn defragment_backend(&self) -> Result<(), Failure> {
         let (began, _running) = (Instant::now(), self.shared.gauges.defragmenting());
         let before = self.database_size();
-        lines::defragmenting(&self.shared.database, before);
-        let ticket = self.shared.ids.next();
+        lines::defragmenting(&self.shared.settings.database, before);
+        let ticket = self.shared.next_id();
         match self.ask_applier(ticket, ApplierMessage::Defragment(ticket)).await? {
             Reply::Applied(Ok(_)) => {
                 self.shared.metrics.backend_defrag.observe(began.elapsed());
-                lines::defragmented(&self.shared.database, before, self.database_size(), began.elapsed());
+                lines::defragmented(&self.shared.settings.database, before, self.database_size(), began.elapsed());
                 Ok(())
             }
             Reply::Applied(Err(failure)) => Err(Failure::Other(failure.to_string())),
@@ -278,15 +233,15 @@ impl MemberHandle {
 
     /// Sends a message to the applier and waits for the reply to `ticket`.
     pub async fn ask_applier(&self, ticket: Ticket, message: ApplierMessage) -> Result<Reply, ClientError> {
-        let waiting = self.shared.pending_replies.wait(self.number, ticket);
-        self.shared.applier.push(message).map_err(|_| ClientError::Stopped)?;
-        self.shared.applier.wake();
+        let waiting = self.shared.queues.pending_replies.wait(self.number, ticket);
+        self.shared.queues.applier.push(message).map_err(|_| ClientError::Stopped)?;
+        self.shared.queues.applier.wake();
         waiting.await.ok_or(ClientError::Stopped)
     }
 
     /// The database as of the last entry applied now.
     pub async fn snapshot_source(&self) -> Result<mvcc::SnapshotSource, Failure> {
-        let ticket = self.shared.ids.next();
+        let ticket = self.shared.next_id();
         match self.ask_applier(ticket, ApplierMessage::Snapshot(ticket)).await? {
             Reply::Snapshot(source) => Ok(source),
             Reply::Applied(Err(failure)) => Err(Failure::Other(failure.to_string())),
@@ -323,10 +278,10 @@ impl MemberHandle {
             if waiting.is_empty() {
                 return;
             }
-            let ticket = self.shared.ids.next();
+            let ticket = self.shared.next_id();
             let began = Instant::now();
             let outcome = self.ask(ticket, Event::ReadIndex { ticket }).await.map(|_| ());
-            if let Some(slow) = self.shared.limits.slow(began.elapsed(), Duration::ZERO) {
+            if let Some(slow) = self.shared.settings.limits.slow(began.elapsed(), Duration::ZERO) {
                 slow.log_read_round();
             }
             if outcome == Err(ClientError::Timeout) {
@@ -345,14 +300,14 @@ impl MemberHandle {
 
     /// The newest published state.
     pub fn view(&self) -> StateView {
-        self.shared.reader.view()
+        self.shared.published.reader.view()
     }
 
     /// The header of a response from this view.
     pub fn header(&self, view: &StateView, revision: i64) -> ResponseHeader {
         ResponseHeader {
-            cluster_id: self.shared.cluster_id,
-            member_id: self.shared.member_id,
+            cluster_id: self.shared.identity.cluster_id,
+            member_id: self.shared.identity.member_id,
             revision,
             raft_term: view.applied_entry().term,
         }
@@ -361,8 +316,8 @@ impl MemberHandle {
     /// Sets the member's identity in a header that apply has made.
     pub fn fill_header_ids(&self, header: &mut Option<ResponseHeader>) {
         if let Some(header) = header {
-            header.cluster_id = self.shared.cluster_id;
-            header.member_id = self.shared.member_id;
+            header.cluster_id = self.shared.identity.cluster_id;
+            header.member_id = self.shared.identity.member_id;
         }
     }
 }
@@ -372,7 +327,7 @@ async fn dispatch(outgoing: Arc<Mutex<Vec<Event>>>, shared: Arc<MemberContext>, 
     tokio::task::yield_now().await;
     let events = std::mem::take(&mut *outgoing.lock().unwrap_or_else(PoisonError::into_inner));
     // If the driver has ended, the pending replies resolve to an error.
-    let _ended = shared.inbox.submit_requests(events, active_calls.is_one());
+    let _ended = shared.queues.inbox.submit_requests(events, active_calls.is_one());
 }
 
 /// The label `success` of the request metric: the proposal entered the log, whatever its outcome there. `None` if it

@@ -9,6 +9,7 @@ pub mod active_calls;
 mod applier;
 pub mod archiver;
 mod committer;
+pub mod context;
 pub mod driver;
 pub mod failure;
 pub mod handle;

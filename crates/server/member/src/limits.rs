@@ -1,7 +1,7 @@
 //! Limits of requests and calls, from the configuration.
 
 use super::monitor::slow_requests::SlowRequest;
-use config::LogLevel;
+use config::{Config, LogLevel};
 use std::time::Duration;
 use telemetry::logging;
 
@@ -23,6 +23,17 @@ pub struct Limits {
 const REQUEST_OVERHEAD_BYTES: usize = 512 * 1024;
 
 impl Limits {
+    pub(crate) fn of(config: &Config) -> Limits {
+        Limits {
+            request_bytes_max: usize::try_from(config.max_request_bytes).unwrap_or(usize::MAX),
+            txn_ops_max: usize::try_from(config.max_txn_ops).unwrap_or(usize::MAX),
+            election_timeout: config.election_timeout,
+            request_timeout: config.request_timeout(),
+            slow_apply: config.warning_apply_duration,
+            slow_call: config.warning_unary_request_duration,
+        }
+    }
+
     /// The largest message that is accepted. Watch responses above this size are split.
     pub fn receive_bytes_max(&self) -> usize {
         self.request_bytes_max.saturating_add(REQUEST_OVERHEAD_BYTES)

@@ -3,10 +3,9 @@
 use super::applier::{self, ApplierMessage, ApplierTask};
 use super::archiver::{self, Archiver, Destination};
 use super::committer;
+use super::context::{Authentication, Identity, MemberContext, Published, RequestQueues, Settings, Sharing};
 use super::driver::{self, Driver, Phase, StatusBoard};
-use super::handle::MemberContext;
-use super::inbox::{Inbox, Queues};
-use super::limits::Limits;
+use super::inbox::Queues;
 use super::log_writer::{self, LogTask};
 use super::monitor::apply_observer::{ApplyObserver, Times};
 use super::monitor::gauges::Gauges;
@@ -17,18 +16,14 @@ use super::watch::hub::Hubs;
 use crate::monitor::v2_stats::V2Stats;
 use crate::snapshots::{SendSettings, SnapshotTimeout};
 use ::peer::{Dialing, Transport};
-use auth::{Guard, Passwords, TokenOptions, bcrypt_cost};
+use auth::TokenOptions;
 use config::Config;
 use node::boot::BootedMember;
 use node::{AppliedBatch, Event};
-use overload::Overload;
-use overload::rules::RuleBoard;
 use overload::snapshot_pace::SnapshotPace;
 use runtime::clock::Clock;
-use runtime::combiner::Combiner;
 use runtime::fatal;
 use runtime::spawn;
-use state::quota::Quota;
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc;
@@ -57,8 +52,6 @@ pub struct Parts {
 pub struct Member {
     pub shared: Arc<MemberContext>,
     pub phase: watch::Receiver<Phase>,
-    inbox: Inbox,
-    applier: Arc<Combiner<ApplierMessage>>,
     driver: JoinHandle<()>,
     applier_thread: JoinHandle<()>,
     log_thread: JoinHandle<()>,
@@ -89,11 +82,8 @@ impl Member {
         let version = options::version(config.compat_version);
         let BootedMember { node, log_writer, mut applier, purger, reader, ids, member_id, cluster_id, .. } = booted;
         let gauges = Arc::new(Gauges::default());
-        let guard = Arc::new(Guard::new(tokens, &reader.view())?);
-        let overload = Overload::start(&config.overload, metrics.clone())?;
-        let rules = Arc::new(RuleBoard::default());
-        rules.load(reader.view().kv()).map_err(io::Error::other)?;
-        let passwords = Arc::new(Passwords::start(bcrypt_cost(config.bcrypt_cost))?);
+        let auth = Authentication::start(config, tokens, &reader.view())?;
+        let sharing = Sharing::start(config, &metrics, &reader.view())?;
         let apply_observer = ApplyObserver {
             metrics: metrics.clone(),
             gauges: gauges.clone(),
@@ -136,8 +126,8 @@ impl Member {
             member_id,
             cluster_id,
             transport,
-            guard: guard.clone(),
-            rules: rules.clone(),
+            guard: auth.guard.clone(),
+            rules: sharing.rules.clone(),
             v2: super::v2::V2Watchers::default(),
             members: reader.view().members().clone(),
             last_reported: AppliedBatch::default(),
@@ -156,44 +146,28 @@ impl Member {
         let driver = Box::new(Driver::new(node, driver_queue, driver_links));
         let driver = spawn("driver", move || driver_combiner.serve(driver, clock, || downstream.wake()))?;
         let shared = Arc::new(MemberContext {
-            member_id,
-            cluster_id,
-            version,
-            gates: config.gates.clone(),
-            dialing,
+            identity: Identity { member_id, cluster_id, version },
+            settings: Settings::of(config, dialing),
+            published: Published { reader, status, leader: leader_seen },
+            auth,
+            sharing,
             hubs: Hubs::default(),
-            accounting: super::usage::Accounting::new(config.prefix_metrics),
-            inbox: inbox.clone(),
-            applier: to_applier.clone(),
-            pending_replies,
-            ids,
-            reader,
-            status,
-            leader: leader_seen,
-            quota: Quota::from_flag(config.quota_backend_bytes),
-            quota_bytes: config.quota_bytes(),
-            limits: limits(config),
-            overload,
-            rules,
             metrics,
-            guard,
-            passwords,
             gauges,
-            database: config.data_dir.join("member").join("snap").join("db"),
             archive: archiver.as_ref().map(|archiver| archiver.board.clone()),
+            queues: RequestQueues { inbox, applier: to_applier, pending_replies, ids },
         });
         let archiver = archiver.map(|archiver| archiver.start(config, shared.clone())).transpose()?;
-        let (phase, applier) = (phase_seen, to_applier);
-        Ok(Member { shared, phase, inbox, applier, driver, applier_thread, log_thread, archiver })
+        Ok(Member { shared, phase: phase_seen, driver, applier_thread, log_thread, archiver })
     }
 
     /// Stops the driver, then the applier with its last commit, then the log writer and the archiver.
     pub fn stop(self) {
-        self.inbox.send(Event::Stop);
+        self.shared.notify(Event::Stop);
         join(self.driver, "the driver");
         // If the applier has ended, there is nothing to commit.
-        if self.applier.push(ApplierMessage::Stop).is_ok() {
-            self.applier.wake();
+        if self.shared.queues.applier.push(ApplierMessage::Stop).is_ok() {
+            self.shared.queues.applier.wake();
         }
         join(self.applier_thread, "the applier");
         join(self.log_thread, "the log writer");
@@ -204,16 +178,5 @@ impl Member {
 fn join(thread: JoinHandle<()>, name: &str) {
     if thread.join().is_err() {
         fatal("a thread has failed", &name);
-    }
-}
-
-fn limits(config: &Config) -> Limits {
-    Limits {
-        request_bytes_max: usize::try_from(config.max_request_bytes).unwrap_or(usize::MAX),
-        txn_ops_max: usize::try_from(config.max_txn_ops).unwrap_or(usize::MAX),
-        election_timeout: config.election_timeout,
-        request_timeout: config.request_timeout(),
-        slow_apply: config.warning_apply_duration,
-        slow_call: config.warning_unary_request_duration,
     }
 }

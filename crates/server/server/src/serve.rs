@@ -171,7 +171,7 @@ pub fn serve_with(config: &Config, commit: &str, timeout: SnapshotTimeout) -> Re
     let member = Member::start(config, parts)?;
     let args = telemetry::logging::arguments().into();
     let tracer = spans.as_ref().map(|spans| spans.tracer.clone());
-    let partial_requests = PartialRequests::new(member.shared.limits.receive_bytes_max());
+    let partial_requests = PartialRequests::new(member.shared.settings.limits.receive_bytes_max());
     let console = security.console.map(|tls| console::Shared::new(config, tls));
     let http = HttpServices {
         console,
@@ -189,7 +189,7 @@ pub fn serve_with(config: &Config, commit: &str, timeout: SnapshotTimeout) -> Re
     let compactions = config.gates.enabled(config::Gate::CompactHashCheck).then_some(config.compact_hash_check_time);
     let times = corruption::Times { periodic: config.corrupt_check_time, compactions };
     peering.transport().spawn(Box::pin(corruption::watch(for_peers.clone(), times)));
-    lines::now_serving(config, member.shared.member_id);
+    lines::now_serving(config, member.shared.identity.member_id);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let dispatcher = Dispatcher::new(threads.connection_queues(), &limits, http.partial_requests.clone());
     let ended = runtime.block_on(run(config, listeners, &member, dispatcher, &threads, &peering, &for_peers));
@@ -240,7 +240,7 @@ async fn run(
     log_purging(config);
     let mut phase = member.phase.clone();
     let started = async {
-        let ready = wait_until_published(config, member.shared.member_id, &mut phase).await;
+        let ready = wait_until_published(config, member.shared.identity.member_id, &mut phase).await;
         if let Some(threshold) = config.bootstrap_defrag_bytes.filter(|_| ready) {
             bootstrap_defrag::defragment(handle, threshold).await;
         }
@@ -256,7 +256,7 @@ async fn run(
     };
     if ready {
         let shared = &member.shared;
-        lines::published(config, shared.member_id, shared.cluster_id, config.request_timeout());
+        lines::published(config, shared.identity.member_id, shared.identity.cluster_id, config.request_timeout());
         lines::ready();
         tokio::spawn(shared.clone().sample_revisions());
         accept(listeners.clients)?;

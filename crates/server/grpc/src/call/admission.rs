@@ -25,7 +25,7 @@ pub fn admit_headers(handle: &MemberHandle, headers: &HeaderMap) -> Result<(), t
     if headers.get(&CLIENT_API_VERSION).is_some_and(|version| std::str::from_utf8(version.as_bytes()).is_err()) {
         return Err(status(ClientError::InvalidClientAPIVersion));
     }
-    if is_leader_wanted(headers.get(&HAS_LEADER)) && handle.shared.status.get().leader == 0 {
+    if is_leader_wanted(headers.get(&HAS_LEADER)) && handle.shared.published.status.get().leader == 0 {
         return Err(status(ClientError::NoLeader));
     }
     Ok(())
@@ -44,13 +44,17 @@ pub fn admit_range(handle: &MemberHandle, serializable: bool) -> Result<(), toni
 /// The membership decides, as in every other check. Raft's view lags a little behind it after a promotion, but is
 /// cheaper to read, and settles the question for voters.
 fn is_learner(handle: &MemberHandle) -> bool {
-    handle.shared.status.is_learner() && handle.view().members().is_learner(handle.shared.member_id)
+    handle.shared.published.status.is_learner() && handle.view().members().is_learner(handle.shared.identity.member_id)
 }
 
 /// etcd up to 3.5 refuses with `Unavailable` instead.
 fn not_for_learners(handle: &MemberHandle) -> tonic::Status {
     let refusal = ClientError::NotSupportedForLearner;
-    if handle.shared.version < Version::V3_6 { tonic::Status::unavailable(refusal.text()) } else { status(refusal) }
+    if handle.shared.identity.version < Version::V3_6 {
+        tonic::Status::unavailable(refusal.text())
+    } else {
+        status(refusal)
+    }
 }
 
 /// The version that the client names, if it is valid UTF-8.

@@ -63,7 +63,7 @@ pub fn serve<M: Message + Default + 'static, T: 'static>(
     write: impl FnMut(T, &mut Vec<u8>) + Send + 'static,
 ) -> ResponseFuture {
     let (http::request::Parts { headers, extensions, .. }, body) = request.into_parts();
-    let messages = Messages::new(body, handle.shared.limits.receive_bytes_max());
+    let messages = Messages::new(body, handle.shared.settings.limits.receive_bytes_max());
     let requests = Requests { messages, handle: handle.clone(), api, tap: StreamTap::of(&call) };
     let outcome = open(handle, Request::from_parts(MetadataMap::from_headers(headers), extensions, requests));
     Box::pin(ready(Ok(respond(outcome, write, call))))

@@ -99,7 +99,7 @@ impl ElectionService {
             credentials,
             prefix,
             leader: None,
-            epoch: self.handle.shared.guard.epoch(),
+            epoch: self.handle.shared.auth.guard.epoch(),
         };
         let leaders = futures_util::stream::unfold(Some((observer, termination)), |observing| async move {
             let (mut observer, mut termination) = observing?;
@@ -140,7 +140,7 @@ impl Observer {
     async fn next(&mut self) -> Result<LeaderResponse, Failure> {
         loop {
             if self.leader.is_none() {
-                self.epoch = self.handle.shared.guard.epoch();
+                self.epoch = self.handle.shared.auth.guard.epoch();
                 let found = queue::oldest(&self.handle, &self.credentials, &self.prefix).await?;
                 if let Some(kv) = found.first {
                     self.leader = Some(kv.clone());
@@ -158,7 +158,7 @@ impl Observer {
                     }
                     match event.kind {
                         // The permission to read may be gone. Reading the leader again checks it.
-                        EventKind::Put if self.epoch != self.handle.shared.guard.epoch() => self.leader = None,
+                        EventKind::Put if self.epoch != self.handle.shared.auth.guard.epoch() => self.leader = None,
                         EventKind::Put => return Ok(self.value_changed(event.kv)),
                         EventKind::Delete => self.leader = None,
                     }

@@ -68,7 +68,7 @@ fn prefix_end(prefix: &Bytes) -> Bytes {
 
 fn new_lease_id(handle: &MemberHandle) -> i64 {
     // Lease IDs are positive, so the sign bit is cleared.
-    (handle.shared.ids.next() & (u64::MAX >> 1)) as i64
+    (handle.shared.next_id() & (u64::MAX >> 1)) as i64
 }
 
 async fn grant(handle: &MemberHandle, credentials: &Credentials, id: i64) -> Result<(), Failure> {
@@ -189,7 +189,7 @@ async fn read_local(
     credentials: &Credentials,
     request: &RangeRequest,
 ) -> Result<Found, Failure> {
-    let (view, request, release) = (handle.view(), request.clone(), handle.shared.version);
+    let (view, request, release) = (handle.view(), request.clone(), handle.shared.identity.version);
     credentials.range(handle, &view, &request.key, &request.range_end).await?;
     let header = Some(handle.header(&view, view.kv().revision()));
     // Finding the oldest key reads the whole queue, which may be long.
@@ -216,8 +216,8 @@ fn if_then_else(compare: Compare, success: Vec<Request>, failure: Vec<Request>) 
 /// Errs if a transaction must be refused. The quota is checked only here, not again when the entry is applied.
 async fn check(handle: &MemberHandle, request: &TxnRequest) -> Result<(), Failure> {
     handle.check_quota(quota::txn_cost(request)).await?;
-    checks::txn(request, handle.shared.limits.txn_ops_max)?;
-    if request.encoded_len() > handle.shared.limits.request_bytes_max {
+    checks::txn(request, handle.shared.settings.limits.txn_ops_max)?;
+    if request.encoded_len() > handle.shared.settings.limits.request_bytes_max {
         return Err(ClientError::RequestTooLarge.into());
     }
     Ok(())

@@ -43,17 +43,17 @@ impl WholeResponse {
 impl Origin<'_> {
     /// Reserves from the member's budget; waits or refuses if that is used up.
     pub async fn reserve(self, caller: &CallerId, bytes: usize, units: u64) -> Result<Permit, Failure> {
-        let (shared, needed) = (&self.handle.shared, &self.handle.shared.overload.memory.needed);
+        let (shared, needed) = (&self.handle.shared, &self.handle.shared.sharing.overload.memory.needed);
         if bytes <= UNRESERVED_BYTES_MAX {
             return Ok(needed.empty_permit(caller));
         }
         if let Some(permit) = needed.try_acquire(caller, bytes as u64) {
             return Ok(permit);
         }
-        if shared.overload.action == OverloadAction::Refuse {
+        if shared.sharing.overload.action == OverloadAction::Refuse {
             return Err(self.refuse());
         }
-        let _wait = shared.overload.begin_wait(&shared.metrics.overload_memory_waits);
+        let _wait = shared.sharing.overload.begin_wait(&shared.metrics.overload_memory_waits);
         let acquiring = async { needed.acquire(caller, bytes as u64, units).await.map_err(|QueueFull| self.refuse()) };
         self.handle.unless_stopped(acquiring).await
     }
@@ -113,13 +113,13 @@ impl Origin<'_> {
         if self.credentials.key_request(self.handle, request).await.is_err() {
             return Ok(0);
         }
-        Ok(self.handle.shared.overload.readers.run(&self.caller(), measure).await?)
+        Ok(self.handle.shared.sharing.overload.readers.run(&self.caller(), measure).await?)
     }
 }
 
 /// Errs if a response of this size can't be built in one piece without danger for the member.
 pub fn check_whole(handle: &MemberHandle, bytes: usize) -> Result<(), Failure> {
-    let max = handle.shared.overload.memory.whole_bytes_max;
+    let max = handle.shared.sharing.overload.memory.whole_bytes_max;
     if bytes <= max {
         return Ok(());
     }

@@ -72,7 +72,7 @@ impl KvService {
 
     /// A response, with the details for the log line if the call was slow.
     fn with_details<M: Message>(&self, began: Instant, message: M, entry: &Bytes, counts: [i64; 2]) -> Response<M> {
-        if !self.handle.shared.limits.is_logged(began.elapsed()) {
+        if !self.handle.shared.settings.limits.is_logged(began.elapsed()) {
             return Response::new(message);
         }
         let response_size = message.encoded_len() as i64;
@@ -131,7 +131,7 @@ impl KvService {
         let _turn = if is_small(request) { None } else { Some(steps.waits.exclude(peer.backlog.acquire_read()).await) };
         steps.waits.exclude(peer.backlog.wait_for_space()).await;
         steps.success_label = Some(true);
-        let (view, release) = (self.handle.view(), self.handle.shared.version);
+        let (view, release) = (self.handle.view(), self.handle.shared.identity.version);
         credentials.read_txn(&self.handle, &view, request).await?;
         steps.success_label = Some(false);
         let outcome = if is_small(request) {
@@ -140,7 +140,7 @@ impl KvService {
             let (view, request) = (view.clone(), request.clone());
             let read = move || kv::read_txn(view.kv(), &request, release);
             if steps.memory.is_large() {
-                self.handle.shared.overload.readers.run(&origin.caller(), read).await?
+                self.handle.shared.sharing.overload.readers.run(&origin.caller(), read).await?
             } else {
                 on_reader_thread(read).await?
             }
@@ -166,13 +166,13 @@ impl KvService {
             shared.metrics.requests.observe(Op::ReadonlyTxn, success, took);
         }
         let took = took.saturating_sub(steps.waits.total());
-        let Some(slow) = shared.limits.slow(took, steps.read_index_wait) else { return };
+        let Some(slow) = shared.settings.limits.slow(took, steps.read_index_wait) else { return };
         shared.metrics.slow_apply.inc();
         let error = outcome.as_ref().err().map(ToString::to_string);
         let response = outcome.as_ref().map(request_text::of_read_txn).unwrap_or_default();
         lines::apply_took_too_long(&SlowApply {
             took,
-            expected: shared.limits.slow_apply,
+            expected: shared.settings.limits.slow_apply,
             prefix: "read-only txn ",
             request: &request_text::txn(request),
             response: &response,
@@ -267,7 +267,7 @@ impl KvService {
         async move {
             let credentials = credentials?;
             self.handle.check_quota(quota::txn_cost(&request)).await?;
-            checks::txn(&request, self.handle.shared.limits.txn_ops_max).map_err(status)?;
+            checks::txn(&request, self.handle.shared.settings.limits.txn_ops_max).map_err(status)?;
             if !checks::is_read_only(&request) {
                 return Ok(self.write_txn(&credentials, request, &peer).await?);
             }
@@ -290,7 +290,7 @@ impl KvService {
         self.observe_read_txn(began.elapsed(), &steps, &request, &outcome, caller);
         let mut response = steps.memory.attach_to(Response::new(outcome?));
         admitted.count_read(|| response.get_ref().encoded_len());
-        if self.handle.shared.limits.is_logged(began.elapsed()) {
+        if self.handle.shared.settings.limits.is_logged(began.elapsed()) {
             let message = response.get_ref();
             let details = Details {
                 request_count: message.responses.len() as i64,

@@ -63,7 +63,7 @@ pub fn serve(
     Box::pin(async move {
         let credentials = Credentials::shown(&headers, &extensions);
         let delivery = range::delivery(&body);
-        let request = framing::read(body, handle.shared.limits.receive_bytes_max())
+        let request = framing::read(body, handle.shared.settings.limits.receive_bytes_max())
             .message()
             .await
             .map_err(grpc_go::translate_status);
@@ -106,7 +106,7 @@ async fn open(
 fn chunk_bytes(handle: &MemberHandle, request: &RangeRequest) -> usize {
     let view = handle.view();
     let keys = budget::keys_returned(view.kv(), &request.into());
-    budget::average_record_bytes(view.kv()).saturating_mul(keys).min(handle.shared.limits.request_bytes_max)
+    budget::average_record_bytes(view.kv()).saturating_mul(keys).min(handle.shared.settings.limits.request_bytes_max)
 }
 
 /// What a stream holds from its start to its end.
@@ -178,7 +178,7 @@ fn chunks(
     admission: Admission,
 ) -> impl Stream<Item = Result<Bytes, Status>> + Send {
     handle.shared.metrics.ranges_run.inc();
-    let query = kv::query(&request, handle.shared.version);
+    let query = kv::query(&request, handle.shared.identity.version);
     let range_end = request.range_end;
     let keys_left = if query.limit > 0 { query.limit } else { i64::MAX };
     let progress = Progress {
@@ -236,7 +236,8 @@ impl Progress {
 
     async fn read(&mut self, view: StateView) -> Result<Chunk, Failure> {
         let began = Instant::now();
-        let (keys_max, bytes_max) = (self.chunk_keys.min(self.keys_left), self.handle.shared.limits.request_bytes_max);
+        let (keys_max, bytes_max) =
+            (self.chunk_keys.min(self.keys_left), self.handle.shared.settings.limits.request_bytes_max);
         let ready = match self.prefetched.as_ref().and_then(Pinned::take) {
             Some(prefetched) => Ok(prefetched),
             None => {
@@ -244,7 +245,7 @@ impl Progress {
                 Err(self.plan())
             }
         };
-        let read = self.handle.shared.overload.readers.run(&self.admission.caller, move || {
+        let read = self.handle.shared.sharing.overload.readers.run(&self.admission.caller, move || {
             let mut prefetched = ready.or_else(|plan| plan.read(&view))?;
             let chunk = take_chunk(&mut prefetched, keys_max, bytes_max)?;
             // Used-up keys are freed here, on a thread that serves no clients.
@@ -266,7 +267,7 @@ impl Progress {
 
     /// Doubles or halves the next chunk, so that its size approaches the request size limit.
     fn adapt_chunk_size(&mut self, chunk: Size, keys_max: i64, read: Size) {
-        let target = self.handle.shared.limits.request_bytes_max;
+        let target = self.handle.shared.settings.limits.request_bytes_max;
         if chunk.bytes > target {
             self.chunk_keys = (self.chunk_keys / 2).max(1);
         } else if chunk.bytes.saturating_mul(2) <= target && chunk.keys == keys_max {
@@ -279,8 +280,8 @@ impl Progress {
 
     /// Plans the next read: one chunk, or several if the memory budget allows.
     fn plan(&self) -> Plan {
-        let bytes_max = self.handle.shared.limits.request_bytes_max;
-        let memory = &self.handle.shared.overload.memory;
+        let bytes_max = self.handle.shared.settings.limits.request_bytes_max;
+        let memory = &self.handle.shared.sharing.overload.memory;
         let prefetch_bytes = memory.batch_bytes_max;
         let last_read = self.last_read.filter(|_| prefetch_bytes > bytes_max);
         let budget =

@@ -79,14 +79,14 @@ impl<'a> Origin<'a> {
 
     /// Waits until the limits allow a request. `None` is a write without keys.
     pub async fn pass_limits(self, request: Option<KvRequest<'_>>) -> Result<Admitted, Failure> {
-        if !self.handle.shared.rules.has_limiters() || request.is_some_and(is_about_limits) {
+        if !self.handle.shared.sharing.rules.has_limiters() || request.is_some_and(is_about_limits) {
             return Ok(Admitted(None));
         }
         Box::pin(self.pass_current_limits(request)).await
     }
 
     async fn pass_current_limits(self, request: Option<KvRequest<'_>>) -> Result<Admitted, Failure> {
-        let (caller, mut changes) = (self.caller(), self.handle.shared.rules.subscribe());
+        let (caller, mut changes) = (self.caller(), self.handle.shared.sharing.rules.subscribe());
         let cost = request.map_or(Cost::ONE_WRITE, KvRequest::cost);
         loop {
             let rules = changes.borrow_and_update().clone();
@@ -136,13 +136,16 @@ impl<'a> Origin<'a> {
     async fn pass(self, caller: &CallerId, charges: Vec<Charge>, units: u64) -> Result<Admitted, Failure> {
         let shared = &self.handle.shared;
         let mut wait = None;
-        let mut begin_wait = |limiter: &Limiter| match limiter.limit.when_exceeded.unwrap_or(shared.overload.action) {
-            OverloadAction::Refuse => Err(self.refuse()),
-            OverloadAction::Wait => {
-                wait.get_or_insert_with(|| shared.overload.begin_wait(&shared.metrics.overload_limit_waits));
-                Ok(())
-            }
-        };
+        let mut begin_wait =
+            |limiter: &Limiter| match limiter.limit.when_exceeded.unwrap_or(shared.sharing.overload.action) {
+                OverloadAction::Refuse => Err(self.refuse()),
+                OverloadAction::Wait => {
+                    wait.get_or_insert_with(|| {
+                        shared.sharing.overload.begin_wait(&shared.metrics.overload_limit_waits)
+                    });
+                    Ok(())
+                }
+            };
         for Charge { limiter, cost, .. } in &charges {
             if !limiter.try_pass(*cost, Instant::now()) {
                 begin_wait(limiter)?;
@@ -167,12 +170,12 @@ impl<'a> Origin<'a> {
     pub fn share_of_writes(self, request: KvRequest<'_>) -> impl Future<Output = Result<Share<'a>, Failure>> + use<'a> {
         let cost = request.cost();
         let units = cost.units() + self.keys_in_ranges(request) / KEYS_PER_UNIT;
-        self.share(&self.handle.shared.overload.writes, units, cost.queued_units())
+        self.share(&self.handle.shared.sharing.overload.writes, units, cost.queued_units())
     }
 
     /// Waits until the caller may propose a write without keys.
     pub fn share_of_one_write(self) -> impl Future<Output = Result<Share<'a>, Failure>> {
-        self.share(&self.handle.shared.overload.writes, 1, 1)
+        self.share(&self.handle.shared.sharing.overload.writes, 1, 1)
     }
 
     /// The keys that the applier would visit now for the ranges, deletes and comparisons of a write.
@@ -189,7 +192,7 @@ impl<'a> Origin<'a> {
 
     /// Waits until the caller may ask for a read index.
     pub fn share_of_reads(self) -> impl Future<Output = Result<Share<'a>, Failure>> {
-        self.share(&self.handle.shared.overload.reads, 1, 1)
+        self.share(&self.handle.shared.sharing.overload.reads, 1, 1)
     }
 
     /// `units` is the work of the request, and `size` what it takes up while it waits.
@@ -214,10 +217,10 @@ impl<'a> Origin<'a> {
             return Ok(permit);
         }
         let shared = &self.handle.shared;
-        let _wait = shared.overload.begin_wait(&shared.metrics.overload_share_waits);
+        let _wait = shared.sharing.overload.begin_wait(&shared.metrics.overload_share_waits);
         // Without a leader nothing moves, and the request must fail as it would have without the wait.
         let acquiring =
-            tokio::time::timeout(shared.limits.request_timeout, window.shares.acquire(&caller, units, size));
+            tokio::time::timeout(shared.settings.limits.request_timeout, window.shares.acquire(&caller, units, size));
         acquiring.await.map_err(|_| ClientError::Timeout)?.map_err(|QueueFull| self.refuse())
     }
 }

@@ -48,7 +48,7 @@ pub async fn time_to_live(
         failpoint::wait!(
             "beforeLookupWhenLeaseTimeToLive",
             tokio::time::sleep,
-            if handle.shared.status.get().role == node::Role::Leader
+            if handle.shared.published.status.get().role == node::Role::Leader
         );
         match ask_node(handle, |ticket| Event::LeaseTimeToLive { ticket, lease: id }).await? {
             NodeResponse::LeaseTimeLeft(time) => return Ok(time.map(|time| time_left(handle, id, time, keys))),
@@ -90,7 +90,7 @@ fn local_header(handle: &MemberHandle) -> Option<ResponseHeader> {
 }
 
 async fn ask_node(handle: &MemberHandle, event: impl FnOnce(Ticket) -> Event) -> Result<NodeResponse, Failure> {
-    let ticket = handle.shared.ids.next();
+    let ticket = handle.shared.next_id();
     match handle.ask(ticket, event(ticket)).await? {
         Reply::Node(outcome) => Ok(outcome),
         _ => Err(Failure::wrong_reply()),

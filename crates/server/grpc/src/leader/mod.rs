@@ -16,7 +16,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// The time until which a call that begins now may be forwarded.
 pub fn deadline(handle: &MemberHandle) -> Instant {
-    Instant::now() + handle.shared.limits.request_timeout
+    Instant::now() + handle.shared.settings.limits.request_timeout
 }
 
 pub fn time_until(deadline: Instant) -> Duration {
@@ -32,7 +32,7 @@ impl Leader {
     /// Awaits a call to the leader. Returns `None` as soon as another member leads, so that a call that hangs does not
     /// delay one that the new leader can answer.
     pub async fn while_leading<T>(&self, handle: &MemberHandle, call: impl Future<Output = T>) -> Option<T> {
-        let mut leader = handle.shared.leader.clone();
+        let mut leader = handle.shared.published.leader.clone();
         tokio::select! {
             response = call => Some(response),
             Ok(_) = leader.wait_for(|leader| *leader != 0 && *leader != self.id) => None,
@@ -42,7 +42,7 @@ impl Leader {
 
 /// Waits for a leader. Its URLs are empty if it is this member. Errs with `NoLeader` if there is none by the deadline.
 pub async fn find(handle: &MemberHandle, deadline: Instant) -> Result<Leader, Failure> {
-    let mut leader = handle.shared.leader.clone();
+    let mut leader = handle.shared.published.leader.clone();
     let known = tokio::time::timeout_at(deadline, leader.wait_for(|leader| *leader != 0)).await;
     let id = match known {
         Ok(Ok(id)) => *id,
@@ -50,7 +50,7 @@ pub async fn find(handle: &MemberHandle, deadline: Instant) -> Result<Leader, Fa
         Ok(Err(_)) => return Err(ClientError::Stopped.into()),
         Err(_) => return Err(ClientError::NoLeader.into()),
     };
-    if id == handle.shared.member_id {
+    if id == handle.shared.identity.member_id {
         return Ok(Leader { id, urls: Vec::new() });
     }
     Ok(Leader { id, urls: urls_of(&handle.view().members().to_proto(), id) })

@@ -25,7 +25,7 @@ pub struct LeaseService {
 
 impl LeaseService {
     async fn ask(&self, event: impl FnOnce(u64) -> Event) -> Result<NodeResponse, Failure> {
-        let ticket = self.handle.shared.ids.next();
+        let ticket = self.handle.shared.next_id();
         match self.handle.ask(ticket, event(ticket)).await? {
             Reply::Node(outcome) => Ok(outcome),
             _ => Err(Failure::wrong_reply()),
@@ -50,7 +50,7 @@ impl LeaseService {
         let _turn = (origin.pass_limits(None).await?, origin.share_of_one_write().await?);
         while request.id == 0 {
             // Lease IDs are positive, so the sign bit is cleared. 0 would request a generated ID again.
-            request.id = (self.handle.shared.ids.next() & (u64::MAX >> 1)) as i64;
+            request.id = (self.handle.shared.next_id() & (u64::MAX >> 1)) as i64;
         }
         match credentials.propose(&self.handle, Op::LeaseGrant, |entry| entry.lease_grant = Some(request)).await? {
             ApplyResponse::LeaseGrant(mut response) => {

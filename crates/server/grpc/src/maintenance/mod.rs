@@ -34,17 +34,17 @@ impl MaintenanceService {
 
     fn status_now(&self) -> StatusResponse {
         let shared = &self.handle.shared;
-        let (node, view) = (shared.status.get(), self.handle.view());
+        let (node, view) = (shared.published.status.get(), self.handle.view());
         let mut errors = Vec::new();
         if node.leader == 0 {
             errors.push(ClientError::NoLeader.text().to_owned());
         }
-        let spaced = shared.version < Version::V3_7;
+        let spaced = shared.identity.version < Version::V3_7;
         errors.extend(view.alarms().all().iter().map(|alarm| alarm_text(alarm, spaced)));
         let downgrade = view.versions().downgrade;
         StatusResponse {
             header: self.header(),
-            version: shared.version.to_string(),
+            version: shared.identity.version.to_string(),
             db_size: view.kv().size() as i64,
             leader: node.leader,
             raft_index: node.committed,
@@ -52,9 +52,9 @@ impl MaintenanceService {
             raft_applied_index: view.applied_entry().index,
             errors,
             db_size_in_use: view.kv().size_in_use() as i64,
-            is_learner: view.members().is_learner(shared.member_id),
+            is_learner: view.members().is_learner(shared.identity.member_id),
             storage_version: view.versions().storage.map(|version| version.to_string()).unwrap_or_default(),
-            db_size_quota: shared.quota_bytes,
+            db_size_quota: shared.settings.quota_bytes,
             downgrade_info: Some(DowngradeInfo {
                 enabled: downgrade.enabled(),
                 target_version: downgrade.target.map(|version| version.to_string()).unwrap_or_default(),
@@ -170,7 +170,7 @@ impl MaintenanceService {
         let credentials = admit(&self.handle, &request)?;
         credentials.require(&self.handle, Method::MoveLeader.privilege()).await.map_err(status)?;
         let target = request.into_inner().target_id;
-        let ticket = self.handle.shared.ids.next();
+        let ticket = self.handle.shared.next_id();
         match self.handle.ask(ticket, Event::MoveLeader { ticket, target }).await.map_err(status)? {
             Reply::Node(NodeResponse::LeaderMoved) => Ok(Response::new(MoveLeaderResponse { header: None })),
             _ => Err(Failure::wrong_reply().into()),

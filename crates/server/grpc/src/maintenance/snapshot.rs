@@ -40,7 +40,7 @@ pub async fn parts(
 ) -> Result<impl Stream<Item = Result<SnapshotResponse, Status>> + Send + use<>, Failure> {
     let (began, source) = (Instant::now(), handle.snapshot_source().await?);
     let versions = handle.view().versions();
-    let version = versions.storage.filter(|_| handle.shared.version >= state::Version::V3_6);
+    let version = versions.storage.filter(|_| handle.shared.identity.version >= state::Version::V3_6);
     let (len, version) = (source.len(), version.map(|version| version.to_string()).unwrap_or_default());
     lines::sending_snapshot(len, &version);
     let pin = handle.shared.gauges.pins.hold((), Duration::MAX);
@@ -104,7 +104,7 @@ impl Progress {
         (self.chunks, self.hash) = (Some(chunks), hash);
         let chunk = chunk?.ok_or_else(ended)?;
         let applied = self.handle.view().applied_entry().index;
-        let pause = self.handle.shared.overload.snapshot_pace.pause(chunk.len(), applied, Instant::now());
+        let pause = self.handle.shared.sharing.overload.snapshot_pace.pause(chunk.len(), applied, Instant::now());
         if !pause.is_zero() {
             tokio::time::sleep(pause).await;
         }

@@ -22,7 +22,7 @@ use self::checker::Checker;
 use self::key_watch::KeyWatch;
 use self::timekeeper::Timekeeper;
 use super::applier::ApplierMessage;
-use super::handle::MemberContext;
+use super::context::MemberContext;
 use super::startup::options;
 use auth::random::Random;
 use config::{ArchiveConfig, Config};
@@ -119,8 +119,8 @@ impl PreparedArchiver {
             key: destination.key.clone(),
             disk: Arc::new(disk::RealDisk),
             wal_dir: config.wal_path(),
-            cluster_id: shared.cluster_id,
-            member_id: shared.member_id,
+            cluster_id: shared.identity.cluster_id,
+            member_id: shared.identity.member_id,
             policy: destination.config.policy,
             object_bytes: OBJECT_BYTES,
             lease_ttl_secs_min: node.lease_ttl_min_secs(),
@@ -128,8 +128,12 @@ impl PreparedArchiver {
         };
         lines::enabled(&board.url, destination.key.as_ref().map(Key::name), config.enable_v2);
         let times_path = wal::MemberDir::new(&config.data_dir, None).member().join(archive::TIMES_FILE);
-        let (times, earlier) =
-            TimesFile::open(options.disk.clone(), times_path, board.marks.clone(), shared.status.get().last_index);
+        let (times, earlier) = TimesFile::open(
+            options.disk.clone(),
+            times_path,
+            board.marks.clone(),
+            shared.published.status.get().last_index,
+        );
         let timekeeper = Timekeeper::start(times, board.clone())?;
         let writer = Writer::new(options, board.marks.clone(), earlier, now(board.clock));
         let key_watch = KeyWatch::start(&destination, board.clone())?;
@@ -199,18 +203,18 @@ impl Host {
 
 impl archive::Member for Host {
     fn term(&self) -> u64 {
-        self.shared.status.get().term
+        self.shared.published.status.get().term
     }
 
     fn is_leader(&self) -> bool {
-        self.shared.status.get().role == Role::Leader
+        self.shared.published.status.get().role == Role::Leader
     }
 
     fn snapshot(&mut self) -> Option<SnapshotSource> {
         self.was_asked = true;
         if self.requested.is_none_or(|at| at.elapsed() > SNAPSHOT_TIMEOUT) {
-            self.shared.applier.push(ApplierMessage::Snapshot(self.ticket)).ok()?;
-            self.shared.applier.wake();
+            self.shared.queues.applier.push(ApplierMessage::Snapshot(self.ticket)).ok()?;
+            self.shared.queues.applier.wake();
             self.requested = Some(Instant::now());
         }
         self.snapshots.recv_timeout(SNAPSHOT_WAIT).ok().inspect(|_| self.requested = None)

@@ -2,7 +2,7 @@
 //! its thread, and the more seldom the longer that takes: everybody may request the page.
 
 use super::report::{self, ReportRequest};
-use crate::handle::MemberContext;
+use crate::context::MemberContext;
 use bytes::Bytes;
 use config::{PrefixMetricsConfig, ShowPrefixes};
 use proto::quoratepb::PrefixUsage;
@@ -34,14 +34,14 @@ impl MetricsCache {
 impl MemberContext {
     /// Computes the values of [`MemberContext::prefix_metrics`] if they are stale.
     pub async fn refresh_prefix_metrics(self: Arc<Self>) {
-        let Ok(mut stale_at) = self.accounting.metrics.stale_at.clone().try_lock_owned() else { return };
+        let Ok(mut stale_at) = self.sharing.accounting.metrics.stale_at.clone().try_lock_owned() else { return };
         if Instant::now() < *stale_at {
             return;
         }
         let computing = tokio::task::spawn_blocking(move || {
             let began = Instant::now();
             let values = self.compute_prefix_metrics();
-            *self.accounting.metrics.values.lock().unwrap_or_else(PoisonError::into_inner) = values;
+            *self.sharing.accounting.metrics.values.lock().unwrap_or_else(PoisonError::into_inner) = values;
             *stale_at = began + began.elapsed() * REUSE_FACTOR;
         });
         let _late = tokio::time::timeout(WAIT_MAX, computing).await;
@@ -49,7 +49,7 @@ impl MemberContext {
 
     /// The values of the last computation, without names if these must not be shown now.
     pub fn prefix_metrics(&self) -> PrefixMetrics {
-        let values = self.accounting.metrics.values.lock().unwrap_or_else(PoisonError::into_inner);
+        let values = self.sharing.accounting.metrics.values.lock().unwrap_or_else(PoisonError::into_inner);
         if self.shows_prefixes() {
             return values.clone();
         }
@@ -57,10 +57,10 @@ impl MemberContext {
     }
 
     fn shows_prefixes(&self) -> bool {
-        match self.accounting.metrics.config.show {
+        match self.sharing.accounting.metrics.config.show {
             ShowPrefixes::Always => true,
             ShowPrefixes::Never => false,
-            ShowPrefixes::WithoutUsers => !self.reader.view().auth().is_enabled(),
+            ShowPrefixes::WithoutUsers => !self.published.reader.view().auth().is_enabled(),
         }
     }
 
@@ -74,7 +74,7 @@ impl MemberContext {
     }
 
     fn prefix_series(&self) -> Vec<PrefixSeries> {
-        let depth = self.accounting.metrics.config.depth;
+        let depth = self.sharing.accounting.metrics.config.depth;
         let request = ReportRequest { prefix: Bytes::new(), depth, rows_max: SERIES_MAX };
         let report = report::make(self, &request, &BTreeMap::new());
         let seconds = report.window.as_secs_f64();
@@ -91,8 +91,8 @@ impl MemberContext {
 
     /// A quota of zero has no series: it closes a prefix on purpose.
     fn quota_series(&self) -> Vec<QuotaSeries> {
-        let (view, mut series) = (self.reader.view(), Vec::new());
-        for (prefix, quota) in self.rules.current().quotas.iter() {
+        let (view, mut series) = (self.published.reader.view(), Vec::new());
+        for (prefix, quota) in self.sharing.rules.current().quotas.iter() {
             let usage = view.usage(prefix);
             for (resource, used, limit) in [("keys", usage.keys, quota.keys), ("bytes", usage.bytes, quota.bytes)] {
                 if let Some(limit @ 1..) = limit {

@@ -9,8 +9,9 @@ pub mod reservations;
 mod window;
 pub mod write;
 
+use super::context::MemberContext;
 use super::failure::Failure;
-use super::handle::{MemberContext, on_reader_thread};
+use super::handle::on_reader_thread;
 use config::PrefixMetricsConfig;
 use std::sync::Arc;
 use std::time::Instant;
@@ -42,17 +43,17 @@ impl MemberContext {
     /// Notes the revision at intervals, which gives the window in which writes are counted. Never ends.
     pub async fn sample_revisions(self: Arc<Self>) {
         loop {
-            self.accounting.window.add(Instant::now(), self.reader.view().revision());
+            self.sharing.accounting.window.add(Instant::now(), self.published.reader.view().revision());
             tokio::time::sleep(window::SAMPLE_INTERVAL).await;
         }
     }
 
     /// Waits for its turn, then reports on the newest view, on a reader thread.
     pub async fn usage_report(self: Arc<Self>, request: ReportRequest) -> Result<Report, Failure> {
-        let turn = self.accounting.report_turn.clone().acquire_owned().await;
+        let turn = self.sharing.accounting.report_turn.clone().acquire_owned().await;
         on_reader_thread(move || {
             let _turn = turn;
-            report::make(&self, &request, &self.rules.current().quotas)
+            report::make(&self, &request, &self.sharing.rules.current().quotas)
         })
         .await
     }

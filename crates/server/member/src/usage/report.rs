@@ -1,6 +1,6 @@
 //! A report on a prefix: the rows of the key index, joined with watchers and quotas.
 
-use crate::handle::MemberContext;
+use crate::context::MemberContext;
 use bytes::Bytes;
 use mvcc::prefix::{self, LEVEL_BYTES_MAX};
 use mvcc::{Image, Usage, UsageQuery};
@@ -31,8 +31,8 @@ pub struct Report {
 pub fn make(member: &MemberContext, request: &ReportRequest, quotas: &BTreeMap<Bytes, PrefixQuota>) -> Report {
     let mut watched = member.hubs.watched_prefixes(&request.prefix);
     watched.sort_unstable();
-    let view = member.reader.view();
-    let start = member.accounting.window.start(view.compact_revision());
+    let view = member.published.reader.view();
+    let start = member.sharing.accounting.window.start(view.compact_revision());
     let (window, writes_after) =
         start.map_or((Duration::ZERO, view.revision()), |(time, revision)| (time.elapsed(), revision));
     let query = UsageQuery { prefix: &request.prefix, depth: request.depth, rows_max: request.rows_max, writes_after };

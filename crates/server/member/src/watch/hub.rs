@@ -3,7 +3,7 @@
 
 use super::feeds::{FeedEnd, Listener, Listeners};
 use super::key_watchers::KeyWatchers;
-use crate::handle::MemberContext;
+use crate::context::MemberContext;
 use bytes::Bytes;
 use mvcc::EventBatch;
 use mvcc::watch::{Hub, HubConfig, HubStats, StreamId, StreamResponse};
@@ -91,12 +91,12 @@ impl WatchHub {
     /// A hub that starts at the current state. It is fed while there are `listeners`.
     pub fn new(shared: Arc<MemberContext>, clock: Clock, progress_every: Duration, listeners: Listeners) -> WatchHub {
         let config = HubConfig {
-            cluster_id: shared.cluster_id,
-            member_id: shared.member_id,
-            fragment_bytes: shared.limits.receive_bytes_max(),
+            cluster_id: shared.identity.cluster_id,
+            member_id: shared.identity.member_id,
+            fragment_bytes: shared.settings.limits.receive_bytes_max(),
             ..HubConfig::default()
         };
-        let hub = Hub::new(shared.reader.view().kv(), config);
+        let hub = Hub::new(shared.published.reader.view().kv(), config);
         let inner = Arc::new(Mutex::new(Inner { hub, wakeups: HashMap::new() }));
         shared.hubs.add(&inner);
         WatchHub { inner, shared, clock, progress_every, listeners, feeder_wakeup: Arc::new(Notify::new()) }
@@ -113,7 +113,7 @@ impl WatchHub {
             self.progress_every.mul_f64(f64::from(self.clock.now().monotonic.subsec_nanos() % 1000) / 10_000.0);
         let woken = Arc::new(Notify::new());
         let listener = self.listeners.add();
-        let view = self.shared.reader.view();
+        let view = self.shared.published.reader.view();
         let mut inner = self.lock();
         if inner.wakeups.is_empty() {
             // There may have been no listener: batches that were not fed will not arrive any more.
@@ -127,7 +127,7 @@ impl WatchHub {
     /// Feeds the hub until the applier has ended.
     pub async fn feed(self, mut feed: FeedEnd, key_watchers: KeyWatchers) {
         let missed = feed.missed();
-        let mut epochs = self.shared.guard.epochs();
+        let mut epochs = self.shared.auth.guard.epochs();
         loop {
             let (behind, tick) = {
                 let inner = self.lock();
@@ -158,7 +158,7 @@ impl WatchHub {
 
     /// Continues from history after a loss. Batches that are still in the feed are then known, and skipped.
     fn catch_up(&self) {
-        let view = self.shared.reader.view();
+        let view = self.shared.published.reader.view();
         self.lock().hub.reset(view.kv());
         self.wake();
     }
@@ -171,7 +171,7 @@ impl WatchHub {
     }
 
     fn publish(&self, batch: &Arc<EventBatch>) {
-        let term = self.shared.reader.view().applied_entry().term;
+        let term = self.shared.published.reader.view().applied_entry().term;
         let outcome = {
             let mut inner = self.lock();
             inner.hub.set_raft_term(term);
@@ -181,7 +181,7 @@ impl WatchHub {
     }
 
     fn serve_history(&self) {
-        let view = self.shared.reader.view();
+        let view = self.shared.published.reader.view();
         let outcome = self.lock().hub.sync(view.kv());
         self.check(outcome);
     }
@@ -212,7 +212,7 @@ impl WatchHub {
 impl WatchStream {
     /// Carries out a request.
     pub fn request(&self, request: &WatchRequest) {
-        let view = self.hub.shared.reader.view();
+        let view = self.hub.shared.published.reader.view();
         let mut inner = self.hub.lock();
         inner.hub.set_raft_term(view.applied_entry().term);
         inner.hub.request(self.id, request, view.kv().revision());
@@ -222,7 +222,7 @@ impl WatchStream {
 
     /// Rejects a request to create a watcher, since the caller lacks the permission.
     pub fn refuse(&self, reason: &str) {
-        let view = self.hub.shared.reader.view();
+        let view = self.hub.shared.published.reader.view();
         let mut inner = self.hub.lock();
         inner.hub.set_raft_term(view.applied_entry().term);
         inner.hub.refuse(self.id, reason, view.kv().revision());
@@ -235,7 +235,7 @@ impl WatchStream {
 
     /// Cancels a watcher whose client has lost the permission.
     pub fn revoke(&self, watch_id: i64, reason: &str) {
-        let view = self.hub.shared.reader.view();
+        let view = self.hub.shared.published.reader.view();
         let mut inner = self.hub.lock();
         inner.hub.set_raft_term(view.applied_entry().term);
         inner.hub.revoke(self.id, watch_id, reason, view.kv().revision());

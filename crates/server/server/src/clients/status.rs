@@ -22,7 +22,7 @@ pub struct MemberStatus {
 
 impl Status for MemberStatus {
     fn has_leader(&self) -> bool {
-        self.handle.shared.status.get().leader != 0
+        self.handle.shared.published.status.get().leader != 0
     }
 
     fn alarms(&self) -> Vec<(u64, Alarm)> {
@@ -35,7 +35,7 @@ impl Status for MemberStatus {
     }
 
     fn is_learner(&self) -> bool {
-        self.handle.view().members().is_learner(self.handle.shared.member_id)
+        self.handle.view().members().is_learner(self.handle.shared.identity.member_id)
     }
 
     fn probe(&self, read: Read) -> Pin<Box<dyn Future<Output = Result<(), String>> + Send + '_>> {
@@ -54,10 +54,10 @@ impl Status for MemberStatus {
     fn versions(&self) -> Versions {
         let versions = self.handle.view().versions();
         Versions {
-            server: self.handle.shared.version.to_string(),
+            server: self.handle.shared.identity.version.to_string(),
             cluster: versions.cluster.map(|version| version.to_string()),
             storage: versions.storage.map(|version| version.to_string()),
-            shows_storage: self.handle.shared.version >= Version::V3_6,
+            shows_storage: self.handle.shared.identity.version >= Version::V3_6,
         }
     }
 
@@ -73,7 +73,7 @@ impl Status for MemberStatus {
 impl MemberStatus {
     fn scrape(&self) -> Scrape {
         let shared = &self.handle.shared;
-        let (node, view) = (shared.status.get(), self.handle.view());
+        let (node, view) = (shared.published.status.get(), self.handle.view());
         let alarm = |alarm: &proto::etcdserverpb::AlarmMember| {
             let kind = match alarm.alarm() {
                 AlarmType::Nospace => "NOSPACE",
@@ -87,12 +87,12 @@ impl MemberStatus {
         Scrape {
             has_leader: Some(i64::from(node.leader != 0)),
             is_leader: Some(i64::from(node.role == Role::Leader)),
-            is_learner: Some(i64::from(view.members().is_learner(shared.member_id))),
+            is_learner: Some(i64::from(view.members().is_learner(shared.identity.member_id))),
             installing_snapshots: Some(i64::from(shared.gauges.is_installing())),
             proposals_committed: Some(node.committed as i64),
             proposals_applied: Some(view.applied_entry().index as i64),
             proposals_pending: Some(node.proposals_pending as i64),
-            quota_backend_bytes: Some(shared.quota_bytes),
+            quota_backend_bytes: Some(shared.settings.quota_bytes),
             db_total_bytes: Some(view.kv().size() as i64),
             db_in_use_bytes: Some(view.kv().size_in_use() as i64),
             open_read_transactions: Some(view.kv().open_readers() as i64),
@@ -102,11 +102,11 @@ impl MemberStatus {
             compaction_last: Some(shared.gauges.compaction_last()),
             defrag_inflight: Some(i64::from(shared.gauges.is_defragmenting())),
             oldest_view_secs: Some(shared.gauges.pins.oldest().as_secs() as i64),
-            response_budget_bytes: shared.overload.memory.budget_bytes.map(|bytes| bytes as i64),
-            response_reserved_bytes: Some(shared.overload.memory.reserved_bytes() as i64),
-            waiting_requests: Some(shared.overload.waiting() as i64),
-            limit_keys: Some(shared.rules.current().valid_keys() as i64),
-            invalid_limit_keys: Some(shared.rules.current().invalid_keys() as i64),
+            response_budget_bytes: shared.sharing.overload.memory.budget_bytes.map(|bytes| bytes as i64),
+            response_reserved_bytes: Some(shared.sharing.overload.memory.reserved_bytes() as i64),
+            waiting_requests: Some(shared.sharing.overload.waiting() as i64),
+            limit_keys: Some(shared.sharing.rules.current().valid_keys() as i64),
+            invalid_limit_keys: Some(shared.sharing.rules.current().invalid_keys() as i64),
             pending_events: Some(watching.pending_events as i64),
             watch_streams: Some(watching.streams as i64),
             watchers: Some(watching.watchers as i64),
@@ -114,12 +114,12 @@ impl MemberStatus {
             audit_failing: Some(i64::from(audit_log.is_some_and(|log| log.failure().is_some()))),
             audit_queued_bytes: Some(audit_log.map_or(0, |log| log.queued_bytes() as i64)),
             auth_revision: Some(view.auth().revision() as i64),
-            server_version: shared.version.to_string(),
-            server_id: Some(shared.member_id),
+            server_version: shared.identity.version.to_string(),
+            server_id: Some(shared.identity.member_id),
             cluster_version: view.versions().cluster.map(|version| format!("{}.{}", version.major, version.minor)),
             members: view.members().iter().map(|member| member.id).collect(),
             alarms: view.alarms().all().iter().filter_map(alarm).collect(),
-            gates: Some(shared.gates.clone()),
+            gates: Some(shared.settings.gates.clone()),
             prefixes: Some(shared.prefix_metrics()),
             v2: Some(V2Store(view.v2().stats().clone())),
             archive: shared.archive.as_ref().map(|board| board.report()).map(|report| ArchiveScrape {

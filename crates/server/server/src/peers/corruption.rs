@@ -94,7 +94,7 @@ pub async fn watch(handle: MemberHandle, times: Times) {
     let periodic = async {
         match times.periodic {
             Some(interval) => {
-                lines::corruption_checks(handle.shared.member_id, interval);
+                lines::corruption_checks(handle.shared.identity.member_id, interval);
                 let _monitor = lines::Monitor("kv hash");
                 every(interval, || check_and_log(&handle)).await;
             }
@@ -123,7 +123,7 @@ async fn every<F: Future<Output = ()>>(interval: Duration, mut work: impl FnMut(
 }
 
 fn leads(handle: &MemberHandle) -> bool {
-    handle.shared.status.get().role == Role::Leader
+    handle.shared.published.status.get().role == Role::Leader
 }
 
 async fn hash(view: StateView) -> Result<HashKv, Failure> {
@@ -143,15 +143,15 @@ async fn check_and_log(handle: &MemberHandle) {
 async fn check_now(handle: &MemberHandle) -> Result<(), Failure> {
     let requester = HashRequester {
         peer_client: handle.peer_client(),
-        cluster: handle.shared.cluster_id,
-        own: handle.shared.member_id,
+        cluster: handle.shared.identity.cluster_id,
+        own: handle.shared.identity.member_id,
     };
     let view = handle.view();
     let first = hash(view.clone()).await?;
     let peers = requester.ask(view.members(), first.hash_revision).await;
     handle.read_index().await?;
     let second = hash(handle.view()).await?;
-    if let Some(member) = corruption::periodic(handle.shared.member_id, &first, &second, &peers) {
+    if let Some(member) = corruption::periodic(handle.shared.identity.member_id, &first, &second, &peers) {
         raise(handle, member);
     }
     lines::periodic_check_finished(&peers);
@@ -162,10 +162,10 @@ async fn check_now(handle: &MemberHandle) -> Result<(), Failure> {
 async fn check_compactions(handle: &MemberHandle, checks: &mut CompactionChecks) {
     let requester = HashRequester {
         peer_client: handle.peer_client(),
-        cluster: handle.shared.cluster_id,
-        own: handle.shared.member_id,
+        cluster: handle.shared.identity.cluster_id,
+        own: handle.shared.identity.member_id,
     };
-    let (leader, view) = (handle.shared.member_id, handle.view());
+    let (leader, view) = (handle.shared.identity.member_id, handle.view());
     lines::compaction_check(leader, HASH_TIMEOUT);
     let due = checks.due(view.kv().compaction_hashes());
     let mut compared = 0;
@@ -187,5 +187,5 @@ async fn check_compactions(handle: &MemberHandle, checks: &mut CompactionChecks)
 fn raise(handle: &MemberHandle, member: u64) {
     let fields = [("member-id", format!("{member:x}").into())];
     logging::error("found hash mismatch; raising the alarm CORRUPT", &fields);
-    handle.shared.inbox.send(Event::RaiseCorrupt { member });
+    handle.shared.notify(Event::RaiseCorrupt { member });
 }

@@ -204,7 +204,7 @@ fn is_timeout(error: ClientError) -> bool {
 }
 
 async fn ask(handle: &MemberHandle, event: impl FnOnce(Ticket) -> Event) -> Result<NodeResponse, LeaseError> {
-    let ticket = handle.shared.ids.next();
+    let ticket = handle.shared.next_id();
     match handle.ask(ticket, event(ticket)).await {
         Ok(Reply::Node(outcome)) => Ok(outcome),
         Ok(_) => Err(LeaseError::Failed(Failure::wrong_reply().to_string())),

@@ -62,7 +62,7 @@ pub struct Gateway {
 
 impl Gateway {
     pub fn new(services: &Arc<Services>, handle: &MemberHandle) -> Gateway {
-        let dialect = Dialect::of(handle.shared.version);
+        let dialect = Dialect::of(handle.shared.identity.version);
         Gateway { services: services.clone(), handle: handle.clone(), dialect, is_read_only: false }
     }
 
@@ -148,7 +148,7 @@ impl Gateway {
             return None;
         }
         let named = request.extensions().get::<ConnInfo>().and_then(|conn| conn.common_name.as_ref());
-        if named.is_none_or(|name| name.is_empty()) || !self.handle.shared.guard.is_enabled() {
+        if named.is_none_or(|name| name.is_empty()) || !self.handle.shared.auth.guard.is_enabled() {
             return None;
         }
         let text = "The common name of a client certificate counts for nothing on these paths: \

@@ -27,7 +27,7 @@ impl V2 {
             Ok(response) => response,
             Err(error) => response::refusal(&error),
         };
-        response::with_cluster_id(response, self.handle.shared.cluster_id)
+        response::with_cluster_id(response, self.handle.shared.identity.cluster_id)
     }
 
     async fn run(&self, path: &str, parts: &request::Parts, body: Body) -> Result<Response<Body>, V2Error> {
@@ -76,6 +76,10 @@ impl V2 {
         };
         body.push(b'\n');
         let status = if event.is_created() { StatusCode::CREATED } else { StatusCode::OK };
-        response::with_indexes(response::json(status, body), event.etcd_index, &self.handle.shared.status.get())
+        response::with_indexes(
+            response::json(status, body),
+            event.etcd_index,
+            &self.handle.shared.published.status.get(),
+        )
     }
 }

@@ -99,7 +99,7 @@ impl V2 {
 /// Reports whether v3 authentication permits a call. The caller may identify itself by basic credentials, a token or a
 /// client certificate.
 pub async fn is_authorized(handle: &MemberHandle, call: &Call, parts: &request::Parts) -> bool {
-    if call.privilege == Privilege::Open || !handle.shared.guard.is_enabled() {
+    if call.privilege == Privilege::Open || !handle.shared.auth.guard.is_enabled() {
         return true;
     }
     if let Some((name, password)) = auth::basic_credentials(&parts.headers) {

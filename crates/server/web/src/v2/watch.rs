@@ -27,7 +27,7 @@ impl V2 {
             may_know.then(|| (Ok::<_, Infallible>(line(&event)), (watcher, handle, caller)))
         });
         let response = response::json(StatusCode::OK, Body::from_stream(events));
-        Ok(response::with_indexes(response, index, &self.handle.shared.status.get()))
+        Ok(response::with_indexes(response, index, &self.handle.shared.published.status.get()))
     }
 }
 

@@ -4,7 +4,7 @@ use crate::kv::budget::{self, WHOLE_COPIES};
 use access::CallerId;
 use bytes::Bytes;
 use httpserver::{ConnectionState, LargeResponsePermit};
-use member::handle::MemberContext;
+use member::context::MemberContext;
 use mvcc::{Image, Range, RangeQuery, SortTarget, View};
 use overload::memory::UNRESERVED_BYTES_MAX;
 use overload::readers::OpenRange;
@@ -97,7 +97,7 @@ impl Batches {
         let Reservation { member, connection, caller, peer } = reservation;
         Batches {
             unread_bytes: range.encoded_len(),
-            _open: shared.overload.readers.open_range(),
+            _open: shared.sharing.overload.readers.open_range(),
             range,
             batch: Bytes::new(),
             whole_batch: Bytes::new(),
@@ -144,9 +144,9 @@ impl Batches {
     }
 
     fn try_read_ahead(&mut self) -> Option<(usize, Arc<Permit>)> {
-        let memory = &self.shared.overload.memory;
+        let memory = &self.shared.sharing.overload.memory;
         let bytes = self.unread_bytes.min(memory.batch_bytes_max);
-        if bytes <= Size::of(&self.range).small_batch_bytes() || self.shared.overload.readers.is_crowded() {
+        if bytes <= Size::of(&self.range).small_batch_bytes() || self.shared.sharing.overload.readers.is_crowded() {
             return None;
         }
         let permit = memory.try_read_ahead(&self.caller, bytes)?;

@@ -132,7 +132,7 @@ async fn next_piece(handle: Arc<MemberHandle>, source: Source) -> Result<Piece, 
     let caller = batches.caller().clone();
     if batches.must_read() {
         let read = move || batches.read().map(|()| batches);
-        batches = handle.shared.overload.readers.run(&caller, read).await??;
+        batches = handle.shared.sharing.overload.readers.run(&caller, read).await??;
     }
     let piece = batches.take(PIECE_BYTES);
     if piece.len() == PIECE_BYTES {

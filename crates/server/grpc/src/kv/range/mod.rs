@@ -43,7 +43,7 @@ pub fn serve(
     let (http::request::Parts { headers, extensions, .. }, body) = request.into_parts();
     let credentials = Credentials::shown(&headers, &extensions);
     let admitted = admit_headers(&handle, &headers).map(|()| delivery(&body));
-    match framing::read(body, handle.shared.limits.receive_bytes_max()) {
+    match framing::read(body, handle.shared.settings.limits.receive_bytes_max()) {
         Reading::Complete(request) => respond(handle, credentials, admitted, request, call),
         Reading::Pending(request) => Box::pin(async move {
             match request.await {
@@ -133,11 +133,11 @@ async fn prepare(
     let outcome = open::open(origin, request, delivery, &mut in_progress.waits).await.and_then(EncodedResponse::of);
     let (took, waited) = in_progress.finish();
     handle.shared.metrics.requests.observe(Op::Range, outcome.is_ok(), took);
-    if took - waited > handle.shared.limits.slow_apply {
+    if took - waited > handle.shared.settings.limits.slow_apply {
         log_slow(handle, call, request, began + waited, took - waited, &outcome);
     }
     let mut ready = outcome?;
-    if handle.shared.limits.is_logged(took) {
+    if handle.shared.settings.limits.is_logged(took) {
         ready.details = Some(ready.details_of(request));
     }
     Ok((ready, admitted))
@@ -156,7 +156,7 @@ fn log_slow(
     let response = outcome.as_ref().map(|ready| request_text::of_range(ready.keys.range().len(), ready.message_len()));
     lines::apply_took_too_long(&SlowApply {
         took,
-        expected: handle.shared.limits.slow_apply,
+        expected: handle.shared.settings.limits.slow_apply,
         prefix: "read-only range ",
         request: &request_text::range(request),
         response: &response.unwrap_or_default(),
@@ -166,7 +166,7 @@ fn log_slow(
     let read_index_wait =
         |ready: &EncodedResponse| if request.serializable { Duration::ZERO } else { ready.began.duration_since(began) };
     if let Ok(ready) = outcome
-        && let Some(slow) = handle.shared.limits.slow(took, read_index_wait(ready))
+        && let Some(slow) = handle.shared.settings.limits.slow(took, read_index_wait(ready))
     {
         let range = ready.keys.range();
         slow.log_range(request, range.len(), range.revision());

@@ -66,7 +66,7 @@ pub async fn open(
     let view = handle.view();
     credentials.range(handle, &view, &request.key, &request.range_end).await?;
     let size = {
-        let (began, query) = (Instant::now(), kv::query(request, handle.shared.version));
+        let (began, query) = (Instant::now(), kv::query(request, handle.shared.identity.version));
         let attempt = if is_small(view.kv(), request) {
             open_small(origin, view.kv(), &query)
         } else {
@@ -102,7 +102,7 @@ fn open_small(origin: Origin<'_>, keys: &View, query: &RangeQuery) -> mvcc::Resu
     let permit = match size.bytes {
         0..=UNRESERVED_BYTES_MAX => None,
         bytes => {
-            let needed = &origin.handle.shared.overload.memory.needed;
+            let needed = &origin.handle.shared.sharing.overload.memory.needed;
             match (bytes <= INLINE_BYTES_MAX).then(|| needed.try_acquire(&origin.caller(), bytes as u64)).flatten() {
                 Some(permit) => Some(Box::new(permit)),
                 None => return Ok(Attempt::Needs(size)),
@@ -123,7 +123,7 @@ async fn open_large(
 ) -> Result<Opened, Failure> {
     let (Origin { handle, credentials, peer }, caller) = (origin, origin.caller());
     loop {
-        let query = kv::query(request, handle.shared.version);
+        let query = kv::query(request, handle.shared.identity.version);
         let bytes = size.memory(&query, delivery);
         let connection = waits.exclude(peer.backlog.acquire_buffer(bytes)).await;
         let member = waits.exclude(origin.reserve(&caller, bytes, 1)).await?;
@@ -137,14 +137,14 @@ async fn open_large(
             if !reservation.try_resize(size.memory(&query, delivery)) {
                 return Ok(Attempt::Needs(size));
             }
-            let is_one_batch = size.bytes <= shared.overload.memory.batch_bytes_max;
+            let is_one_batch = size.bytes <= shared.sharing.overload.memory.batch_bytes_max;
             let mut batches = Box::new(Batches::new(range, reservation, shared));
             if is_one_batch && batches.must_read() {
                 batches.read()?;
             }
             Ok(Attempt::Opened(Keys::Large(batches)))
         };
-        let attempt = handle.shared.overload.readers.run(&caller, open).await?;
+        let attempt = handle.shared.sharing.overload.readers.run(&caller, open).await?;
         let outcome = conclude(handle, &view, began, attempt)?;
         size = outcome.as_ref().map_or_else(|size| *size, |opened| Size::of(opened.keys.range()));
         check_length(size.bytes)?;

@@ -60,13 +60,13 @@ impl V2 {
         };
         let Some((name, password)) = parse_basic(&credentials) else { return Caller::Invalid };
         let Some(user) = self.stored_user(&name) else {
-            self.handle.shared.passwords.refuse(&name, password).await;
+            self.handle.shared.auth.passwords.refuse(&name, password).await;
             return Caller::Invalid;
         };
         let hash = user.password.clone().into_bytes().into();
         let stored =
             state::auth::User::new(authpb::User { name: name.clone().into(), password: hash, ..Default::default() });
-        match self.handle.shared.passwords.verify(&name, &stored, password).await {
+        match self.handle.shared.auth.passwords.verify(&name, &stored, password).await {
             Ok(()) => {
                 audited::set_user(parts, &name);
                 Caller::Known(user)

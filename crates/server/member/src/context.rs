@@ -1,0 +1,139 @@
+//! What all threads that serve clients and other members share.
+
+use crate::applier::ApplierMessage;
+use crate::archiver::ArchiveBoard;
+use crate::driver::StatusBoard;
+use crate::inbox::Inbox;
+use crate::limits::Limits;
+use crate::monitor::gauges::Gauges;
+use crate::replies::PendingReplies;
+use crate::usage::Accounting;
+use crate::watch::hub::Hubs;
+use auth::{Guard, Passwords, TokenOptions, bcrypt_cost};
+use config::{Config, Gates};
+use node::{Event, Node, RequestIds};
+use overload::Overload;
+use overload::rules::RuleBoard;
+use peer::Dialing;
+use runtime::combiner::Combiner;
+use state::quota::Quota;
+use state::{StateReader, StateView, Version};
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use telemetry::metrics::Metrics;
+use tokio::sync::watch;
+
+/// The member as all services see it. They read its parts, but change the member only through requests.
+pub struct MemberContext {
+    pub identity: Identity,
+    pub settings: Settings,
+    pub published: Published,
+    pub auth: Authentication,
+    pub sharing: Sharing,
+    pub hubs: Hubs,
+    pub metrics: Arc<Metrics>,
+    pub gauges: Arc<Gauges>,
+    pub archive: Option<Arc<ArchiveBoard>>,
+    pub(crate) queues: RequestQueues,
+}
+
+impl MemberContext {
+    /// A number that no other request of this member has.
+    #[inline]
+    pub fn next_id(&self) -> u64 {
+        self.queues.ids.next()
+    }
+
+    /// Sends the node an event that gets no reply.
+    pub fn notify(&self, event: Event) {
+        self.queues.inbox.send(event);
+    }
+
+    /// Runs a function on the node, between two of its events.
+    pub fn inspect_node(&self, inspect: impl FnOnce(&Node) + Send + 'static) {
+        self.queues.inbox.inspect(inspect);
+    }
+}
+
+/// Who the member is.
+#[derive(Clone, Copy, Debug)]
+pub struct Identity {
+    pub member_id: u64,
+    pub cluster_id: u64,
+    /// The release of etcd that the member reports.
+    pub version: Version,
+}
+
+/// What the configuration has fixed until the process ends.
+pub struct Settings {
+    pub gates: Gates,
+    pub limits: Limits,
+    pub quota: Quota,
+    /// The effective `--quota-backend-bytes`; negative if the quota is off.
+    pub quota_bytes: i64,
+    /// The database's file, as log lines name it.
+    pub database: PathBuf,
+    /// How to connect to other members.
+    pub dialing: Dialing,
+}
+
+impl Settings {
+    pub(crate) fn of(config: &Config, dialing: Dialing) -> Settings {
+        Settings {
+            gates: config.gates.clone(),
+            limits: Limits::of(config),
+            quota: Quota::from_flag(config.quota_backend_bytes),
+            quota_bytes: config.quota_bytes(),
+            database: config.data_dir.join("member").join("snap").join("db"),
+            dialing,
+        }
+    }
+}
+
+/// What the applier and the driver have published last.
+pub struct Published {
+    pub reader: StateReader,
+    pub status: Arc<StatusBoard>,
+    /// The current leader; 0 if there is none.
+    pub leader: watch::Receiver<u64>,
+}
+
+/// Who a caller is.
+pub struct Authentication {
+    /// Verifies tokens, and knows whether authentication is on.
+    pub guard: Arc<Guard>,
+    pub passwords: Arc<Passwords>,
+}
+
+impl Authentication {
+    pub(crate) fn start(config: &Config, tokens: TokenOptions, view: &StateView) -> io::Result<Authentication> {
+        let guard = Arc::new(Guard::new(tokens, view)?);
+        Ok(Authentication { guard, passwords: Arc::new(Passwords::start(bcrypt_cost(config.bcrypt_cost))?) })
+    }
+}
+
+/// How callers share the member (`docs/overload.md`).
+pub struct Sharing {
+    pub overload: Overload,
+    /// The limits that are set at run time.
+    pub rules: Arc<RuleBoard>,
+    pub accounting: Accounting,
+}
+
+impl Sharing {
+    pub(crate) fn start(config: &Config, metrics: &Arc<Metrics>, view: &StateView) -> io::Result<Sharing> {
+        let overload = Overload::start(&config.overload, metrics.clone())?;
+        let rules = Arc::new(RuleBoard::default());
+        rules.load(view.kv()).map_err(io::Error::other)?;
+        Ok(Sharing { overload, rules, accounting: Accounting::new(config.prefix_metrics) })
+    }
+}
+
+/// The way of requests to the driver and the applier, and of replies back.
+pub(crate) struct RequestQueues {
+    pub inbox: Inbox,
+    pub applier: Arc<Combiner<ApplierMessage>>,
+    pub pending_replies: Arc<PendingReplies>,
+    pub ids: Arc<RequestIds>,
+}
