@@ -14,6 +14,7 @@ pub mod driver;
 pub mod failure;
 pub mod handle;
 pub mod inbox;
+pub mod leader_jobs;
 pub mod limits;
 mod log_writer;
 pub mod monitor;

@@ -1,5 +1,6 @@
 //! A running member: joins the services with the listeners for clients and for other members, starts it and stops it.
 
 pub mod clients;
+mod jobs;
 mod peers;
 pub mod serve;

@@ -186,9 +186,7 @@ pub fn serve_with(config: &Config, commit: &str, timeout: SnapshotTimeout) -> Re
     let threads = ClientThreads::start(&member.shared, batches.into_iter().zip(feed_ends).collect(), &http, clock)?;
     let for_peers = threads.for_peers(&member.shared, clock);
     let peering = prepared.start(for_peers.clone(), peer_batches)?;
-    let compactions = config.gates.enabled(config::Gate::CompactHashCheck).then_some(config.compact_hash_check_time);
-    let times = corruption::Times { periodic: config.corrupt_check_time, compactions };
-    peering.transport().spawn(Box::pin(corruption::watch(for_peers.clone(), times)));
+    crate::jobs::start(config, &for_peers, peering.transport());
     lines::now_serving(config, member.shared.identity.member_id);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let dispatcher = Dispatcher::new(threads.connection_queues(), &limits, http.partial_requests.clone());

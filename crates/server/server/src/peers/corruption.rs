@@ -3,11 +3,12 @@
 use ::peer::{CallError, Dialing, HashKvError, PeerClient};
 use member::failure::Failure;
 use member::handle::{MemberHandle, on_reader_thread};
+use member::leader_jobs::LeaderJob;
 use member::startup::StartError;
 use mvcc::HashKv;
+use node::Event;
 use node::boot::BootedMember;
 use node::corruption::{self, CompactionChecks, HashResponse, PeerHash};
-use node::{Event, Role};
 use state::StateView;
 use state::members::Membership;
 use std::time::Duration;
@@ -15,15 +16,6 @@ use telemetry::logging::{self, lines};
 
 /// Time limit for a member's hash.
 const HASH_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The intervals of the leader's checks.
-#[derive(Clone, Copy, Debug)]
-pub struct Times {
-    /// `--corrupt-check-time`.
-    pub periodic: Option<Duration>,
-    /// `--compact-hash-check-time`, if that check is enabled.
-    pub compactions: Option<Duration>,
-}
 
 /// Requests hashes from other members.
 struct HashRequester<'a> {
@@ -89,55 +81,58 @@ pub fn check_before_serving(booted: &BootedMember, dialing: &Dialing) -> Result<
     Ok(())
 }
 
-/// Runs the periodic checks whenever this member leads, until the process ends.
-pub async fn watch(handle: MemberHandle, times: Times) {
-    let periodic = async {
-        match times.periodic {
-            Some(interval) => {
-                lines::corruption_checks(handle.shared.identity.member_id, interval);
-                let _monitor = lines::Monitor("kv hash");
-                every(interval, || check_and_log(&handle)).await;
-            }
-            None => std::future::pending().await,
-        }
-    };
-    let compactions = async {
-        let Some(interval) = times.compactions else { return std::future::pending().await };
-        let _monitor = lines::Monitor("compact hash");
-        let mut checks = CompactionChecks::default();
-        loop {
-            tokio::time::sleep(interval).await;
-            if leads(&handle) {
-                check_compactions(&handle, &mut checks).await;
-            }
-        }
-    };
-    tokio::join!(periodic, compactions);
+/// Compares the hashes of all members' present data.
+pub struct HashCheck {
+    interval: Duration,
+    _monitor: lines::Monitor,
 }
 
-async fn every<F: Future<Output = ()>>(interval: Duration, mut work: impl FnMut() -> F) {
-    loop {
-        tokio::time::sleep(interval).await;
-        work().await;
+impl HashCheck {
+    pub fn new(member_id: u64, interval: Duration) -> HashCheck {
+        lines::corruption_checks(member_id, interval);
+        HashCheck { interval, _monitor: lines::Monitor("kv hash") }
     }
 }
 
-fn leads(handle: &MemberHandle) -> bool {
-    handle.shared.published.status.get().role == Role::Leader
+impl LeaderJob for HashCheck {
+    fn interval(&self) -> Duration {
+        self.interval
+    }
+
+    /// A failure is only logged, since the next check is due soon.
+    async fn step(&mut self, handle: &MemberHandle) {
+        if let Err(failure) = check_now(handle).await {
+            logging::warn("failed to check hash KV", &[("error", failure.to_string().into())]);
+        }
+    }
+}
+
+/// Compares the hashes that the members computed during their compactions.
+pub struct CompactionCheck {
+    interval: Duration,
+    checks: CompactionChecks,
+    _monitor: lines::Monitor,
+}
+
+impl CompactionCheck {
+    pub fn new(interval: Duration) -> CompactionCheck {
+        CompactionCheck { interval, checks: CompactionChecks::default(), _monitor: lines::Monitor("compact hash") }
+    }
+}
+
+impl LeaderJob for CompactionCheck {
+    fn interval(&self) -> Duration {
+        self.interval
+    }
+
+    async fn step(&mut self, handle: &MemberHandle) {
+        check_compactions(handle, &mut self.checks).await;
+    }
 }
 
 async fn hash(view: StateView) -> Result<HashKv, Failure> {
     let rule = view.hash_rule();
     Ok(on_reader_thread(move || view.kv().hash_kv(0, rule)).await??)
-}
-
-/// Runs the leader's check once. A failure is only logged, since the next check is due soon.
-async fn check_and_log(handle: &MemberHandle) {
-    if leads(handle)
-        && let Err(failure) = check_now(handle).await
-    {
-        logging::warn("failed to check hash KV", &[("error", failure.to_string().into())]);
-    }
 }
 
 async fn check_now(handle: &MemberHandle) -> Result<(), Failure> {

@@ -1,0 +1,19 @@
+//! The list of the leader's jobs.
+
+use crate::peers::corruption::{CompactionCheck, HashCheck};
+use config::{Config, Gate};
+use member::handle::MemberHandle;
+use member::leader_jobs;
+use peer::Transport;
+
+/// Starts the jobs that the configuration asks for. They run on the thread of the peer protocol, and end with it.
+pub fn start(config: &Config, handle: &MemberHandle, transport: &Transport) {
+    if let Some(interval) = config.corrupt_check_time {
+        let job = HashCheck::new(handle.shared.identity.member_id, interval);
+        transport.spawn(Box::pin(leader_jobs::run(job, handle.clone())));
+    }
+    if config.gates.enabled(Gate::CompactHashCheck) {
+        let job = CompactionCheck::new(config.compact_hash_check_time);
+        transport.spawn(Box::pin(leader_jobs::run(job, handle.clone())));
+    }
+}
