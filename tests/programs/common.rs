@@ -1,27 +1,24 @@
-//! The built server as a child process.
+//! The built server with its gRPC clients. Everything here panics on failure.
 
 use client::rpc::etcdserverpb::kv_client::KvClient;
 use client::rpc::etcdserverpb::maintenance_client::MaintenanceClient;
 use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest, RangeResponse};
-use std::fs::File;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::os::unix::process::ExitStatusExt;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::path::Path;
+use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
+use testkit::PATIENCE;
 use testkit::ports::free_ports;
+use testkit::server::ServerConfig;
 use tonic::Status;
 use tonic::transport::Channel;
-
-/// How long a server may take to respond, on a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running server; killed when dropped.
 pub struct Server {
     pub port: u16,
-    log: PathBuf,
-    child: Child,
+    process: testkit::server::Server,
 }
 
 impl Server {
@@ -34,21 +31,8 @@ impl Server {
 
     /// Starts a member without waiting for it. The flags contain its name and the cluster.
     pub fn spawn_member(data: &Path, port: u16, flags: &[&str]) -> Server {
-        let log = data.with_extension("log");
-        let output = File::options().create(true).append(true).open(&log).expect("a log");
-        let (client, peer) = (format!("http://127.0.0.1:{port}"), format!("http://127.0.0.1:{}", port + 1));
-        let child = testkit::process::command(env!("CARGO_BIN_EXE_etcd"))
-            .arg("--data-dir")
-            .arg(data)
-            .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
-            .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
-            .args(flags)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(output)
-            .spawn()
-            .expect("the program starts");
-        Server { port, log, child }
+        let config = ServerConfig::new(env!("CARGO_BIN_EXE_etcd"), data, port).with(flags.iter().copied());
+        Server { port, process: config.spawn().expect("the program starts") }
     }
 
     /// Starts the server and waits until it serves requests.
@@ -69,9 +53,9 @@ impl Server {
 
     /// Waits until `ask` returns true.
     pub async fn answers(&mut self, ask: impl AsyncFn(Channel) -> bool) {
-        let deadline = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + PATIENCE;
         loop {
-            if let Some(status) = self.child.try_wait().expect("a child") {
+            if let Some(status) = self.process.ended().expect("a child") {
                 panic!("the server ended with {status}:\n{}", self.log());
             }
             let channel = Channel::from_shared(self.url()).expect("a URL").connect().await;
@@ -91,7 +75,7 @@ impl Server {
 
     /// Connects to the server. Calls have a timeout.
     pub async fn channel(&self) -> Channel {
-        Channel::from_shared(self.url()).expect("a URL").timeout(TIMEOUT).connect().await.expect("connected")
+        Channel::from_shared(self.url()).expect("a URL").timeout(PATIENCE).connect().await.expect("connected")
     }
 
     pub async fn kv(&self) -> KvClient<Channel> {
@@ -104,11 +88,11 @@ impl Server {
 
     /// The log so far.
     pub fn log(&self) -> String {
-        std::fs::read_to_string(&self.log).unwrap_or_default()
+        self.process.log()
     }
 
     pub fn pid(&self) -> u32 {
-        self.child.id()
+        self.process.pid()
     }
 
     pub fn signal(&self, name: &str) {
@@ -123,12 +107,12 @@ impl Server {
 
     /// Waits until the server exits, without blocking the thread.
     pub async fn ended(&mut self) -> ExitStatus {
-        until("the end of the server", async || self.child.try_wait().expect("a child")).await
+        until("the end of the server", async || self.process.ended().expect("a child")).await
     }
 
     /// Waits until the server exits.
     pub fn wait(&mut self) -> ExitStatus {
-        self.child.wait().expect("a child")
+        self.process.wait().expect("a child")
     }
 
     /// Stops the server with SIGTERM. Returns how long it took.
@@ -141,23 +125,14 @@ impl Server {
     }
 
     /// Kills the server with SIGKILL.
-    pub fn kill(mut self) {
-        self.child.kill().expect("killed");
-        self.wait();
+    pub fn kill(self) {
+        self.process.kill().expect("killed");
     }
 }
 
-impl Drop for Server {
-    fn drop(&mut self) {
-        // Both fail only if the process has ended already.
-        let _killed = self.child.kill();
-        let _waited = self.child.wait();
-    }
-}
-
-/// Repeats `look` until it returns a value.
+/// Repeats `look` until it returns a value: [`testkit::eventually`] for tests whose tasks must run meanwhile.
 pub async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + PATIENCE;
     loop {
         if let Some(found) = look().await {
             return found;

@@ -19,7 +19,6 @@ mod proxies;
 mod queues;
 mod quota;
 mod serve;
-mod short_forms;
 mod snapshot_timeout;
 mod snapshots;
 mod tools;

@@ -8,12 +8,12 @@ use crate::grpc::Connection;
 use crate::load::{self, Load, Pace, Until};
 use crate::table::median;
 use crate::usage::Usage;
-use e2e::process::{self, Server};
 use prost::Message;
 use proto::authpb::{Permission, permission};
 use proto::etcdserverpb::*;
 use std::time::{Duration, Instant};
 use testkit::TempDir;
+use testkit::server::{Server, ServerConfig};
 use tokio::task::JoinSet;
 
 /// The limit for processor time with authentication, divided by that without.
@@ -56,6 +56,7 @@ impl Tokens {
 /// A server and a user's connections to it.
 struct Member {
     server: Server,
+    url: String,
     connections: Vec<Connection>,
 }
 
@@ -175,7 +176,7 @@ async fn run_logins(options: &Options, member: &Member, logins: Logins) -> Resul
         Logins::None => 0,
         Logins::ValidPasswords | Logins::WrongPasswords => (LOGINS_PER_SEC * options.time.as_secs_f64()) as u64,
     };
-    let connection = Connection::open(&member.server.config().url()).await?;
+    let connection = Connection::open(&member.url).await?;
     for number in 0..count {
         tokio::time::sleep_until((began + Duration::from_secs_f64(number as f64 / LOGINS_PER_SEC)).into()).await;
         let name = user(number % USERS);
@@ -202,7 +203,7 @@ async fn run_logins(options: &Options, member: &Member, logins: Logins) -> Resul
 
 impl Member {
     async fn start(target: &Target, tokens: Tokens, port: u16, scratch: &TempDir) -> Result<Member, BoxError> {
-        let config = process::ServerConfig::new(&target.binary, scratch.path().join(format!("m{port}")), port);
+        let config = ServerConfig::new(&target.binary, scratch.path().join(format!("m{port}")), port);
         let secret = scratch.path().join("secret");
         std::fs::write(&secret, "known to the servers alone")?;
         let flags = match tokens {
@@ -211,14 +212,15 @@ impl Member {
             }
             Tokens::Off | Tokens::Simple => Vec::new(),
         };
-        let server = config.with(flags).start().await?;
-        let mut connections = load::connect(&server.config().url(), CONNECTIONS).await?;
+        let url = config.url();
+        let server = config.with(flags).start()?;
+        let mut connections = load::connect(&url, CONNECTIONS).await?;
         load::fill(&connections, DATASET).await?;
         if tokens != Tokens::Off {
             enable_auth(&connections[0]).await?;
             connections = logged_in(&connections, 0).await?;
         }
-        Ok(Member { server, connections })
+        Ok(Member { server, url, connections })
     }
 }
 

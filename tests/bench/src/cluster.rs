@@ -3,7 +3,6 @@
 use crate::BoxError;
 use crate::grpc::{self, Connection};
 use crate::usage::Usage;
-use e2e::process::{Server, ServerConfig, tail};
 use prost::Message;
 use proto::etcdserverpb::{
     MemberAddRequest, MemberAddResponse, MemberRemoveRequest, RangeRequest, StatusRequest, StatusResponse,
@@ -12,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 use testkit::TempDir;
+use testkit::server::{Server, ServerConfig};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// Given instead of a path, this selects the server of [`crate::echo`].
@@ -145,7 +145,7 @@ impl Cluster {
             if let Process::Member(server) = process
                 && !server.alive()?
             {
-                return Err(format!("{} has ended:\n{}", self.url, tail(&server.config().log())).into());
+                return Err(format!("{} has ended:\n{}", self.url, server.tail()).into());
             }
         }
         Ok(())
@@ -228,7 +228,7 @@ impl Cluster {
         }
         while !status(&url).await.is_ok_and(|status| status.raft_applied_index >= index) {
             if !learner.alive()? || began.elapsed() > START_TIMEOUT {
-                return Err(format!("the learner has not joined:\n{}", tail(&learner.config().log())).into());
+                return Err(format!("the learner has not joined:\n{}", learner.tail()).into());
             }
             tokio::time::sleep(100 * POLL_INTERVAL).await;
         }

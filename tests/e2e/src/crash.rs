@@ -2,7 +2,6 @@
 //! may be applied twice, and the revision must never have decreased.
 
 use crate::BoxError;
-use crate::process::ServerConfig;
 use client::rpc::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::{PutRequest, RangeRequest};
 use rand::rngs::StdRng;
@@ -11,6 +10,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 use testkit::TempDir;
+use testkit::server::ServerConfig;
 use tonic::transport::Channel;
 
 const WRITERS: usize = 20;
@@ -35,7 +35,7 @@ pub async fn run(binary: &Path, cycles: u64, seed: u64, port: u16) -> Result<Str
     let mut random = StdRng::seed_from_u64(seed);
     let (mut acknowledged, mut highest, mut unknown) = (Acknowledged::new(), 0i64, 0usize);
     for cycle in 0..cycles {
-        let server = config.start().await?;
+        let server = config.start()?;
         let (revision, kept) = check(&config, &acknowledged, highest).await?;
         unknown = unknown.max(kept - acknowledged.len());
         highest = revision;
@@ -49,7 +49,7 @@ pub async fn run(binary: &Path, cycles: u64, seed: u64, port: u16) -> Result<Str
             acknowledged.extend(written?);
         }
     }
-    let server = config.start().await?;
+    let server = config.start()?;
     let (revision, kept) = check(&config, &acknowledged, highest).await?;
     unknown = unknown.max(kept - acknowledged.len());
     server.stop()?;

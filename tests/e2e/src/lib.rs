@@ -1,13 +1,11 @@
-//! End-to-end tests of the programs, many of them in comparison with etcd. The programs in `src/bin` start servers as
-//! child processes on loopback and run the tests of these modules.
+//! End-to-end tests of the programs, many of them in comparison with etcd. The subcommands of the program `e2e`
+//! (`src/commands`) run them. Servers are child processes, on loopback or in network namespaces.
 
-pub mod arguments;
 pub mod auth;
 pub mod cluster;
 pub mod crash;
 pub mod differential;
 pub mod hostile;
-pub mod process;
 pub mod raw;
 pub mod upgrade;
 pub mod v2;

@@ -5,12 +5,12 @@ use crate::BoxError;
 use crate::cluster::client::MemberClient;
 use crate::cluster::hashes;
 use crate::cluster::member::{Member, MemberAddress};
-use crate::process::{ServerConfig, tail};
 use crate::v2::Connection;
 use crate::v2::tree::ask;
 use crate::workload::{self, Contents};
 use std::path::Path;
 use std::time::{Duration, Instant};
+use testkit::server::{ServerConfig, tail};
 
 const STEPS: usize = 200;
 /// How long an upgrade of the cluster version may take. The leader checks the members' versions every four seconds.
@@ -59,9 +59,9 @@ async fn chain(turns: &[&Step<'_>], newest: &Path, data: &Path, port: u16) -> Re
     let name = names.join(", then ");
     for (index, turn) in turns.iter().enumerate() {
         let describe = |what: &str| format!("{name}: {} {what}", turn.name);
-        let server = ServerConfig::new(turn.binary, data, port).with(turn.flags.iter().copied()).start().await;
-        let server = server.map_err(|failure| format!("{}: {failure}", describe("does not start")))?;
-        let channel = workload::connect(server.config().url()).await?;
+        let config = ServerConfig::new(turn.binary, data, port).with(turn.flags.iter().copied());
+        let server = config.start().map_err(|failure| format!("{}: {failure}", describe("does not start")))?;
+        let channel = workload::connect(config.url()).await?;
         let found = workload::contents(&channel).await?;
         if let Some(left) = left.take()
             && left != found
@@ -74,7 +74,7 @@ async fn chain(turns: &[&Step<'_>], newest: &Path, data: &Path, port: u16) -> Re
         }
         wait_for_version(port, turn.version).await?;
         if turn.name == "ours" {
-            let joined = join(newest, server.config(), &data.with_extension("joined")).await;
+            let joined = join(newest, &config, &data.with_extension("joined")).await;
             joined.map_err(|failure| format!("{}: {failure}", describe("cannot be joined by 3.7")))?;
         }
         left = Some(workload::contents(&channel).await?);

@@ -63,6 +63,7 @@ async fn kill_under_load(policy: &str, promised: &[&str]) {
     };
     let logged: HashSet<Call> = lines.iter().filter_map(call).collect();
     acknowledged.retain(|(method, ..)| promised.contains(&method.as_str()));
+    assert!(acknowledged.len() >= 100 * kills.max(1), "only {} calls were acknowledged", acknowledged.len());
     let missing = acknowledged.iter().filter(|call| !logged.contains(call)).count();
     assert_eq!(missing, 0, "of {} acknowledged calls", acknowledged.len());
     let report = verify(&text);

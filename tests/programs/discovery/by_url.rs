@@ -3,7 +3,8 @@
 use std::fs;
 use testkit::TempDir;
 
-use crate::discovery::process::{Etcd, OURS, reference, until};
+use crate::discovery::process::{Etcd, OURS, reference};
+use testkit::eventually;
 
 /// Creates a discovery token for a cluster of `size` in the keys of `registry`.
 fn token(registry: &Etcd, name: &str, size: &str) -> String {
@@ -48,9 +49,10 @@ fn members_use_a_discovery_url_only_once() {
     }
     let [a, b, c] = &mut members;
     [&mut *a, &mut *b, &mut *c].into_iter().for_each(|member| member.wait_for("ready to serve client requests"));
-    let mut known = until("three members with names", || {
-        let members = a.members();
-        (members.len() == 3 && members.iter().all(|(_, name)| !name.is_empty())).then_some(members)
+    let mut known = Vec::new();
+    eventually("three members with names", || {
+        known = a.members();
+        known.len() == 3 && known.iter().all(|(_, name)| !name.is_empty())
     });
     known.sort();
     let registered = registrations(&registry, "t");
@@ -84,13 +86,13 @@ fn members_use_a_discovery_url_only_once() {
 /// Removes `b` and adds another member in its place, as in any other cluster.
 fn replace(a: &mut Etcd, b: &mut Etcd, c: &Etcd, scratch: &std::path::Path) {
     let id = a.members().into_iter().find(|(_, name)| *name == b.name).expect("b").0;
-    until("the removal of a member", || {
+    eventually("the removal of a member", || {
         let (status, _) = a.ask("DELETE", &format!("/v2/members/{id}"), "");
-        (status == 204 || a.members().len() == 2).then_some(())
+        status == 204 || a.members().len() == 2
     });
     b.ended();
     let mut new = Etcd::new(scratch, "new");
-    until("the addition of a member", || add(a, &new.peer_url()).then_some(()));
+    eventually("the addition of a member", || add(a, &new.peer_url()));
     let cluster = [a.as_member(), c.as_member(), new.as_member()].join(",");
     new.start(&[
         "--enable-v2",

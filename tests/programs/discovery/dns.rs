@@ -9,7 +9,7 @@ use testkit::ports::free_ports;
 use config::Config;
 use discovery::{LookupError, ResolvConf, SrvRecord, StubResolver, initial_cluster, resolve_urls};
 
-use crate::discovery::support::{KillOnDrop, config, skipped};
+use crate::discovery::support::{KillOnDrop, config};
 
 /// Three members, as in the example of the documentation.
 const MEMBERS: &str = "srv-host=_etcd-server._tcp.hi-etcd.com,etcd1.hi-etcd.com,2380,0,100
@@ -44,7 +44,7 @@ impl Dns {
         let program =
             ["/usr/sbin/dnsmasq", "/usr/bin/dnsmasq"].into_iter().find(|path| std::fs::exists(path).is_ok_and(|is| is));
         let Some(program) = program else {
-            skipped("no dnsmasq for look-ups of names (package dnsmasq-base)");
+            testkit::skip("no dnsmasq for look-ups of names (package dnsmasq-base)");
             return None;
         };
         let log = std::fs::File::create(scratch.path().join("log")).expect("a log");

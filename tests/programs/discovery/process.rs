@@ -1,19 +1,17 @@
 //! Server processes that keep their addresses across restarts, and their HTTP API.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use testkit::ports::free_ports;
 
 use serde_json::Value;
+use testkit::eventually;
 use testkit::http::Exchange;
-
-use crate::discovery::support::{KillOnDrop, skipped};
+use testkit::server::Server;
 
 /// The timeout of all operations, on a busy machine.
-pub const TIMEOUT: Duration = Duration::from_secs(120);
-const PAUSE: Duration = Duration::from_millis(20);
+pub const TIMEOUT: Duration = testkit::PATIENCE;
 
 /// The program under test.
 pub const OURS: &str = env!("CARGO_BIN_EXE_etcd");
@@ -28,7 +26,7 @@ pub struct Etcd {
     /// The port of the client URL.
     pub scheme: &'static str,
     scratch: PathBuf,
-    running: Option<KillOnDrop>,
+    running: Option<Server>,
 }
 
 impl Etcd {
@@ -65,25 +63,21 @@ impl Etcd {
     /// Starts the server with these flags in addition to its name, directory and addresses.
     pub fn start(&mut self, words: &[&str]) {
         let (client, peer) = (self.client_url(), self.peer_url());
-        let log = File::create(self.log_path()).expect("a log");
+        // Tests look only at the lines of the newest start.
+        File::create(self.log_path()).expect("a log");
         let proxies = ["HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "http_proxy", "https_proxy", "no_proxy"];
         let mut command = testkit::process::command(&self.program);
         for name in proxies {
             command.env_remove(name);
         }
-        let child = command
+        command
             .envs(self.variables.iter().map(|(name, value)| (name, value)))
             .arg("--data-dir")
             .arg(self.dir())
             .args(["--name", &self.name, "--listen-client-urls", &client, "--advertise-client-urls", &client])
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
-            .args(words)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(log)
-            .spawn()
-            .expect("the program starts");
-        self.running = Some(KillOnDrop(child));
+            .args(words);
+        self.running = Some(Server::spawn(&mut command, &self.log_path()).expect("the program starts"));
     }
 
     /// Starts the server as a cluster of its own, with the v2 API.
@@ -99,7 +93,7 @@ impl Etcd {
 
     /// Waits until the server exits. Returns its exit code.
     pub fn ended(&mut self) -> Option<i32> {
-        self.running.as_mut().expect("it runs").0.wait().expect("a child").code()
+        self.running.as_mut().expect("it runs").wait().expect("a child").code()
     }
 
     fn log_path(&self) -> PathBuf {
@@ -107,16 +101,16 @@ impl Etcd {
     }
 
     pub fn log(&self) -> String {
-        String::from_utf8_lossy(&fs::read(self.log_path()).expect("a log")).into_owned()
+        String::from_utf8_lossy(&std::fs::read(self.log_path()).expect("a log")).into_owned()
     }
 
     /// Waits until the log contains a text.
     pub fn wait_for(&mut self, text: &str) {
-        until(&format!("{text} of {}", self.name), || {
+        eventually(&format!("{text} of {}", self.name), || {
             let said = self.log().contains(text);
-            let over = self.running.as_mut().is_none_or(|running| running.0.try_wait().expect("a child").is_some());
+            let over = self.running.as_mut().is_none_or(|running| running.ended().expect("a child").is_some());
             assert!(said || !over, "{} has ended:\n{}", self.name, self.log());
-            said.then_some(())
+            said
         });
     }
 
@@ -145,23 +139,11 @@ impl Etcd {
     }
 }
 
-/// Repeats `look` until it returns a value.
-pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(Instant::now() < deadline, "in vain waited for {what}");
-        std::thread::sleep(PAUSE);
-    }
-}
-
 /// etcd 3.4, if the environment names it.
 pub fn reference(what_for: &str) -> Option<PathBuf> {
     let named = std::env::var_os("QUORATE_ETCD_3_4").map(PathBuf::from);
     if named.is_none() {
-        skipped(&format!("no etcd 3.4 for {what_for} (QUORATE_ETCD_3_4)"));
+        testkit::skip(&format!("no etcd 3.4 for {what_for} (QUORATE_ETCD_3_4)"));
     }
     named
 }

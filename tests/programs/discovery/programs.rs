@@ -12,7 +12,7 @@ use proto::etcdserverpb::{
 };
 
 use crate::discovery::registry::Service;
-use crate::discovery::support::{KillOnDrop, skipped};
+use crate::discovery::support::KillOnDrop;
 
 /// How long a cluster may take to form, on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -71,13 +71,13 @@ fn a_cluster_forms_from_dns() {
         ("ip", &["-V"], "no ip for a network of its own (package iproute2)"),
     ] {
         if !can_run(program, words) {
-            return skipped(what);
+            return testkit::skip(what);
         }
     }
     let scratch = TempDir::new("walk-through");
     let ours = env!("CARGO_BIN_EXE_etcd");
     let second = std::env::var("QUORATE_ETCD_3_5").unwrap_or_else(|_| {
-        skipped("no etcd 3.5 as the second member of a cluster from DNS (QUORATE_ETCD_3_5)");
+        testkit::skip("no etcd 3.5 as the second member of a cluster from DNS (QUORATE_ETCD_3_5)");
         ours.to_owned()
     });
     // All processes end with the shell, which is the first process of its namespace.
@@ -186,6 +186,9 @@ impl Member {
 #[tokio::test]
 async fn a_cluster_forms_in_a_service() {
     let named = std::env::var_os("QUORATE_ETCD_3_5").map(PathBuf::from);
+    if named.is_none() {
+        testkit::skip("no etcd 3.5 as the discovery service of a cluster (QUORATE_ETCD_3_5)");
+    }
     let mut service = Service::new(&named.unwrap_or_else(|| env!("CARGO_BIN_EXE_etcd").into()), "programs");
     service.start();
     service.put("t", "_config/size", "3").await;

@@ -6,8 +6,9 @@ use testkit::ports::free_ports;
 
 use serde_json::Value;
 
-use crate::discovery::process::{Etcd, OURS, until};
+use crate::discovery::process::{Etcd, OURS};
 use crate::discovery::support::KillOnDrop;
+use testkit::eventually;
 
 #[test]
 fn a_private_service_serves_tokens() {
@@ -25,7 +26,7 @@ fn a_private_service_serves_tokens() {
         .stderr(Stdio::null())
         .spawn();
     let _running = KillOnDrop(child.expect("the program starts"));
-    until("the service", || std::net::TcpStream::connect(("127.0.0.1", service.client)).ok());
+    eventually("the service", || std::net::TcpStream::connect(("127.0.0.1", service.client)).is_ok());
     assert_eq!(service.ask("GET", "/health", ""), (200, "OK".to_owned()));
     assert_eq!(
         service.ask("GET", "/new?size=x", ""),

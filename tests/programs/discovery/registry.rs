@@ -4,7 +4,6 @@
 
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::time::{Duration, Instant};
 use testkit::TempDir;
 use testkit::ports::free_ports;
@@ -16,7 +15,8 @@ use proto::etcdserverpb::{
     AuthEnableRequest, AuthUserAddRequest, AuthUserGrantRoleRequest, PutRequest, WatchCreateRequest,
 };
 
-use crate::discovery::support::{KillOnDrop, config, skipped};
+use crate::discovery::support::config;
+use testkit::server::{Server, ServerConfig};
 
 /// How long a server may take to respond, on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -26,37 +26,22 @@ const PAUSE: Duration = Duration::from_millis(20);
 pub struct Service {
     program: PathBuf,
     port: u16,
-    peer_port: u16,
-    running: Option<KillOnDrop>,
+    running: Option<Server>,
     /// The last field, so that it is removed after the server has exited.
     scratch: TempDir,
 }
 
 impl Service {
     pub fn new(program: &Path, name: &str) -> Service {
-        let (port, peer_port) = (free_ports(1), free_ports(1));
+        let port = free_ports(2);
         let scratch = TempDir::new(&format!("{name}-{port}"));
-        Service { program: program.to_owned(), port, peer_port, scratch, running: None }
+        Service { program: program.to_owned(), port, scratch, running: None }
     }
 
     pub fn start(&mut self) {
-        let (client, peer) = (self.endpoint(), format!("http://127.0.0.1:{}", self.peer_port));
-        let log = std::fs::File::create(self.scratch.path().join("log")).expect("a log");
-        let child = testkit::process::command(&self.program)
-            .arg("--data-dir")
-            .arg(self.scratch.path().join("data"))
-            .args(["--name", "s", "--listen-client-urls", &client, "--advertise-client-urls", &client])
-            .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
-            .args(["--initial-cluster", &format!("s={peer}")])
-            // Passwords that are cheap to check, so that a login takes less than the timeout of a request.
-            .args(["--bcrypt-cost", "4"])
-            .env_remove("ETCD_UNSUPPORTED_ARCH")
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(log)
-            .spawn()
-            .expect("the service starts");
-        self.running = Some(KillOnDrop(child));
+        let config = ServerConfig::new(&self.program, self.scratch.path().join("data"), self.port);
+        // Passwords that are cheap to check, so that a login takes less than the timeout of a request.
+        self.running = Some(config.with(["--bcrypt-cost", "4"]).spawn().expect("the service starts"));
     }
 
     pub fn endpoint(&self) -> String {
@@ -115,7 +100,7 @@ fn programs() -> Vec<PathBuf> {
     for variable in ["QUORATE_ETCD_3_4", "QUORATE_ETCD_3_5"] {
         match std::env::var_os(variable) {
             Some(program) => programs.push(program.into()),
-            None => skipped(&format!("no etcd as the discovery service ({variable})")),
+            None => testkit::skip(&format!("no etcd as the discovery service ({variable})")),
         }
     }
     programs

@@ -1,6 +1,5 @@
 //! Child processes and configurations.
 
-use std::io::Write as _;
 use std::process::Child;
 
 use config::{Config, Loaded, NoFiles};
@@ -14,12 +13,6 @@ impl Drop for KillOnDrop {
         self.0.kill().unwrap_or_default();
         self.0.wait().expect("a child");
     }
-}
-
-/// Prints that a test was skipped. Writes to stderr directly, since the test runner hides the output of successful
-/// tests.
-pub fn skipped(what: &str) {
-    writeln!(std::io::stderr(), "\n*** SKIPPED: {what} ***").expect("standard error");
 }
 
 /// Parses a command line as the server does.

@@ -10,7 +10,8 @@ use serde_json::json;
 use testkit::http::Exchange;
 
 use crate::discovery::by_url::add;
-use crate::discovery::process::{Etcd, TIMEOUT, until};
+use crate::discovery::process::{Etcd, TIMEOUT};
+use testkit::eventually;
 
 const LISTENS: &str = "v2 proxy started listening on client requests";
 
@@ -96,13 +97,13 @@ fn a_proxy_follows_moved_members_and_times_out() {
     proxy.wait_for(LISTENS);
     assert_eq!(proxy.ask("GET", "/v2/keys/k", "").0, 503);
     member.start_alone(&[]);
-    until("a member behind the proxy", || (proxy.ask("GET", "/v2/machines", "").0 == 200).then_some(()));
+    eventually("a member behind the proxy", || proxy.ask("GET", "/v2/machines", "").0 == 200);
     let old = member.client;
     member.stop();
     member.client = free_ports(1);
     member.start_alone(&[]);
     assert_ne!(member.client, old);
-    until("the member at its new address", || (proxy.ask("GET", "/v2/machines", "").0 == 200).then_some(()));
+    eventually("the member at its new address", || proxy.ask("GET", "/v2/machines", "").0 == 200);
     // A watch without events ends after the read timeout.
     let address = format!("127.0.0.1:{}", proxy.client);
     let mut watch = Exchange::begin(&address, "GET", "/v2/keys/w?wait=true", &[], None).expect("connected");
@@ -150,7 +151,7 @@ fn a_member_refused_by_a_full_cluster_becomes_a_proxy_and_may_join_later() {
 
     late.stop();
     fs::remove_dir_all(late.dir()).expect("a proxy's directory");
-    until("the addition of a member", || add(&member, &late.peer_url()).then_some(()));
+    eventually("the addition of a member", || add(&member, &late.peer_url()));
     let cluster = format!("{},{}", member.as_member(), late.as_member());
     late.start(&["--enable-v2", "--initial-cluster-state=existing", "--initial-cluster", &cluster]);
     late.wait_for("ready to serve client requests");

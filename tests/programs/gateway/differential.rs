@@ -1,5 +1,5 @@
 //! Sends random calls to our server and to etcd. `QUORATE_ETCD_3_5`, `QUORATE_ETCD_3_6` and `QUORATE_ETCD_3_7` are the
-//! paths of its programs; missing ones are reported. `QUORATE_GATEWAY_CALLS` is the number of calls for each.
+//! paths of its programs; missing ones are skipped. `QUORATE_GATEWAY_CALLS` is the number of calls for each.
 
 use super::*;
 use std::path::Path;
@@ -12,7 +12,7 @@ fn random_calls_get_the_same_responses_as_from_etcd() {
         let variable = format!("QUORATE_ETCD_{}", minor.replace('.', "_"));
         match std::env::var_os(&variable) {
             Some(binary) => beside(Path::new(&binary), minor),
-            None => println!("left out: {variable} does not name an etcd {minor}"),
+            None => testkit::skip(&format!("random gateway calls, because {variable} does not name an etcd {minor}")),
         }
     }
 }
@@ -21,9 +21,14 @@ fn beside(binary: &Path, minor: &str) {
     let count = std::env::var("QUORATE_GATEWAY_CALLS").ok().and_then(|count| count.parse().ok()).unwrap_or(3000);
     for seed in 1..=3 {
         let ours = server(&["--compat-version", minor]);
-        let reference = Server::start(binary, free_ports(2), &[]).expect("the reference starts");
+        let reference = TempServer::start(binary, free_ports(2), &[]).expect("the reference starts");
         let report = differential::run(&ours.address, &reference.address, seed, count / 3).expect("both answer");
         println!("etcd {minor}, seed {seed}: {:?} {:?}", report.judged, report.statuses);
         assert!(report.wrong.is_empty(), "etcd {minor}, seed {seed}:\n{}", report.wrong.join("\n"));
+        for status in [200, 400] {
+            let calls = report.statuses.get(&status).copied().unwrap_or(0);
+            assert!(calls > count / 60, "only {calls} calls with status {status}");
+        }
+        assert!(report.judged[&differential::Comparison::Same] > count / 30, "{:?}", report.judged);
     }
 }

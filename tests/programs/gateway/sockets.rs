@@ -8,7 +8,7 @@ use std::io;
 struct Socket(Exchange);
 
 impl Socket {
-    fn open(server: &Server, path: &str, headers: &[(&str, &str)]) -> Socket {
+    fn open(server: &TempServer, path: &str, headers: &[(&str, &str)]) -> Socket {
         let mut all = vec![
             ("Connection", "Upgrade"),
             ("Upgrade", "websocket"),

@@ -5,7 +5,7 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 
 /// Opens a stream and keeps its request body open.
-fn open(server: &Server, path: &str) -> Exchange {
+fn open(server: &TempServer, path: &str) -> Exchange {
     let mut exchange = Exchange::connect(&server.address).expect("connected");
     exchange.set_timeout(TIMEOUT).expect("set");
     let head = format!("POST {path} HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n");

@@ -5,10 +5,10 @@ use serde_json::{Value, json};
 use std::fs;
 use std::path::PathBuf;
 use std::process::Output;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-use testkit::TempDir;
-use testkit::gateway::Server;
+use std::time::{SystemTime, UNIX_EPOCH};
 use testkit::ports::free_ports;
+use testkit::server::TempServer;
+use testkit::{TempDir, eventually};
 
 const BUMP: i64 = 1_000_000_000;
 
@@ -29,17 +29,17 @@ impl Site {
     }
 
     /// A member whose data directory is `data`, on the ports from `port` on.
-    fn server_at(&self, port: u16, data: &str, flags: &[&str]) -> Server {
+    fn server_at(&self, port: u16, data: &str, flags: &[&str]) -> TempServer {
         let data_dir = self.flag("data-dir", data);
-        Server::start(&programs().join("etcd"), port, &[&[data_dir.as_str()], flags].concat())
+        TempServer::start(&programs().join("etcd"), port, &[&[data_dir.as_str()], flags].concat())
             .expect("the server starts")
     }
 
-    fn archiving_at(&self, port: u16, data: &str, flags: &[&str]) -> Server {
+    fn archiving_at(&self, port: u16, data: &str, flags: &[&str]) -> TempServer {
         self.server_at(port, data, &[&[self.flag("archive-to", "archive").as_str()], flags].concat())
     }
 
-    fn archiving(&self, flags: &[&str]) -> Server {
+    fn archiving(&self, flags: &[&str]) -> TempServer {
         self.archiving_at(free_ports(2), "data", flags)
     }
 
@@ -66,11 +66,11 @@ impl Site {
         serde_json::from_str(&self.succeeds(&format!("{line} -w json"))).expect("it prints JSON")
     }
 
-    fn ctl(&self, server: &Server, line: &str) -> String {
+    fn ctl(&self, server: &TempServer, line: &str) -> String {
         self.succeeds(&format!("etcdctl --endpoints {} --command-timeout 60s {line}", server.address))
     }
 
-    fn catch_up(&self, server: &Server) {
+    fn catch_up(&self, server: &TempServer) {
         self.ctl(server, "archive status --wait 60s");
     }
 
@@ -87,14 +87,6 @@ impl Site {
         let peer = format!("http://127.0.0.1:{}", port + 1);
         let cluster = format!("--initial-cluster default={peer} --initial-advertise-peer-urls {peer}");
         self.json(format!("etcdutl archive restore archive --data-dir {data} {cluster} {flags}").trim())
-    }
-}
-
-fn eventually(what: &str, mut probe: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(90);
-    while !probe() {
-        assert!(Instant::now() < deadline, "never: {what}");
-        std::thread::sleep(Duration::from_millis(100));
     }
 }
 

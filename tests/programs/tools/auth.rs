@@ -1,265 +1,196 @@
-//! Authentication with the built programs: each attack of `e2e::auth`, and the tutorials on users and roles. The
-//! program `attacks` runs the same attacks on release builds, and on etcd 3.5.1.
+//! The chapter of the tutorial on users, roles and permissions, line by line, in a terminal if a password is
+//! requested.
 
 use crate::programs;
-use e2e::auth::{ATTACKS, TIMEOUT, Target};
+use std::time::Duration;
+use testkit::TempDir;
+use testkit::ports::free_ports;
+use testkit::process::{End, Process};
+use testkit::server::ServerConfig;
 
-/// The ports of this file, two per test.
-const PORT: u16 = 24_600;
+const TIMEOUT: Duration = Duration::from_secs(30);
+const DENIED: &str = "Error: etcdserver: permission denied\n";
+const FAILED: &str = "Error: etcdserver: authentication failed, invalid user ID or password\n";
 
-fn resists(name: &str) {
-    let at = ATTACKS.iter().position(|attack| attack.name == name).expect("an attack of the list");
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    let binary = programs().join("etcd");
-    let target = Target { binary: &binary, port: PORT + 2 * at as u16, timeout: TIMEOUT };
-    if let Err(failure) = runtime.block_on((ATTACKS[at].run)(target)) {
-        panic!("{name} got through: {failure}");
-    }
+/// A shell command and its result.
+#[derive(Default)]
+struct Line {
+    line: &'static str,
+    /// The input for password prompts. If there is any, stdin is a terminal.
+    typed: &'static [&'static str],
+    stdin: &'static str,
+    out: &'static str,
+    err: &'static str,
+    exit: i32,
 }
 
-macro_rules! attacks {
-    ($($name:ident)*) => {
-        $(
-            #[test]
-            fn $name() {
-                resists(stringify!($name));
-            }
-        )*
-
-        #[test]
-        fn each_attack_has_a_test() {
-            let tests = [$(stringify!($name)),*];
-            assert_eq!(ATTACKS.iter().map(|attack| attack.name).collect::<Vec<_>>(), tests);
-        }
-    };
+fn shows(line: &'static str, out: &'static str) -> Line {
+    Line { line, out, ..Line::default() }
 }
 
-attacks! {
-    no_credentials_on_every_rpc
-    nested_transactions
-    previous_values
-    attaching_to_a_lease
-    renewing_a_lease
-    revoking_a_lease
-    keys_of_a_lease
-    watching_from_a_key
-    empty_or_reversed_ranges
-    through_a_full_database
-    a_deleted_user
-    a_changed_password
-    oversized_metadata
-    paths_without_a_slash
-    malformed_text
-    guessing_passwords
-    open_watches
-    silent_connections
-    slow_streams
-    floods_of_frames
-    requests_without_end
-    secrets_in_the_log
-    forged_jwt
-    incomplete_jwt
+fn fails(line: &'static str, err: &'static str, exit: i32) -> Line {
+    Line { line, err, exit, ..Line::default() }
 }
 
-mod rbac {
-    //! The chapter of the tutorial on users, roles and permissions, line by line, in a terminal if a password is
-    //! requested.
+/// Rows 53 to 56 of the tutorial.
+fn chapter() -> Vec<Line> {
+    vec![
+        shows("etcdctl user list", ""),
+        shows("etcdctl user add myusername    --new-user-password='123456'", "User myusername created\n"),
+        shows("etcdctl user get myusername", "User: myusername\nRoles:\n"),
+        Line { stdin: "654321\n", ..shows("etcdctl user passwd myusername --interactive=false", "Password updated\n") },
+        shows("etcdctl user delete myusername", "User myusername deleted\n"),
+        Line {
+            typed: &["rootpw\n", "rootpw\n"],
+            ..shows(
+                "etcdctl user add root",
+                "Password of root: \nType password of root again for confirmation: \nUser root created\n",
+            )
+        },
+        shows("etcdctl auth enable", "Authentication Enabled\n"),
+        shows("etcdctl --user root:rootpw auth disable", "Authentication Disabled\n"),
+        // The rest of the chapter uses a user and a key that it does not create.
+        shows("etcdctl put foo bar", "OK\n"),
+        shows("etcdctl user add user:password", "User user created\n"),
+        shows("etcdctl role add reader", "Role reader created\n"),
+        shows("etcdctl role grant-permission reader read foo", "Role reader updated\n"),
+        shows("etcdctl user grant-role user reader", "Role reader is granted to user user\n"),
+        shows("etcdctl auth enable", "Authentication Enabled\n"),
+        shows("etcdctl --user user:password get foo", "foo\nbar\n"),
+        Line { typed: &["password\n"], ..shows("etcdctl --user user get foo", "Password: \nfoo\nbar\n") },
+        shows("etcdctl --user user --password password get foo", "foo\nbar\n"),
+    ]
+}
 
-    use super::{PORT, programs};
-    use e2e::process::ServerConfig;
-    use std::time::Duration;
-    use testkit::TempDir;
-    use testkit::process::{End, Process};
+/// The permissions of each user for each key.
+fn rights() -> Vec<Line> {
+    let by_root = |line, out| shows(line, out);
+    vec![
+        fails("etcdctl get foo", "Error: etcdserver: user name is empty\n", 1),
+        fails("etcdctl --user user:password put foo other", DENIED, 1),
+        fails("etcdctl --user user:password get fo --prefix", DENIED, 1),
+        fails("etcdctl --user user:password get other", DENIED, 1),
+        by_root("etcdctl --user root:rootpw role add team", "Role team created\n"),
+        by_root(
+            "etcdctl --user root:rootpw role grant-permission team readwrite team/ --prefix",
+            "Role team updated\n",
+        ),
+        by_root("etcdctl --user root:rootpw role grant-permission team write log", "Role team updated\n"),
+        Line {
+            typed: &["annpw\n", "annpw\n"],
+            ..shows(
+                "etcdctl --user root:rootpw user add ann",
+                "Password of ann: \nType password of ann again for confirmation: \nUser ann created\n",
+            )
+        },
+        Line {
+            stdin: "bertpw\n",
+            ..shows("etcdctl --user root:rootpw user add bert --interactive=false", "User bert created\n")
+        },
+        by_root("etcdctl --user root:rootpw user grant-role ann team", "Role team is granted to user ann\n"),
+        by_root(
+            "etcdctl --user root:rootpw user get ann --detail",
+            "User: ann\n\nRole team\nKV Read:\n\t[team/, team0) (prefix team/)\nKV Write:\n\tlog\n\t[team/, team0) (prefix team/)\n",
+        ),
+        shows("etcdctl --user ann:annpw put team/config draft", "OK\n"),
+        shows("etcdctl --user ann:annpw get team/ --prefix", "team/config\ndraft\n"),
+        shows("etcdctl --user ann:annpw put log entry", "OK\n"),
+        fails("etcdctl --user ann:annpw get log", DENIED, 1),
+        fails("etcdctl --user ann:annpw put team0 x", DENIED, 1),
+        fails("etcdctl --user ann:annpw get team/ --from-key", DENIED, 1),
+        fails("etcdctl --user bert:bertpw get team/config", DENIED, 1),
+        fails("etcdctl --user ann:annpw user list", DENIED, 1),
+        by_root(
+            "etcdctl --user root:rootpw role revoke-permission team team/ --prefix",
+            "Permission of range [team/, team0) is revoked from role team\n",
+        ),
+        fails("etcdctl --user ann:annpw get team/config", DENIED, 1),
+        by_root("etcdctl --user root:rootpw get team/config", "team/config\ndraft\n"),
+        Line {
+            stdin: "new\n",
+            ..shows("etcdctl --user root:rootpw user passwd ann --interactive=false", "Password updated\n")
+        },
+        fails("etcdctl --user ann:annpw put log more", FAILED, 2),
+        shows("etcdctl --user ann:new put log more", "OK\n"),
+        by_root("etcdctl --user root:rootpw user revoke-role ann team", "Role team is revoked from user ann\n"),
+        fails("etcdctl --user ann:new put log more", DENIED, 1),
+        by_root("etcdctl --user root:rootpw user delete ann", "User ann deleted\n"),
+        fails("etcdctl --user ann:new get log", FAILED, 2),
+        by_root("etcdctl --user root:rootpw auth disable", "Authentication Disabled\n"),
+        shows("etcdctl get log", "log\nmore\n"),
+    ]
+}
 
-    const TIMEOUT: Duration = Duration::from_secs(30);
-    const DENIED: &str = "Error: etcdserver: permission denied\n";
-    const FAILED: &str = "Error: etcdserver: authentication failed, invalid user ID or password\n";
-
-    /// A shell command and its result.
-    #[derive(Default)]
-    struct Line {
-        line: &'static str,
-        /// The input for password prompts. If there is any, stdin is a terminal.
-        typed: &'static [&'static str],
-        stdin: &'static str,
-        out: &'static str,
-        err: &'static str,
-        exit: i32,
+/// Runs a command. Returns its output without the log lines on stderr.
+fn run(line: &Line, endpoint: &str) -> (serde_json::Value, String, String) {
+    let path = format!("{}:{}", programs().display(), std::env::var("PATH").unwrap_or_default());
+    let mut command = testkit::process::command("sh");
+    command.args(["-c", line.line]).env_clear().env("PATH", path).env("ETCDCTL_ENDPOINTS", endpoint);
+    // A login can be slow on a busy machine.
+    command.env("ETCDCTL_DIAL_TIMEOUT", "30s");
+    let mut process = match line.typed {
+        [] => Process::start(&mut command, Some(line.stdin), false),
+        _ => Process::start_on_terminal(&mut command),
     }
+    .expect("a shell starts");
+    let typed: Vec<String> = line.typed.iter().map(ToString::to_string).collect();
+    process.answer(&typed, TIMEOUT).expect("the prompts can be awaited");
+    let end: End = process.finish(TIMEOUT).expect("it ends");
+    let (out, err) = process.output();
+    let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).replace("\r\n", "\n");
+    let errors: Vec<String> =
+        text(err).lines().filter(|line| !line.starts_with('{')).map(|line| format!("{line}\n")).collect();
+    (end.name(), text(out), errors.concat())
+}
 
-    fn shows(line: &'static str, out: &'static str) -> Line {
-        Line { line, out, ..Line::default() }
-    }
+/// The indented lines after this sentence in the documentation.
+fn printed(after: &str) -> Vec<String> {
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/authentication.md");
+    let page = std::fs::read_to_string(page).expect("the page is there");
+    let (_, rest) = page.split_once(after).expect("the page has this sentence");
+    let block = rest.lines().skip_while(|line| !line.starts_with("    "));
+    block.take_while(|line| line.starts_with("    ")).map(|line| line.trim().to_owned()).collect()
+}
 
-    fn fails(line: &'static str, err: &'static str, exit: i32) -> Line {
-        Line { line, err, exit, ..Line::default() }
-    }
-
-    /// Rows 53 to 56 of the tutorial.
-    fn chapter() -> Vec<Line> {
-        vec![
-            shows("etcdctl user list", ""),
-            shows("etcdctl user add myusername    --new-user-password='123456'", "User myusername created\n"),
-            shows("etcdctl user get myusername", "User: myusername\nRoles:\n"),
-            Line {
-                stdin: "654321\n",
-                ..shows("etcdctl user passwd myusername --interactive=false", "Password updated\n")
-            },
-            shows("etcdctl user delete myusername", "User myusername deleted\n"),
-            Line {
-                typed: &["rootpw\n", "rootpw\n"],
-                ..shows(
-                    "etcdctl user add root",
-                    "Password of root: \nType password of root again for confirmation: \nUser root created\n",
-                )
-            },
-            shows("etcdctl auth enable", "Authentication Enabled\n"),
-            shows("etcdctl --user root:rootpw auth disable", "Authentication Disabled\n"),
-            // The rest of the chapter uses a user and a key that it does not create.
-            shows("etcdctl put foo bar", "OK\n"),
-            shows("etcdctl user add user:password", "User user created\n"),
-            shows("etcdctl role add reader", "Role reader created\n"),
-            shows("etcdctl role grant-permission reader read foo", "Role reader updated\n"),
-            shows("etcdctl user grant-role user reader", "Role reader is granted to user user\n"),
-            shows("etcdctl auth enable", "Authentication Enabled\n"),
-            shows("etcdctl --user user:password get foo", "foo\nbar\n"),
-            Line { typed: &["password\n"], ..shows("etcdctl --user user get foo", "Password: \nfoo\nbar\n") },
-            shows("etcdctl --user user --password password get foo", "foo\nbar\n"),
-        ]
-    }
-
-    /// The permissions of each user for each key.
-    fn rights() -> Vec<Line> {
-        let by_root = |line, out| shows(line, out);
-        vec![
-            fails("etcdctl get foo", "Error: etcdserver: user name is empty\n", 1),
-            fails("etcdctl --user user:password put foo other", DENIED, 1),
-            fails("etcdctl --user user:password get fo --prefix", DENIED, 1),
-            fails("etcdctl --user user:password get other", DENIED, 1),
-            by_root("etcdctl --user root:rootpw role add team", "Role team created\n"),
-            by_root(
-                "etcdctl --user root:rootpw role grant-permission team readwrite team/ --prefix",
-                "Role team updated\n",
-            ),
-            by_root("etcdctl --user root:rootpw role grant-permission team write log", "Role team updated\n"),
-            Line {
-                typed: &["annpw\n", "annpw\n"],
-                ..shows(
-                    "etcdctl --user root:rootpw user add ann",
-                    "Password of ann: \nType password of ann again for confirmation: \nUser ann created\n",
-                )
-            },
-            Line {
-                stdin: "bertpw\n",
-                ..shows("etcdctl --user root:rootpw user add bert --interactive=false", "User bert created\n")
-            },
-            by_root("etcdctl --user root:rootpw user grant-role ann team", "Role team is granted to user ann\n"),
-            by_root(
-                "etcdctl --user root:rootpw user get ann --detail",
-                "User: ann\n\nRole team\nKV Read:\n\t[team/, team0) (prefix team/)\nKV Write:\n\tlog\n\t[team/, team0) (prefix team/)\n",
-            ),
-            shows("etcdctl --user ann:annpw put team/config draft", "OK\n"),
-            shows("etcdctl --user ann:annpw get team/ --prefix", "team/config\ndraft\n"),
-            shows("etcdctl --user ann:annpw put log entry", "OK\n"),
-            fails("etcdctl --user ann:annpw get log", DENIED, 1),
-            fails("etcdctl --user ann:annpw put team0 x", DENIED, 1),
-            fails("etcdctl --user ann:annpw get team/ --from-key", DENIED, 1),
-            fails("etcdctl --user bert:bertpw get team/config", DENIED, 1),
-            fails("etcdctl --user ann:annpw user list", DENIED, 1),
-            by_root(
-                "etcdctl --user root:rootpw role revoke-permission team team/ --prefix",
-                "Permission of range [team/, team0) is revoked from role team\n",
-            ),
-            fails("etcdctl --user ann:annpw get team/config", DENIED, 1),
-            by_root("etcdctl --user root:rootpw get team/config", "team/config\ndraft\n"),
-            Line {
-                stdin: "new\n",
-                ..shows("etcdctl --user root:rootpw user passwd ann --interactive=false", "Password updated\n")
-            },
-            fails("etcdctl --user ann:annpw put log more", FAILED, 2),
-            shows("etcdctl --user ann:new put log more", "OK\n"),
-            by_root("etcdctl --user root:rootpw user revoke-role ann team", "Role team is revoked from user ann\n"),
-            fails("etcdctl --user ann:new put log more", DENIED, 1),
-            by_root("etcdctl --user root:rootpw user delete ann", "User ann deleted\n"),
-            fails("etcdctl --user ann:new get log", FAILED, 2),
-            by_root("etcdctl --user root:rootpw auth disable", "Authentication Disabled\n"),
-            shows("etcdctl get log", "log\nmore\n"),
-        ]
-    }
-
-    /// Runs a command. Returns its output without the log lines on stderr.
-    fn run(line: &Line, endpoint: &str) -> (serde_json::Value, String, String) {
+#[test]
+fn a_lost_root_password_is_replaced_as_documented() {
+    let scratch = TempDir::new("lost");
+    let shell = |script: &str, typed: &[&str], endpoint: &str| {
         let path = format!("{}:{}", programs().display(), std::env::var("PATH").unwrap_or_default());
         let mut command = testkit::process::command("sh");
-        command.args(["-c", line.line]).env_clear().env("PATH", path).env("ETCDCTL_ENDPOINTS", endpoint);
-        // A login can be slow on a busy machine.
-        command.env("ETCDCTL_DIAL_TIMEOUT", "30s");
-        let mut process = match line.typed {
-            [] => Process::start(&mut command, Some(line.stdin), false),
-            _ => Process::start_on_terminal(&mut command),
-        }
-        .expect("a shell starts");
-        let typed: Vec<String> = line.typed.iter().map(ToString::to_string).collect();
-        process.answer(&typed, TIMEOUT).expect("the prompts can be awaited");
-        let end: End = process.finish(TIMEOUT).expect("it ends");
+        command.args(["-e", "-c", script]).env("PATH", path).env("ETCDCTL_ENDPOINTS", endpoint);
+        command.env("ETCDCTL_DIAL_TIMEOUT", "30s").current_dir(scratch.path());
+        let mut process = Process::start_on_terminal(&mut command).expect("a shell starts");
+        process.answer(&typed.iter().map(ToString::to_string).collect::<Vec<_>>(), TIMEOUT).expect("prompts");
+        let end = process.finish(TIMEOUT).expect("it ends");
         let (out, err) = process.output();
-        let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).replace("\r\n", "\n");
-        let errors: Vec<String> =
-            text(err).lines().filter(|line| !line.starts_with('{')).map(|line| format!("{line}\n")).collect();
-        (end.name(), text(out), errors.concat())
-    }
+        let (out, err) = (String::from_utf8_lossy(&out).into_owned(), String::from_utf8_lossy(&err).into_owned());
+        assert_eq!(end.name(), 0, "{script}\n{out}{err}");
+        out
+    };
+    let mut lines = printed("Restart one member with these");
+    let start = lines.pop().expect("the last line starts the member");
+    let flags: Vec<&str> = start.strip_prefix("etcd ... ").expect("its flags").split(' ').collect();
+    shell(&lines.join("\n"), &[], "");
+    let flag = flags[1].replace("key=", &format!("key={}/", scratch.path().display()));
+    let config = ServerConfig::new(programs().join("etcd"), scratch.path().join("data"), free_ports(2));
+    let server = config.clone().with([flags[0], flag.as_str()]).start().expect("a server");
+    shell("etcdctl user add root:lost && etcdctl auth enable", &[], &config.url());
+    let replaced = shell(&printed("give root a new").join("\n"), &["found\n", "found\n"], &config.url());
+    assert!(replaced.ends_with("Password updated\r\n"), "{replaced}");
+    assert!(shell("etcdctl --user root:found user list", &[], &config.url()).contains("root"));
+    server.stop().expect("the server ends");
+}
 
-    /// The indented lines after this sentence in the documentation.
-    fn printed(after: &str) -> Vec<String> {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/authentication.md");
-        let page = std::fs::read_to_string(page).expect("the page is there");
-        let (_, rest) = page.split_once(after).expect("the page has this sentence");
-        let block = rest.lines().skip_while(|line| !line.starts_with("    "));
-        block.take_while(|line| line.starts_with("    ")).map(|line| line.trim().to_owned()).collect()
+#[test]
+fn the_tutorial_works_as_printed() {
+    let scratch = TempDir::new("rbac");
+    let config = ServerConfig::new(programs().join("etcd"), scratch.path().join("data"), free_ports(2))
+        .with(["--bcrypt-cost", "4"]);
+    let server = config.start().expect("a server");
+    for line in chapter().iter().chain(&rights()) {
+        let seen = run(line, &config.url());
+        assert_eq!(seen, (line.exit.into(), line.out.to_owned(), line.err.to_owned()), "{}", line.line);
     }
-
-    #[test]
-    fn a_lost_root_password_is_replaced_as_documented() {
-        let scratch = TempDir::new("lost");
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-        let shell = |script: &str, typed: &[&str], endpoint: &str| {
-            let path = format!("{}:{}", programs().display(), std::env::var("PATH").unwrap_or_default());
-            let mut command = testkit::process::command("sh");
-            command.args(["-e", "-c", script]).env("PATH", path).env("ETCDCTL_ENDPOINTS", endpoint);
-            command.env("ETCDCTL_DIAL_TIMEOUT", "30s").current_dir(scratch.path());
-            let mut process = Process::start_on_terminal(&mut command).expect("a shell starts");
-            process.answer(&typed.iter().map(ToString::to_string).collect::<Vec<_>>(), TIMEOUT).expect("prompts");
-            let end = process.finish(TIMEOUT).expect("it ends");
-            let (out, err) = process.output();
-            let (out, err) = (String::from_utf8_lossy(&out).into_owned(), String::from_utf8_lossy(&err).into_owned());
-            assert_eq!(end.name(), 0, "{script}\n{out}{err}");
-            out
-        };
-        let mut lines = printed("Restart one member with these");
-        let start = lines.pop().expect("the last line starts the member");
-        let flags: Vec<&str> = start.strip_prefix("etcd ... ").expect("its flags").split(' ').collect();
-        shell(&lines.join("\n"), &[], "");
-        let flag = flags[1].replace("key=", &format!("key={}/", scratch.path().display()));
-        let config = ServerConfig::new(programs().join("etcd"), scratch.path().join("data"), PORT + 110);
-        let server = runtime.block_on(config.clone().with([flags[0], flag.as_str()]).start()).expect("a server");
-        shell("etcdctl user add root:lost && etcdctl auth enable", &[], &config.url());
-        let replaced = shell(&printed("give root a new").join("\n"), &["found\n", "found\n"], &config.url());
-        assert!(replaced.ends_with("Password updated\r\n"), "{replaced}");
-        assert!(shell("etcdctl --user root:found user list", &[], &config.url()).contains("root"));
-        server.stop().expect("the server ends");
-    }
-
-    #[test]
-    fn the_tutorial_works_as_printed() {
-        let scratch = TempDir::new("rbac");
-        let config = ServerConfig::new(programs().join("etcd"), scratch.path().join("data"), PORT + 100)
-            .with(["--bcrypt-cost", "4"]);
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-        let server = runtime.block_on(config.start()).expect("a server");
-        for line in chapter().iter().chain(&rights()) {
-            let seen = run(line, &config.url());
-            assert_eq!(seen, (line.exit.into(), line.out.to_owned(), line.err.to_owned()), "{}", line.line);
-        }
-        server.stop().expect("the server ends");
-    }
+    server.stop().expect("the server ends");
 }

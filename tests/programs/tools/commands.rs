@@ -5,17 +5,13 @@ use std::io::Write;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::{Duration, Instant};
-use testkit::gateway::Server;
+use std::time::Instant;
+use testkit::ports::free_ports;
+use testkit::server::TempServer;
+use testkit::{PATIENCE, eventually, skip};
 
-/// The timeout of all operations.
-const TIMEOUT: Duration = Duration::from_secs(60);
-
-fn server(words: &[&str]) -> Server {
-    static NEXT: AtomicU16 = AtomicU16::new(21_900);
-    let port = NEXT.fetch_add(2, Ordering::Relaxed);
-    Server::start(&programs().join("etcd"), port, words).expect("the server starts")
+fn server(words: &[&str]) -> TempServer {
+    TempServer::start(&programs().join("etcd"), free_ports(2), words).expect("the server starts")
 }
 
 fn program(name: &str, words: &[&str]) -> Command {
@@ -33,13 +29,13 @@ fn text(bytes: &[u8]) -> String {
 }
 
 /// Returns the output of a command that must succeed.
-fn ctl(server: &Server, words: &[&str]) -> String {
+fn ctl(server: &TempServer, words: &[&str]) -> String {
     let output = run("etcdctl", &[&["--endpoints", &server.address][..], words].concat());
     assert!(output.status.success(), "{words:?}: {}", text(&output.stderr));
     text(&output.stdout)
 }
 
-fn keys(server: &Server) -> String {
+fn keys(server: &TempServer) -> String {
     ctl(server, &["get", "", "--prefix"]).replace('\n', " ")
 }
 
@@ -57,14 +53,6 @@ impl Drop for Background {
         // Both fail only if the process has ended already.
         let _ended = self.0.kill();
         let _reaped = self.0.wait();
-    }
-}
-
-fn eventually(what: &str, mut probe: impl FnMut() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !probe() {
-        assert!(Instant::now() < deadline, "never: {what}");
-        std::thread::sleep(Duration::from_millis(50));
     }
 }
 
@@ -129,15 +117,15 @@ fn a_mirror_resumes_and_deletes_removed_keys() {
 #[test]
 fn a_mirror_waits_for_its_destination() {
     let source = server(&[]);
-    let port = 21_890;
-    let first = Server::start(&programs().join("etcd"), port, &[]).expect("the server starts");
+    let port = free_ports(2);
+    let first = TempServer::start(&programs().join("etcd"), port, &[]).expect("the server starts");
     ctl(&source, &["put", "a", "1"]);
     let mut mirror = Background::start(&["--endpoints", &source.address, "make-mirror", &first.address]);
     eventually("the copy", || keys(&first) == "a 1 ");
     drop(first);
     ctl(&source, &["put", "b", "2"]);
     // The destination restarts with an empty directory: only later changes are copied.
-    let second = Server::start(&programs().join("etcd"), port, &[]).expect("the server starts");
+    let second = TempServer::start(&programs().join("etcd"), port, &[]).expect("the server starts");
     eventually("what was waited with", || keys(&second) == "b 2 ");
     assert!(mirror.0.try_wait().expect("asked").is_none(), "it goes on");
 }
@@ -272,17 +260,17 @@ fn shells_complete() {
         ("etcdctl get --cacert /etc/hostn", "/etc/hostname\n"),
     ] {
         let Some(output) = fish(line) else {
-            println!("left out: there is no fish");
+            skip("completion by fish, which is not installed");
             break;
         };
         assert_eq!(text(&output.stdout), wanted, "{}", text(&output.stderr));
     }
-    // Each script is valid for its shell. Only installed shells are tested.
+    // Each script is valid for its shell.
     for (shell, check) in [("bash", &["-n"][..]), ("zsh", &["-n"]), ("fish", &["--no-execute"])] {
         let script = run("etcdctl", &["completion", shell]).stdout;
         let child = Command::new(shell).args(check).arg("/dev/stdin").stdin(Stdio::piped()).spawn();
         let Ok(mut child) = child else {
-            println!("left out: there is no {shell}");
+            skip(&format!("the completion script of {shell}, which is not installed"));
             continue;
         };
         child.stdin.take().expect("piped").write_all(&script).expect("sent");
@@ -414,7 +402,7 @@ fn top_prints_one_report_into_a_pipe() {
     let report = ctl(&server, &["top", "--interval=100ms"]);
     assert!(report.starts_with("1 member, last ") && !report.contains('\x1b'), "{report}");
     assert!(report.lines().any(|line| line.starts_with("127.0.0.1 ") && line.contains("Put /apps/web/1")), "{report}");
-    let deadline = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + PATIENCE;
     // On a stalled machine, the put may leave the window before the report.
     loop {
         ctl(&server, &["put", "/apps/web/1", "v"]);

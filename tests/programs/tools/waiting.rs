@@ -5,14 +5,15 @@ use crate::programs;
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
-use testkit::gateway::Server;
+use testkit::ports::free_ports;
+use testkit::server::TempServer;
+use testkit::{eventually, skip};
 
 const SIGTERM: i32 = 15;
 
-fn server(port: u16) -> Server {
+fn server() -> TempServer {
     // Passwords that are cheap to check, so that logins are fast.
-    Server::start(&programs().join("etcd"), port, &["--bcrypt-cost=4"]).expect("the server starts")
+    TempServer::start(&programs().join("etcd"), free_ports(2), &["--bcrypt-cost=4"]).expect("the server starts")
 }
 
 fn etcdctl(endpoints: &str, words: &[&str]) -> Command {
@@ -30,16 +31,8 @@ fn text(bytes: &[u8]) -> String {
 }
 
 /// The number of keys with a prefix.
-fn queue(server: &Server, prefix: &str) -> usize {
+fn queue(server: &TempServer, prefix: &str) -> usize {
     text(&run(&server.address, &["get", "--prefix", "--keys-only", prefix]).stdout).matches(prefix).count()
-}
-
-fn eventually(what: &str, mut probe: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !probe() {
-        assert!(Instant::now() < deadline, "never: {what}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
 }
 
 fn terminate(child: &Child) {
@@ -49,7 +42,7 @@ fn terminate(child: &Child) {
 
 #[test]
 fn cancelled_waits_leave_no_lock_or_leadership() {
-    let server = server(21_860);
+    let server = server();
     for (first, second) in [
         (&["lock", "q/a"][..], &["lock", "q/a"][..]),
         (&["lock", "q/b"], &["lock", "q/b", "--", "echo", "job"]),
@@ -76,13 +69,14 @@ fn cancelled_waits_leave_no_lock_or_leadership() {
 #[test]
 fn a_server_stops_on_a_signal_during_its_start() {
     let folder = testkit::TempDir::new("signals");
+    let port = free_ports(2);
     for turn in 0..8 {
         let url = |port: u16| format!("http://127.0.0.1:{port}");
         let mut server = testkit::process::command(programs().join("etcd"));
         server.env_clear().arg("--data-dir").arg(folder.path().join(turn.to_string()));
-        server.args(["--listen-client-urls", &url(21_864), "--advertise-client-urls", &url(21_864)]);
-        server.args(["--listen-peer-urls", &url(21_865), "--initial-advertise-peer-urls", &url(21_865)]);
-        server.args(["--initial-cluster", &format!("default={}", url(21_865))]);
+        server.args(["--listen-client-urls", &url(port), "--advertise-client-urls", &url(port)]);
+        server.args(["--listen-peer-urls", &url(port + 1), "--initial-advertise-peer-urls", &url(port + 1)]);
+        server.args(["--initial-cluster", &format!("default={}", url(port + 1))]);
         let mut server = server.stderr(Stdio::piped()).spawn().expect("it starts");
         let mut log = BufReader::new(server.stderr.take().expect("piped")).lines().map_while(Result::ok);
         assert!(log.any(|line| line.contains("published local member to cluster")));
@@ -102,22 +96,23 @@ fn signals_end_the_first_process_of_a_container() {
         command
     };
     if !container("etcdctl", &["version"]).status().is_ok_and(|status| status.success()) {
-        eprintln!("left out: signals to process 1, without the right to make a PID namespace");
+        skip("signals to process 1, without the right to make a PID namespace");
         return;
     }
-    let server = server(21_872);
+    let server = server();
     let endpoint = ["--endpoints", &server.address];
     assert!(run(&server.address, &["put", "k", "v"]).status.success());
     let folder = testkit::TempDir::new("first-process");
     let (alone, held) = (folder.path().display().to_string(), server.data_dir().display().to_string());
-    let peers = "--initial-cluster=default=http://127.0.0.1:21877,other=http://127.0.0.1:21878";
+    let port = free_ports(3);
+    let [client, peer, other] = [0, 1, 2].map(|offset| format!("http://127.0.0.1:{}", port + offset));
+    let peers = format!("--initial-cluster=default={peer},other={other}");
     let urls = [
-        "--listen-client-urls=http://127.0.0.1:21876",
-        "--advertise-client-urls=http://127.0.0.1:21876",
-        "--listen-peer-urls=http://127.0.0.1:21877",
-        "--initial-advertise-peer-urls=http://127.0.0.1:21877",
-    ];
-    let waits_for_peers = [&["--data-dir", &alone, peers][..], &urls].concat();
+        ["--listen-client-urls", &client, "--advertise-client-urls", &client],
+        ["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer],
+    ]
+    .concat();
+    let waits_for_peers = [&["--data-dir", &alone, &peers][..], &urls].concat();
     let waits_for_lock = [&["--data-dir", &held][..], &urls].concat();
     // A member that waits for its peers ends in order, where etcd just ends.
     for (program, words, sign, code) in [
@@ -148,7 +143,7 @@ fn signals_end_the_first_process_of_a_container() {
 
 #[test]
 fn reachable_endpoints_are_shown_despite_an_unreachable_one() {
-    let server = server(21_868);
+    let server = server();
     for words in ["user add root:pw", "user grant-role root root", "auth enable"] {
         let done = run(&server.address, &words.split(' ').collect::<Vec<_>>());
         assert!(done.status.success(), "{words}: {}", text(&done.stderr));

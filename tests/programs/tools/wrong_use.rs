@@ -14,7 +14,8 @@ use std::process::{Child, Command, Output, Stdio};
 use testkit::TempDir;
 
 use crate::programs;
-use testkit::gateway::Server;
+use testkit::ports::free_ports;
+use testkit::server::TempServer;
 
 const SIGINT: i32 = 2;
 /// The exit code that shells report for a program that wrote to a closed pipe.
@@ -71,8 +72,8 @@ impl Tool {
     }
 }
 
-fn server(port: u16) -> Server {
-    Server::start(&programs().join("etcd"), port, &["--enable-v2"]).expect("the server starts")
+fn server() -> TempServer {
+    TempServer::start(&programs().join("etcd"), free_ports(2), &["--enable-v2"]).expect("the server starts")
 }
 
 fn text(bytes: &[u8]) -> String {
@@ -91,12 +92,12 @@ fn verdict(line: &Line, output: &Output) -> Option<String> {
 
 /// The tool in the directory of the etcd server that a variable names.
 fn beside(variable: &str, name: &str) -> Option<PathBuf> {
-    let tool = PathBuf::from(std::env::var_os(variable)?).with_file_name(name);
-    if tool.exists() {
-        return Some(tool);
+    let tool = std::env::var_os(variable).map(|server| PathBuf::from(server).with_file_name(name));
+    let tool = tool.filter(|tool| tool.exists());
+    if tool.is_none() {
+        testkit::skip(&format!("a comparison with {name}, which is not beside a server that {variable} names"));
     }
-    eprintln!("left out: {} is not there to compare with", tool.display());
-    None
+    tool
 }
 
 /// Runs the commands of a table with our tool and with etcd's. Returns the differences from the table.
@@ -118,7 +119,7 @@ fn walk(name: &str, api: &'static str, before: &[&str], lines: &str, variable: &
 
 #[test]
 fn invalid_arguments_exit_with_etcds_codes() {
-    let server = server(25_900);
+    let server = server();
     let url = format!("http://{}", server.address);
     let scratch = TempDir::new("words");
     let (v3, v2) = (["--endpoints", &server.address], ["--endpoints", &url]);
@@ -238,7 +239,7 @@ const GOOD: [(&str, &[&[&str]]); 2] = [
 
 #[test]
 fn one_reachable_endpoint_suffices_and_a_closed_pipe_is_no_crash() {
-    let server = server(25_910);
+    let server = server();
     let endpoints = format!("http://127.0.0.1:1,http://{}", server.address);
     for (api, lines) in GOOD {
         let tool = Tool::new(programs().join("etcdctl"), api, &["--endpoints", &endpoints]);
@@ -259,7 +260,7 @@ fn one_reachable_endpoint_suffices_and_a_closed_pipe_is_no_crash() {
 
 #[test]
 fn ctrl_c_ends_long_running_commands() {
-    let server = server(25_920);
+    let server = server();
     let url = format!("http://{}", server.address);
     let tool = |api| Tool::new(programs().join("etcdctl"), api, &["--endpoints", &url]);
     assert!(tool("3").run(&["put", "k", "v"]).status.success());

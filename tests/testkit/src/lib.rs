@@ -1,16 +1,19 @@
 //! What tests of several crates share: scripts with expected output, programs as child processes, and recorded sessions.
 
 pub mod datadriven;
+mod eventually;
 pub mod gateway;
 mod golden;
 pub mod http;
 pub mod ports;
 pub mod process;
 mod rng;
+pub mod server;
 mod skip;
 mod temp_dir;
 pub mod transcripts;
 
+pub use eventually::{PATIENCE, eventually};
 pub use golden::golden;
 pub use rng::Rng;
 pub use skip::skip;

@@ -42,7 +42,7 @@ struct Outcome {
 /// Fills a database with the first program, and runs each program on it. Returns whether the first stayed within all limits.
 pub async fn run(options: &Options, targets: &[Target]) -> Result<bool, BoxError> {
     if let Err(why) = MemoryCgroup::create(options.memory_mib * MIB) {
-        println!("SKIPPED: no memory cgroup can be made here: {why}");
+        testkit::skip(&format!("no memory cgroup can be made here: {why}"));
         return Ok(true);
     }
     let mut cluster = Cluster::start(targets.first().ok_or("no server")?, 1, options.port).await?;

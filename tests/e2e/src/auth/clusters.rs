@@ -5,7 +5,6 @@ use super::server::{FAST_PASSWORDS, add_role, add_user, put, put_of, range, refu
 use crate::BoxError;
 use crate::cluster::member::{Member, MemberAddress};
 use crate::cluster::mixed::Program;
-use crate::process::tail;
 use client::{Client, Config, Credentials, Error, methods};
 use proto::authpb::permission::Type;
 use proto::etcdserverpb::*;
@@ -13,6 +12,7 @@ use std::collections::BTreeMap;
 use std::process::Command;
 use std::time::{Duration, Instant};
 use testkit::TempDir;
+use testkit::server::tail;
 use tokio::task::JoinSet;
 
 /// How long a member may take to respond after a fault.

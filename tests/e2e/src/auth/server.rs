@@ -5,7 +5,6 @@
 
 use super::Target;
 use crate::BoxError;
-use crate::process::{Server, ServerConfig};
 use crate::workload;
 use client::{Client, Config, Credentials, Error, methods};
 use proto::authpb::Permission;
@@ -13,6 +12,7 @@ use proto::authpb::permission::Type;
 use proto::etcdserverpb::*;
 use std::time::Duration;
 use testkit::TempDir;
+use testkit::server::{Server, ServerConfig};
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
@@ -26,6 +26,7 @@ const LIMIT: Duration = Duration::from_secs(120);
 /// The server; killed when dropped.
 pub struct AuthServer {
     url: String,
+    log: std::path::PathBuf,
     server: Server,
     scratch: TempDir,
 }
@@ -35,8 +36,8 @@ impl AuthServer {
         let scratch = TempDir::new(&format!("attack-{}", target.port));
         let config =
             ServerConfig::new(target.binary, scratch.path().join("data"), target.port).with(flags.iter().copied());
-        let server = config.start().await?;
-        let server = AuthServer { url: config.url(), server, scratch };
+        let server = config.start()?;
+        let server = AuthServer { url: config.url(), log: config.log(), server, scratch };
         server.create_users().await?;
         Ok(server)
     }
@@ -103,7 +104,7 @@ impl AuthServer {
 
     /// The server's log so far.
     pub fn log(&self) -> Result<String, BoxError> {
-        Ok(String::from_utf8_lossy(&std::fs::read(self.server.config().log())?).into_owned())
+        Ok(String::from_utf8_lossy(&std::fs::read(&self.log)?).into_owned())
     }
 
     pub fn folder(&self) -> &std::path::Path {

@@ -4,9 +4,9 @@ use super::client::MemberClient;
 use super::member::{Member, MemberAddress};
 use crate::BoxError;
 use crate::cluster::{RECOVERY, hashes};
-use crate::process::tail;
 use std::path::Path;
 use std::time::{Duration, Instant};
+use testkit::server::tail;
 
 /// The number of members.
 pub const SIZE: usize = 3;

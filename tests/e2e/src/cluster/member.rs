@@ -1,11 +1,10 @@
 //! A member of a cluster as a process: its addresses, its start, and signals to it.
 
 use crate::BoxError;
-use crate::process::tail;
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
+use testkit::server::{Server, Signal, tail};
 
 /// How long a member may take to exit after SIGTERM. It may transfer its leadership first.
 const STOP_SECS: u64 = 20;
@@ -67,7 +66,7 @@ pub struct Member {
     pub env: Vec<(String, String)>,
     /// `--initial-cluster` and `--initial-cluster-state` for the first start.
     pub initial: (String, &'static str),
-    child: Option<Child>,
+    child: Option<Server>,
     paused: bool,
 }
 
@@ -97,11 +96,9 @@ impl Member {
         if self.child.is_some() {
             return Err(format!("{} is already running", self.name).into());
         }
-        let log = File::options().create(true).append(true).open(self.log())?;
         let listen = format!("http://{}:{}", self.address.host, self.address.peer_port);
-        let child = self
-            .address
-            .command(&self.binary)
+        let mut command = self.address.command(&self.binary);
+        command
             .args(["--name", &self.name])
             .arg("--data-dir")
             .arg(&self.data)
@@ -110,17 +107,13 @@ impl Member {
             .args(["--listen-peer-urls", &listen, "--initial-advertise-peer-urls", &self.address.peer_url()])
             .args(["--initial-cluster", &self.initial.0, "--initial-cluster-state", self.initial.1])
             .args(&self.extra)
-            .envs(self.env.iter().map(|(name, value)| (name, value)))
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .spawn()?;
-        self.child = Some(child);
+            .envs(self.env.iter().map(|(name, value)| (name, value)));
+        self.child = Some(Server::spawn(&mut command, &self.log())?);
         Ok(())
     }
 
     pub fn pid(&self) -> Option<u32> {
-        self.child.as_ref().map(Child::id)
+        self.child.as_ref().map(Server::pid)
     }
 
     /// Whether the process is running.
@@ -135,7 +128,7 @@ impl Member {
     /// The status of a process that has exited. Returned only once.
     pub fn ended(&mut self) -> Result<Option<ExitStatus>, BoxError> {
         let Some(child) = &mut self.child else { return Ok(None) };
-        let status = child.try_wait()?;
+        let status = child.ended()?;
         if status.is_some() {
             self.child = None;
             self.paused = false;
@@ -145,23 +138,22 @@ impl Member {
 
     /// Sends SIGKILL.
     pub fn kill(&mut self) -> Result<(), BoxError> {
-        if let Some(mut child) = self.child.take() {
+        if let Some(child) = self.child.take() {
             child.kill()?;
-            child.wait()?;
         }
         self.paused = false;
         Ok(())
     }
 
     pub fn pause(&mut self) -> Result<(), BoxError> {
-        self.signal("STOP")?;
+        self.signal(Signal::STOP)?;
         self.paused = true;
         Ok(())
     }
 
     pub fn resume(&mut self) -> Result<(), BoxError> {
         if std::mem::take(&mut self.paused) {
-            self.signal("CONT")?;
+            self.signal(Signal::CONT)?;
         }
         Ok(())
     }
@@ -170,7 +162,7 @@ impl Member {
     /// 0.
     pub async fn stop(&mut self) -> Result<(), BoxError> {
         self.resume()?;
-        self.signal("TERM")?;
+        self.signal(Signal::TERM)?;
         let deadline = Instant::now() + Duration::from_secs(STOP_SECS);
         while Instant::now() < deadline {
             if let Some(status) = self.ended()? {
@@ -185,10 +177,9 @@ impl Member {
         Err(format!("{} did not exit after SIGTERM:\n{}", self.name, tail(&self.log())).into())
     }
 
-    fn signal(&self, signal: &str) -> Result<(), BoxError> {
-        let Some(pid) = self.pid() else { return Err(format!("{} is not running", self.name).into()) };
-        let status = Command::new("kill").args([format!("-{signal}"), pid.to_string()]).status()?;
-        if status.success() { Ok(()) } else { Err(format!("kill -{signal} {}: {status}", self.name).into()) }
+    fn signal(&mut self, signal: Signal) -> Result<(), BoxError> {
+        self.child.as_mut().ok_or_else(|| format!("{} is not running", self.name))?.signal(signal);
+        Ok(())
     }
 
     /// The peak of the resident memory, in KiB.
@@ -206,13 +197,5 @@ impl Member {
     /// Whether the log contains a panic. Only for Quorate: `etcd` panics intentionally if its disk fails.
     pub fn has_panicked(&self) -> bool {
         std::fs::read(self.log()).is_ok_and(|log| String::from_utf8_lossy(&log).contains("panicked at"))
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        if let Err(failure) = self.kill() {
-            eprintln!("cannot stop {}: {failure}", self.name);
-        }
     }
 }

@@ -1,5 +1,5 @@
 //! Clusters of several processes, of Quorate or etcd: starts them, injects faults, and checks what their clients saw.
-//! The programs `cluster-faults`, `mixed`, `mixed-random`, `failover`, `transfer` and `hostile-peer` use these modules.
+//! The suites `cluster-faults`, `mixed`, `mixed-random`, `failover`, `transfer` and `hostile-peer` use these modules.
 
 pub mod client;
 pub mod failover;
@@ -39,16 +39,6 @@ pub async fn bounded<T>(limit: Duration, run: impl Future<Output = Result<T, Box
         _ = interrupt.recv() => Err("interrupted".into()),
         _ = terminate.recv() => Err("terminated".into()),
     }
-}
-
-/// Prints the result of a run: the number of violations, or the error that ended it, which counts as one.
-pub fn conclude(name: &str, outcome: Result<usize, BoxError>) -> std::process::ExitCode {
-    let violations = outcome.unwrap_or_else(|failure| {
-        println!("VIOLATION: {failure}");
-        1
-    });
-    println!("{name}: {violations} violations");
-    if violations == 0 { std::process::ExitCode::SUCCESS } else { std::process::ExitCode::FAILURE }
 }
 
 /// Copies the members' logs out of a directory that will be removed.

@@ -5,10 +5,10 @@ use super::client::MemberClient;
 use super::member::{Member, MemberAddress};
 use crate::BoxError;
 use crate::cluster::{RECOVERY, hashes};
-use crate::process::tail;
 use crate::workload::{Contents, contents};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use testkit::server::tail;
 
 const CALL: Duration = Duration::from_secs(8);
 

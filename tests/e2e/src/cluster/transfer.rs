@@ -5,13 +5,13 @@
 use super::client::MemberClient;
 use super::member::{Member, MemberAddress};
 use crate::BoxError;
-use crate::process::tail;
 use proto::etcdserverpb::RangeRequest;
 use rand::rngs::SmallRng;
 use rand::{RngCore, SeedableRng};
 use std::path::Path;
 use std::time::{Duration, Instant};
 use testkit::TempDir;
+use testkit::server::tail;
 
 /// The size of a value.
 const VALUE: usize = 1 << 20;

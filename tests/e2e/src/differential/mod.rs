@@ -9,10 +9,8 @@ mod client;
 pub mod differences;
 mod generate;
 mod normalise;
-mod options;
 mod run;
 mod watches;
 
 pub use auth::run_auth;
-pub use options::Options;
 pub use run::{Server, run};

@@ -2,12 +2,12 @@
 
 use super::{Report, count_keys, no_panic, run_to_end};
 use crate::BoxError;
-use crate::process::ServerConfig;
 use crate::workload;
 use client::rpc::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::PutRequest;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use testkit::server::ServerConfig;
 
 /// Runs the tests.
 pub async fn all(config: &ServerConfig, report: &mut Report) -> Result<(), BoxError> {
@@ -50,7 +50,7 @@ async fn full(config: &ServerConfig, report: &mut Report) -> Result<(), BoxError
     let mount = Mount::new(config.data.with_extension("full"), "size=72m")?;
     // The server's output is written next to the data directory, so only the data is on the small disk.
     let case = ServerConfig { data: mount.0.join("data"), ..config.clone() };
-    let server = case.start().await?;
+    let server = case.start()?;
     let channel = workload::connect(case.url()).await?;
     let mut kv = KvClient::new(channel.clone());
     let mut acknowledged = 0;
@@ -68,7 +68,7 @@ async fn full(config: &ServerConfig, report: &mut Report) -> Result<(), BoxError
     drop(server);
     no_panic(&case.log(), "a full disk")?;
     mount.remount("size=900m")?;
-    let server = case.start().await?;
+    let server = case.start()?;
     let found = count_keys(&workload::connect(case.url()).await?).await?;
     server.stop()?;
     no_panic(&case.log(), "after a full disk")?;

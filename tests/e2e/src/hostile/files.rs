@@ -2,11 +2,11 @@
 
 use super::{Report, count_keys, no_panic, put_keys};
 use crate::BoxError;
-use crate::process::ServerConfig;
 use crate::workload;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::path::{Path, PathBuf};
+use testkit::server::ServerConfig;
 
 const KEYS: usize = 400;
 /// The part of a log to damage. Its end is preallocated and empty.
@@ -22,7 +22,7 @@ enum Damage {
 /// Runs the tests, `rounds` for each file.
 pub async fn all(config: &ServerConfig, report: &mut Report, rounds: usize) -> Result<(), BoxError> {
     let whole = config.clone().with(["--snapshot-count", "100"]);
-    let server = whole.start().await?;
+    let server = whole.start()?;
     put_keys(&workload::connect(whole.url()).await?, KEYS).await?;
     server.stop()?;
     let mut random = StdRng::seed_from_u64(11);
@@ -52,7 +52,7 @@ pub async fn all(config: &ServerConfig, report: &mut Report, rounds: usize) -> R
 /// is still on the disk, or exits without a reason.
 async fn start_damaged(config: &ServerConfig, kind: &str, damage: Damage, file: &Path) -> Result<bool, BoxError> {
     let what = format!("{damage:?} in {}", file.display());
-    match config.start().await {
+    match config.start() {
         Ok(server) => {
             let found = count_keys(&workload::connect(config.url()).await?).await?;
             server.kill()?;
@@ -64,9 +64,8 @@ async fn start_damaged(config: &ServerConfig, kind: &str, damage: Damage, file: 
             }
             Ok(true)
         }
-        Err(refusal) => {
+        Err(text) => {
             no_panic(&config.log(), &what)?;
-            let text = refusal.to_string();
             if text.contains("\"level\":\"fatal\"") || text.contains("\"level\":\"error\"") {
                 return Ok(false);
             }

@@ -8,12 +8,12 @@ pub mod flags;
 pub mod wire;
 
 use crate::BoxError;
-use crate::process::ServerConfig;
 use client::rpc::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::{PutRequest, RangeRequest};
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use testkit::TempDir;
+use testkit::server::ServerConfig;
 use tonic::transport::Channel;
 
 /// Runs all tests; `rounds` is the number of random ones of each kind. Returns how many passed. Tests that mount file
@@ -28,7 +28,7 @@ pub async fn run(binary: &Path, rounds: usize, port: u16) -> Result<usize, BoxEr
     if is_root() {
         disks::all(&config("disks"), &mut report).await?;
     } else {
-        println!("SKIPPED: a full disk and a read-only directory need root");
+        testkit::skip("a full disk and a read-only directory need root");
     }
     Ok(report.passed)
 }

@@ -2,12 +2,12 @@
 
 use super::{Report, count_keys, no_panic, put_keys};
 use crate::BoxError;
-use crate::process::ServerConfig;
 use crate::{raw, workload};
 use client::rpc::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::PutRequest;
 use rand::rngs::StdRng;
 use rand::{Rng, RngCore, SeedableRng};
+use testkit::server::ServerConfig;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tonic::Code;
@@ -42,7 +42,7 @@ const METHODS: [&str; 24] = [
 
 /// Runs the tests.
 pub async fn all(config: &ServerConfig, report: &mut Report, rounds: usize) -> Result<(), BoxError> {
-    let mut server = config.start().await?;
+    let mut server = config.start()?;
     let channel = workload::connect(config.url()).await?;
     put_keys(&channel, 50).await?;
     let mut random = StdRng::seed_from_u64(7);

@@ -2,6 +2,3 @@
 
 pub mod differential;
 pub mod replay;
-mod server;
-
-pub use server::Server;

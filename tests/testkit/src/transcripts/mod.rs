@@ -5,7 +5,6 @@ mod logs;
 mod normalise;
 mod recording;
 mod scenario;
-pub(crate) mod server;
 mod show;
 mod table;
 mod v2;
@@ -136,7 +135,7 @@ fn for_each_scenario(
 
 /// The first of `count` free ports: the scenario's own, or others that no other scenario tries.
 fn free_from(own: u16, count: u16, stride: u16) -> Result<u16, String> {
-    let free = |port: &u16| (*port..port + count).all(server::is_free);
+    let free = |port: &u16| (*port..port + count).all(crate::ports::is_free);
     let mut candidates = (0..ALTERNATIVES).map(|number| own + number * stride);
     candidates.find(free).ok_or_else(|| format!("ports from {own} on, and the {ALTERNATIVES} alternatives, are taken"))
 }

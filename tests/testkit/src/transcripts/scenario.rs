@@ -11,9 +11,10 @@ use regex::{Captures, Regex};
 use serde_json::{Map, Value, json};
 
 use super::normalise::{NormaliseOptions, Normaliser, decode};
-use super::server::{Scheme, Server, is_free, words};
 use super::{Programs, isolated_command, logs, text, wire};
+use crate::ports::is_free;
 use crate::process::{End, Process, signal};
+use crate::server::{Scheme, Server, words};
 
 /// The default server, and the only one in most scenarios.
 const MAIN: &str = "main";
@@ -104,7 +105,7 @@ impl Runner {
         } else if let Some(what) = word(step, "server") {
             let which = word(step, "which").unwrap_or(MAIN);
             match what {
-                "stop" | "restart" => self.servers.remove(which).into_iter().for_each(Server::stop),
+                "stop" | "restart" => self.servers.remove(which).into_iter().for_each(Server::shut_down),
                 // Dropping a server kills it.
                 "kill" => drop(self.servers.remove(which)),
                 _ => {}
@@ -333,7 +334,7 @@ impl Runner {
 impl Drop for Runner {
     fn drop(&mut self) {
         self.background.clear();
-        std::mem::take(&mut self.servers).into_values().for_each(Server::stop);
+        std::mem::take(&mut self.servers).into_values().for_each(Server::shut_down);
         // Leftover temporary files are harmless.
         let _gone = std::fs::remove_dir_all(&self.dir);
     }

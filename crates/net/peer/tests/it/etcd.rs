@@ -241,9 +241,7 @@ fn binary(variable: &str, otherwise: Option<&str>) -> Option<std::path::PathBuf>
     let named = std::env::var_os(variable).map(std::path::PathBuf::from);
     let found = named.or_else(|| otherwise.map(std::path::PathBuf::from)).filter(|path| path.exists());
     if found.is_none() {
-        // Written directly, because the test harness hides the output of passed tests.
-        let text = format!("SKIPPED: the test with real etcd, because {variable} names no binary\n");
-        std::io::stderr().write_all(text.as_bytes()).unwrap();
+        testkit::skip(&format!("the test with real etcd, because {variable} names no binary"));
     }
     found
 }

@@ -5,12 +5,12 @@ use crate::BoxError;
 use crate::cluster::RECOVERY;
 use crate::cluster::client::MemberClient;
 use crate::cluster::member::{Member, MemberAddress};
-use crate::process::tail;
 use proto::etcdserverpb::HashKvResponse;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use testkit::server::tail;
 use tokio::task::JoinSet;
 
 /// The exit code after a panic, as for a Go program.

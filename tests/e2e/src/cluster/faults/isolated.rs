@@ -8,11 +8,11 @@ use crate::BoxError;
 use crate::cluster::client::MemberClient;
 use crate::cluster::member::{Member, MemberAddress};
 use crate::cluster::{RECOVERY, hashes};
-use crate::process::tail;
 use proto::etcdserverpb::StatusResponse;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
+use testkit::server::tail;
 
 /// The timeout of calls by the tests.
 const CALL: Duration = Duration::from_secs(3);

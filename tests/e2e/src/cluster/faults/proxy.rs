@@ -16,6 +16,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+/// The subcommand that runs a proxy.
+pub const SUBCOMMAND: &str = "delay-proxy";
 /// The number of buffered parts per direction of a connection. The sender waits if there are more.
 const PARTS_MAX: usize = 256;
 const PART_BYTES: usize = 32 * 1024;
@@ -25,13 +27,13 @@ const PART_BYTES: usize = 32 * 1024;
 pub struct Proxy(Child);
 
 impl Proxy {
-    /// Starts the current program again as `PROGRAM --proxy LISTEN TARGET`. It must call [`serve`].
+    /// Starts the current program again as `PROGRAM SUBCOMMAND LISTEN TARGET`. It must call [`serve`].
     pub fn start(address: &MemberAddress) -> Result<Proxy, BoxError> {
         let program = std::env::current_exe()?;
         let (listen, target) = (address.advertised_port, address.peer_port);
         let child = address
             .command(&program)
-            .args(["--proxy", &format!("{}:{listen}", address.host), &format!("{}:{target}", address.host)])
+            .args([SUBCOMMAND, &format!("{}:{listen}", address.host), &format!("{}:{target}", address.host)])
             .stdin(Stdio::piped())
             .spawn()?;
         Ok(Proxy(child))
@@ -132,11 +134,4 @@ async fn pass(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, address: IpAddr, 
         () = writing => {}
         () = reading => {}
     }
-}
-
-/// The two addresses, if this process was started as a proxy.
-pub fn asked() -> Option<(String, String)> {
-    let mut words = std::env::args().skip(1);
-    (words.next()? == "--proxy").then_some(())?;
-    Some((words.next()?, words.next()?))
 }

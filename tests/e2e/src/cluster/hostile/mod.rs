@@ -8,7 +8,6 @@ mod impostor;
 use super::loopback::{LoopbackCluster, SIZE};
 use crate::BoxError;
 use crate::cluster::{RECOVERY, keep_logs};
-use crate::process::tail;
 use crate::workload;
 use cases::MemberState;
 use http::Response;
@@ -16,6 +15,7 @@ use impostor::Impostor;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use testkit::TempDir;
+use testkit::server::tail;
 
 const CALL: Duration = Duration::from_secs(5);
 /// The timeout of a response. After some errors, the server closes the connection only after 5 s.

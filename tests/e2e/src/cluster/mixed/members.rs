@@ -5,8 +5,8 @@ use crate::BoxError;
 use crate::cluster::client::MemberClient;
 use crate::cluster::member::{Member, MemberAddress};
 use crate::cluster::{RECOVERY, hashes};
-use crate::process::tail;
 use std::time::{Duration, Instant};
+use testkit::server::tail;
 
 impl MixedCluster {
     pub(super) fn address(&self, index: usize) -> MemberAddress {

@@ -5,7 +5,6 @@ use crate::auth::FAST_PASSWORDS;
 use crate::cluster::RECOVERY;
 use crate::cluster::member::{Member, MemberAddress};
 use crate::cluster::mixed::{Program, until};
-use crate::process::tail;
 use client::{Client, Config, Credentials, Error, methods};
 use proto::errors::ClientError;
 use proto::etcdserverpb::alarm_request::AlarmAction;
@@ -16,6 +15,7 @@ use proto::etcdserverpb::{
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use testkit::TempDir;
+use testkit::server::tail;
 
 /// The timeout of a call.
 pub const CALL: Duration = Duration::from_secs(10);

@@ -13,7 +13,7 @@ use super::runner::{Runner, wait_until};
 use super::scenario::{Port, Step, Wait};
 use super::{lossy, tls};
 use crate::process::signal;
-use crate::transcripts::server::{Scheme, Server, words};
+use crate::server::{Scheme, Server, words};
 use crate::transcripts::{isolated_command, text};
 
 /// The latest server process of a host.
@@ -68,8 +68,8 @@ impl Runner<'_> {
         }
         self.spawn(host, arguments)?;
         Ok(match step.wait {
-            Wait::Exit => object! {"exit": exit_code(self.member(host)?.server.wait(step.timeout_or(15.0))?)},
-            Wait::None => object! {"running": self.member(host)?.server.wait(step.settle_or(0.5))?.is_none()},
+            Wait::Exit => object! {"exit": exit_code(self.member(host)?.server.wait_at_most(step.timeout_or(15.0))?)},
+            Wait::None => object! {"running": self.member(host)?.server.wait_at_most(step.settle_or(0.5))?.is_none()},
             Wait::Port => {
                 let address = self.address(host, step.port)?;
                 let listening = wait_until(step.timeout_or(10.0), || {
@@ -89,7 +89,7 @@ impl Runner<'_> {
     pub fn stop_member(&mut self, host: &str, step: &Step) -> Result<Json, String> {
         let server = &mut self.member(host)?.server;
         server.signal(signal(step.signal.as_deref().unwrap_or("TERM"))?);
-        Ok(object! {"exit": exit_code(server.wait(step.timeout_or(10.0))?)})
+        Ok(object! {"exit": exit_code(server.wait_at_most(step.timeout_or(10.0))?)})
     }
 
     pub fn search_log(&mut self, host: &str, step: &Step) -> Result<Json, String> {
@@ -137,7 +137,7 @@ impl Runner<'_> {
 
     fn check_running(&mut self, host: &str) -> Result<(), String> {
         let member = self.member(host)?;
-        match member.server.wait(Duration::ZERO)? {
+        match member.server.wait_at_most(Duration::ZERO)? {
             Some(status) => Err(format!("{host} ended during its start: {status}\n{}", member.log()?)),
             None => Ok(()),
         }

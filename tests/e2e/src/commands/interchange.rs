@@ -1,20 +1,16 @@
-//! `interchange --ours DIR --reference VERSION=DIR... [--bbolt BINARY] [--port N]`: runs etcd and Quorate in turn on
-//! one data directory, in both directions, with v3 and v2 keys. Restores snapshots of each with the tools of the other,
-//! also into a cluster with members of both.
-//!
-//! A DIR contains `etcd`, `etcdctl` and, from 3.5 on, `etcdutl`. VERSION is the release for `--compat-version`, such as
-//! 3.5. With 3.5 and 3.7, a directory is also upgraded from one to the other, through 3.6 if that is given.
+//! Runs etcd and Quorate in turn on one data directory, in both directions, with v3 and v2 keys. Restores snapshots of
+//! each with the tools of the other, also into a cluster with members of both.
 
+use super::arguments::{Arguments, option, port, reference, suite};
 use e2e::BoxError;
-use e2e::arguments::Arguments;
 use e2e::cluster::restore::{self, ReleaseTools};
-use e2e::process::ServerConfig;
 use e2e::upgrade::{self, Programs};
 use e2e::v2::tree::{Tree, ask, index};
 use e2e::workload::{self, Contents};
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::Command;
 use testkit::TempDir;
+use testkit::server::ServerConfig;
 
 const STEPS: usize = 600;
 /// The changes to the v2 keys in each turn; `#` stands for its number.
@@ -60,26 +56,32 @@ struct Interchange<'a> {
     passed: usize,
 }
 
-#[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<ExitCode, BoxError> {
-    let arguments = Arguments::parse(&["ours", "reference", "bbolt", "port"])?;
-    let (ours, port) = (Path::new(arguments.required("ours")?), arguments.or("port", 22_500)?);
-    let references = arguments.pairs("reference")?;
+pub fn command() -> clap::Command {
+    suite("interchange", "Runs etcd and Quorate in turn on one data directory, and restores each other's snapshots")
+        .arg(reference("Any releases, at least one").required(true))
+        .args([option("bbolt", "FILE", "bbolt's program, which then checks each database"), port("22500")])
+        .after_help("With 3.5 and 3.7, a directory is also upgraded, through 3.6 if that is given. Needs setpriv.")
+}
+
+pub async fn run(arguments: &Arguments) -> Result<usize, BoxError> {
+    let (ours, port) = (&arguments.our_folder()?, arguments.value("port")?);
+    let references = arguments.references()?;
     let scratch = TempDir::new("interchange");
     let mut passed = 0;
-    for (version, folder) in &references {
+    for reference in &references {
+        let minor = reference.minor();
         // etcd 3.6 and later have no v2 API.
-        let has_v2 = ["3.4", "3.5"].contains(version);
+        let has_v2 = ["3.4", "3.5"].contains(&minor.as_str());
         let mut flags = vec!["--snapshot-count".to_owned(), "200".to_owned()];
         flags.extend(has_v2.then(|| "--enable-v2=true".to_owned()));
         let mut tests = Interchange {
             scratch: scratch.path(),
             ours: Release {
                 name: "ours".into(),
-                folder: ours.to_owned(),
-                flags: [flags.clone(), vec!["--compat-version".into(), (*version).to_owned()]].concat(),
+                folder: ours.clone(),
+                flags: [flags.clone(), vec!["--compat-version".into(), minor]].concat(),
             },
-            reference: Release { name: (*version).to_owned(), folder: folder.into(), flags },
+            reference: Release { name: reference.version.clone(), folder: reference.folder.clone(), flags },
             has_v2,
             bbolt: arguments.text("bbolt").map(Path::new),
             port,
@@ -89,7 +91,7 @@ async fn main() -> Result<ExitCode, BoxError> {
         tests.all().await?;
         passed += tests.passed;
     }
-    let folder = |version| references.iter().find(|(of, _)| *of == version).map(|(_, folder)| Path::new(*folder));
+    let folder = |version: &str| references.iter().find(|one| one.version == version).map(|one| one.folder.as_path());
     if let (Some(v3_5), Some(v3_7)) = (folder("3.5"), folder("3.7")) {
         let programs = Programs { ours, v3_5, v3_6: folder("3.6"), v3_7 };
         for what in upgrade::run(&programs, scratch.path(), port).await? {
@@ -98,7 +100,7 @@ async fn main() -> Result<ExitCode, BoxError> {
         }
     }
     println!("interchange: {passed} passed, 0 failed");
-    Ok(ExitCode::SUCCESS)
+    Ok(0)
 }
 
 impl Interchange<'_> {
@@ -123,6 +125,10 @@ impl Interchange<'_> {
         ServerConfig::new(side.folder.join("etcd"), data, self.port).with(side.flags.clone())
     }
 
+    fn url(&self) -> String {
+        format!("http://127.0.0.1:{}", self.port)
+    }
+
     fn pass(&mut self, what: String) {
         self.passed += 1;
         println!("ok: {what}");
@@ -134,8 +140,8 @@ impl Interchange<'_> {
         let mut tree = None;
         let mut users_added = false;
         for (turn, ours) in turns.into_iter().enumerate() {
-            let server = self.config(ours, data).start().await?;
-            let channel = workload::connect(server.config().url()).await?;
+            let server = self.config(ours, data).start()?;
+            let channel = workload::connect(self.url()).await?;
             let name =
                 format!("turn {turn} of {}: {} on {}", self.reference.name, self.side(ours).name, data.display());
             if let Some(left) = &left {
@@ -199,8 +205,8 @@ impl Interchange<'_> {
     async fn snapshots(&mut self) -> Result<(), BoxError> {
         for from_ours in [false, true] {
             let data = self.data(if from_ours { "snap-ours" } else { "snap-reference" });
-            let server = self.config(from_ours, &data).start().await?;
-            let channel = workload::connect(server.config().url()).await?;
+            let server = self.config(from_ours, &data).start()?;
+            let channel = workload::connect(self.url()).await?;
             self.seed += 1;
             workload::run(&channel, self.seed, STEPS).await?;
             let left = workload::contents(&channel).await?;
@@ -217,8 +223,8 @@ impl Interchange<'_> {
                         self.side(restored_by_ours).name,
                         self.side(ours).name
                     );
-                    let server = self.config(ours, &target).start().await?;
-                    let channel = workload::connect(server.config().url()).await?;
+                    let server = self.config(ours, &target).start()?;
+                    let channel = workload::connect(self.url()).await?;
                     same(&left, &workload::contents(&channel).await?, &name)?;
                     server.stop()?;
                     self.check_file(&target)?;

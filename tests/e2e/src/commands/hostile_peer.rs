@@ -1,15 +1,12 @@
-//! `hostile-peer --binary BINARY [--reference BINARY] [--poison false] [--rounds N] [--print true] [--port N]`: sends
-//! bad input to the peer port of a cluster, and the same to a cluster of the reference, whose responses must be equal;
-//! see [`e2e::cluster::hostile`]. `--poison false` omits the requests that crash etcd.
+//! See [`e2e::cluster::hostile`].
 
+use super::arguments::{Arguments, count, port, reference, suite, switch};
 use e2e::BoxError;
-use e2e::arguments::Arguments;
-use e2e::cluster::{bounded, conclude, hostile};
+use e2e::cluster::{bounded, hostile};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
-use std::process::ExitCode;
 use std::time::Duration;
 
+/// The time limit of each cluster.
 const LIMIT: Duration = Duration::from_secs(600);
 
 /// The maximum number of rounds of random input for the reference.
@@ -28,26 +25,39 @@ const DIFFERENCES: [(&str, &str); 6] = [
     ),
 ];
 
-#[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<ExitCode, BoxError> {
-    let arguments = Arguments::parse(&["binary", "reference", "poison", "rounds", "print", "port"])?;
-    let outcome = bounded(LIMIT, run(&arguments)).await;
-    Ok(conclude("hostile-peer", outcome))
+pub fn command() -> clap::Command {
+    suite("hostile-peer", "Sends bad input to the peer port of a cluster; the responses must be those of etcd")
+        .args([
+            reference("Any releases from 3.5 on"),
+            count("rounds", "20", "The amount of random input"),
+            switch("only-harmless", "Omits the requests that crash etcd, to test another etcd as --ours"),
+            switch("print", "Prints all responses"),
+            port("22800"),
+        ])
+        .after_help("Needs setpriv.")
 }
 
-async fn run(arguments: &Arguments) -> Result<usize, BoxError> {
-    let port = arguments.or("port", 22_800)?;
-    let poison = arguments.or("poison", true)?;
-    let rounds = arguments.or("rounds", 20)?;
-    let answers = hostile::run("ours", Path::new(arguments.required("binary")?), poison, rounds, port).await?;
+pub async fn run(arguments: &Arguments) -> Result<usize, BoxError> {
+    let (port, rounds) = (arguments.value("port")?, arguments.value("rounds")?);
+    let poisoned = !arguments.is_set("only-harmless");
+    let answers = bounded(LIMIT, hostile::run("ours", &arguments.ours()?, poisoned, rounds, port)).await?;
     println!("hostile-peer: {} cases, no failures, data unchanged", answers.len());
-    if arguments.or("print", false)? {
+    if arguments.is_set("print") {
         answers.iter().for_each(|(name, _, answer)| println!("    {name}: {answer:?}"));
     }
-    let Some(reference) = arguments.text("reference") else { return Ok(0) };
-    // More random input adds no responses to compare, and etcd may lose its leader for longer than the timeout of a
-    // call.
-    let theirs = hostile::run("reference", Path::new(reference), false, rounds.min(REFERENCE_ROUNDS), port).await?;
+    let mut violations = 0;
+    for reference in arguments.references()? {
+        println!("etcd {}", reference.version);
+        // More random input adds no responses to compare, and etcd may lose its leader for longer than the timeout of a
+        // call.
+        let (binary, rounds) = (reference.etcd(), rounds.min(REFERENCE_ROUNDS));
+        violations += compare(&answers, bounded(LIMIT, hostile::run("reference", &binary, false, rounds, port)).await?);
+    }
+    Ok(violations)
+}
+
+/// Returns the number of violations.
+fn compare(answers: &hostile::Responses, theirs: hostile::Responses) -> usize {
     let theirs: BTreeMap<_, _> = theirs.into_iter().map(|(name, _, answer)| (name, answer)).collect();
     let (mut violations, mut compared, mut differing) = (0, 0, BTreeSet::new());
     for (name, _, ours) in answers.iter().filter(|(_, beside, _)| *beside) {
@@ -72,5 +82,5 @@ async fn run(arguments: &Arguments) -> Result<usize, BoxError> {
         println!("VIOLATION: no longer differs, remove it from the list: {case}");
     }
     println!("hostile-peer: {compared} responses compared");
-    Ok(violations)
+    violations
 }

@@ -1,28 +1,29 @@
 //! Verifies each certificate of a table with our TLS library; `tests/tls/table` compares the results with Go's.
-//!
-//! `tls-table verify DIR` prints a result for each line of `DIR/cases`, which contains a name, the purpose, the host or
-//! `-`, the file of root certificates, and the file of presented certificates. `tls-table make DIR` adds certificates
-//! that our library creates.
 
+use super::arguments::Arguments;
+use clap::{Arg, Command};
 use e2e::BoxError;
 use std::fs::OpenOptions;
 use std::io::Write as _;
-use std::path::Path;
-use std::process::exit;
+use std::path::{Path, PathBuf};
 
 use tls::{Purpose, Roots, UnixTime, check_host, read_certificates, self_signed, verify};
 
-fn main() {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let done = match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["make", dir] => make(Path::new(dir)),
-        ["verify", dir] => verify_all(Path::new(dir)),
-        _ => Err("tls-table make|verify DIR".into()),
-    };
-    if let Err(failure) = done {
-        eprintln!("{failure}");
-        exit(1);
-    }
+const ACTIONS: &str = "\
+make adds certificates that our library creates. verify prints a result for each line of DIR/cases, which contains a
+name, the purpose, the host or `-`, the file of root certificates, and the file of presented certificates.";
+
+pub fn command() -> Command {
+    Command::new("tls-table")
+        .about("Our side of tests/tls/table/run, which compares the verification of certificates with Go's")
+        .arg(Arg::new("action").required(true).value_parser(["make", "verify"]))
+        .arg(Arg::new("dir").value_name("DIR").required(true))
+        .after_help(ACTIONS)
+}
+
+pub async fn run(arguments: &Arguments) -> Result<usize, BoxError> {
+    let dir: PathBuf = arguments.value("dir")?;
+    if arguments.text("action") == Some("make") { make(&dir) } else { verify_all(&dir) }.map(|()| 0)
 }
 
 fn verify_all(dir: &Path) -> Result<(), BoxError> {

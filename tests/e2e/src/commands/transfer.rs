@@ -1,14 +1,9 @@
-//! `transfer --binary BINARY [--mib N] [--port N]`: sends a database of N MiB to a new member, then much of it to a
-//! client in one response, and prints the additional memory of the members. Fails if it exceeds the limits of
-//! [`e2e::cluster::transfer`], which are the same for all sizes. The directory for temporary files needs space for
-//! three times the database.
+//! See [`e2e::cluster::transfer`], whose limits are the same for all sizes.
 
+use super::arguments::{Arguments, count, port, suite};
 use e2e::BoxError;
-use e2e::arguments::Arguments;
+use e2e::cluster::bounded;
 use e2e::cluster::transfer::{self, Memory, RANGE_KIB, RECEIVER_KIB, SENDER_KIB};
-use e2e::cluster::{bounded, conclude};
-use std::path::Path;
-use std::process::ExitCode;
 use std::time::Duration;
 
 /// The time limit: a constant part, and a part per MiB.
@@ -17,17 +12,16 @@ const SECS_PER_MIB: u64 = 1;
 /// With a smaller database, the test would not notice that a member reads the whole into memory.
 const MIB_MIN: u64 = 256;
 
-#[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<ExitCode, BoxError> {
-    let arguments = Arguments::parse(&["binary", "mib", "port"])?;
-    let mib = arguments.or("mib", MIB_MIN)?.max(MIB_MIN);
-    let limit = Duration::from_secs(RUN_SECS + SECS_PER_MIB * mib);
-    Ok(conclude("transfer", bounded(limit, run(&arguments, mib)).await))
+pub fn command() -> clap::Command {
+    suite("transfer", "Sends a large database to a new member and to a client; the members' memory must stay bounded")
+        .args([count("mib", "256", "The size of the database, at least 256"), port("22800")])
+        .after_help("Needs setpriv, and space for three times the database in the directory for temporary files.")
 }
 
-async fn run(arguments: &Arguments, mib: u64) -> Result<usize, BoxError> {
-    let binary = Path::new(arguments.required("binary")?);
-    let done = transfer::run(binary, mib, arguments.or("port", 22_800)?).await?;
+pub async fn run(arguments: &Arguments) -> Result<usize, BoxError> {
+    let mib = arguments.value::<u64>("mib")?.max(MIB_MIN);
+    let limit = Duration::from_secs(RUN_SECS + SECS_PER_MIB * mib);
+    let done = bounded(limit, transfer::run(&arguments.ours()?, mib, arguments.value("port")?)).await?;
     println!(
         "a database of {} MiB reached a new member, a voter after {:.1} s",
         done.bytes >> 20,

@@ -1,14 +1,10 @@
-//! `failover --ours BINARY --reference BINARY [--rounds N] [--verdict false] [--port N]`: kills and stops the leader of
-//! three members with default timings, for each program in turn, and compares how long writes fail; see
-//! [`e2e::cluster::failover`]. Election timeouts are random, so the result is judged over all rounds, with some
-//! tolerance. `--verdict false` only prints the figures.
+//! See [`e2e::cluster::failover`]. Election timeouts are random, so the result is judged over all rounds, with some
+//! tolerance.
 
+use super::arguments::{Arguments, count, port, reference, suite, switch};
 use e2e::BoxError;
-use e2e::arguments::Arguments;
+use e2e::cluster::bounded;
 use e2e::cluster::failover::{FailoverCluster, Outages, StopKind};
-use e2e::cluster::{bounded, conclude};
-use std::path::Path;
-use std::process::ExitCode;
 use std::time::Duration;
 
 const ROUND_SECS: u64 = 120;
@@ -16,20 +12,28 @@ const ROUND_SECS: u64 = 120;
 const MEAN_MAX: f64 = 1.15;
 const LONGEST_MAX: f64 = 1.3;
 
-#[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<ExitCode, BoxError> {
-    let arguments = Arguments::parse(&["ours", "reference", "rounds", "verdict", "port"])?;
-    let rounds: u64 = arguments.or("rounds", 5)?;
-    let limit = Duration::from_secs(ROUND_SECS * (rounds + 1) * 4);
-    Ok(conclude("failover", bounded(limit, run(&arguments, rounds)).await))
+pub fn command() -> clap::Command {
+    suite("failover", "Kills and stops the leader of three members, and compares with etcd how long writes fail")
+        .arg(reference("Exactly one").required(true))
+        .args([
+            count("rounds", "5", "The number of kills and of stops"),
+            switch("no-verdict", "Only prints the figures"),
+            port("22700"),
+        ])
+        .after_help("Measures time, so it needs a release build and an idle machine.")
 }
 
-async fn run(arguments: &Arguments, rounds: u64) -> Result<usize, BoxError> {
+pub async fn run(arguments: &Arguments) -> Result<usize, BoxError> {
+    let rounds: u64 = arguments.value("rounds")?;
+    bounded(Duration::from_secs(ROUND_SECS * (rounds + 1) * 4), compare(arguments, rounds)).await
+}
+
+async fn compare(arguments: &Arguments, rounds: u64) -> Result<usize, BoxError> {
+    let [reference] = &arguments.references()?[..] else { return Err("give exactly one --reference".into()) };
     let mut longer = 0;
     let mut found = Vec::new();
-    for name in ["reference", "ours"] {
-        let binary = Path::new(arguments.required(name)?);
-        let mut trial = FailoverCluster::form(name, binary, arguments.or("port", 22_700)?).await?;
+    for (name, binary) in [("reference", reference.etcd()), ("ours", arguments.ours()?)] {
+        let mut trial = FailoverCluster::form(name, &binary, arguments.value("port")?).await?;
         let mut outages = [Outages::default(), Outages::default()];
         for round in 1..=rounds {
             for (kind, outages) in [StopKind::Killed, StopKind::Stopped].into_iter().zip(&mut outages) {
@@ -54,7 +58,7 @@ async fn run(arguments: &Arguments, rounds: u64) -> Result<usize, BoxError> {
         );
         longer += usize::from(kind == StopKind::Killed && (mean > MEAN_MAX || longest > LONGEST_MAX));
     }
-    if arguments.or("verdict", true)? {
+    if !arguments.is_set("no-verdict") {
         return Ok(longer);
     }
     println!("failover: figures without a verdict");
