@@ -7,6 +7,7 @@ pub mod crash;
 pub mod differential;
 pub mod hostile;
 pub mod raw;
+mod tally;
 pub mod upgrade;
 pub mod v2;
 pub mod workload;

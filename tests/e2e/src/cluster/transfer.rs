@@ -84,6 +84,9 @@ async fn send(binary: &Path, folder: &Path, mib: u64, port: u16) -> Result<Trans
     serves(&sending, timeout).await?;
     let idle = resident(&sender, "VmRSS:")?;
     let bytes = sending.status().await?.db_size;
+    if u64::try_from(bytes)? < mib << 20 {
+        return Err(format!("the database has only {bytes} bytes").into());
+    }
 
     let (mut receiver, receiving) = member(binary, folder, 1, port + 2, mib, timeout)?;
     let id = sending.member_add(&receiver.address.peer_url(), true).await?.member.ok_or("no member was added")?.id;

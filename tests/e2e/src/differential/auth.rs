@@ -3,8 +3,9 @@
 //! differ (see docs/compatibility) are not generated.
 
 use super::normalise::Outcome;
-use super::run::Server;
+use super::run::{EXTRA_REQUESTS_MAX, Server};
 use crate::BoxError;
+use crate::tally::{Tally, variant};
 use bytes::Bytes;
 use client::rpc::etcdserverpb::auth_client::AuthClient;
 use client::rpc::etcdserverpb::kv_client::KvClient;
@@ -29,6 +30,12 @@ const KEYS: [&str; 7] = ["a", "a/1", "b", "b/1", "c", "d", "z"];
 const GRANTS: [(&str, &str); 7] =
     [("d", ""), ("a", "b"), ("b", "d"), ("b/", "b0"), ("c", "\0"), ("\0", "\0"), ("a/1", "c")];
 const ENDS: [&str; 6] = ["", "", "b", "d", "\0", "zz"];
+
+/// What must happen in a run: each request succeeds, and permissions both allow and deny each kind of access to keys.
+const REQUIRED: &str = "Enable Disable Login UserAdd UserDelete UserGet UserList ChangePassword GrantRole RevokeRole \
+    RoleAdd RoleDelete RoleGet RoleList Grant Revoke Put Range Delete Txn LeaseGrant LeaseRevoke Watch \
+    Put:allowed Range:allowed Delete:allowed Txn:allowed Watch:allowed \
+    Put:denied Range:denied Delete:denied Txn:denied Watch:denied";
 
 /// The caller: a user with the token of its last login, no credentials, or an invalid token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -289,7 +296,24 @@ fn opening() -> Vec<Op> {
     vec![Op::UserAdd(user), Op::GrantRole(AuthUserGrantRoleRequest { user: root(), role: root() }), Op::Enable, login]
 }
 
-/// Sends `count` random requests to all servers and compares each with the last one, which is ours.
+/// Counts a request that succeeded, and how the permissions of a user other than root decided it.
+fn count_outcome(tally: &mut Tally, caller: Caller, op: &Op, outcome: &Outcome) {
+    let kind = variant(op);
+    let is_allowed = match outcome {
+        Outcome::Ok(text) => !matches!(op, Op::Watch(_)) || text == "refused Some(false)",
+        Outcome::Failed { message, .. } if message.ends_with("permission denied") => false,
+        Outcome::Failed { .. } => return,
+    };
+    if is_allowed {
+        tally.count(&kind);
+    }
+    let is_about_keys = matches!(op, Op::Put(_) | Op::Range(_) | Op::Delete(_) | Op::Txn(_) | Op::Watch(_));
+    if is_about_keys && matches!(caller, Caller::User(name) if name != "root") {
+        tally.count(&format!("{kind}:{}", if is_allowed { "allowed" } else { "denied" }));
+    }
+}
+
+/// Sends at least `count` random requests to all servers and compares each with the last one, which is ours.
 pub async fn run_auth(servers: &[Server], seed: u64, count: usize) -> Result<bool, BoxError> {
     let mut targets = Vec::new();
     for server in servers {
@@ -300,7 +324,10 @@ pub async fn run_auth(servers: &[Server], seed: u64, count: usize) -> Result<boo
     let (mut wrong, mut left_out, mut refused) = (0, 0, 0);
     let mut is_on = false;
     let mut opening = opening().into_iter();
-    for step in 0..count {
+    let (mut tally, required) = (Tally::default(), REQUIRED.split(' ').collect::<Vec<_>>());
+    let mut step = 0;
+    while step < count || (!tally.has_all(&required) && step < count + EXTRA_REQUESTS_MAX) {
+        step += 1;
         let (caller, op) = match opening.next() {
             Some(op) => (Caller::Anonymous, op),
             None => (generator.caller(), generator.op()),
@@ -321,6 +348,7 @@ pub async fn run_auth(servers: &[Server], seed: u64, count: usize) -> Result<boo
             (Op::Disable, Outcome::Ok(_)) => is_on = false,
             _ => {}
         }
+        count_outcome(&mut tally, caller, &op, ours);
         refused += usize::from(matches!(ours, Outcome::Failed { .. }));
         for (name, theirs) in theirs.iter().filter(|(_, theirs)| theirs != ours) {
             println!("step {step}: {caller:?} {op:?}\n  {name}: {theirs:?}\n  ours: {ours:?}");
@@ -332,7 +360,10 @@ pub async fn run_auth(servers: &[Server], seed: u64, count: usize) -> Result<boo
         }
     }
     println!(
-        "auth differential, seed {seed}: {count} requests, {refused} refused, {left_out} skipped, {wrong} differences"
+        "auth differential, seed {seed}: {step} requests, {refused} refused, {left_out} not sent, {wrong} differences"
     );
+    if wrong == 0 {
+        tally.require(&required)?;
+    }
     Ok(wrong == 0)
 }

@@ -6,9 +6,37 @@ use super::generate::{Generator, Op, STREAMS};
 use super::normalise::Outcome;
 use super::watches::{ReceivedEvents, Stream, covers, passes};
 use crate::BoxError;
+use crate::tally::{Tally, variant};
 use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use proto::mvccpb::Event;
+use proto::mvccpb::event::EventType;
 use std::collections::BTreeMap;
+
+/// The requests that must succeed in a run, and what else must happen.
+const REQUIRED: [&str; 17] = [
+    "Range",
+    "Put",
+    "Delete",
+    "Txn",
+    "Compact",
+    "Grant",
+    "Revoke",
+    "TimeToLive",
+    "Leases",
+    "KeepAlive",
+    "HashKv",
+    "Alarms",
+    "Watch",
+    "CancelWatch",
+    REFUSED,
+    PUT_EVENT,
+    DELETE_EVENT,
+];
+const REFUSED: &str = "refusal";
+const PUT_EVENT: &str = "event of a put";
+const DELETE_EVENT: &str = "event of a deletion";
+/// The number of requests that a run may add until all that is required has happened.
+pub(super) const EXTRA_REQUESTS_MAX: usize = 20_000;
 
 /// A server to compare.
 pub struct Server {
@@ -35,13 +63,15 @@ struct Run {
     generator: Generator,
     explained: BTreeMap<&'static str, usize>,
     wrong: Vec<String>,
+    tally: Tally,
 }
 
-/// Sends `count` random requests to all servers and compares each with the last one, which is ours. Prints the result.
+/// Sends at least `count` random requests to all servers and compares each with the last one, which is ours. Prints the result.
 /// Returns true if all differences are intended.
 pub async fn run(servers: &[Server], seed: u64, count: usize) -> Result<bool, BoxError> {
     let mut run = Run::start(servers, seed).await?;
-    for step in 0..count {
+    let mut step = 0;
+    while step < count || (!run.tally.has_all(&REQUIRED) && step < count + EXTRA_REQUESTS_MAX) {
         let op = run.generator.next_op();
         run.step(step, op).await?;
         if run.wrong.len() >= 20 {
@@ -51,9 +81,10 @@ pub async fn run(servers: &[Server], seed: u64, count: usize) -> Result<bool, Bo
         if step % 2000 == 1999 {
             println!("{} requests, revision {}, {} watches", step + 1, run.generator.current, run.opened.len());
         }
+        step += 1;
     }
     run.compare_watches().await?;
-    run.verdict(seed, count)
+    run.verdict(seed, step)
 }
 
 impl Run {
@@ -82,6 +113,7 @@ impl Run {
             generator,
             explained: BTreeMap::new(),
             wrong: vec![],
+            tally: Tally::default(),
         })
     }
 
@@ -103,6 +135,10 @@ impl Run {
             answers.push(target.send(op.clone()).await);
         }
         let ours = answers.pop().ok_or("no server to compare")?;
+        match ours.answer {
+            Outcome::Ok(_) => self.tally.count(&variant(&op)),
+            Outcome::Failed { .. } => self.tally.count(REFUSED),
+        }
         for (index, reference) in answers.iter().enumerate() {
             if reference.answer != ours.answer {
                 self.differs(step, &op, index, &reference.answer, &ours.answer);
@@ -152,6 +188,7 @@ impl Run {
                 streams[stream].ended(id).await?;
             }
         }
+        self.tally.count("Watch");
         self.opened.push(Opened { stream, id, create, from });
         Ok(())
     }
@@ -164,6 +201,7 @@ impl Run {
             streams[stream].cancel(id).await?;
             streams[stream].delivered.remove(&id);
         }
+        self.tally.count("CancelWatch");
         self.opened.remove(index);
         Ok(())
     }
@@ -200,6 +238,9 @@ impl Run {
         let opened = &self.opened[index];
         let delivered: Vec<_> = self.streams.iter().map(|s| s[opened.stream].delivered.get(&opened.id)).collect();
         let Some(ours) = delivered.last().copied() else { return };
+        for event in ours.iter().flat_map(|received| &received.events) {
+            self.tally.count(if event.event_type == EventType::Put as i32 { PUT_EVENT } else { DELETE_EVENT });
+        }
         for (target, reference) in self.servers.iter().zip(&delivered) {
             if reference.zip(ours).is_some_and(|(reference, ours)| opened.was_overtaken(reference, ours)) {
                 *self.explained.entry(OVERTAKEN).or_default() += 1;
@@ -244,6 +285,9 @@ impl Run {
             self.servers.len(),
             self.wrong.len()
         );
+        if self.wrong.is_empty() {
+            self.tally.require(&REQUIRED)?;
+        }
         Ok(self.wrong.is_empty())
     }
 }

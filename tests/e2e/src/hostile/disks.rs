@@ -65,6 +65,9 @@ async fn full(config: &ServerConfig, report: &mut Report) -> Result<(), BoxError
             return Err("the disk did not become full".into());
         }
     }
+    if acknowledged < 10 {
+        return Err(format!("a write failed long before the disk was full:\n{}", server.tail()).into());
+    }
     drop(server);
     no_panic(&case.log(), "a full disk")?;
     mount.remount("size=900m")?;

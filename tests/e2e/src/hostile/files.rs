@@ -12,6 +12,9 @@ const KEYS: usize = 400;
 /// The part of a log to damage. Its end is preallocated and empty.
 const LOG_BYTES: u64 = 120_000;
 
+/// The number of rounds that may be added until the server has noticed damage to its log.
+const EXTRA_ROUNDS_MAX: usize = 100;
+
 /// The damage to a file.
 #[derive(Clone, Copy, Debug)]
 enum Damage {
@@ -28,7 +31,11 @@ pub async fn all(config: &ServerConfig, report: &mut Report, rounds: usize) -> R
     let mut random = StdRng::seed_from_u64(11);
     for kind in ["wal", "snap", "db"] {
         let (mut served, mut refused) = (0, 0);
-        for round in 0..rounds {
+        for round in 0..rounds + EXTRA_ROUNDS_MAX {
+            // Only the log has checksums and no substitute, so only there must some damage prevent a start.
+            if round >= rounds && (kind != "wal" || refused > 0) {
+                break;
+            }
             let copy = config.data.with_extension(format!("{kind}-{round}"));
             copy_dir(&config.data, &copy)?;
             let file = newest(&copy, kind)?;
@@ -42,6 +49,9 @@ pub async fn all(config: &ServerConfig, report: &mut Report, rounds: usize) -> R
                 false => refused += 1,
             }
             std::fs::remove_dir_all(&copy)?;
+        }
+        if kind == "wal" && refused == 0 {
+            return Err(format!("none of {served} damages to the log was noticed").into());
         }
         report.pass(&format!("damaged {kind}: {served} starts succeeded, {refused} were refused"));
     }

@@ -11,6 +11,9 @@ const ROUND: usize = 60;
 const MARKER: &str = "/v2/keys/zz-marker";
 const STREAM: &str = "/v2/keys/?wait=true&recursive=true&stream=true";
 
+/// The statuses that a run must meet: a change, a creation, a missing key and a failed comparison.
+const STATUSES: [u16; 4] = [200, 201, 404, 412];
+
 /// Two servers, the reference first.
 pub struct Servers {
     ports: [u16; 2],
@@ -36,6 +39,9 @@ pub fn run(reference: u16, ours: u16, seed: u64, count: usize) -> io::Result<boo
         "v2-differential: seed {seed}: {} requests, {} events, {} failures; responses by status: {:?}",
         pair.requests, pair.events, pair.failures, pair.by_status
     );
+    if let Some(status) = STATUSES.iter().find(|status| !pair.by_status.contains_key(status)) {
+        return Err(io::Error::other(format!("no response had the status {status}")));
+    }
     Ok(pair.failures == 0)
 }
 
@@ -153,6 +159,9 @@ impl Servers {
             events.push(until_marker(stream)?);
         }
         self.compare_events("what ended", &events);
+        if !events[0].iter().any(|event| event.contains("expire")) {
+            return Err(io::Error::other(format!("no key expired: {:?}", events[0])));
+        }
         Ok(())
     }
 

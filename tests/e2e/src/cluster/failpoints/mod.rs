@@ -29,14 +29,18 @@ impl Options {
 
 /// Runs all tests. Returns an error at the first failure.
 pub async fn run(options: &Options) -> Result<(), BoxError> {
+    if let Some(unknown) = options.only.iter().find(|name| !failpoint::NAMES.contains(&name.as_str())) {
+        return Err(format!("unknown failpoint {unknown}").into());
+    }
     let scratch = TempDir::new("failpoints");
     let mut passed = single::run(options, scratch.path()).await?;
     passed.extend(several::run(options, scratch.path()).await?);
     passed.sort_unstable();
     passed.dedup();
-    if options.only.is_empty() && passed != failpoint::NAMES {
-        let missing = failpoint::NAMES.iter().filter(|name| !passed.contains(name));
-        return Err(format!("failpoints without a panic: {missing:?}", missing = missing.collect::<Vec<_>>()).into());
+    let missing: Vec<_> =
+        failpoint::NAMES.iter().filter(|name| options.wants(name) && !passed.contains(name)).collect();
+    if !missing.is_empty() {
+        return Err(format!("failpoints without a panic: {missing:?}").into());
     }
     println!("failpoints: a panic at each of {} failpoints, no acknowledged write lost", passed.len());
     Ok(())

@@ -102,6 +102,10 @@ async fn panic_at(
     trigger: Trigger,
     acknowledged: &mut Acknowledged,
 ) -> Result<(), BoxError> {
+    // Many failpoints stop the first write that follows, which would leave no write to lose.
+    let key = format!("{name}/before");
+    let header = member.client.put(&key, "x").await?.header.ok_or("a response has no header")?;
+    acknowledged.insert(key, header.revision);
     let (before, revision) = member.hash(0).await?;
     member.points.set(name, "panic").await?;
     let writers = Writers::start(&member.client, name);

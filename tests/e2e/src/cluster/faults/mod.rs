@@ -61,6 +61,13 @@ pub enum Fault {
     CutPowerOfAll,
 }
 
+impl Fault {
+    /// Whether the leader's process ends, so that there must be an election.
+    pub fn ends_the_leader(self) -> bool {
+        matches!(self, Fault::KillLeader | Fault::KillAll | Fault::CutPowerOfLeader | Fault::CutPowerOfAll)
+    }
+}
+
 /// Faults of networks and processes.
 pub const NETWORK: [Fault; 16] = [
     Fault::KillOne,
@@ -145,8 +152,7 @@ pub async fn inflict(
             cluster.members[other].kill()?;
             let rest = (0..size).filter(|member| *member != other);
             let members: Vec<MemberClient> = rest.map(|member| cluster.client(member).clone()).collect();
-            burst(members, shared, MANY).await;
-            Ok(())
+            burst(members, shared, MANY).await
         }
         Fault::FillDisk => fill_disk(cluster, any, shared).await,
         Fault::SlowSyncs => slow(cluster, any, random.random_range(20..300)),
@@ -216,7 +222,7 @@ async fn fill_disk(cluster: &mut IsolatedCluster, member: usize, shared: &Shared
     }
     let rest = (0..cluster.size()).filter(|other| *other != member);
     let members: Vec<MemberClient> = rest.map(|member| cluster.client(member).clone()).collect();
-    burst(members, shared, MUCH).await;
+    burst(members, shared, MUCH).await?;
     let state = if cluster.members[member].running()? { "goes on" } else { "has ended" };
     println!("    {} {state} on a full disk", cluster.members[member].name);
     Ok(())

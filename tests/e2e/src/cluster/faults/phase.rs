@@ -30,8 +30,8 @@ pub struct Phase {
     pub name: &'static str,
     pub form: ClusterOptions,
     pub faults: Vec<Fault>,
-    /// How long faults are injected.
-    pub seconds: u64,
+    /// How often each fault is injected.
+    pub rounds: usize,
     /// The duration of each fault, in milliseconds.
     pub holds: std::ops::Range<u64>,
     pub asks_progress: bool,
@@ -98,25 +98,18 @@ fn start_load(cluster: &IsolatedCluster, shared: &Shared, phase: &Phase) -> Resu
     Ok(tasks)
 }
 
-/// Injects faults until the time has passed. Returns their number.
+/// Injects each fault once per round, in random order. Returns their number.
 async fn harm(
     cluster: &mut IsolatedCluster,
     phase: &Phase,
     random: &mut StdRng,
     shared: &Shared,
 ) -> Result<usize, BoxError> {
-    let until = Instant::now() + Duration::from_secs(phase.seconds);
-    let (mut count, mut queue) = (0, Vec::new());
-    loop {
-        if queue.is_empty() {
-            queue.clone_from(&phase.faults);
-            queue.shuffle(random);
-        }
-        if Instant::now() >= until {
-            return Ok(count);
-        }
-        let Some(fault) = queue.pop() else { return Ok(count) };
-        count += 1;
+    let mut queue = phase.faults.repeat(phase.rounds);
+    queue.chunks_mut(phase.faults.len()).for_each(|round| round.shuffle(random));
+    shared.served().await?;
+    for &fault in &queue {
+        let (term, snapshots) = (newest_term(cluster).await?, received_snapshots(cluster));
         let answered = shared.history().answered;
         let holds = Duration::from_millis(random.random_range(phase.holds.clone()));
         let began = Instant::now();
@@ -127,15 +120,35 @@ async fn harm(
         };
         step.await.map_err(|failure| format!("{fault:?}: {failure}"))?;
         let healed = began.elapsed();
+        shared.served().await.map_err(|failure| format!("after {fault:?}: {failure}"))?;
+        let new_term = newest_term(cluster).await?;
+        if fault.ends_the_leader() && new_term <= term {
+            return Err(format!("{fault:?} caused no election: the term was {term} and is {new_term}").into());
+        }
+        if fault == Fault::FallBehind && received_snapshots(cluster) == snapshots {
+            return Err("the member that fell behind received no snapshot".into());
+        }
         compact(cluster, shared).await?;
         let revision = cluster.same_hashes().await.map_err(|failure| format!("after {fault:?}: {failure}"))?;
         println!(
-            "    {:>4.0} s {fault:?}: recovered after {:.1} s, {} responses meanwhile, hashes equal at revision {revision}",
+            "    {:>4.0} s {fault:?}: recovered after {:.1} s, {} responses meanwhile, term {new_term}, hashes equal at revision {revision}",
             shared.started.elapsed().as_secs_f64(),
             healed.as_secs_f64(),
             shared.history().answered - answered,
         );
     }
+    Ok(queue.len())
+}
+
+async fn newest_term(cluster: &IsolatedCluster) -> Result<u64, BoxError> {
+    let terms = cluster.statuses().await.into_iter().flatten().map(|status| status.raft_term);
+    terms.max().ok_or_else(|| "no member reports its term".into())
+}
+
+/// The number of snapshots that the members have received, according to their logs.
+fn received_snapshots(cluster: &IsolatedCluster) -> usize {
+    let logs = cluster.members.iter().filter_map(|member| std::fs::read(member.log()).ok());
+    logs.map(|log| String::from_utf8_lossy(&log).matches("received and saved database snapshot").count()).sum()
 }
 
 /// Compacts old revisions, so that full disks get free space and hashes cover a new range.

@@ -66,6 +66,8 @@ pub struct History {
     pub violations: Vec<String>,
     pub violated: usize,
     pub answered: usize,
+    /// The number of acknowledged puts and swaps of registers.
+    pub written: usize,
     pub unanswered: usize,
     pub events: usize,
     pub reconnects: usize,
@@ -83,6 +85,7 @@ impl Default for History {
             violations: vec![],
             violated: 0,
             answered: 0,
+            written: 0,
             unanswered: 0,
             events: 0,
             reconnects: 0,
@@ -124,6 +127,7 @@ impl History {
         }
         self.highest = self.highest.max(revision);
         self.answered += 1;
+        self.written += usize::from(wrote);
         let record =
             Record { key: key.to_owned(), action, began: begun.at, ended: Some(ended), revision, linearizable };
         self.records.push(record);
@@ -177,6 +181,19 @@ impl History {
         self.check_answers();
         self.check_unique();
         self.check_registers();
+    }
+
+    /// The kinds of results that the history lacks. Without them, [`History::judge`] would prove little.
+    pub fn missing(&self) -> Vec<&'static str> {
+        let has = |fits: fn(&Action) -> bool| self.records.iter().any(|one| one.ended.is_some() && fits(&one.action));
+        let kinds = [
+            ("a read of a value", has(|action| matches!(action, Action::Read(Some(_))))),
+            ("a put", has(|action| matches!(action, Action::Write(Some(_))))),
+            ("a deletion", has(|action| matches!(action, Action::Write(None)))),
+            ("a swap", has(|action| matches!(action, Action::Swap { .. }))),
+            ("an event", self.events > 0),
+        ];
+        kinds.into_iter().filter(|(_, exists)| !exists).map(|(kind, _)| kind).collect()
     }
 
     fn check_gaps(&mut self) {

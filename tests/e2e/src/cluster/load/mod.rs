@@ -29,6 +29,9 @@ const PADDING: usize = 120;
 /// The number of concurrent writers in a burst.
 const BURST_WRITERS: usize = 40;
 
+/// The number of writes that show that clients are served.
+const WRITES_MIN: usize = 5;
+
 /// State that clients, watchers and faults share.
 #[derive(Clone)]
 pub struct Shared {
@@ -57,6 +60,24 @@ impl Default for Shared {
 impl Shared {
     pub fn history(&self) -> MutexGuard<'_, History> {
         self.history.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits until clients are served: more of their writes are acknowledged, and the history has results of all kinds.
+    pub async fn served(&self) -> Result<(), crate::BoxError> {
+        let (wanted, deadline) = (self.history().written + WRITES_MIN, Instant::now() + super::RECOVERY);
+        loop {
+            let (written, missing) = {
+                let history = self.history();
+                (history.written, history.missing())
+            };
+            if written >= wanted && missing.is_empty() {
+                return Ok(());
+            }
+            if Instant::now() > deadline {
+                return Err(format!("clients are not served: {written} of {wanted} writes, lacking {missing:?}").into());
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
     }
 
     /// Stops the clients.
@@ -256,12 +277,14 @@ pub struct Burst {
     pub keys: Option<u64>,
 }
 
-/// Writes as fast as possible through the members.
-pub async fn burst(members: Vec<MemberClient>, shared: &Shared, burst: Burst) {
+/// Writes as fast as possible through the members, until `burst.writes` are acknowledged. Returns an error if as many fail.
+pub async fn burst(members: Vec<MemberClient>, shared: &Shared, burst: Burst) -> Result<(), crate::BoxError> {
     let left = Arc::new(AtomicU64::new(burst.writes as u64));
+    let failures = Arc::new(AtomicU64::new(0));
     let mut writers = JoinSet::new();
     for writer in 0..BURST_WRITERS {
         let (left, shared, members) = (Arc::clone(&left), shared.clone(), members.clone());
+        let failures = Arc::clone(&failures);
         writers.spawn(async move {
             let take = |left: u64| left.checked_sub(1);
             let padding = " ".repeat(burst.bytes);
@@ -271,12 +294,22 @@ pub async fn burst(members: Vec<MemberClient>, shared: &Shared, burst: Burst) {
                 let stored = format!("{}{padding}", encode(value));
                 match members[writer % members.len()].put(&key, stored).await {
                     Ok(answer) => shared.history().bulk(key, revision(answer.header.as_ref())),
-                    Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
+                    Err(status) if failures.fetch_add(1, Ordering::Relaxed) >= burst.writes as u64 => {
+                        return Err(status);
+                    }
+                    Err(_) => {
+                        left.fetch_add(1, Ordering::Relaxed);
+                        tokio::time::sleep(Duration::from_millis(20)).await;
+                    }
                 }
             }
+            Ok(())
         });
     }
-    while writers.join_next().await.is_some() {}
+    while let Some(done) = writers.join_next().await {
+        done?.map_err(|status| format!("most writes of a burst fail: {status}"))?;
+    }
+    Ok(())
 }
 
 /// Keeps a lease with a key alive through any member. The key must exist as long as the lease is renewed in time.

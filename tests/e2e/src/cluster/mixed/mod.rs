@@ -82,6 +82,7 @@ struct MixedCluster {
     ids: BTreeMap<usize, u64>,
     clients: Vec<MemberClient>,
     rest: Duration,
+    shared: Shared,
     sessions: Sessions,
     /// Clients of the v2 API, if all programs serve it.
     v2_clients: Option<v2::Clients>,
@@ -95,6 +96,7 @@ pub async fn run(scenario: &Scenario) -> Result<usize, BoxError> {
     println!("{}: {} first", scenario.name, scenario.first.name);
     let address = |index: usize| MemberAddress::loopback(scenario.port + 2 * index as u16);
     let mut sessions = Sessions::new(scenario.auth_enabled);
+    let shared = Shared::default();
     let own = sessions.client();
     let clients = (0..ADDRESSES).map(|index| Ok(MemberClient::new(&address(index).client_url(), CALL)?.of(&own)));
     let mut mixed = MixedCluster {
@@ -104,10 +106,10 @@ pub async fn run(scenario: &Scenario) -> Result<usize, BoxError> {
         ids: BTreeMap::new(),
         clients: clients.collect::<Result<_, BoxError>>()?,
         rest: scenario.rest,
+        shared: shared.clone(),
         sessions,
         v2_clients: scenario.serves_v2().then(v2::Clients::start),
     };
-    let shared = Shared::default();
     let done = mixed.scenario(scenario, &shared).await;
     mixed.sessions.judge(&shared);
     let mut history = shared.history();
@@ -139,7 +141,7 @@ impl MixedCluster {
         self.form(scenario).await?;
         let mut tasks = self.load(shared)?;
         let members: Vec<MemberClient> = (0..SIZE).map(|index| self.clients[index].clone()).collect();
-        load::burst(members, shared, BURST).await;
+        load::burst(members, shared, BURST).await?;
         if scenario.first.v2 {
             v2::put(&self.address(SIZE - 1).client_url())?;
         }
@@ -213,9 +215,10 @@ impl MixedCluster {
         Ok(tasks)
     }
 
-    /// Lets clients run for a while, then compares the members.
+    /// Lets clients run for a while and until they are served, then compares the members.
     async fn step(&self, what: &str) -> Result<(), BoxError> {
         tokio::time::sleep(self.rest).await;
+        self.shared.served().await.map_err(|failure| format!("after {what}: {failure}"))?;
         let revision = self.hashes().await.map_err(|failure| format!("after {what}: {failure}"))?;
         let index = self.same_trees().await.map_err(|failure| format!("after {what}: {failure}"))?;
         let trees = index.map(|index| format!(", v2 trees at index {index}")).unwrap_or_default();

@@ -3,6 +3,7 @@
 use super::forward;
 use super::members::{ROOT, RandomCluster, client_of, limited};
 use crate::BoxError;
+use crate::tally::Tally;
 use client::{Client, Method, methods};
 use proto::authpb::{Permission, UserAddOptions};
 use proto::etcdserverpb::alarm_request::AlarmAction;
@@ -46,12 +47,24 @@ pub struct RequestGenerator {
     revision: i64,
     /// One line per request, with its result.
     pub journal: Vec<String>,
+    /// The methods of the requests that succeeded.
+    pub(super) succeeded: Tally,
 }
 
 impl RequestGenerator {
     pub fn new(seed: u64, known_differences: KnownDifferences) -> RequestGenerator {
         let (random, granted) = (StdRng::seed_from_u64(seed), BTreeMap::new());
-        RequestGenerator { random, known_differences, alarm: 1, granted, leases: vec![], revision: 1, journal: vec![] }
+        let (journal, succeeded) = (Vec::new(), Tally::default());
+        RequestGenerator {
+            random,
+            known_differences,
+            alarm: 1,
+            granted,
+            leases: vec![],
+            revision: 1,
+            journal,
+            succeeded,
+        }
     }
 
     /// Starts a round without alarms.
@@ -129,11 +142,12 @@ impl RequestGenerator {
         A: prost::Message + Default + 'static,
     {
         let (who, client) = self.client(cluster);
-        let asked = format!("{} {request:?}", method.path.rsplit('/').next().unwrap_or_default());
+        let name = method.path.rsplit('/').next().unwrap_or_default();
+        let asked = format!("{name} {request:?}");
         let answer = limited(&client).call(method, request).await;
         let outcome = answer.as_ref().map_or_else(ToString::to_string, |_| "done".to_owned());
         self.note(format!("{who}: {asked}: {outcome}"));
-        answer.ok()
+        answer.inspect(|_| self.succeeded.count(name)).ok()
     }
 
     fn key(&mut self) -> String {

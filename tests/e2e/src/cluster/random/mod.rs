@@ -33,6 +33,22 @@ const LINES: usize = 40;
 /// The maximum length of a printed line. The file has the whole line.
 const LINE_BYTES: usize = 300;
 
+/// The methods that must succeed in a run.
+const REQUIRED: [&str; 10] = [
+    "Put",
+    "DeleteRange",
+    "Txn",
+    "Compact",
+    "LeaseGrant",
+    "UserAdd",
+    "RoleAdd",
+    "UserGrantRole",
+    "RoleGrantPermission",
+    "Alarm",
+];
+/// The number of rounds that a run may add until they all have.
+pub const EXTRA_ROUNDS_MAX: u32 = 30;
+
 /// The options of a run.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -73,7 +89,10 @@ async fn play(
     generator: &mut RequestGenerator,
 ) -> Result<(), BoxError> {
     generator.make_root(cluster).await?;
-    for number in 1..=options.rounds {
+    for number in 1..=options.rounds + EXTRA_ROUNDS_MAX {
+        if number > options.rounds && generator.succeeded.has_all(&REQUIRED) {
+            break;
+        }
         let begun = Instant::now();
         let outcome = round(options, cluster, generator).await;
         let (index, leader) = outcome.map_err(|failure| format!("seed {}, round {number}: {failure}", options.seed))?;
@@ -83,7 +102,7 @@ async fn play(
             cluster.names().join(" ")
         );
     }
-    Ok(())
+    generator.succeeded.require(&REQUIRED)
 }
 
 /// Returns the index at which all members were equal, and the name of the leader.

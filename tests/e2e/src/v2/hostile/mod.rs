@@ -49,6 +49,9 @@ pub fn run(reference: u16, ours: u16, rounds: usize) -> io::Result<bool> {
     wire::compare(&mut pair)?;
     wire::noise(&mut pair, rounds)?;
     println!("v2-hostile: {} requests, {} refused, {} failures", pair.requests, pair.refused, pair.failures);
+    if pair.refused == 0 || pair.refused == pair.requests {
+        return Err(io::Error::other("some requests must be refused, and some accepted"));
+    }
     Ok(pair.failures == 0)
 }
 

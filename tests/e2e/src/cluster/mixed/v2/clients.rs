@@ -105,6 +105,9 @@ impl Clients {
             "    v2: {} responses, {} requests without one, {events} events received",
             results.answers, results.open
         );
+        if results.answers == 0 || events == 0 {
+            return Err("the clients of the v2 API received no response, or no event".into());
+        }
         Ok(std::mem::take(&mut results.violations))
     }
 }
