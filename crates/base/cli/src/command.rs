@@ -2,6 +2,7 @@
 
 use crate::Invocation;
 use crate::exit::Exit;
+use crate::typed::TypedFlag;
 
 /// The type of a flag's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,7 +18,7 @@ pub enum FlagType {
     Repeated,
 }
 
-/// The definition of a flag.
+/// The definition of a flag, as parser and help see it. Commands define and read a [`TypedFlag`].
 #[derive(Clone, Copy)]
 pub struct Flag {
     pub name: &'static str,
@@ -31,38 +32,9 @@ pub struct Flag {
     pub hidden: bool,
 }
 
-impl Flag {
-    pub const fn new(name: &'static str, kind: FlagType, default: &'static str, help: &'static str) -> Flag {
-        Flag { name, short: None, kind, default, help, required: false, hidden: false }
-    }
-
-    pub const fn bool(name: &'static str, help: &'static str) -> Flag {
-        Flag::new(name, FlagType::Bool, "false", help)
-    }
-
-    pub const fn text(name: &'static str, default: &'static str, help: &'static str) -> Flag {
-        Flag::new(name, FlagType::Text, default, help)
-    }
-
-    pub const fn int(name: &'static str, default: &'static str, help: &'static str) -> Flag {
-        Flag::new(name, FlagType::Int, default, help)
-    }
-
-    pub const fn short(self, short: char) -> Flag {
-        Flag { short: Some(short), ..self }
-    }
-
-    pub const fn required(self) -> Flag {
-        Flag { required: true, ..self }
-    }
-
-    pub const fn hidden(self) -> Flag {
-        Flag { hidden: true, ..self }
-    }
-}
-
 /// `--help`, which every command has.
-pub const HELP_FLAG: Flag = Flag::bool("help", "show this help").short('h');
+pub const HELP: TypedFlag<bool> = TypedFlag::new("help", "false", "show this help").short('h');
+pub const HELP_FLAG: Flag = HELP.flag;
 
 /// The positional arguments that the parser accepts. Most commands check them themselves, since their error messages
 /// differ.

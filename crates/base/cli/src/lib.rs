@@ -17,13 +17,13 @@ pub mod signals;
 mod suggest;
 mod typed;
 
-pub use command::{Command, CompletionHandler, Flag, FlagType, HELP_FLAG, PositionalArgs, Program, Run};
+pub use command::{Command, CompletionHandler, Flag, FlagType, HELP, HELP_FLAG, PositionalArgs, Program, Run};
 pub use find::{all_flags, find_command};
 pub use help::{flag_list, usage};
 pub use number::{parse_bool, parse_int, parse_uint};
 pub use parse::{ParseError, Values, parse_flags};
 pub use suggest::suggestions;
-pub use typed::{FlagValue, TypedFlag};
+pub use typed::{FlagValue, Repeated, TypedFlag};
 
 use std::ffi::OsString;
 use std::io::Write;

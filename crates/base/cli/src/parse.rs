@@ -54,25 +54,25 @@ impl Values {
         &self.0.get(name).expect(DECLARED).value
     }
 
-    pub fn bool(&self, name: &str) -> bool {
+    pub(crate) fn bool(&self, name: &str) -> bool {
         matches!(self.value(name), Value::Bool(true))
     }
 
-    pub fn text(&self, name: &str) -> &str {
+    pub(crate) fn text(&self, name: &str) -> &str {
         match self.value(name) {
             Value::Text(text) => text,
             _ => panic!("{DECLARED}: {name}"),
         }
     }
 
-    pub fn int(&self, name: &str) -> i64 {
+    pub(crate) fn int(&self, name: &str) -> i64 {
         match self.value(name) {
             Value::Int(value) => *value,
             _ => panic!("{DECLARED}: {name}"),
         }
     }
 
-    pub fn uint(&self, name: &str) -> u64 {
+    pub(crate) fn uint(&self, name: &str) -> u64 {
         match self.value(name) {
             Value::Uint(value) => *value,
             _ => panic!("{DECLARED}: {name}"),
@@ -80,14 +80,14 @@ impl Values {
     }
 
     /// `None` if the duration is negative.
-    pub fn duration(&self, name: &str) -> Option<Duration> {
+    pub(crate) fn duration(&self, name: &str) -> Option<Duration> {
         match self.value(name) {
             Value::Duration(nanos) => u64::try_from(*nanos).ok().map(Duration::from_nanos),
             _ => panic!("{DECLARED}: {name}"),
         }
     }
 
-    pub fn list(&self, name: &str) -> &[String] {
+    pub(crate) fn list(&self, name: &str) -> &[String] {
         match self.value(name) {
             Value::List(list) => list,
             _ => panic!("{DECLARED}: {name}"),
@@ -95,8 +95,13 @@ impl Values {
     }
 
     /// Whether the flag was given.
-    pub fn changed(&self, name: &str) -> bool {
+    pub(crate) fn changed(&self, name: &str) -> bool {
         self.0.get(name).is_some_and(|entry| entry.changed)
+    }
+
+    /// The value as text if the flag was given, for code that treats all flags of a list alike.
+    pub fn given_text(&self, flag: &Flag) -> Option<String> {
+        self.0.get(flag.name).filter(|entry| entry.changed).map(|entry| to_text(&entry.value))
     }
 
     /// Names and values as text, sorted by name.

@@ -1,29 +1,40 @@
 //! Tests of the parser and the help with a small program. The expected texts are those of cobra and pflag.
 
-use crate::command::{Command, Flag, FlagType, Program};
+use std::time::Duration;
+
+use crate::command::{Command, Program};
 use crate::parse::{ParseError, parse};
 use crate::{find, help, suggestions};
 
+crate::flags! {
+    GLOBAL_FLAGS:
+    WRITE_OUT: String = "write-out", "simple", "output format", short('w');
+    ENDPOINTS: Vec<String> = "endpoints", "a:1", "where";
+    TIMEOUT: Duration = "timeout", "5s", "how long";
+}
+
+crate::flags! {
+    GET_FLAGS:
+    PREFIX: bool = "prefix", "false", "";
+    LIMIT: i64 = "limit", "0", "at most";
+}
+
+crate::flags! {
+    ENDPOINT_FLAGS:
+    CLUSTER: bool = "cluster", "false", "all of them";
+}
+
 static ROOT: Command = Command {
     name: "tool",
-    persistent_flags: &[
-        Flag::text("write-out", "simple", "output format").short('w'),
-        Flag::new("endpoints", FlagType::List, "a:1", "where"),
-        Flag::new("timeout", FlagType::Duration, "5s", "how long"),
-    ],
+    persistent_flags: GLOBAL_FLAGS,
     subcommands: &[
-        Command {
-            name: "get",
-            flags: &[Flag::bool("prefix", ""), Flag::int("limit", "0", "at most")],
-            run: RUN,
-            ..Command::DEFAULT
-        },
+        Command { name: "get", flags: GET_FLAGS, run: RUN, ..Command::DEFAULT },
         Command { name: "put", run: RUN, ..Command::DEFAULT },
         Command { name: "del", run: RUN, ..Command::DEFAULT },
         Command { name: "defrag", short: "defragments", run: RUN, ..Command::DEFAULT },
         Command {
             name: "endpoint",
-            persistent_flags: &[Flag::bool("cluster", "all of them")],
+            persistent_flags: ENDPOINT_FLAGS,
             subcommands: &[
                 Command { name: "health", run: RUN, ..Command::DEFAULT },
                 Command { name: "hashkv", run: RUN, ..Command::DEFAULT },
@@ -84,15 +95,27 @@ fn unknown_commands_come_with_suggestions() {
 #[test]
 fn flags_in_every_form() {
     let line = parsed("get k --limit 5 -wjson --prefix --endpoints b:1,c:1 --endpoints=d:1 --timeout=-1s").unwrap();
-    assert_eq!((line.values.int("limit"), line.values.text("write-out")), (5, "json"));
-    assert!(line.values.bool("prefix"));
-    assert_eq!(line.values.list("endpoints"), ["b:1", "c:1", "d:1"]);
-    assert_eq!(line.values.duration("timeout"), None);
+    assert_eq!((line.values.get(LIMIT), line.values.get(WRITE_OUT)), (5, "json"));
+    assert!(line.values.get(PREFIX));
+    assert_eq!(line.values.get(ENDPOINTS), ["b:1", "c:1", "d:1"]);
+    assert_eq!(line.values.get(TIMEOUT), Duration::ZERO);
     assert_eq!(line.args, [b"k"]);
     let line = parsed("get -- -k --limit").unwrap();
     assert_eq!((line.args.len(), line.before_dash), (2, Some(0)));
     assert_eq!(parsed("get - ''").unwrap().args, [&b"-"[..], b""]);
-    assert!(!parsed("get --prefix=false").unwrap().values.bool("prefix"));
+    assert!(!parsed("get --prefix=false").unwrap().values.get(PREFIX));
+}
+
+#[test]
+fn a_shared_flag_has_the_default_of_its_command() {
+    crate::flags! {
+        FLAGS:
+        LIMIT.with_default("7");
+        PREFIX;
+    }
+    let values = crate::parse_flags(FLAGS.iter(), bytes("--prefix=false")).unwrap().values;
+    assert_eq!((values.get(LIMIT), values.is_given(LIMIT), values.is_given(PREFIX)), (7, false, true));
+    assert_eq!((values.given_text(&LIMIT.flag), values.given_text(&PREFIX.flag)), (None, Some("false".to_owned())));
 }
 
 #[test]

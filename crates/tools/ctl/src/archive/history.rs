@@ -8,19 +8,31 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, PositionalArgs, print, write_stdout};
+use cli::{Command, Invocation, PositionalArgs, TypedFlag, print, write_stdout};
 use mvcc::{Event, EventKind, RangeQuery};
 use proto::mvccpb::KeyValue;
 use serde_json::{Value, json};
 
 use super::progress::ProgressLine;
-use super::scratch;
-use super::{AT_REVISION, AT_TIME, KEY_COMMAND, KEY_FILE, shown};
+use super::scratch::{self, SCRATCH_DIR};
+use super::{AT, AT_REVISION, AT_TIME, KEY_COMMAND, KEY_FILE, TargetFlags, shown};
 use crate::etcdctl::key_range::prefix_range;
 
-const KEYS_ONLY: Flag = Flag::bool("keys-only", "print no values");
+const KEYS_ONLY: TypedFlag<bool> = TypedFlag::new("keys-only", "false", "print no values");
 /// Output is written in parts of this size.
 const BUFFER_BYTES: usize = 64 << 10;
+
+cli::flags! {
+    GET_FLAGS:
+    AT_TIME;
+    AT_REVISION;
+    PREFIX: bool = "prefix", "false", "get all keys with this prefix";
+    KEYS_ONLY;
+    PRINT_VALUE_ONLY: bool = "print-value-only", "false", "print no keys";
+    KEY_FILE;
+    KEY_COMMAND;
+    SCRATCH_DIR;
+}
 
 pub const GET: Command = Command {
     name: "get",
@@ -28,20 +40,26 @@ pub const GET: Command = Command {
     short: "Shows a key or a prefix as it was at a time or a revision",
     example: "  @NAME@ archive get s3://backups/etcd /config/limit --at-time \"2026-03-01 14:30\"\n  @NAME@ archive get \
               s3://backups/etcd /config/ --prefix --at-revision 4711",
-    flags: &[
-        AT_TIME,
-        AT_REVISION,
-        Flag::bool("prefix", "get all keys with this prefix"),
-        KEYS_ONLY,
-        Flag::bool("print-value-only", "print no keys"),
-        KEY_FILE,
-        KEY_COMMAND,
-        scratch::FLAG,
-    ],
+    flags: GET_FLAGS,
     args: PositionalArgs::Exactly(2),
     run: Some(get),
     ..Command::DEFAULT
 };
+
+cli::flags! {
+    CHANGES_FLAGS:
+    FROM_TIME: String = "from-time", "", "time to start after (default: the oldest in the archive)";
+    FROM_REVISION: i64 = "from-revision", "0", "revision to start after";
+    TO_TIME: String = "to-time", "", "time to end at (default: the newest in the archive)";
+    TO_REVISION: i64 = "to-revision", "0", "revision to end with";
+    KEYS_ONLY;
+    KEY_FILE;
+    KEY_COMMAND;
+    SCRATCH_DIR;
+}
+
+const FROM: TargetFlags = TargetFlags { revision: FROM_REVISION, time: FROM_TIME };
+const TO: TargetFlags = TargetFlags { revision: TO_REVISION, time: TO_TIME };
 
 pub const CHANGES: Command = Command {
     name: "changes",
@@ -51,16 +69,7 @@ pub const CHANGES: Command = Command {
            first state, up to and including the second: time, revision, PUT or DELETE,\nkey and value. -w json prints an \
            object on each line.",
     example: "  @NAME@ archive changes s3://backups/etcd /config/ --from-time \"1h ago\"",
-    flags: &[
-        Flag::text("from-time", "", "time to start after (default: the oldest in the archive)"),
-        Flag::int("from-revision", "0", "revision to start after"),
-        Flag::text("to-time", "", "time to end at (default: the newest in the archive)"),
-        Flag::int("to-revision", "0", "revision to end with"),
-        KEYS_ONLY,
-        KEY_FILE,
-        KEY_COMMAND,
-        scratch::FLAG,
-    ],
+    flags: CHANGES_FLAGS,
     args: PositionalArgs::Exactly(2),
     run: Some(changes),
     ..Command::DEFAULT
@@ -68,9 +77,9 @@ pub const CHANGES: Command = Command {
 
 fn get(invocation: &Invocation) -> Result<(), Exit> {
     let (flags, is_json) = (&invocation.flags, super::prints_json(invocation)?);
-    let target = super::target(flags, "at")?.unwrap_or(Target::Newest);
+    let target = AT.read(flags)?.unwrap_or(Target::Newest);
     let (key, range_end) = match Bytes::from(invocation.args[1].clone()) {
-        key if flags.bool("prefix") => prefix_range(key),
+        key if flags.get(PREFIX) => prefix_range(key),
         key if key.is_empty() => return Err(Exit::bad_args("the key is empty; --prefix selects all keys")),
         key => (key, Bytes::new()),
     };
@@ -84,12 +93,12 @@ fn get(invocation: &Invocation) -> Result<(), Exit> {
         out.extend(format!(r#"{{"revision":{revision},"time":"{time}","count":{},"kvs":["#, range.count()).bytes());
     }
     while let Some(mut kv) = range.next_kv().map_err(Exit::error)? {
-        if flags.bool("keys-only") {
+        if flags.get(KEYS_ONLY) {
             kv.value.clear();
         }
         if is_json {
             out.extend(format!("{}{}", std::mem::replace(&mut separator, ","), kv_json(&kv)).bytes());
-        } else if flags.bool("print-value-only") {
+        } else if flags.get(PRINT_VALUE_ONLY) {
             out.extend([&kv.value[..], b"\n"].concat());
         } else {
             out.extend([&kv.key[..], b"\n", &kv.value[..], b"\n"].concat());
@@ -104,7 +113,7 @@ fn get(invocation: &Invocation) -> Result<(), Exit> {
 
 fn changes(invocation: &Invocation) -> Result<(), Exit> {
     let (flags, is_json) = (&invocation.flags, super::prints_json(invocation)?);
-    let (from, to) = (super::target(flags, "from")?, super::target(flags, "to")?.unwrap_or(Target::Newest));
+    let (from, to) = (FROM.read(flags)?, TO.read(flags)?.unwrap_or(Target::Newest));
     match (from, to) {
         (Some(Target::Time(from)), Target::Time(to)) if from > to => {
             Err(Exit::bad_args("--from-time is after --to-time"))
@@ -126,7 +135,7 @@ fn changes(invocation: &Invocation) -> Result<(), Exit> {
         None => Target::Revision(oldest.revision),
     };
     let mut replay = scratch::replay(&archive, from, flags)?;
-    let (prefix, has_values) = (&invocation.args[1], !flags.bool("keys-only"));
+    let (prefix, has_values) = (&invocation.args[1], !flags.get(KEYS_ONLY));
     let (mut out, mut written) = (String::new(), Ok(()));
     let mut on_event = |event: &Event, time: Time| {
         if event.kv.key.starts_with(prefix) {

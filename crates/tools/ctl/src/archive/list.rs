@@ -16,7 +16,7 @@ pub const COMMAND: Command = Command {
     long: "Shows the times and revisions that can be restored.\n\nEach row is a full snapshot with the changes after it. \
            This is quick because it reads little; `verify` reads everything.",
     example: "  @NAME@ archive list s3://backups/etcd",
-    flags: &[KEY_FILE, KEY_COMMAND],
+    flags: &[KEY_FILE.flag, KEY_COMMAND.flag],
     args: PositionalArgs::Exactly(1),
     run: Some(run),
     ..Command::DEFAULT

@@ -14,17 +14,18 @@ use std::time::SystemTime;
 use archive::{Archive, Error, Position, Target, Time};
 use archivestore::KeySource;
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, Values};
+use cli::{Command, Invocation, TypedFlag, Values};
 use serde_json::{Value, json};
 
-use crate::print::Format;
+use crate::print::{Format, WRITE_OUT};
 
-pub const KEY_FILE: Flag = Flag::text("key-file", "", "file with the key of an encrypted archive");
-pub const KEY_COMMAND: Flag =
-    Flag::text("key-command", "", "shell command that prints the key of an encrypted archive");
-pub const AT_REVISION: Flag = Flag::int("at-revision", "0", "revision to read the keys at");
-pub const AT_TIME: Flag =
-    Flag::text("at-time", "", "time to read the keys at, such as 2026-03-01T14:30:00Z or \"10m ago\"");
+pub const KEY_FILE: TypedFlag<String> = TypedFlag::new("key-file", "", "file with the key of an encrypted archive");
+pub const KEY_COMMAND: TypedFlag<String> =
+    TypedFlag::new("key-command", "", "shell command that prints the key of an encrypted archive");
+pub const AT_REVISION: TypedFlag<i64> = TypedFlag::new("at-revision", "0", "revision to read the keys at");
+pub const AT_TIME: TypedFlag<String> =
+    TypedFlag::new("at-time", "", "time to read the keys at, such as 2026-03-01T14:30:00Z or \"10m ago\"");
+pub const AT: TargetFlags = TargetFlags { revision: AT_REVISION, time: AT_TIME };
 
 pub const COMMAND: Command = Command {
     name: "archive",
@@ -37,7 +38,7 @@ pub const COMMAND: Command = Command {
 
 /// Opens the archive at `url` with the key of [`KEY_FILE`] or [`KEY_COMMAND`].
 pub fn open(url: &str, flags: &Values) -> Result<Archive, Exit> {
-    let source = match (flags.text(KEY_FILE.name), flags.text(KEY_COMMAND.name)) {
+    let source = match (flags.get(KEY_FILE), flags.get(KEY_COMMAND)) {
         ("", "") => None,
         (file, "") => Some(KeySource::File(PathBuf::from(file))),
         ("", command) => Some(KeySource::Command(command.to_owned())),
@@ -56,17 +57,27 @@ pub fn open(url: &str, flags: &Values) -> Result<Archive, Exit> {
     Ok(archive)
 }
 
-/// The state that the flags `{prefix}-revision` and `{prefix}-time` choose; `None` if neither is given.
-pub fn target(flags: &Values, prefix: &str) -> Result<Option<Target>, Exit> {
-    let (revision, time) = (format!("{prefix}-revision"), format!("{prefix}-time"));
-    match (flags.changed(&revision), flags.changed(&time)) {
-        (false, false) => Ok(None),
-        (true, true) => Err(Exit::bad_args(format!("--{revision} and --{time} cannot be combined"))),
-        (true, false) if flags.int(&revision) < 1 => Err(Exit::bad_args(format!("--{revision} must be at least 1"))),
-        (true, false) => Ok(Some(Target::Revision(flags.int(&revision)))),
-        (false, true) => Time::parse(flags.text(&time), now())
-            .map(|time| Some(Target::Time(time)))
-            .map_err(|reason| Exit::bad_args(format!("--{time}: {reason}"))),
+/// Two flags that choose a state of the archive, by revision or by time.
+pub struct TargetFlags {
+    pub revision: TypedFlag<i64>,
+    pub time: TypedFlag<String>,
+}
+
+impl TargetFlags {
+    /// The chosen state; `None` if neither flag is given.
+    pub fn read(&self, flags: &Values) -> Result<Option<Target>, Exit> {
+        let (revision, time) = (self.revision.flag.name, self.time.flag.name);
+        match (flags.is_given(self.revision), flags.is_given(self.time)) {
+            (false, false) => Ok(None),
+            (true, true) => Err(Exit::bad_args(format!("--{revision} and --{time} cannot be combined"))),
+            (true, false) if flags.get(self.revision) < 1 => {
+                Err(Exit::bad_args(format!("--{revision} must be at least 1")))
+            }
+            (true, false) => Ok(Some(Target::Revision(flags.get(self.revision)))),
+            (false, true) => Time::parse(flags.get(self.time), now())
+                .map(|time| Some(Target::Time(time)))
+                .map_err(|reason| Exit::bad_args(format!("--{time}: {reason}"))),
+        }
     }
 }
 
@@ -87,7 +98,7 @@ pub fn wants_json(format: Format) -> Result<bool, Exit> {
 
 /// [`wants_json`] for `--write-out` of `etcdutl`.
 pub fn prints_json(invocation: &Invocation) -> Result<bool, Exit> {
-    wants_json(Format::parse(invocation.flags.text("write-out"))?)
+    wants_json(Format::parse(invocation.flags.get(WRITE_OUT))?)
 }
 
 pub fn position_json(position: Position) -> Value {

@@ -6,15 +6,39 @@ use std::path::{Path, PathBuf};
 
 use archive::{Archive, Position, Target, Workspace};
 use cli::exit::Exit;
-use cli::{Command, Flag, FlagType, Invocation, PositionalArgs, Values, print};
+use cli::{Command, Invocation, PositionalArgs, Values, print};
 use node::restore::{self, RestoreOptions, ToolError};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use super::list::described;
 use super::progress::ProgressLine;
-use super::{KEY_COMMAND, KEY_FILE, counted};
-use crate::offline::{self, CLUSTER_FLAGS};
+use super::{KEY_COMMAND, KEY_FILE, TargetFlags, counted};
+use crate::offline::{
+    self, CLUSTER_FLAGS, DATA_DIR, INITIAL_ADVERTISE_PEER_URLS, INITIAL_CLUSTER, INITIAL_CLUSTER_TOKEN, NAME, WAL_DIR,
+};
+
+cli::flags! {
+    FLAGS:
+    DATA_DIR;
+    WAL_DIR;
+    NAME;
+    INITIAL_CLUSTER;
+    INITIAL_CLUSTER_TOKEN;
+    INITIAL_ADVERTISE_PEER_URLS;
+    SNAPSHOT_FILE: String = "snapshot-file", "", "path of a snapshot file to create in place of a data directory";
+    TO_REVISION: i64 = "to-revision", "0", "revision to restore (default: the newest)";
+    TO_TIME: String = "to-time", "",
+        "time to restore, such as 2026-03-01T14:30:00Z or \"10m ago\" (default: the newest)";
+    BUMP_REVISION: u64 = "bump-revision", "1000000000",
+        "how far above the newest archived revision to go on; 0 keeps the revision and the history";
+    MARK_COMPACTED: bool = "mark-compacted", "false",
+        "accepted as by `snapshot restore`; a raised revision is always marked";
+    KEY_FILE;
+    KEY_COMMAND;
+}
+
+const TO: TargetFlags = TargetFlags { revision: TO_REVISION, time: TO_TIME };
 
 pub const COMMAND: Command = Command {
     name: "restore",
@@ -33,26 +57,7 @@ pub const COMMAND: Command = Command {
         "  # a file for `snapshot restore`, also for that of etcd\n",
         "  @NAME@ archive restore s3://backups/etcd --snapshot-file backup.db",
     ),
-    flags: &[
-        CLUSTER_FLAGS[0],
-        CLUSTER_FLAGS[1],
-        CLUSTER_FLAGS[2],
-        CLUSTER_FLAGS[3],
-        CLUSTER_FLAGS[4],
-        CLUSTER_FLAGS[5],
-        Flag::text("snapshot-file", "", "path of a snapshot file to create in place of a data directory"),
-        Flag::int("to-revision", "0", "revision to restore (default: the newest)"),
-        Flag::text("to-time", "", "time to restore, such as 2026-03-01T14:30:00Z or \"10m ago\" (default: the newest)"),
-        Flag::new(
-            "bump-revision",
-            FlagType::Uint,
-            "1000000000",
-            "how far above the newest archived revision to go on; 0 keeps the revision and the history",
-        ),
-        Flag::bool("mark-compacted", "accepted as by `snapshot restore`; a raised revision is always marked"),
-        KEY_FILE,
-        KEY_COMMAND,
-    ],
+    flags: FLAGS,
     args: PositionalArgs::Exactly(1),
     run: Some(run),
     ..Command::DEFAULT
@@ -86,8 +91,8 @@ impl From<ToolError> for Failure {
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let (flags, is_json) = (&invocation.flags, super::prints_json(invocation)?);
-    let target = super::target(flags, "to")?.unwrap_or(Target::Newest);
-    let bump = Some(flags.uint("bump-revision")).filter(|bump| *bump <= BUMP_MAX);
+    let target = TO.read(flags)?.unwrap_or(Target::Newest);
+    let bump = Some(flags.get(BUMP_REVISION)).filter(|bump| *bump <= BUMP_MAX);
     let bump = bump.ok_or_else(|| Exit::bad_args("--bump-revision is too large"))? as i64;
     let (file, options) = (snapshot_file(flags)?, offline::cluster_options(flags)?);
     if file.is_none() {
@@ -122,13 +127,13 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn snapshot_file(flags: &Values) -> Result<Option<PathBuf>, Exit> {
-    if !flags.changed("snapshot-file") {
+    if !flags.is_given(SNAPSHOT_FILE) {
         return Ok(None);
     }
-    if let Some(flag) = CLUSTER_FLAGS.iter().find(|flag| flags.changed(flag.name)) {
+    if let Some(flag) = CLUSTER_FLAGS.iter().find(|flag| flags.given_text(flag).is_some()) {
         return Err(Exit::bad_args(format!("--snapshot-file and --{} cannot be combined", flag.name)));
     }
-    match Path::new(flags.text("snapshot-file")) {
+    match Path::new(flags.get(SNAPSHOT_FILE)) {
         path if path.as_os_str().is_empty() => Err(Exit::bad_args("--snapshot-file needs a path")),
         path if path.is_dir() => Err(Exit::bad_args(format!("--snapshot-file: {} is a directory", path.display()))),
         path => Ok(Some(path.to_owned())),

@@ -7,20 +7,20 @@ use std::sync::Arc;
 
 use archive::{Archive, Replay, Target, Workspace};
 use cli::exit::Exit;
-use cli::{Flag, Values};
+use cli::{TypedFlag, Values};
 use disk::{Disk, File, Metadata, Open};
 
 use super::progress::ProgressLine;
 use crate::offline;
 
-pub const FLAG: Flag =
-    Flag::text("scratch-dir", "", "directory with space for a copy of the database (default $TMPDIR or /var/tmp)");
+pub const SCRATCH_DIR: TypedFlag<String> =
+    TypedFlag::new("scratch-dir", "", "directory with space for a copy of the database (default $TMPDIR or /var/tmp)");
 
-/// Creates the file in the directory of [`FLAG`].
+/// Creates the file in the directory of [`SCRATCH_DIR`].
 pub fn workspace(flags: &Values) -> Result<Workspace, Exit> {
     // /tmp is often in memory.
     let usual = || Some(PathBuf::from("/var/tmp")).filter(|dir| dir.is_dir() && std::env::var_os("TMPDIR").is_none());
-    let dir = match flags.text(FLAG.name) {
+    let dir = match flags.get(SCRATCH_DIR) {
         "" => usual().unwrap_or_else(std::env::temp_dir),
         dir => PathBuf::from(dir),
     };

@@ -6,7 +6,7 @@ use cli::{Command, Invocation, PositionalArgs, print};
 use serde_json::{Value, json};
 
 use super::progress::ProgressLine;
-use super::scratch;
+use super::scratch::{self, SCRATCH_DIR};
 use super::{KEY_COMMAND, KEY_FILE, counted, position_json};
 
 pub const COMMAND: Command = Command {
@@ -17,7 +17,7 @@ pub const COMMAND: Command = Command {
            replays the changes after it, and compares the result with the next\nsnapshot. The exit code is 1 if there \
            is a problem.",
     example: "  @NAME@ archive verify s3://backups/etcd --key-file archive.key",
-    flags: &[KEY_FILE, KEY_COMMAND, scratch::FLAG],
+    flags: &[KEY_FILE.flag, KEY_COMMAND.flag, SCRATCH_DIR.flag],
     args: PositionalArgs::Exactly(1),
     run: Some(run),
     ..Command::DEFAULT

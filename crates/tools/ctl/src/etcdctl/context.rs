@@ -2,21 +2,27 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use cli::exit::{BAD_CONNECTION, Exit};
-use cli::{Invocation, Values};
+use cli::{Invocation, TypedFlag, Values};
 use client::methods;
 use client::{AttemptObserver, Client, Code, Config, Credentials, Error, MAX_RECV_BYTES, MAX_SEND_BYTES, Method};
 use prost::Message;
 use proto::etcdserverpb::MemberListRequest;
 use tokio::time::Instant;
 
-use super::{env, global_flags};
+use super::env;
+use super::global_flags::{
+    self, AUTH_JWT_TOKEN, COMMAND_TIMEOUT, DEBUG, DIAL_TIMEOUT, HEX, KEEPALIVE_TIME, KEEPALIVE_TIMEOUT, PASSWORD, USER,
+};
 use crate::log;
-use crate::print::{Format, Printer};
+use crate::print::{Format, Printer, WRITE_OUT};
 use crate::terminal;
 use crate::variables::flag_variable;
+
+/// For commands that call [`Context::selected_endpoints`].
+pub const CLUSTER: TypedFlag<bool> =
+    TypedFlag::new("cluster", "false", "use the client URLs of all members as endpoints");
 
 /// The settings and the client of a command.
 pub struct Context {
@@ -61,26 +67,26 @@ fn block_on(command: Step<'_, ()>) -> Result<(), Exit> {
 impl Context {
     async fn open(invocation: &Invocation) -> Result<Context, Exit> {
         let flags = env::apply(&invocation.flags, invocation.path[1].name == "watch")?;
-        if flags.bool("debug") {
+        if flags.get(DEBUG) {
             print_settings(&flags);
         }
-        let format = Format::parse(flags.text("write-out"))?;
+        let format = Format::parse(flags.get(WRITE_OUT))?;
         global_flags::check_tls_files(&flags)?;
         let config = Config {
             endpoints: global_flags::endpoints(&flags).await?,
             tls: global_flags::tls_connector(&flags)?,
-            dial_timeout: flags.duration("dial-timeout").unwrap_or_default(),
-            keepalive_time: flags.duration("keepalive-time").unwrap_or_default(),
-            keepalive_timeout: flags.duration("keepalive-timeout").unwrap_or_default(),
+            dial_timeout: flags.get(DIAL_TIMEOUT),
+            keepalive_time: flags.get(KEEPALIVE_TIME),
+            keepalive_timeout: flags.get(KEEPALIVE_TIMEOUT),
             keepalive_while_idle: false,
-            max_send_bytes: bytes_or_default(flags.int("max-request-bytes"), MAX_SEND_BYTES),
-            max_recv_bytes: bytes_or_default(flags.int("max-recv-bytes"), MAX_RECV_BYTES),
+            max_send_bytes: bytes_or_default(flags.get(global_flags::MAX_REQUEST_BYTES), MAX_SEND_BYTES),
+            max_recv_bytes: bytes_or_default(flags.get(global_flags::MAX_RECV_BYTES), MAX_RECV_BYTES),
             credentials: credentials(&flags)?,
-            token: Some(flags.text("auth-jwt-token").to_owned()),
+            token: Some(flags.get(AUTH_JWT_TOKEN).to_owned()),
             observer: Some(log_failed_attempts("etcd-client")),
         };
         let client = Client::new(config.clone()).map_err(|error| Exit::new(BAD_CONNECTION, error))?;
-        let printer = Printer { format, hex: flags.bool("hex"), values_only: false };
+        let printer = Printer { format, hex: flags.get(HEX), values_only: false };
         Ok(Context { flags, config, client, printer })
     }
 
@@ -91,12 +97,12 @@ impl Context {
 
     /// Like [`Context::timed_client`] if the command line contains `--command-timeout`, otherwise without a deadline.
     pub fn client_with_explicit_timeout(&self, invocation: &Invocation) -> Client {
-        if invocation.flags.changed("command-timeout") { self.timed_client() } else { self.client.clone() }
+        if invocation.flags.is_given(COMMAND_TIMEOUT) { self.timed_client() } else { self.client.clone() }
     }
 
     /// The deadline of a command that starts now.
     pub fn deadline(&self) -> Instant {
-        Instant::now() + self.flags.duration("command-timeout").unwrap_or(Duration::ZERO)
+        Instant::now() + self.flags.get(COMMAND_TIMEOUT)
     }
 
     /// The configured endpoints.
@@ -106,7 +112,7 @@ impl Context {
 
     /// The configured endpoints, or with `--cluster` the client URLs of all members.
     pub async fn selected_endpoints(&self, invocation: &Invocation) -> Result<Vec<String>, Exit> {
-        if !invocation.flags.bool("cluster") {
+        if !invocation.flags.get(CLUSTER) {
             return Ok(self.endpoints().to_vec());
         }
         let response = self.timed_client().call(&methods::MEMBER_LIST, MemberListRequest { linearizable: true }).await;
@@ -195,8 +201,8 @@ async fn log_in(client: &Client) -> Result<(), Exit> {
 
 /// The user from `--user`. The password comes from `--password`, from `--user` or from the terminal.
 fn credentials(flags: &Values) -> Result<Option<Credentials>, Exit> {
-    let (user, password) = (flags.text("user"), flags.text("password"));
-    if user.is_empty() || !flags.text("auth-jwt-token").is_empty() {
+    let (user, password) = (flags.get(USER), flags.get(PASSWORD));
+    if user.is_empty() || !flags.get(AUTH_JWT_TOKEN).is_empty() {
         return Ok(None);
     }
     let (user, password) = match (password, user.split_once(':')) {

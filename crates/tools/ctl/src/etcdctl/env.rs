@@ -3,7 +3,7 @@
 use cli::Values;
 use cli::exit::Exit;
 
-use crate::etcdctl::global_flags;
+use crate::etcdctl::global_flags::{self, PASSWORD};
 use crate::log;
 use crate::variables::{API_VERSION, PREFIX, flag_variable};
 
@@ -24,14 +24,15 @@ pub fn apply(flags: &Values, is_watch: bool) -> Result<Values, Exit> {
         let variable = flag_variable(flag.name);
         let Some(at) = left.iter().position(|(name, value)| *name == variable && !value.is_empty()) else { continue };
         let (_, value) = left.remove(at);
-        if flags.changed(flag.name) {
+        if flags.given_text(flag).is_some() {
             let message = "conflicting environment variable is shadowed by corresponding command-line flag (either \
                            unset environment variable or disable flag))";
             log::json("fatal", "", "etcdctl/env.rs", message, &[("environment-variable", variable.into())]);
             return Err(Exit::silent(1));
         }
         // Ignored without a warning, because scripts of etcd's users rely on that.
-        let _ignored = values.set(flag, if flag.name == "password" { &value } else { trimmed(&variable, &value) });
+        let _ignored =
+            values.set(flag, if flag.name == PASSWORD.flag.name { &value } else { trimmed(&variable, &value) });
     }
     for (name, value) in left {
         if !(is_watch && (name == WATCH_KEY || name == WATCH_RANGE_END)) {

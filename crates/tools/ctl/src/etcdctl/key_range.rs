@@ -2,15 +2,19 @@
 
 use bytes::Bytes;
 use cli::exit::Exit;
-use cli::{Values, parse_int};
+use cli::{TypedFlag, Values, parse_int};
 use client::concurrency::prefix_end;
+
+pub const PREFIX: TypedFlag<bool> = TypedFlag::new("prefix", "false", "get all keys with this prefix");
+pub const FROM_KEY: TypedFlag<bool> =
+    TypedFlag::new("from-key", "false", "get all keys greater than or equal to this one");
 
 /// As a key, the smallest one; as a range end, no limit.
 pub const ZERO_KEY: Bytes = Bytes::from_static(b"\0");
 
 /// Parses a key and its range end from one or two arguments, `--prefix` and `--from-key`.
 pub fn from_args(flags: &Values, args: &[Vec<u8>]) -> Result<(Bytes, Bytes), Exit> {
-    let (prefix, from_key) = (flags.bool("prefix"), flags.bool("from-key"));
+    let (prefix, from_key) = (flags.get(PREFIX), flags.get(FROM_KEY));
     let key = Bytes::from(args.first().cloned().unwrap_or_default());
     match args.get(1) {
         Some(_) if prefix || from_key => {
@@ -31,7 +35,7 @@ pub fn prefix_range(key: Bytes) -> (Bytes, Bytes) {
 
 /// Fails if both `--prefix` and `--from-key` are set.
 pub fn check_exclusive_flags(flags: &Values) -> Result<(), Exit> {
-    if flags.bool("prefix") && flags.bool("from-key") {
+    if flags.get(PREFIX) && flags.get(FROM_KEY) {
         return Err(Exit::bad_args("`--prefix` and `--from-key` cannot be set at the same time, choose one"));
     }
     Ok(())

@@ -28,19 +28,23 @@ const PREFIX: Kind = Kind { name: "prefix", folder: "prefixes/", flags: RATE_FLA
 const QUOTA: Kind = Kind { name: "quota", folder: "quotas/", flags: QUOTA_FLAGS };
 const KINDS: [&Kind; 3] = [&USER, &PREFIX, &QUOTA];
 
-const RATE_FLAGS: &[Flag] = &[
-    Flag::text("reads-per-second", "", "reads per second on each member"),
-    Flag::text("writes-per-second", "", "writes per second on each member"),
-    Flag::text("read-bytes-per-second", "", "bytes read per second on each member, such as 10MiB"),
-    Flag::text("write-bytes-per-second", "", "bytes written per second on each member, such as 1MB"),
-    Flag::text("concurrent-requests", "", "requests in progress on each member"),
-    Flag::text("when-exceeded", "", "'wait' or 'refuse'; by default as the members' --overload-action says"),
-];
+cli::flags! {
+    RATE_FLAGS:
+    READS_PER_SECOND: String = "reads-per-second", "", "reads per second on each member";
+    WRITES_PER_SECOND: String = "writes-per-second", "", "writes per second on each member";
+    READ_BYTES_PER_SECOND: String = "read-bytes-per-second", "", "bytes read per second on each member, such as 10MiB";
+    WRITE_BYTES_PER_SECOND: String = "write-bytes-per-second", "",
+        "bytes written per second on each member, such as 1MB";
+    CONCURRENT_REQUESTS: String = "concurrent-requests", "", "requests in progress on each member";
+    WHEN_EXCEEDED: String = "when-exceeded", "",
+        "'wait' or 'refuse'; by default as the members' --overload-action says";
+}
 
-const QUOTA_FLAGS: &[Flag] = &[
-    Flag::text("keys", "", "maximum number of keys"),
-    Flag::text("bytes", "", "maximum size of the keys and their values, such as 500MB or 1GiB"),
-];
+cli::flags! {
+    QUOTA_FLAGS:
+    KEYS: String = "keys", "", "maximum number of keys";
+    BYTES: String = "bytes", "", "maximum size of the keys and their values, such as 500MB or 1GiB";
+}
 
 pub const COMMAND: Command = Command {
     name: "limit",
@@ -108,10 +112,11 @@ impl Kind {
     /// The JSON object of the flags that were given.
     fn value(&self, flags: &Values) -> Result<Bytes, Exit> {
         let field = |flag: &Flag| {
-            let text = flags.text(flag.name).trim();
-            (flag.name.replace('-', "_"), text.parse().map_or_else(|_| Value::from(text), Value::Number))
+            let given = flags.given_text(flag)?;
+            let text = given.trim();
+            Some((flag.name.replace('-', "_"), text.parse().map_or_else(|_| Value::from(text), Value::Number)))
         };
-        let fields: Map<_, _> = self.flags.iter().filter(|flag| flags.changed(flag.name)).map(field).collect();
+        let fields: Map<_, _> = self.flags.iter().filter_map(field).collect();
         if fields.is_empty() {
             let names: Vec<_> = self.flags.iter().map(|flag| format!("--{}", flag.name)).collect();
             return Err(Exit::bad_args(format!("limit set {} needs at least one of {}", self.name, names.join(", "))));

@@ -1,11 +1,17 @@
 //! `usage`
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation};
+use cli::{Command, Invocation};
 use client::methods;
 use proto::quoratepb::UsageRequest;
 
 use crate::etcdctl::context;
+
+cli::flags! {
+    FLAGS:
+    DEPTH: i64 = "depth", "1", "levels below the prefix that get rows; 0 for the total alone";
+    LIMIT: i64 = "limit", "100", "maximum number of rows, at most 10000";
+}
 
 pub const COMMAND: Command = Command {
     name: "usage",
@@ -19,10 +25,7 @@ pub const COMMAND: Command = Command {
         "  @NAME@ usage /registry/ --depth 2\n",
         "  @NAME@ usage app/ --depth 0 -w json"
     ),
-    flags: &[
-        Flag::int("depth", "1", "levels below the prefix that get rows; 0 for the total alone"),
-        Flag::int("limit", "100", "maximum number of rows, at most 10000"),
-    ],
+    flags: FLAGS,
     run: Some(run),
     ..Command::DEFAULT
 };
@@ -31,7 +34,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if invocation.args.len() > 1 {
         return Err(Exit::bad_args("usage command accepts one prefix at most"));
     }
-    let (depth, limit) = (invocation.flags.int("depth"), invocation.flags.int("limit"));
+    let (depth, limit) = (invocation.flags.get(DEPTH), invocation.flags.get(LIMIT));
     for (name, value) in [("depth", depth), ("limit", limit)] {
         if value < 0 {
             return Err(Exit::bad_args(format!("--{name} must not be negative")));

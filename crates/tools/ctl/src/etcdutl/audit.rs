@@ -6,15 +6,21 @@ use std::path::{Path, PathBuf};
 
 use audit::{Finding, LINE_BYTES_MAX, Report, Verifier};
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, io_error_reason, print};
+use cli::{Command, Invocation, io_error_reason, print};
 use serde_json::{Value, json};
 
-use crate::print::Format;
+use crate::print::{Format, WRITE_OUT};
 
 const STDIN: &str = "-";
 const COMPRESSED: &str = ".gz";
 /// The time in the name of a rotated file, with a zero for each digit.
 const TIME_SHAPE: &str = "0000-00-00T00-00-00.000";
+
+cli::flags! {
+    VERIFY_FLAGS:
+    EXPECT: String = "expect", "", "hash of a line that the log must contain";
+    SYSLOG: bool = "syslog", "false", "ignore the text that syslog has put before each line";
+}
 
 pub const COMMAND: Command = Command {
     name: "audit",
@@ -28,10 +34,7 @@ pub const COMMAND: Command = Command {
                is the standard input. The exit code is 1 if there is a problem. Keep the last hash in another place, and \
                pass\nit to --expect the next time: only this shows that the log was not cut or written anew.",
         example: "  @NAME@ audit verify /var/log/etcd/audit.log\n  journalctl -t etcd-audit -o cat | @NAME@ audit verify -",
-        flags: &[
-            Flag::text("expect", "", "hash of a line that the log must contain"),
-            Flag::bool("syslog", "ignore the text that syslog has put before each line"),
-        ],
+        flags: VERIFY_FLAGS,
         run: Some(verify),
         ..Command::DEFAULT
     }],
@@ -39,16 +42,16 @@ pub const COMMAND: Command = Command {
 };
 
 fn verify(invocation: &Invocation) -> Result<(), Exit> {
-    let format = Format::parse(invocation.flags.text("write-out"))?;
+    let format = Format::parse(invocation.flags.get(WRITE_OUT))?;
     if !matches!(format, Format::Simple | Format::Json) {
         return Err(Exit::bad_feature("audit verify supports the output formats simple and json"));
     }
-    let expected = invocation.flags.text("expect").trim().to_ascii_lowercase();
+    let expected = invocation.flags.get(EXPECT).trim().to_ascii_lowercase();
     if !expected.is_empty() && (expected.len() != 64 || !expected.bytes().all(|digit| digit.is_ascii_hexdigit())) {
         return Err(Exit::bad_args("--expect must be a hash of 64 hexadecimal digits"));
     }
     let mut verifier = Verifier::new(Some(expected).filter(|hash| !hash.is_empty()));
-    if invocation.flags.bool("syslog") {
+    if invocation.flags.get(SYSLOG) {
         verifier = verifier.with_syslog_headers();
     }
     let files = check_files((0..invocation.args.len()).map(|index| invocation.file(index)).collect(), &mut verifier)?;

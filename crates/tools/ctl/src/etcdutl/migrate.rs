@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, parse_int};
+use cli::{Command, Invocation, parse_int};
 use gotext::quote;
 use node::restore::{self, MigrateResult};
 use state::Version;
@@ -12,6 +12,13 @@ use crate::{log, offline};
 
 const CALLER: &str = "etcdutl/migrate.rs";
 
+cli::flags! {
+    FLAGS:
+    DATA_DIR: String = "data-dir", "", "data directory; no etcd may use it", required();
+    TARGET_VERSION: String = "target-version", "", "target release as X.Y, at least 3.5", required();
+    FORCE: bool = "force", "false", "migrate even if entries in the log require a newer release";
+}
+
 pub const COMMAND: Command = Command {
     name: "migrate",
     short: "Migrates the storage of a data directory to the version of another release",
@@ -19,20 +26,16 @@ pub const COMMAND: Command = Command {
            directory.\n\nA downgrade is refused while the log contains entries that the older release does not \
            support. Before you stop\nthe member, let it take a snapshot, or run 'etcdctl downgrade enable'.",
     example: "  # before a downgrade from 3.6 to 3.5\n  @NAME@ migrate --data-dir default.etcd --target-version 3.5",
-    flags: &[
-        Flag::text("data-dir", "", "data directory; no etcd may use it").required(),
-        Flag::text("target-version", "", "target release as X.Y, at least 3.5").required(),
-        Flag::bool("force", "migrate even if entries in the log require a newer release"),
-    ],
+    flags: FLAGS,
     run: Some(run),
     ..Command::DEFAULT
 };
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
-    let target = target(invocation.flags.text("target-version")).map_err(Exit::bad_args)?;
-    let dir = Path::new(invocation.flags.text("data-dir"));
+    let target = target(invocation.flags.get(TARGET_VERSION)).map_err(Exit::bad_args)?;
+    let dir = Path::new(invocation.flags.get(DATA_DIR));
     let migrated = offline::retry_while_locked(offline::lock_timeout(invocation), || {
-        restore::migrate(offline::disk(), dir, target, invocation.flags.bool("force"))
+        restore::migrate(offline::disk(), dir, target, invocation.flags.get(FORCE))
     });
     match migrated.map_err(offline::tool_error)? {
         MigrateResult::Unneeded => {

@@ -6,11 +6,11 @@ mod recover;
 mod verify;
 
 use cli::exit::Exit;
-use cli::{Command, Flag, FlagType, Invocation, PositionalArgs, Program, print};
+use cli::{Command, Invocation, PositionalArgs, Program, print};
 
 use crate::completion::{COMPLETION, response};
-use crate::offline;
-use crate::offline::backup;
+use crate::offline::{self, HASH_REV, TIMEOUT, backup};
+use crate::print::WRITE_OUT;
 
 pub static ETCDUTL: Program = Program {
     root: &ROOT,
@@ -23,15 +23,7 @@ pub static ETCDUTL: Program = Program {
 static ROOT: Command = Command {
     name: "etcdutl",
     short: "Works on data directories and snapshots of stopped members",
-    persistent_flags: &[
-        Flag::text("write-out", "simple", "output format (fields, json, protobuf, simple, table)").short('w'),
-        Flag::new(
-            "timeout",
-            FlagType::Duration,
-            "10s",
-            "how long to wait for the lock on the database file (0 means forever)",
-        ),
-    ],
+    persistent_flags: &[WRITE_OUT.flag, TIMEOUT.flag],
     subcommands: &[
         DEFRAG,
         Command {
@@ -72,7 +64,7 @@ static ROOT: Command = Command {
             args_usage: "<filename>",
             short: "Shows the hash of the key history in a database file",
             example: "  @NAME@ hashkv default.etcd/member/snap/db",
-            flags: &[Flag::int("rev", "0", "hash up to this revision (0 means the latest)")],
+            flags: &[HASH_REV.flag],
             args: PositionalArgs::Exactly(1),
             run: Some(offline::hash_kv),
             ..Command::DEFAULT
@@ -98,17 +90,22 @@ static ROOT: Command = Command {
     ..Command::DEFAULT
 };
 
+cli::flags! {
+    DEFRAG_FLAGS:
+    DATA_DIR: String = "data-dir", "", "data directory; no etcd may use it", required();
+}
+
 const DEFRAG: Command = Command {
     name: "defrag",
     short: "Defragments the database of a data directory",
     example: "  @NAME@ defrag --data-dir default.etcd",
-    flags: &[Flag::text("data-dir", "", "data directory; no etcd may use it").required()],
+    flags: DEFRAG_FLAGS,
     run: Some(defrag),
     ..Command::DEFAULT
 };
 
 fn defrag(invocation: &Invocation) -> Result<(), Exit> {
-    offline::defragment(invocation.flags.text("data-dir"), offline::lock_timeout(invocation))
+    offline::defragment(invocation.flags.get(DATA_DIR), offline::lock_timeout(invocation))
 }
 
 fn version(_: &Invocation) -> Result<(), Exit> {

@@ -4,12 +4,18 @@ use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, print};
+use cli::{Command, Invocation, print};
 use node::restore::{self, Finding, Progress, Severity, VerifyOptions};
 use serde_json::{Value, json};
 
 use crate::offline;
-use crate::print::Format;
+use crate::print::{Format, WRITE_OUT};
+
+cli::flags! {
+    FLAGS:
+    DATA_DIR: String = "data-dir", "", "data directory; no etcd may use it", required();
+    WAL_DIR: String = "wal-dir", "", "WAL directory (default: inside the data directory)";
+}
 
 pub const COMMAND: Command = Command {
     name: "verify",
@@ -20,26 +26,20 @@ pub const COMMAND: Command = Command {
            prints a list.",
     example: "  @NAME@ verify --data-dir default.etcd\n  @NAME@ verify --data-dir default.etcd --wal-dir /fast/wal -w \
               json",
-    flags: &[
-        Flag::text("data-dir", "", "data directory; no etcd may use it").required(),
-        Flag::text("wal-dir", "", "WAL directory (default: inside the data directory)"),
-    ],
+    flags: FLAGS,
     run: Some(run),
     ..Command::DEFAULT
 };
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
-    let format = Format::parse(invocation.flags.text("write-out"))?;
+    let format = Format::parse(invocation.flags.get(WRITE_OUT))?;
     if !matches!(format, Format::Simple | Format::Json) {
-        return Err(Exit::bad_feature(format!(
-            "{} not supported as output format",
-            invocation.flags.text("write-out")
-        )));
+        return Err(Exit::bad_feature(format!("{} not supported as output format", invocation.flags.get(WRITE_OUT))));
     }
     let options = VerifyOptions {
         disk: offline::disk(),
-        data_dir: invocation.flags.text("data-dir").into(),
-        wal_dir: Some(invocation.flags.text("wal-dir")).filter(|dir| !dir.is_empty()).map(PathBuf::from),
+        data_dir: invocation.flags.get(DATA_DIR).into(),
+        wal_dir: Some(invocation.flags.get(WAL_DIR)).filter(|dir| !dir.is_empty()).map(PathBuf::from),
     };
     let is_terminal = std::io::stderr().is_terminal();
     let findings = offline::retry_while_locked(offline::lock_timeout(invocation), || {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation};
+use cli::{Command, Invocation, TypedFlag};
 use node::restore::{self, BackupOptions, OmittedEntries};
 
 use crate::offline::{disk, is_locked, retry_while_locked, tool_error};
@@ -14,13 +14,14 @@ use crate::offline::{disk, is_locked, retry_while_locked, tool_error};
 /// How long to wait for the lock before a message is printed.
 const SILENT_WAIT: Duration = Duration::from_secs(1);
 
-pub const FLAGS: &[Flag] = &[
-    Flag::text("data-dir", "", "data directory of the member").required(),
-    Flag::text("wal-dir", "", "WAL directory of the member, if it is a separate one"),
-    Flag::text("backup-dir", "", "data directory to create").required(),
-    Flag::text("backup-wal-dir", "", "separate WAL directory to create"),
-    Flag::bool("with-v3", "also copy the v3 keys; waits until the member has stopped"),
-];
+cli::flags! {
+    pub FLAGS:
+    DATA_DIR: String = "data-dir", "", "data directory of the member", required();
+    WAL_DIR: String = "wal-dir", "", "WAL directory of the member, if it is a separate one";
+    BACKUP_DIR: String = "backup-dir", "", "data directory to create", required();
+    BACKUP_WAL_DIR: String = "backup-wal-dir", "", "separate WAL directory to create";
+    WITH_V3: bool = "with-v3", "false", "also copy the v3 keys; waits until the member has stopped";
+}
 
 pub const COMMAND: Command = Command {
     name: "backup",
@@ -34,15 +35,17 @@ pub const COMMAND: Command = Command {
 
 /// Also runs `etcdutl backup`, a command of etcd 3.5.
 pub fn run(invocation: &Invocation) -> Result<(), Exit> {
-    let path = |flag: &str| Some(invocation.flags.text(flag)).filter(|path| !path.is_empty()).map(PathBuf::from);
-    let needed = |flag: &str| path(flag).ok_or_else(|| Exit::error(format!("--{flag} is required")));
+    let path =
+        |typed: TypedFlag<String>| Some(invocation.flags.get(typed)).filter(|path| !path.is_empty()).map(PathBuf::from);
+    let needed =
+        |typed: TypedFlag<String>| path(typed).ok_or_else(|| Exit::error(format!("--{} is required", typed.flag.name)));
     let options = BackupOptions {
         disk: disk(),
-        data_dir: needed("data-dir")?,
-        wal_dir: path("wal-dir"),
-        backup_dir: needed("backup-dir")?,
-        backup_wal_dir: path("backup-wal-dir"),
-        with_v3: invocation.flags.bool("with-v3"),
+        data_dir: needed(DATA_DIR)?,
+        wal_dir: path(WAL_DIR),
+        backup_dir: needed(BACKUP_DIR)?,
+        backup_wal_dir: path(BACKUP_WAL_DIR),
+        with_v3: invocation.flags.get(WITH_V3),
         node_id: new_id(),
         cluster_id: new_id(),
     };

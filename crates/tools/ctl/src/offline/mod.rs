@@ -7,49 +7,51 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cli::exit::Exit;
-use cli::{Flag, FlagType, Invocation, Values};
+use cli::{Invocation, TypedFlag, Values};
 use disk::{Disk, RealDisk};
 use gotext::human_bytes;
 use node::InitialMember;
 use node::restore::{self, DbSize, RestoreOptions, Restored, ToolError};
 
 use crate::log;
-use crate::print::{FileHash, Format, Output, Printer, SnapshotStatus};
+use crate::print::{FileHash, Format, Output, Printer, SnapshotStatus, WRITE_OUT};
 
 const CALLER: &str = "ctl/offline.rs";
 const LOCK_PAUSE: Duration = Duration::from_millis(50);
 
-/// The flags that describe a member of a new cluster.
-pub const CLUSTER_FLAGS: [Flag; 6] = [
-    Flag::text("data-dir", "", "path of the data directory to create (default \"<name>.etcd\")"),
-    Flag::text("wal-dir", "", "path of the WAL directory to create (default: inside the data directory)"),
-    Flag::text("name", "default", "human-readable name of this member"),
-    Flag::text("initial-cluster", "default=http://localhost:2380", "members of the new cluster"),
-    Flag::text("initial-cluster-token", "etcd-cluster", "token of the new cluster"),
-    Flag::text("initial-advertise-peer-urls", "http://localhost:2380", "this member's peer URLs"),
-];
+pub const TIMEOUT: TypedFlag<Duration> =
+    TypedFlag::new("timeout", "10s", "how long to wait for the lock on the database file (0 means forever)");
+pub const HASH_REV: TypedFlag<i64> = TypedFlag::new("rev", "0", "hash up to this revision (0 means the latest)");
 
-/// The flags of `snapshot restore`.
-pub const RESTORE_FLAGS: &[Flag] = &[
-    CLUSTER_FLAGS[0],
-    CLUSTER_FLAGS[1],
-    CLUSTER_FLAGS[2],
-    CLUSTER_FLAGS[3],
-    CLUSTER_FLAGS[4],
-    CLUSTER_FLAGS[5],
-    Flag::bool("skip-hash-check", "do not compare the checksum (required if the file comes from a data directory)"),
-    Flag::new("bump-revision", FlagType::Uint, "0", "number to add to the latest revision"),
-    Flag::bool(
-        "mark-compacted",
-        "mark all revisions before the new latest one as compacted (required with --bump-revision)",
-    ),
-    Flag::new(
-        "initial-memory-map-size",
-        FlagType::Uint,
-        "10737418240",
-        "accepted without effect: files are not mapped into memory",
-    ),
-];
+cli::flags! {
+    /// The flags that describe a member of a new cluster.
+    pub CLUSTER_FLAGS:
+    DATA_DIR: String = "data-dir", "", "path of the data directory to create (default \"<name>.etcd\")";
+    WAL_DIR: String = "wal-dir", "", "path of the WAL directory to create (default: inside the data directory)";
+    NAME: String = "name", "default", "human-readable name of this member";
+    INITIAL_CLUSTER: String = "initial-cluster", "default=http://localhost:2380", "members of the new cluster";
+    INITIAL_CLUSTER_TOKEN: String = "initial-cluster-token", "etcd-cluster", "token of the new cluster";
+    INITIAL_ADVERTISE_PEER_URLS: String = "initial-advertise-peer-urls", "http://localhost:2380",
+        "this member's peer URLs";
+}
+
+cli::flags! {
+    /// The flags of `snapshot restore`.
+    pub RESTORE_FLAGS:
+    DATA_DIR;
+    WAL_DIR;
+    NAME;
+    INITIAL_CLUSTER;
+    INITIAL_CLUSTER_TOKEN;
+    INITIAL_ADVERTISE_PEER_URLS;
+    SKIP_HASH_CHECK: bool = "skip-hash-check", "false",
+        "do not compare the checksum (required if the file comes from a data directory)";
+    BUMP_REVISION: u64 = "bump-revision", "0", "number to add to the latest revision";
+    MARK_COMPACTED: bool = "mark-compacted", "false",
+        "mark all revisions before the new latest one as compacted (required with --bump-revision)";
+    INITIAL_MEMORY_MAP_SIZE: u64 = "initial-memory-map-size", "10737418240",
+        "accepted without effect: files are not mapped into memory";
+}
 
 /// `snapshot status <file>`
 pub fn snapshot_status(invocation: &Invocation) -> Result<(), Exit> {
@@ -78,12 +80,12 @@ pub fn snapshot_restore(invocation: &Invocation) -> Result<(), Exit> {
         return Err(Exit::bad_args("snapshot restore requires exactly one argument"));
     }
     let flags = &invocation.flags;
-    let (bump, mark_compacted) = (flags.uint("bump-revision"), flags.bool("mark-compacted"));
+    let (bump, mark_compacted) = (flags.get(BUMP_REVISION), flags.get(MARK_COMPACTED));
     if (bump > 0) != mark_compacted {
         return Err(Exit::bad_args("--mark-compacted required if --revision-bump > 0"));
     }
     let bump_revision = i64::try_from(bump).map_err(|_| Exit::bad_args("--bump-revision is too large"))?;
-    let (snapshot, skip_hash_check) = (invocation.file(0), flags.bool("skip-hash-check"));
+    let (snapshot, skip_hash_check) = (invocation.file(0), flags.get(SKIP_HASH_CHECK));
     let options =
         RestoreOptions { snapshot, skip_hash_check, bump_revision, mark_compacted, ..cluster_options(flags)? };
     let fields = || {
@@ -94,10 +96,7 @@ pub fn snapshot_restore(invocation: &Invocation) -> Result<(), Exit> {
             ("wal-dir", shown(&wal)),
             ("data-dir", shown(&options.data_dir)),
             ("snap-dir", shown(&options.data_dir.join("member/snap"))),
-            (
-                "initial-memory-map-size",
-                i64::try_from(flags.uint("initial-memory-map-size")).unwrap_or(i64::MAX).into(),
-            ),
+            ("initial-memory-map-size", i64::try_from(flags.get(INITIAL_MEMORY_MAP_SIZE)).unwrap_or(i64::MAX).into()),
         ]
     };
     log::console("info", CALLER, "restoring snapshot", &fields());
@@ -112,18 +111,18 @@ pub fn snapshot_restore(invocation: &Invocation) -> Result<(), Exit> {
 
 /// The options of [`CLUSTER_FLAGS`], without a snapshot file and without raising the revision.
 pub fn cluster_options(flags: &Values) -> Result<RestoreOptions, Exit> {
-    let name = flags.text("name").to_owned();
-    let data_dir = match flags.text("data-dir") {
+    let name = flags.get(NAME).to_owned();
+    let data_dir = match flags.get(DATA_DIR) {
         "" => PathBuf::from(format!("{name}.etcd")),
         dir => PathBuf::from(dir),
     };
     Ok(RestoreOptions {
         disk: disk(),
         snapshot: PathBuf::new(),
-        wal_dir: Some(flags.text("wal-dir")).filter(|dir| !dir.is_empty()).map(PathBuf::from),
-        initial_cluster: cluster(flags.text("initial-cluster"))?,
-        initial_cluster_token: flags.text("initial-cluster-token").to_owned(),
-        peer_urls: peer_urls(flags.text("initial-advertise-peer-urls"))?,
+        wal_dir: Some(flags.get(WAL_DIR)).filter(|dir| !dir.is_empty()).map(PathBuf::from),
+        initial_cluster: cluster(flags.get(INITIAL_CLUSTER))?,
+        initial_cluster_token: flags.get(INITIAL_CLUSTER_TOKEN).to_owned(),
+        peer_urls: peer_urls(flags.get(INITIAL_ADVERTISE_PEER_URLS))?,
         skip_hash_check: false,
         bump_revision: 0,
         mark_compacted: false,
@@ -174,7 +173,7 @@ fn cluster(list: &str) -> Result<Vec<InitialMember>, Exit> {
 /// `hashkv <file>`
 pub fn hash_kv(invocation: &Invocation) -> Result<(), Exit> {
     let printer = printer(invocation)?;
-    let (path, revision) = (invocation.file(0), invocation.flags.int("rev"));
+    let (path, revision) = (invocation.file(0), invocation.flags.get(HASH_REV));
     let hash = retry_while_locked(lock_timeout(invocation), || restore::hash_kv(disk(), &path, revision));
     let hash = hash.map_err(|error| match error {
         // etcd's message has no prefix here, because there is no server.
@@ -189,7 +188,7 @@ pub fn hash_kv(invocation: &Invocation) -> Result<(), Exit> {
 
 /// How long to wait for the lock on a file; `None` means forever.
 pub fn lock_timeout(invocation: &Invocation) -> Option<Duration> {
-    invocation.flags.duration("timeout").filter(|timeout| !timeout.is_zero())
+    Some(invocation.flags.get(TIMEOUT)).filter(|timeout| !timeout.is_zero())
 }
 
 fn size_fields(size: DbSize) -> [(&'static str, log::Field); 4] {
@@ -260,7 +259,7 @@ pub fn disk() -> Arc<dyn Disk> {
 }
 
 fn printer(invocation: &Invocation) -> Result<Printer, Exit> {
-    Ok(Printer { format: Format::parse(invocation.flags.text("write-out"))?, hex: false, values_only: false })
+    Ok(Printer { format: Format::parse(invocation.flags.get(WRITE_OUT))?, hex: false, values_only: false })
 }
 
 /// Converts an error of an offline tool to etcd's message.

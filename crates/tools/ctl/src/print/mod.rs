@@ -22,13 +22,16 @@ pub use table::draw as draw_table;
 use std::time::Duration;
 
 use cli::exit::Exit;
-use cli::write_stdout;
+use cli::{TypedFlag, write_stdout};
 use proto::etcdserverpb::{
     AlarmResponse, DeleteRangeResponse, DowngradeResponse, HashKvResponse, LeaseGrantResponse, LeaseKeepAliveResponse,
     LeaseLeasesResponse, LeaseRevokeResponse, LeaseTimeToLiveResponse, MemberAddResponse, MemberListResponse,
     MemberPromoteResponse, MemberRemoveResponse, MemberUpdateResponse, PutResponse, RangeResponse, StatusResponse,
     TxnResponse, WatchResponse,
 };
+
+pub const WRITE_OUT: TypedFlag<String> =
+    TypedFlag::new("write-out", "simple", "output format (fields, json, protobuf, simple, table)").short('w');
 
 /// The output formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

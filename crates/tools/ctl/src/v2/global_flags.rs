@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cli::exit::Exit;
-use cli::{Flag, FlagType, Values};
+use cli::{TypedFlag, Values};
 
 use crate::dns::SrvQuery;
 use crate::terminal;
@@ -12,36 +12,38 @@ use crate::variables::flag_variable;
 /// The current and the original client port of etcd.
 const DEFAULT_ENDPOINTS: &str = "http://127.0.0.1:2379,http://127.0.0.1:4001";
 /// The flags that can contain endpoints, in order of priority. Each precedes its environment variable.
-const ENDPOINTS: [&str; 3] = ["endpoints", "endpoint", "peers"];
+const ENDPOINT_FLAGS: [TypedFlag<String>; 3] = [ENDPOINTS, ENDPOINT, PEERS];
 
-pub const FLAGS: &[Flag] = &[
-    Flag::bool("debug", "print each request to stderr, as a curl command"),
-    Flag::bool("no-sync", "use the given endpoints, not the client URLs of all members"),
-    Flag::text("output", "simple", "output format (simple, extended, json)").short('o'),
-    Flag::text("discovery-srv", "", "domain whose SRV records contain the endpoints").short('D'),
-    Flag::bool("insecure-discovery", "also accept endpoints without TLS from SRV records"),
-    Flag::text("peers", "", "older name of --endpoints").short('C'),
-    Flag::text("endpoint", "", "older name of --endpoints"),
-    Flag::text("endpoints", "", "comma-separated URLs of the cluster (default: ports 2379 and 4001 of this host)"),
-    Flag::text("cert-file", "", "client certificate file"),
-    Flag::text("key-file", "", "client key file"),
-    Flag::text("ca-file", "", "CA bundle to verify server certificates"),
-    Flag::text("username", "", "username[:password]; prompts for the password if it is missing").short('u'),
-    Flag::new("timeout", FlagType::Duration, "2s", "timeout for the response header of an endpoint"),
-    Flag::new("total-timeout", FlagType::Duration, "5s", "timeout of a request over all endpoints, except for watches"),
-];
+cli::flags! {
+    pub FLAGS:
+    DEBUG: bool = "debug", "false", "print each request to stderr, as a curl command";
+    NO_SYNC: bool = "no-sync", "false", "use the given endpoints, not the client URLs of all members";
+    OUTPUT: String = "output", "simple", "output format (simple, extended, json)", short('o');
+    DISCOVERY_SRV: String = "discovery-srv", "", "domain whose SRV records contain the endpoints", short('D');
+    INSECURE_DISCOVERY: bool = "insecure-discovery", "false", "also accept endpoints without TLS from SRV records";
+    PEERS: String = "peers", "", "older name of --endpoints", short('C');
+    ENDPOINT: String = "endpoint", "", "older name of --endpoints";
+    ENDPOINTS: String = "endpoints", "",
+        "comma-separated URLs of the cluster (default: ports 2379 and 4001 of this host)";
+    CERT_FILE: String = "cert-file", "", "client certificate file";
+    KEY_FILE: String = "key-file", "", "client key file";
+    CA_FILE: String = "ca-file", "", "CA bundle to verify server certificates";
+    USERNAME: String = "username", "", "username[:password]; prompts for the password if it is missing", short('u');
+    TIMEOUT: Duration = "timeout", "2s", "timeout for the response header of an endpoint";
+    TOTAL_TIMEOUT: Duration = "total-timeout", "5s", "timeout of a request over all endpoints, except for watches";
+}
 
 /// The value of a flag or else of its environment variable; empty if neither is set.
-fn setting(flags: &Values, name: &str) -> String {
-    match flags.text(name) {
-        "" => std::env::var(flag_variable(name)).unwrap_or_default(),
+fn setting(flags: &Values, typed: TypedFlag<String>) -> String {
+    match flags.get(typed) {
+        "" => std::env::var(flag_variable(typed.flag.name)).unwrap_or_default(),
         given => given.to_owned(),
     }
 }
 
 /// The configured endpoints, separated by commas.
 pub fn endpoints(flags: &Values) -> String {
-    let given = ENDPOINTS.iter().map(|name| setting(flags, name)).find(|list| !list.is_empty());
+    let given = ENDPOINT_FLAGS.into_iter().map(|typed| setting(flags, typed)).find(|list| !list.is_empty());
     given.unwrap_or_else(|| DEFAULT_ENDPOINTS.to_owned())
 }
 
@@ -55,9 +57,9 @@ pub struct SrvDiscovery {
 impl SrvDiscovery {
     /// `None` if no domain is set.
     pub fn of(flags: &Values) -> Option<SrvDiscovery> {
-        let name = setting(flags, "discovery-srv");
+        let name = setting(flags, DISCOVERY_SRV);
         let is_set = |variable| std::env::var_os(variable).is_some_and(|value| !value.is_empty());
-        let insecure = flags.bool("insecure-discovery") || is_set("ETCDCTL_INSECURE_DISCOVERY");
+        let insecure = flags.get(INSECURE_DISCOVERY) || is_set("ETCDCTL_INSECURE_DISCOVERY");
         let service = std::env::var("ETCDCTL_DISCOVERY_SRV_NAME").unwrap_or_default();
         (!name.is_empty()).then_some(SrvDiscovery { name, service, insecure })
     }
@@ -71,9 +73,9 @@ impl SrvDiscovery {
 pub fn tls(flags: &Values, domain: Option<&SrvDiscovery>) -> tls::Settings {
     let domain = domain.filter(|domain| !domain.insecure);
     tls::Settings {
-        cert: setting(flags, "cert-file").into(),
-        key: setting(flags, "key-file").into(),
-        trusted_ca: setting(flags, "ca-file").into(),
+        cert: setting(flags, CERT_FILE).into(),
+        key: setting(flags, KEY_FILE).into(),
+        trusted_ca: setting(flags, CA_FILE).into(),
         server_name: domain.map(|domain| domain.name.clone()).unwrap_or_default(),
         ..tls::Settings::default()
     }
@@ -81,7 +83,7 @@ pub fn tls(flags: &Values, domain: Option<&SrvDiscovery>) -> tls::Settings {
 
 /// The username and the password, if `--username` is set. Prompts for the password if it is missing.
 pub fn credentials(flags: &Values) -> Result<Option<(String, String)>, Exit> {
-    let user = setting(flags, "username");
+    let user = setting(flags, USERNAME);
     if user.is_empty() { Ok(None) } else { name_and_password(&user, "Password: ").map(Some) }
 }
 
@@ -91,9 +93,4 @@ pub fn name_and_password(text: &str, prompt: &str) -> Result<(String, String), E
         Some((name, password)) => (name.to_owned(), password.to_owned()),
         None => (text.to_owned(), terminal::read_password(prompt)?),
     })
-}
-
-/// The value of a duration flag; zero if it is negative.
-pub fn duration(flags: &Values, name: &str) -> Duration {
-    flags.duration(name).unwrap_or_default()
 }

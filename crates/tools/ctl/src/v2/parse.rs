@@ -1,7 +1,7 @@
 //! Parses command lines like Go's flag package and etcd's v2 tool: `-name` and `--name` are the same, global flags
 //! precede the command, and its own flags may be anywhere after it.
 
-use cli::{Command, Flag, FlagType, HELP_FLAG, Invocation, Program, Values};
+use cli::{Command, Flag, FlagType, HELP, HELP_FLAG, Invocation, Program, TypedFlag, Values};
 
 /// A parsed command line.
 pub enum CommandLine {
@@ -19,9 +19,9 @@ pub enum ParseError {
     Command(String),
 }
 
-const VERSION: Flag = Flag::bool("version", "show the version").short('v');
+const VERSION: TypedFlag<bool> = TypedFlag::new("version", "false", "show the version").short('v');
 /// The global flags that the parser handles itself.
-pub const BUILTIN_FLAGS: [&Flag; 2] = [&HELP_FLAG, &VERSION];
+pub const BUILTIN_FLAGS: [&Flag; 2] = [&HELP_FLAG, &VERSION.flag];
 
 type Arguments = std::vec::IntoIter<Vec<u8>>;
 
@@ -32,11 +32,11 @@ pub fn parse(program: &'static Program, args: Vec<Vec<u8>>) -> Result<CommandLin
     let globals: Vec<&'static Flag> = program.root.persistent_flags.iter().chain(BUILTIN_FLAGS).collect();
     let mut values = Values::new(globals.iter().copied());
     let mut word = first_word(&globals, &mut values, &mut rest)?;
-    if !values.bool(HELP_FLAG.name) && values.bool(VERSION.name) {
+    if !values.get(HELP) && values.get(VERSION) {
         return Ok(CommandLine::Version);
     }
     while let Some(name) = word.take() {
-        if values.bool(HELP_FLAG.name) {
+        if values.get(HELP) {
             break;
         }
         let command = path[path.len() - 1];
@@ -114,7 +114,7 @@ fn parse_command(
             false => return Err(unknown(&text)),
         }
     }
-    if values.bool(HELP_FLAG.name) {
+    if values.get(HELP) {
         return Ok(CommandLine::Help(path));
     }
     Ok(CommandLine::Run(Invocation { program, path, flags: values, args, before_dash }))

@@ -2,6 +2,9 @@
 
 use cli::{Command, Invocation};
 
+use super::commands::auth::{READWRITE, ROLE_NAMES, RW};
+use super::commands::keys::{SWAP_WITH_VALUE, TTL};
+use super::global_flags::{ENDPOINTS, OUTPUT};
 use super::parse::{CommandLine, ParseError, parse};
 use super::{PROGRAM, ROOT, help, v2_only_command};
 use crate::etcdctl::ETCDCTL;
@@ -29,12 +32,12 @@ fn words(invocation: &Invocation) -> Vec<String> {
 #[test]
 fn global_flags_precede_the_command_and_its_own_flags_follow() {
     let line = parse_line("-o json --endpoints=http://h:1 set t v --ttl 50 -swap-with-value w");
-    assert_eq!((line.flags.text("output"), line.flags.text("endpoints")), ("json", "http://h:1"));
-    assert_eq!((line.flags.int("ttl"), line.flags.text("swap-with-value")), (50, "w"));
+    assert_eq!((line.flags.get(OUTPUT), line.flags.get(ENDPOINTS)), ("json", "http://h:1"));
+    assert_eq!((line.flags.get(TTL), line.flags.get(SWAP_WITH_VALUE)), (50, "w"));
     assert_eq!(words(&line), ["t", "v"]);
     let line = parse_line("role grant --path /x --rw r");
-    assert!(line.flags.bool("rw") && !line.flags.bool("readwrite"));
-    assert_eq!(parse_line("user grant --roles a,b --roles c u").flags.list("roles"), ["a,b", "c"]);
+    assert!(line.flags.get(RW) && !line.flags.get(READWRITE));
+    assert_eq!(parse_line("user grant --roles a,b --roles c u").flags.get(ROLE_NAMES), ["a,b", "c"]);
     assert_eq!(parse_line("exec-watch -r d -- sh -c x").before_dash, Some(1));
 }
 
@@ -42,7 +45,7 @@ fn global_flags_precede_the_command_and_its_own_flags_follow() {
 fn a_value_may_begin_with_one_dash() {
     assert_eq!(words(&parse_line("set k -5")), ["k", "-5"]);
     assert_eq!(words(&parse_line("set -- k --v")), ["k", "--v"]);
-    assert_eq!(parse_line("set --ttl -5 k v").flags.int("ttl"), -5);
+    assert_eq!(parse_line("set --ttl -5 k v").flags.get(TTL), -5);
     let unknown = |name: &str| ParseError::Flag(format!("flag provided but not defined: -{name}"));
     assert_eq!(usage_error("set k --tll 5"), unknown("tll"));
     assert_eq!(usage_error("rm k -x"), unknown("x"));

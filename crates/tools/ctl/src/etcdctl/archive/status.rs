@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use archive::Time;
 use cli::exit::Exit;
-use cli::{Command, Flag, FlagType, Invocation, PositionalArgs, print};
+use cli::{Command, Invocation, PositionalArgs, print};
 use client::{Code, methods};
 use proto::etcdserverpb::{MemberListRequest, RangeRequest};
 use proto::quoratepb::{ArchiveStatusRequest, ArchiveStatusResponse};
@@ -17,6 +17,11 @@ use crate::etcdctl::context::{self, Context};
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const LAG_MS_MAX: i64 = 60_000;
 
+cli::flags! {
+    FLAGS:
+    WAIT: Duration = "wait", "0s", "wait this long for the archive to have everything written so far";
+}
+
 pub const COMMAND: Command = Command {
     name: "status",
     short: "Shows how far the archive is behind",
@@ -24,12 +29,7 @@ pub const COMMAND: Command = Command {
            code is 1 if the archive is off, fails, or is more than a minute behind.",
     example: "  @NAME@ archive status\n  # before risky work: make sure that the present state can be restored\n  @NAME@ \
               archive status --wait 1m",
-    flags: &[Flag::new(
-        "wait",
-        FlagType::Duration,
-        "0s",
-        "wait this long for the archive to have everything written so far",
-    )],
+    flags: FLAGS,
     args: PositionalArgs::Exactly(0),
     run: Some(run),
     ..Command::DEFAULT
@@ -41,7 +41,7 @@ struct Found {
 }
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
-    let wait = invocation.flags.duration("wait").filter(|wait| !wait.is_zero());
+    let wait = Some(invocation.flags.get(WAIT)).filter(|wait| !wait.is_zero());
     context::run_with_login(invocation, async |ctx| {
         let is_json = wants_json(ctx.printer.format)?;
         let wanted = if wait.is_some() { Some(present_revision(ctx).await?) } else { None };

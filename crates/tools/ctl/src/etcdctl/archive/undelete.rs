@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, PositionalArgs, print};
+use cli::{Command, Invocation, PositionalArgs, print};
 use client::methods;
 use mvcc::RangeQuery;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -13,14 +13,26 @@ use proto::etcdserverpb::{Compare, PutRequest, RequestOp, TxnRequest};
 use proto::mvccpb::KeyValue;
 use serde_json::json;
 
-use crate::archive::scratch;
-use crate::archive::{self as shared, AT_REVISION, AT_TIME, KEY_COMMAND, KEY_FILE, counted, shown};
+use crate::archive::scratch::{self, SCRATCH_DIR};
+use crate::archive::{self as shared, AT, AT_REVISION, AT_TIME, KEY_COMMAND, KEY_FILE, counted, shown};
 use crate::etcdctl::context::{self, Context};
 use crate::etcdctl::key_range::prefix_range;
 
 /// Well below the defaults of `--max-txn-ops` and `--max-request-bytes`.
 const BATCH_KEYS: usize = 64;
 const BATCH_BYTES: usize = 512 << 10;
+
+cli::flags! {
+    FLAGS:
+    AT_TIME;
+    AT_REVISION;
+    YES: bool = "yes", "false", "write the keys";
+    DRY_RUN: bool = "dry-run", "false", "only list the keys, even with --yes";
+    LEASED: bool = "leased", "false", "also put back keys that had a lease, without one";
+    KEY_FILE;
+    KEY_COMMAND;
+    SCRATCH_DIR;
+}
 
 pub const COMMAND: Command = Command {
     name: "undelete",
@@ -32,16 +44,7 @@ pub const COMMAND: Command = Command {
            deleted.",
     example: "  @NAME@ archive undelete s3://backups/etcd /config/ --at-time \"15m ago\"\n  @NAME@ archive undelete \
               s3://backups/etcd /config/ --at-revision 4711 --yes",
-    flags: &[
-        AT_TIME,
-        AT_REVISION,
-        Flag::bool("yes", "write the keys"),
-        Flag::bool("dry-run", "only list the keys, even with --yes"),
-        Flag::bool("leased", "also put back keys that had a lease, without one"),
-        KEY_FILE,
-        KEY_COMMAND,
-        scratch::FLAG,
-    ],
+    flags: FLAGS,
     args: PositionalArgs::Exactly(2),
     run: Some(run),
     ..Command::DEFAULT
@@ -58,12 +61,12 @@ struct Undelete {
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let flags = &invocation.flags;
-    let target = shared::target(flags, "at")?;
+    let target = AT.read(flags)?;
     let target =
         target.ok_or_else(|| Exit::bad_args("--at-time or --at-revision must name a state before the deletion"))?;
     let (key, range_end) = prefix_range(invocation.args[1].clone().into());
     context::run_with_login(invocation, async |ctx| {
-        let (writes, is_json) = (flags.bool("yes") && !flags.bool("dry-run"), shared::wants_json(ctx.printer.format)?);
+        let (writes, is_json) = (flags.get(YES) && !flags.get(DRY_RUN), shared::wants_json(ctx.printer.format)?);
         // The archive's calls block, which they must not do inside this runtime.
         let rebuild = || {
             let archive = shared::open(&invocation.text(0), flags)?;
@@ -77,7 +80,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             view.kv().range(&RangeQuery { key, range_end, ..RangeQuery::default() }).map_err(Exit::error)?;
         let (mut job, mut batch, mut bytes) = (Undelete { writes, is_json, ..Undelete::default() }, Vec::new(), 0);
         while let Some(kv) = range.next_kv().map_err(Exit::error)? {
-            if kv.lease != 0 && !flags.bool("leased") {
+            if kv.lease != 0 && !flags.get(LEASED) {
                 job.leased += 1;
                 continue;
             }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation};
+use cli::{Command, Invocation};
 use client::concurrency::prefix_end;
 use client::methods;
 use proto::authpb::Permission;
@@ -18,10 +18,11 @@ use crate::print::{AuthOutput, Output};
 /// As a key, the smallest one; as a range end, no limit.
 const ZERO: &[u8] = b"\0";
 
-const RANGES: &[Flag] = &[
-    Flag::bool("prefix", "permission for all keys with this prefix"),
-    Flag::bool("from-key", "permission for all keys greater than or equal to this one"),
-];
+cli::flags! {
+    RANGES:
+    PREFIX: bool = "prefix", "false", "permission for all keys with this prefix";
+    FROM_KEY: bool = "from-key", "false", "permission for all keys greater than or equal to this one";
+}
 
 pub const COMMAND: Command = Command {
     name: "role",
@@ -165,7 +166,7 @@ fn revoke_permission(invocation: &Invocation) -> Result<(), Exit> {
 
 /// The key and the range end of a permission. An empty key means the smallest one.
 fn keys(invocation: &Invocation, args: &[Vec<u8>]) -> Result<(Bytes, Bytes), Exit> {
-    let (prefix, from_key) = (invocation.flags.bool("prefix"), invocation.flags.bool("from-key"));
+    let (prefix, from_key) = (invocation.flags.get(PREFIX), invocation.flags.get(FROM_KEY));
     let key = args[0].clone();
     let end = match args.get(1) {
         Some(_) if prefix && !key.is_empty() => {

@@ -1,7 +1,7 @@
 //! `user`. As in etcd, these commands have no deadline.
 
 use cli::exit::Exit;
-use cli::{Command, Flag, FlagType, Invocation, print};
+use cli::{Command, Invocation, TypedFlag, print};
 use client::methods;
 use proto::authpb::UserAddOptions;
 use proto::etcdserverpb::{
@@ -13,8 +13,21 @@ use crate::etcdctl::context::{self, Context};
 use crate::print::{AuthOutput, Output};
 use crate::terminal;
 
-const INTERACTIVE: Flag =
-    Flag::new("interactive", FlagType::Bool, "true", "prompt for the password instead of reading it from stdin");
+const INTERACTIVE: TypedFlag<bool> =
+    TypedFlag::new("interactive", "true", "prompt for the password instead of reading it from stdin");
+
+cli::flags! {
+    ADD_FLAGS:
+    INTERACTIVE;
+    NEW_USER_PASSWORD: String = "new-user-password", "", "password; the argument then contains only the username";
+    NO_PASSWORD: bool = "no-password", "false",
+        "create a user without a password, for authentication with a certificate";
+}
+
+cli::flags! {
+    GET_FLAGS:
+    DETAIL: bool = "detail", "false", "also show the permissions of the roles";
+}
 
 pub const COMMAND: Command = Command {
     name: "user",
@@ -29,11 +42,7 @@ pub const COMMAND: Command = Command {
                 "  @NAME@ user add ann --new-user-password=\"$PASSWORD\"\n",
                 "  @NAME@ user add ann --no-password              # authenticates only with a certificate",
             ),
-            flags: &[
-                INTERACTIVE,
-                Flag::text("new-user-password", "", "password; the argument then contains only the username"),
-                Flag::bool("no-password", "create a user without a password, for authentication with a certificate"),
-            ],
+            flags: ADD_FLAGS,
             run: Some(add),
             ..Command::DEFAULT
         },
@@ -50,7 +59,7 @@ pub const COMMAND: Command = Command {
             args_usage: "<user name> [options]",
             short: "Shows the roles of a user",
             example: "  @NAME@ user get alice --detail",
-            flags: &[Flag::bool("detail", "also show the permissions of the roles")],
+            flags: GET_FLAGS,
             run: Some(get),
             ..Command::DEFAULT
         },
@@ -60,7 +69,7 @@ pub const COMMAND: Command = Command {
             args_usage: "<user name> [options]",
             short: "Changes the password of a user",
             example: "  @NAME@ user passwd alice",
-            flags: &[INTERACTIVE],
+            flags: &[INTERACTIVE.flag],
             run: Some(passwd),
             ..Command::DEFAULT
         },
@@ -94,8 +103,8 @@ fn user_name(invocation: &Invocation, command: &str) -> Result<String, Exit> {
 
 fn add(invocation: &Invocation) -> Result<(), Exit> {
     let argument = user_name(invocation, "add")?;
-    let no_password = invocation.flags.bool("no-password");
-    let (name, password) = match (invocation.flags.text("new-user-password"), argument.split_once(':')) {
+    let no_password = invocation.flags.get(NO_PASSWORD);
+    let (name, password) = match (invocation.flags.get(NEW_USER_PASSWORD), argument.split_once(':')) {
         _ if no_password => (argument, String::new()),
         ("", Some(("", _))) => return Err(Exit::bad_args("empty user name is not allowed")),
         ("", Some((name, password))) => (name.to_owned(), password.to_owned()),
@@ -115,7 +124,7 @@ fn add(invocation: &Invocation) -> Result<(), Exit> {
 
 /// Reads a new password: from the terminal, with confirmation, or the first word of standard input.
 fn new_password(invocation: &Invocation, user: &str) -> Result<String, Exit> {
-    if !invocation.flags.bool("interactive") {
+    if !invocation.flags.get(INTERACTIVE) {
         return terminal::read_word();
     }
     let password = terminal::read_password(&format!("Password of {user}: "))?;
@@ -145,7 +154,7 @@ fn get(invocation: &Invocation) -> Result<(), Exit> {
     context::run_with_login(invocation, async |ctx| {
         let client = &ctx.client;
         let response = client.call(&methods::USER_GET, AuthUserGetRequest { name: name.clone() }).await?;
-        if !invocation.flags.bool("detail") {
+        if !invocation.flags.get(DETAIL) {
             return show(ctx, &AuthOutput::User(&name, &response));
         }
         print(&format!("User: {name}\n"))?;

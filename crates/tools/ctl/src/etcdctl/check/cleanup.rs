@@ -6,6 +6,7 @@ use client::methods;
 use gotext::quote;
 use proto::etcdserverpb::{CompactionRequest, DefragmentRequest, DeleteRangeRequest, RangeRequest};
 
+use super::{COMPACT, DEFRAG};
 use crate::etcdctl::context::Context;
 use crate::etcdctl::key_range::prefix_range;
 
@@ -26,13 +27,13 @@ pub async fn delete_keys(ctx: &Context, invocation: &Invocation, prefix: &str) -
     let (key, range_end) = prefix_range(prefix.to_owned().into());
     let request = DeleteRangeRequest { key, range_end, ..DeleteRangeRequest::default() };
     let response = ctx.client.call(&methods::DELETE_RANGE, request).await?;
-    if invocation.flags.bool("auto-compact") {
+    if invocation.flags.get(COMPACT) {
         let revision = response.header.map_or(0, |header| header.revision);
         print(&format!("Compacting with revision {revision}\n"))?;
         ctx.client.call(&methods::COMPACT, CompactionRequest { revision, physical: true }).await?;
         print(&format!("Compacted with revision {revision}\n"))?;
     }
-    if invocation.flags.bool("auto-defrag") {
+    if invocation.flags.get(DEFRAG) {
         for endpoint in ctx.endpoints() {
             print(&format!("Defragmenting {}\n", quote(endpoint)))?;
             let client = ctx.logged_in_endpoint_client(endpoint).await?.until(None);

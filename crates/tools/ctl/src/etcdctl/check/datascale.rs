@@ -5,7 +5,7 @@ use cli::{Invocation, print};
 
 use super::load::{self, Load};
 use super::progress_bar::Bar;
-use super::{VALUE_BYTES, cleanup, memory, workload};
+use super::{PREFIX, VALUE_BYTES, cleanup, memory, workload};
 use crate::etcdctl::context;
 
 /// For each workload, the number of keys and the number of clients.
@@ -15,7 +15,7 @@ const MIB: f64 = (1 << 20) as f64;
 
 pub fn run(invocation: &Invocation) -> Result<(), Exit> {
     let (writes, clients) = WORKLOADS[workload(invocation)?];
-    let prefix = invocation.flags.text("prefix").to_owned();
+    let prefix = invocation.flags.get(PREFIX).to_owned();
     context::run_with_login(invocation, async |ctx| {
         cleanup::ensure_no_keys(ctx, &prefix).await?;
         let resident = async |when: &str| {

@@ -1,7 +1,9 @@
 //! `check`: measures the performance of a cluster.
 
+use std::time::Duration;
+
 use cli::exit::Exit;
-use cli::{Command, Flag, FlagType, Invocation};
+use cli::{Command, Invocation, TypedFlag};
 
 mod cleanup;
 mod datascale;
@@ -14,13 +16,19 @@ mod report;
 /// The length of a value.
 const VALUE_BYTES: usize = 1024;
 
-const fn prefix(prefix: &'static str) -> Flag {
-    Flag::text("prefix", prefix, "prefix of the keys to write")
-}
+const PREFIX: TypedFlag<String> = TypedFlag::new("prefix", "", "prefix of the keys to write");
+const LOAD: TypedFlag<String> = TypedFlag::new("load", "s", "workload: s(mall), m(edium), l(arge) or xl (xLarge)");
+const COMPACT: TypedFlag<bool> = TypedFlag::new("auto-compact", "false", "compact the history after the check");
+const DEFRAG: TypedFlag<bool> = TypedFlag::new("auto-defrag", "false", "defragment each endpoint after the check");
 
-const LOAD: Flag = Flag::text("load", "s", "workload: s(mall), m(edium), l(arge) or xl (xLarge)");
-const COMPACT: Flag = Flag::bool("auto-compact", "compact the history after the check");
-const DEFRAG: Flag = Flag::bool("auto-defrag", "defragment each endpoint after the check");
+cli::flags! {
+    PERF_FLAGS:
+    LOAD;
+    PREFIX.with_default("/etcdctl-check-perf/");
+    COMPACT;
+    DEFRAG;
+    DURATION: Duration = "duration", "1m", "duration of the check";
+}
 
 pub const COMMAND: Command = Command {
     name: "check",
@@ -35,13 +43,7 @@ pub const COMMAND: Command = Command {
                    The cluster passes if it reaches 90% of the rate, the slowest request takes\nat most 0.5s, and the \
                    standard deviation is at most 0.1s.",
             example: "  @NAME@ check perf\n  @NAME@ check perf --load=m --auto-compact --auto-defrag",
-            flags: &[
-                LOAD,
-                prefix("/etcdctl-check-perf/"),
-                COMPACT,
-                DEFRAG,
-                Flag::new("duration", FlagType::Duration, "1m", "duration of the check"),
-            ],
+            flags: PERF_FLAGS,
             run: Some(perf::run),
             ..Command::DEFAULT
         },
@@ -53,7 +55,7 @@ pub const COMMAND: Command = Command {
                    endpoint.\n\nWorkloads: s 10000 keys by 50 clients, m 100000 by 200, l 1000000 by 500, xl 3000000 \
                    by 1000;\nvalues of 1024 bytes.",
             example: "  @NAME@ check datascale --load=s --auto-compact --auto-defrag",
-            flags: &[LOAD, prefix("/etcdctl-check-datascale/"), COMPACT, DEFRAG],
+            flags: &[LOAD.flag, PREFIX.with_default("/etcdctl-check-datascale/").flag, COMPACT.flag, DEFRAG.flag],
             run: Some(datascale::run),
             ..Command::DEFAULT
         },
@@ -63,7 +65,7 @@ pub const COMMAND: Command = Command {
 
 /// The index of the selected workload in a table of all four.
 fn workload(invocation: &Invocation) -> Result<usize, Exit> {
-    let load = invocation.flags.text("load");
+    let load = invocation.flags.get(LOAD);
     let names = [["s", "small"], ["m", "medium"], ["l", "large"], ["xl", "xLarge"]];
     let found = names.iter().position(|names| names.contains(&load));
     found.ok_or_else(|| Exit::bad_feature(format!("unknown load option {load}")))

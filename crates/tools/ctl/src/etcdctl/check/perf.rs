@@ -8,7 +8,7 @@ use cli::{Invocation, print};
 use super::load::{self, Load, WriteRate};
 use super::progress_bar::Bar;
 use super::report::Report;
-use super::{cleanup, workload};
+use super::{DURATION, PREFIX, cleanup, workload};
 use crate::etcdctl::context;
 
 /// For each workload, the writes per second and the number of clients.
@@ -21,8 +21,8 @@ const KEY_BYTES: usize = 256;
 
 pub fn run(invocation: &Invocation) -> Result<(), Exit> {
     let (rate, clients) = WORKLOADS[workload(invocation)?];
-    let prefix = invocation.flags.text("prefix").to_owned();
-    let duration = invocation.flags.duration("duration").filter(|duration| !duration.is_zero());
+    let prefix = invocation.flags.get(PREFIX).to_owned();
+    let duration = Some(invocation.flags.get(DURATION)).filter(|duration| !duration.is_zero());
     let duration = duration.ok_or_else(|| Exit::bad_args("--duration must be above zero"))?;
     context::run_with_login(invocation, async |ctx| {
         cleanup::ensure_no_keys(ctx, &prefix).await?;

@@ -1,7 +1,7 @@
 //! `elect`
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation};
+use cli::{Command, Invocation};
 use client::concurrency::{Election, Observer, Session};
 use client::methods;
 use proto::etcdserverpb::RangeRequest;
@@ -13,12 +13,17 @@ use crate::signals::{Signals, clean_up};
 /// In seconds; the default of etcd's client library.
 const SESSION_TTL: i64 = 60;
 
+cli::flags! {
+    FLAGS:
+    LISTEN: bool = "listen", "false", "only observe the election", short('l');
+}
+
 pub const COMMAND: Command = Command {
     name: "elect",
     args_usage: "<election-name> [proposal]",
     short: "Campaigns in a leader election, or observes it",
     example: concat!("  @NAME@ elect leaders $(hostname)\n", "  @NAME@ elect -l leaders",),
-    flags: &[Flag::bool("listen", "only observe the election").short('l')],
+    flags: FLAGS,
     run: Some(run),
     ..Command::DEFAULT
 };
@@ -27,7 +32,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if invocation.args.is_empty() || invocation.args.len() > 2 {
         return Err(Exit::bad_args("elect takes one election name argument and an optional proposal argument"));
     }
-    let (name, listen) = (invocation.name(0)?, invocation.flags.bool("listen"));
+    let (name, listen) = (invocation.name(0)?, invocation.flags.get(LISTEN));
     match invocation.args.get(1).cloned() {
         None if !listen => Err(Exit::bad_args("no proposal argument but -l not set")),
         Some(_) if listen => Err(Exit::bad_args("proposal given but -l is set")),

@@ -1,7 +1,7 @@
 //! `lock`
 
 use cli::exit::{ERROR, Exit};
-use cli::{Command, Flag, Invocation};
+use cli::{Command, Invocation};
 use client::concurrency::{Mutex, Session};
 use client::methods;
 use proto::etcdserverpb::RangeRequest;
@@ -14,6 +14,11 @@ use crate::signals::{Signals, clean_up, exit_error, start_error};
 /// The exit code if a signal terminated the command. Go reports -1 in this case.
 const EXIT_OF_SIGNALED: u8 = 255;
 
+cli::flags! {
+    FLAGS:
+    TTL: i64 = "ttl", "10", "time to live of the session, in seconds";
+}
+
 pub const COMMAND: Command = Command {
     name: "lock",
     args_usage: "<lockname> [exec-command arg1 arg2 ...]",
@@ -22,7 +27,7 @@ pub const COMMAND: Command = Command {
         "  @NAME@ lock backup                             # until interrupted\n",
         "  @NAME@ lock backup -- ./backup.sh --all",
     ),
-    flags: &[Flag::int("ttl", "10", "time to live of the session, in seconds")],
+    flags: FLAGS,
     run: Some(run),
     ..Command::DEFAULT
 };
@@ -33,7 +38,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     }
     let name = invocation.name(0)?;
     context::run_with_login(invocation, async |ctx| {
-        let session = Session::open(&ctx.client, invocation.flags.int("ttl")).await?;
+        let session = Session::open(&ctx.client, invocation.flags.get(TTL)).await?;
         let mut signals = Signals::listen()?;
         let mut mutex = Mutex::new(&session, &name);
         let outcome = hold(ctx, &session, &mut mutex, &invocation.args[1..], &mut signals).await;

@@ -1,11 +1,16 @@
 //! `compaction`
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, parse_int, print};
+use cli::{Command, Invocation, parse_int, print};
 use client::methods;
 use proto::etcdserverpb::CompactionRequest;
 
 use crate::etcdctl::context;
+
+cli::flags! {
+    FLAGS:
+    PHYSICAL: bool = "physical", "false", "wait until all old revisions are physically removed";
+}
 
 pub const COMMAND: Command = Command {
     name: "compaction",
@@ -15,7 +20,7 @@ pub const COMMAND: Command = Command {
         "  @NAME@ compaction 1234\n",
         "  @NAME@ compaction --physical 1234              # returns after the old revisions are removed",
     ),
-    flags: &[Flag::bool("physical", "wait until all old revisions are physically removed")],
+    flags: FLAGS,
     run: Some(run),
     ..Command::DEFAULT
 };
@@ -25,7 +30,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         return Err(Exit::bad_args("compaction command needs 1 argument"));
     }
     let revision = parse_int(&invocation.text(0), 10).map_err(Exit::error)?;
-    let request = CompactionRequest { revision, physical: invocation.flags.bool("physical") };
+    let request = CompactionRequest { revision, physical: invocation.flags.get(PHYSICAL) };
     context::run_with_login(invocation, async |ctx| {
         ctx.timed_client().call(&methods::COMPACT, request).await?;
         print(&format!("compacted revision {revision}\n"))

@@ -3,23 +3,24 @@
 use std::time::Duration;
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, Values};
+use cli::{Command, Invocation, Values};
 use client::methods;
 use gotext::quote_bytes;
 use proto::etcdserverpb::DeleteRangeRequest;
 
 use crate::etcdctl::context;
-use crate::etcdctl::key_range;
+use crate::etcdctl::key_range::{self, FROM_KEY, PREFIX};
 use crate::print::Output;
 
 const CANCEL_DELAY: Duration = Duration::from_secs(2);
 
-pub const FLAGS: &[Flag] = &[
-    Flag::bool("prefix", "delete all keys with this prefix"),
-    Flag::bool("from-key", "delete all keys greater than or equal to this one"),
-    Flag::bool("prev-kv", "show the deleted key-value pairs"),
-    Flag::bool("range", "delete a range immediately, without a delay for cancellation"),
-];
+cli::flags! {
+    pub FLAGS:
+    PREFIX.with_help("delete all keys with this prefix");
+    FROM_KEY.with_help("delete all keys greater than or equal to this one");
+    PREV_KV: bool = "prev-kv", "false", "show the deleted key-value pairs";
+    RANGE: bool = "range", "false", "delete a range immediately, without a delay for cancellation";
+}
 
 pub const COMMAND: Command = Command {
     name: "del",
@@ -34,7 +35,7 @@ pub const COMMAND: Command = Command {
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let request = request(&invocation.flags, &invocation.args)?;
     if let [key, end] = invocation.args.as_slice()
-        && !invocation.flags.bool("range")
+        && !invocation.flags.get(RANGE)
     {
         eprintln!(
             "Warning: Keys between {} and {} will be deleted. Please interrupt the command within next 2 seconds to \
@@ -57,5 +58,5 @@ pub fn request(flags: &Values, args: &[Vec<u8>]) -> Result<DeleteRangeRequest, E
     }
     key_range::check_exclusive_flags(flags)?;
     let (key, range_end) = key_range::from_args(flags, args)?;
-    Ok(DeleteRangeRequest { key, range_end, prev_kv: flags.bool("prev-kv") })
+    Ok(DeleteRangeRequest { key, range_end, prev_kv: flags.get(PREV_KV) })
 }

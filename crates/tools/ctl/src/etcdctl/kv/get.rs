@@ -1,32 +1,33 @@
 //! `get`
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, Values};
+use cli::{Command, Invocation, TypedFlag, Values};
 use client::{Client, methods, streams};
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::{RangeRequest, RangeResponse, RangeStreamResponse};
 
 use crate::etcdctl::context::{self, Context};
-use crate::etcdctl::key_range;
+use crate::etcdctl::key_range::{self, FROM_KEY, PREFIX};
 use crate::print::{Format, Output, Printer};
 
-pub const FLAGS: &[Flag] = &[
-    Flag::text("consistency", "l", "l for linearizable, s for serializable"),
-    Flag::text("order", "", "ASCEND (the default) or DESCEND"),
-    Flag::text("sort-by", "", "what to sort by: CREATE, KEY, MODIFY, VALUE or VERSION"),
-    Flag::int("limit", "0", "maximum number of keys (0 means no limit)"),
-    Flag::bool("prefix", "get all keys with this prefix"),
-    Flag::bool("from-key", "get all keys greater than or equal to this one"),
-    Flag::int("rev", "0", "read at this revision (0 means the latest)"),
-    Flag::bool("keys-only", "get only the keys, without the values"),
-    Flag::bool("count-only", "get only the number of keys"),
-    Flag::bool("print-value-only", "print only values, in the \"simple\" format"),
-    Flag::int("min-create-rev", "0", "omit keys created before this revision"),
-    Flag::int("max-create-rev", "0", "omit keys created after this revision"),
-    Flag::int("min-mod-rev", "0", "omit keys last changed before this revision"),
-    Flag::int("max-mod-rev", "0", "omit keys last changed after this revision"),
-    Flag::bool("stream", "receive the response in parts, for large ranges"),
-];
+cli::flags! {
+    pub FLAGS:
+    CONSISTENCY: String = "consistency", "l", "l for linearizable, s for serializable";
+    ORDER: String = "order", "", "ASCEND (the default) or DESCEND";
+    SORT_BY: String = "sort-by", "", "what to sort by: CREATE, KEY, MODIFY, VALUE or VERSION";
+    LIMIT: i64 = "limit", "0", "maximum number of keys (0 means no limit)";
+    PREFIX;
+    FROM_KEY;
+    REV: i64 = "rev", "0", "read at this revision (0 means the latest)";
+    KEYS_ONLY: bool = "keys-only", "false", "get only the keys, without the values";
+    COUNT_ONLY: bool = "count-only", "false", "get only the number of keys";
+    PRINT_VALUE_ONLY: bool = "print-value-only", "false", "print only values, in the \"simple\" format";
+    MIN_CREATE_REV: i64 = "min-create-rev", "0", "omit keys created before this revision";
+    MAX_CREATE_REV: i64 = "max-create-rev", "0", "omit keys created after this revision";
+    MIN_MOD_REV: i64 = "min-mod-rev", "0", "omit keys last changed before this revision";
+    MAX_MOD_REV: i64 = "max-mod-rev", "0", "omit keys last changed after this revision";
+    STREAM: bool = "stream", "false", "receive the response in parts, for large ranges";
+}
 
 pub const COMMAND: Command = Command {
     name: "get",
@@ -46,11 +47,11 @@ pub const COMMAND: Command = Command {
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let request = request(&invocation.flags, &invocation.args)?;
-    let stream = invocation.flags.bool("stream");
+    let stream = invocation.flags.get(STREAM);
     context::run_with_login(invocation, async |ctx| {
         let client = ctx.timed_client();
-        let values_only = invocation.flags.bool("print-value-only");
-        if stream && ctx.printer.format == Format::Simple && !invocation.flags.bool("count-only") {
+        let values_only = invocation.flags.get(PRINT_VALUE_ONLY);
+        if stream && ctx.printer.format == Format::Simple && !invocation.flags.get(COUNT_ONLY) {
             return print_stream(ctx, request, Printer { values_only, ..ctx.printer }).await;
         }
         let response = if stream {
@@ -58,7 +59,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         } else {
             client.call(&methods::RANGE, request).await?
         };
-        if invocation.flags.bool("count-only") && ctx.printer.format != Format::Fields {
+        if invocation.flags.get(COUNT_ONLY) && ctx.printer.format != Format::Fields {
             return Err(Exit::bad_args("--count-only is only for `--write-out=fields`"));
         }
         if values_only && ctx.printer.format != Format::Simple {
@@ -74,24 +75,24 @@ pub fn request(flags: &Values, args: &[Vec<u8>]) -> Result<RangeRequest, Exit> {
         return Err(Exit::bad_args("get command needs one argument as key and an optional argument as range_end"));
     }
     key_range::check_exclusive_flags(flags)?;
-    let (keys_only, count_only) = (flags.bool("keys-only"), flags.bool("count-only"));
+    let (keys_only, count_only) = (flags.get(KEYS_ONLY), flags.get(COUNT_ONLY));
     if keys_only && count_only {
         return Err(Exit::bad_args("`--keys-only` and `--count-only` cannot be set at the same time, choose one"));
     }
-    let serializable = match flags.text("consistency") {
+    let serializable = match flags.get(CONSISTENCY) {
         "s" => true,
         "l" => false,
         other => return Err(Exit::bad_feature(format!("unknown consistency flag \"{other}\""))),
     };
     let (key, range_end) = key_range::from_args(flags, args)?;
     let (sort_order, sort_target) = sorting(flags)?;
-    let (min_mod_revision, max_mod_revision) = revision_limits(flags, "mod", "Mod")?;
-    let (min_create_revision, max_create_revision) = revision_limits(flags, "create", "Create")?;
+    let (min_mod_revision, max_mod_revision) = revision_limits(flags, MIN_MOD_REV, MAX_MOD_REV, "Mod")?;
+    let (min_create_revision, max_create_revision) = revision_limits(flags, MIN_CREATE_REV, MAX_CREATE_REV, "Create")?;
     Ok(RangeRequest {
         key,
         range_end,
-        limit: flags.int("limit").max(0),
-        revision: flags.int("rev").max(0),
+        limit: flags.get(LIMIT).max(0),
+        revision: flags.get(REV).max(0),
         sort_order,
         sort_target,
         serializable,
@@ -105,7 +106,7 @@ pub fn request(flags: &Values, args: &[Vec<u8>]) -> Result<RangeRequest, Exit> {
 }
 
 fn sorting(flags: &Values) -> Result<(i32, i32), Exit> {
-    let (order, target) = (flags.text("order"), flags.text("sort-by"));
+    let (order, target) = (flags.get(ORDER), flags.get(SORT_BY));
     let sort_order = match order.to_uppercase().as_str() {
         "ASCEND" => SortOrder::Ascend,
         "DESCEND" => SortOrder::Descend,
@@ -128,8 +129,8 @@ fn sorting(flags: &Values) -> Result<(i32, i32), Exit> {
     Ok((sort_order as i32, sort_target as i32))
 }
 
-fn revision_limits(flags: &Values, flag: &str, name: &str) -> Result<(i64, i64), Exit> {
-    let (min, max) = (flags.int(&format!("min-{flag}-rev")), flags.int(&format!("max-{flag}-rev")));
+fn revision_limits(flags: &Values, min: TypedFlag<i64>, max: TypedFlag<i64>, name: &str) -> Result<(i64, i64), Exit> {
+    let (min, max) = (flags.get(min), flags.get(max));
     if max > 0 && min > max {
         return Err(Exit::bad_feature(format!("getMin{name}Rev(={min}) > getMax{name}Rev(={max})")));
     }

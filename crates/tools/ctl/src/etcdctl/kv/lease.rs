@@ -1,13 +1,23 @@
 //! `lease`
 
 use cli::exit::{BAD_CONNECTION, Exit};
-use cli::{Command, Flag, Invocation, parse_int, print};
+use cli::{Command, Invocation, parse_int, print};
 use client::{keep_alive_once, methods};
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseLeasesRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest};
 
 use crate::etcdctl::context;
 use crate::etcdctl::key_range::parse_lease_id;
 use crate::print::{Format, Output};
+
+cli::flags! {
+    TIMETOLIVE_FLAGS:
+    KEYS: bool = "keys", "false", "also show the keys attached to the lease";
+}
+
+cli::flags! {
+    KEEP_ALIVE_FLAGS:
+    ONCE: bool = "once", "false", "renew the lease once and exit";
+}
 
 pub const COMMAND: Command = Command {
     name: "lease",
@@ -34,7 +44,7 @@ pub const COMMAND: Command = Command {
             args_usage: "<leaseID> [options]",
             short: "Shows the remaining TTL of a lease",
             example: "  @NAME@ lease timetolive 694d5765fc71500b --keys",
-            flags: &[Flag::bool("keys", "also show the keys attached to the lease")],
+            flags: TIMETOLIVE_FLAGS,
             run: Some(time_to_live),
             ..Command::DEFAULT
         },
@@ -47,7 +57,7 @@ pub const COMMAND: Command = Command {
                 "  @NAME@ lease keep-alive 694d5765fc71500b\n",
                 "  @NAME@ lease keep-alive --once 694d5765fc71500b",
             ),
-            flags: &[Flag::bool("once", "renew the lease once and exit")],
+            flags: KEEP_ALIVE_FLAGS,
             run: Some(keep_alive),
             ..Command::DEFAULT
         },
@@ -88,7 +98,7 @@ fn time_to_live(invocation: &Invocation) -> Result<(), Exit> {
     if invocation.args.len() != 1 {
         return Err(Exit::bad_args("lease timetolive command needs lease ID as argument"));
     }
-    let (id, keys) = (parse_lease_id(&invocation.text(0))?, invocation.flags.bool("keys"));
+    let (id, keys) = (parse_lease_id(&invocation.text(0))?, invocation.flags.get(KEYS));
     context::run_with_login(invocation, async |ctx| {
         let request = LeaseTimeToLiveRequest { id, keys };
         let response = ctx.client.call(&methods::LEASE_TIME_TO_LIVE, request).await.map_err(connection_error)?;
@@ -110,7 +120,7 @@ fn keep_alive(invocation: &Invocation) -> Result<(), Exit> {
     }
     let id = parse_lease_id(&invocation.text(0))?;
     context::run_with_login(invocation, async |ctx| {
-        if invocation.flags.bool("once") {
+        if invocation.flags.get(ONCE) {
             let response = keep_alive_once(&ctx.client, id).await.map_err(connection_error)?;
             return ctx.printer.print(&Output::KeepAlive(&response));
         }

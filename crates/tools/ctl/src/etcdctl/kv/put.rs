@@ -3,19 +3,20 @@
 use std::io::Read;
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, Values, parse_int};
+use cli::{Command, Invocation, Values, parse_int};
 use client::methods;
 use proto::etcdserverpb::PutRequest;
 
 use crate::etcdctl::context;
 use crate::print::Output;
 
-pub const FLAGS: &[Flag] = &[
-    Flag::text("lease", "0", "ID of the lease to attach to the key, in hexadecimal"),
-    Flag::bool("prev-kv", "show the previous key-value pair"),
-    Flag::bool("ignore-value", "keep the current value"),
-    Flag::bool("ignore-lease", "keep the current lease"),
-];
+cli::flags! {
+    pub FLAGS:
+    LEASE: String = "lease", "0", "ID of the lease to attach to the key, in hexadecimal";
+    PREV_KV: bool = "prev-kv", "false", "show the previous key-value pair";
+    IGNORE_VALUE: bool = "ignore-value", "false", "keep the current value";
+    IGNORE_LEASE: bool = "ignore-lease", "false", "keep the current lease";
+}
 
 pub const COMMAND: Command = Command {
     name: "put",
@@ -48,7 +49,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 pub fn request(flags: &Values, args: &[Vec<u8>], stdin: bool) -> Result<PutRequest, Exit> {
     let needs_value = || Exit::bad_args("put command needs 1 argument and input from stdin or 2 arguments");
     let key = args.first().ok_or_else(needs_value)?.clone().into();
-    let (ignore_value, ignore_lease) = (flags.bool("ignore-value"), flags.bool("ignore-lease"));
+    let (ignore_value, ignore_lease) = (flags.get(IGNORE_VALUE), flags.get(IGNORE_LEASE));
     if ignore_value && args.len() > 1 {
         return Err(Exit::bad_args("put command needs only 1 argument when 'ignore-value' is set"));
     }
@@ -58,9 +59,9 @@ pub fn request(flags: &Values, args: &[Vec<u8>], stdin: bool) -> Result<PutReque
         None if stdin => read_all().filter(|value| !value.is_empty()).ok_or_else(needs_value)?,
         None => return Err(needs_value()),
     };
-    let lease = parse_int(flags.text("lease"), 16)
+    let lease = parse_int(flags.get(LEASE), 16)
         .map_err(|why| Exit::bad_args(format!("bad lease ID ({why}), expecting ID in Hex")))?;
-    Ok(PutRequest { key, value: value.into(), lease, prev_kv: flags.bool("prev-kv"), ignore_value, ignore_lease })
+    Ok(PutRequest { key, value: value.into(), lease, prev_kv: flags.get(PREV_KV), ignore_value, ignore_lease })
 }
 
 fn read_all() -> Option<Vec<u8>> {

@@ -3,31 +3,34 @@
 use std::time::{Duration, Instant};
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, print};
+use cli::{Command, Invocation, print};
 use client::methods;
 use gotext::format_duration;
 use proto::etcdserverpb::DefragmentRequest;
 
-use crate::etcdctl::context::{self, Context};
+use crate::etcdctl::context::{self, CLUSTER, Context};
 use crate::offline;
 
 /// How long to wait while another process holds the file.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
+cli::flags! {
+    FLAGS:
+    CLUSTER;
+    DATA_DIR: String = "data-dir", "", "defragment a data directory that is not in use", hidden();
+}
+
 pub const COMMAND: Command = Command {
     name: "defrag",
     short: "Defragments the database of each endpoint",
     example: "  @NAME@ defrag --cluster",
-    flags: &[
-        Flag::bool("cluster", "use the client URLs of all members as endpoints"),
-        Flag::text("data-dir", "", "defragment a data directory that is not in use").hidden(),
-    ],
+    flags: FLAGS,
     run: Some(run),
     ..Command::DEFAULT
 };
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
-    let data_dir = invocation.flags.text("data-dir");
+    let data_dir = invocation.flags.get(DATA_DIR);
     if !data_dir.is_empty() {
         eprintln!("Deprecated: Use `etcdutl defrag` instead.\n");
         return offline::defragment(data_dir, Some(LOCK_TIMEOUT));

@@ -3,20 +3,25 @@
 use std::time::Instant;
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, print};
+use cli::{Command, Invocation, print};
 use client::{Client, methods};
 use proto::errors::ClientError;
 use proto::etcdserverpb::{AlarmType, HashKvRequest, RangeRequest, StatusRequest};
 use tokio::task::JoinSet;
 
 use super::alarm::alarms;
-use crate::etcdctl::context;
+use crate::etcdctl::context::{self, CLUSTER};
 use crate::print::{Format, Health, Output, health_line};
+
+cli::flags! {
+    HASHKV_FLAGS:
+    REV: i64 = "rev", "0", "hash up to this revision (0 means the latest)";
+}
 
 pub const COMMAND: Command = Command {
     name: "endpoint",
     short: "Shows the health, status or hash of each endpoint",
-    persistent_flags: &[Flag::bool("cluster", "use the client URLs of all members as endpoints")],
+    persistent_flags: &[CLUSTER.flag],
     subcommands: &[
         Command {
             name: "health",
@@ -40,7 +45,7 @@ pub const COMMAND: Command = Command {
             name: "hashkv",
             short: "Shows the hash of the key history of each endpoint",
             example: "  @NAME@ endpoint hashkv --cluster               # equal for consistent members",
-            flags: &[Flag::int("rev", "0", "hash up to this revision (0 means the latest)")],
+            flags: HASHKV_FLAGS,
             run: Some(hashkv),
             ..Command::DEFAULT
         },
@@ -116,7 +121,7 @@ fn status(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn hashkv(invocation: &Invocation) -> Result<(), Exit> {
-    let revision = invocation.flags.int("rev");
+    let revision = invocation.flags.get(REV);
     context::run(invocation, async |ctx| {
         let (mut hashes, mut failure) = (Vec::new(), None);
         for endpoint in ctx.selected_endpoints(invocation).await? {

@@ -1,7 +1,7 @@
 //! `member`
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, parse_uint};
+use cli::{Command, Invocation, TypedFlag, parse_uint};
 use client::methods;
 use proto::etcdserverpb::{
     MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest,
@@ -10,7 +10,18 @@ use proto::etcdserverpb::{
 use crate::etcdctl::context;
 use crate::print::Output;
 
-const PEER_URLS: Flag = Flag::text("peer-urls", "", "peer URLs of the member, separated by commas");
+const PEER_URLS: TypedFlag<String> = TypedFlag::new("peer-urls", "", "peer URLs of the member, separated by commas");
+
+cli::flags! {
+    ADD_FLAGS:
+    PEER_URLS;
+    LEARNER: bool = "learner", "false", "add it as a learner, a member without a vote";
+}
+
+cli::flags! {
+    LIST_FLAGS:
+    CONSISTENCY: String = "consistency", "l", "l for linearizable, s for serializable";
+}
 
 pub const COMMAND: Command = Command {
     name: "member",
@@ -22,7 +33,7 @@ pub const COMMAND: Command = Command {
             short: "Adds a member to the cluster",
             example: "  @NAME@ member add m4 --peer-urls=http://10.0.0.4:2380 --learner",
             long: "Adds a member to the cluster.\n\nThe simple format ends with the settings for the new member.",
-            flags: &[PEER_URLS, Flag::bool("learner", "add it as a learner, a member without a vote")],
+            flags: ADD_FLAGS,
             run: Some(add),
             ..Command::DEFAULT
         },
@@ -39,7 +50,7 @@ pub const COMMAND: Command = Command {
             args_usage: "<memberID> [options]",
             short: "Changes the peer URLs of a member",
             example: "  @NAME@ member update 8e9e05c52164694d --peer-urls=http://10.0.0.5:2380",
-            flags: &[PEER_URLS],
+            flags: &[PEER_URLS.flag],
             run: Some(update),
             ..Command::DEFAULT
         },
@@ -49,7 +60,7 @@ pub const COMMAND: Command = Command {
             example: "  @NAME@ member list -w table",
             long: "Lists all members of the cluster.\n\nThe simple format has one line for each member: ID, status, \
                    name, peer addresses, client addresses, is learner.",
-            flags: &[Flag::text("consistency", "l", "l for linearizable, s for serializable")],
+            flags: LIST_FLAGS,
             run: Some(list),
             ..Command::DEFAULT
         },
@@ -66,7 +77,7 @@ pub const COMMAND: Command = Command {
 };
 
 fn list(invocation: &Invocation) -> Result<(), Exit> {
-    let linearizable = match invocation.flags.text("consistency") {
+    let linearizable = match invocation.flags.get(CONSISTENCY) {
         "l" => true,
         "s" => false,
         // etcd's message contains the default instead of the given value.
@@ -91,9 +102,9 @@ fn add(invocation: &Invocation) -> Result<(), Exit> {
     let urls = given_urls(invocation)?;
     context::run_with_login(invocation, async |ctx| {
         let peer_urls = checked(urls)?;
-        let request = MemberAddRequest { peer_urls, is_learner: invocation.flags.bool("learner") };
+        let request = MemberAddRequest { peer_urls, is_learner: invocation.flags.get(LEARNER) };
         let response = ctx.timed_client().call(&methods::MEMBER_ADD, request).await?;
-        let peer_urls = invocation.flags.text("peer-urls");
+        let peer_urls = invocation.flags.get(PEER_URLS);
         ctx.printer.print(&Output::Added { name: &name, peer_urls, response: &response })
     })
 }
@@ -133,7 +144,7 @@ fn member_id(invocation: &Invocation) -> Result<u64, Exit> {
 }
 
 fn given_urls(invocation: &Invocation) -> Result<Vec<String>, Exit> {
-    match invocation.flags.text("peer-urls") {
+    match invocation.flags.get(PEER_URLS) {
         "" => Err(Exit::bad_args("member peer urls not provided")),
         list => Ok(list.split(',').map(str::to_owned).collect()),
     }

@@ -14,6 +14,9 @@ use tokio::time::Instant;
 
 use super::batch::Batch;
 use super::checkpoint::Checkpoint;
+use super::{
+    CHECKPOINT, DEST_CACERT, DEST_CERT, DEST_INSECURE_TRANSPORT, DEST_KEY, DEST_PASSWORD, DEST_USER, MAX_TXN_OPS,
+};
 use crate::etcdctl::context::Context;
 use crate::log;
 use crate::terminal;
@@ -36,8 +39,8 @@ impl Destination {
         let flags = &invocation.flags;
         let endpoints = invocation.text(0).split(',').map(str::to_owned).collect();
         let client = ctx.other_cluster_client(endpoints, tls_connector(flags)?, credentials(flags)?).await?;
-        let checkpoint = Bytes::from(flags.text("checkpoint").to_owned());
-        let ops = usize::try_from(flags.uint("max-txn-ops")).unwrap_or(usize::MAX).max(1);
+        let checkpoint = Bytes::from(flags.get(CHECKPOINT).to_owned());
+        let ops = usize::try_from(flags.get(MAX_TXN_OPS)).unwrap_or(usize::MAX).max(1);
         let ops_max = if checkpoint.is_empty() { ops } else { ops.saturating_sub(1).max(1) };
         Ok(Destination { client, checkpoint, ops_max, total })
     }
@@ -101,19 +104,19 @@ impl Destination {
 
 fn tls_connector(flags: &Values) -> Result<Option<tls::Connector>, Exit> {
     let settings = tls::Settings {
-        cert: flags.text("dest-cert").into(),
-        key: flags.text("dest-key").into(),
-        trusted_ca: flags.text("dest-cacert").into(),
+        cert: flags.get(DEST_CERT).into(),
+        key: flags.get(DEST_KEY).into(),
+        trusted_ca: flags.get(DEST_CACERT).into(),
         ..tls::Settings::default()
     };
-    if settings == tls::Settings::default() && flags.bool("dest-insecure-transport") {
+    if settings == tls::Settings::default() && flags.get(DEST_INSECURE_TRANSPORT) {
         return Ok(None);
     }
     client::connector(&settings).map(Some).map_err(|error| Exit::bad_args(error.to_string()))
 }
 
 fn credentials(flags: &Values) -> Result<Option<Credentials>, Exit> {
-    let (user, password) = (flags.text("dest-user"), flags.text("dest-password"));
+    let (user, password) = (flags.get(DEST_USER), flags.get(DEST_PASSWORD));
     if user.is_empty() {
         return Ok(None);
     }

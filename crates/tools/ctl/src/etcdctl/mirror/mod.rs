@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use cli::exit::Exit;
-use cli::{Command, Flag, FlagType, Invocation, print};
+use cli::{Command, Invocation, print};
 use client::{Client, methods};
 use proto::errors::ClientError;
 use proto::etcdserverpb::RangeRequest;
@@ -28,6 +28,25 @@ use crate::etcdctl::context::{self, Context};
 /// The interval at which the number of written keys is printed.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
+cli::flags! {
+    FLAGS:
+    PREFIX: String = "prefix", "", "copy only keys with this prefix";
+    DEST_PREFIX: String = "dest-prefix", "", "prefix that replaces --prefix at the destination";
+    NO_DEST_PREFIX: bool = "no-dest-prefix", "false", "remove the prefix at the destination";
+    REV: i64 = "rev", "0", "apply only the changes from this revision on, without the initial copy";
+    MAX_TXN_OPS: u64 = "max-txn-ops", "128", "maximum number of keys in a transaction at the destination";
+    CHECKPOINT: String = "checkpoint", "", "key at the destination that stores the progress";
+    RECONCILE: bool = "reconcile", "false", "delete keys at the destination that the source does not have";
+    DEST_CERT: String = "dest-cert", "", "client certificate file for the destination";
+    DEST_KEY: String = "dest-key", "", "client key file for the destination";
+    DEST_CACERT: String = "dest-cacert", "", "CA bundle to verify server certificates of the destination";
+    DEST_INSECURE_TRANSPORT: bool = "dest-insecure-transport", "true", "connect to the destination without TLS";
+    DEST_USER: String = "dest-user", "",
+        "username[:password] for the destination; prompts for the password if it is missing";
+    DEST_PASSWORD: String = "dest-password", "",
+        "password for the destination; --dest-user then contains only the username";
+}
+
 pub const COMMAND: Command = Command {
     name: "make-mirror",
     args_usage: "[options] <destination>",
@@ -39,25 +58,7 @@ pub const COMMAND: Command = Command {
            everything again.",
     example: "  # all keys\n  @NAME@ make-mirror 10.0.0.9:2379\n  # the keys below app/ to copy/, with a checkpoint\n  \
               @NAME@ make-mirror --prefix=app/ --dest-prefix=copy/ --checkpoint=mirror-of-app 10.0.0.9:2379",
-    flags: &[
-        Flag::text("prefix", "", "copy only keys with this prefix"),
-        Flag::text("dest-prefix", "", "prefix that replaces --prefix at the destination"),
-        Flag::bool("no-dest-prefix", "remove the prefix at the destination"),
-        Flag::int("rev", "0", "apply only the changes from this revision on, without the initial copy"),
-        Flag::new("max-txn-ops", FlagType::Uint, "128", "maximum number of keys in a transaction at the destination"),
-        Flag::text("checkpoint", "", "key at the destination that stores the progress"),
-        Flag::bool("reconcile", "delete keys at the destination that the source does not have"),
-        Flag::text("dest-cert", "", "client certificate file for the destination"),
-        Flag::text("dest-key", "", "client key file for the destination"),
-        Flag::text("dest-cacert", "", "CA bundle to verify server certificates of the destination"),
-        Flag::new("dest-insecure-transport", FlagType::Bool, "true", "connect to the destination without TLS"),
-        Flag::text(
-            "dest-user",
-            "",
-            "username[:password] for the destination; prompts for the password if it is missing",
-        ),
-        Flag::text("dest-password", "", "password for the destination; --dest-user then contains only the username"),
-    ],
+    flags: FLAGS,
     run: Some(run),
     ..Command::DEFAULT
 };
@@ -77,7 +78,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         return Err(Exit::bad_args("make-mirror takes one destination argument"));
     }
     let flags = &invocation.flags;
-    if !flags.text("dest-prefix").is_empty() && flags.bool("no-dest-prefix") {
+    if !flags.get(DEST_PREFIX).is_empty() && flags.get(NO_DEST_PREFIX) {
         return Err(Exit::bad_args(
             "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one",
         ));
@@ -93,7 +94,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
                 }
             }
         });
-        let outcome = mirror.run_to_end(invocation.flags.int("rev")).await;
+        let outcome = mirror.run_to_end(invocation.flags.get(REV)).await;
         reports.abort();
         outcome
     })
@@ -101,14 +102,14 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 
 async fn mirror(ctx: &Context, invocation: &Invocation) -> Result<Mirror, Exit> {
     let flags = &invocation.flags;
-    let (prefix, given) = (flags.text("prefix"), flags.text("dest-prefix"));
-    let replaced = if given.is_empty() && !flags.bool("no-dest-prefix") { prefix } else { given };
+    let (prefix, given) = (flags.get(PREFIX), flags.get(DEST_PREFIX));
+    let replaced = if given.is_empty() && !flags.get(NO_DEST_PREFIX) { prefix } else { given };
     let total = Arc::new(AtomicI64::new(0));
     Ok(Mirror {
         source: ctx.client.clone(),
         destination: Destination::open(ctx, invocation, total.clone()).await?,
         mapping: Mapping::new(prefix, replaced),
-        reconcile: flags.bool("reconcile"),
+        reconcile: flags.get(RECONCILE),
         total,
     })
 }

@@ -7,13 +7,13 @@ use std::io::IsTerminal;
 use std::time::Duration;
 
 use cli::exit::Exit;
-use cli::{Command, Flag, FlagType, Invocation, PositionalArgs, print};
+use cli::{Command, Invocation, PositionalArgs, print};
 use client::{Client, Config, methods};
 use proto::quoratepb::{Load, SlowRequest, TopRequest, TopResponse};
 use serde_json::{Value, json};
 
 use self::screen::{Column, Layout};
-use super::context::{self, Context};
+use super::context::{self, CLUSTER, Context};
 use crate::print::Format;
 
 /// Asks for all rows, because they are added up over the members and may be sorted by any column.
@@ -21,6 +21,15 @@ const ROWS_ALL: i64 = 1000;
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// A member stops collecting after a minute without a question.
 const INTERVAL_MAX: Duration = Duration::from_secs(30);
+
+cli::flags! {
+    FLAGS:
+    CLUSTER.with_help("use all endpoints from the cluster member list");
+    INTERVAL: Duration = "interval", "2s", "time between updates, and the least that one report covers";
+    LIMIT: i64 = "limit", "10", "rows of each list (in a terminal, the default is what fits)";
+    ONCE: bool = "once", "false", "print one report, also in a terminal";
+    SORT: String = "sort", "busy", "column to sort by (busy, calls, errors, received, sent)";
+}
 
 pub const COMMAND: Command = Command {
     name: "top",
@@ -30,13 +39,7 @@ pub const COMMAND: Command = Command {
            screen is\nrefreshed until you press q; otherwise, and with --once or -w json, one report is printed. If \
            authentication is on,\nthe role root is required.",
     example: "  @NAME@ top --cluster\n  @NAME@ top --once --sort sent --limit 5\n  @NAME@ top -w json",
-    flags: &[
-        Flag::bool("cluster", "use all endpoints from the cluster member list"),
-        Flag::new("interval", FlagType::Duration, "2s", "time between updates, and the least that one report covers"),
-        Flag::int("limit", "10", "rows of each list (in a terminal, the default is what fits)"),
-        Flag::bool("once", "print one report, also in a terminal"),
-        Flag::text("sort", "busy", "column to sort by (busy, calls, errors, received, sent)"),
-    ],
+    flags: FLAGS,
     args: PositionalArgs::Exactly(0),
     run: Some(run),
     ..Command::DEFAULT
@@ -57,11 +60,11 @@ struct Options {
 impl Options {
     fn of(invocation: &Invocation) -> Result<Options, Exit> {
         let flags = &invocation.flags;
-        let interval = flags.duration("interval").filter(|interval| (INTERVAL_MIN..=INTERVAL_MAX).contains(interval));
-        let limit = usize::try_from(flags.int("limit")).ok().filter(|limit| *limit > 0);
+        let interval = Some(flags.get(INTERVAL)).filter(|interval| (INTERVAL_MIN..=INTERVAL_MAX).contains(interval));
+        let limit = usize::try_from(flags.get(LIMIT)).ok().filter(|limit| *limit > 0);
         Ok(Options {
             interval: interval.ok_or_else(|| Exit::bad_args("--interval must be between 100ms and 30s"))?,
-            sort: Column::parse(flags.text("sort"))
+            sort: Column::parse(flags.get(SORT))
                 .ok_or_else(|| Exit::bad_args("--sort must be busy, calls, errors, received or sent"))?,
             limit: limit.ok_or_else(|| Exit::bad_args("--limit must be positive"))?,
         })
@@ -81,8 +84,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             return fail_if_incomplete(&reports);
         }
         let is_terminal = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
-        if is_terminal && format != Format::Json && !invocation.flags.bool("once") {
-            let limit = if invocation.flags.changed("limit") { options.limit } else { usize::MAX };
+        if is_terminal && format != Format::Json && !invocation.flags.get(ONCE) {
+            let limit = if invocation.flags.is_given(LIMIT) { options.limit } else { usize::MAX };
             return live::run(&members, reports, Options { limit, ..options }).await;
         }
         print_once(&members, reports, &options, format).await

@@ -14,13 +14,40 @@ use std::path::{Path, PathBuf};
 
 use archive::Archive;
 use cli::exit::Exit;
-use cli::{Command, Flag, FlagType, Invocation, Values, print};
+use cli::{Command, Invocation, Repeated, Values, print};
 use node::restore::{self, RestoreOptions};
 
 use crate::archive::{KEY_COMMAND, KEY_FILE};
-use crate::offline::{self, CLUSTER_FLAGS};
+use crate::offline::{
+    self, DATA_DIR, INITIAL_ADVERTISE_PEER_URLS, INITIAL_CLUSTER, INITIAL_CLUSTER_TOKEN, NAME, WAL_DIR,
+};
 use choice::{Kind, Summary};
 use report::Plan;
+
+cli::flags! {
+    FLAGS:
+    SOURCE_WAL_DIR: Repeated = "source-wal-dir", "", "DATA_DIR=WAL_DIR, for a source whose log is elsewhere";
+    ENDPOINTS: Vec<String> = "endpoints", "", "gRPC endpoints of members that still run";
+    CACERT: String = "cacert", "", "CA bundle to verify the certificates of --endpoints";
+    CERT: String = "cert", "", "client certificate file for --endpoints";
+    KEY: String = "key", "", "client key file for --endpoints";
+    ARCHIVE: String = "archive", "", "URL of the cluster's archive";
+    KEY_FILE;
+    KEY_COMMAND;
+    SKIP_UNREADABLE: bool = "skip-unreadable", "false", "go on without sources that cannot be read";
+    DRY_RUN: bool = "dry-run", "false", "only compare the sources";
+    YES: bool = "yes", "false", "do not ask";
+    DATA_DIR;
+    WAL_DIR;
+    NAME;
+    INITIAL_CLUSTER;
+    INITIAL_CLUSTER_TOKEN;
+    INITIAL_ADVERTISE_PEER_URLS;
+    BUMP_REVISION: u64 = "bump-revision", "1000000000",
+        "number to add to the revision, which is then marked as compacted; 0 keeps the revision and the history";
+    KEEP_SNAPSHOT: String = "keep-snapshot", "",
+        "also write the chosen state to this new file, to restore the other members";
+}
 
 pub const COMMAND: Command = Command {
     name: "recover",
@@ -35,32 +62,7 @@ pub const COMMAND: Command = Command {
         "    --initial-cluster-token recovered --initial-cluster m1=http://10.0.0.1:2380 \\\n",
         "    --initial-advertise-peer-urls http://10.0.0.1:2380",
     ),
-    flags: &[
-        Flag::new("source-wal-dir", FlagType::Repeated, "", "DATA_DIR=WAL_DIR, for a source whose log is elsewhere"),
-        Flag::new("endpoints", FlagType::List, "", "gRPC endpoints of members that still run"),
-        Flag::text("cacert", "", "CA bundle to verify the certificates of --endpoints"),
-        Flag::text("cert", "", "client certificate file for --endpoints"),
-        Flag::text("key", "", "client key file for --endpoints"),
-        Flag::text("archive", "", "URL of the cluster's archive"),
-        KEY_FILE,
-        KEY_COMMAND,
-        Flag::bool("skip-unreadable", "go on without sources that cannot be read"),
-        Flag::bool("dry-run", "only compare the sources"),
-        Flag::bool("yes", "do not ask"),
-        CLUSTER_FLAGS[0],
-        CLUSTER_FLAGS[1],
-        CLUSTER_FLAGS[2],
-        CLUSTER_FLAGS[3],
-        CLUSTER_FLAGS[4],
-        CLUSTER_FLAGS[5],
-        Flag::new(
-            "bump-revision",
-            FlagType::Uint,
-            "1000000000",
-            "number to add to the revision, which is then marked as compacted; 0 keeps the revision and the history",
-        ),
-        Flag::text("keep-snapshot", "", "also write the chosen state to this new file, to restore the other members"),
-    ],
+    flags: FLAGS,
     run: Some(run),
     ..Command::DEFAULT
 };
@@ -93,7 +95,7 @@ struct Sources {
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let (flags, is_json) = (&invocation.flags, crate::archive::prints_json(invocation)?);
     let directories = directories(invocation)?;
-    if directories.is_empty() && flags.list("endpoints").is_empty() && flags.text("archive").is_empty() {
+    if directories.is_empty() && flags.get(ENDPOINTS).is_empty() && flags.get(ARCHIVE).is_empty() {
         return Err(Exit::bad_args("name at least one source: a data directory, --endpoints or --archive"));
     }
     let (target, kept) = (target(flags)?, kept_snapshot(flags)?);
@@ -103,7 +105,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     }
     let cluster_id = refuse_inside_source(&target, kept.as_deref(), &directories)
         .and_then(|()| restore::check_restore(&target).map_err(offline::tool_error));
-    let is_dry = flags.bool("dry-run");
+    let is_dry = flags.get(DRY_RUN);
     // A dry run needs no valid target.
     let cluster_id = if is_dry { None } else { Some(cluster_id?) };
 
@@ -111,7 +113,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let chosen = choice::choose(&sources.summaries).map_err(Exit::error)?;
     let plan = Plan { sources: &sources.summaries, chosen, target: &target };
     print(&if is_json { format!("{}\n", plan.json(&sources.unreadable)) } else { plan.text() })?;
-    if !sources.unreadable.is_empty() && !flags.bool("skip-unreadable") {
+    if !sources.unreadable.is_empty() && !flags.get(SKIP_UNREADABLE) {
         return Err(Exit::error("a source cannot be read and may have more; fix that, or add --skip-unreadable"));
     }
     if is_dry {
@@ -130,7 +132,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if !is_json {
         print(&plan.actions())?;
     }
-    if !flags.bool("yes") {
+    if !flags.get(YES) {
         ask()?;
     }
     output::create(&sources.contents[chosen], &target, kept.as_deref())?;
@@ -140,7 +142,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 /// The data directories among the sources, each with the directory of its log if that is elsewhere.
 fn directories(invocation: &Invocation) -> Result<Vec<(PathBuf, Option<PathBuf>)>, Exit> {
     let mut directories: Vec<_> = (0..invocation.args.len()).map(|index| (invocation.file(index), None)).collect();
-    for pair in invocation.flags.list("source-wal-dir") {
+    for pair in invocation.flags.get(SOURCE_WAL_DIR) {
         let wrong = || Exit::bad_args(format!("--source-wal-dir {pair:?} must be DATA_DIR=WAL_DIR for a named source"));
         let (data_dir, wal_dir) = pair.split_once('=').ok_or_else(wrong)?;
         directories.iter_mut().find(|(dir, _)| dir == Path::new(data_dir)).ok_or_else(wrong)?.1 = Some(wal_dir.into());
@@ -149,13 +151,13 @@ fn directories(invocation: &Invocation) -> Result<Vec<(PathBuf, Option<PathBuf>)
 }
 
 fn target(flags: &Values) -> Result<RestoreOptions, Exit> {
-    let bump = Some(flags.uint("bump-revision")).filter(|bump| *bump <= BUMP_MAX);
+    let bump = Some(flags.get(BUMP_REVISION)).filter(|bump| *bump <= BUMP_MAX);
     let bump_revision = bump.ok_or_else(|| Exit::bad_args("--bump-revision is too large"))? as i64;
     Ok(RestoreOptions { bump_revision, mark_compacted: bump_revision > 0, ..offline::cluster_options(flags)? })
 }
 
 fn kept_snapshot(flags: &Values) -> Result<Option<PathBuf>, Exit> {
-    match flags.text("keep-snapshot") {
+    match flags.get(KEEP_SNAPSHOT) {
         "" => Ok(None),
         path if Path::new(path).exists() => Err(Exit::bad_args(format!("--keep-snapshot: {path} exists"))),
         path => Ok(Some(path.into())),
@@ -192,10 +194,10 @@ fn inspect(directories: &[(PathBuf, Option<PathBuf>)], flags: &Values) -> Result
         let read = || directory::inspect(data_dir, wal_dir.as_deref());
         sources.add(&data_dir.display().to_string(), read, Content::Directory);
     }
-    for endpoint in gotext::split_endpoints(flags.list("endpoints")) {
+    for endpoint in gotext::split_endpoints(flags.get(ENDPOINTS)) {
         sources.add(&endpoint, || member::inspect(&endpoint, tls.clone()), Content::Member);
     }
-    let url = flags.text("archive");
+    let url = flags.get(ARCHIVE);
     if !url.is_empty() {
         sources.add(&archivestore::display_url(url), || inspect_archive(url, flags), Content::Archive);
     }
@@ -245,7 +247,7 @@ fn inspect_archive(url: &str, flags: &Values) -> Result<(Summary, Archive), Fail
 }
 
 fn tls_connector(flags: &Values) -> Result<Option<tls::Connector>, Exit> {
-    let (cert, key, trusted_ca) = (flags.text("cert").into(), flags.text("key").into(), flags.text("cacert").into());
+    let (cert, key, trusted_ca) = (flags.get(CERT).into(), flags.get(KEY).into(), flags.get(CACERT).into());
     let settings = tls::Settings { cert, key, trusted_ca, ..tls::Settings::default() };
     let connector = (settings != tls::Settings::default()).then(|| client::connector(&settings));
     connector.transpose().map_err(|error| Exit::bad_args(error.to_string()))

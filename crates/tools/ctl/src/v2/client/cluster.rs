@@ -19,7 +19,7 @@ use crate::v2::client::members;
 use crate::v2::client::request::Request;
 use crate::v2::client::transport::{HttpResponse, Transport};
 use crate::v2::exit::{BAD_CONNECTION, SERVER_ERROR, fail, server_error};
-use crate::v2::global_flags::{self, SrvDiscovery};
+use crate::v2::global_flags::{self, DEBUG, NO_SYNC, SrvDiscovery, TIMEOUT, TOTAL_TIMEOUT};
 
 /// Why a request failed.
 #[derive(Debug, PartialEq, Eq)]
@@ -84,7 +84,7 @@ impl Cluster {
         let domain = SrvDiscovery::of(flags);
         let settings = global_flags::tls(flags, domain.as_ref());
         let is_secured = settings != tls::Settings::default();
-        let mut transport = Transport::new(settings, global_flags::duration(flags, "timeout"), flags.bool("debug"));
+        let mut transport = Transport::new(settings, flags.get(TIMEOUT), flags.get(DEBUG));
         if is_secured {
             transport.connector().map_err(|fault| fail(ERROR, fault.text))?;
         }
@@ -99,13 +99,13 @@ impl Cluster {
         let endpoints = shuffled(urls.map_err(|why| fail(ERROR, why))?);
         let basic = |(name, password)| format!("Basic {}", STANDARD.encode(format!("{name}:{password}")));
         transport.authorization = global_flags::credentials(flags)?.map(basic);
-        Ok(Cluster { endpoints, pinned: 0, transport, total: global_flags::duration(flags, "total-timeout") })
+        Ok(Cluster { endpoints, pinned: 0, transport, total: flags.get(TOTAL_TIMEOUT) })
     }
 
     /// Like [`Cluster::open`], but replaces the endpoints by the client URLs of all members, unless `--no-sync` is set.
     pub async fn open_synced(invocation: &Invocation) -> Result<Cluster, Exit> {
         let mut cluster = Cluster::open(invocation).await?;
-        if !invocation.flags.bool("no-sync") {
+        if !invocation.flags.get(NO_SYNC) {
             cluster.debug(|endpoints| format!("start to sync cluster using endpoints({})", endpoints.join(",")));
             cluster.sync().await?;
             cluster.debug(|endpoints| format!("got endpoints({}) after sync", endpoints.join(",")));

@@ -1,7 +1,7 @@
 //! `user`, `role` and `auth`: users, roles and their permissions in the v2 API.
 
 use cli::exit::{ERROR, Exit};
-use cli::{Command, Flag, FlagType, Invocation, print};
+use cli::{Command, Invocation, Repeated, TypedFlag, print};
 use http::{Method, StatusCode};
 use serde_json::Value;
 
@@ -15,15 +15,20 @@ use crate::v2::global_flags::name_and_password;
 const PATH: &str = "/v2/auth";
 const NEW_PASSWORD: &str = "New password: ";
 
-const ROLES_FLAG: &[Flag] = &[Flag::new("roles", FlagType::Repeated, "", "name of a role; can be repeated")];
-/// `rw` is the same as `readwrite`.
-const PERMISSION_FLAGS: &[Flag] = &[
-    Flag::text("path", "", "key, or prefix followed by '*'"),
-    Flag::bool("read", "read permission"),
-    Flag::bool("write", "write permission"),
-    Flag::bool("readwrite", "read and write permission, also --rw"),
-    Flag::bool("rw", "").hidden(),
-];
+cli::flags! {
+    pub GRANT_FLAGS:
+    ROLE_NAMES: Repeated = "roles", "", "name of a role; can be repeated";
+}
+
+cli::flags! {
+    /// `rw` is the same as `readwrite`.
+    pub PERMISSION_FLAGS:
+    KEY_PATH: String = "path", "", "key, or prefix followed by '*'";
+    READ: bool = "read", "false", "read permission";
+    WRITE: bool = "write", "false", "write permission";
+    READWRITE: bool = "readwrite", "false", "read and write permission, also --rw";
+    RW: bool = "rw", "false", "", hidden();
+}
 
 pub const USER: Command = Command {
     name: "user",
@@ -60,7 +65,7 @@ pub const USER: Command = Command {
             name: "grant",
             args_usage: "<user>",
             short: "grant roles to a user",
-            flags: ROLES_FLAG,
+            flags: GRANT_FLAGS,
             run: Some(|invocation| user_change(invocation, "grant")),
             ..Command::DEFAULT
         },
@@ -68,7 +73,7 @@ pub const USER: Command = Command {
             name: "revoke",
             args_usage: "<user>",
             short: "revoke roles from a user",
-            flags: ROLES_FLAG,
+            flags: GRANT_FLAGS,
             run: Some(|invocation| user_change(invocation, "revoke")),
             ..Command::DEFAULT
         },
@@ -267,7 +272,7 @@ fn user_get(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn user_change(invocation: &Invocation, change: &str) -> Result<(), Exit> {
-    let roles = invocation.flags.list("roles");
+    let roles = invocation.flags.get(ROLE_NAMES);
     if roles.is_empty() {
         return Err(fail(ERROR, "No roles specified; please use `--roles`"));
     }
@@ -309,7 +314,7 @@ fn role_get(invocation: &Invocation) -> Result<(), Exit> {
 
 /// The paths to grant or revoke, as JSON: for reading and for writing.
 fn permission_change(invocation: &Invocation) -> Result<[String; 2], Exit> {
-    let path = invocation.flags.text("path");
+    let path = invocation.flags.get(KEY_PATH);
     if path.is_empty() {
         return Err(fail(ERROR, "No path specified; please use `--path`"));
     }
@@ -317,10 +322,10 @@ fn permission_change(invocation: &Invocation) -> Result<[String; 2], Exit> {
     if canonical != path {
         return Err(fail(ERROR, format!("Not canonical path; please use `--path={canonical}`")));
     }
-    let given = |name: &str| invocation.flags.bool(name);
+    let given = |typed: TypedFlag<bool>| invocation.flags.get(typed);
     let list = json_list(&[path.to_owned()]);
     let none = "null".to_owned();
-    match (given("read"), given("write"), given("readwrite") || given("rw")) {
+    match (given(READ), given(WRITE), given(READWRITE) || given(RW)) {
         (true, false, false) => Ok([list, none]),
         (false, true, false) => Ok([none, list]),
         (false, false, true) => Ok([list.clone(), list]),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation, print};
+use cli::{Command, Invocation, print};
 use serde_json::Value;
 
 use crate::signals::wait_for_interrupt;
@@ -13,10 +13,15 @@ use crate::v2::exit::{SERVER_ERROR, UNHEALTHY, run, server_error};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
+cli::flags! {
+    FLAGS:
+    FOREVER: bool = "forever", "false", "repeat the check every 10 seconds until interrupted", short('f');
+}
+
 pub const COMMAND: Command = Command {
     name: "cluster-health",
     short: "check the health of each member",
-    flags: &[Flag::bool("forever", "repeat the check every 10 seconds until interrupted").short('f')],
+    flags: FLAGS,
     run: Some(cluster_health),
     ..Command::DEFAULT
 };
@@ -32,7 +37,7 @@ fn cluster_health(invocation: &Invocation) -> Result<(), Exit> {
                 return Err(server_error(SERVER_ERROR, &error));
             }
         };
-        if !invocation.flags.bool("forever") {
+        if !invocation.flags.get(FOREVER) {
             return if check_members(&cluster, &all).await? { Ok(()) } else { Err(Exit::silent(UNHEALTHY)) };
         }
         let rounds = async {

@@ -3,26 +3,35 @@
 use std::io::Read;
 
 use cli::exit::{ERROR, Exit};
-use cli::{Command, Flag, Invocation, print};
+use cli::{Command, Invocation, TypedFlag, print};
 use http::Method;
 
 use crate::v2::client::cluster::{Cluster, RequestError};
 use crate::v2::client::node::{KeyResponse, Node};
 use crate::v2::client::request::Request;
 use crate::v2::exit::{SERVER_ERROR, fail, server_error, usage_error, with_cluster};
+use crate::v2::global_flags::OUTPUT;
 
-const TTL: Flag = Flag::int("ttl", "0", "time to live in seconds (0 means no limit)");
-const SORT: Flag = Flag::bool("sort", "sort by key");
-const QUORUM: Flag = Flag::bool("quorum", "require a quorum for the read").short('q');
+pub const TTL: TypedFlag<i64> = TypedFlag::new("ttl", "0", "time to live in seconds (0 means no limit)");
+const RECURSIVE: TypedFlag<bool> =
+    TypedFlag::new("recursive", "false", "remove a directory and everything below it").short('r');
+const SORT: TypedFlag<bool> = TypedFlag::new("sort", "false", "sort by key");
+const QUORUM: TypedFlag<bool> = TypedFlag::new("quorum", "false", "require a quorum for the read").short('q');
 const DASHES: &str = "Without a value argument, the value is read from standard input. Put '--' before keys and values \
                       that begin with dashes.";
+
+cli::flags! {
+    MK_FLAGS:
+    IN_ORDER: bool = "in-order", "false", "create a key below <key>, with an increasing number as its name";
+    TTL;
+}
 
 pub const MK: Command = Command {
     name: "mk",
     args_usage: "<key> <value>",
     short: "create a key that does not exist yet",
     long: DASHES,
-    flags: &[Flag::bool("in-order", "create a key below <key>, with an increasing number as its name"), TTL],
+    flags: MK_FLAGS,
     run: Some(mk),
     ..Command::DEFAULT
 };
@@ -30,20 +39,23 @@ pub const MKDIR: Command = Command {
     name: "mkdir",
     args_usage: "<key>",
     short: "create a directory that does not exist yet",
-    flags: &[TTL],
+    flags: &[TTL.flag],
     run: Some(|invocation| directory(invocation, &[("dir", b"true"), ("prevExist", b"false")])),
     ..Command::DEFAULT
 };
+cli::flags! {
+    RM_FLAGS:
+    DIR: bool = "dir", "false", "also remove an empty directory";
+    RECURSIVE;
+    WITH_VALUE: String = "with-value", "", "only if the key has this value";
+    WITH_INDEX: i64 = "with-index", "0", "only if the key has this modified index";
+}
+
 pub const RM: Command = Command {
     name: "rm",
     args_usage: "<key>",
     short: "remove a key or a directory",
-    flags: &[
-        Flag::bool("dir", "also remove an empty directory"),
-        Flag::bool("recursive", "remove a directory and everything below it").short('r'),
-        Flag::text("with-value", "", "only if the key has this value"),
-        Flag::int("with-index", "0", "only if the key has this modified index"),
-    ],
+    flags: RM_FLAGS,
     run: Some(rm),
     ..Command::DEFAULT
 };
@@ -58,33 +70,39 @@ pub const GET: Command = Command {
     name: "get",
     args_usage: "<key>",
     short: "show the value of a key",
-    flags: &[SORT, QUORUM],
+    flags: &[SORT.flag, QUORUM.flag],
     run: Some(get),
     ..Command::DEFAULT
 };
+cli::flags! {
+    LS_FLAGS:
+    SORT;
+    RECURSIVE.with_help("also list everything below it");
+    SLASH: bool = "p", "false", "append a slash to directories";
+    QUORUM;
+}
+
 pub const LS: Command = Command {
     name: "ls",
     args_usage: "[key]",
     short: "list a directory",
-    flags: &[
-        SORT,
-        Flag::bool("recursive", "also list everything below it").short('r'),
-        Flag::bool("p", "append a slash to directories"),
-        QUORUM,
-    ],
+    flags: LS_FLAGS,
     run: Some(ls),
     ..Command::DEFAULT
 };
+cli::flags! {
+    pub SET_FLAGS:
+    TTL;
+    SWAP_WITH_VALUE: String = "swap-with-value", "", "only if the key has this value";
+    SWAP_WITH_INDEX: i64 = "swap-with-index", "0", "only if the key has this modified index";
+}
+
 pub const SET: Command = Command {
     name: "set",
     args_usage: "<key> <value>",
     short: "set the value of a key",
     long: DASHES,
-    flags: &[
-        TTL,
-        Flag::text("swap-with-value", "", "only if the key has this value"),
-        Flag::int("swap-with-index", "0", "only if the key has this modified index"),
-    ],
+    flags: SET_FLAGS,
     run: Some(set),
     ..Command::DEFAULT
 };
@@ -92,7 +110,7 @@ pub const SETDIR: Command = Command {
     name: "setdir",
     args_usage: "<key>",
     short: "create a directory",
-    flags: &[TTL],
+    flags: &[TTL.flag],
     run: Some(|invocation| directory(invocation, &[("dir", b"true")])),
     ..Command::DEFAULT
 };
@@ -101,7 +119,7 @@ pub const UPDATE: Command = Command {
     args_usage: "<key> <value>",
     short: "set the value of an existing key",
     long: DASHES,
-    flags: &[TTL],
+    flags: &[TTL.flag],
     run: Some(|invocation| put(invocation, &[("prevExist", b"true")])),
     ..Command::DEFAULT
 };
@@ -109,7 +127,7 @@ pub const UPDATEDIR: Command = Command {
     name: "updatedir",
     args_usage: "<key>",
     short: "change the time to live of a directory",
-    flags: &[TTL],
+    flags: &[TTL.flag],
     run: Some(|invocation| directory(invocation, &[("dir", b"true"), ("prevExist", b"true")])),
     ..Command::DEFAULT
 };
@@ -147,7 +165,7 @@ async fn read(
     key: &[u8],
     recursive: bool,
 ) -> Result<KeyResponse, Exit> {
-    let (quorum, sorted) = (bool_text(invocation.flags.bool("quorum")), bool_text(invocation.flags.bool("sort")));
+    let (quorum, sorted) = (bool_text(invocation.flags.get(QUORUM)), bool_text(invocation.flags.get(SORT)));
     let parameters = [("quorum", quorum), ("recursive", bool_text(recursive)), ("sorted", sorted)];
     send(cluster, &Request::for_key(Method::GET, key, &parameters, &[])).await
 }
@@ -159,20 +177,20 @@ fn get(invocation: &Invocation) -> Result<(), Exit> {
         if response.node.dir {
             return Err(fail(ERROR, format!("{}: is a directory", response.node.key)));
         }
-        response.print(invocation.flags.text("output"))
+        response.print(invocation.flags.get(OUTPUT))
     })
 }
 
 fn ls(invocation: &Invocation) -> Result<(), Exit> {
     let key = invocation.args.first().map_or(&b"/"[..], Vec::as_slice);
     with_cluster(invocation, async |cluster| {
-        let response = read(invocation, cluster, key, invocation.flags.bool("recursive")).await?;
-        if invocation.flags.text("output") != "simple" {
-            return response.print(invocation.flags.text("output"));
+        let response = read(invocation, cluster, key, invocation.flags.get(RECURSIVE)).await?;
+        if invocation.flags.get(OUTPUT) != "simple" {
+            return response.print(invocation.flags.get(OUTPUT));
         }
         let mut lines = String::new();
         match &response.node {
-            node if node.dir => list(node, if invocation.flags.bool("p") { "/" } else { "" }, &mut lines),
+            node if node.dir => list(node, if invocation.flags.get(SLASH) { "/" } else { "" }, &mut lines),
             file => lines = format!("{}\n", file.key),
         }
         print(&lines)
@@ -195,19 +213,18 @@ fn form<'a>(ttl: &'a str, value: Option<&'a [u8]>) -> Vec<(&'a str, &'a [u8])> {
 
 /// The time to live; empty if there is none.
 fn ttl(invocation: &Invocation) -> String {
-    let ttl = invocation.flags.int("ttl");
+    let ttl = invocation.flags.get(TTL);
     if ttl > 0 { ttl.to_string() } else { String::new() }
 }
 
 fn set(invocation: &Invocation) -> Result<(), Exit> {
-    let (index, value) = (index_text(invocation, "swap-with-index"), invocation.flags.text("swap-with-value"));
+    let (index, value) = (index_text(invocation.flags.get(SWAP_WITH_INDEX)), invocation.flags.get(SWAP_WITH_VALUE));
     put(invocation, &conditions(&index, value))
 }
 
 /// An index as an unsigned number, like in etcd; empty if it is 0.
-fn index_text(invocation: &Invocation, flag: &str) -> String {
-    let index = invocation.flags.int(flag).cast_unsigned();
-    if index == 0 { String::new() } else { index.to_string() }
+fn index_text(index: i64) -> String {
+    if index == 0 { String::new() } else { index.cast_unsigned().to_string() }
 }
 
 fn conditions<'a>(index: &'a str, value: &'a str) -> Vec<(&'a str, &'a [u8])> {
@@ -220,7 +237,7 @@ fn put(invocation: &Invocation, parameters: &Pairs<'_>) -> Result<(), Exit> {
 }
 
 fn mk(invocation: &Invocation) -> Result<(), Exit> {
-    if invocation.flags.bool("in-order") {
+    if invocation.flags.get(IN_ORDER) {
         write(invocation, Method::POST, &[])
     } else {
         put(invocation, &[("prevExist", b"false")])
@@ -239,7 +256,7 @@ fn write(invocation: &Invocation, method: Method, parameters: &Pairs<'_>) -> Res
         let request = Request::for_key(method.clone(), key, parameters, &form(&ttl, Some(&value)));
         send(cluster, &Request { send_once: must_create(parameters), ..request })
             .await?
-            .print(invocation.flags.text("output"))
+            .print(invocation.flags.get(OUTPUT))
     })
 }
 
@@ -255,11 +272,11 @@ fn directory(invocation: &Invocation, parameters: &Pairs<'_>) -> Result<(), Exit
 
 fn rm(invocation: &Invocation) -> Result<(), Exit> {
     let flags = &invocation.flags;
-    let is_given = |flag: &str, name: &'static str| flags.bool(flag).then_some((name, &b"true"[..]));
-    let index = index_text(invocation, "with-index");
-    let mut parameters: Vec<(&str, &[u8])> = is_given("dir", "dir").into_iter().collect();
-    parameters.extend(conditions(&index, flags.text("with-value")));
-    parameters.extend(is_given("recursive", "recursive"));
+    let is_given = |typed: TypedFlag<bool>, name: &'static str| flags.get(typed).then_some((name, &b"true"[..]));
+    let index = index_text(invocation.flags.get(WITH_INDEX));
+    let mut parameters: Vec<(&str, &[u8])> = is_given(DIR, "dir").into_iter().collect();
+    parameters.extend(conditions(&index, flags.get(WITH_VALUE)));
+    parameters.extend(is_given(RECURSIVE, "recursive"));
     remove(invocation, &parameters)
 }
 
@@ -274,6 +291,6 @@ fn remove(invocation: &Invocation, parameters: &Pairs<'_>) -> Result<(), Exit> {
 
 /// Prints the response, except for directories in the simple format.
 fn print_unless_directory(invocation: &Invocation, response: &KeyResponse, is_directory: bool) -> Result<(), Exit> {
-    let format = invocation.flags.text("output");
+    let format = invocation.flags.get(OUTPUT);
     if is_directory && format == "simple" { Ok(()) } else { response.print(format) }
 }

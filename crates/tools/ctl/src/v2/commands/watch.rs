@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use cli::exit::{ERROR, Exit};
-use cli::{Command, Flag, Invocation, print};
+use cli::{Command, Invocation, TypedFlag, print};
 use http::Method;
 use tokio::process::Command as Process;
 
@@ -14,16 +14,25 @@ use crate::v2::client::node::KeyResponse;
 use crate::v2::client::request::Request;
 use crate::v2::commands::keys::key;
 use crate::v2::exit::{SERVER_ERROR, fail, server_error, usage_error, with_cluster};
+use crate::v2::global_flags::OUTPUT;
 
-const AFTER: Flag =
-    Flag::int("after-index", "0", "start with the first event after this index (0 means the next event)");
-const RECURSIVE: Flag = Flag::bool("recursive", "also watch everything below the key").short('r');
+const AFTER: TypedFlag<i64> =
+    TypedFlag::new("after-index", "0", "start with the first event after this index (0 means the next event)");
+const RECURSIVE: TypedFlag<bool> =
+    TypedFlag::new("recursive", "false", "also watch everything below the key").short('r');
+
+cli::flags! {
+    WATCH_FLAGS:
+    FOREVER: bool = "forever", "false", "continue after the first event until interrupted", short('f');
+    AFTER;
+    RECURSIVE;
+}
 
 pub const WATCH: Command = Command {
     name: "watch",
     args_usage: "<key>",
     short: "watch a key for changes",
-    flags: &[Flag::bool("forever", "continue after the first event until interrupted").short('f'), AFTER, RECURSIVE],
+    flags: WATCH_FLAGS,
     run: Some(watch),
     ..Command::DEFAULT
 };
@@ -34,7 +43,7 @@ pub const EXEC_WATCH: Command = Command {
     long: "The environment of the command contains the event: ETCD_WATCH_ACTION, ETCD_WATCH_KEY, ETCD_WATCH_VALUE and \
            ETCD_WATCH_MODIFIED_INDEX.\nWithout '--', the key is the last argument: exec-watch <command> [args...] \
            <key>",
-    flags: &[AFTER, RECURSIVE],
+    flags: &[AFTER.flag, RECURSIVE.flag],
     run: Some(exec_watch),
     ..Command::DEFAULT
 };
@@ -49,8 +58,8 @@ struct EventPoller<'a> {
 
 impl<'a> EventPoller<'a> {
     fn new(invocation: &Invocation, key: &'a [u8]) -> EventPoller<'a> {
-        let recursive: &[u8] = if invocation.flags.bool("recursive") { b"true" } else { b"false" };
-        let after = invocation.flags.int("after-index").cast_unsigned();
+        let recursive: &[u8] = if invocation.flags.get(RECURSIVE) { b"true" } else { b"false" };
+        let after = invocation.flags.get(AFTER).cast_unsigned();
         EventPoller { key, recursive, from: if after == 0 { 0 } else { after.wrapping_add(1) } }
     }
 
@@ -94,7 +103,7 @@ async fn each_event(
 fn watch(invocation: &Invocation) -> Result<(), Exit> {
     let watcher = EventPoller::new(invocation, key(invocation)?);
     let (format, forever, recursive) =
-        (invocation.flags.text("output"), invocation.flags.bool("forever"), invocation.flags.bool("recursive"));
+        (invocation.flags.get(OUTPUT), invocation.flags.get(FOREVER), invocation.flags.get(RECURSIVE));
     with_cluster(invocation, async |cluster| {
         each_event(cluster, watcher, |response| {
             if response.node.dir {

@@ -7,12 +7,17 @@ mod request;
 use std::io::BufRead;
 
 use cli::exit::{Exit, INVALID_INPUT};
-use cli::{Command, Flag, Invocation, print};
+use cli::{Command, Invocation, print};
 use client::methods;
 use proto::etcdserverpb::TxnRequest;
 
 use crate::etcdctl::context;
 use crate::print::Output;
+
+cli::flags! {
+    FLAGS:
+    INTERACTIVE: bool = "interactive", "false", "prompt for the input", short('i');
+}
 
 pub const COMMAND: Command = Command {
     name: "txn",
@@ -22,7 +27,7 @@ pub const COMMAND: Command = Command {
         "  # if greeting is hello, write two keys, else read it\n",
         "  printf 'value(\"greeting\") = \"hello\"\\n\\nput a 1\\nput b 2\\n\\nget greeting\\n\\n' | @NAME@ txn",
     ),
-    flags: &[Flag::bool("interactive", "prompt for the input").short('i')],
+    flags: FLAGS,
     run: Some(run),
     ..Command::DEFAULT
 };
@@ -31,7 +36,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if !invocation.args.is_empty() {
         return Err(Exit::bad_args("txn command does not accept argument"));
     }
-    let interactive = invocation.flags.bool("interactive");
+    let interactive = invocation.flags.get(INTERACTIVE);
     context::run_with_login(invocation, async |ctx| {
         let prompt = |text: &str| if interactive { print(&format!("{text}\n")) } else { Ok(()) };
         prompt("compares:")?;

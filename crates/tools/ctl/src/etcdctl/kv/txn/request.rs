@@ -34,7 +34,7 @@ pub fn parse(line: &str) -> Result<RequestOp, Exit> {
 fn request(name: &str, flags: &Values, args: &[Vec<u8>]) -> Result<Option<Request>, Exit> {
     Ok(match name {
         // Transactions do not support streams.
-        "get" if flags.bool("stream") => None,
+        "get" if flags.get(get::STREAM) => None,
         "get" => Some(Request::RequestRange(get::request(flags, args)?)),
         "put" => Some(Request::RequestPut(put::request(flags, args, false)?)),
         _ => Some(Request::RequestDeleteRange(del::request(flags, args)?)),

@@ -5,6 +5,7 @@ use cli::exit::Exit;
 use gotext::quote_bytes;
 use proto::etcdserverpb::WatchCreateRequest;
 
+use super::{PREFIX, PREV_KV, PROGRESS_NOTIFY, REV};
 use crate::etcdctl::{env, key_range};
 
 /// A watch, and the command to run.
@@ -52,7 +53,7 @@ pub fn parse(values: &Values, args: &[Vec<u8>], before_dash: Option<usize>, env:
         // As in etcd, a command without `--` before it is ignored.
         [key, ..] => (key, None),
     };
-    let prefix = values.bool("prefix");
+    let prefix = values.get(PREFIX);
     let (key, range_end) = match range_end {
         Some(_) if prefix => {
             return Err(Exit::bad_args("`range_end` and `--prefix` are mutually exclusive"));
@@ -64,9 +65,9 @@ pub fn parse(values: &Values, args: &[Vec<u8>], before_dash: Option<usize>, env:
     let create = WatchCreateRequest {
         key,
         range_end,
-        start_revision: values.int("rev"),
-        prev_kv: values.bool("prev-kv"),
-        progress_notify: values.bool("progress-notify"),
+        start_revision: values.get(REV),
+        prev_kv: values.get(PREV_KV),
+        progress_notify: values.get(PROGRESS_NOTIFY),
         ..WatchCreateRequest::default()
     };
     Ok(WatchSpec { create, command: command.to_vec() })

@@ -5,17 +5,18 @@ mod follow;
 mod interactive;
 
 use cli::exit::Exit;
-use cli::{Command, Flag, Invocation};
+use cli::{Command, Invocation};
 
 use crate::etcdctl::context;
 
-const FLAGS: &[Flag] = &[
-    Flag::bool("interactive", "read watches from standard input, one per line").short('i'),
-    Flag::bool("prefix", "watch all keys with this prefix"),
-    Flag::int("rev", "0", "start with the changes of this revision (0 means from now on)"),
-    Flag::bool("prev-kv", "also show the previous key-value pair"),
-    Flag::bool("progress-notify", "receive periodic progress notifications from the server"),
-];
+cli::flags! {
+    FLAGS:
+    INTERACTIVE: bool = "interactive", "false", "read watches from standard input, one per line", short('i');
+    PREFIX: bool = "prefix", "false", "watch all keys with this prefix";
+    REV: i64 = "rev", "0", "start with the changes of this revision (0 means from now on)";
+    PREV_KV: bool = "prev-kv", "false", "also show the previous key-value pair";
+    PROGRESS_NOTIFY: bool = "progress-notify", "false", "receive periodic progress notifications from the server";
+}
 
 pub const COMMAND: Command = Command {
     name: "watch",
@@ -35,7 +36,7 @@ pub const COMMAND: Command = Command {
 };
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
-    if invocation.flags.bool("interactive") {
+    if invocation.flags.get(INTERACTIVE) {
         return context::run_with_login(invocation, async |ctx| interactive::run(ctx).await);
     }
     let plan = args::parse(&invocation.flags, &invocation.args, invocation.before_dash, &args::FromEnv::read())?;
