@@ -2,36 +2,45 @@
 
 use std::time::Duration;
 
-use super::{Notice, Now, Pause, Writer};
+use super::session::{Session, Step};
+use super::{Context, Notice, Now};
 use crate::error::Error;
 use crate::retention;
 
 const EXPIRY_RETRY_PAUSE: Duration = Duration::from_secs(600);
 
-impl Writer {
-    pub(super) fn is_expiry_due(&self, now: Now) -> bool {
-        let has_work = !self.expired.is_empty() || self.expire_at.is_some_and(|at| at <= now.monotonic);
-        has_work && !self.is_verifying && !self.needs_snapshot()
+#[derive(Default)]
+pub(super) struct ExpirySchedule {
+    /// When to look for objects to delete.
+    pub due_at: Option<Duration>,
+    /// A scheduled check is reading the archive.
+    pub is_suspended: bool,
+}
+
+impl Session {
+    pub fn is_expiry_due(&self, context: &Context, now: Now) -> bool {
+        let has_work = !self.expired.is_empty() || context.expiry.due_at.is_some_and(|at| at <= now.monotonic);
+        has_work && !context.expiry.is_suspended && !context.archive.needs_snapshot()
     }
 
     /// Deletes an old object. A failure is retried much later, because it does not endanger any data.
-    pub(super) fn expire(&mut self, now: Now) -> Pause {
-        if !self.is_expiry_due(now) {
-            return Pause::Idle;
+    pub fn expire(&mut self, context: &mut Context, now: Now) -> Step {
+        if !self.is_expiry_due(context, now) {
+            return Step::Idle;
         }
         let outcome = match self.expired.pop_front() {
-            Some(name) => self.objects.store.delete(&name).map_err(Error::from),
-            None => retention::plan(&self.objects, self.options.policy, now.wall).map(|names| {
-                self.notices.extend((!names.is_empty()).then_some(Notice::Expired { objects: names.len() }));
-                (self.expired, self.expire_at) = (names.into(), None);
+            Some(name) => context.objects.store.delete(&name).map_err(Error::from),
+            None => retention::plan(&context.objects, context.options.policy, now.wall).map(|names| {
+                context.notices.extend((!names.is_empty()).then_some(Notice::Expired { objects: names.len() }));
+                (self.expired, context.expiry.due_at) = (names.into(), None);
             }),
         };
         if let Err(error) = outcome {
-            self.failures += 1;
-            self.notices.push(Notice::ExpiryFailed(error.to_string()));
+            context.health.failures += 1;
+            context.notices.push(Notice::ExpiryFailed(error.to_string()));
             self.expired.clear();
-            self.expire_at = Some(now.monotonic + EXPIRY_RETRY_PAUSE);
+            context.expiry.due_at = Some(now.monotonic + EXPIRY_RETRY_PAUSE);
         }
-        Pause::None
+        Step::Worked
     }
 }

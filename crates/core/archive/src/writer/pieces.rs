@@ -10,7 +10,7 @@ use state::KeyRequest;
 use state::command::{AuthCommand, Command, decode};
 use wal::Tail;
 
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::format::{Change, Fingerprint, PieceHeader, Position};
 use crate::marks::{Mark, Marks};
 use crate::times::EarlierTimes;
@@ -19,6 +19,9 @@ use crate::times::EarlierTimes;
 const MARKS_AT_ONCE: usize = 256;
 /// What an entry adds to a piece besides its data, at most.
 const ENTRY_OVERHEAD_BYTES: usize = 48;
+/// A log that cannot be read so many times in a row is damaged, not just being written or short of file descriptors.
+const FAILURES_MAX: u32 = 3;
+const IO_FAILURES_MAX: u32 = 300;
 
 /// A member's log, and when its entries were applied.
 pub(super) struct LogReader {
@@ -27,6 +30,10 @@ pub(super) struct LogReader {
     marks: Marks,
     earlier: EarlierTimes,
     tail: Option<Tail>,
+    /// Cuts that have failed in a row.
+    failures: u32,
+    /// An entry of the archive that differs from this member's. Remembered because the log will be purged.
+    foreign: Option<Fingerprint>,
 }
 
 /// The entries after the end of the archive.
@@ -38,7 +45,7 @@ pub(super) struct Cut {
 
 impl LogReader {
     pub fn new(disk: Arc<dyn Disk>, dir: PathBuf, marks: Marks, earlier: EarlierTimes) -> LogReader {
-        LogReader { disk, dir, marks, earlier, tail: None }
+        LogReader { disk, dir, marks, earlier, tail: None, failures: 0, foreign: None }
     }
 
     /// Frees the buffers and the file.
@@ -53,9 +60,33 @@ impl LogReader {
         Ok(tail.next_entry(applied.index, applied.term)?)
     }
 
+    /// Whether the log still has this entry of the archive. Fails if it has, or had, another one at that index.
+    pub fn has(&mut self, theirs: Fingerprint, applied: Mark) -> Result<bool> {
+        if self.foreign != Some(theirs) {
+            match self.entry(theirs.index, applied)? {
+                Some(entry) if Fingerprint::of(&entry) != theirs => self.foreign = Some(theirs),
+                entry => return Ok(entry.is_some()),
+            }
+        }
+        Err(Error::OtherHistory(format!("they differ at index {}", theirs.index)))
+    }
+
     /// The entries after `head` and up to `last`, as far as they fit into `bytes_max`. `None` if the log no longer has
-    /// the first of them.
+    /// the first of them, or has been unreadable for too long.
     pub fn cut(&mut self, head: &PieceHeader, last: Mark, bytes_max: usize) -> Result<Option<Cut>> {
+        match self.try_cut(head, last, bytes_max) {
+            Err(Error::Log(error)) if self.failures < if error.is_io() { IO_FAILURES_MAX } else { FAILURES_MAX } => {
+                self.failures += 1;
+                Err(error.into())
+            }
+            cut => {
+                self.failures = 0;
+                Ok(cut.unwrap_or(None))
+            }
+        }
+    }
+
+    fn try_cut(&mut self, head: &PieceHeader, last: Mark, bytes_max: usize) -> Result<Option<Cut>> {
         let (mut end, mut changes, mut bytes) = (head.end, Vec::new(), 0);
         let (mut marks, mut last_with_data) = (Vec::new().into_iter().peekable(), None);
         while end.index < last.index && bytes < bytes_max {

@@ -6,9 +6,11 @@
 
 use std::time::Duration;
 
-use super::{Member, Notice, Now, Writer};
+use super::known::Head;
+use super::session::Session;
+use super::{Context, Member, Notice, Now, Role, Writer};
 use crate::error::{Error, Result};
-use crate::format::{self, Descriptor, Fingerprint, PieceHeader, REVISION_LAG_MAX};
+use crate::format::{self, Descriptor, PieceHeader, REVISION_LAG_MAX};
 use crate::marks::Mark;
 use crate::objects::intact;
 use crate::store::StoreError;
@@ -31,84 +33,99 @@ const DAMAGED_PIECES_MAX: usize = 100;
 
 impl Writer {
     pub(super) fn is_refresh_due(&self, member: &dyn Member, now: Now) -> bool {
-        let Some(since) = self.refreshed_at.map(|at| now.monotonic.saturating_sub(at)) else { return true };
-        let is_curious = !self.is_writing && (member.is_leader() || self.overdue(member, now).is_some());
-        since >= if is_curious { REFRESH_PAUSE_MIN } else { REFRESH_INTERVAL }
-    }
-
-    /// For how much longer than expected the oldest unarchived entry has waited.
-    fn overdue(&self, member: &dyn Member, now: Now) -> Option<Duration> {
-        let leader_writes = self.head.is_some_and(|head| head.writer_leads && head.writer_term == member.term());
-        self.lag(now)?.checked_sub(if leader_writes { LOOK_AFTER_UNDER_LEADER } else { LOOK_AFTER })
+        let Some(refreshed_at) = self.context.archive.refreshed_at else { return true };
+        let is_curious = !self.is_writing() && (member.is_leader() || self.context.overdue(member, now).is_some());
+        now.monotonic.saturating_sub(refreshed_at) >= if is_curious { REFRESH_PAUSE_MIN } else { REFRESH_INTERVAL }
     }
 
     /// Learns the newest snapshot and the newest piece from the store.
     pub(super) fn refresh(&mut self, now: Now) -> Result<()> {
-        let descriptor = self.objects.descriptor()?;
-        match &descriptor {
-            Some(descriptor) => self.check_cluster(descriptor.cluster_id)?,
+        match self.context.objects.descriptor()? {
+            Some(descriptor) => self.context.check_cluster(descriptor.cluster_id)?,
             // The archive is new, or it was deleted.
             None => {
                 self.stand_by();
-                (self.head, self.snapshot, self.last_number) = (None, None, 0);
+                self.context.archive.clear();
             }
         }
-        let newest = self.objects.snapshots()?.last().copied();
-        if newest != self.snapshot.map(|snapshot| snapshot.number) {
-            self.snapshot = newest.map(|number| intact(self.objects.manifest(number))).transpose()?.flatten();
-        }
-        self.snapshot.iter().try_for_each(|snapshot| self.check_cluster(snapshot.cluster_id))?;
-        let known = self.last_number.max(newest.map_or(0, |number| number.saturating_sub(1)));
-        let pieces = self.objects.pieces_after(known)?;
+        let newest = self.context.refresh_snapshot()?;
+        let Context { objects, archive, .. } = &self.context;
+        let known = archive.last_number.max(newest.map_or(0, |number| number.saturating_sub(1)));
+        let pieces = objects.pieces_after(known)?;
         let last_number = pieces.last().map(|(number, _)| *number).max(newest).unwrap_or(0);
-        if last_number > self.last_number {
-            let mut head = None;
+        if last_number > archive.last_number {
+            let mut head = archive.head.piece();
             for (number, _) in pieces.iter().rev().take(DAMAGED_PIECES_MAX) {
-                head = intact(self.objects.piece(*number))?.map(|piece| piece.header);
-                if head.is_some() {
+                if let Some(piece) = intact(objects.piece(*number))? {
+                    head = Some(piece.header);
                     break;
                 }
             }
             self.stand_by();
-            self.adopt(head.or(self.head), last_number, now);
+            self.context.grown(head, last_number, now);
         }
-        self.refreshed_at = Some(now.monotonic);
+        self.context.archive.refreshed_at = Some(now.monotonic);
         Ok(())
+    }
+
+    /// Starts to write if this member stands by and it is its turn. The archive must have been read just before.
+    pub(super) fn take_over(&mut self, member: &mut dyn Member, applied: Mark, now: Now) -> Result<()> {
+        let Writer { role: Role::StandingBy { behind_since }, context } = self else { return Ok(()) };
+        if !context.is_own_turn(member, now) {
+            *behind_since = None;
+            return Ok(());
+        }
+        if let Some(head) = context.archive.head.piece() {
+            if member.term() < head.writer_term || applied.index < head.end.index {
+                let since = *behind_since.get_or_insert(now.monotonic);
+                return wait_while_behind(member, &head, applied, now.monotonic.saturating_sub(since));
+            }
+            let is_open = context.continues_own_log(&head, applied)? && head.number == context.archive.last_number;
+            context.archive.head = if is_open { Head::Open(head) } else { Head::Broken(head) };
+        }
+        context.claim_location(member)?;
+        context.notices.push(Notice::Writing);
+        self.role = Role::Writing(Box::new(Session::new()));
+        Ok(())
+    }
+}
+
+fn wait_while_behind(member: &dyn Member, head: &PieceHeader, applied: Mark, waited: Duration) -> Result<()> {
+    if !member.is_leader() || waited < BEHIND_MAX {
+        return Ok(());
+    }
+    let (index, term) = (head.end.index, head.writer_term);
+    let own = format!("index {} in term {}", applied.index, member.term());
+    Err(Error::OtherHistory(format!("it is at index {index} in term {term}, the member at {own}")))
+}
+
+impl Context {
+    fn is_own_turn(&self, member: &dyn Member, now: Now) -> bool {
+        let silence = self.archive.silence(now);
+        let is_late = self.overdue(member, now).is_some_and(|overdue| overdue.min(silence) >= SILENCE_MAX);
+        member.is_leader() || is_late || (self.archive.needs_snapshot() && silence >= SNAPSHOT_SILENCE_MAX)
+    }
+
+    /// For how much longer than expected the oldest unarchived entry has waited.
+    fn overdue(&self, member: &dyn Member, now: Now) -> Option<Duration> {
+        let head = self.archive.head.piece();
+        let leader_writes = head.is_some_and(|head| head.writer_leads && head.writer_term == member.term());
+        self.lag(now)?.checked_sub(if leader_writes { LOOK_AFTER_UNDER_LEADER } else { LOOK_AFTER })
+    }
+
+    /// Reads the newest manifest if it is not known yet. Returns its number, also if it is damaged.
+    fn refresh_snapshot(&mut self) -> Result<Option<u64>> {
+        let newest = self.objects.snapshots()?.last().copied();
+        if newest != self.archive.snapshot.map(|snapshot| snapshot.number) {
+            self.archive.snapshot = newest.map(|number| intact(self.objects.manifest(number))).transpose()?.flatten();
+        }
+        self.archive.snapshot.iter().try_for_each(|snapshot| self.check_cluster(snapshot.cluster_id))?;
+        Ok(newest)
     }
 
     fn check_cluster(&self, theirs: u64) -> Result<()> {
         let ours = self.options.cluster_id;
         if theirs == ours { Ok(()) } else { Err(Error::OtherCluster { theirs, ours }) }
-    }
-
-    /// Starts to write if it is this member's turn. The archive must have been read just before.
-    pub(super) fn take_over(&mut self, member: &mut dyn Member, applied: Mark, now: Now) -> Result<()> {
-        let silence = now.monotonic.saturating_sub(self.grown_at);
-        let is_late = self.overdue(member, now).is_some_and(|overdue| overdue.min(silence) >= SILENCE_MAX);
-        if !(member.is_leader() || is_late || (self.needs_snapshot() && silence >= SNAPSHOT_SILENCE_MAX)) {
-            self.behind_since = None;
-            return Ok(());
-        }
-        if let Some(head) = self.head {
-            if member.term() < head.writer_term || applied.index < head.end.index {
-                return self.wait_while_behind(member, &head, applied, now);
-            }
-            self.is_broken = !self.continues_own_log(&head, applied)? || head.number != self.last_number;
-        }
-        self.claim_location(member)?;
-        (self.is_writing, self.must_write, self.behind_since) = (true, true, None);
-        self.notices.push(Notice::Writing);
-        Ok(())
-    }
-
-    fn wait_while_behind(&mut self, member: &dyn Member, head: &PieceHeader, applied: Mark, now: Now) -> Result<()> {
-        let since = *self.behind_since.get_or_insert(now.monotonic);
-        if !member.is_leader() || now.monotonic.saturating_sub(since) < BEHIND_MAX {
-            return Ok(());
-        }
-        let (index, term) = (head.end.index, head.writer_term);
-        let own = format!("index {} in term {}", applied.index, member.term());
-        Err(Error::OtherHistory(format!("it is at index {index} in term {term}, the member at {own}")))
     }
 
     /// Whether the archive is known to end with an entry of this member's log. A restored cluster has the same id as
@@ -120,14 +137,7 @@ impl Writer {
             let (theirs, ours) = (head.end.revision, applied.revision);
             return Err(Error::OtherHistory(format!("it is at revision {theirs}, the member at {ours}")));
         }
-        let Some(theirs) = head.fingerprint else { return Ok(true) };
-        if self.foreign != Some(theirs) {
-            match self.log.entry(theirs.index, applied)? {
-                Some(entry) if Fingerprint::of(&entry) != theirs => self.foreign = Some(theirs),
-                entry => return Ok(entry.is_some()),
-            }
-        }
-        Err(Error::OtherHistory(format!("they differ at index {}", theirs.index)))
+        head.fingerprint.map_or(Ok(true), |theirs| self.log.has(theirs, applied))
     }
 
     /// Creates the descriptor if it is missing, and makes sure that the store refuses to overwrite it.
