@@ -11,9 +11,10 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
 
+use allocator::Cached;
+
 use crate::DEPTH_MAX;
 use crate::profile::{Profile, Stack};
-use crate::thread_cache::Cached;
 
 /// The average distance between two samples.
 const SAMPLE_PERIOD_BYTES: f64 = 524_288.0;

@@ -9,7 +9,6 @@ mod pprof;
 mod profile;
 mod signal;
 mod symbols;
-mod thread_cache;
 mod threads;
 
 pub use profile::{Profile, Stack, ValueType};

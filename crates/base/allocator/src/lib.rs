@@ -24,7 +24,7 @@ thread_local! {
 }
 
 /// The system's allocator behind the cache of the calling thread.
-pub(crate) struct Cached;
+pub struct Cached;
 
 /// A size class, below [`CLASSES`]. All its blocks come from [`System`] with [`Class::layout`], so any of them serves any
 /// request of the class, on any thread.
@@ -133,6 +133,7 @@ unsafe impl GlobalAlloc for Cached {
         }
     }
 
+    #[inline]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         // SAFETY: the caller guarantees that the new size is valid with this alignment.
         let new_layout = unsafe { Layout::from_size_align_unchecked(size, layout.align()) };
