@@ -1,5 +1,9 @@
 //! Samples stacks of threads by the signal `SIGPROF`. The signal handler writes the stack of its thread to a buffer. It
-//! does not allocate or lock. If the buffer is full, it drops the sample and counts it.
+//! does not allocate, and takes no lock of its own. If the buffer is full, it drops the sample and counts it.
+//!
+//! The crate `pprof` walks stacks with the same unwinder, so it would be no safer. It samples only by the timer, so the
+//! dump of all threads would need this handler anyway, and its handler cannot skip a thread that is in the heap
+//! profiler.
 
 #![expect(unsafe_code, reason = "handlers of signals have no safe interface")]
 
@@ -102,8 +106,10 @@ fn handle_signal() -> io::Result<()> {
         BUFFER.vdso[0].store(vdso.range.start, Ordering::Relaxed);
         BUFFER.vdso[1].store(vdso.range.end, Ordering::Relaxed);
     }
-    // SAFETY: a zeroed `sigaction` is valid. `on_signal` is async-signal-safe: it uses atomics, walks its own stack,
-    // and does not lock or allocate.
+    // SAFETY: a zeroed `sigaction` is valid. `on_signal` uses only atomics and the unwinder, and does not allocate.
+    // Before glibc 2.35 the unwinder takes a lock of the dynamic loader, so it is not async-signal-safe. `record` avoids
+    // it in the heap profiler, the only code that unwinds regularly. What remains is that a thread may deadlock if it
+    // is sampled during a panic or while it loads a library, and only while a profile is being recorded.
     let result = unsafe {
         let mut action: libc::sigaction = MaybeUninit::zeroed().assume_init();
         action.sa_sigaction = on_signal as extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void) as usize;
