@@ -1,6 +1,7 @@
 //! What tests of several crates share: scripts with expected output, programs as child processes, and recorded sessions.
 
 pub mod datadriven;
+pub mod events;
 mod eventually;
 pub mod gateway;
 mod golden;
