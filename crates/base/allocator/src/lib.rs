@@ -2,8 +2,12 @@
 //!
 //! glibc has such a cache too, but it holds seven blocks of a size, which only an environment variable can change. The
 //! server begins and ends calls in batches of dozens, so most blocks would go through the arenas and their locks.
+//!
+//! `tests/sanitizer/run` runs the tests of this crate under AddressSanitizer.
 
 #![expect(unsafe_code, reason = "allocators have no safe interface")]
+
+mod poison;
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -65,6 +69,7 @@ impl Cache {
         if block.is_null() {
             return None;
         }
+        poison::allow(block, class.layout().size());
         // SAFETY: the list owns the block, and `keep` has written an address into it.
         list.first.set(unsafe { block.cast::<*mut u8>().read() });
         list.len.set(list.len.get() - 1);
@@ -85,6 +90,7 @@ impl Cache {
         }
         // SAFETY: the block is unused, and has the size and the alignment for an address.
         unsafe { block.cast::<*mut u8>().write(list.first.replace(block)) };
+        poison::forbid(block, class.layout().size());
         list.len.set(len);
         true
     }
@@ -223,6 +229,28 @@ mod tests {
             let again: Vec<Block> = (0..kept).map(|_| Block::new(layout(size, 1), 2)).collect();
             assert_eq!(again[kept - 1].0, first);
         }
+    }
+
+    #[test]
+    fn a_thread_goes_on_after_its_cache_has_ended() {
+        struct Late(std::sync::mpsc::Sender<bool>);
+        impl Drop for Late {
+            fn drop(&mut self) {
+                Block::new(layout(30, 1), 1).resize(300);
+                self.0.send(CACHE.try_with(|_| ()).is_err()).unwrap();
+            }
+        }
+        thread_local! {
+            static LATE: Cell<Option<Late>> = const { Cell::new(None) };
+        }
+        let (sender, has_ended) = std::sync::mpsc::channel();
+        // Thread-local values end in the reverse order of their first use.
+        let work = || {
+            LATE.set(Some(Late(sender)));
+            drop(Block::new(layout(30, 1), 1));
+        };
+        std::thread::spawn(work).join().unwrap();
+        assert_eq!(has_ended.try_recv(), Ok(true));
     }
 
     #[test]
