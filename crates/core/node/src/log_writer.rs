@@ -1,5 +1,6 @@
 //! The owner of the log. Writes [`LogBatch`]es, with one sync for many of them.
 
+use proto::raftpb::HardState;
 use proto::walpb;
 use wal::{SnapFiles, Wal, WalError};
 
@@ -67,7 +68,7 @@ impl LogWriter {
 
     /// Appends a batch. It is durable only after [`Self::sync`].
     pub fn append(&mut self, batch: LogBatch) -> Result<(), LogError> {
-        debug_assert_eq!(batch.seq, self.appended_seq + 1, "batches must arrive in order");
+        assert_eq!(batch.seq, self.appended_seq + 1, "batches must arrive in order");
         if let Some(snapshot) = &batch.snapshot {
             failpoint::hit!("raftBeforeSaveSnap");
             self.snap_files.save(snapshot)?;
@@ -83,8 +84,17 @@ impl LogWriter {
             path: "wal".into(),
             source: std::io::Error::other(text)
         }));
+        if let Some(hard_state) = batch.hard_state {
+            assert_follows(self.wal.hard_state(), hard_state);
+        }
+        if let Some(first) = batch.entries.first() {
+            let last = self.wal.last_index();
+            debug_assert!(first.index <= last + 1, "entry {} would leave a gap after entry {last}", first.index);
+        }
         let hard_state = batch.hard_state.unwrap_or_default();
         self.must_sync |= self.wal.save(&hard_state, &batch.entries)?;
+        let (commit, last) = (hard_state.commit, self.wal.last_index());
+        debug_assert!(commit <= last, "the commit index {commit} is beyond the log, which ends at {last}");
         if let Some(SnapshotRecord { index, term, conf_state }) = batch.snapshot_record {
             self.wal.save_snapshot(&walpb::Snapshot { index, term, conf_state: Some(conf_state) })?;
             self.release = Some(index);
@@ -103,9 +113,10 @@ impl LogWriter {
         }
         if self.must_sync {
             if self.skip_sync {
-                self.wal.flush()?
+                self.wal.flush()?;
             } else {
-                self.wal.sync()?
+                self.wal.sync()?;
+                assert_eq!(self.wal.unsynced_bytes(), 0, "batch {} would be confirmed unsynced", self.appended_seq);
             }
             self.must_sync = false;
             self.durable_commit = self.durable_commit.max(self.wal.hard_state().commit);
@@ -144,5 +155,19 @@ impl LogWriter {
     /// Closes the log cleanly.
     pub fn close(self) -> Result<(), LogError> {
         Ok(self.wal.close()?)
+    }
+}
+
+/// A restart continues from the last hard state, so that one must not take back what an earlier one has promised.
+fn assert_follows(old: HardState, new: HardState) {
+    assert!(new.term >= old.term, "the term in the log would go back from {} to {}", old.term, new.term);
+    assert!(
+        new.commit >= old.commit,
+        "the commit index in the log would go back from {} to {}",
+        old.commit,
+        new.commit
+    );
+    if new.term == old.term && old.vote != 0 {
+        assert_eq!(new.vote, old.vote, "the vote of term {} would change", new.term);
     }
 }

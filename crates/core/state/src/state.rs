@@ -67,7 +67,10 @@ impl State {
         let decoded = decode(entry)?;
         let id = decoded.id;
         let (result, effects) = if entry.index <= self.store.applied().index {
-            (Ok(None), self.replay(entry, decoded)?)
+            let before = self.store.image().revision();
+            let effects = self.replay(entry, decoded)?;
+            assert_eq!(self.store.image().revision(), before, "entry {} was applied twice", entry.index);
+            (Ok(None), effects)
         } else {
             self.run(entry, decoded, response_mode)?
         };
@@ -112,7 +115,9 @@ impl State {
     ) -> Result<(EntryResult, Vec<Effect>)> {
         let backend_bytes = self.store.image().size();
         let before = self.store.image().revision();
-        let mut txn = self.store.begin(EntryId { term: entry.term, index: entry.index });
+        let entry_id = EntryId { term: entry.term, index: entry.index };
+        let may_change_keys = !matches!(decoded.command, Command::Empty | Command::ConfChange(_) | Command::V2(_));
+        let mut txn = self.store.begin(entry_id);
         let mut run = ApplyContext {
             txn: &mut txn,
             tables: &mut self.tables,
@@ -138,6 +143,10 @@ impl State {
             "entry {} moved the revision from {before} to {after}",
             entry.index
         );
+        if !may_change_keys {
+            assert_eq!(after, before, "entry {} is no v3 request, but has changed keys", entry.index);
+        }
+        assert_eq!(self.store.applied(), entry_id, "the transaction must record its entry");
         Ok((result, effects))
     }
 

@@ -55,7 +55,8 @@ impl Tail {
             self.confirm(index, term);
             match self.read.front() {
                 Some(entry) if entry.index > self.next => return Ok(None),
-                Some(_) if self.next <= self.commit => {
+                Some(entry) if self.next <= self.commit => {
+                    assert_eq!(entry.index, self.next, "an entry would be returned twice");
                     self.next += 1;
                     return Ok(self.read.pop_front());
                 }

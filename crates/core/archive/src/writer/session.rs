@@ -153,6 +153,23 @@ impl Session {
         body: &[u8],
         kind: PieceKind,
     ) {
+        assert!(self.staged.is_none(), "piece {} would replace one that may be in the store", header.number);
+        let (number, end) = (header.number, context.archive.end());
+        assert!(
+            header.end.time() >= end.time(),
+            "piece {number} would go back from {} to {}",
+            end.time(),
+            header.end.time()
+        );
+        assert!(
+            header.end.index >= end.index,
+            "piece {number} would go back from {} to {}",
+            end.index,
+            header.end.index
+        );
+        if header.chain != number {
+            assert_eq!(header.after_index, end.index, "piece {number} would leave a gap in chain {}", header.chain);
+        }
         let content = context.objects.seal(&format::piece_name(header.number), &header, body, member.random());
         self.staged = Some(StagedPiece { header, content, kind });
         self.owes_piece = false;
@@ -165,6 +182,8 @@ impl Session {
         let Some(StagedPiece { header, content, kind }) = self.staged.take().filter(|_| is_ours) else {
             return Ok(Step::NumberTaken);
         };
+        let last = context.archive.last_number;
+        assert!(header.number.wrapping_sub(last) == 1, "piece {} was created after piece {last}", header.number);
         context.written_bytes += content.len() as u64;
         self.turn = Turn::Part;
         context.grown(Some(header), header.number, now);

@@ -66,6 +66,7 @@ impl Upload {
 
     /// The piece of [`Session::announce_snapshot`] is in the archive.
     pub fn announced(&mut self, piece: &PieceHeader, options: &WriterOptions) {
+        assert_eq!(piece.end.index, self.mark.index, "snapshot {} must stand at the end of its piece", piece.number);
         self.manifest = Some(Manifest {
             number: piece.number,
             chain: piece.chain,
@@ -91,7 +92,10 @@ impl Upload {
         let kind = if part.is_empty() { ObjectKind::Manifest } else { ObjectKind::Part };
         let content = match kind {
             ObjectKind::Part => context.objects.seal(&kind.name(manifest), &(), &part, member.random()),
-            ObjectKind::Manifest => context.objects.seal(&kind.name(manifest), manifest, &[], member.random()),
+            ObjectKind::Manifest => {
+                assert_eq!(chunks.remaining(), 0, "snapshot {} would be completed without its end", manifest.number);
+                context.objects.seal(&kind.name(manifest), manifest, &[], member.random())
+            }
         };
         *unsent = Some((kind, content));
         Ok(())

@@ -7,7 +7,7 @@
 use bytes::BytesMut;
 
 use super::plan::{CommitOptions, Plan};
-use super::{Commit, WriteTx};
+use super::{Commit, FreeList, WriteTx};
 use crate::db::{Shared, Writer};
 use crate::error::{During, Error, Result};
 use crate::page::{Meta, Page};
@@ -70,6 +70,9 @@ pub(crate) fn release(shared: &Shared, writer: &mut Writer) {
 
 /// Writes the pages, makes them durable and publishes the new state.
 fn execute(shared: &Shared, writer: &mut Writer, plan: Plan) -> Result<Commit> {
+    let (txid, current) = (plan.meta.txid, shared.published().meta.txid);
+    assert!(txid.wrapping_sub(current) == 1, "commit {txid} is not planned on the current state, {current}");
+    assert_placed(&plan, &writer.free);
     let pages = match decode_pages(&plan).and_then(|pages| write_pages(shared, writer, &plan).map(|()| pages)) {
         Ok(pages) => pages,
         Err(error) => {
@@ -90,6 +93,21 @@ fn execute(shared: &Shared, writer: &mut Writer, plan: Plan) -> Result<Commit> {
     let page_count = plan.images.iter().map(|(_, image)| (image.len() / meta.page_size as usize) as u64).sum();
     publish(shared, writer, meta, page_count);
     Ok(Commit { txid: meta.txid, pages: page_count })
+}
+
+/// Each new page must have space of its own, which a later commit does not take for free.
+fn assert_placed(plan: &Plan, free: &FreeList) {
+    let page_size = plan.meta.page_size as usize;
+    // after the two meta pages
+    let mut end = 2;
+    for (id, image) in &plan.images {
+        assert!(*id >= end, "page {id} would overwrite a page before {end}");
+        assert!(!free.is_free(*id), "page {id} would be written, but stay free");
+        assert!(image.len().is_multiple_of(page_size), "page {id} has {} bytes", image.len());
+        end = id + (image.len() / page_size) as u64;
+    }
+    let high_water = plan.meta.high_water;
+    assert!(end <= high_water, "pages up to {end} would be written, but the file ends at {high_water}");
 }
 
 /// Applies the same checks to pages before writing as after reading.

@@ -70,6 +70,7 @@ impl FreeList {
 
     fn take(&mut self, id: u64, count: u64) {
         for page in id..id + count {
+            assert!(self.is_free(page), "page {page} would be allocated, but is not free");
             self.words[(page / 64) as usize] &= !(1 << (page % 64));
         }
         self.free -= count;
@@ -227,6 +228,7 @@ mod tests {
         };
         let mut free = FreeList::default();
         let mut model = std::collections::BTreeSet::new();
+        let (mut long_runs, mut refusals) = (0, 0);
         for _ in 0..3000 {
             if next(2) == 0 {
                 let id = 2 + next(400);
@@ -237,11 +239,15 @@ mod tests {
                 let count = 1 + next(4);
                 let expected = model.iter().copied().find(|id| (*id..id + count).all(|page| model.contains(&page)));
                 assert_eq!(free.allocate(count), expected);
+                long_runs += u32::from(count > 1 && expected.is_some());
+                refusals += u32::from(expected.is_none());
                 for id in expected.iter().flat_map(|id| *id..id + count) {
                     model.remove(&id);
                 }
             }
             assert_eq!(free.free_pages(), model.len() as u64);
         }
+        assert!(long_runs > 0, "only single pages were allocated");
+        assert!(refusals > 0, "there was always a run");
     }
 }

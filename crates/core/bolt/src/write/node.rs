@@ -122,15 +122,15 @@ impl Node {
 
     /// The encoded page with this id, zero-padded to `len` bytes.
     pub(crate) fn encode(&self, id: u64, overflow: u32, len: usize) -> Bytes {
-        debug_assert!(self.size() <= len, "{} bytes in a page of {len}", self.size());
         let mut page = BytesMut::with_capacity(len);
         self.encode_into(&mut page, id, overflow);
+        assert!(page.len() <= len, "page {id} would be cut from {} bytes to {len}", page.len());
         page.resize(len, 0);
         page.freeze()
     }
 
     pub(crate) fn encode_into(&self, page: &mut BytesMut, id: u64, overflow: u32) {
-        debug_assert!(self.len() <= ELEMENTS_MAX, "{} elements on a page", self.len());
+        assert!(self.len() <= ELEMENTS_MAX, "{} elements on a page", self.len());
         let flags = if matches!(self, Node::Leaf(_)) { LEAF } else { BRANCH };
         Header { id, flags, count: self.len() as u16, overflow }.encode(page);
         // offset from an element to its data: the remaining elements and the data of the earlier ones

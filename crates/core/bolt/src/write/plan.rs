@@ -160,7 +160,7 @@ fn free_list_page(run: Range<u64>, page_size: u32, free: &FreeList, freed: &[u64
     for id in ids {
         image.put_u64_le(id);
     }
-    debug_assert!(image.len() <= len, "{} bytes of free list in {len}", image.len());
+    assert!(image.len() <= len, "{} bytes of free list in {len}", image.len());
     image.resize(len, 0);
     image.freeze()
 }

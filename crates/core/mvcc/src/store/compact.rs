@@ -120,6 +120,8 @@ impl Store {
     pub fn sweep_within(&mut self, budget: usize, bytes_max: usize) -> Result<SweepProgress> {
         let Some(sweep) = self.next_sweep() else { return Ok(SweepProgress::Idle) };
         let Compaction { revision, previous, .. } = sweep.compaction;
+        let mark = self.image.compact_revision;
+        assert!(revision <= mark, "the sweep up to {revision} would delete what readers see from {mark} on");
         let budget = budget.max(SLICE_RECORDS_MIN);
         let is_full = |records, bytes| records == budget || (records >= SLICE_RECORDS_MIN && bytes >= bytes_max);
         let stage = match sweep.stage {

@@ -86,6 +86,10 @@ impl Store {
     /// none. Call it after a sweep or a commit too, so that readers release old data.
     pub fn publish(&mut self) -> Option<Arc<EventBatch>> {
         let view = View::new(self.image.clone());
+        if let Some(last) = self.events.last() {
+            let (last, readable) = (last.revision.main, view.revision());
+            assert!(last <= readable, "an event of revision {last} would be published with revision {readable}");
+        }
         failpoint::hit!("beforeWritebackBuf");
         self.reader.publish(view.clone());
         failpoint::hit!("afterWritebackBuf");
@@ -206,6 +210,7 @@ impl Store {
 
     /// Takes the result of a shrink job.
     pub fn shrunk(&mut self, shrunk: Shrunk) {
+        assert!(self.shrinking, "a result has arrived, but no shrink job is running");
         self.shrinking = false;
         self.shrink_progress = (!shrunk.is_done()).then_some(shrunk.progress);
         self.rebase(shrunk.file);

@@ -142,6 +142,7 @@ impl<'a> Txn<'a> {
     }
 
     fn next_revision(&mut self) -> Revision {
+        assert!(!self.compacted, "entry {} is a compaction, so it must not change keys", self.entry.index);
         let revision = Revision { main: self.before.revision + 1, sub: self.sub };
         self.sub += 1;
         self.store.image.revision = revision.main;
@@ -220,6 +221,15 @@ impl<'a> Txn<'a> {
         let store = &mut *self.store;
         store.undo.clear();
         store.undo.shrink_to(UNDO_KEPT_MAX);
+        // Watchers get the events, and later reads the records. Each change must be in both.
+        let (index, changes) = (self.entry.index, self.sub as usize);
+        let records = store.image.layers.live.records().len() - self.before.records;
+        assert_eq!(records, changes, "entry {index} must write a record for each change");
+        assert_eq!(
+            store.events.len() - self.before.events,
+            changes,
+            "entry {index} must have an event for each change"
+        );
         store.image.applied = self.entry;
         store.unpublished = true;
         if self.compacted {

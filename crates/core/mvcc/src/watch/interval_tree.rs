@@ -242,6 +242,7 @@ fn is_later(a: &RangeEnd, b: &RangeEnd) -> bool {
 mod tests {
     use super::*;
     use rand::prelude::*;
+    use testkit::events::{Events, happened, happened_if};
 
     /// A list of members with their range and slot.
     #[derive(Default)]
@@ -262,6 +263,7 @@ mod tests {
 
     #[test]
     fn agrees_with_a_list() {
+        let events = Events::count();
         let mut rng = SmallRng::seed_from_u64(7);
         let (mut tree, mut model) = (IntervalTree::default(), Model::default());
         for step in 0..4_000u32 {
@@ -274,6 +276,7 @@ mod tests {
                 let (start, end, _, index_slot) = model.0.swap_remove(at);
                 if let Some(moved) = tree.remove(&start, &end, index_slot) {
                     model.0.iter_mut().find(|m| m.2 == moved).unwrap().3 = index_slot;
+                    happened("moved member");
                 }
             }
             let (key, _) = random_range(&mut rng);
@@ -284,7 +287,9 @@ mod tests {
             let mut want: Vec<u32> = model.0.iter().filter(holds).map(|m| m.2).collect();
             want.sort_unstable();
             assert_eq!(found, want);
+            happened_if(found.len() > 1, "overlapping ranges");
         }
+        events.require(&["overlapping ranges", "moved member"]);
     }
 
     #[test]

@@ -17,6 +17,8 @@ impl Hub {
     /// watchers fall back to history. Fails only if a previous value cannot be read from disk.
     pub fn publish(&mut self, batch: &Arc<EventBatch>) -> crate::Result<()> {
         let (first, last) = (batch.first_revision(), batch.last_revision());
+        let readable = batch.view.revision();
+        assert!(last <= readable, "watchers would get revision {last} with a view of revision {readable}");
         if last <= self.revision {
             return Ok(());
         }

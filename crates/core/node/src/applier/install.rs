@@ -19,6 +19,10 @@ impl Applier {
         now: Now,
     ) -> Result<(), ApplierError> {
         let metadata = snapshot.metadata.clone().unwrap_or_default();
+        // raft ignores a snapshot that is not after its commit index
+        let applied = self.applied_index();
+        assert!(metadata.index > applied, "snapshot {} would replace the newer state at {applied}", metadata.index);
+        assert!(!self.commits.is_running(), "snapshot {} would replace the file during a job", metadata.index);
         let snapshot_index = self.commits.snapshot_index();
         let log_stage = |stage: &str, snapshot_index: u64, applied: u64| {
             tracing::info!(
@@ -39,6 +43,8 @@ impl Applier {
         crate::boot::install_received_db(options.disk.as_ref(), &received, &options.db_path)
             .map_err(|source| ApplierError::Install { path: received, source })?;
         self.state.replace(options)?;
+        let readable = self.state.reader().view().applied_entry().index;
+        assert_eq!(readable, metadata.index, "readers must see the installed snapshot");
         log_stage("applied", metadata.index, metadata.index);
         self.delayed_replies.release_all(&mut batch.replies);
         self.commits.replaced(metadata.index, &mut batch.replies);

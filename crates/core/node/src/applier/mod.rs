@@ -352,8 +352,14 @@ impl Applier {
         out.events = self.state.publish();
         out.replies.extend(batch.replies);
         let view = self.state.reader().view();
+        let (readable, index) = (view.applied_entry().index, self.state.applied().index);
+        assert_eq!(readable, index, "replies would be sent before their entries are readable");
+        if let Some(events) = &out.events {
+            let (last, readable) = (events.last_revision(), view.revision());
+            assert!(last <= readable, "watchers would get revision {last}, but readers only {readable}");
+        }
         let mut applied = batch.applied;
-        applied.index = self.state.applied().index;
+        applied.index = index;
         applied.term = self.state.applied().term;
         fill_applied(&mut applied, &self.state, &view, batch.members_changed);
         applied.log_outdated = self.compact_v2_requests();

@@ -194,6 +194,8 @@ fn finish(
         // etcd commits its backend without waiting for a hard state that covers it
         commit_to(known_commit, &mut contents, &mut wal)?;
     }
+    let durable = wal.hard_state().commit;
+    assert!(consistent_index <= durable, "the database has entry {consistent_index}, the log commit index {durable}");
     let entries = std::mem::take(&mut contents.entries);
     let log = InitialLog { index: base.record.index, term: base.record.term, conf_state: state.conf_state(), entries };
     Ok(RecoveredLog { log, hard_state: contents.hard_state, wal })

@@ -211,6 +211,11 @@ impl RaftCore {
         self.raft.basic_status().last_index
     }
 
+    /// The index of the last entry that the log writer has confirmed.
+    pub fn last_durable_index(&self) -> u64 {
+        self.raft.storage().last_index()
+    }
+
     /// The term of an entry, if it is durable and not compacted.
     pub fn log_term(&self, index: u64) -> Option<u64> {
         self.raft.storage().term(index).ok()
@@ -271,7 +276,10 @@ impl RaftCore {
         }
         for message in ready.messages {
             match message.to {
-                LOCAL_APPEND_THREAD => work.persist = Some(self.persist(message)),
+                LOCAL_APPEND_THREAD => {
+                    assert!(work.persist.is_none(), "a second batch for the log would replace the first");
+                    work.persist = Some(self.persist(message));
+                }
                 LOCAL_APPLY_THREAD => {
                     let last = message.entries.last().map_or(0, |entry| entry.index);
                     self.applying.push_back((last, message.responses));
@@ -320,7 +328,7 @@ impl RaftCore {
     /// Called when entries are durable.
     pub fn append(&mut self, entries: &[Entry]) {
         let appended = self.raft.storage_mut().append(entries);
-        debug_assert!(appended.is_ok(), "raft returns entries without gaps");
+        assert!(appended.is_ok(), "raft has returned entries with a gap after {}", self.last_durable_index());
     }
 
     pub fn set_hard_state(&mut self, hard_state: HardState) {
@@ -333,7 +341,7 @@ impl RaftCore {
         self.conf_state = metadata.conf_state.clone().unwrap_or_default();
         let metadata_only = Snapshot { metadata: Some(metadata), ..Snapshot::default() };
         let applied = self.raft.storage_mut().apply_snapshot(metadata_only);
-        debug_assert!(applied.is_ok(), "raft only returns snapshots that are ahead of its log");
+        assert!(applied.is_ok(), "raft has returned a snapshot that is not after {}", self.snapshot_index());
     }
 
     /// Called when entries up to `index` are applied.

@@ -67,6 +67,7 @@ impl ReadIndexQueue {
 
     /// Begins a round for all waiting reads.
     pub fn begin(&mut self, id: u64, now: Duration) {
+        assert!(self.round.is_none(), "round {id} would drop the reads of an unfinished one");
         let tickets = std::mem::take(&mut self.waiting);
         let confirms = std::mem::take(&mut self.confirmation_wanted);
         self.round = Some(ReadRound { id, tickets, started: now, retry_at: now + RETRY, confirms });

@@ -49,6 +49,11 @@ impl InFlightBatch {
     }
 }
 
+/// Whether the receiver may rely on the sender's log containing what the message says.
+fn promises_durability(message: &Message) -> bool {
+    matches!(message.msg_type(), MessageType::MsgAppResp | MessageType::MsgVoteResp)
+}
+
 impl Node {
     /// Processes raft's output until there is none left.
     pub(super) fn drain_ready(&mut self, now: Duration) {
@@ -64,6 +69,9 @@ impl Node {
             self.soft_changed(soft, now);
         }
         self.hold_votes(&mut work);
+        for message in &work.messages {
+            assert!(!promises_durability(message), "{:?} would be sent before the sync", message.msg_type());
+        }
         self.send(work.messages);
         for (id, index) in work.reads {
             let round = self.reads.finish_round(id, index, now);
@@ -77,7 +85,9 @@ impl Node {
         if let Some(persist) = work.persist {
             self.persist(persist);
         }
-        if !work.apply.is_empty() {
+        if let Some(last) = work.apply.last() {
+            let durable = self.core.last_durable_index();
+            assert!(last.index <= durable, "entry {} would be applied, but the log ends at {durable}", last.index);
             let term = self.core.term();
             let first_in_term = !self.committed_in_term && work.apply.iter().any(|entry| entry.term == term);
             self.actions.push_back(Action::Apply(ApplyBatch { snapshot: None, entries: work.apply }));
@@ -195,6 +205,7 @@ impl Node {
     }
 
     pub(super) fn persisted(&mut self, persisted: Persisted) {
+        assert!(persisted.seq <= self.seq, "batch {} is confirmed, but the last one is {}", persisted.seq, self.seq);
         while self.in_flight.front().is_some_and(|batch| batch.seq <= persisted.seq) {
             let Some(batch) = self.in_flight.pop_front() else { break };
             self.in_flight_bytes -= batch.bytes;
@@ -212,6 +223,8 @@ impl Node {
             }
             self.deliver(batch.responses);
         }
+        let committed = self.core.committed();
+        assert!(persisted.commit <= committed, "the log has commit index {}, raft only {committed}", persisted.commit);
         if persisted.commit > self.durable_commit {
             self.durable_commit = persisted.commit;
             self.actions.push_back(Action::Durable { commit: persisted.commit });
@@ -250,6 +263,9 @@ impl Node {
 
     /// Takes a result of the applier. Sends responses to conf changes after raft has adopted them.
     pub(super) fn applied(&mut self, mut applied: AppliedBatch, now: Duration) {
+        let (before, index, committed) = (self.applied.index, applied.index, self.core.committed());
+        assert!(index >= before, "the applied index would go back from {before} to {index}");
+        assert!(index <= committed, "entry {index} was applied, but the commit index is {committed}");
         for change in std::mem::take(&mut applied.conf_changes) {
             if let Err(error) = &change.outcome {
                 tracing::error!(error = error.to_string(), "Validation on configuration change failed");

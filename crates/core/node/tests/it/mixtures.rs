@@ -185,7 +185,7 @@ fn a_received_snapshot_is_installed_at_the_start() {
         assert_eq!(receive(&whole[..cut]).unwrap_err().kind(), std::io::ErrorKind::InvalidData);
     }
     receive(&whole).unwrap();
-    let hard_state = Some(HardState { term: metadata.term, vote: 0, commit: metadata.index });
+    let hard_state = Some(HardState { term: metadata.term, vote: booted.member_id, commit: metadata.index });
     let batch = LogBatch { seq: 1, snapshot: Some(Arc::new(snapshot)), hard_state, ..LogBatch::default() };
     booted.log_writer.append(batch).unwrap();
     booted.log_writer.sync().unwrap();

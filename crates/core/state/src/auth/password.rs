@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn long_passwords_are_refused_at_the_door() {
+    fn long_passwords_are_refused_before_the_proposal() {
         assert_eq!(hash_for_entry(&"x".repeat(73), 4, [0; 16]), Err(ClientError::PasswordTooLong));
         assert!(from_entry(&hash_for_entry(&"x".repeat(72), 4, [0; 16]).unwrap()).unwrap().starts_with(b"$2a$04$"));
     }

@@ -106,7 +106,8 @@ impl LeaseTable {
         };
         // copied, because the request's key would keep the whole entry in memory as long as the lease
         let key = Bytes::copy_from_slice(key);
-        lease.keys.insert(key.clone());
+        let is_new = lease.keys.insert(key.clone()).is_none();
+        assert!(is_new, "lease {id} lists a key that is not attached to it");
         self.lease_by_key.insert(key, id);
         true
     }
@@ -116,7 +117,8 @@ impl LeaseTable {
         if let Some(id) = self.lease_by_key.remove(key)
             && let Some(lease) = self.leases.by_id.get_mut(&id)
         {
-            lease.keys.remove(key);
+            let was_listed = lease.keys.remove(key).is_some();
+            assert!(was_listed, "lease {id} does not list a key that is attached to it");
         }
     }
 }

@@ -162,6 +162,8 @@ impl Wal {
         self.run_unless_stopped(|wal| {
             wal.write_buffer()?;
             if wal.unsynced_bytes > 0 {
+                let buffered = wal.encoder.bytes().len();
+                assert!(buffered == 0, "the sync would miss {buffered} buffered bytes");
                 let tail = wal.tail()?;
                 tail.file.sync_data().context("sync", &tail.path)?;
                 wal.unsynced_bytes = 0;

@@ -35,6 +35,7 @@ impl Applier {
     /// Takes the result of a commit job.
     pub fn committed(&mut self, done: CommitResult, now: Now) -> Result<ApplierOutput, ApplierError> {
         let mut out = ApplierOutput::default();
+        assert!(self.commits.is_running(), "a result has arrived, but no job is running");
         let sealed = self.commits.running.take().flatten();
         match done.0 {
             ResultKind::Shrunk(shrunk) => {
@@ -103,6 +104,7 @@ impl Applier {
 
     /// Freezes all changes up to the applied index, with the actions that follow their commit.
     fn seal(&mut self) {
+        assert!(self.commits.waiting.is_none(), "a sealed commit would be dropped");
         let snapshot_file = self.needs_snapshot_file();
         let replaying = self.is_replaying();
         let snapshots = if replaying { Vec::new() } else { std::mem::take(&mut self.commits.snapshots) };
@@ -149,6 +151,11 @@ impl Applier {
             return false;
         }
         let Some((commit, sealed)) = self.commits.waiting.take() else { return false };
+        if let Some(commit) = &commit {
+            let (last, durable) = (commit.last().index, self.commits.durable_commit);
+            assert!(last <= durable, "the database would get entry {last}, but the durable commit index is {durable}");
+        }
+        assert!(!self.commits.is_running(), "the commit up to {} would start during another job", sealed.index);
         let snap = sealed.snapshot_file.then(|| (self.options.snap_files.clone(), sealed.snapshot()));
         self.commits.running = Some(Some(sealed));
         out.job = Some(CommitJob(JobKind::Commit { commit, snap }));
@@ -180,6 +187,8 @@ impl Applier {
             self.commits.shrink_waiters.extend(&sealed.defragment);
         }
         if sealed.snapshot_file {
+            let before = self.commits.snapshot_index;
+            assert!(sealed.index > before, "snapshot {} is not after snapshot {before}", sealed.index);
             self.commits.snapshot_index = sealed.index;
             self.newest_entry = self.newest_unsealed;
             // a migration may have waited for this commit
@@ -204,7 +213,8 @@ impl Applier {
 fn merge(mut first: ApplierOutput, second: ApplierOutput) -> ApplierOutput {
     first.installed |= second.installed;
     first.effects.extend(second.effects);
-    debug_assert!(first.events.is_none() || second.events.is_none(), "a call publishes at most once");
+    assert!(first.events.is_none() || second.events.is_none(), "a call publishes at most once");
+    assert!(first.job.is_none() || second.job.is_none(), "a call starts at most one job");
     first.events = second.events.or(first.events);
     first.replies.extend(second.replies);
     first.driver.extend(second.driver);
