@@ -10,8 +10,9 @@ from pathlib import Path
 import stores
 from cluster import Cluster
 from context import BUMP, Context
+from harness import CACHE, Word
 from history import History
-from processes import Sandbox, Word, check, eventually
+from processes import Sandbox, check, eventually
 from proxy import FAULTS
 
 LAG_SECS_MAX = 10
@@ -59,7 +60,7 @@ def change_leader(cluster: Cluster, times: int, choose: random.Random) -> None:
 
 def disaster(context: Context, start_store: StartStore, changes: int, outage_secs: int, moments: int) -> str:
     sandbox, choose = context.sandbox, random.Random(context.options.seed)
-    store = start_store(sandbox, context.options.tools, context.options.seed)
+    store = start_store(sandbox, CACHE, context.options.seed)
     sandbox.run(context.etcdutl, "archive", "keygen", "key")
     archive = Archive(context, store.url, "--key-file", "key")
     flags = ["--archive-to", store.url, "--archive-key-file", "key", "--archive-snapshot-interval", "20s"]
@@ -115,7 +116,7 @@ def restore_moment(archive: Archive, history: History, moment: float) -> None:
 def retention(context: Context, start_store: StartStore) -> str:
     """After a time of faults, old objects are deleted; what is left restores. Wrong settings are named."""
     sandbox = context.sandbox
-    store = start_store(sandbox, context.options.tools, context.options.seed)
+    store = start_store(sandbox, CACHE, context.options.seed)
     archive = Archive(context, store.url)
     flags = ["--archive-to", store.url, "--archive-snapshot-interval", "8s", "--archive-retention", "4s"]
     cluster = Cluster(sandbox, [(context.etcd, flags)])
@@ -141,7 +142,7 @@ def retention(context: Context, start_store: StartStore) -> str:
 def over_tls(context: Context) -> str:
     """A store is used only if its certificate is trusted."""
     sandbox = context.sandbox
-    url = stores.minio_with_tls(sandbox, context.options.tools)
+    url = stores.minio_with_tls(sandbox, CACHE)
     sandbox.refused("certificate", context.etcdutl, "archive", "list", url)
     sandbox.variables["SSL_CERT_FILE"] = "ca.pem"
     archive, cluster = Archive(context, url), Cluster(sandbox, [(context.etcd, ["--archive-to", url])])

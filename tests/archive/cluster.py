@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from processes import NETWORK_ERRORS, Failure, Sandbox, Word, check, eventually
+from harness import Failed, Word
+from processes import NETWORK_ERRORS, Sandbox, check, eventually
 
 Json = dict[str, Any]
 
@@ -27,7 +28,8 @@ def call(port: int, path: str, request: Json, timeout_secs: float = 10) -> Json:
 class Member:
     def __init__(self, sandbox: Sandbox, name: str, program: Path) -> None:
         self.sandbox, self.name, self.program = sandbox, name, program
-        self.port, self.peer_url = sandbox.port(), f"http://127.0.0.1:{sandbox.port()}"
+        self.port, self.peer_port = sandbox.port(), sandbox.port()
+        self.peer_url = f"http://127.0.0.1:{self.peer_port}"
         self.data_dir = sandbox.directory / f"{name}.etcd"
         self.flags: list[Word] = []
 
@@ -35,9 +37,7 @@ class Member:
         return ["--name", self.name, "--data-dir", self.data_dir, "--initial-advertise-peer-urls", self.peer_url]
 
     def start(self) -> None:
-        url = f"http://127.0.0.1:{self.port}"
-        urls = ["--listen-peer-urls", self.peer_url, "--listen-client-urls", url, "--advertise-client-urls", url]
-        self.process = self.sandbox.start(self.name, [self.program, *self.identity(), *urls, *self.flags])
+        self.process = self.sandbox.serve(self.program, self.name, self.port, self.peer_port, "--data-dir", self.data_dir, *self.flags)
 
     def kill(self) -> None:
         self.process.kill()
@@ -54,7 +54,7 @@ class Member:
     def leads(self) -> bool:
         try:
             status = call(self.port, "maintenance/status", {})
-        except (Failure, *NETWORK_ERRORS):
+        except (Failed, *NETWORK_ERRORS):
             return False
         return bool(status.get("leader") == status["header"]["member_id"])
 

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster import Member
+from harness import reference
 from history import Keys, keys_of
 from processes import Sandbox
 
@@ -18,7 +19,7 @@ class Context:
 
     def __post_init__(self) -> None:
         self.etcd, self.etcdctl, self.etcdutl = (self.options.ours / name for name in ("etcd", "etcdctl", "etcdutl"))
-        self.reference: Path = self.options.reference
+        self.reference = reference(self.options, "3.7")
         self.restored = Member(self.sandbox, "restored", self.etcd)
 
     def new_cluster_flags(self) -> list[str | int | Path]:

@@ -11,7 +11,8 @@ import time
 from dataclasses import dataclass
 
 from cluster import Cluster, Json, call
-from processes import NETWORK_ERRORS, Failure, check
+from harness import Failed
+from processes import NETWORK_ERRORS, check
 
 LEASE = 7
 WRITERS = 3
@@ -91,7 +92,7 @@ class History:
                 member = choose.choice(self.cluster.members)
             try:
                 response = call(member.port, "kv/txn", write.request(), 2)
-            except (Failure, *NETWORK_ERRORS):
+            except (Failed, *NETWORK_ERRORS):
                 continue
             with self.lock:
                 write.acknowledged = time.time()

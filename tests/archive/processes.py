@@ -3,37 +3,25 @@
 import http.client
 import os
 import subprocess
-import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TypeVar
 
+import harness
+from harness import Failed, Word
+
 T = TypeVar("T")
-Word = str | int | Path
-TIMEOUT_SECS = 120
 NETWORK_ERRORS = (OSError, http.client.HTTPException)
-
-
-class Failure(Exception):
-    pass
 
 
 def check(condition: object, text: str) -> None:
     if not condition:
-        raise Failure(text)
+        raise Failed(text)
 
 
 def eventually(what: str, probe: Callable[[], T | None]) -> T:
-    """Repeats `probe` until it returns something true."""
-    deadline, last = time.monotonic() + TIMEOUT_SECS, ""
-    while time.monotonic() < deadline:
-        try:
-            if result := probe():
-                return result
-        except (Failure, *NETWORK_ERRORS) as error:
-            last = f": {error}"
-        time.sleep(0.1)
-    raise Failure(f"waited in vain for {what}{last}")
+    """Members and stores come and go here, so a failed call is repeated too."""
+    return harness.eventually(what, probe, tolerated=(Failed, *NETWORK_ERRORS))
 
 
 class Sandbox:
@@ -58,6 +46,12 @@ class Sandbox:
             )
         self.children.append(child)
         return child
+
+    def serve(self, program: Path, name: str, client_port: int, peer_port: int, *flags: Word) -> subprocess.Popen[bytes]:
+        check(not self.is_closed, "the scenario was interrupted")
+        server = harness.Server(program, name, self.directory, client_port, peer_port, *flags, variables=self.variables)
+        self.children.append(server.process)
+        return server.process
 
     def attempt(self, *words: Word, **variables: str) -> subprocess.CompletedProcess[str]:
         command, environment = list(map(str, words)), self.variables | variables

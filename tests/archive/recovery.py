@@ -14,8 +14,9 @@ from pathlib import Path
 from archiving import Archive
 from cluster import Cluster, Json, Member, call
 from context import BUMP, Context
+from harness import TIMEOUT_SECS, Failed, Word
 from history import History, encoded
-from processes import NETWORK_ERRORS, TIMEOUT_SECS, Failure, Word, check, eventually
+from processes import NETWORK_ERRORS, check, eventually
 
 
 def fingerprint(*folders: Path) -> dict[Path, bytes]:
@@ -90,7 +91,7 @@ def end_of_log(context: Context) -> str:
         follower = next(member for member in cluster.members if member is not leader)
         follower.process.send_signal(signal.SIGSTOP)
         os.waitpid(follower.process.pid, os.WUNTRACED)
-        with contextlib.suppress(Failure, *NETWORK_ERRORS):
+        with contextlib.suppress(Failed, *NETWORK_ERRORS):
             call(leader.port, "kv/put", {"key": encoded("k"), "value": encoded(value)}, 2)
         if any(value.encode() in path.read_bytes() for path in (context.sandbox.directory / str(leader.flags[-1])).glob("*.wal")):
             return leader, value

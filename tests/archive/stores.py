@@ -7,7 +7,8 @@ import http.client
 from dataclasses import dataclass
 from pathlib import Path
 
-from processes import Sandbox, Word, eventually
+from harness import Word
+from processes import Sandbox, eventually
 from proxy import Proxy
 
 BUCKET = "backups"

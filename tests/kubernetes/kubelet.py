@@ -10,7 +10,7 @@ import subprocess
 import threading
 from typing import Any
 
-from process import Process, until
+from process import Process, eventually
 from namespaces import Machine
 
 CLONE_NEWNET = 0x40000000
@@ -146,14 +146,14 @@ class Kubelet(threading.Thread):
             pod = self.pods.get(name)
             return pod is not None and pod.ready and pod.text == (self.folder / f"{name}.yaml").read_text()
         for name in names:
-            until(lambda name=name: ready(name), f"{name} on {self.machine.name} is ready")  # type: ignore[misc]
+            eventually(f"{name} on {self.machine.name} is ready", lambda name=name: ready(name))  # type: ignore[misc]
 
     def restart(self, name: str, number: signal.Signals) -> None:
         """Ends the pod's process by a signal and waits until its successor is ready."""
         pod = self.pods[name]
         before = pod.starts
         pod.process.send(number)
-        until(lambda: pod.starts > before and pod.ready, f"{name} on {self.machine.name} is back")
+        eventually(f"{name} on {self.machine.name} is back", lambda: pod.starts > before and pod.ready)
 
     def close(self) -> None:
         self.stopped.set()

@@ -12,7 +12,7 @@ from steady_state import SteadyState
 from kubelet import enter_network
 from page import Page
 from plane import ControlPlane
-from process import Failed, until
+from process import Failed, eventually
 from namespaces import Network, Machine
 from worker import Worker
 
@@ -73,7 +73,7 @@ class Scenario:
         def images() -> list[str]:
             pods = until_served(lambda: self.api.get("/api/v1/namespaces/default/pods"))["items"]
             return [each["spec"]["containers"][0]["image"] for each in pods]
-        until(lambda: images() == [wanted] * count, f"{count} pods with {wanted}")
+        eventually(f"{count} pods with {wanted}", lambda: images() == [wanted] * count)
         self.counts["pods"] += count
 
     def roll_out(self, image: str, count: int) -> None:
@@ -93,7 +93,7 @@ class Scenario:
             for size in (30, 100, 350):
                 self.counts["pages"] += load.pages(self.api, size, KEPT)
             self.compacted()
-            until(lambda: self.gone(event), "the event's lease ends")
+            eventually("the event's lease ends", lambda: self.gone(event))
 
     def gone(self, path: str) -> bool:
         try:
@@ -108,7 +108,7 @@ class Scenario:
             return [float(re.findall(r"^etcd_debugging_mvcc_compact_revision (\S+)", self.metrics(machine), re.M)[0])
                     for machine in self.plane.machines]
         before = max(revisions())
-        until(lambda: min(revisions()) > before, "a compaction on all members")
+        eventually("a compaction on all members", lambda: min(revisions()) > before)
         self.counts["compactions"] += 1
 
     def metrics(self, machine: Machine) -> str:

@@ -8,7 +8,7 @@ import subprocess
 import urllib.parse
 import urllib.request
 
-from lib import Failed, eventually
+from harness import Failed, eventually
 
 # Dashboard variables: the selected cluster, and the interval that Grafana chooses.
 VARIABLES = {"$cluster": "etcd", "$__rate_interval": "1m"}

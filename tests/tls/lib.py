@@ -1,20 +1,15 @@
-"""Helpers of the TLS suites: create certificates with openssl, start and stop servers, run commands."""
+"""Helpers of the TLS suites: create certificates with openssl, and run commands."""
 
 import os
 import pathlib
-import re
 import shutil
-import signal
 import socket
 import subprocess
 import tempfile
-import time
+
+from harness import Failed
 
 TIMEOUT = 60
-
-
-class Failed(Exception):
-    pass
 
 
 class Authority:
@@ -77,74 +72,6 @@ def outcome(*words, env=None, timeout=TIMEOUT):
     """Returns the exit code and the whole output."""
     done = subprocess.run(words, capture_output=True, text=True, env=env, timeout=timeout)
     return done.returncode, done.stdout + done.stderr
-
-
-class Server:
-    """A Quorate or etcd server."""
-
-    running = []
-
-    def __init__(self, binary, name, directory, client, peer, *flags, cluster=None, state="new", client_scheme="https",
-                 peer_scheme="http"):
-        self.name, self.dir = name, pathlib.Path(directory) / name
-        self.client, self.peer = f"{client_scheme}://127.0.0.1:{client}", f"{peer_scheme}://127.0.0.1:{peer}"
-        self.log = pathlib.Path(directory) / f"{name}.log"
-        self.words = [
-            str(binary), "--name", name, "--data-dir", str(self.dir), "--listen-client-urls", self.client,
-            "--advertise-client-urls", self.client, "--listen-peer-urls", self.peer, "--initial-advertise-peer-urls", self.peer,
-            "--initial-cluster", cluster or f"{name}={self.peer}", "--initial-cluster-state", state, *flags,
-        ]
-        self.process = None
-        self.start()
-
-    def start(self):
-        env = {k: v for k, v in os.environ.items() if not k.startswith("ETCD")}
-        self.process = subprocess.Popen(self.words, stdout=subprocess.DEVNULL, stderr=open(self.log, "ab"), env=env)
-        Server.running.append(self)
-
-    def logged(self, pattern):
-        return re.findall(pattern, self.log.read_text())
-
-    def await_line(self, pattern):
-        """Waits until the log has such a line."""
-        ends = time.monotonic() + TIMEOUT
-        while not self.logged(pattern):
-            if self.process.poll() is not None:
-                raise Failed(f"{self.name} has ended:\n{self.log.read_text()[-3000:]}")
-            if time.monotonic() > ends:
-                raise Failed(f"{self.name} never logged {pattern}:\n{self.log.read_text()[-3000:]}")
-            time.sleep(0.05)
-
-    def ready(self):
-        self.await_line("ready to serve client requests")
-        return self
-
-    def stop(self):
-        if self.process.poll() is None:
-            self.process.send_signal(signal.SIGTERM)
-            try:
-                self.process.wait(15)
-            except subprocess.TimeoutExpired:
-                self.process.kill()
-                self.process.wait()
-        Server.running.remove(self)
-
-
-def stop_all():
-    for server in list(Server.running):
-        server.stop()
-
-
-def eventually(what, probe):
-    """Waits until the probe returns a true value, and returns that value."""
-    ends = time.monotonic() + TIMEOUT
-    while True:
-        found = probe()
-        if found:
-            return found
-        if time.monotonic() > ends:
-            raise Failed(f"not within {TIMEOUT} s: {what}")
-        time.sleep(0.2)
 
 
 def connect(port):

@@ -2,7 +2,7 @@
 
 import re
 
-from lib import HEX, Failed, Result, Machine, contains, eventually, expect, expect_status, flat, row, until
+from lib import HEX, Failed, Machine, Result, contains, eventually, expect, expect_status, flat, retry, row
 
 IDS = {"machine-3": "ad95b4df960b7def", "machine-4": "8a15b60d72acb219", "machine-5": "6d8e4e127db7ab6c"}
 HOSTS = {"machine-3": "192.168.175.131", "machine-4": "192.168.175.132", "machine-5": "192.168.175.148"}
@@ -55,7 +55,7 @@ def use(machines, servers):
     with row("002", 38):
         for command in ("export ETCDCTL_API=3", ALL):
             expect(first.sh(command), "")
-        eventually(lambda: expect_members(first.sh("etcdctl --write-out=table --endpoints=$ENDPOINTS member list"), IDS))
+        retry(lambda: expect_members(first.sh("etcdctl --write-out=table --endpoints=$ENDPOINTS member list"), IDS))
     keys(first)
     changes(first)
     watches(first, machines)
@@ -134,14 +134,14 @@ def watches(first, machines):
     def watch(command, *puts):
         watcher = first.start(command)
         metrics = "; ".join(f"curl http://{machine.addresses[0]}:2379/metrics" for machine in machines)
-        until(lambda: "\netcd_debugging_mvcc_watcher_total 1\n" in first.check(metrics), "the key is watched")
+        eventually("the key is watched", lambda: "\netcd_debugging_mvcc_watcher_total 1\n" in first.check(metrics))
         said = ""
         for key, value in puts:
             expect(first.sh(f"etcdctl --endpoints=$ENDPOINTS put {key} {value}"), "OK")
             said += f"PUT\n{key}\n{value}\n"
             watcher.wait_for(said)
         watcher.stop()
-        until(lambda: "\netcd_debugging_mvcc_watcher_total 1\n" not in first.check(metrics), "the watch is over")
+        eventually("the watch is over", lambda: "\netcd_debugging_mvcc_watcher_total 1\n" not in first.check(metrics))
     with row("002", "47a"):
         watch("etcdctl --endpoints=$ENDPOINTS watch stock1", ("stock1", "1000"))
     with row("002", "47b"):
@@ -170,7 +170,7 @@ def locks(first):
         holder = first.start("etcdctl --endpoints=$ENDPOINTS lock mutex1")
         holder.wait_for("mutex1/")
         waiter = first.start("etcdctl --endpoints=$ENDPOINTS lock mutex1")
-        until(lambda: first.check("etcdctl get --prefix mutex1/ --keys-only").count("mutex1/") == 2, "both want the lock")
+        eventually("both want the lock", lambda: first.check("etcdctl get --prefix mutex1/ --keys-only").count("mutex1/") == 2)
         if waiter.text:
             raise Failed(f"the second has the lock: {waiter.text}")
         holder.stop()
@@ -251,7 +251,7 @@ def removed(first, machine, server):
     with row("002", 62):
         expect_members(first.sh("etcdctl --endpoints=$ENDPOINTS --write-out=table member list"), IDS)
         # Members are changed only after all have been connected for five seconds.
-        eventually(lambda: expect(first.sh("etcdctl --endpoints=$ENDPOINTS member remove 6d8e4e127db7ab6c"),
+        retry(lambda: expect(first.sh("etcdctl --endpoints=$ENDPOINTS member remove 6d8e4e127db7ab6c"),
                                   "Member 6d8e4e127db7ab6c removed from cluster 7e6769581016e8e2"))
         server.wait()
         expect_members(first.sh("etcdctl --endpoints=$ENDPOINTS --write-out=table member list"), {n: IDS[n] for n in ("machine-3", "machine-4")})
@@ -268,7 +268,7 @@ def added(first, machine):
     shown = "6eb8fc8f1b2e6002"
     with row("002", 64):
         expect(first.sh("ENDPOINTS=${HOST_1}:2379,${HOST_2}:2379"), "")
-        found = eventually(lambda: expect(first.sh("etcdctl --endpoints=$ENDPOINTS member add {NAME_3} --peer-urls=http://${HOST_3}:2380"), f"""
+        found = retry(lambda: expect(first.sh("etcdctl --endpoints=$ENDPOINTS member add {NAME_3} --peer-urls=http://${HOST_3}:2380"), f"""
             Member {shown} added to cluster 7e6769581016e8e2
 
             ETCD_NAME="{{NAME_3}}"
@@ -284,5 +284,5 @@ def added(first, machine):
         expect(machine.sh("THIS_NAME=${NAME_3}"), "")
         expect(machine.sh("THIS_IP=${HOST_3}"), "")
         machine.start(SERVE, AND).wait_for("ready to serve client requests")
-        eventually(lambda: expect_members(first.sh("etcdctl --endpoints=$ENDPOINTS --write-out=table member list"),
+        retry(lambda: expect_members(first.sh("etcdctl --endpoints=$ENDPOINTS --write-out=table member list"),
                                           {**IDS, "machine-5": found[shown].strip()}))

@@ -1,6 +1,6 @@
 """Three members from the release archive under systemd, whose unit gives each setting twice; a member is replaced. v2 client."""
 
-from lib import HEX, Failed, Machine, add_member, contains, eventually, expect, member_id, row
+from lib import HEX, Failed, Machine, add_member, contains, expect, member_id, retry, row
 
 MEMBERS = {"cd-test-001.drcloud.com": "172.16.200.100", "cd-test-002.drcloud.com": "172.16.200.101",
            "cd-test-003.drcloud.com": "172.16.200.102"}
@@ -146,7 +146,7 @@ def replace(machines):
     first, _, last = machines
     again(machines, cluster, cluster.values())
     with row("000", 14):
-        eventually(lambda: expect(first.sh("etcdctl member remove 1609b5a3a078c227", {"1609b5a3a078c227": members["etcd2"]}),
+        retry(lambda: expect(first.sh("etcdctl member remove 1609b5a3a078c227", {"1609b5a3a078c227": members["etcd2"]}),
                                   f"Removed member {members['etcd2']} from cluster"))
         last.processes[-1].wait()
     del members["etcd2"]
@@ -164,16 +164,16 @@ def replace(machines):
         with row("000", 10):
             last.write("/etc/etcd/etcd.conf", conf("etcd2", "192.168.2.56", cluster, "192.168.2.56").replace('"new"', '"existing"'))
         last.unit(UNIT)
-        eventually(lambda: contains(first.sh("etcdctl cluster-health").stdout, f"member {new} is healthy"))
+        retry(lambda: contains(first.sh("etcdctl cluster-health").stdout, f"member {new} is healthy"))
 
 
 def health(machines):
     cluster = {"100": "172.16.200.100", "206": "172.16.200.206", "208": "172.16.200.208"}
     again(machines, cluster, ["0.0.0.0", "172.16.200.206", "172.16.200.208"])
     with row("000", 18):
-        eventually(lambda: expect(machines[1].sh("curl http://172.16.200.206:2379/health"), '{"health": "true"}'))
+        retry(lambda: expect(machines[1].sh("curl http://172.16.200.206:2379/health"), '{"health": "true"}'))
     with row("000", 19):
-        eventually(lambda: expect(machines[0].sh("etcdctl cluster-health"), """
+        retry(lambda: expect(machines[0].sh("etcdctl cluster-health"), """
             member 37460b828c8625a0 is healthy: got healthy result from http://0.0.0.0:2379
             member 52b98a730bb6d77c is healthy: got healthy result from http://172.16.200.208:2379
             member 7f453c22b9758161 is healthy: got healthy result from http://172.16.200.206:2379

@@ -1,6 +1,6 @@
 """Three members from a package; keys, directories and watches by the v2 client and by curl."""
 
-from lib import Machine, eventually, expect, install, row, until
+from lib import Machine, eventually, expect, install, retry, row
 
 MACHINES = {"master": "192.168.1.201", "node1": "192.168.56.3", "node2": "192.168.56.4"}
 CONF = """\
@@ -65,7 +65,7 @@ def members(master):
                 b4b07e4c725567ef: name=master peerURLs=http://192.168.1.201:2380 clientURLs=http://192.168.1.201:2379 isLeader=true
                 de5365f8233167d3: name=node2 peerURLs=http://192.168.56.4:2380 clientURLs=http://192.168.56.4:2379 isLeader=false
                 f6e21250ef798b6d: name=node1 peerURLs=http://192.168.56.3:2380 clientURLs=http://192.168.56.3:2379 isLeader=false""")
-        eventually(listed)
+        retry(listed)
 
 
 def keys(master, node1, node2):
@@ -75,13 +75,13 @@ def keys(master, node1, node2):
         for machine in (node1, node2):
             expect(machine.sh("etcdctl get hello"), "world")
     with row("001", 10):
-        eventually(lambda: expect(master.sh("etcdctl cluster-health"), """
+        retry(lambda: expect(master.sh("etcdctl cluster-health"), """
             member b4b07e4c725567ef is healthy: got healthy result from http://192.168.1.201:2379
             member de5365f8233167d3 is healthy: got healthy result from http://192.168.56.4:2379
             member f6e21250ef798b6d is healthy: got healthy result from http://192.168.56.3:2379
             cluster is healthy"""))
     with row("001", 11):
-        eventually(lambda: expect(node1.sh("curl http://192.168.56.3:2379/health"), '{"health":"true"}'))
+        retry(lambda: expect(node1.sh("curl http://192.168.56.3:2379/health"), '{"health":"true"}'))
     with row("001", 12):
         expect(master.sh("etcdctl rm hello"), "PrevNode.Value: world")
 
@@ -105,8 +105,8 @@ def watch(master, node1, node2):
         expect(master.sh('etcdctl set hello "world"'), "world")
         watcher = master.start("etcdctl watch hello")
         # At whichever member the client has chosen.
-        until(lambda: any("\netcd_debugging_store_watchers 1" in machine.check("curl http://127.0.0.1:2379/metrics")
-                          for machine in (master, node1, node2)), "the key is watched")
+        eventually("the key is watched", lambda: any("\netcd_debugging_store_watchers 1" in machine.check("curl http://127.0.0.1:2379/metrics")
+                          for machine in (master, node1, node2)))
         expect(node1.sh('etcdctl update hello "shijie"'), "shijie")
         expect(watcher.wait(), "shijie")
 

@@ -4,7 +4,7 @@ import re
 
 import internet
 from cluster_002 import AND, PROMPTS, USAGE, start, use
-from lib import Failed, Result, Machine, contains, eventually, expect, row
+from lib import Failed, Machine, Result, contains, expect, retry, row
 
 V2_COMMANDS = """backup cluster-health mk mkdir rm rmdir get ls set setdir update updatedir watch exec-watch member user role auth help"""
 COMMANDS = """alarm disarm, alarm list, auth disable, auth enable, auth status, check datascale, check perf, compaction, defrag, del, elect,
@@ -167,7 +167,7 @@ def by_http(one):
         found = re.findall("(?m)^   ([a-z-]+)", text.partition("\nCOMMANDS:\n")[2].partition("\nGLOBAL OPTIONS:\n")[0])
         expect(Result("commands of v2", " ".join(found), "", 0), V2_COMMANDS)
     with row("002", 28):
-        eventually(lambda: expect(one.sh("curl  http://10.1.2.61:2379/v2/members"), '{"members":[{"id":"8e9e05c52164694d","name":"default",'
+        retry(lambda: expect(one.sh("curl  http://10.1.2.61:2379/v2/members"), '{"members":[{"id":"8e9e05c52164694d","name":"default",'
                                   '"peerURLs":["http://localhost:2380"],"clientURLs":["http://10.1.2.61:2379"]}]}'))
     with row("002", 29):
         expect(one.sh("curl http://10.1.2.61:2379/v2/keys"), '{"action":"get","node":{"dir":true}}')

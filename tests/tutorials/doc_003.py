@@ -1,6 +1,6 @@
 """A static cluster of three; a member is removed, added again and started with an empty directory. v2 client."""
 
-from lib import Machine, add_member, contains, eventually, expect, install, row
+from lib import Machine, add_member, contains, expect, install, retry, row
 
 MACHINES = {"etcd1": "192.168.2.210", "etcd2": "192.168.2.211", "etcd3": "192.168.2.212"}
 CONF = "/opt/etcd/config/etcd.conf"
@@ -73,7 +73,7 @@ def members(machine):
         expect(machine.sh(LIST), "\n".join([started("etcd3", "a3ba19408fd4c829", True), started("etcd1", "a8589aa8629b731b"),
                                             started("etcd2", "e4a3e95f72ced4a7")]))
     with row("003", 6):
-        eventually(listed)
+        retry(listed)
     with row("003", 7):
         expect(machine.sh("etcdctl member list"), """
             Error:  client: etcd cluster is unavailable or misconfigured; error #0: dial tcp 127.0.0.1:4001: getsockopt: connection refused
@@ -83,13 +83,13 @@ def members(machine):
             error #1: dial tcp 127.0.0.1:2379: getsockopt: connection refused
             """, {"4001": "4001|2379", "2379": "4001|2379"}, status=2)
     with row("003", 8):
-        eventually(lambda: expect(machine.sh('etcdctl --endpoints "http://192.168.2.210:2379"  cluster-health'), """
+        retry(lambda: expect(machine.sh('etcdctl --endpoints "http://192.168.2.210:2379"  cluster-health'), """
             member a3ba19408fd4c829 is healthy: got healthy result from http://192.168.2.212:2379
             member a8589aa8629b731b is healthy: got healthy result from http://192.168.2.210:2379
             member e4a3e95f72ced4a7 is healthy: got healthy result from http://192.168.2.211:2379
             cluster is healthy"""))
     with row("003", 9):
-        eventually(listed)
+        retry(listed)
 
 
 def removed(machine, service):
@@ -98,7 +98,7 @@ def removed(machine, service):
                "Updated member with ID a8589aa8629b731b in cluster")
     with row("003", 11):
         # Members are changed only after all have been connected for five seconds.
-        eventually(lambda: expect(machine.sh('etcdctl --endpoints "http://192.168.2.210:2379" member remove a8589aa8629b731b'),
+        retry(lambda: expect(machine.sh('etcdctl --endpoints "http://192.168.2.210:2379" member remove a8589aa8629b731b'),
                                   "Removed member a8589aa8629b731b from cluster"))
         service.wait()
 
@@ -107,7 +107,7 @@ def removed(machine, service):
         expect(machine.sh('etcdctl --endpoints "http://192.168.2.211:2379" member list'),
                started("etcd3", "a3ba19408fd4c829") + "\n" + started("etcd2", "e4a3e95f72ced4a7", True))
     with row("003", 12):
-        eventually(listed)
+        retry(listed)
 
 
 def added(machine):
@@ -126,16 +126,16 @@ def added(machine):
     with row("003", 14):
         lines = {name: started(name, member, leads=name == "etcd2") for name, member in members.items()}
         lines["etcd1"] = f"{new}[unstarted]: peerURLs=http://192.168.2.210:2380"
-        eventually(lambda: expect(machine.sh('etcdctl --endpoints "http://192.168.2.211:2379" member list'),
+        retry(lambda: expect(machine.sh('etcdctl --endpoints "http://192.168.2.211:2379" member list'),
                                   "\n".join(lines[name] for name in names)))
     with row("003", 15):
         machine.sh("rm -rf /var/lib/etcd/etcd1")
     with row("003", 16):
         # As the tutorial says, the log reports mismatched IDs if the file still has `new`.
-        eventually(lambda: contains(machine.unit(UNIT, wait=False).wait().stdout, "ID mismatch"))
+        retry(lambda: contains(machine.unit(UNIT, wait=False).wait().stdout, "ID mismatch"))
         machine.check("rm -rf /var/lib/etcd/etcd1")
         machine.write(CONF, conf(machine).replace('STATE="new"', 'STATE="existing"'))
     with row("003", 17):
         machine.unit(UNIT)
         lines["etcd1"] = started("etcd1", new)
-        eventually(lambda: expect(machine.sh(LIST), "\n".join(lines[name] for name in names)))
+        retry(lambda: expect(machine.sh(LIST), "\n".join(lines[name] for name in names)))

@@ -3,7 +3,7 @@
 import re
 
 import internet
-from lib import Result, Machine, contains, eventually, expect, expect_status, row
+from lib import Machine, Result, contains, expect, expect_status, retry, row
 
 MACHINES = {"etcd1": "172.19.19.122", "etcd2": "172.19.19.123", "etcd3": "172.19.19.124"}
 CONF = "/etc/etcd/conf.yml"
@@ -110,7 +110,7 @@ def by_url(server, etcd2, etcd3):
             contains(servers[0].text, said)
     lines = [listed("68d21150076963a0", "etcd3", "172.19.19.124"), listed("7421510307215dd2", "etcd2", "172.19.19.123")]
     with row("004", 7):
-        eventually(lambda: expect(etcd3.sh("etcdctl member list"), "".join(lines)))
+        retry(lambda: expect(etcd3.sh("etcdctl member list"), "".join(lines)))
     with row("004", 8):
         expect(etcd3.sh("endpoints=172.19.19.124:2379,172.19.19.123:2379"), "")
         expect_status(etcd3.sh("etcdctl --endpoints=$endpoints endpoint status -w table"), COLUMNS,
@@ -134,7 +134,7 @@ def by_service(machines):
         def token():
             expect(etcd1.sh("curl https://discovery.etcd.io/new?size=3", env={"https_proxy": f"http://{PROXY}:8888"}),
                    f"https://discovery.etcd.io/{TOKEN}", {TOKEN: "[0-9a-f]{32}"})
-        eventually(token)
+        retry(token)
     # So that the IDs are the document's.
     world.check(f"curl -X PUT http://127.0.0.1:2379/v2/keys/_etcd/registry/{TOKEN}/_config/size -d value=3")
     with row("004", 10):
@@ -150,7 +150,7 @@ def by_service(machines):
     members = {"etcd3": "4ec2e078d2dd79af", "etcd1": "4f3cb37486cdc6d6", "etcd2": "558b1d86dce97a96"}
     with row("004", 12):
         lines = [listed(member, name, MACHINES[name]) for name, member in members.items()]
-        eventually(lambda: expect(etcd3.sh("etcdctl member list"), "".join(lines), any_order=True))
+        retry(lambda: expect(etcd3.sh("etcdctl member list"), "".join(lines), any_order=True))
     with row("004", 13):
         expect(etcd3.sh("endpoints=172.19.19.122:2379,172.19.19.124:2379,172.19.19.123:2379"), "")
         expect_status(etcd3.sh("etcdctl --endpoints=$endpoints  endpoint status -w table"), COLUMNS,
@@ -176,7 +176,7 @@ def by_dns(machines):
     members = {"etcd3": "5ee0e04e205fa694", "etcd2": "9a99a7e8e3abdf6a", "etcd1": "efb48b68f151a3b7"}
     with row("004", 25):
         lines = [listed(member, name, f"{name}.hi-etcd.com") for name, member in members.items()]
-        eventually(lambda: expect(etcd1.sh("etcdctl member list"), "".join(lines)))
+        retry(lambda: expect(etcd1.sh("etcdctl member list"), "".join(lines)))
     with row("004", 26):
         expect(etcd1.sh("endpoints=etcd1.hi-etcd.com:2379,etcd2.hi-etcd.com:2379,etcd3.hi-etcd.com:2379"), "")
         expect_status(etcd1.sh("etcdctl --endpoints=$endpoints  endpoint status -w table"), COLUMNS,

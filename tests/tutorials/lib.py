@@ -15,11 +15,10 @@ import hashlib
 import io
 import re
 import tarfile
-import time
 
 import rows
 import namespaces
-from process import TIMEOUT, Failed, Process, Result, until  # noqa: F401
+from process import TIMEOUT, Failed, Process, Result, eventually  # noqa: F401
 from rows import contains, expect, row  # noqa: F401
 
 HEX = "[0-9a-f]+"
@@ -106,7 +105,7 @@ def add_member(machine, command, text, shown, others):
     ETCD_INITIAL_CLUSTER: `others` has the IDs of the other members by name. Returns the new ID."""
     cluster = re.search('ETCD_INITIAL_CLUSTER="(.*)"', text)[1]
     # Members are changed only after all have been connected for five seconds.
-    found = eventually(lambda: expect(machine.sh(command), text, {shown: HEX, cluster: ".*"}))
+    found = retry(lambda: expect(machine.sh(command), text, {shown: HEX, cluster: ".*"}))
 
     def number(member):
         return int(others.get(member.partition("=")[0], found[shown]), 16)
@@ -135,16 +134,9 @@ def expect_status(result, columns, endpoints):
     expect(flat(result, *columns), "\n".join([", ".join(columns), *lines]), names)
 
 
-def eventually(check, timeout=TIMEOUT):
+def retry(check):
     """Retries a comparison until it succeeds, for results that depend on an election or on replication."""
-    end = time.monotonic() + timeout
-    while True:
-        try:
-            return check()
-        except Failed:
-            if time.monotonic() > end:
-                raise
-            time.sleep(0.05)
+    return eventually("a comparison succeeds", lambda: [check()], tolerated=(Failed,))[0]
 
 
 def close():

@@ -5,13 +5,9 @@ import pathlib
 import signal
 import subprocess
 import tempfile
-import time
 
-TIMEOUT = 120
-
-
-class Failed(Exception):
-    pass
+from harness import TIMEOUT_SECS as TIMEOUT
+from harness import Failed, eventually
 
 
 class Result:
@@ -46,7 +42,7 @@ class Process:
             if self.child.poll() is not None and text not in self.text:
                 raise Failed(f"{self.command} ended with {self.child.returncode} without {text!r}")
             return False
-        until(said, f"{self.command} says {text!r}", timeout)
+        eventually(f"{self.command} says {text!r}", said, timeout)
         return self.text
 
     def wait(self, timeout=TIMEOUT):
@@ -70,12 +66,3 @@ class Process:
         if self.child.poll() is None:
             self.send(number)
         return self.wait(timeout)
-
-
-def until(condition, what, timeout=TIMEOUT):
-    """Waits until the condition holds. Fails after the timeout."""
-    end = time.monotonic() + timeout
-    while not condition():
-        if time.monotonic() > end:
-            raise Failed(f"timed out after {timeout}s: {what}")
-        time.sleep(0.02)

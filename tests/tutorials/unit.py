@@ -8,7 +8,7 @@ import resource
 import socket
 import struct
 
-from process import TIMEOUT, Failed, Process, until
+from process import TIMEOUT, Failed, Process, eventually
 
 ESCAPES = {"n": "\n", "t": "\t", "s": " ", '"': '"', "'": "'", "\\": "\\"}
 COUNT = itertools.count(1)
@@ -112,4 +112,4 @@ class Service(Process):
             if not self.ready and self.child.poll() is not None:
                 raise Failed(f"{self.command} ended with {self.child.returncode}")
             return self.ready
-        until(ready, f"{self.command} is ready", timeout)
+        eventually(f"{self.command} is ready", ready, timeout)
