@@ -1,5 +1,6 @@
 //! Chores of the repository: `cargo xtask <chore>`.
 //!
+//! - `test [NAME...] [--full] [--strict] [--list]`: runs the suites that `cargo test` does not (docs/testing.md).
 //! - `codegen [--check]`: writes the Rust code of `proto/*.proto` into the crates that hold it, or checks that it is
 //!   fresh. No system protoc is used.
 //! - `features`: checks that the tests of one crate use the libraries that the tests of all have compiled.
@@ -13,18 +14,25 @@ mod layers;
 mod licences;
 mod links;
 mod notices;
+mod test;
 
 use std::process::ExitCode;
 
 /// Any error that ends the program.
 type BoxError = Box<dyn std::error::Error>;
 
-const USAGE: &str = "usage: cargo xtask codegen [--check] | features | licences [--texts] | links | layers";
+const USAGE: &str =
+    "usage: cargo xtask test [NAME...] | codegen [--check] | features | licences [--texts] | links | layers";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let outcome = match words.as_slice() {
+        ["test", options @ ..] => match test::run(options) {
+            // The report has said why.
+            Ok(false) => return ExitCode::FAILURE,
+            outcome => outcome.map(drop),
+        },
         ["codegen"] | ["codegen", "--check"] => codegen(&words[1..]),
         ["features"] => features::check(),
         ["licences"] => licences::check(),

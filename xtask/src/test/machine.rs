@@ -1,0 +1,114 @@
+//! What this machine offers to the suites: folders, namespaces and installed programs.
+
+use super::schedule::Capacity;
+use super::suite::{Build, Need, REFERENCES};
+use crate::{BoxError, root};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+/// A network namespace keeps the ports of suites apart. A PID namespace ends all processes of a suite, also those that
+/// have left its process group.
+const AS_ROOT: &[&str] = &["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
+/// `--keep-caps` is for `ip link set lo up`; `enter.sh` then drops the capabilities.
+const AS_USER: &[&str] =
+    &["unshare", "--map-current-user", "--keep-caps", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
+
+pub struct Machine {
+    pub logs: PathBuf,
+    /// The words before a command that give it namespaces, if that is possible.
+    pub unshare: Option<&'static [&'static str]>,
+    pub cache: PathBuf,
+    target: PathBuf,
+    memory: PathBuf,
+}
+
+impl Machine {
+    pub fn examine() -> Result<Machine, BoxError> {
+        let target = root().join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()));
+        let logs = target.join("suites");
+        std::fs::create_dir_all(&logs)?;
+        let works = |words: &&[&str]| {
+            let mut probe = Command::new(words[0]);
+            probe.args(&words[1..]).args(["ip", "link", "set", "lo", "up"]).stderr(Stdio::null());
+            probe.status().is_ok_and(|status| status.success())
+        };
+        let unshare = [AS_ROOT, AS_USER].into_iter().find(works);
+        if unshare.is_none() {
+            println!("no network namespace can be made here (with unshare and ip), so suites run one at a time");
+        }
+        let cache = ask_environment("echo \"$QUORATE_CACHE\"")?;
+        Ok(Machine { logs, unshare, target, cache, memory: ask_environment("memory_folder")? })
+    }
+
+    pub fn capacity(&self) -> Capacity {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        if self.unshare.is_some() { Capacity::Cores(cores) } else { Capacity::OneAtATime }
+    }
+
+    /// The reason for a skip, if the need is not met.
+    pub fn lacks(&self, need: Need) -> Option<String> {
+        let is_met = match need {
+            Need::Installed(part) => self.cache.join("installed").join(part).exists(),
+            Need::Program(name) => {
+                let path = std::env::var_os("PATH").unwrap_or_default();
+                std::env::split_paths(&path).any(|folder| folder.join(name).is_file())
+            }
+            Need::File(path) => root().join(path).exists(),
+            Need::Root => self.unshare == Some(AS_ROOT),
+            Need::Built(_) | Need::Disk | Need::Registry | Need::CargoLock => true,
+        };
+        (!is_met).then(|| format!("needs {need}"))
+    }
+
+    pub fn log(&self, name: &str) -> PathBuf {
+        self.logs.join(format!("{name}.log"))
+    }
+
+    /// The folder for a suite's temporary files. It is short, because the paths of Unix sockets are limited.
+    pub fn scratch(&self, name: &str, needs: &[Need]) -> PathBuf {
+        let is_on_disk = needs.contains(&Need::Disk) || needs.contains(&Need::Registry);
+        let parent = if is_on_disk { std::env::temp_dir() } else { self.memory.clone() };
+        parent.join(format!("q{}-{name}", std::process::id()))
+    }
+
+    /// Replaces the placeholders of a command.
+    pub fn expand(&self, command: &str) -> String {
+        let mut command = command.replace("{cache}", &quoted(&self.cache));
+        command = command.replace("{xtask}", &quoted(&self.target.join("debug/xtask")));
+        for build in Build::ALL {
+            command = command.replace(build.placeholder(), &quoted(&self.programs(build)));
+        }
+        for reference in REFERENCES {
+            let version = reference.placeholder.trim_matches(['{', '}']);
+            let option = format!("--reference {version}={}", quoted(&self.cache.join(reference.folder)));
+            command = command.replace(reference.placeholder, &option);
+        }
+        command
+    }
+
+    fn programs(&self, build: Build) -> PathBuf {
+        self.target.join(match build {
+            Build::Debug => "debug",
+            // Not `release`: the static build replaces the programs there while suites use them.
+            Build::Release => "suites/release",
+            Build::Static => "one-piece",
+        })
+    }
+}
+
+/// Returns the path that a command prints after it has read `tests/environment`.
+fn ask_environment(command: &str) -> Result<PathBuf, BoxError> {
+    let script = format!(". tests/environment && {command}");
+    let output = Command::new("bash").args(["-c", &script]).current_dir(root()).stderr(Stdio::inherit()).output()?;
+    if !output.status.success() {
+        return Err("tests/environment has failed".into());
+    }
+    Ok(String::from_utf8(output.stdout)?.trim_end().into())
+}
+
+/// The path as one word of the shell.
+fn quoted(path: &Path) -> String {
+    let text = path.to_string_lossy();
+    let is_plain = text.chars().all(|char| char.is_ascii_alphanumeric() || "/._-".contains(char));
+    if is_plain { text.into_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
+}

@@ -1,0 +1,127 @@
+//! `cargo xtask test`: runs the suites of [`table`] side by side, and reports all failures at the end.
+//!
+//! [`schedule`] and [`verdict`] decide and touch nothing. [`machine`] and [`process`] know the files and the processes.
+
+mod machine;
+mod process;
+mod schedule;
+mod suite;
+mod table;
+mod verdict;
+
+use crate::BoxError;
+use machine::Machine;
+use process::Processes;
+use schedule::{Job, Schedule, Step};
+use std::time::Instant;
+use suite::{Form, Suite};
+use verdict::{Counts, Outcome, Verdict};
+
+const USAGE: &str = "usage: cargo xtask test [NAME...] [--full] [--strict] [--list]";
+
+#[derive(Default)]
+struct Options<'a> {
+    names: Vec<&'a str>,
+    full: bool,
+    /// A skip counts as a failure.
+    strict: bool,
+    list: bool,
+}
+
+/// Returns whether no suite has failed.
+pub fn run(words: &[&str]) -> Result<bool, BoxError> {
+    let options = parse(words)?;
+    let table = table::suites();
+    if let Some(name) = options.names.iter().find(|name| table.iter().all(|suite| suite.name != **name)) {
+        return Err(format!("there is no suite {name}; `cargo xtask test --list` names them").into());
+    }
+    if options.list {
+        let is_listed = |suite: &&Suite| options.names.is_empty() || options.names.contains(&suite.name);
+        table.iter().filter(is_listed).for_each(|suite| println!("{suite}"));
+        return Ok(true);
+    }
+    let began = Instant::now();
+    let machine = Machine::examine()?;
+    let mut report = Report { options: &options, machine: &machine, began, outcomes: Vec::new() };
+    let mut runnable = Vec::new();
+    for (suite, form) in suite::select(&table, &options.names, options.full) {
+        match suite.needs_of(form).into_iter().find_map(|need| machine.lacks(need)) {
+            Some(reason) => report.add(Outcome::not_run(suite.name, reason)),
+            None => runnable.push((suite, form)),
+        }
+    }
+    execute(&suite::with_builds(&table, runnable, options.full), &machine, &mut report)?;
+    Ok(report.finish())
+}
+
+fn parse<'a>(words: &[&'a str]) -> Result<Options<'a>, BoxError> {
+    let mut options = Options { strict: std::env::var("CI").is_ok_and(|value| value == "true"), ..Options::default() };
+    for &word in words {
+        match word {
+            "--full" => options.full = true,
+            "--strict" => options.strict = true,
+            "--list" => options.list = true,
+            _ if word.starts_with('-') => return Err(USAGE.into()),
+            name => options.names.push(name),
+        }
+    }
+    Ok(options)
+}
+
+fn execute(suites: &[(&Suite, &Form)], machine: &Machine, report: &mut Report) -> Result<(), BoxError> {
+    let jobs = suites.iter().map(|(suite, form)| Job::of(suite, form)).collect();
+    let mut schedule = Schedule::new(jobs, machine.capacity());
+    let mut processes = Processes::new(machine);
+    println!("running {} suites; their logs are in {}", suites.len(), machine.logs.display());
+    loop {
+        match schedule.next_step() {
+            Step::Start(name) => {
+                let (suite, form) = suites.iter().find(|(suite, _)| suite.name == name).expect("a scheduled suite");
+                processes.start(suite, form)?;
+            }
+            Step::GiveUp { name, build } => {
+                report.add(Outcome::not_run(name, format!("needs {build}, which is missing")))
+            }
+            Step::Wait => {
+                let outcome = processes.wait_for_one()?;
+                schedule.finish(outcome.name, outcome.verdict == Verdict::Passed);
+                report.add(outcome);
+            }
+            Step::Done => return Ok(()),
+        }
+    }
+}
+
+/// Prints a line for each suite as it ends, and the details of those that did not pass at the end.
+struct Report<'a> {
+    options: &'a Options<'a>,
+    machine: &'a Machine,
+    began: Instant,
+    outcomes: Vec<Outcome>,
+}
+
+impl Report<'_> {
+    fn add(&mut self, mut outcome: Outcome) {
+        if self.options.strict {
+            outcome.verdict = outcome.verdict.strict();
+        }
+        let secs = self.began.elapsed().as_secs();
+        println!("{:3}:{:02}  {outcome}", secs / 60, secs % 60);
+        self.outcomes.push(outcome);
+    }
+
+    fn finish(self) -> bool {
+        let full = if self.options.full { " --full" } else { "" };
+        let is_failure = |outcome: &&Outcome| matches!(outcome.verdict, Verdict::Failed(_));
+        for outcome in self.outcomes.iter().filter(is_failure).filter(|outcome| !outcome.tail.is_empty()) {
+            println!("\n=== the end of {}\n{}", self.machine.log(outcome.name).display(), outcome.tail);
+        }
+        println!();
+        for outcome in self.outcomes.iter().filter(|outcome| outcome.verdict != Verdict::Passed) {
+            println!("{outcome}\n        repeat: cargo xtask test {}{full}", outcome.name);
+        }
+        let counts = Counts::of(&self.outcomes);
+        println!("{counts}");
+        counts.failed == 0
+    }
+}

@@ -1,0 +1,389 @@
+//! All suites: what each proves, needs and may cost. [`super::suite`] explains the placeholders of the commands.
+//!
+//! The costs are those of two slow cores; a run prints the measured ones. Together, the short forms may take about 25
+//! processor minutes besides builds and lints, and the full run about two hours.
+
+use super::suite::Load::{Alone, Background, Percent};
+use super::suite::Need::{Built, CargoLock, Disk, File, Installed, Program, Registry, Root};
+use super::suite::{Build, Suite, suite};
+
+pub fn suites() -> Vec<Suite> {
+    let groups = [builds, source, comparisons, mixed_clusters, faults, bad_input, users, resources, figures];
+    groups.into_iter().flat_map(|group: fn() -> Vec<Suite>| group()).collect()
+}
+
+fn builds() -> Vec<Suite> {
+    vec![
+        // There are no examples. Asking for them makes Cargo resolve the features of `cargo test`, and reuse its build.
+        suite("build-debug", "the programs of all suites that don't measure speed or memory compile")
+            .needs(&[Registry, CargoLock])
+            .short(700, Percent(200), "cargo build --locked --bins --examples -p quorate -p e2e -p sim"),
+        suite("build-release", "the optimised programs compile").needs(&[Registry]).short(
+            600,
+            Background,
+            "cargo build --release -p quorate -p bench --locked
+             mkdir -p {release}
+             ln -f ${CARGO_TARGET_DIR:-target}/release/{etcd,etcdctl,etcdutl,bench,micro} {release}",
+        ),
+        suite("build-static", "the programs link statically; in full, as they are released")
+            .needs(&[Registry, Built(Build::Release), Program("readelf")])
+            .short(60, Percent(100), "packaging/binaries release {static}")
+            .full(2400, Background, "packaging/binaries dist {static}"),
+    ]
+}
+
+fn source() -> Vec<Suite> {
+    vec![
+        suite("fmt", "the Rust code is formatted").short(10, Percent(100), "cargo fmt --all --check"),
+        suite("clippy", "the Rust code has no warnings").needs(&[Registry, CargoLock]).short(
+            480,
+            Background,
+            "cargo clippy --workspace --all-targets --locked --quiet -- -D warnings",
+        ),
+        suite("codegen", "generated code is fresh").needs(&[Registry, CargoLock]).short(
+            90,
+            Background,
+            "{xtask} codegen --check",
+        ),
+        suite("features", "the tests of one crate reuse the build of all").needs(&[Registry]).short(
+            20,
+            Percent(100),
+            "{xtask} features",
+        ),
+        suite("layers", "crates depend on each other only in the permitted order").needs(&[Registry]).short(
+            20,
+            Percent(100),
+            "{xtask} layers",
+        ),
+        suite("licences", "all dependencies have permitted licences").needs(&[Registry]).short(
+            3,
+            Percent(100),
+            "{xtask} licences",
+        ),
+        suite("links", "the links of the documentation lead somewhere").short(2, Percent(100), "{xtask} links"),
+        suite("python", "typed Python code has no errors").needs(&[Installed("python")]).short(
+            30,
+            Background,
+            "export PATH={cache}/venv/bin:$PATH MYPY_CACHE_DIR={cache}/mypy
+             types() { mypy --disallow-untyped-defs --scripts-are-modules \"$@\"; }
+             types --ignore-missing-imports recipes/python
+             types tests/harness.py tests/archive/{*.py,run,cost}
+             types tests/released/{*.py,run}
+             ruff check --no-cache tests/harness.py tests/released/{*.py,run}",
+        ),
+        suite("shellcheck", "the scripts that run the tests have no warnings").needs(&[Program("shellcheck")]).short(
+            3,
+            Percent(100),
+            "shellcheck .ci/run xtask/src/test/*.sh tests/{environment,install,harness.sh,fuzz/run,console/install}",
+        ),
+    ]
+}
+
+fn comparisons() -> Vec<Suite> {
+    vec![
+        suite("differential", "random requests of the v3 API get etcd's responses")
+            .short(50, Percent(80), "{debug}/e2e differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 5000")
+            .full(400, Percent(80), "{debug}/e2e differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --seeds 1,2"),
+        // On a busy machine, etcd 3.5 sometimes denies a call that it permits in other runs of the same seed.
+        suite("auth-differential", "random users, roles and permissions have the same effect as in etcd")
+            .short(40, Percent(70), "{debug}/e2e auth-differential --ours {debug} {3.4} {3.6} {3.7} --count 2000")
+            .full(
+                300,
+                Percent(70),
+                "{debug}/e2e auth-differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 6000 --seeds 1,2,3",
+            ),
+        suite("v2-differential", "random requests of the v2 API get etcd's responses")
+            .short(20, Percent(50), "{debug}/e2e v2-differential --ours {debug} {3.4} --count 2000")
+            .full(200, Percent(50), "{debug}/e2e v2-differential --ours {debug} {3.4} --count 10000 --seeds 1,2"),
+        suite("gateway", "many more random calls of the JSON gateway than in `cargo test` get etcd's responses")
+            .needs(&[Built(Build::Debug), CargoLock, Installed("references")])
+            .full(300, Percent(100), "QUORATE_GATEWAY_CALLS=30000 cargo test --test programs gateway::differential"),
+        suite("transcripts", "the command-line programs print what etcd's print").short(
+            50,
+            Percent(70),
+            "{debug}/e2e transcripts --ours {debug}",
+        ),
+        // The sessions that the short form omits measure times, so they need the optimised server.
+        suite("v2-transcripts", "the v2 API and its command line answer as in recorded sessions of etcd")
+            .needs(&[Program("curl"), Program("openssl")])
+            .short(
+                40,
+                Percent(70),
+                "keys=keys-basic,keys-conditions,keys-directories,keys-encoding,keys-in-order
+                 keys+=,keys-no-value,keys-parameter-errors
+                 api=watch-basic,watch-delete-and-refresh,watch-history
+                 api+=,auth-api,members-api,discovery,discovery-yaml,proxy
+                 cli=cli-keys,cli-directories,cli-formats,cli-requests,cli-flags-and-environment,auth-cli,tls,backup
+                 {debug}/e2e transcripts --ours {debug} --suite v2 --only $keys,$api,$cli",
+            )
+            .full(70, Alone, "{debug}/e2e transcripts --ours {release} --suite v2"),
+        suite("interchange", "etcd and Quorate run on each other's data directories, snapshots and backups")
+            .needs(&[Program("curl")])
+            .short(
+                150,
+                Percent(30),
+                "{debug}/e2e interchange --ours {debug} {3.4} {3.5} {3.6} {3.7} --bbolt {cache}/bin/bbolt
+                 tests/backup/run --ours {debug} {3.4}",
+            ),
+        suite("released", "the data, flags, commands and metrics of earlier releases of Quorate still work").short(
+            30,
+            Percent(50),
+            "tests/released/run --ours {debug}",
+        ),
+        suite("tls", "TLS works between Quorate, etcd and curl").needs(&[Program("curl"), Program("openssl")]).short(
+            70,
+            Percent(30),
+            "tests/tls/run --ours {debug} {3.5.1}",
+        ),
+        suite("tls-table", "the same certificates are accepted as by Go's library")
+            .needs(&[Program("go"), Program("openssl"), Program("cfssl")])
+            .short(25, Percent(100), "tests/tls/table/run --ours {debug}"),
+    ]
+}
+
+fn mixed_clusters() -> Vec<Suite> {
+    vec![
+        suite("mixed-old", "members of etcd 3.4 and 3.5.1 are replaced by Quorate and back, under v3 and v2 load")
+            .needs(&[Program("curl"), Program("setpriv")])
+            .short(
+                120,
+                Percent(80),
+                "{debug}/e2e mixed --ours {debug} {3.4} {3.5.1} --pause-ms 300 \\
+                 --scenarios return-3.5.1,in-place-3.4,found-3.4",
+            )
+            .full(450, Percent(80), "{debug}/e2e mixed --ours {debug} {3.4} {3.5.1} --pause-ms 2000"),
+        suite("mixed", "members of the newest etcd are replaced by Quorate and back, with logins, leases and learners")
+            .needs(&[Program("curl"), Program("setpriv")])
+            .short(80, Percent(80), "{debug}/e2e mixed --ours {debug} {3.7} --pause-ms 0")
+            .full(300, Percent(80), "{debug}/e2e mixed --ours {debug} {3.5} {3.6} {3.7}"),
+        suite("mixed-auth", "users, roles and tokens work in clusters of Quorate and etcd")
+            .needs(&[Program("curl"), Program("setpriv")])
+            .short(
+                60,
+                Percent(40),
+                "{debug}/e2e mixed-auth --ours {debug} {3.4} {3.5.1} {3.7} --clusters 3.4+3.5.1,3.7",
+            )
+            .full(
+                300,
+                Percent(40),
+                "{debug}/e2e mixed-auth --ours {debug} {3.4} {3.5.1} {3.5} {3.6} {3.7} --stopped 2,0",
+            ),
+        suite("mixed-random", "random log entries lead to the same database in members of Quorate and etcd")
+            .needs(&[Program("setpriv")])
+            .short(50, Percent(50), "{debug}/e2e mixed-random --ours {debug} {3.5} {3.6} {3.7} --rounds 5")
+            .full(250, Percent(50), "{debug}/e2e mixed-random --ours {debug} {3.5} {3.6} {3.7} --rounds 40"),
+    ]
+}
+
+fn faults() -> Vec<Suite> {
+    vec![
+        suite("sim", "simulated clusters keep all promises while messages, disks and members fail")
+            .short(120, Background, "{debug}/sim --seeds 200")
+            .full(500, Background, "{debug}/sim --seeds 800"),
+        suite("sim-archive", "an archive restores to what a simulated cluster had, while its store fails too")
+            .short(60, Background, "{debug}/sim --archive --from 10001 --seeds 50")
+            .full(400, Background, "{debug}/sim --archive --from 10001 --seeds 500"),
+        suite("sim-soak", "a simulated cluster keeps its promises for a long time").full(
+            300,
+            Background,
+            "{debug}/sim --soak --steps 300000",
+        ),
+        suite("usage", "the counted usage equals a full count after many more writes than in `cargo test`")
+            .needs(&[Built(Build::Debug), CargoLock])
+            .full(
+                200,
+                Percent(100),
+                "QUORATE_OPERATIONS=100000 cargo test --offline -p quorate -p mvcc usage_equals_a_full_count",
+            ),
+        suite("crash", "no acknowledged write is lost when a server is killed")
+            .needs(&[Disk])
+            .short(25, Percent(80), "{debug}/e2e crash --ours {debug} --cycles 15")
+            .full(100, Percent(80), "{debug}/e2e crash --ours {debug} --cycles 60"),
+        suite("failpoints", "no acknowledged write is lost when a member panics at any failpoint").short(
+            100,
+            Percent(60),
+            "{debug}/e2e failpoints --ours {debug}",
+        ),
+        suite("cluster-faults", "real clusters keep all promises on bad networks and disks")
+            .needs(&[Root, File("/dev/fuse"), Program("nft")])
+            .short(
+                150,
+                Percent(100),
+                "{debug}/e2e cluster-faults --ours {debug} --sizes 2,4 --hold-ms 3000 \\
+                 --phases network3,disks3,full3,sizes,split",
+            )
+            .full(
+                800,
+                Percent(120),
+                "phases=network5,network3,disks3,full3,stall3,sizes,split
+                 {debug}/e2e cluster-faults --ours {debug} --phases $phases --rounds 2 --hold-ms 8000",
+            ),
+        suite("archive", "archives in MinIO and Azurite restore after faults; a lost majority is recovered")
+            .needs(&[Installed("stores"), Program("curl"), Program("openssl")])
+            .short(200, Percent(70), "tests/archive/run --ours {debug} {3.7}")
+            .full(700, Percent(70), "tests/archive/run --ours {debug} {3.7} --full"),
+    ]
+}
+
+fn bad_input() -> Vec<Suite> {
+    vec![
+        suite("hostile", "bad input from clients, damaged files and a full disk do no harm")
+            .needs(&[Root])
+            .short(30, Percent(60), "{debug}/e2e hostile --ours {debug} --rounds 40")
+            .full(150, Percent(60), "{debug}/e2e hostile --ours {debug} --rounds 400"),
+        suite("v2-hostile", "bad requests of the v2 API do no harm")
+            .short(20, Percent(40), "{debug}/e2e v2-hostile --ours {debug} {3.4} --rounds 500")
+            .full(200, Percent(40), "{debug}/e2e v2-hostile --ours {debug} {3.4} --rounds 10000"),
+        suite("hostile-peer", "bad input from peers does no harm, and gets etcd's responses")
+            .short(40, Percent(40), "{debug}/e2e hostile-peer --ours {debug} {3.7} --rounds 20")
+            .full(250, Percent(40), "{debug}/e2e hostile-peer --ours {debug} {3.5} {3.6} {3.7} --rounds 200"),
+        suite("attacks", "clients without permission can't read or change data").short(
+            80,
+            Percent(50),
+            "{debug}/e2e attacks --ours {debug} {3.5.1}",
+        ),
+        suite("fuzz", "no decoder panics on inputs that are guided by coverage; `cargo test` gives them random ones")
+            .needs(&[Installed("fuzz")])
+            .full(1200, Background, "tests/fuzz/run 60"),
+    ]
+}
+
+/// What others have written for etcd, and what our documentation says.
+fn users() -> Vec<Suite> {
+    vec![
+        suite("clients", "libraries for Go, Python, Node, Java and Rust work, also through the proxies and over TLS")
+            .needs(&[Installed("clients"), Installed("python"), Program("curl"), Program("openssl")])
+            .short(240, Percent(50), "tests/clients/run --ours {debug}"),
+        suite("recipes", "the recipes do what their page says")
+            .needs(&[Installed("clients"), Installed("python")])
+            .short(50, Percent(60), "{cache}/venv/bin/python recipes/run --ours {debug}"),
+        suite("http2", "the server conforms to HTTP/2, by the strict mode of h2spec")
+            .needs(&[Installed("h2spec"), Program("curl")])
+            .short(10, Percent(30), "tests/http2/run --ours {debug}"),
+        suite("pages", "the commands of the documentation work as a reader copies them")
+            .needs(&[Program("curl"), Program("openssl"), Program("cfssl")])
+            .short(
+                90,
+                Percent(30),
+                "tests/pages/run --ours {debug} README.md \\
+                 docs/{cluster,operating,tls,backup,backup-recipes,recovery,console}.md",
+            ),
+        suite("tutorials", "public tutorials for etcd work, command by command")
+            .needs(&[Root, Program("curl"), Program("wget"), Program("dig"), Program("dnsmasq"), Program("cfssl")])
+            .short(90, Percent(100), "tests/tutorials/run --ours {debug}"),
+        suite("monitoring", "the metrics are etcd's, and Prometheus evaluates all alerts and dashboards")
+            .needs(&[Installed("monitoring"), Program("curl")])
+            .short(60, Percent(60), "tests/monitoring/run --ours {debug} {3.4} {3.5} {3.6} {3.7}"),
+        suite("kubernetes", "a control plane is switched from etcd to Quorate and back, as docs/kubernetes.md says")
+            .needs(&[Root, Installed("kubernetes")])
+            .short(250, Percent(100), "tests/kubernetes/run --ours {debug} {3.5} {3.6}")
+            .full(500, Percent(100), "tests/kubernetes/run --ours {debug} {3.5} {3.6} {3.7} --full"),
+        suite("console", "the console works in a browser and passes axe; its modules have the right types")
+            .needs(&[Installed("console"), Program("chromium")])
+            .short(120, Percent(100), "tests/console/run --ours {debug}"),
+        suite("packages", "the archive, the image and the packages install and run, also over Debian's etcd and back")
+            .needs(&[Root, Disk, Installed("packages"), Installed("etcd-3.4"), Program("rpmbuild"), Program("buildah")])
+            .short(70, Percent(80), "XTASK={xtask} tests/packages/run --ours {static}"),
+    ]
+}
+
+/// Verdicts about memory and speed.
+fn resources() -> Vec<Suite> {
+    vec![
+        suite("micro", "no microbenchmark takes 10 % more instructions than tests/bench/accepted.txt says")
+            .needs(&[Program("valgrind")])
+            .short(30, Background, "{release}/micro check"),
+        suite("transfer", "a large database reaches a new member with bounded memory at both ends")
+            .needs(&[Disk])
+            .short(30, Percent(100), "{debug}/e2e transfer --ours {release} --mib 256")
+            .full(200, Percent(100), "{debug}/e2e transfer --ours {release} --mib 2048"),
+        suite("archive-cost", "a large database is archived and restored in bounded memory")
+            .needs(&[Disk])
+            .short(25, Percent(100), "tests/archive/cost --ours {release} --rounds 0 --mib 512")
+            .full(150, Alone, "tests/archive/cost --ours {release} --rounds 3 --seconds 3 --mib 4096"),
+        suite(
+            "overload",
+            "clients that list everything don't exhaust a member's memory; in full, nor delay small calls",
+        )
+        .needs(&[Root, Disk, Installed("references")])
+        .short(
+            50,
+            Percent(150),
+            "{release}/bench overload --server ours={release}/etcd --server 3.7={cache}/references/3.7/etcd \\
+                 --memory-mib 256 --database-mib 320 --seconds 4 --judge-latency false",
+        )
+        .full(
+            240,
+            Alone,
+            "{release}/bench overload --server ours={release}/etcd --server 3.7={cache}/references/3.7/etcd \\
+                 --memory-mib 1024 --database-mib 2048 --seconds 60",
+        ),
+        suite("fairness", "a user gets its share beside one that writes without pause").needs(&[Disk]).full(
+            70,
+            Alone,
+            "{release}/bench fairness --server ours={release}/etcd --seconds 5 --rounds 3",
+        ),
+        suite("console-hour", "pages of the console that stay open for an hour don't grow")
+            .needs(&[Installed("console"), Program("chromium")])
+            .full(3900, Percent(20), "tests/console/run --ours {release} --only cost --full --keys 20000"),
+        suite("console-cost", "the console is small and quick with a million keys")
+            .needs(&[Installed("console"), Program("chromium")])
+            .full(
+                150,
+                Alone,
+                "tests/console/run --ours {release} --only cost --keys 1000000 --rounds 9 --first-view-ms 300",
+            ),
+    ]
+}
+
+/// These fail only if a server or a request does. docs/performance.md has the commands for precise figures.
+fn figures() -> Vec<Suite> {
+    vec![
+        suite("failover", "figures: the time without a leader, compared with etcd").needs(&[Disk]).full(
+            100,
+            Percent(50),
+            "{debug}/e2e failover --ours {release} {3.5.1} --rounds 4 --no-verdict",
+        ),
+        suite("bench", "figures: throughput, latency and memory, compared with etcd")
+            .needs(&[Disk, Installed("references")])
+            .full(
+                700,
+                Alone,
+                "servers=(--server ours={static}/etcd --server 3.7={cache}/references/3.7/etcd)
+                 bench() { {release}/bench \"$@\" \"${servers[@]}\"; }
+                 bench compare --server echo=echo --rows all --rounds 1 --seconds 1
+                 bench kubernetes --nodes 500 --pods 15000 --seconds 5
+                 bench database --keys 200000 --maintenance
+                 bench auth --rounds 1 --seconds 1
+                 bench sweep --names clients,members --rounds 1 --seconds 1 --directory {cache}/sweeps",
+            ),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::suite::{Need, select};
+    use super::suites;
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn each_suite_has_its_own_name_and_a_command() {
+        let table = suites();
+        let names: Vec<&str> = table.iter().map(|suite| suite.name).collect();
+        assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), names.len());
+        assert_eq!(select(&table, &names, true).len(), names.len());
+    }
+
+    #[test]
+    fn the_installer_has_each_part_that_a_suite_needs() {
+        let installer = std::fs::read_to_string(crate::root().join("tests/install")).unwrap();
+        let table = suites();
+        for (suite, form) in [false, true].into_iter().flat_map(|full| select(&table, &[], full)) {
+            for need in suite.needs_of(form) {
+                if let Need::Installed(part) = need {
+                    assert!(installer.contains(&format!("\npart_{part}() ")), "{} needs {part}", suite.name);
+                }
+            }
+        }
+    }
+}
