@@ -74,7 +74,8 @@ fn source() -> Vec<Suite> {
         suite("shellcheck", "the scripts that run the tests have no warnings").needs(&[Program("shellcheck")]).short(
             3,
             Percent(100),
-            "shellcheck .ci/run xtask/src/test/*.sh tests/{environment,install,harness.sh,fuzz/run,console/install}",
+            "shellcheck .ci/run xtask/src/test/*.sh tests/{environment,install,harness.sh,console/install} \\
+             tests/{fuzz,sanitizer}/run",
         ),
     ]
 }
@@ -97,7 +98,12 @@ fn comparisons() -> Vec<Suite> {
             .full(200, Percent(50), "{debug}/e2e v2-differential --ours {debug} {3.4} --count 10000 --seeds 1,2"),
         suite("gateway", "many more random calls of the JSON gateway than in `cargo test` get etcd's responses")
             .needs(&[Built(Build::Debug), CargoLock, Installed("references")])
-            .full(300, Percent(100), "QUORATE_GATEWAY_CALLS=30000 cargo test --test programs gateway::differential"),
+            .full(
+                300,
+                Percent(100),
+                "QUORATE_GATEWAY_CALLS=30000 cargo test --test programs gateway::differential | tee $TMPDIR/out
+                 grep -q 'result: ok. [1-9]' $TMPDIR/out",
+            ),
         suite("transcripts", "the command-line programs print what etcd's print").short(
             50,
             Percent(70),
@@ -177,12 +183,13 @@ fn mixed_clusters() -> Vec<Suite> {
 
 fn faults() -> Vec<Suite> {
     vec![
+        // From 200 seeds on, the run fails if a kind of event has never occurred.
         suite("sim", "simulated clusters keep all promises while messages, disks and members fail")
-            .short(120, Background, "{debug}/sim --seeds 200")
-            .full(500, Background, "{debug}/sim --seeds 800"),
+            .short(340, Background, "{debug}/sim --seeds 200")
+            .full(850, Background, "{debug}/sim --seeds 500"),
         suite("sim-archive", "an archive restores to what a simulated cluster had, while its store fails too")
-            .short(60, Background, "{debug}/sim --archive --from 10001 --seeds 50")
-            .full(400, Background, "{debug}/sim --archive --from 10001 --seeds 500"),
+            .short(75, Background, "{debug}/sim --archive --from 10001 --seeds 50")
+            .full(750, Background, "{debug}/sim --archive --from 10001 --seeds 500"),
         suite("sim-soak", "a simulated cluster keeps its promises for a long time").full(
             300,
             Background,
@@ -193,8 +200,14 @@ fn faults() -> Vec<Suite> {
             .full(
                 200,
                 Percent(100),
-                "QUORATE_OPERATIONS=100000 cargo test --offline -p quorate -p mvcc usage_equals_a_full_count",
+                "QUORATE_OPERATIONS=100000 cargo test -p quorate -p mvcc usage_equals_a_full_count | tee $TMPDIR/out
+                 grep -q 'result: ok. [1-9]' $TMPDIR/out",
             ),
+        suite("sanitizer", "the allocator's cache passes AddressSanitizer").short(
+            20,
+            Background,
+            "tests/sanitizer/run",
+        ),
         suite("crash", "no acknowledged write is lost when a server is killed")
             .needs(&[Disk])
             .short(25, Percent(80), "{debug}/e2e crash --ours {debug} --cycles 15")
