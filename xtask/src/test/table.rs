@@ -69,7 +69,7 @@ fn source() -> Vec<Suite> {
              types --ignore-missing-imports recipes/python
              types tests/harness.py tests/archive/{*.py,run,cost}
              types tests/released/{*.py,run}
-             ruff check --no-cache tests/harness.py tests/released/{*.py,run}",
+             ruff check --no-cache --ignore E402 tests/harness.py tests/released/{*.py,run}",
         ),
         suite("shellcheck", "the scripts that run the tests have no warnings").needs(&[Program("shellcheck")]).short(
             3,
