@@ -62,6 +62,11 @@ pub enum Fault {
 }
 
 impl Fault {
+    /// Whether the majority hears nothing from the leader, so that it must elect another one while the fault lasts.
+    pub fn silences_the_leader(self) -> bool {
+        matches!(self, Fault::PauseLeader | Fault::PartitionLeader | Fault::MuteLeader)
+    }
+
     /// Whether the leader's process ends, so that there must be an election.
     pub fn ends_the_leader(self) -> bool {
         matches!(self, Fault::KillLeader | Fault::KillAll | Fault::CutPowerOfLeader | Fault::CutPowerOfAll)

@@ -5,8 +5,8 @@ use super::isolated::{ClusterOptions, IsolatedCluster};
 use crate::BoxError;
 use crate::cluster::client::MemberClient;
 use crate::cluster::faults::{self, Fault};
-use crate::cluster::keep_logs;
 use crate::cluster::load::{self, Shared, Tasks, watcher};
+use crate::cluster::{RECOVERY, keep_logs};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
@@ -32,7 +32,7 @@ pub struct Phase {
     pub faults: Vec<Fault>,
     /// How often each fault is injected.
     pub rounds: usize,
-    /// The duration of each fault, in milliseconds.
+    /// The duration of each fault, in milliseconds. One that silences the leader lasts at least until an election.
     pub holds: std::ops::Range<u64>,
     pub asks_progress: bool,
 }
@@ -116,6 +116,9 @@ async fn harm(
         let step = async {
             faults::inflict(cluster, fault, random, shared).await?;
             tokio::time::sleep(holds).await;
+            if fault.silences_the_leader() {
+                election_after(cluster, term).await?;
+            }
             faults::heal(cluster).await
         };
         step.await.map_err(|failure| format!("{fault:?}: {failure}"))?;
@@ -138,6 +141,19 @@ async fn harm(
         );
     }
     Ok(queue.len())
+}
+
+/// Waits until a member has a newer term.
+async fn election_after(cluster: &IsolatedCluster, term: u64) -> Result<(), BoxError> {
+    let deadline = Instant::now() + RECOVERY;
+    // On a busy machine, no member may respond to a single request for its status.
+    while !newest_term(cluster).await.is_ok_and(|newest| newest > term) {
+        if Instant::now() > deadline {
+            return Err(format!("no election after term {term}").into());
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    Ok(())
 }
 
 async fn newest_term(cluster: &IsolatedCluster) -> Result<u64, BoxError> {
