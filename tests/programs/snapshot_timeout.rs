@@ -126,7 +126,7 @@ async fn sender_and_receiver() {
     logging::init(Sinks::open(&outputs, None).expect("a log"), LogLevel::Info, LogFormat::Json);
     let port = free_ports(2);
     let config = sender(&scratch.path().join("m0.etcd"), port);
-    let sending = std::thread::spawn(move || serve_with(&config, "tests", TIMEOUT).map_err(|why| why.to_string()));
+    let sending = std::thread::spawn(move || serve_with(&config, TIMEOUT).map_err(|why| why.to_string()));
     let channel = connected(port).await;
     let mut kv = KvClient::new(channel.clone());
     for number in 0..VALUES {

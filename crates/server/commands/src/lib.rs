@@ -103,7 +103,7 @@ fn run(config: &Config) {
     {
         logging::fatal("discovery failed", &[("error", error.into())]);
     }
-    match server::serve::serve(config, buildinfo::commit()) {
+    match server::serve::serve(config) {
         Err(ServeError::Discovery(full)) if full.is_full() && config.proxy.is_fallback => {
             let fields = [("fallback-proxy", "proxy".into()), ("error", full.to_string().into())];
             logging::warn("discovery cluster is full, falling back to proxy", &fields);

@@ -92,13 +92,13 @@ pub struct OpenListener {
     pub bound: Bound,
 }
 
-/// Serves until a signal, or until the member is removed. `commit` names the build.
-pub fn serve(config: &Config, commit: &str) -> Result<Ended, ServeError> {
-    serve_with(config, commit, SnapshotTimeout::default())
+/// Serves until a signal, or until the member is removed.
+pub fn serve(config: &Config) -> Result<Ended, ServeError> {
+    serve_with(config, SnapshotTimeout::default())
 }
 
 /// Like [`serve`], with another time limit for members that receive a database.
-pub fn serve_with(config: &Config, commit: &str, timeout: SnapshotTimeout) -> Result<Ended, ServeError> {
+pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, ServeError> {
     panics::end_process_if_a_member_thread_panics();
     if config.has_profiles() {
         profile::heap::enable();
@@ -115,7 +115,7 @@ pub fn serve_with(config: &Config, commit: &str, timeout: SnapshotTimeout) -> Re
         config,
         dialing.local_address,
         &options::version(config.compat_version).to_string(),
-        commit,
+        buildinfo::commit(),
         options::has_log(config),
     );
     let metrics = Arc::new(Metrics::new(config.metrics_extensive));
