@@ -6,9 +6,13 @@ use testkit::ports::free_ports;
 
 use client::rpc::etcdserverpb::auth_client::AuthClient;
 use client::rpc::etcdserverpb::cluster_client::ClusterClient;
+use client::rpc::quoratepb::accounting_client::AccountingClient;
+use client::rpc::quoratepb::activity_client::ActivityClient;
+use client::rpc::quoratepb::archive_client::ArchiveClient;
 use client::rpc::v3lockpb::lock_client::LockClient;
 use proto::authpb::permission::Type;
 use proto::etcdserverpb::*;
+use proto::quoratepb::{ArchiveStatusRequest, AuditStatusRequest, TopRequest, UsageRequest};
 use proto::v3lockpb::LockRequest;
 use tonic::Code;
 
@@ -22,6 +26,27 @@ fn all() -> RangeRequest {
 
 fn keys(answer: &RangeResponse) -> Vec<&[u8]> {
     answer.kvs.iter().map(|kv| kv.key.as_ref()).collect()
+}
+
+#[tokio::test]
+async fn quorates_own_calls_pass_the_proxy() {
+    let scratch = TempDir::new("own-calls");
+    let server = Server::start(&scratch.path().join("m1.etcd"), &[]).await;
+    let proxy = Proxy::start("grpc-proxy", &["--endpoints", &server.url(), "--namespace", "ns/"]).await;
+    for key in ["ns/a/1", "ns/a/2", "other/1"] {
+        put(&mut server.kv().await, key, vec![]).await.expect("put");
+    }
+    let channel = proxy.channel().await;
+    let request = UsageRequest { depth: 1, ..Default::default() };
+    let usage = AccountingClient::new(channel.clone()).usage(request).await.expect("usage").into_inner();
+    let rows: Vec<_> = usage.total.iter().chain(&usage.prefixes).map(|row| (row.prefix.as_ref(), row.keys)).collect();
+    assert_eq!(rows, [(&b""[..], 2), (b"a/", 2)]);
+    let mut activity = ActivityClient::new(channel.clone());
+    let top = activity.top(TopRequest::default()).await.expect("top").into_inner();
+    let audit = activity.audit_status(AuditStatusRequest::default()).await.expect("a status").into_inner();
+    let archive = ArchiveClient::new(channel).archive_status(ArchiveStatusRequest {}).await.expect("a status");
+    let headers = [top.header, audit.header, archive.into_inner().header];
+    assert_eq!(headers.map(|header| header.expect("a header").revision), [4; 3]);
 }
 
 #[tokio::test]
