@@ -5,7 +5,7 @@ use crate::{BoxError, root};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
-const FILES: [&str; 4] = ["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "SECURITY.md"];
+const FILES: [&str; 5] = ["CONTRIBUTING.md", "README.md", "ARCHITECTURE.md", "CHANGELOG.md", "SECURITY.md"];
 const FOLDERS: [&str; 3] = ["docs", "tests", "recipes"];
 
 /// Directories with pages of other projects: installed packages and build output.
