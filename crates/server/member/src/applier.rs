@@ -11,7 +11,7 @@ use crate::snapshots::{SendSettings, SnapshotReader};
 use ::peer::Transport;
 use auth::Guard;
 use node::{AppliedBatch, Applier, ApplierOutput, ApplyBatch, CommitJob, CommitResult, Event, Now, SnapshotTo, Ticket};
-use overload::rules::RuleBoard;
+use overload::rules::SharedRules;
 use proto::raftpb::Message;
 use runtime::clock::Clock;
 use runtime::combiner::{Next, Runner, Worker};
@@ -73,7 +73,7 @@ pub struct ApplierLinks {
     pub cluster_id: u64,
     pub transport: Transport,
     pub guard: Arc<Guard>,
-    pub rules: Arc<RuleBoard>,
+    pub rules: Arc<SharedRules>,
     /// The watchers of the v2 tree.
     pub v2: super::v2::V2Watchers,
     /// The members as last logged and passed to the transport.

@@ -1,8 +1,8 @@
 //! What all threads that serve clients and other members share.
 
 use crate::applier::ApplierMessage;
-use crate::archiver::ArchiveBoard;
-use crate::driver::StatusBoard;
+use crate::archiver::SharedArchiveState;
+use crate::driver::SharedStatus;
 use crate::inbox::Inbox;
 use crate::limits::Limits;
 use crate::monitor::gauges::Gauges;
@@ -13,7 +13,7 @@ use auth::{Guard, Passwords, TokenOptions, bcrypt_cost};
 use config::{Config, Gates};
 use node::{Event, Node, RequestIds};
 use overload::Overload;
-use overload::rules::RuleBoard;
+use overload::rules::SharedRules;
 use peer::Dialing;
 use runtime::combiner::Combiner;
 use state::quota::Quota;
@@ -34,7 +34,7 @@ pub struct MemberContext {
     pub hubs: Hubs,
     pub metrics: Arc<Metrics>,
     pub gauges: Arc<Gauges>,
-    pub archive: Option<Arc<ArchiveBoard>>,
+    pub archive: Option<Arc<SharedArchiveState>>,
     pub(crate) queues: RequestQueues,
 }
 
@@ -94,7 +94,7 @@ impl Settings {
 /// What the applier and the driver have published last.
 pub struct Published {
     pub reader: StateReader,
-    pub status: Arc<StatusBoard>,
+    pub status: Arc<SharedStatus>,
     /// The current leader; 0 if there is none.
     pub leader: watch::Receiver<u64>,
 }
@@ -117,14 +117,14 @@ impl Authentication {
 pub struct Sharing {
     pub overload: Overload,
     /// The limits that are set at run time.
-    pub rules: Arc<RuleBoard>,
+    pub rules: Arc<SharedRules>,
     pub accounting: Accounting,
 }
 
 impl Sharing {
     pub(crate) fn start(config: &Config, metrics: &Arc<Metrics>, view: &StateView) -> io::Result<Sharing> {
         let overload = Overload::start(&config.overload, metrics.clone())?;
-        let rules = Arc::new(RuleBoard::default());
+        let rules = Arc::new(SharedRules::default());
         rules.load(view.kv()).map_err(io::Error::other)?;
         Ok(Sharing { overload, rules, accounting: Accounting::new(config.prefix_metrics) })
     }

@@ -25,7 +25,7 @@ const BATCH_MAX: usize = 4096;
 
 /// The node's status, updated after each batch of events.
 #[derive(Debug)]
-pub struct StatusBoard {
+pub struct SharedStatus {
     status: Mutex<Status>,
     /// Apart from the lock, since every call reads it.
     is_learner: AtomicBool,
@@ -50,7 +50,7 @@ pub struct DriverLinks {
     pub applier: Arc<Combiner<ApplierMessage>>,
     pub purge: Sender<()>,
     pub pending_replies: Arc<PendingReplies>,
-    pub status: Arc<StatusBoard>,
+    pub status: Arc<SharedStatus>,
     pub phase: watch::Sender<Phase>,
     /// The current leader; 0 if there is none.
     pub leader: watch::Sender<u64>,
@@ -63,10 +63,10 @@ pub struct DriverLinks {
     pub v2_stats: Option<Arc<V2Stats>>,
 }
 
-impl StatusBoard {
-    pub fn new(status: Status) -> Arc<StatusBoard> {
+impl SharedStatus {
+    pub fn new(status: Status) -> Arc<SharedStatus> {
         let is_learner = AtomicBool::new(status.role == Role::Learner);
-        Arc::new(StatusBoard { status: Mutex::new(status), is_learner })
+        Arc::new(SharedStatus { status: Mutex::new(status), is_learner })
     }
 
     pub fn get(&self) -> Status {
@@ -206,7 +206,7 @@ fn carry_out(action: Action, links: &DriverLinks, replies: &mut Vec<(Ticket, Rep
                 inbox.send(Event::Versions(answers.into_iter().map(report).collect()));
             }));
         }
-        // Raft logs it, and the status board has the rest.
+        // Raft logs it, and the shared status has the rest.
         Action::RoleChanged { leader, .. } => {
             links.leader.send_if_modified(|known| std::mem::replace(known, leader) != leader);
         }

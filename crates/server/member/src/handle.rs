@@ -350,13 +350,13 @@ fn encode<R: EntryRequest>(id: Ticket, caller: Caller, fill: impl FnOnce(&mut R)
 
 /// Runs blocking work on a thread for disk reads; skips it if the caller gives up before its turn.
 pub async fn on_reader_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Failure> {
-    struct Caller(AbortHandle);
-    impl Drop for Caller {
+    struct AbortOnDrop(AbortHandle);
+    impl Drop for AbortOnDrop {
         fn drop(&mut self) {
             self.0.abort();
         }
     }
     let task = tokio::task::spawn_blocking(work);
-    let _caller = Caller(task.abort_handle());
+    let _abort = AbortOnDrop(task.abort_handle());
     task.await.map_err(|_| Failure::Client(ClientError::Stopped))
 }

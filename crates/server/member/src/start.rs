@@ -4,7 +4,7 @@ use super::applier::{self, ApplierMessage, ApplierTask};
 use super::archiver::{self, Archiver, Destination};
 use super::committer;
 use super::context::{Authentication, Identity, MemberContext, Published, RequestQueues, Settings, Sharing};
-use super::driver::{self, Driver, Phase, StatusBoard};
+use super::driver::{self, Driver, Phase, SharedStatus};
 use super::inbox::Queues;
 use super::log_writer::{self, LogTask};
 use super::monitor::apply_observer::{ApplyObserver, Times};
@@ -96,7 +96,7 @@ impl Member {
         let (archiver, archive) = archive.map(|archive| archiver::prepare(archive, ids.next(), clock)).unzip();
         let (to_committer, commit_queue) = mpsc::channel();
         let (to_purger, purge_queue) = mpsc::channel();
-        let status = StatusBoard::new(node.status());
+        let status = SharedStatus::new(node.status());
         let driver_links = driver::DriverLinks {
             log: to_log.clone(),
             applier: to_applier.clone(),
@@ -154,7 +154,7 @@ impl Member {
             hubs: Hubs::default(),
             metrics,
             gauges,
-            archive: archiver.as_ref().map(|archiver| archiver.board.clone()),
+            archive: archiver.as_ref().map(|archiver| archiver.shared_state.clone()),
             queues: RequestQueues { inbox, applier: to_applier, pending_replies, ids },
         });
         let archiver = archiver.map(|archiver| archiver.start(config, shared.clone())).transpose()?;

@@ -134,13 +134,13 @@ impl Rules {
 
 /// The current [`Rules`]. Only the applier changes them, before the reply to the change leaves.
 #[derive(Default)]
-pub struct RuleBoard {
+pub struct SharedRules {
     rules: watch::Sender<Arc<Rules>>,
     has_limiters: AtomicBool,
     has_quotas: AtomicBool,
 }
 
-impl RuleBoard {
+impl SharedRules {
     /// Whether any caller or prefix has a limit of rate or concurrency. Takes no lock.
     pub fn has_limiters(&self) -> bool {
         self.has_limiters.load(Ordering::Acquire)

@@ -22,16 +22,16 @@ impl ArchiveService {
             .map_err(status)?;
         let view = self.handle.view();
         let header = Some(self.handle.header(&view, view.revision()));
-        let Some(board) = &self.handle.shared.archive else {
+        let Some(shared_state) = &self.handle.shared.archive else {
             return Ok(Response::new(ArchiveStatusResponse { header, ..Default::default() }));
         };
-        let report = board.report();
+        let report = shared_state.report();
         let check_failure = report.check_failure.as_ref().map(|failure| format!("the last check failed: {failure}"));
         Ok(Response::new(ArchiveStatusResponse {
             header,
             enabled: true,
-            url: board.url.clone(),
-            encrypted: board.is_encrypted,
+            url: shared_state.url.clone(),
+            encrypted: shared_state.is_encrypted,
             writing: report.status.is_writing,
             revision: report.revision(),
             lag_ms: i64::try_from(report.lag.as_nanos().div_ceil(1_000_000)).unwrap_or(i64::MAX),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use archive::{Archive, Error, Now, Workspace, Writer};
 
-use super::{ArchiveBoard, Destination};
+use super::{Destination, SharedArchiveState};
 use runtime::{priority, spawn};
 use telemetry::logging::lines::archive as lines;
 
@@ -45,16 +45,16 @@ impl Checker {
     }
 
     /// Starts a check if one is due, or takes the result of one that has ended.
-    pub fn poll(&mut self, writer: &mut Writer, board: &ArchiveBoard, now: Now) {
+    pub fn poll(&mut self, writer: &mut Writer, shared_state: &SharedArchiveState, now: Now) {
         let Some(interval) = self.destination.config.verify_interval else { return };
         if let Some(thread) = self.running.take_if(|thread| thread.is_finished()) {
             self.ended_at = Some(now.monotonic);
-            return conclude(thread.join().ok(), writer, board, now);
+            return conclude(thread.join().ok(), writer, shared_state, now);
         }
         let status = writer.status();
         // Another member may have passed a check since this one's has failed.
         if std::mem::replace(&mut self.verified, status.verified) != status.verified {
-            board.set_check_failure(None);
+            shared_state.set_check_failure(None);
         }
         let is_due =
             status.verified.is_none_or(|passed| now.wall.since(passed).max(passed.since(now.wall)) >= interval)
@@ -70,17 +70,17 @@ impl Checker {
             }
             Err(error) => {
                 self.ended_at = Some(now.monotonic);
-                lines::check_failed(&board.url, &error.to_string());
+                lines::check_failed(&shared_state.url, &error.to_string());
             }
         }
     }
 }
 
 /// `None`: the thread has panicked.
-fn conclude(outcome: Option<Outcome>, writer: &mut Writer, board: &ArchiveBoard, now: Now) {
+fn conclude(outcome: Option<Outcome>, writer: &mut Writer, shared_state: &SharedArchiveState, now: Now) {
     let failure = match outcome {
         Some(Outcome::Passed { snapshots }) => {
-            lines::check_passed(&board.url, snapshots);
+            lines::check_passed(&shared_state.url, snapshots);
             None
         }
         Some(Outcome::Damaged { error, is_newest }) => {
@@ -92,9 +92,9 @@ fn conclude(outcome: Option<Outcome>, writer: &mut Writer, board: &ArchiveBoard,
         Some(Outcome::Interrupted(error)) => Some(format!("the check could not be completed: {error}")),
         None => Some("the check could not be completed".to_owned()),
     };
-    failure.iter().for_each(|failure| lines::check_failed(&board.url, failure));
+    failure.iter().for_each(|failure| lines::check_failed(&shared_state.url, failure));
     writer.end_verifying(failure.is_none().then_some(now.wall));
-    board.set_check_failure(failure);
+    shared_state.set_check_failure(failure);
 }
 
 fn check(destination: &Destination, file: &Path) -> Outcome {

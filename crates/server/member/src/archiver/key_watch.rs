@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use archivestore::KeySource;
 
-use super::{ArchiveBoard, Destination};
+use super::{Destination, SharedArchiveState};
 use runtime::spawn;
 use telemetry::logging::lines::archive as lines;
 
@@ -22,7 +22,7 @@ pub struct KeyWatch {
 
 impl KeyWatch {
     /// `None` if the archive is not encrypted.
-    pub fn start(destination: &Destination, board: Arc<ArchiveBoard>) -> io::Result<Option<KeyWatch>> {
+    pub fn start(destination: &Destination, shared_state: Arc<SharedArchiveState>) -> io::Result<Option<KeyWatch>> {
         let (Some(source), Some(key)) = (destination.config.key.clone(), &destination.key) else { return Ok(None) };
         let interval = if matches!(source, KeySource::File(_)) { FILE_INTERVAL } else { COMMAND_INTERVAL };
         let (used, (stop, stopped)) = (key.name(), mpsc::channel());
@@ -33,8 +33,8 @@ impl KeyWatch {
                     Ok(found) => Some(format!("the archive's key {used} was replaced with the key {found}")),
                     Err(reason) => Some(reason),
                 };
-                if board.replace_key_failure(failure.clone()) != failure {
-                    failure.iter().for_each(|reason| lines::key_lost(&board.url, reason));
+                if shared_state.replace_key_failure(failure.clone()) != failure {
+                    failure.iter().for_each(|reason| lines::key_lost(&shared_state.url, reason));
                 }
             }
         })?;

@@ -1,9 +1,9 @@
 //! The thread that keeps the continuous archive (`docs/backup.md`). It reads the log's files and never holds up the
 //! applier, which only notes when it applied what.
 
-mod board;
 mod checker;
 mod key_watch;
+mod shared_state;
 mod timekeeper;
 
 use std::io;
@@ -17,9 +17,9 @@ use mvcc::SnapshotSource;
 use node::{Role, Ticket};
 use state::StateView;
 
-pub use self::board::{ArchiveBoard, ArchiveReport};
 use self::checker::Checker;
 use self::key_watch::KeyWatch;
+pub use self::shared_state::{ArchiveReport, SharedArchiveState};
 use self::timekeeper::Timekeeper;
 use super::applier::ApplierMessage;
 use super::context::MemberContext;
@@ -90,7 +90,7 @@ impl ArchiveFeed {
 /// An archiver that waits for its member to start.
 pub struct PreparedArchiver {
     destination: Destination,
-    pub board: Arc<ArchiveBoard>,
+    pub shared_state: Arc<SharedArchiveState>,
     ticket: Ticket,
     snapshots: Receiver<SnapshotSource>,
 }
@@ -105,14 +105,14 @@ pub struct Archiver {
 
 pub fn prepare(destination: Destination, ticket: Ticket, clock: Clock) -> (PreparedArchiver, ArchiveFeed) {
     let (sender, snapshots) = mpsc::sync_channel(1);
-    let board = Arc::new(ArchiveBoard::new(&destination, clock));
-    let feed = ArchiveFeed { marks: board.marks.clone(), clock, ticket, snapshots: sender };
-    (PreparedArchiver { destination, board, ticket, snapshots }, feed)
+    let shared_state = Arc::new(SharedArchiveState::new(&destination, clock));
+    let feed = ArchiveFeed { marks: shared_state.marks.clone(), clock, ticket, snapshots: sender };
+    (PreparedArchiver { destination, shared_state, ticket, snapshots }, feed)
 }
 
 impl PreparedArchiver {
     pub fn start(self, config: &Config, shared: Arc<MemberContext>) -> io::Result<Archiver> {
-        let PreparedArchiver { destination, board, ticket, snapshots } = self;
+        let PreparedArchiver { destination, shared_state, ticket, snapshots } = self;
         let node = options::node_config(config).map_err(io::Error::other)?;
         let options = WriterOptions {
             store: destination.store.clone(),
@@ -126,23 +126,23 @@ impl PreparedArchiver {
             lease_ttl_secs_min: node.lease_ttl_min_secs(),
             lease_checkpoint_persist: node.lease_checkpoint_persist,
         };
-        lines::enabled(&board.url, destination.key.as_ref().map(Key::name), config.enable_v2);
+        lines::enabled(&shared_state.url, destination.key.as_ref().map(Key::name), config.enable_v2);
         let times_path = wal::MemberDir::new(&config.data_dir, None).member().join(archive::TIMES_FILE);
         let (times, earlier) = TimesFile::open(
             options.disk.clone(),
             times_path,
-            board.marks.clone(),
+            shared_state.marks.clone(),
             shared.published.status.get().last_index,
         );
-        let timekeeper = Timekeeper::start(times, board.clone())?;
-        let writer = Writer::new(options, board.marks.clone(), earlier, now(board.clock));
-        let key_watch = KeyWatch::start(&destination, board.clone())?;
+        let timekeeper = Timekeeper::start(times, shared_state.clone())?;
+        let writer = Writer::new(options, shared_state.marks.clone(), earlier, now(shared_state.clock));
+        let key_watch = KeyWatch::start(&destination, shared_state.clone())?;
         let checker = Checker::new(destination, &config.data_dir);
         let member = Host { shared, random: Random::new()?, ticket, snapshots, requested: None, was_asked: false };
         let ((stop, stopped), (ending, ended)) = (mpsc::channel(), mpsc::channel());
         spawn("archiver", move || {
             priority::background();
-            run(writer, member, checker, &board, &stopped);
+            run(writer, member, checker, &shared_state, &stopped);
             drop::<Sender<()>>(ending);
         })?;
         Ok(Archiver { stop, ended, timekeeper, _key_watch: key_watch })
@@ -160,18 +160,24 @@ impl Archiver {
     }
 }
 
-fn run(mut writer: Writer, mut member: Host, mut checker: Checker, board: &ArchiveBoard, stop: &Receiver<()>) {
+fn run(
+    mut writer: Writer,
+    mut member: Host,
+    mut checker: Checker,
+    shared_state: &SharedArchiveState,
+    stop: &Receiver<()>,
+) {
     loop {
-        let pause = writer.step(&mut member, now(board.clock));
+        let pause = writer.step(&mut member, now(shared_state.clock));
         member.drop_unwanted_snapshot();
-        checker.poll(&mut writer, board, now(board.clock));
-        writer.take_notices().iter().for_each(|notice| lines::notice(notice, &board.url));
-        board.set_status(writer.status());
+        checker.poll(&mut writer, shared_state, now(shared_state.clock));
+        writer.take_notices().iter().for_each(|notice| lines::notice(notice, &shared_state.url));
+        shared_state.set_status(writer.status());
         if stop.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {
             break;
         }
     }
-    if let Err(error) = writer.flush(&mut member, now(board.clock)) {
+    if let Err(error) = writer.flush(&mut member, now(shared_state.clock)) {
         lines::not_flushed(&error.to_string());
     }
 }

@@ -7,7 +7,7 @@ use std::thread::JoinHandle;
 
 use archive::{SAVE_INTERVAL, TimesFile};
 
-use super::ArchiveBoard;
+use super::SharedArchiveState;
 use runtime::spawn;
 use telemetry::logging::lines::archive as lines;
 
@@ -17,13 +17,13 @@ pub struct Timekeeper {
 }
 
 impl Timekeeper {
-    pub fn start(mut times: TimesFile, board: Arc<ArchiveBoard>) -> io::Result<Timekeeper> {
+    pub fn start(mut times: TimesFile, shared_state: Arc<SharedArchiveState>) -> io::Result<Timekeeper> {
         let (stop, stopped) = mpsc::channel();
         let thread = spawn("archive-times", move || {
             let mut has_warned = false;
             loop {
                 let is_last = stopped.recv_timeout(SAVE_INTERVAL) != Err(RecvTimeoutError::Timeout);
-                if let Err(error) = times.save(board.archived_index())
+                if let Err(error) = times.save(shared_state.archived_index())
                     && !std::mem::replace(&mut has_warned, true)
                 {
                     lines::times_not_saved(&error.to_string());

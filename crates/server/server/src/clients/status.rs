@@ -122,7 +122,7 @@ impl MemberStatus {
             gates: Some(shared.settings.gates.clone()),
             prefixes: Some(shared.prefix_metrics()),
             v2: Some(V2Store(view.v2().stats().clone())),
-            archive: shared.archive.as_ref().map(|board| board.report()).map(|report| ArchiveScrape {
+            archive: shared.archive.as_ref().map(|state| state.report()).map(|report| ArchiveScrape {
                 revision: report.revision(),
                 lag: report.lag,
                 has_failed_check: report.check_failure.is_some(),

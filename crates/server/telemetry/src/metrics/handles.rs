@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use super::Page;
-use super::buckets::{E1, E2, E3, E4, E5, E8, E9, E10, E11};
+use super::buckets::{
+    FROM_1MS_TO_4S_IN_MS, FROM_1MS_TO_8S, FROM_1S_TO_97DAYS, FROM_10MS_TO_164S, FROM_10MS_TO_655S, FROM_100MS_TO_51S,
+    FROM_100MS_TO_410S, FROM_100MS_TO_819S_IN_MS, FROM_500US_TO_4S_IN_MS,
+};
 use super::cells::{Counter, Histogram, Slab};
 use super::text::{self, MetricType};
 
@@ -95,37 +98,37 @@ handles! {
         put_bytes = "etcd_debugging_mvcc_total_put_size_in_bytes", "Key and value bytes put since the start.";
     }
     histograms {
-        wal_fsync = "etcd_disk_wal_fsync_duration_seconds", E1, "Syncs of the log.";
-        wal_write = "etcd_disk_wal_write_duration_seconds", E1, "Writes to the log.";
-        backend_commit = "etcd_disk_backend_commit_duration_seconds", E1, "Commits of the backend.";
-        commit_rebalance = "etcd_debugging_disk_backend_commit_rebalance_duration_seconds", E1,
+        wal_fsync = "etcd_disk_wal_fsync_duration_seconds", FROM_1MS_TO_8S, "Syncs of the log.";
+        wal_write = "etcd_disk_wal_write_duration_seconds", FROM_1MS_TO_8S, "Writes to the log.";
+        backend_commit = "etcd_disk_backend_commit_duration_seconds", FROM_1MS_TO_8S, "Commits of the backend.";
+        commit_rebalance = "etcd_debugging_disk_backend_commit_rebalance_duration_seconds", FROM_1MS_TO_8S,
             "Merging sparse pages in a commit of the backend.";
-        commit_spill = "etcd_debugging_disk_backend_commit_spill_duration_seconds", E1,
+        commit_spill = "etcd_debugging_disk_backend_commit_spill_duration_seconds", FROM_1MS_TO_8S,
             "Writing changes to new pages in memory in a commit of the backend.";
-        commit_write = "etcd_debugging_disk_backend_commit_write_duration_seconds", E1,
+        commit_write = "etcd_debugging_disk_backend_commit_write_duration_seconds", FROM_1MS_TO_8S,
             "Writing and syncing pages in a commit of the backend.";
-        backend_defrag = "etcd_disk_backend_defrag_duration_seconds", E3, "Defragmentations of the backend.";
-        backend_snapshot = "etcd_disk_backend_snapshot_duration_seconds", E4, "Time for which a snapshot of the backend is held.";
-        snap_fsync = "etcd_snap_fsync_duration_seconds", E1, "Syncs of raft snapshot files.";
-        snap_db_fsync = "etcd_snap_db_fsync_duration_seconds", E1, "Syncs of received databases.";
-        snap_db_save = "etcd_snap_db_save_total_duration_seconds", E2, "Saving a received database.";
-        snap_save = "etcd_debugging_snap_save_total_duration_seconds", E1, "Saving a raft snapshot.";
-        snap_marshal = "etcd_debugging_snap_save_marshalling_duration_seconds", E1, "Encoding a raft snapshot.";
-        hash = "etcd_mvcc_hash_duration_seconds", E5, "Hashes of the whole backend.";
-        hash_rev = "etcd_mvcc_hash_rev_duration_seconds", E5, "Hashes up to a revision.";
-        compaction_pause = "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds", E10, "Steps of a compaction.";
-        index_compaction_pause = "etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds", E9,
+        backend_defrag = "etcd_disk_backend_defrag_duration_seconds", FROM_100MS_TO_410S, "Defragmentations of the backend.";
+        backend_snapshot = "etcd_disk_backend_snapshot_duration_seconds", FROM_10MS_TO_655S, "Time for which a snapshot of the backend is held.";
+        snap_fsync = "etcd_snap_fsync_duration_seconds", FROM_1MS_TO_8S, "Syncs of raft snapshot files.";
+        snap_db_fsync = "etcd_snap_db_fsync_duration_seconds", FROM_1MS_TO_8S, "Syncs of received databases.";
+        snap_db_save = "etcd_snap_db_save_total_duration_seconds", FROM_100MS_TO_51S, "Saving a received database.";
+        snap_save = "etcd_debugging_snap_save_total_duration_seconds", FROM_1MS_TO_8S, "Saving a raft snapshot.";
+        snap_marshal = "etcd_debugging_snap_save_marshalling_duration_seconds", FROM_1MS_TO_8S, "Encoding a raft snapshot.";
+        hash = "etcd_mvcc_hash_duration_seconds", FROM_10MS_TO_164S, "Hashes of the whole backend.";
+        hash_rev = "etcd_mvcc_hash_rev_duration_seconds", FROM_10MS_TO_164S, "Hashes up to a revision.";
+        compaction_pause = "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds", FROM_1MS_TO_4S_IN_MS, "Steps of a compaction.";
+        index_compaction_pause = "etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds", FROM_500US_TO_4S_IN_MS,
             "Steps of a compaction of the index.";
-        compaction_total = "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds", E11, "Whole compactions.";
+        compaction_total = "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds", FROM_100MS_TO_819S_IN_MS, "Whole compactions.";
         /// Observed with `observe_units`.
-        lease_ttls = "etcd_debugging_lease_ttl_total", E8, "TTLs of granted leases, in seconds.";
-        watch_send = "etcd_debugging_server_watch_send_loop_watch_stream_duration_seconds", E1, "Sending a watch response.";
-        watch_send_per_event = "etcd_debugging_server_watch_send_loop_watch_stream_duration_per_event_seconds", E1,
+        lease_ttls = "etcd_debugging_lease_ttl_total", FROM_1S_TO_97DAYS, "TTLs of granted leases, in seconds.";
+        watch_send = "etcd_debugging_server_watch_send_loop_watch_stream_duration_seconds", FROM_1MS_TO_8S, "Sending a watch response.";
+        watch_send_per_event = "etcd_debugging_server_watch_send_loop_watch_stream_duration_per_event_seconds", FROM_1MS_TO_8S,
             "Sending a watch response, for each of its events.";
-        watch_control = "etcd_debugging_server_watch_send_loop_control_stream_duration_seconds", E1,
+        watch_control = "etcd_debugging_server_watch_send_loop_control_stream_duration_seconds", FROM_1MS_TO_8S,
             "Sending a created or canceled response.";
-        watch_progress = "etcd_debugging_server_watch_send_loop_progress_duration_seconds", E1,
+        watch_progress = "etcd_debugging_server_watch_send_loop_progress_duration_seconds", FROM_1MS_TO_8S,
             "Rounds of progress notifications.";
-        overload_wait = "quorate_overload_wait_duration_seconds", E1, "Waits for the memory budget, a limit or a fair share.";
+        overload_wait = "quorate_overload_wait_duration_seconds", FROM_1MS_TO_8S, "Waits for the memory budget, a limit or a fair share.";
     }
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use super::Page;
-use super::buckets::{Buckets, E1, E6};
+use super::buckets::{Buckets, FROM_1MS_TO_8S, FROM_100US_TO_52S};
 use super::cells::{Counter, Histogram, Slab};
 use super::text::{self, MetricType, label};
 
@@ -54,17 +54,17 @@ impl Outcomes {
     }
 
     pub(super) fn requests(slab: &Arc<Slab>) -> Outcomes {
-        let new = Outcomes::new(slab, &E1, "etcd_server_request_duration_seconds", Some("type"));
+        let new = Outcomes::new(slab, &FROM_1MS_TO_8S, "etcd_server_request_duration_seconds", Some("type"));
         Outcomes { help: "Duration of requests until the response.", ..new }
     }
 
     pub(super) fn applies(slab: &Arc<Slab>) -> Outcomes {
-        let new = Outcomes::new(slab, &E6, "etcd_server_apply_duration_seconds", Some("op"));
+        let new = Outcomes::new(slab, &FROM_100US_TO_52S, "etcd_server_apply_duration_seconds", Some("op"));
         Outcomes { help: "Duration of applying an entry.", fixed: ",version=\"v3\"", ..new }
     }
 
     pub(super) fn ranges(slab: &Arc<Slab>) -> Outcomes {
-        let new = Outcomes::new(slab, &E6, "etcd_server_range_duration_seconds", None);
+        let new = Outcomes::new(slab, &FROM_100US_TO_52S, "etcd_server_range_duration_seconds", None);
         Outcomes { help: "Ranges in the store, without the wait for a read index.", ..new }
     }
 

@@ -2,7 +2,7 @@
 //! promotions.
 
 use super::Page;
-use super::buckets::{Buckets, E2, E7};
+use super::buckets::{Buckets, FROM_100MS_TO_51S, FROM_100US_TO_3S};
 use super::text::{self, MetricType, label};
 use crate::logging::lines;
 use ::peer::{Observer, Sender};
@@ -89,8 +89,8 @@ families! { DurationFamily {
 impl DurationFamily {
     fn buckets(self) -> &'static Buckets {
         match self {
-            DurationFamily::RoundTrip => &E7,
-            DurationFamily::SnapshotSend | DurationFamily::SnapshotReceive => &E2,
+            DurationFamily::RoundTrip => &FROM_100US_TO_3S,
+            DurationFamily::SnapshotSend | DurationFamily::SnapshotReceive => &FROM_100MS_TO_51S,
         }
     }
 }

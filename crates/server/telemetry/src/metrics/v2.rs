@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use super::Page;
-use super::buckets::E12;
+use super::buckets::FROM_500US_TO_2S;
 use super::cells::{Counter, Histogram, Slab};
 use super::text::{self, MetricType, label};
 
@@ -23,7 +23,7 @@ pub struct V2Requests {
 impl V2Requests {
     pub(super) fn new(slab: &Arc<Slab>) -> V2Requests {
         let received = METHODS.iter().map(|_| Counter::new(slab)).collect();
-        let took = METHODS.iter().map(|_| Histogram::new(slab, &E12)).collect();
+        let took = METHODS.iter().map(|_| Histogram::new(slab, &FROM_500US_TO_2S)).collect();
         V2Requests { received, took, failed: Mutex::default() }
     }
 

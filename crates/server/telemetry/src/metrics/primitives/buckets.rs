@@ -40,18 +40,18 @@ macro_rules! doubling {
     };
 }
 
-doubling!(/** 1 ms to 8.192 s. */ E1: MILLISECOND, 14, SECOND);
-doubling!(/** 0.1 s to 51.2 s. */ E2: 100 * MILLISECOND, 10, SECOND);
-doubling!(/** 0.1 s to 409.6 s. */ E3: 100 * MILLISECOND, 13, SECOND);
-doubling!(/** 0.01 s to 655.36 s. */ E4: 10 * MILLISECOND, 17, SECOND);
-doubling!(/** 0.01 s to 163.84 s. */ E5: 10 * MILLISECOND, 15, SECOND);
-doubling!(/** 0.1 ms to 52.4288 s. */ E6: MILLISECOND / 10, 20, SECOND);
-doubling!(/** 0.1 ms to 3.2768 s. */ E7: MILLISECOND / 10, 16, SECOND);
-doubling!(/** 1 s to 8388608 s. */ E8: SECOND, 24, SECOND);
-doubling!(/** 0.5 ms to 4096 ms. */ E9: MILLISECOND / 2, 14, MILLISECOND);
-doubling!(/** 1 ms to 4096 ms. */ E10: MILLISECOND, 13, MILLISECOND);
-doubling!(/** 100 ms to 819200 ms. */ E11: 100 * MILLISECOND, 14, MILLISECOND);
-doubling!(/** 0.5 ms to 2.048 s. */ E12: MILLISECOND / 2, 13, SECOND);
+doubling!(/** 1 ms to 8.192 s. */ FROM_1MS_TO_8S: MILLISECOND, 14, SECOND);
+doubling!(/** 0.1 s to 51.2 s. */ FROM_100MS_TO_51S: 100 * MILLISECOND, 10, SECOND);
+doubling!(/** 0.1 s to 409.6 s. */ FROM_100MS_TO_410S: 100 * MILLISECOND, 13, SECOND);
+doubling!(/** 0.01 s to 655.36 s. */ FROM_10MS_TO_655S: 10 * MILLISECOND, 17, SECOND);
+doubling!(/** 0.01 s to 163.84 s. */ FROM_10MS_TO_164S: 10 * MILLISECOND, 15, SECOND);
+doubling!(/** 0.1 ms to 52.4288 s. */ FROM_100US_TO_52S: MILLISECOND / 10, 20, SECOND);
+doubling!(/** 0.1 ms to 3.2768 s. */ FROM_100US_TO_3S: MILLISECOND / 10, 16, SECOND);
+doubling!(/** 1 s to 8388608 s. */ FROM_1S_TO_97DAYS: SECOND, 24, SECOND);
+doubling!(/** 0.5 ms to 4096 ms. */ FROM_500US_TO_4S_IN_MS: MILLISECOND / 2, 14, MILLISECOND);
+doubling!(/** 1 ms to 4096 ms. */ FROM_1MS_TO_4S_IN_MS: MILLISECOND, 13, MILLISECOND);
+doubling!(/** 100 ms to 819200 ms. */ FROM_100MS_TO_819S_IN_MS: 100 * MILLISECOND, 14, MILLISECOND);
+doubling!(/** 0.5 ms to 2.048 s. */ FROM_500US_TO_2S: MILLISECOND / 2, 13, SECOND);
 
 /// The default bounds of gRPC histograms, 5 ms to 10 s.
 pub static GRPC: Buckets = Buckets {
@@ -79,14 +79,21 @@ mod tests {
     #[test]
     fn the_last_bounds_equal_etcds() {
         let last = |buckets: &Buckets| *buckets.bounds.last().unwrap();
-        let all = [(&E1, 8.192), (&E3, 409.6), (&E4, 655.36), (&E5, 163.84), (&E6, 52.4288), (&E8, 8_388_608.0)];
+        let all = [
+            (&FROM_1MS_TO_8S, 8.192),
+            (&FROM_100MS_TO_410S, 409.6),
+            (&FROM_10MS_TO_655S, 655.36),
+            (&FROM_10MS_TO_164S, 163.84),
+            (&FROM_100US_TO_52S, 52.4288),
+            (&FROM_1S_TO_97DAYS, 8_388_608.0),
+        ];
         for (buckets, bound) in all.into_iter().chain([
-            (&E2, 51.2),
-            (&E7, 3.2768),
-            (&E9, 4096.0),
-            (&E10, 4096.0),
-            (&E11, 819_200.0),
-            (&E12, 2.048),
+            (&FROM_100MS_TO_51S, 51.2),
+            (&FROM_100US_TO_3S, 3.2768),
+            (&FROM_500US_TO_4S_IN_MS, 4096.0),
+            (&FROM_1MS_TO_4S_IN_MS, 4096.0),
+            (&FROM_100MS_TO_819S_IN_MS, 819_200.0),
+            (&FROM_500US_TO_2S, 2.048),
             (&GRPC, 10.0),
         ]) {
             assert_eq!(last(buckets), bound);

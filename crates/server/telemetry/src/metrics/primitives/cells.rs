@@ -136,14 +136,14 @@ impl Histogram {
 
 #[cfg(test)]
 mod tests {
-    use super::super::buckets::E1;
+    use super::super::buckets::FROM_1MS_TO_8S;
     use super::*;
 
     #[test]
     fn counts_of_all_threads_add_up() {
         let slab = Slab::new();
         let counter = Counter::new(&slab);
-        let histogram = Histogram::new(&slab, &E1);
+        let histogram = Histogram::new(&slab, &FROM_1MS_TO_8S);
         std::thread::scope(|scope| {
             for _ in 0..4 {
                 scope.spawn(|| {

@@ -8,7 +8,7 @@ use archive::{Marks, Status};
 use super::Destination;
 use runtime::clock::Clock;
 
-pub struct ArchiveBoard {
+pub struct SharedArchiveState {
     /// Without secrets.
     pub url: String,
     pub is_encrypted: bool,
@@ -28,9 +28,9 @@ pub struct ArchiveReport {
     pub check_failure: Option<String>,
 }
 
-impl ArchiveBoard {
-    pub(super) fn new(destination: &Destination, clock: Clock) -> ArchiveBoard {
-        ArchiveBoard {
+impl SharedArchiveState {
+    pub(super) fn new(destination: &Destination, clock: Clock) -> SharedArchiveState {
+        SharedArchiveState {
             url: archivestore::display_url(&destination.config.url),
             is_encrypted: destination.key.is_some(),
             marks: Marks::default(),
