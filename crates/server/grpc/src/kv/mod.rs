@@ -95,8 +95,8 @@ impl KvService {
         request: Box<TxnRequest>,
         peer: &Arc<ConnectionState>,
     ) -> Result<Response<TxnResponse>, Failure> {
-        let admitted = self.admit_write(credentials, peer, KvRequest::Txn(&request)).await?;
         let began = Instant::now();
+        let admitted = self.admit_write(credentials, peer, KvRequest::Txn(&request)).await?;
         credentials.write_txn(&self.handle, &request).await?;
         let space = credentials.reserve_space(&self.handle, Write::Txn(&request)).await?;
         let outcome = credentials.propose_key_request(&self.handle, Op::Txn, |entry| entry.txn = Some(*request)).await;
@@ -241,8 +241,8 @@ impl KvService {
         let credentials = admit(&self.handle, &request)?;
         let request = request.into_inner();
         checks::delete_range(&request).map_err(status)?;
-        let admitted = self.admit_write(&credentials, peer, KvRequest::Delete(&request)).await?;
         let began = Instant::now();
+        let admitted = self.admit_write(&credentials, peer, KvRequest::Delete(&request)).await?;
         match credentials
             .propose_key_request(&self.handle, Op::DeleteRange, |entry| entry.delete_range = Some(request))
             .await?
