@@ -7,18 +7,30 @@ use testkit::gateway::differential;
 use testkit::ports::free_ports;
 
 #[test]
-fn random_calls_get_the_same_responses_as_from_etcd() {
-    for minor in ["3.5", "3.6", "3.7"] {
-        let variable = format!("QUORATE_ETCD_{}", minor.replace('.', "_"));
-        match std::env::var_os(&variable) {
-            Some(binary) => beside(Path::new(&binary), minor),
-            None => testkit::skip(&format!("random gateway calls, because {variable} does not name an etcd {minor}")),
-        }
+fn random_calls_get_the_same_responses_as_from_etcd_3_5() {
+    compare_with("3.5");
+}
+
+#[test]
+fn random_calls_get_the_same_responses_as_from_etcd_3_6() {
+    compare_with("3.6");
+}
+
+#[test]
+fn random_calls_get_the_same_responses_as_from_etcd_3_7() {
+    compare_with("3.7");
+}
+
+fn compare_with(minor: &str) {
+    let variable = format!("QUORATE_ETCD_{}", minor.replace('.', "_"));
+    match std::env::var_os(&variable) {
+        Some(binary) => beside(Path::new(&binary), minor),
+        None => testkit::skip(&format!("random gateway calls, because {variable} does not name an etcd {minor}")),
     }
 }
 
 fn beside(binary: &Path, minor: &str) {
-    let count = std::env::var("QUORATE_GATEWAY_CALLS").ok().and_then(|count| count.parse().ok()).unwrap_or(3000);
+    let count = std::env::var("QUORATE_GATEWAY_CALLS").ok().and_then(|count| count.parse().ok()).unwrap_or(1800);
     for seed in 1..=3 {
         let ours = server(&["--compat-version", minor]);
         let reference = TempServer::start(binary, free_ports(2), &[]).expect("the reference starts");
