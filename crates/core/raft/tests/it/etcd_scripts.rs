@@ -1,11 +1,10 @@
 //! Runs the test scripts of etcd-io/raft, which are not part of this repository.
 //!
-//! They are read from `../shared/raft-scripts` beside the repository, or from `QUORATE_RAFT_SCRIPTS`. Without them,
-//! the tests pass and report on standard error that they were skipped. All output is compared, except lines that begin
-//! with a log level, because log texts differ.
+//! `QUORATE_RAFT_SCRIPTS` names the folder of the Go module: the `Dir` that `go mod download -json go.etcd.io/raft/v3`
+//! prints in `tests/references/3.7`. All output is compared, except lines that begin with a log level, because log
+//! texts differ.
 
 use std::collections::BTreeMap;
-use std::io::Write as _;
 use std::path::PathBuf;
 
 use crate::harness::{Cluster, parse};
@@ -15,27 +14,17 @@ use raft::quorum::{JointConfig, MajorityConfig};
 use raft::tracker::Inflights;
 use testkit::datadriven::{self, Case};
 
-/// The scripts in a directory. If they are missing, returns none and prints a notice.
+/// The scripts in a folder of the module. Their number is checked, so that none is left out unnoticed.
 fn scripts(folder: &str, count: usize) -> Vec<PathBuf> {
-    let beside = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/raft-scripts");
-    let root = std::env::var_os("QUORATE_RAFT_SCRIPTS").map_or_else(|| PathBuf::from(beside), PathBuf::from);
-    let dir = root.join(folder);
-    if !dir.is_dir() {
-        print_notice(&format!(
-            "\n*** SKIPPED: no scripts of etcd-io/raft in {} (QUORATE_RAFT_SCRIPTS) ***\n",
-            dir.display()
-        ));
+    let Some(module) = std::env::var_os("QUORATE_RAFT_SCRIPTS") else {
+        testkit::skip(&format!("the {count} scripts of etcd-io/raft in {folder} need QUORATE_RAFT_SCRIPTS"));
         return Vec::new();
-    }
+    };
+    let dir = PathBuf::from(module).join(folder);
+    assert!(dir.is_dir(), "QUORATE_RAFT_SCRIPTS must name the module go.etcd.io/raft/v3: no {}", dir.display());
     let scripts = datadriven::scripts(dir);
     assert_eq!(scripts.len(), count, "scripts in {folder}");
-    print_notice(&format!("{count} scripts of etcd-io/raft in {folder}"));
     scripts
-}
-
-/// Prints to standard error directly, because the test runner hides the output of passing tests.
-fn print_notice(line: &str) {
-    writeln!(std::io::stderr(), "{line}").expect("standard error");
 }
 
 /// Removes log lines. If nothing else was printed, the expected output is empty.
@@ -48,7 +37,7 @@ fn without_log_lines(expected: &str) -> String {
 
 #[test]
 fn interaction_scripts_of_etcd() {
-    for path in scripts("interaction", 28) {
+    for path in scripts("testdata", 28) {
         let mut cluster = Cluster::default();
         datadriven::check(path, without_log_lines, |case| cluster.run(case));
     }
@@ -56,7 +45,7 @@ fn interaction_scripts_of_etcd() {
 
 #[test]
 fn confchange_scripts_of_etcd() {
-    for path in scripts("confchange", 9) {
+    for path in scripts("confchange/testdata", 9) {
         let inflights = Inflights::new(10, u64::MAX);
         let (mut config, mut progress) = restore(&ConfState::default(), 0, &inflights).expect("an empty conf state");
         let mut last_index = 0;
@@ -84,7 +73,7 @@ fn confchange_scripts_of_etcd() {
 
 #[test]
 fn quorum_scripts_of_etcd() {
-    for path in scripts("quorum", 4) {
+    for path in scripts("quorum/testdata", 4) {
         datadriven::check(path, str::to_string, |case| match case.command.as_str() {
             "committed" => committed(case),
             "vote" => vote(case),
