@@ -5,7 +5,6 @@
 mod alone;
 mod common;
 mod downgrade;
-mod handover;
 mod install;
 mod join;
 mod membership;
