@@ -22,8 +22,8 @@ const SECOND: i64 = 1_000_000_000;
 fn scripts() {
     for (dir, version) in [("scripts", Version::V3_4), ("scripts-3.5", Version::V3_5), ("scripts", Version::V3_7)] {
         for path in datadriven::scripts(format!("{}/src/v2/tests/{dir}", env!("CARGO_MANIFEST_DIR"))) {
-            let mut door = ScriptRunner::new(version);
-            datadriven::run(&path, |case| door.execute(case));
+            let mut runner = ScriptRunner::new(version);
+            datadriven::run(&path, |case| runner.execute(case));
         }
     }
 }
