@@ -1,0 +1,7 @@
+//! The integration tests of this crate, in one program, which is linked once.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod common;
+mod restoring;
+mod writing;

@@ -1,0 +1,89 @@
+//! The states of the writer, one at a time. The simulation mixes them with faults.
+
+use std::sync::atomic::Ordering;
+
+use archive::{CLOCK_LEAD_MAX, Error, Notice, Target};
+
+use crate::common::{CLUSTER_ID, Cluster};
+
+#[test]
+fn a_flush_archives_entries_that_are_not_due_yet() {
+    let (mut cluster, mut leader) = Cluster::archived();
+    cluster.put(2);
+    cluster.run(&mut leader, 1);
+    assert_eq!(cluster.spans(), [(3, 3, false)]);
+    cluster.flush(&mut leader);
+    assert_eq!(cluster.spans(), [(3, 5, false)]);
+}
+
+#[test]
+fn a_piece_is_sent_again_until_the_store_takes_it() {
+    let (mut cluster, mut leader) = Cluster::archived();
+    cluster.store.is_full.store(true, Ordering::Relaxed);
+    cluster.put(1);
+    assert_eq!(cluster.run(&mut leader, 10), [Notice::Failing("full".to_owned())]);
+    assert_eq!(leader.writer.status().error.as_deref(), Some("full"));
+    cluster.store.is_full.store(false, Ordering::Relaxed);
+    assert_eq!(cluster.run(&mut leader, 1), [Notice::Recovered]);
+    assert_eq!((leader.writer.status().error, cluster.spans()), (None, vec![(3, 4, false)]));
+}
+
+#[test]
+fn a_snapshot_starts_a_new_chain_after_the_log_has_lost_entries() {
+    let (mut cluster, mut leader) = Cluster::archived();
+    cluster.put(60);
+    cluster.purge_log();
+    let notices = cluster.run(&mut leader, 4);
+    assert!(matches!(notices[..], [Notice::Gap(_), Notice::SnapshotArchived(_)]), "{notices:?}");
+    cluster.put(1);
+    cluster.run(&mut leader, 4);
+    assert_eq!(cluster.spans(), [(3, 3, true), (63, 64, false)]);
+    assert!(matches!(cluster.restore(Target::Revision(30)), Err(Error::Gap { revision: 3, resumes: Some(63), .. })));
+    assert_eq!(cluster.restore(Target::Newest).unwrap(), 64);
+}
+
+#[test]
+fn a_follower_takes_over_from_a_silent_writer_which_then_stands_by() {
+    let (mut cluster, mut first) = Cluster::archived();
+    let mut second = cluster.archiver(CLUSTER_ID);
+    cluster.put(1);
+    assert_eq!(cluster.run(&mut second, 10), []);
+    assert_eq!(cluster.run(&mut second, 10), [Notice::Writing]);
+    first.is_leader = false;
+    assert_eq!(cluster.run(&mut first, 1), [Notice::StandingBy]);
+    let [first, second] = [first, second].map(|archiver| archiver.writer.status());
+    assert_eq!((first.is_writing, second.is_writing), (false, true));
+    assert_eq!((first.end, cluster.spans()), (second.end, vec![(3, 4, false)]));
+}
+
+#[test]
+fn the_archive_of_another_cluster_is_refused() {
+    let (mut cluster, _) = Cluster::archived();
+    let mut stranger = cluster.archiver(CLUSTER_ID + 1);
+    stranger.is_leader = true;
+    cluster.put(1);
+    let refusal = Error::OtherCluster { theirs: CLUSTER_ID, ours: CLUSTER_ID + 1 };
+    assert_eq!(cluster.run(&mut stranger, 30), [Notice::Failing(refusal.to_string())]);
+    assert_eq!(cluster.spans(), [(3, 3, false)]);
+}
+
+#[test]
+fn old_snapshots_expire() {
+    let (mut cluster, mut leader) = Cluster::archived();
+    for _ in 0..3 {
+        cluster.put(1);
+        cluster.run(&mut leader, 101);
+    }
+    assert_eq!(cluster.spans(), [(4, 5, false), (5, 6, false), (6, 6, false)]);
+}
+
+#[test]
+fn a_clock_far_behind_the_archive_is_reported_once() {
+    let (mut cluster, mut leader) = Cluster::archived();
+    let limit = leader.writer.status().end.time().0 - CLOCK_LEAD_MAX.as_micros() as u64;
+    let mut failures_at = |wall| {
+        cluster.now.wall.0 = wall;
+        cluster.run(&mut leader, 1).iter().filter(|notice| matches!(notice, Notice::Failing(_))).count()
+    };
+    assert_eq!([failures_at(limit), failures_at(limit - 1)], [0, 1]);
+}
