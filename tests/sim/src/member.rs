@@ -44,6 +44,8 @@ pub struct Running {
     pub log_busy: bool,
     /// Only with an injected bug: the commit index that was reported before its sync.
     pub reported_commit: u64,
+    /// Only with an injected bug: the disk was full, so the log has stopped, and batches are confirmed unwritten.
+    pub log_has_stopped: bool,
     /// The terms of the last entries passed to the log, by index.
     pub recent_terms: BTreeMap<u64, u64>,
     pub tasks: VecDeque<Task>,
@@ -75,6 +77,7 @@ impl Running {
             log_queue: VecDeque::new(),
             log_busy: false,
             reported_commit: 0,
+            log_has_stopped: false,
             recent_terms: BTreeMap::new(),
             tasks: VecDeque::new(),
             applier_busy: false,

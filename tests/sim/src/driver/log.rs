@@ -1,5 +1,6 @@
 //! The log writer of a member: writes all queued batches and confirms them after the sync.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use node::{Event, LogBatch};
@@ -53,10 +54,13 @@ impl Simulation {
         let last_seq = running.log_queue.back().map_or(0, |batch| batch.seq);
         let commit = running.log_queue.iter().filter_map(|batch| batch.hard_state).map(|h| h.commit).max();
         while let Some(batch) = running.log_queue.pop_front() {
-            let Err(error) = running.booted.log_writer.append(batch) else { continue };
-            let is_full = format!("{error:?}").contains("StorageFull") || error.to_string().contains("earlier");
-            if !is_full || self.options.injected_bug != Some(InjectedBug::FullDiskIgnored) {
-                return self.disk_failed(member);
+            if !running.log_has_stopped {
+                let Err(error) = running.booted.log_writer.append(batch) else { continue };
+                let is_full = error.0.io().is_some_and(|error| error.kind() == ErrorKind::StorageFull);
+                if !is_full || self.options.injected_bug != Some(InjectedBug::FullDiskIgnored) {
+                    return self.disk_failed(member);
+                }
+                running.log_has_stopped = true;
             }
             running.log_queue.clear();
             let persisted = node::Persisted { seq: last_seq, commit: commit.unwrap_or(0) };
