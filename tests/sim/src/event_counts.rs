@@ -6,6 +6,12 @@ use std::fmt;
 /// Faults and other events that the runs should cover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum EventKind {
+    /// A write or a read of a client was answered, and the answer was checked.
+    Write,
+    Read,
+    WatchEvent,
+    /// The states of two members were compared.
+    StatesCompared,
     Crash,
     PowerLoss,
     DiskFailure,
@@ -61,7 +67,11 @@ pub enum EventKind {
 
 impl EventKind {
     /// All kinds in display order.
-    pub const ALL: [EventKind; 40] = [
+    pub const ALL: [EventKind; 44] = [
+        EventKind::Write,
+        EventKind::Read,
+        EventKind::WatchEvent,
+        EventKind::StatesCompared,
         EventKind::Crash,
         EventKind::PowerLoss,
         EventKind::DiskFailure,

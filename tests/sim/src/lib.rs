@@ -7,6 +7,7 @@
 mod archiving;
 mod check;
 mod client;
+mod coverage;
 mod driver;
 mod event_counts;
 mod faults;
@@ -24,6 +25,7 @@ mod simulation;
 mod watcher;
 
 pub use check::WatchFilter;
+pub use coverage::Coverage;
 pub use event_counts::{EventCounts, EventKind};
 pub use operator::Change;
 pub use options::{EntryKind, InjectedBug, Options};

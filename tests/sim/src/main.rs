@@ -1,16 +1,14 @@
 //! `cargo run -p sim -- --seeds N --from S` runs many seeds. `--seed S` runs one and prints a summary. `--soak
 //! [--steps N] [--seed S]` executes one long run of a million or the given number of steps, and prints its progress. With
-//! `--archive`, the members of `--seed` and `--seeds` keep a continuous archive.
+//! `--archive`, the members of `--seed` and `--seeds` keep a continuous archive. Seeds also fail if they lack events
+//! that so many of them should have ([`Coverage`]).
 
-use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use sim::{EventCounts, Options, try_run};
+use sim::{Coverage, EventKind, Options, try_run};
 
 /// The default number of steps of a soak test.
 const SOAK_STEPS: u64 = 1_000_000;
-/// With this many seeds, every kind of event should occur.
-const ENOUGH_SEEDS: u64 = 200;
 
 fn number(args: &[String], name: &str) -> Option<u64> {
     let at = args.iter().position(|arg| arg == name)?;
@@ -55,7 +53,10 @@ fn soak(seed: u64, steps: u64) -> ExitCode {
     match try_run(Options::soak(seed, steps)) {
         Ok(report) => {
             println!("soak of seed {seed}: {}\n{}", report.summary, report.counts);
-            ExitCode::SUCCESS
+            let missing = [EventKind::Write, EventKind::Crash].into_iter().find(|kind| report.counts.of(*kind) == 0);
+            let Some(kind) = missing else { return ExitCode::SUCCESS };
+            println!("soak of seed {seed}: FAILED: no {kind:?} has happened");
+            ExitCode::FAILURE
         }
         Err(reason) => {
             println!("soak of seed {seed}: FAILED: {reason}\n  replay: sim --soak --steps {steps} --seed {seed}");
@@ -65,19 +66,15 @@ fn soak(seed: u64, steps: u64) -> ExitCode {
 }
 
 fn seeds(from: u64, count: u64, archive: bool) -> ExitCode {
-    let (flag, mut archive_counts) = (if archive { "--archive " } else { "" }, BTreeMap::new());
+    let flag = if archive { "--archive " } else { "" };
     let mut failed = Vec::new();
-    let mut counts = EventCounts::default();
+    let mut coverage = Coverage::default();
     for seed in from..from + count {
         let options = Options::of_seed(seed);
         match try_run(if archive { options.with_archive() } else { options }) {
             Ok(report) => {
                 println!("seed {seed}: {}", report.summary);
-                counts.merge(&report.counts);
-                report
-                    .archive_counts
-                    .into_iter()
-                    .for_each(|(event, times)| *archive_counts.entry(event).or_insert(0) += times);
+                coverage.add(&report);
             }
             Err(reason) => {
                 println!("seed {seed}: FAILED: {reason}\n  replay: cargo run -p sim -- {flag}--seed {seed}");
@@ -85,14 +82,14 @@ fn seeds(from: u64, count: u64, archive: bool) -> ExitCode {
             }
         }
     }
-    println!("what happened in them:\n{counts}");
+    println!("what happened in them:\n{}", coverage.counts);
     if archive {
-        println!("and to the archive: {archive_counts:?}");
+        println!("and to the archive: {:?}", coverage.archive_counts);
     }
-    let missing = if count >= ENOUGH_SEEDS { counts.missing() } else { Vec::new() };
+    let missing = coverage.missing();
     if !missing.is_empty() {
-        println!("never happened in so many seeds, so nothing is known of it: {missing:?}");
+        println!("FAILED: never happened in so many seeds, so nothing is known of it: {missing:?}");
     }
     println!("{count} seeds from {from}: {} failed {failed:?}", failed.len());
-    if failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if count > 0 && failed.is_empty() && missing.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -64,6 +64,10 @@ impl Simulation {
             counts.merge(&disk_counts(&host.disk));
         }
         let total = [
+            (EventKind::Write, self.history.writes),
+            (EventKind::Read, self.history.reads),
+            (EventKind::WatchEvent, self.watchers.iter().map(|watcher| watcher.check.events).sum()),
+            (EventKind::StatesCompared, self.consensus.hashes_compared),
             (EventKind::Crash, statistics.crashes),
             (EventKind::PowerLoss, statistics.power_losses),
             (EventKind::DiskFailure, statistics.disk_failures),

@@ -1,34 +1,38 @@
-//! Many random runs. `QUORATE_SEEDS` sets their number, `QUORATE_FROM` the first seed.
+//! A few random runs; the program `sim` does many. `QUORATE_SEEDS` sets their number, `QUORATE_FROM` the first seed.
 
-use sim::{Options, try_run};
+use sim::{Coverage, EventKind, Options, try_run};
 
 fn number(name: &str, default: u64) -> u64 {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
+    std::env::var(name).map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{name} is no number: {text}")))
+}
+
+fn run_seeds(default_seeds: u64, options: fn(u64) -> Options, flag: &str) -> Coverage {
+    let (from, seeds) = (number("QUORATE_FROM", 1), number("QUORATE_SEEDS", default_seeds));
+    let mut coverage = Coverage::default();
+    for seed in from..from + seeds {
+        match try_run(options(seed)) {
+            Ok(report) => coverage.add(&report),
+            Err(failure) => panic!("{failure}\nseed {seed}; replay: cargo run -p sim -- {flag}--seed {seed}"),
+        }
+    }
+    assert_eq!(coverage.missing(), [""; 0], "events that never happened");
+    coverage
 }
 
 #[test]
 fn random_runs_pass_all_checks() {
-    let (from, seeds) = (number("QUORATE_FROM", 1), number("QUORATE_SEEDS", 10));
-    for seed in from..from + seeds {
-        if let Err(failure) = try_run(Options::of_seed(seed)) {
-            panic!("{failure}\nseed {seed}; replay: cargo run -p sim -- --seed {seed}");
-        }
-    }
+    run_seeds(4, Options::of_seed, "");
 }
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    let options = || Options::of_seed(7);
-    assert_eq!(try_run(options()), try_run(options()));
+    let [first, second] = [(); 2].map(|()| sim::run(Options::of_seed(1)));
+    assert_eq!(first, second);
+    assert!(first.counts.of(EventKind::Crash) > 0, "the run has no faults: {}", first.summary);
 }
 
 #[test]
 fn archives_restore_to_what_the_clusters_had() {
-    let (from, seeds) = (number("QUORATE_FROM", 1), number("QUORATE_SEEDS", 3));
-    for seed in from..from + seeds {
-        match try_run(Options::of_seed(seed).with_archive()) {
-            Ok(report) => assert!(report.archive_counts["restore"] > 0, "seed {seed} restored nothing"),
-            Err(failure) => panic!("{failure}\nseed {seed}; replay: cargo run -p sim -- --archive --seed {seed}"),
-        }
-    }
+    let coverage = run_seeds(1, |seed| Options::of_seed(seed).with_archive(), "--archive ");
+    assert!(coverage.archive_counts["restore"] > 0, "nothing was restored");
 }

@@ -1,0 +1,99 @@
+//! Whether a series of runs has met the events that it is meant to test. Runs without them pass, and prove nothing.
+
+use std::collections::BTreeMap;
+
+use crate::Report;
+use crate::event_counts::{EventCounts, EventKind};
+
+/// Nearly every run has these, so a few runs must.
+const FEW_RUNS: u64 = 3;
+const USUAL: [EventKind; 7] = [
+    EventKind::Write,
+    EventKind::Read,
+    EventKind::WatchEvent,
+    EventKind::StatesCompared,
+    EventKind::Crash,
+    EventKind::PowerLoss,
+    EventKind::LeaseRenewed,
+];
+const USUAL_IN_ARCHIVE: [&str; 3] = ["leader wrote", "snapshot", "restore"];
+
+/// At least about every fourth run has these.
+const SOME_RUNS: u64 = 20;
+const COMMON: [EventKind; 16] = [
+    EventKind::DiskFailure,
+    EventKind::ReadFailed,
+    EventKind::WriteFailed,
+    EventKind::SyncFailed,
+    EventKind::DiskFull,
+    EventKind::RestartFromPageCache,
+    EventKind::StartFailed,
+    EventKind::ClockJump,
+    EventKind::Pause,
+    EventKind::LeaderPaused,
+    EventKind::KeepAliveForwarded,
+    EventKind::LeaseExpired,
+    EventKind::LeaseOverLeaderChange,
+    EventKind::SnapshotSent,
+    EventKind::SnapshotInstalled,
+    EventKind::ConnectionRefused,
+];
+const COMMON_IN_ARCHIVE: [&str; 4] = ["outage", "expiry", "conflict", "follower wrote"];
+
+/// So many runs must have all kinds.
+const MANY_RUNS: u64 = 500;
+
+/// The events of a series of runs.
+#[derive(Default)]
+pub struct Coverage {
+    runs: u64,
+    pub counts: EventCounts,
+    /// Empty without an archive.
+    pub archive_counts: BTreeMap<&'static str, u64>,
+}
+
+impl Coverage {
+    pub fn add(&mut self, report: &Report) {
+        self.runs += 1;
+        self.counts.merge(&report.counts);
+        for (event, times) in &report.archive_counts {
+            *self.archive_counts.entry(event).or_default() += times;
+        }
+    }
+
+    /// The events that so many runs should have had, but had not.
+    pub fn missing(&self) -> Vec<String> {
+        let is_due = |is_usual: bool, is_common: bool| {
+            self.runs >= MANY_RUNS || (is_common && self.runs >= SOME_RUNS) || (is_usual && self.runs >= FEW_RUNS)
+        };
+        let kinds =
+            self.counts.missing().into_iter().filter(|kind| is_due(USUAL.contains(kind), COMMON.contains(kind)));
+        let in_archive = self.archive_counts.iter().filter(|(event, times)| {
+            **times == 0 && is_due(USUAL_IN_ARCHIVE.contains(event), COMMON_IN_ARCHIVE.contains(event))
+        });
+        kinds.map(|kind| format!("{kind:?}")).chain(in_archive.map(|(event, _)| format!("archive: {event}"))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn more_runs_must_have_more_kinds_of_events() {
+        let mut counts = EventCounts::default();
+        let absent = [EventKind::Write, EventKind::DiskFull, EventKind::V2Expiry];
+        EventKind::ALL.into_iter().filter(|kind| !absent.contains(kind)).for_each(|kind| counts.one(kind));
+        let archive_counts = [("restore", 1), ("conflict", 0)].into();
+        let report = Report { summary: String::new(), counts, archive_counts };
+        let missing = |runs| {
+            let mut coverage = Coverage::default();
+            (0..runs).for_each(|_| coverage.add(&report));
+            coverage.missing().join(", ")
+        };
+        assert_eq!(missing(1), "");
+        assert_eq!(missing(FEW_RUNS), "Write");
+        assert_eq!(missing(SOME_RUNS), "Write, DiskFull, archive: conflict");
+        assert_eq!(missing(MANY_RUNS), "Write, DiskFull, V2Expiry, archive: conflict");
+    }
+}
