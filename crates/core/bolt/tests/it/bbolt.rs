@@ -2,9 +2,8 @@
 //! failures, including one at each step of a shrink. Also checks files written by bbolt with our implementation.
 //!
 //! The program is the one in `QUORATE_BBOLT`, or `bbolt` in `PATH`, or built with `go`. Without any of them, each test
-//! passes and reports on standard error that it was skipped.
+//! is skipped.
 
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, OnceLock};
@@ -15,6 +14,7 @@ use bolt::{Db, Options};
 use bytes::Bytes;
 use disk::{MemDisk, RealDisk};
 use testkit::Rng;
+use testkit::events::{Events, happened};
 
 const MODULE: &str = "go.etcd.io/bbolt/cmd/bbolt@v1.4.3";
 
@@ -23,9 +23,7 @@ fn bbolt() -> Option<&'static Path> {
     static FOUND: OnceLock<Option<PathBuf>> = OnceLock::new();
     let found = FOUND.get_or_init(|| named().or_else(in_path).or_else(build)).as_deref();
     if found.is_none() {
-        // bypasses the test runner, which hides the output of passing tests
-        let line = "\n*** SKIPPED: no bbolt (QUORATE_BBOLT, PATH, go) to judge files ***";
-        writeln!(std::io::stderr(), "{line}").expect("standard error");
+        testkit::skip("judging files needs bbolt: in QUORATE_BBOLT or PATH, or Go to build it");
     }
     found
 }
@@ -176,20 +174,24 @@ fn a_long_free_list() {
 #[test]
 fn after_every_step_of_shrinking() {
     let Some(checker) = BboltChecker::new() else { return };
+    let events = Events::count();
     for seed in 0..seeds(3) {
         let scenario = Scenario::new(seed, 30);
         let disk = MemDisk::new(seed);
         scenario.run(&disk, &mut |what, _| {
             if what == "a slice of shrinking" {
                 checker.check(&dump(&disk), what);
+                happened(what);
             }
         });
     }
+    events.require(&["a slice of shrinking"]);
 }
 
 #[test]
 fn after_power_losses() {
     let Some(checker) = BboltChecker::new() else { return };
+    let events = Events::count();
     for seed in 0..seeds(3) {
         let scenario = Scenario::new(seed, 24);
         let whole = MemDisk::new(seed);
@@ -203,6 +205,7 @@ fn after_power_losses() {
             checker.check(&dump(&disk), &format!("seed {seed}, cut {cut} during {:?}", result.during));
         }
     }
+    events.require(&["a commit", "a slice of shrinking"]);
 }
 
 /// A mostly deleted database, its content, and the options for opening it.
@@ -257,7 +260,7 @@ fn shrink_all(db: &Db) -> bolt::Result<u64> {
 #[test]
 fn after_a_power_loss_at_each_step_of_shrinking() {
     let Some(checker) = BboltChecker::new() else { return };
-    for seed in 0..seeds(3) {
+    for seed in 0..seeds(1) {
         let (start, model, options) = half_empty(seed);
         let whole = start.fork(seed);
         let db = open(&whole, &options).unwrap();

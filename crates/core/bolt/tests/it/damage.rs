@@ -10,6 +10,7 @@ use bolt::{Db, Error, Options};
 use bytes::Bytes;
 use disk::{Disk, MemDisk, Open};
 use testkit::Rng;
+use testkit::events::{Events, happened_if};
 
 /// A file with several levels, overflow pages, inline buckets and free pages.
 fn sample(seed: u64) -> (Vec<u8>, Options) {
@@ -50,6 +51,7 @@ fn an_empty_file_is_refused() {
 }
 
 fn assert_clear(error: &Error) {
+    happened_if(error.is_corruption(), "damage found");
     // a changed flag can turn a value into a bucket, and a changed name can make a bucket disappear
     let plausible = matches!(error, Error::IncompatibleValue | Error::BucketNotFound);
     assert!(plausible || error.is_corruption(), "{error}");
@@ -105,6 +107,7 @@ fn write_all(db: &Db, rng: &mut Rng) {
             }
             tx.commit().map(|_| ())
         });
+        happened_if(outcome.is_ok(), "commit");
         if let Err(error) = outcome.and_then(|()| db.shrink(10).map(|_| ())) {
             assert_clear(&error);
         }
@@ -142,9 +145,11 @@ fn damage(rng: &mut Rng, bytes: &mut Vec<u8>) {
 
 #[test]
 fn damage_before_opening() {
+    let events = Events::count();
+    let samples: Vec<_> = (0..8).map(sample).collect();
     for seed in 0..seeds(600) {
         let mut rng = Rng(seed);
-        let (mut bytes, mut options) = sample(seed % 8);
+        let (mut bytes, mut options) = samples[seed as usize % 8].clone();
         damage(&mut rng, &mut bytes);
         match open(&disk_with(&bytes), &options) {
             Ok(db) => {
@@ -159,14 +164,17 @@ fn damage_before_opening() {
             Err(error) => assert_clear(&error),
         }
     }
+    events.require(&["damage found", "commit"]);
 }
 
 #[test]
 fn damage_while_open() {
+    let events = Events::count();
+    let samples: Vec<_> = (0..8).map(sample).collect();
     for seed in 0..seeds(300) {
         println!("seed {seed}");
         let mut rng = Rng(seed);
-        let (bytes, options) = sample(seed % 8);
+        let (bytes, options) = samples[seed as usize % 8].clone();
         let disk = disk_with(&bytes);
         let db = open(&disk, &options).unwrap();
         let mut bad = bytes.clone();
@@ -179,6 +187,7 @@ fn damage_while_open() {
         read_all(&db);
         write_all(&db, &mut rng);
     }
+    events.require(&["damage found", "commit"]);
 }
 
 #[test]

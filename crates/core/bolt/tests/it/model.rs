@@ -4,6 +4,7 @@ use crate::common::{Model, assert_sound, content, open, options, random_changes,
 use bolt::{Db, Options, ReadTx};
 use disk::MemDisk;
 use testkit::Rng;
+use testkit::events::{Events, happened, happened_if};
 
 struct Run {
     rng: Rng,
@@ -35,6 +36,7 @@ impl Run {
                 let i = self.rng.below(self.readers.len() as u64) as usize;
                 let (reader, expected) = self.readers.swap_remove(i);
                 assert_eq!(content(&reader).unwrap(), expected, "the state of an open reader has changed");
+                happened_if(expected != self.model, "reader of an old state");
                 assert!(reader.check().unwrap().is_ok());
                 let mut len = 0;
                 reader
@@ -66,6 +68,7 @@ impl Run {
         random_changes(&mut self.rng, &mut tx, &mut self.model.clone(), 1024, 300);
         drop(tx);
         assert_eq!(self.db.stats().txid, before.txid);
+        happened("rollback");
     }
 
     fn shrink(&mut self) {
@@ -75,6 +78,7 @@ impl Run {
         // a stored free list may need additional pages
         let list = if self.options.freelist_sync { 4 * before.page_size } else { 0 };
         assert!(shrink.new_size <= before.size + list);
+        happened_if(shrink.new_size < before.size, "file shrunk");
         assert!(shrink.done || self.db.stats().txid > before.txid || self.db.stats().file_len < before.file_len);
     }
 
@@ -99,12 +103,14 @@ impl Run {
     fn reopen(&mut self) {
         self.readers.clear();
         self.disk = self.disk.kill();
+        happened_if(!self.model.is_empty(), "reopened");
         self.db = open(&self.disk, &self.options).unwrap();
     }
 }
 
 #[test]
 fn agrees_with_a_map() {
+    let events = Events::count();
     for seed in 0..seeds(12) {
         println!("seed {seed}");
         let mut run = Run::new(seed);
@@ -113,4 +119,5 @@ fn agrees_with_a_map() {
         }
         run.shrink_to_the_end();
     }
+    events.require(&["reader of an old state", "file shrunk", "rollback", "reopened"]);
 }

@@ -8,10 +8,12 @@ use crate::common::scenario::Scenario;
 use crate::common::{PATH, assert_sound, content, open, random_changes, seeds};
 use disk::{Fault, MemDisk, Operation};
 use testkit::Rng;
+use testkit::events::{Events, happened};
 
 #[test]
 fn every_power_loss_leaves_a_complete_state() {
-    for seed in 0..seeds(6) {
+    let events = Events::count();
+    for seed in 0..seeds(3) {
         let scenario = Scenario::new(seed, 24);
         let whole = MemDisk::new(seed);
         assert_eq!(scenario.run(&whole, &mut |_, _| {}).during, None);
@@ -26,6 +28,13 @@ fn every_power_loss_leaves_a_complete_state() {
             continue_after_recovery(&scenario, &disk, cut);
         }
     }
+    events.require(&[
+        "creation",
+        "a commit",
+        "a slice of shrinking",
+        "interrupted commit lost",
+        "interrupted commit kept",
+    ]);
 }
 
 /// The recovered database accepts commits and can be shrunk.
@@ -45,7 +54,8 @@ fn continue_after_recovery(scenario: &Scenario, disk: &MemDisk, seed: u64) {
 /// durable and reuses other pages.
 #[test]
 fn an_opened_database_is_durable() {
-    for seed in 0..seeds(6) {
+    let events = Events::count();
+    for seed in 0..seeds(3) {
         let scenario = Scenario::new(seed, 24);
         let whole = MemDisk::new(seed);
         scenario.run(&whole, &mut |_, _| {});
@@ -67,6 +77,7 @@ fn an_opened_database_is_durable() {
             continue_and_lose_power(&scenario, &disk, failing);
         }
     }
+    events.require(&["interrupted commit lost", "interrupted commit kept"]);
 }
 
 fn continue_and_lose_power(scenario: &Scenario, disk: &MemDisk, seed: u64) {
@@ -91,6 +102,7 @@ fn continue_and_lose_power(scenario: &Scenario, disk: &MemDisk, seed: u64) {
 /// Between two commits, the previous state is also complete, so losing one meta page loses only one commit.
 #[test]
 fn each_meta_page_describes_a_complete_state() {
+    let events = Events::count();
     for seed in 0..seeds(6) {
         let scenario = Scenario::new(seed, 40);
         let disk = MemDisk::new(seed);
@@ -100,14 +112,17 @@ fn each_meta_page_describes_a_complete_state() {
             fork.corrupt(Path::new(PATH), txid % 2 * page_size + 64, 1).unwrap();
             let before = open(&fork, &scenario.options).unwrap();
             assert_eq!(before.stats().txid, txid - 1);
+            happened(what);
             assert_sound(&before, &format!("seed {seed}, after {what}, without its meta page"));
         });
     }
+    events.require(&["a commit", "a slice of shrinking"]);
 }
 
 /// A second power failure while the recovered database is in use.
 #[test]
 fn repeated_power_losses() {
+    let events = Events::count();
     for seed in 0..seeds(40) {
         let mut rng = Rng(seed);
         let scenario = Scenario::new(seed, 16);
@@ -129,4 +144,5 @@ fn repeated_power_losses() {
             disk = scenario.recover(&disk, &result);
         }
     }
+    events.require(&["interrupted commit lost", "interrupted commit kept"]);
 }

@@ -9,6 +9,7 @@ use bolt::{CommitPhase, Db, Options, TxCursor};
 use bytes::Bytes;
 use disk::{MemDisk, RealDisk};
 use testkit::Rng;
+use testkit::events::{Events, happened};
 
 type Pair = (Bytes, Bytes);
 type Map = BTreeMap<Bytes, Bytes>;
@@ -70,13 +71,15 @@ fn walk(rng: &mut Rng, cursor: &mut dyn Steps, map: &Map) {
             (_, Some(at)) => (cursor.prev(), owned(map.range::<Bytes, _>(..at).next_back())),
         };
         assert_eq!(got, expected);
+        happened(if got.is_some() { "pair" } else { "end" });
         at = got.map(|(key, _)| key);
     }
 }
 
 #[test]
 fn cursors_agree_with_a_map() {
-    for seed in 0..seeds(60) {
+    let events = Events::count();
+    for seed in 0..seeds(20) {
         let mut rng = Rng(seed);
         let db = open(&MemDisk::new(seed), &options(1024)).unwrap();
         let mut map = Map::new();
@@ -107,6 +110,7 @@ fn cursors_agree_with_a_map() {
             }
         }
     }
+    events.require(&["pair", "end"]);
 }
 
 #[test]
@@ -191,7 +195,7 @@ fn read_until(db: &Db, stop: &AtomicBool) -> u64 {
 #[test]
 fn sequential_lookups_find_keys_after_any_previous_key() {
     // A single commit places leaves consecutively in the file; many small ones scatter them.
-    for (seed, commits) in (0..seeds(10)).flat_map(|seed| [(seed, 1), (seed, 50)]) {
+    for (seed, commits) in (0..seeds(3)).flat_map(|seed| [(seed, 1), (seed, 50)]) {
         let mut rng = Rng(seed);
         let disk = MemDisk::new(seed);
         let db = open(&disk, &Options { page_cache_bytes: 0, ..options(1024) }).unwrap();

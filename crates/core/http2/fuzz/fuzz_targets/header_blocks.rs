@@ -3,4 +3,4 @@
 #[path = "../../tests/it/targets.rs"]
 mod targets;
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| targets::header_blocks(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| drop(targets::header_blocks(bytes)));

@@ -60,19 +60,24 @@ fn damage(bytes: &mut Vec<u8>, random: &mut SmallRng) {
     }
 }
 
-fn run(name: &str, target: fn(&[u8]), input: fn(&mut SmallRng) -> Vec<u8>) {
+fn run(name: &str, target: fn(&[u8]) -> targets::Received, input: fn(&mut SmallRng) -> Vec<u8>) {
     let iterations = std::env::var("QUORATE_FUZZ_ITERS").ok().and_then(|text| text.parse().ok()).unwrap_or(3000);
     let mut random = SmallRng::seed_from_u64(17);
+    let (mut requests, mut errors) = (0, 0);
     for iteration in 0..iterations {
         let mut bytes = input(&mut random);
         damage(&mut bytes, &mut random);
-        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| target(&bytes))) {
+        let received = catch_unwind(AssertUnwindSafe(|| target(&bytes))).unwrap_or_else(|panic| {
             let case = std::env::temp_dir().join(format!("fuzz-{name}-{iteration}"));
             std::fs::write(&case, &bytes).expect("the temporary directory is writable");
             eprintln!("{name}: iteration {iteration} fails; the case is in {}", case.display());
-            std::panic::resume_unwind(panic);
-        }
+            std::panic::resume_unwind(panic)
+        });
+        requests += received.requests.len();
+        errors += usize::from(received.error.is_some());
     }
+    assert!(requests > 0, "no input has led to a request");
+    assert!(errors > 0, "no input was refused");
 }
 
 #[test]

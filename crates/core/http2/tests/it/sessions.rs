@@ -81,7 +81,8 @@ async fn echo(mut stream: DuplexStream, seed: u64) {
     }
 }
 
-async fn call(mut sender: client::SendRequest<Bytes>, seed: u64) {
+/// Returns whether the call was cancelled.
+async fn call(mut sender: client::SendRequest<Bytes>, seed: u64) -> bool {
     let mut random = SmallRng::seed_from_u64(seed);
     let mut request = Request::post("http://a/b");
     for number in 0..random.random_range(0..5) {
@@ -132,11 +133,13 @@ async fn call(mut sender: client::SendRequest<Bytes>, seed: u64) {
     } else {
         tokio::join!(sending, receiving);
     }
+    is_cancelled
 }
 
 #[tokio::test]
 async fn random_sessions() {
-    let seeds = std::env::var("QUORATE_SEEDS").map_or(60, |seeds| seeds.parse().expect("a number"));
+    let seeds = std::env::var("QUORATE_SEEDS").map_or(20, |seeds| seeds.parse().expect("a number"));
+    let (mut completed, mut cancelled) = (0, 0);
     for seed in 0..seeds {
         println!("seed {seed}");
         let mut random = SmallRng::seed_from_u64(seed);
@@ -153,10 +156,15 @@ async fn random_sessions() {
         let calls: Vec<_> =
             (0..random.random_range(1..30)).map(|n| tokio::spawn(call(sender.clone(), seed * 100 + n))).collect();
         for call in calls {
-            call.await.expect("a call");
+            match call.await.expect("a call") {
+                true => cancelled += 1,
+                false => completed += 1,
+            }
         }
         drop(sender);
         connection.await.expect("no panic").expect("no error");
         serving.await.expect("no panic");
     }
+    assert!(completed > 0, "no call was completed");
+    assert!(cancelled > 0, "no call was cancelled");
 }

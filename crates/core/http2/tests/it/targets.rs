@@ -13,11 +13,11 @@ fn config() -> Config {
 
 /// The result of an input: the request heads, the amount of data and trailers, and the error.
 #[derive(Debug, Default, PartialEq)]
-struct Received {
-    requests: Vec<String>,
+pub struct Received {
+    pub requests: Vec<String>,
     data_bytes: usize,
     trailers: usize,
-    error: Option<String>,
+    pub error: Option<String>,
 }
 
 /// Receives all bytes in pieces of this size. Sends no responses.
@@ -54,12 +54,13 @@ fn receive(bytes: &[u8], piece_bytes: usize) -> Received {
 }
 
 /// Bytes of a client after the preface. The result must not depend on how they are divided into reads.
-pub fn frames(bytes: &[u8]) {
+pub fn frames(bytes: &[u8]) -> Received {
     let whole = receive(bytes, usize::MAX);
     for piece_bytes in [1, 13] {
         assert_eq!(receive(bytes, piece_bytes), whole, "in pieces of {piece_bytes} bytes");
     }
     respond(bytes);
+    whole
 }
 
 /// Responds to each request with its own data, and checks what is sent.
@@ -121,7 +122,7 @@ fn drain(connection: &mut Connection, sent: &mut Vec<u8>) {
 }
 
 /// The input is a list of length-prefixed header blocks, so that random bytes reach the HPACK decoder.
-pub fn header_blocks(mut bytes: &[u8]) {
+pub fn header_blocks(mut bytes: &[u8]) -> Received {
     let mut all = Vec::new();
     for stream in (1u32..).step_by(2) {
         let [length, rest @ ..] = bytes else { break };
@@ -132,5 +133,5 @@ pub fn header_blocks(mut bytes: &[u8]) {
         all.extend([&length[..], &[HEADERS, END_STREAM_AND_HEADERS], &stream.to_be_bytes(), block].concat());
         bytes = rest;
     }
-    frames(&all);
+    frames(&all)
 }

@@ -4,6 +4,7 @@ use std::ops::RangeBounds;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
+use testkit::events::{Events, happened, happened_if};
 
 use super::*;
 
@@ -58,6 +59,7 @@ fn compaction_keeps_the_newest_and_a_tombstone_at_its_revision() {
 /// Packed and unpacked histories agree with a plain list through compactions.
 #[test]
 fn entries_agree_with_a_list() {
+    let events = Events::count();
     let mut rng = SmallRng::seed_from_u64(3);
     for _ in 0..60 {
         let key = vec![b'k'; rng.random_range(0..200)];
@@ -86,11 +88,14 @@ fn entries_agree_with_a_list() {
             if rng.random_bool(0.05) {
                 let at = rng.random_range(1..main + 2);
                 index.compact_slice(at, b"", 10);
+                let before = list.len();
                 compact(&mut list, at);
+                happened_if(list.len() < before, "compacted changes");
             }
             check(&index, &key, &list, main);
         }
     }
+    events.require(&["compacted changes", "packed", "unpacked"]);
 }
 
 fn compact(list: &mut Vec<Change>, at: i64) {
@@ -110,6 +115,7 @@ fn check(index: &Index, key: &[u8], list: &[Change], main: i64) {
         assert!(list.is_empty());
         return;
     };
+    happened(if matches!(entry.owned(), OwnedHistory::Packed(_)) { "packed" } else { "unpacked" });
     let mut changes: Vec<Change> = entry.changes().collect();
     if let Some(first) = changes.first_mut().filter(|first| first.is_tombstone()) {
         first.created = first.revision.main;

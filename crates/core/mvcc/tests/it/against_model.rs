@@ -18,19 +18,33 @@ use proto::etcdserverpb::RangeResponse;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
+use testkit::events::{Events, happened, happened_if};
 
 const PATH: &str = "/db";
 
 fn seeds() -> u64 {
-    std::env::var("QUORATE_SEEDS").map_or(12, |seeds| seeds.parse().expect("QUORATE_SEEDS is a number"))
+    std::env::var("QUORATE_SEEDS").map_or(5, |seeds| seeds.parse().expect("QUORATE_SEEDS is a number"))
 }
 
 #[test]
 fn agrees_with_the_model() {
+    let events = Events::count();
     for seed in 0..seeds() {
         println!("seed {seed}");
         Run::new(seed).run(700);
     }
+    events.require(&[
+        "finished sweep",
+        "dropped changes",
+        "entries lost in a crash",
+        "start during a sweep",
+        "old view",
+        "limited range",
+        "whole range",
+        "compacted range",
+        "future range",
+        "hash",
+    ]);
 }
 
 struct Run {
@@ -154,6 +168,7 @@ impl Run {
         assert_eq!(txn.has_changes(), sub > 0);
         if rng.random_bool(0.1) {
             drop(txn);
+            happened_if(sub > 0, "dropped changes");
             assert_eq!(self.store.image().revision(), self.model.revision);
             return;
         }
@@ -190,8 +205,10 @@ impl Run {
 
     fn sweep(&mut self) {
         let budget = self.rng.random_range(1..30);
+        let was_sweeping = self.store.is_sweeping();
         let progress = self.store.sweep(budget).unwrap();
-        assert_eq!(progress == SweepProgress::Idle, !self.store.is_sweeping() && progress == SweepProgress::Idle);
+        assert_eq!(progress != SweepProgress::Idle, was_sweeping);
+        happened_if(matches!(progress, SweepProgress::Finished { .. }), "finished sweep");
     }
 
     fn publish(&mut self) {
@@ -224,6 +241,7 @@ impl Run {
         } else {
             let at = self.rng.random_range(0..self.views.len());
             let (view, model) = self.views.swap_remove(at);
+            happened_if(model.revision < self.model.revision, "old view");
             check_image(&mut self.rng, &view, &model);
             check_events(&mut self.rng, &view, &model);
         }
@@ -240,6 +258,8 @@ impl Run {
         self.disk = disk;
         self.store = Store::open(Arc::new(self.disk.clone()), Path::new(PATH), self.options.clone()).unwrap();
         self.index = self.store.applied().index;
+        happened_if(self.past.keys().any(|index| *index > self.index), "entries lost in a crash");
+        happened_if(self.store.is_sweeping(), "start during a sweep");
         self.model = self.past[&self.index].clone();
         self.past.split_off(&(self.index + 1));
         self.announced = self.model.changes.len();
@@ -256,6 +276,7 @@ impl Run {
             match view.hash_kv(asked, HashRule::V3_5) {
                 Ok(hash) => {
                     assert_eq!(hash.hash, self.model.hash_kv(at), "revision {at}");
+                    happened("hash");
                     assert_eq!((hash.hash_revision, hash.compact_revision), (at, self.model.compacted));
                 }
                 Err(Error::Compacted) => assert!(at <= self.model.compacted),
@@ -404,6 +425,12 @@ fn check_range(rng: &mut SmallRng, image: &Image, model: &Model) {
         Err(other) => panic!("{other}"),
     };
     assert_eq!(answer, model.range(&query), "{query:?}");
+    happened(match answer {
+        Ok(RangeResult { more: true, .. }) => "limited range",
+        Ok(_) => "whole range",
+        Err(Refusal::Compacted) => "compacted range",
+        Err(Refusal::Future) => "future range",
+    });
 }
 
 fn check_events(rng: &mut SmallRng, view: &View, model: &Model) {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use crate::model::Model;
 use disk::MemDisk;
 use mvcc::{Bucket, EntryId, HashRule, Options, Result, Revision, Store, SweepProgress};
+use testkit::events::{Events, happened_if};
 
 const PATH: &str = "/db";
 const ENTRIES: u64 = 120;
@@ -96,6 +97,7 @@ fn operations() -> u64 {
 
 #[test]
 fn a_cut_leaves_the_state_of_an_entry() {
+    let events = Events::count();
     let all = operations();
     let step = std::env::var("QUORATE_SEEDS").map_or(all / 60 + 1, |_| 1);
     for cut in (0..all).step_by(step as usize) {
@@ -110,6 +112,8 @@ fn a_cut_leaves_the_state_of_an_entry() {
         let mut store = open(&disk).unwrap_or_else(|e| panic!("cut {cut} of {all}: {e}"));
         let found = store.applied().index;
         assert!(found >= reported, "cut {cut}: commit {reported} was reported, but {found} was found");
+        happened_if(reported > 0 && past.keys().any(|index| *index > found), "entries lost");
+        happened_if(store.image().compact_revision() > 0, "cut after a compaction");
         let mut model = past[&found].clone();
         println!("cut {cut} of {all}: entry {found}");
         check(&store, &model);
@@ -117,6 +121,7 @@ fn a_cut_leaves_the_state_of_an_entry() {
         assert_eq!(work(&mut store, &mut model, &mut past), ENTRIES);
         check(&store, &model);
     }
+    events.require(&["entries lost", "cut after a compaction"]);
 }
 
 #[test]

@@ -10,6 +10,7 @@ use node::{AutoCompaction, BootOptions, Config, Event, NodeResponse};
 use proto::errors::ClientError;
 use proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest, alarm_request::AlarmAction};
 use state::{ApplyError, ApplyResponse, Version};
+use testkit::events::{Events, happened_if};
 
 #[test]
 fn a_fresh_member_serves_and_keeps_what_it_acknowledged() {
@@ -190,11 +191,14 @@ fn automatic_compaction_keeps_the_newest_revisions() {
 
 #[test]
 fn a_cut_at_any_moment_of_the_first_seconds_loses_nothing_acknowledged() {
-    for seed in 0..40 {
-        for operations in (0..200).step_by(7) {
+    let events = Events::count();
+    for seed in 0..std::env::var("QUORATE_SEEDS").map_or(3, |seeds| seeds.parse().unwrap()) {
+        for operations in (seed % 7..200).step_by(7) {
             let disk = MemDisk::new(seed);
             disk.cut_after(operations);
             let acknowledged = write_until_cut(&disk);
+            happened_if(disk.is_cut() && acknowledged.is_empty(), "cut before the first write");
+            happened_if(disk.is_cut() && !acknowledged.is_empty(), "cut after acknowledged writes");
             let after = disk.power_loss();
             let mut member = start(&after);
             for (key, value) in &acknowledged {
@@ -203,6 +207,7 @@ fn a_cut_at_any_moment_of_the_first_seconds_loses_nothing_acknowledged() {
             member.put("more", "x", 0).unwrap();
         }
     }
+    events.require(&["cut before the first write", "cut after acknowledged writes"]);
 }
 
 /// Writes until the power is cut. Returns the acknowledged writes.

@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use proto::raftpb::{ConfState, Entry, Message, Snapshot, SnapshotMetadata};
-use raft::{AnyConfChange, Config, MemoryStorage, RawNode};
+use raft::{AnyConfChange, Config, MemoryStorage, RawNode, RoleName};
 use testkit::Rng;
+use testkit::events::{Events, happened_if};
 
 const STEPS: usize = 3000;
 
@@ -80,6 +81,8 @@ fn message(rng: &mut Rng, raw: &RawNode<MemoryStorage>) -> Message {
 fn process_ready(raw: &mut RawNode<MemoryStorage>) {
     while raw.has_ready() {
         let ready = raw.ready();
+        happened_if(ready.snapshot.is_some(), "snapshot");
+        happened_if(!ready.committed_entries.is_empty(), "commit");
         let storage = raw.storage_mut();
         if let Some(hard_state) = ready.hard_state {
             storage.set_hard_state(hard_state);
@@ -128,6 +131,7 @@ fn run(seed: u64) -> usize {
                 accepted += usize::from(raw.step_peer(message).is_ok());
             }
         }
+        happened_if(raw.basic_status().soft_state.role == RoleName::Leader, "leader");
         if rng.percent(60) {
             process_ready(&mut raw);
         }
@@ -137,6 +141,7 @@ fn run(seed: u64) -> usize {
 
 #[test]
 fn no_message_makes_a_node_panic() {
+    let events = Events::count();
     let seeds = std::env::var("QUORATE_SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(30);
     let mut accepted = 0;
     for seed in 0..seeds {
@@ -146,4 +151,5 @@ fn no_message_makes_a_node_panic() {
         });
     }
     assert!(accepted > seeds as usize * STEPS / 20, "only {accepted} messages were accepted, which covers too little");
+    events.require(&["leader", "snapshot", "commit"]);
 }

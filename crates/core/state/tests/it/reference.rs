@@ -2,12 +2,10 @@
 //!
 //! `QUORATE_ETCD_3_4` to `QUORATE_ETCD_3_7` contain the paths of the programs (the newest releases from 3.5 on), with
 //! `etcdctl` in the same directories. `reference.sh` lets each of them create the data directory of a single member.
-//! Below 3.6 the v2 tree of each snapshot file is compared too. Without any program, the test passes and reports on
-//! standard error that it was skipped.
+//! Below 3.6 the v2 tree of each snapshot file is compared too. Without any program, the test is skipped.
 
 use crate::common;
 use std::collections::BTreeMap;
-use std::io::Write as _;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -57,12 +55,9 @@ fn tree(json: &[u8]) -> String {
 fn logs_of_etcd_give_the_databases_of_etcd() {
     let named = (4..=7).filter_map(|minor| std::env::var_os(format!("QUORATE_ETCD_3_{minor}")));
     let programs: Vec<PathBuf> = named.map(PathBuf::from).filter(|program| counts(program)).collect();
-    let line = match programs.as_slice() {
-        [] => "\n*** SKIPPED: no etcd to make logs for a replay (QUORATE_ETCD_3_4 to QUORATE_ETCD_3_7) ***".to_owned(),
-        some => format!("logs of {some:?} are replayed"),
-    };
-    // bypasses the test runner, which hides the output of passing tests
-    writeln!(std::io::stderr(), "{line}").expect("standard error");
+    if programs.is_empty() {
+        return testkit::skip("replaying the logs of etcd needs one of QUORATE_ETCD_3_4 to QUORATE_ETCD_3_7");
+    }
     let home = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("etcd-logs-{}", std::process::id()));
     std::fs::create_dir_all(&home).unwrap();
     for (at, program) in programs.iter().enumerate() {

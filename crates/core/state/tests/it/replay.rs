@@ -12,15 +12,25 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use state::members::{ChangeContext, Member, Membership};
 use state::{ResponseMode, Version};
+use testkit::events::{Events, happened, happened_if};
 
 const STEPS: usize = 300;
 
 #[test]
 fn the_same_entries_give_the_same_state() {
+    let events = Events::count();
     let seeds = std::env::var("QUORATE_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(20);
     for seed in 0..seeds {
         run(seed);
     }
+    events.require(&[
+        "refused request",
+        "member change",
+        "revocation",
+        "compaction",
+        "version change",
+        "lost entry applied again",
+    ]);
 }
 
 /// Raft's view of the membership: the conf changes from effects, after the point from which the state reports them.
@@ -67,7 +77,9 @@ fn run(seed: u64) {
                 let (entry_type, data) = entry(&mut rng, steady.state.members());
                 let entry =
                     Entry { term: 2, index: steady.next_index(), entry_type: entry_type as i32, data: data.into() };
-                raft.take(&steady.apply(entry.clone()));
+                let applied = steady.apply(entry.clone());
+                note(&applied);
+                raft.take(&applied);
                 told.take(&shaken.apply(entry));
             }
         }
@@ -86,10 +98,24 @@ fn run(seed: u64) {
     assert_eq!(raft.changes, told.changes, "seed {seed}");
 }
 
+fn note(applied: &state::ApplyResult) {
+    happened_if(matches!(applied.outcome, Some(Err(_))), "refused request");
+    for effect in &applied.effects {
+        match effect {
+            state::Effect::MembersChanged => happened("member change"),
+            state::Effect::LeaseRevoked { .. } => happened("revocation"),
+            state::Effect::CompactionScheduled { .. } => happened("compaction"),
+            state::Effect::ClusterVersionChanged { .. } => happened("version change"),
+            _ => {}
+        }
+    }
+}
+
 /// Reopens the state. Raft starts with the configuration of the membership source and receives all later changes.
 fn reopen(machine: &mut Machine, told: &mut Raft, power_loss: bool) {
     let before = machine.state.applied().index;
     let applied = if power_loss { machine.lose_power() } else { machine.reopen() };
+    happened_if(power_loss && applied.iter().any(|applied| applied.outcome.is_some()), "lost entry applied again");
     let source = machine.state.conf_source_index();
     told.changes.retain(|(index, _)| *index <= source);
     applied.iter().for_each(|applied| told.take(applied));

@@ -3,4 +3,4 @@
 #[path = "../../tests/it/targets.rs"]
 mod targets;
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| targets::log(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| _ = targets::log(bytes));

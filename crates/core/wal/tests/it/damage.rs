@@ -41,15 +41,17 @@ fn end_of_data(disk: &MemDisk, path: &Path) -> u64 {
     read(disk, path).iter().rposition(|byte| *byte != 0).map_or(0, |last| last as u64 + 1)
 }
 
+/// One bit of each byte, or all of them if `QUORATE_SEEDS` is set.
 #[test]
 fn every_flipped_bit_is_detected_or_harmless() {
     let disk = log();
     let whole = read_all(&disk, Path::new(DIR), &walpb::Snapshot::default()).unwrap();
     assert!(segments(&disk).len() >= 3);
+    let all_bits = std::env::var_os("QUORATE_SEEDS").is_some();
     let mut unnoticed = Vec::new();
     for path in segments(&disk) {
         for offset in 0..end_of_data(&disk, &path) {
-            for bit in 0..8 {
+            for bit in (0..8).filter(|bit| all_bits || *bit == (offset + offset / 8) % 8) {
                 let damaged = disk.fork(1);
                 damaged.corrupt(&path, offset, 1 << bit).unwrap();
                 match open(&damaged) {

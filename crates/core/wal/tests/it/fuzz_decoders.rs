@@ -11,6 +11,7 @@ use prost::Message;
 use proto::raftpb;
 use proto::walpb;
 use testkit::Rng;
+use testkit::events::{Events, happened};
 
 fn fixture(name: &str) -> Vec<u8> {
     std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name)).unwrap()
@@ -91,7 +92,8 @@ fn odd_record(index: &mut u64, rng: &mut Rng) -> (i64, Vec<u8>) {
     }
 }
 
-fn run(name: &str, seeds: &[Vec<u8>], odd: Option<fn(&mut Rng) -> Vec<u8>>, target: fn(&[u8])) {
+fn run(name: &str, seeds: &[Vec<u8>], odd: Option<fn(&mut Rng) -> Vec<u8>>, target: fn(&[u8]) -> bool) {
+    let events = Events::count();
     let mut rng = Rng(17);
     for iteration in 0..rounds("QUORATE_FUZZ_ITERS", 3000) {
         let mut bytes = match odd {
@@ -104,13 +106,15 @@ fn run(name: &str, seeds: &[Vec<u8>], odd: Option<fn(&mut Rng) -> Vec<u8>>, targ
         if odd.is_some() {
             bytes.insert(0, if rng.one_in(3) { rng.next_u64() as u8 } else { 0 });
         }
-        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| target(&bytes))) {
+        let try_case = || happened(if target(&bytes) { "accepted" } else { "refused" });
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(try_case)) {
             let case = std::env::temp_dir().join(format!("fuzz-{name}-{iteration}"));
             std::fs::write(&case, &bytes).unwrap();
             eprintln!("{name}: iteration {iteration} fails; the case is in {}", case.display());
             std::panic::resume_unwind(panic);
         }
     }
+    events.require(&["accepted", "refused"]);
 }
 
 #[test]

@@ -8,6 +8,7 @@ use disk::{Disk, MemDisk};
 use proto::raftpb::{self, Entry, HardState};
 use proto::walpb;
 use testkit::Rng;
+use testkit::events::{Events, happened, happened_if};
 use wal::{FileKind, InitialRecords, MemberDir, Options, SnapFiles, Wal, WalError, valid_snapshot_records};
 
 const OPTIONS: Options = Options { segment_bytes: 6000 };
@@ -110,6 +111,7 @@ impl Run {
         if self.rng.one_in(8) && self.commit < self.last {
             // entries of a new leader replace the end of the log
             self.term += 1;
+            happened("replaced entries");
             self.last = self.commit + self.rng.below(self.last - self.commit);
         }
         for _ in 0..self.rng.below(4) {
@@ -123,6 +125,7 @@ impl Run {
         self.model.unsynced.push(Saved::State(hard_state));
         wal.save(&hard_state, &entries)?;
         if wal.unsynced_bytes() == 0 {
+            happened("new segment");
             self.model.synced();
         }
         Ok(())
@@ -146,6 +149,7 @@ impl Run {
         wal.save_snapshot(&record)?;
         self.model.synced();
         self.snapshot = index;
+        happened("snapshot");
         wal.release_to(index);
         Ok(())
     }
@@ -158,10 +162,12 @@ impl Run {
         }
         let at = self.newest_snapshot(disk, context);
         let opened = Wal::open(shared(disk), self.dir.wal(), &at, OPTIONS).unwrap_or_else(|e| panic!("{context}: {e}"));
+        happened_if(opened.repaired.is_some(), "torn tail");
         let found = (opened.contents.entries, opened.contents.hard_state);
         let all = [&self.model.durable[..], &self.model.unsynced[..]].concat();
         let is_expected = (self.model.durable.len()..=all.len()).any(|n| Model::contents(&all[..n], at.index) == found);
         assert!(is_expected, "{context}: at {at:?} found {} entries, {:?}\n{:?}", found.0.len(), found.1, self.model);
+        happened_if(found != Model::contents(&all, at.index), "unsynced records lost");
         assert_eq!((opened.contents.identity.node_id, opened.contents.identity.cluster_id), (5, 6));
         assert!(at.index == 0 || opened.contents.snapshot_found);
 
@@ -190,6 +196,7 @@ impl Run {
             (contents.entries, contents.hard_state)
         };
         let read = open(disk);
+        happened_if(read != Model::contents(&self.model.durable, at.index), "unsynced records read");
         disk.evict();
         let left = open(&disk.power_loss());
         assert!(
@@ -222,6 +229,7 @@ impl Run {
 
 #[test]
 fn synced_records_survive_a_power_loss_at_every_operation() {
+    let events = Events::count();
     let losses = rounds("QUORATE_LOSSES", 6);
     for seed in 0..rounds("QUORATE_SEEDS", 4) {
         let whole = MemDisk::new(seed);
@@ -237,10 +245,12 @@ fn synced_records_survive_a_power_loss_at_every_operation() {
             }
         }
     }
+    events.require(&["replaced entries", "new segment", "snapshot", "torn tail", "unsynced records lost"]);
 }
 
 #[test]
 fn a_killed_process_loses_no_written_records() {
+    let events = Events::count();
     for seed in 0..rounds("QUORATE_SEEDS", 4) {
         let disk = MemDisk::new(seed);
         let mut run = Run::new(seed);
@@ -253,10 +263,12 @@ fn a_killed_process_loses_no_written_records() {
             Model::contents(&run.model.durable, at.index)
         );
     }
+    events.require(&["replaced entries", "new segment", "snapshot"]);
 }
 
 #[test]
 fn an_opened_log_is_durable_after_any_crash() {
+    let events = Events::count();
     for seed in 0..rounds("QUORATE_SEEDS", 4) {
         let whole = MemDisk::new(seed);
         Run::new(seed).write_until_failure(&whole, 40).unwrap();
@@ -270,10 +282,12 @@ fn an_opened_log_is_durable_after_any_crash() {
             }
         }
     }
+    events.require(&["new segment", "unsynced records read"]);
 }
 
 #[test]
 fn an_opened_log_is_durable_after_a_failed_sync() {
+    let events = Events::count();
     for seed in 0..rounds("QUORATE_SEEDS", 4) {
         let whole = MemDisk::new(seed);
         Run::new(seed).write_until_failure(&whole, 40).unwrap();
@@ -292,10 +306,12 @@ fn an_opened_log_is_durable_after_a_failed_sync() {
             }
         }
     }
+    events.require(&["new segment", "unsynced records read"]);
 }
 
 #[test]
 fn a_power_loss_during_recovery_loses_nothing() {
+    let events = Events::count();
     for seed in 0..rounds("QUORATE_SEEDS", 4) {
         let disk = MemDisk::new(seed);
         let mut run = Run::new(seed);
@@ -305,12 +321,13 @@ fn a_power_loss_during_recovery_loses_nothing() {
         for cut in 0..12 {
             let disk = survivor.fork(cut);
             disk.cut_after(cut);
-            if let Ok(opened) = Wal::open(shared(&disk), run.dir.wal(), &walpb::Snapshot::default(), OPTIONS) {
-                drop(opened);
-            }
+            let is_open = Wal::open(shared(&disk), run.dir.wal(), &walpb::Snapshot::default(), OPTIONS).is_ok();
+            happened_if(!is_open && disk.is_cut(), "cut in recovery");
+            happened_if(is_open, "recovered");
             run.check(&disk.power_loss(), &format!("seed {seed} cut {cut} in recovery"));
         }
     }
+    events.require(&["cut in recovery", "recovered"]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Real etcd opens logs that we have written, and the other way round, with several full segments.
 //!
 //! `QUORATE_ETCD_3_4` and `QUORATE_ETCD_3_5` contain the paths of the programs, with `etcdctl` in the same
-//! directories. Without them, the tests pass and report on standard error that they were skipped.
+//! directories. Without them, the tests are skipped.
 
 use crate::common;
 use std::io::Write as _;
@@ -20,15 +20,14 @@ use wal::{Contents, InitialRecords, MemberDir, Options, Wal, read_all, valid_sna
 
 /// The available programs.
 fn programs() -> Vec<PathBuf> {
-    let named = ["QUORATE_ETCD_3_4", "QUORATE_ETCD_3_5"].into_iter().filter_map(std::env::var_os);
-    let programs: Vec<PathBuf> = named.map(PathBuf::from).collect();
-    let line = match programs.as_slice() {
-        [] => "\n*** SKIPPED: no etcd to exchange logs with (QUORATE_ETCD_3_4, QUORATE_ETCD_3_5) ***".to_owned(),
-        some => format!("logs are exchanged with {some:?}"),
+    let program = |variable: &str| {
+        let program = std::env::var_os(variable).map(PathBuf::from);
+        if program.is_none() {
+            testkit::skip(&format!("exchanging logs with etcd needs {variable}"));
+        }
+        program
     };
-    // bypasses the test runner, which hides the output of passing tests
-    writeln!(std::io::stderr(), "{line}").expect("standard error");
-    programs
+    ["QUORATE_ETCD_3_4", "QUORATE_ETCD_3_5"].into_iter().filter_map(program).collect()
 }
 
 /// Two free ports that no other test of this program uses.

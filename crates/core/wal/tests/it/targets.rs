@@ -17,9 +17,9 @@ fn put(disk: &MemDisk, path: &str, bytes: &[u8]) {
     file.write_all_at(0, bytes).expect("MemDisk writes");
 }
 
-/// One or two segments. The first byte determines where they are divided.
-pub fn log(bytes: &[u8]) {
-    let Some((&parting, bytes)) = bytes.split_first() else { return };
+/// One or two segments. The first byte determines where they are divided. Returns whether the log could be opened.
+pub fn log(bytes: &[u8]) -> bool {
+    let Some((&parting, bytes)) = bytes.split_first() else { return false };
     let disk = MemDisk::new(0);
     disk.create_dir_all(Path::new(DIR), 0o700).expect("MemDisk creates");
     let parting = if parting == 0 { bytes.len() } else { bytes.len() * usize::from(parting) / 256 / 8 * 8 };
@@ -36,7 +36,7 @@ pub fn log(bytes: &[u8]) {
     drop(repair(&disk.fork(1), dir));
     let read_only = read_all(&disk, dir, &at);
 
-    let Ok(opened) = Wal::open(Arc::new(disk.clone()), dir, &at, OPTIONS) else { return };
+    let Ok(opened) = Wal::open(Arc::new(disk.clone()), dir, &at, OPTIONS) else { return false };
     let before = opened.contents.entries;
     let read_only = read_only.expect("a log that can be opened for appending must be readable");
     assert_eq!(read_only.entries, before);
@@ -53,10 +53,11 @@ pub fn log(bytes: &[u8]) {
     assert_eq!(after.hard_state, state);
     assert_eq!(after.entries[..before.len()], before);
     assert_eq!(after.entries[before.len()..], [next]);
+    true
 }
 
-/// A snapshot file.
-pub fn snap(bytes: &[u8]) {
+/// A snapshot file. Returns whether it could be read.
+pub fn snap(bytes: &[u8]) -> bool {
     let disk = MemDisk::new(0);
     disk.create_dir_all(Path::new("/snap"), 0o700).expect("MemDisk creates");
     put(&disk, "/snap/0000000000000001-0000000000000002.snap", bytes);
@@ -68,4 +69,5 @@ pub fn snap(bytes: &[u8]) {
     {
         assert_eq!(files.read(&path).expect("our own file must be readable"), snapshot);
     }
+    loaded.broken.is_empty()
 }

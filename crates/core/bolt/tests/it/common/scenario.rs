@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::{Model, PATH, content, open, options, random_changes};
 use testkit::Rng;
+use testkit::events::{happened, happened_if};
 
 pub struct Scenario {
     pub seed: u64,
@@ -84,6 +85,9 @@ impl Scenario {
         let db = open(&disk, &self.options).expect("the file opens after a power loss");
         super::assert_sound(&db, "after a power loss");
         let found = content(&db.read()).unwrap();
+        result.during.into_iter().for_each(happened);
+        happened_if(found != result.in_flight, "interrupted commit lost");
+        happened_if(found != result.committed, "interrupted commit kept");
         assert!(
             found == result.committed || found == result.in_flight,
             "power went during {:?}: the content is neither the one before nor the one after",

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use proto::mvccpb::Event;
 use rand::prelude::*;
+use testkit::events::{Events, happened, happened_if};
 
 use super::fixture::{Fixture, Op};
 use crate::View;
@@ -41,7 +42,6 @@ struct Run {
     clients: Vec<Client>,
     old_view: View,
     seconds: u64,
-    delivered: usize,
 }
 
 fn seeds() -> u64 {
@@ -50,16 +50,15 @@ fn seeds() -> u64 {
 
 #[test]
 fn watchers_are_told_everything_once_and_in_order() {
-    let mut delivered = 0;
+    let events = Events::count();
     for seed in 0..seeds() {
         let mut run = Run::new(seed);
         for _ in 0..600 {
             run.step();
         }
         run.finish();
-        delivered += run.delivered;
     }
-    assert!(delivered > 0, "the test delivers nothing");
+    events.require(&["event", "compacted watcher", "cancellation", "progress", "fragment", "watcher behind"]);
 }
 
 impl Run {
@@ -76,7 +75,7 @@ impl Run {
         let fixture = Fixture::new(config);
         let (history, now, clients) = (Vec::new(), BTreeMap::new(), Vec::new());
         let old_view = fixture.view();
-        Run { rng, fixture, history, now, clients, old_view, seconds: 0, delivered: 0 }
+        Run { rng, fixture, history, now, clients, old_view, seconds: 0 }
     }
 
     fn step(&mut self) {
@@ -217,6 +216,7 @@ impl Run {
 
     /// Serves history, sometimes from an old view.
     fn sync(&mut self) {
+        happened_if(self.fixture.hub.needs_sync(), "watcher behind");
         let old = std::mem::replace(&mut self.old_view, self.fixture.view());
         match old.revision() >= self.old_view.compact_revision() && self.rng.random_bool(0.3) {
             true => self.fixture.hub.sync(&old).unwrap(),
@@ -279,11 +279,13 @@ impl Run {
             ResponseKind::Canceled => {
                 assert!(client.watchers.remove(&r.watch_id).is_some(), "cancelled twice");
                 client.canceled.insert(r.watch_id);
+                happened("cancellation");
             }
             ResponseKind::Compacted => {
                 let watcher = client.watchers.get_mut(&r.watch_id).unwrap();
                 assert!(!watcher.ended && revision == 0 && watcher.next < r.compact_revision);
                 watcher.ended = true;
+                happened("compacted watcher");
             }
             ResponseKind::Progress => self.check_progress(at, r.watch_id, revision),
             ResponseKind::Events => self.check_events(at, r),
@@ -301,6 +303,7 @@ impl Run {
             let missing = wanted(history, watcher).find(|(at, _)| *at <= revision);
             assert!(missing.is_none(), "progress {revision} for watcher {id}, which has not received {missing:?}");
             watcher.next = revision + 1;
+            happened("progress");
         }
     }
 
@@ -312,6 +315,7 @@ impl Run {
         assert!(watcher.request.fragment || !r.fragment);
         watcher.fragments.extend(r.events);
         if r.fragment {
+            happened("fragment");
             return;
         }
         let events = std::mem::take(&mut watcher.fragments);
@@ -332,7 +336,7 @@ impl Run {
                 assert!(*at <= compacted, "received {revision} without {at}, compacted {compacted}");
             }
             assert!(is_same, "unexpected event {event:?}");
-            self.delivered += 1;
+            happened("event");
         }
         assert!(want.all(|(at, _)| *at <= compacted), "a revision is split");
         watcher.next = last + 1;

@@ -2,6 +2,7 @@
 
 use proto::etcdserverpb::V2Request;
 use rand::prelude::*;
+use testkit::events::{Events, happened, happened_if};
 
 use crate::v2::node::Content;
 use crate::v2::path::Key;
@@ -13,11 +14,13 @@ fn seeds() -> u64 {
 
 #[test]
 fn trees_survive_their_json() {
+    let events = Events::count();
     for seed in 0..seeds() {
         let mut rng = SmallRng::seed_from_u64(seed);
         let mut tree = Tree::new();
         for step in 0..400 {
             let refused = tree.apply(&request(&mut rng, step)).is_err();
+            happened(if refused { "refused" } else { "applied" });
             // a refused request only changes counters, and reports the current index
             if refused {
                 assert_eq!(tree.view().index(), tree.view().history.last_index);
@@ -29,6 +32,7 @@ fn trees_survive_their_json() {
         assert_eq!(String::from_utf8(read.to_json()).unwrap(), String::from_utf8(json).unwrap(), "seed {seed}");
         assert_eq!(read.view.nodes, tree.view.nodes);
         assert_eq!(read.expiries, tree.expiries);
+        happened_if(!tree.expiries.is_empty(), "saved expiry");
         // both trees continue in the same way
         read.set_clock(tree.clock());
         for step in 400..500 {
@@ -36,6 +40,7 @@ fn trees_survive_their_json() {
             assert_eq!(read.apply(&request), tree.apply(&request), "seed {seed}");
         }
     }
+    events.require(&["refused", "applied", "saved expiry"]);
 }
 
 fn check(tree: &Tree) {
@@ -83,6 +88,7 @@ fn request(rng: &mut SmallRng, step: i64) -> V2Request {
 
 #[test]
 fn bytes_of_any_kind_are_refused_or_read() {
+    let events = Events::count();
     let fixture = include_bytes!("fixtures/etcd-3.5.1.json");
     for seed in 0..seeds() * 20 {
         let mut rng = SmallRng::seed_from_u64(seed);
@@ -98,10 +104,13 @@ fn bytes_of_any_kind_are_refused_or_read() {
                 break;
             }
         }
-        if let Ok(mut tree) = Tree::from_json(&bytes) {
+        let read = Tree::from_json(&bytes);
+        happened(if read.is_ok() { "read" } else { "refused" });
+        if let Ok(mut tree) = read {
             let sync = V2Request { method: "SYNC".into(), time: i64::MAX, ..V2Request::default() };
             assert!(matches!(tree.apply(&sync), Ok(V2Response::Expired(_))));
             Tree::from_json(&tree.to_json()).unwrap();
         }
     }
+    events.require(&["read", "refused"]);
 }
