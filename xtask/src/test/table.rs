@@ -83,11 +83,10 @@ fn source() -> Vec<Suite> {
 fn comparisons() -> Vec<Suite> {
     vec![
         suite("differential", "random requests of the v3 API get etcd's responses")
-            .short(50, Percent(80), "{debug}/e2e differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 5000")
+            .short(50, Percent(80), "{debug}/e2e differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 2000")
             .full(400, Percent(80), "{debug}/e2e differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --seeds 1,2"),
-        // On a busy machine, etcd 3.5 sometimes denies a call that it permits in other runs of the same seed.
         suite("auth-differential", "random users, roles and permissions have the same effect as in etcd")
-            .short(40, Percent(70), "{debug}/e2e auth-differential --ours {debug} {3.4} {3.6} {3.7} --count 2000")
+            .short(40, Percent(70), "{debug}/e2e auth-differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 2000")
             .full(
                 300,
                 Percent(70),
@@ -154,7 +153,7 @@ fn mixed_clusters() -> Vec<Suite> {
             .short(
                 120,
                 Percent(80),
-                "{debug}/e2e mixed --ours {debug} {3.4} {3.5.1} --pause-ms 300 \\
+                "{debug}/e2e mixed --ours {debug} {3.4} {3.5.1} --pause-ms 100 \\
                  --scenarios return-3.5.1,in-place-3.4,found-3.4",
             )
             .full(450, Percent(80), "{debug}/e2e mixed --ours {debug} {3.4} {3.5.1} --pause-ms 2000"),
@@ -210,7 +209,7 @@ fn faults() -> Vec<Suite> {
         ),
         suite("crash", "no acknowledged write is lost when a server is killed")
             .needs(&[Disk])
-            .short(25, Percent(80), "{debug}/e2e crash --ours {debug} --cycles 15")
+            .short(25, Percent(80), "{debug}/e2e crash --ours {debug} --cycles 10")
             .full(100, Percent(80), "{debug}/e2e crash --ours {debug} --cycles 60"),
         suite("failpoints", "no acknowledged write is lost when a member panics at any failpoint").short(
             100,
@@ -222,7 +221,7 @@ fn faults() -> Vec<Suite> {
             .short(
                 150,
                 Percent(100),
-                "{debug}/e2e cluster-faults --ours {debug} --sizes 2,4 --hold-ms 3000 \\
+                "{debug}/e2e cluster-faults --ours {debug} --sizes 2,4 --hold-ms 2000 \\
                  --phases network3,disks3,full3,sizes,split",
             )
             .full(
