@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::common::*;
@@ -225,4 +226,28 @@ fn write_until_cut(disk: &MemDisk) -> Vec<(String, String)> {
         }
     }
     acknowledged
+}
+
+#[test]
+fn a_sweep_keeps_to_the_configured_pace() {
+    struct Swept(Arc<AtomicU64>);
+    impl node::Observer for Swept {
+        fn swept(&mut self, _: mvcc::SweepProgress, records: u64, _: &mvcc::Image) {
+            self.0.store(records, Ordering::Relaxed);
+        }
+    }
+    let defaults = options(Arc::new(MemDisk::new(1)), config());
+    let paced = BootOptions { compaction_batch_limit: 200, compaction_sleep: Duration::from_secs(2), ..defaults };
+    let (mut member, swept) = (Member::start(paced).unwrap(), Arc::new(AtomicU64::new(0)));
+    member.booted.applier.observe(Box::new(Swept(swept.clone())));
+    for _ in 0..251 {
+        member.put("k", "v", 0).unwrap();
+    }
+    member.compact(member.revision(), false);
+    // A batch is divided into slices of 100 records, and so is its pause. The member's clock is simulated.
+    let swept_after = |millis| {
+        member.wait(Duration::from_millis(millis));
+        swept.load(Ordering::Relaxed)
+    };
+    assert_eq!([500, 1000, 1000].map(swept_after), [100, 200, 250]);
 }

@@ -5,6 +5,7 @@
 mod common;
 mod damage;
 mod fuzz_decoders;
+mod limits;
 mod member_dir;
 mod power_loss;
 mod real_logs;
