@@ -120,3 +120,15 @@ fn no_file_is_left_for_uncommitted_changes_or_on_a_full_disk() {
     store.save_index(&[]);
     assert!(!disk.exists(Path::new(INDEX)).unwrap());
 }
+
+#[test]
+fn a_read_only_start_finds_the_same_keys() {
+    let (disk, keys) = (MemDisk::new(1), keys(50, 10));
+    let mut store = open(&disk);
+    write(&mut store, &keys, 10);
+    let found = |store: &Store| keys.iter().map(|key| store.image().key_meta(key).unwrap()).collect::<Vec<_>>();
+    let written = found(&store);
+    drop(store);
+    let options = Options { read_only: true, ..Options::default() };
+    assert_eq!(found(&Store::open(Arc::new(disk), Path::new("/db"), options).unwrap()), written);
+}

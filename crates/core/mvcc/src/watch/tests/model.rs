@@ -42,6 +42,7 @@ struct Run {
     clients: Vec<Client>,
     old_view: View,
     seconds: u64,
+    fragment_bytes: usize,
 }
 
 fn seeds() -> u64 {
@@ -72,10 +73,11 @@ impl Run {
             slice_bytes: rng.random_range(1..1000),
             ..HubConfig::default()
         };
+        let fragment_bytes = config.fragment_bytes;
         let fixture = Fixture::new(config);
         let (history, now, clients) = (Vec::new(), BTreeMap::new(), Vec::new());
         let old_view = fixture.view();
-        Run { rng, fixture, history, now, clients, old_view, seconds: 0 }
+        Run { rng, fixture, history, now, clients, old_view, seconds: 0, fragment_bytes }
     }
 
     fn step(&mut self) {
@@ -313,6 +315,10 @@ impl Run {
         let watcher = client.watchers.get_mut(&r.watch_id).expect("events for an unknown watcher");
         assert!(!watcher.ended && !r.events.is_empty() && !r.canceled && !r.created);
         assert!(watcher.request.fragment || !r.fragment);
+        if r.fragment && r.events.len() > 1 {
+            let bytes = prost::Message::encoded_len(&r);
+            assert!(bytes < self.fragment_bytes, "a fragment of {bytes} bytes reaches {}", self.fragment_bytes);
+        }
         watcher.fragments.extend(r.events);
         if r.fragment {
             happened("fragment");
