@@ -67,6 +67,8 @@ impl Store for MemStore {
 pub struct Cluster {
     pub store: Arc<MemStore>,
     pub now: Now,
+    /// Of the next keys.
+    pub prefix: &'static str,
     disk: Arc<dyn Disk>,
     wal: Wal,
     state: State,
@@ -110,6 +112,7 @@ impl Cluster {
         let options = wal::Options { segment_bytes: 1 << 10 };
         Cluster {
             store: Arc::default(),
+            prefix: "key",
             now: Now { monotonic: Duration::ZERO, wall: START },
             wal: Wal::create(disk.clone(), Path::new("/wal"), 1, CLUSTER_ID, options).unwrap(),
             state: State::open(StateOptions::new(disk.clone(), "/db", 1)).unwrap(),
@@ -150,7 +153,7 @@ impl Cluster {
     pub fn put(&mut self, keys: u64) {
         for _ in 0..keys {
             let index = self.state.applied().index + 1;
-            let put = Some(PutRequest { key: format!("key-{index}").into(), ..PutRequest::default() });
+            let put = Some(PutRequest { key: format!("{}-{index}", self.prefix).into(), ..PutRequest::default() });
             let data = InternalRaftRequest { put, ..InternalRaftRequest::default() }.encode_to_vec().into();
             let entry = Entry { term: 1, index, data, ..Entry::default() };
             self.wal.save(&HardState { term: 1, vote: 1, commit: index }, std::slice::from_ref(&entry)).unwrap();

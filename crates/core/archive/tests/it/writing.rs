@@ -67,6 +67,26 @@ fn the_archive_of_another_cluster_is_refused() {
     assert_eq!(cluster.spans(), [(3, 3, false)]);
 }
 
+/// A cluster that is created again with the same URLs has the same id.
+#[test]
+fn the_archive_of_another_history_is_refused() {
+    let (mut cluster, mut leader) = Cluster::archived();
+    cluster.put(1);
+    cluster.flush(&mut leader);
+    let refusal = |why: &str| [Notice::Failing(Error::OtherHistory(why.to_owned()).to_string())];
+
+    let mut again = Cluster::new();
+    again.store = cluster.store.clone();
+    let mut leader = again.archiver(CLUSTER_ID);
+    again.put(2);
+    assert_eq!(again.run(&mut leader, 9), [], "a new leader may be behind for a moment");
+    assert_eq!(again.run(&mut leader, 3), refusal("it is at index 3 in term 1, the member at index 2 in term 1"));
+    again.prefix = "other";
+    again.put(1);
+    assert_eq!(again.run(&mut leader, 1), refusal("they differ at index 3"));
+    assert_eq!(cluster.spans(), [(3, 4, false)]);
+}
+
 #[test]
 fn old_snapshots_expire() {
     let (mut cluster, mut leader) = Cluster::archived();
