@@ -61,11 +61,6 @@ impl Invocation {
     pub fn file(&self, index: usize) -> PathBuf {
         PathBuf::from(OsString::from_vec(self.args.get(index).cloned().unwrap_or_default()))
     }
-
-    /// The names of the program and its subcommands, such as `etcdctl lease grant`.
-    pub fn command_path(&self) -> String {
-        help::path_text(&self.path)
-    }
 }
 
 /// Runs a program with the command-line arguments of the process.

@@ -1,7 +1,7 @@
 //! Access to files and directories through two small traits: [`Disk`] and [`File`].
 //!
 //! `RealDisk` is the file system of the machine. `MemDisk` is a seeded in-memory file system that can lose power, tear
-//! writes, run full, fail and stall, so that all other crates run the same code in tests and in production. This crate
+//! writes, run full and fail, so that all other crates run the same code in tests and in production. This crate
 //! knows no file formats and uses no threads.
 
 mod mem;

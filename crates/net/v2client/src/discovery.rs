@@ -51,8 +51,6 @@ pub enum DiscoveryError {
 pub struct Discovery {
     keys: KeysClient,
     failures: u32,
-    /// [`RETRY_DELAY`], except in tests.
-    retry_delay: Duration,
 }
 
 /// The state of the URL's directory at one index.
@@ -80,17 +78,7 @@ impl Discovery {
         }
         let connector = tls::Connector::new(&tls::Settings::default(), &[]).map_err(DiscoveryError::Tls)?;
         let timeouts = Timeouts { dial: Some(DIAL_TIMEOUT), ..Timeouts::default() };
-        Ok(Discovery {
-            keys: KeysClient::new(&uri, HttpClient::new(connector, proxy_policy, timeouts)),
-            failures: 0,
-            retry_delay: RETRY_DELAY,
-        })
-    }
-
-    /// Shortens the delay between attempts, for tests.
-    #[doc(hidden)]
-    pub fn with_retry_delay(self, retry_delay: Duration) -> Discovery {
-        Discovery { retry_delay, ..self }
+        Ok(Discovery { keys: KeysClient::new(&uri, HttpClient::new(connector, proxy_policy, timeouts)), failures: 0 })
     }
 
     /// Registers the member `id` with the value `own`, in the form `name=url,...`, and waits for the others. Returns
@@ -157,7 +145,7 @@ impl Discovery {
                 );
             } else {
                 // Prevents a busy loop if the service ends every wait immediately.
-                sleep(self.retry_delay).await;
+                sleep(RETRY_DELAY).await;
             }
             if let Err(why) = self.keys.wait_for_change(registrations.index + 1, WATCH_TIMEOUT).await {
                 self.back_off("waiting for other nodes", "", &why.to_string()).await;
@@ -218,7 +206,7 @@ impl Discovery {
         self.failures = self.failures.saturating_add(1);
         let (url, path) = (self.keys.origin(), self.keys.path(key));
         tracing::warn!("discovery-url" = url, path, error = why, "failed to get from discovery server");
-        let backoff = self.retry_delay * (1 << self.failures.min(BACKOFF_DOUBLINGS_MAX));
+        let backoff = RETRY_DELAY * (1 << self.failures.min(BACKOFF_DOUBLINGS_MAX));
         tracing::info!(url, reason = step, ?backoff, "retry connecting to discovery service");
         sleep(backoff).await;
     }

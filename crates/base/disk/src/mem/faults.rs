@@ -1,7 +1,6 @@
-//! Faults for tests: a power failure at a chosen operation, injected errors, a full disk, stalls.
+//! Faults for tests: a power failure at a chosen operation, injected errors, a full disk.
 
 use std::io;
-use std::time::Duration;
 
 /// The kinds of operations for which faults can be injected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +52,6 @@ pub(super) struct Faults {
     pub(super) planned: Vec<Fault>,
     pub(super) capacity: Option<u64>,
     pub(super) read_only: bool,
-    pub(super) sync_stall: Duration,
     /// Whether injected errors are suspended.
     pub(super) held: bool,
     /// Whether to skip writes that would not change the content.

@@ -1,4 +1,4 @@
-//! An in-memory disk that can lose power, tear writes, run full, fail and stall. The same seed and the same calls lead
+//! An in-memory disk that can lose power, tear writes, run full and fail. The same seed and the same calls lead
 //! to the same result.
 //!
 //! Invariant: data and names are durable only after a sync, or if a simulated power failure has randomly preserved
@@ -14,7 +14,6 @@ mod tree;
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 pub use content::SECTOR;
 pub use faults::{Counters, Fault, Operation};
@@ -86,7 +85,6 @@ impl MemDisk {
         machine.faults.dark = false;
         machine.faults.cut_at = None;
         machine.faults.planned.clear();
-        machine.faults.sync_stall = Duration::ZERO;
         machine.recount();
         MemDisk { shared: self.shared.clone(), epoch: machine.epoch }
     }
@@ -164,16 +162,6 @@ impl MemDisk {
     /// Makes all modifying operations except syncs fail, as on a read-only file system.
     pub fn set_read_only(&self, read_only: bool) {
         self.machine().faults.read_only = read_only;
-    }
-
-    /// Sets how long a sync takes. The disk has no clock: the simulation reads this value and delays the result
-    /// accordingly.
-    pub fn set_sync_stall(&self, stall: Duration) {
-        self.machine().faults.sync_stall = stall;
-    }
-
-    pub fn sync_stall(&self) -> Duration {
-        self.machine().faults.sync_stall
     }
 
     /// Flips bits of one byte, both on the disk and in memory, like a failing medium. Does not count as an operation.

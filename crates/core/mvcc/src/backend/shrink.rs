@@ -69,11 +69,6 @@ pub struct Shrunk {
 }
 
 impl Shrunk {
-    /// The number of pages moved.
-    pub fn pages_moved(&self) -> u64 {
-        self.shrink.moved
-    }
-
     /// File size in bytes after the step.
     pub fn size(&self) -> u64 {
         self.file.size()

@@ -299,11 +299,6 @@ impl Node {
         self.actions.pop_front()
     }
 
-    /// The generator of request ids, shared by all threads that propose on this member.
-    pub fn request_ids(&self) -> Arc<RequestIds> {
-        self.ids.clone()
-    }
-
     pub fn config(&self) -> &Config {
         &self.config
     }

@@ -30,11 +30,6 @@ impl Configuration {
             auto_leave: self.auto_leave,
         }
     }
-
-    /// Whether there is exactly one voter and no joint configuration.
-    pub fn is_singleton(&self) -> bool {
-        self.voters.incoming.len() == 1 && !self.voters.is_joint()
-    }
 }
 
 fn write_ids(f: &mut fmt::Formatter<'_>, name: &str, ids: &BTreeSet<u64>) -> fmt::Result {
