@@ -38,7 +38,7 @@ fn source() -> Vec<Suite> {
         suite("clippy", "the Rust code has no warnings").needs(&[Registry, CargoLock]).short(
             480,
             Background,
-            "cargo clippy --workspace --all-targets --locked --quiet -- -D warnings",
+            "cargo clippy --workspace --all-targets --locked --quiet --keep-going -- -D warnings",
         ),
         suite("codegen", "generated code is fresh").needs(&[Registry, CargoLock]).short(
             90,

@@ -29,7 +29,8 @@ fn threads_free_each_others_blocks_at_the_same_time() {
     const BLOCKS: usize = 10_000;
     let (mut senders, receivers): (Vec<_>, Vec<_>) = (0..THREADS).map(|_| mpsc::channel::<Box<[u8]>>()).unzip();
     senders.rotate_left(1);
-    let work = |(sender, receiver): (mpsc::Sender<Box<[u8]>>, mpsc::Receiver<Box<[u8]>>)| {
+    type Block = Box<[u8]>;
+    let work = |(sender, receiver): (mpsc::Sender<Block>, mpsc::Receiver<Block>)| {
         thread::spawn(move || {
             let mut received = 0;
             for number in 0..BLOCKS {
