@@ -57,6 +57,7 @@ impl Page {
         if self.is_leaf() { 4 } else { 0 }
     }
 
+    #[inline]
     fn key_range(&self, i: usize) -> (usize, usize) {
         key_range(&self.bytes, self.position_offset(), i)
     }
@@ -66,6 +67,7 @@ impl Page {
         &self.bytes[start..start + len]
     }
 
+    #[inline]
     pub(crate) fn key_bytes(&self, i: usize) -> Bytes {
         let (start, len) = self.key_range(i);
         self.bytes.slice(start..start + len)
@@ -73,6 +75,7 @@ impl Page {
 
     /// The value of a leaf element. Small values on a large page are copied, so that they do not keep the whole page
     /// in memory; others are slices of the page.
+    #[inline]
     pub(crate) fn value_bytes(&self, i: usize) -> Bytes {
         debug_assert!(self.is_leaf(), "page {} is a branch", self.id);
         let (start, len) = self.key_range(i);
@@ -136,6 +139,7 @@ impl Page {
 }
 
 /// The offset and length of an element's key.
+#[inline]
 fn key_range(bytes: &[u8], offset: usize, i: usize) -> (usize, usize) {
     let at = HEADER + i * ELEMENT;
     let range = u64_at(bytes, at + offset);

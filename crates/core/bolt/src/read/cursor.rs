@@ -208,6 +208,7 @@ fn in_order(edge: &[u8], found: &[u8], direction: Direction) -> bool {
     }
 }
 
+#[inline]
 fn pair(leaf: &Page, i: usize) -> (Bytes, Bytes) {
     let value = if leaf.is_bucket(i) { Bytes::new() } else { leaf.value_bytes(i) };
     (leaf.key_bytes(i), value)
