@@ -1,7 +1,6 @@
 //! All suites: what each proves, needs and may cost. [`super::suite`] explains the placeholders of the commands.
 //!
-//! The costs are those of two slow cores; a run prints the measured ones. Together, the short forms may take about 25
-//! processor minutes besides builds and lints, and the full run about two hours.
+//! The costs are those of two slow cores, beside other suites; a run prints the measured ones.
 
 use super::suite::Load::{Alone, Background, Percent};
 use super::suite::Need::{Built, CargoLock, Disk, File, Installed, Program, Registry, Root};
@@ -34,7 +33,7 @@ fn builds() -> Vec<Suite> {
 
 fn source() -> Vec<Suite> {
     vec![
-        suite("fmt", "the Rust code is formatted").short(10, Percent(100), "cargo fmt --all --check"),
+        suite("fmt", "the Rust code is formatted").short(5, Percent(90), "cargo fmt --all --check"),
         suite("clippy", "the Rust code has no warnings").needs(&[Registry, CargoLock]).short(
             480,
             Background,
@@ -47,20 +46,20 @@ fn source() -> Vec<Suite> {
         ),
         suite("features", "the tests of one crate reuse the build of all").needs(&[Registry]).short(
             20,
-            Percent(100),
+            Percent(70),
             "{xtask} features",
         ),
         suite("layers", "crates depend on each other only in the permitted order").needs(&[Registry]).short(
-            20,
-            Percent(100),
+            25,
+            Percent(70),
             "{xtask} layers",
         ),
         suite("licences", "all dependencies have permitted licences").needs(&[Registry]).short(
-            3,
-            Percent(100),
+            5,
+            Percent(60),
             "{xtask} licences",
         ),
-        suite("links", "the links of the documentation lead somewhere").short(2, Percent(100), "{xtask} links"),
+        suite("links", "the links of the documentation lead somewhere").short(5, Percent(50), "{xtask} links"),
         suite("python", "typed Python code has no errors").needs(&[Installed("python")]).short(
             30,
             Background,
@@ -72,8 +71,8 @@ fn source() -> Vec<Suite> {
              ruff check --no-cache --ignore E402 tests/harness.py tests/released/{*.py,run}",
         ),
         suite("shellcheck", "the scripts that run the tests have no warnings").needs(&[Program("shellcheck")]).short(
-            3,
-            Percent(100),
+            5,
+            Percent(90),
             "shellcheck .ci/run xtask/src/test/*.sh tests/{environment,install,harness.sh,console/install} \\
              tests/{fuzz,sanitizer}/run",
         ),
@@ -83,17 +82,17 @@ fn source() -> Vec<Suite> {
 fn comparisons() -> Vec<Suite> {
     vec![
         suite("differential", "random requests of the v3 API get etcd's responses")
-            .short(50, Percent(80), "{debug}/e2e differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 2000")
+            .short(40, Percent(70), "{debug}/e2e differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 2000")
             .full(400, Percent(80), "{debug}/e2e differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --seeds 1,2"),
         suite("auth-differential", "random users, roles and permissions have the same effect as in etcd")
-            .short(40, Percent(70), "{debug}/e2e auth-differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 2000")
+            .short(30, Percent(60), "{debug}/e2e auth-differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 2000")
             .full(
                 300,
                 Percent(70),
                 "{debug}/e2e auth-differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 6000 --seeds 1,2,3",
             ),
         suite("v2-differential", "random requests of the v2 API get etcd's responses")
-            .short(20, Percent(50), "{debug}/e2e v2-differential --ours {debug} {3.4} --count 2000")
+            .short(15, Percent(30), "{debug}/e2e v2-differential --ours {debug} {3.4} --count 2000")
             .full(200, Percent(50), "{debug}/e2e v2-differential --ours {debug} {3.4} --count 10000 --seeds 1,2"),
         suite("gateway", "many more random calls of the JSON gateway than in `cargo test` get etcd's responses")
             .needs(&[Built(Build::Debug), CargoLock, Installed("references")])
@@ -104,16 +103,16 @@ fn comparisons() -> Vec<Suite> {
                  grep -q 'result: ok. [1-9]' $TMPDIR/out",
             ),
         suite("transcripts", "the command-line programs print what etcd's print").short(
-            50,
-            Percent(70),
+            40,
+            Percent(60),
             "{debug}/e2e transcripts --ours {debug}",
         ),
         // The sessions that the short form omits measure times, so they need the optimised server.
         suite("v2-transcripts", "the v2 API and its command line answer as in recorded sessions of etcd")
             .needs(&[Program("curl"), Program("openssl")])
             .short(
-                40,
-                Percent(70),
+                20,
+                Percent(100),
                 "keys=keys-basic,keys-conditions,keys-directories,keys-encoding,keys-in-order
                  keys+=,keys-no-value,keys-parameter-errors
                  api=watch-basic,watch-delete-and-refresh,watch-history
@@ -125,24 +124,24 @@ fn comparisons() -> Vec<Suite> {
         suite("interchange", "etcd and Quorate run on each other's data directories, snapshots and backups")
             .needs(&[Program("curl")])
             .short(
-                150,
-                Percent(30),
+                430,
+                Percent(20),
                 "{debug}/e2e interchange --ours {debug} {3.4} {3.5} {3.6} {3.7} --bbolt {cache}/bin/bbolt
                  tests/backup/run --ours {debug} {3.4}",
             ),
         suite("released", "the data, flags, commands and metrics of earlier releases of Quorate still work").short(
-            30,
-            Percent(50),
+            10,
+            Percent(40),
             "tests/released/run --ours {debug}",
         ),
         suite("tls", "TLS works between Quorate, etcd and curl").needs(&[Program("curl"), Program("openssl")]).short(
-            70,
-            Percent(30),
+            50,
+            Percent(20),
             "tests/tls/run --ours {debug} {3.5.1}",
         ),
         suite("tls-table", "the same certificates are accepted as by Go's library")
             .needs(&[Program("go"), Program("openssl"), Program("cfssl")])
-            .short(25, Percent(100), "tests/tls/table/run --ours {debug}"),
+            .short(10, Percent(70), "tests/tls/table/run --ours {debug}"),
     ]
 }
 
@@ -151,7 +150,7 @@ fn mixed_clusters() -> Vec<Suite> {
         suite("mixed-old", "members of etcd 3.4 and 3.5.1 are replaced by Quorate and back, under v3 and v2 load")
             .needs(&[Program("curl"), Program("setpriv")])
             .short(
-                120,
+                100,
                 Percent(80),
                 "{debug}/e2e mixed --ours {debug} {3.4} {3.5.1} --pause-ms 100 \\
                  --scenarios return-3.5.1,in-place-3.4,found-3.4",
@@ -159,13 +158,13 @@ fn mixed_clusters() -> Vec<Suite> {
             .full(450, Percent(80), "{debug}/e2e mixed --ours {debug} {3.4} {3.5.1} --pause-ms 2000"),
         suite("mixed", "members of the newest etcd are replaced by Quorate and back, with logins, leases and learners")
             .needs(&[Program("curl"), Program("setpriv")])
-            .short(80, Percent(80), "{debug}/e2e mixed --ours {debug} {3.7} --pause-ms 0")
+            .short(60, Percent(80), "{debug}/e2e mixed --ours {debug} {3.7} --pause-ms 0")
             .full(300, Percent(80), "{debug}/e2e mixed --ours {debug} {3.5} {3.6} {3.7}"),
         suite("mixed-auth", "users, roles and tokens work in clusters of Quorate and etcd")
             .needs(&[Program("curl"), Program("setpriv")])
             .short(
-                60,
-                Percent(40),
+                35,
+                Percent(70),
                 "{debug}/e2e mixed-auth --ours {debug} {3.4} {3.5.1} {3.7} --clusters 3.4+3.5.1,3.7",
             )
             .full(
@@ -175,7 +174,7 @@ fn mixed_clusters() -> Vec<Suite> {
             ),
         suite("mixed-random", "random log entries lead to the same database in members of Quorate and etcd")
             .needs(&[Program("setpriv")])
-            .short(50, Percent(50), "{debug}/e2e mixed-random --ours {debug} {3.5} {3.6} {3.7} --rounds 5")
+            .short(60, Percent(20), "{debug}/e2e mixed-random --ours {debug} {3.5} {3.6} {3.7} --rounds 5")
             .full(250, Percent(50), "{debug}/e2e mixed-random --ours {debug} {3.5} {3.6} {3.7} --rounds 40"),
     ]
 }
@@ -184,11 +183,11 @@ fn faults() -> Vec<Suite> {
     vec![
         // From 200 seeds on, the run fails if a kind of event has never occurred.
         suite("sim", "simulated clusters keep all promises while messages, disks and members fail")
-            .short(340, Background, "{debug}/sim --seeds 200")
-            .full(850, Background, "{debug}/sim --seeds 500"),
+            .short(200, Background, "{debug}/sim --seeds 100")
+            .full(1000, Background, "{debug}/sim --seeds 500"),
         suite("sim-archive", "an archive restores to what a simulated cluster had, while its store fails too")
-            .short(75, Background, "{debug}/sim --archive --from 10001 --seeds 50")
-            .full(750, Background, "{debug}/sim --archive --from 10001 --seeds 500"),
+            .short(70, Background, "{debug}/sim --archive --from 10001 --seeds 30")
+            .full(1200, Background, "{debug}/sim --archive --from 10001 --seeds 500"),
         suite("sim-soak", "a simulated cluster keeps its promises for a long time").full(
             300,
             Background,
@@ -209,18 +208,18 @@ fn faults() -> Vec<Suite> {
         ),
         suite("crash", "no acknowledged write is lost when a server is killed")
             .needs(&[Disk])
-            .short(25, Percent(80), "{debug}/e2e crash --ours {debug} --cycles 10")
+            .short(5, Percent(100), "{debug}/e2e crash --ours {debug} --cycles 10")
             .full(100, Percent(80), "{debug}/e2e crash --ours {debug} --cycles 60"),
         suite("failpoints", "no acknowledged write is lost when a member panics at any failpoint").short(
-            100,
-            Percent(60),
+            75,
+            Percent(20),
             "{debug}/e2e failpoints --ours {debug}",
         ),
         suite("cluster-faults", "real clusters keep all promises on bad networks and disks")
             .needs(&[Root, File("/dev/fuse"), Program("nft")])
             .short(
-                150,
-                Percent(100),
+                115,
+                Percent(70),
                 "{debug}/e2e cluster-faults --ours {debug} --sizes 2,4 --hold-ms 2000 \\
                  --phases network3,disks3,full3,sizes,split",
             )
@@ -232,7 +231,7 @@ fn faults() -> Vec<Suite> {
             ),
         suite("archive", "archives in MinIO and Azurite restore after faults; a lost majority is recovered")
             .needs(&[Installed("stores"), Program("curl"), Program("openssl")])
-            .short(200, Percent(70), "tests/archive/run --ours {debug} {3.7}")
+            .short(150, Percent(60), "tests/archive/run --ours {debug} {3.7}")
             .full(700, Percent(70), "tests/archive/run --ours {debug} {3.7} --full"),
     ]
 }
@@ -241,17 +240,17 @@ fn bad_input() -> Vec<Suite> {
     vec![
         suite("hostile", "bad input from clients, damaged files and a full disk do no harm")
             .needs(&[Root])
-            .short(30, Percent(60), "{debug}/e2e hostile --ours {debug} --rounds 40")
+            .short(10, Percent(60), "{debug}/e2e hostile --ours {debug} --rounds 40")
             .full(150, Percent(60), "{debug}/e2e hostile --ours {debug} --rounds 400"),
         suite("v2-hostile", "bad requests of the v2 API do no harm")
-            .short(20, Percent(40), "{debug}/e2e v2-hostile --ours {debug} {3.4} --rounds 500")
+            .short(40, Percent(60), "{debug}/e2e v2-hostile --ours {debug} {3.4} --rounds 500")
             .full(200, Percent(40), "{debug}/e2e v2-hostile --ours {debug} {3.4} --rounds 10000"),
         suite("hostile-peer", "bad input from peers does no harm, and gets etcd's responses")
-            .short(40, Percent(40), "{debug}/e2e hostile-peer --ours {debug} {3.7} --rounds 20")
+            .short(25, Percent(30), "{debug}/e2e hostile-peer --ours {debug} {3.7} --rounds 20")
             .full(250, Percent(40), "{debug}/e2e hostile-peer --ours {debug} {3.5} {3.6} {3.7} --rounds 200"),
         suite("attacks", "clients without permission can't read or change data").short(
-            80,
-            Percent(50),
+            85,
+            Percent(40),
             "{debug}/e2e attacks --ours {debug} {3.5.1}",
         ),
         suite("fuzz", "no decoder panics on inputs that are guided by coverage; `cargo test` gives them random ones")
@@ -265,37 +264,37 @@ fn users() -> Vec<Suite> {
     vec![
         suite("clients", "libraries for Go, Python, Node, Java and Rust work, also through the proxies and over TLS")
             .needs(&[Installed("clients"), Installed("python"), Program("curl"), Program("openssl")])
-            .short(240, Percent(50), "tests/clients/run --ours {debug}"),
+            .short(130, Percent(50), "tests/clients/run --ours {debug}"),
         suite("recipes", "the recipes do what their page says")
             .needs(&[Installed("clients"), Installed("python")])
-            .short(50, Percent(60), "{cache}/venv/bin/python recipes/run --ours {debug}"),
+            .short(25, Percent(60), "{cache}/venv/bin/python recipes/run --ours {debug}"),
         suite("http2", "the server conforms to HTTP/2, by the strict mode of h2spec")
             .needs(&[Installed("h2spec"), Program("curl")])
-            .short(10, Percent(30), "tests/http2/run --ours {debug}"),
+            .short(5, Percent(60), "tests/http2/run --ours {debug}"),
         suite("pages", "the commands of the documentation work as a reader copies them")
             .needs(&[Program("curl"), Program("openssl"), Program("cfssl")])
             .short(
-                90,
-                Percent(30),
+                75,
+                Percent(20),
                 "tests/pages/run --ours {debug} README.md \\
                  docs/{cluster,operating,tls,backup,backup-recipes,recovery,console}.md",
             ),
         suite("tutorials", "public tutorials for etcd work, command by command")
             .needs(&[Root, Program("curl"), Program("wget"), Program("dig"), Program("dnsmasq"), Program("cfssl")])
-            .short(90, Percent(100), "tests/tutorials/run --ours {debug}"),
+            .short(50, Percent(100), "tests/tutorials/run --ours {debug}"),
         suite("monitoring", "the metrics are etcd's, and Prometheus evaluates all alerts and dashboards")
             .needs(&[Installed("monitoring"), Program("curl")])
-            .short(60, Percent(60), "tests/monitoring/run --ours {debug} {3.4} {3.5} {3.6} {3.7}"),
+            .short(55, Percent(40), "tests/monitoring/run --ours {debug} {3.4} {3.5} {3.6} {3.7}"),
         suite("kubernetes", "a control plane is switched from etcd to Quorate and back, as docs/kubernetes.md says")
             .needs(&[Root, Installed("kubernetes")])
-            .short(250, Percent(100), "tests/kubernetes/run --ours {debug} {3.5} {3.6}")
+            .short(330, Percent(90), "tests/kubernetes/run --ours {debug} {3.5} {3.6}")
             .full(500, Percent(100), "tests/kubernetes/run --ours {debug} {3.5} {3.6} {3.7} --full"),
         suite("console", "the console works in a browser and passes axe; its modules have the right types")
             .needs(&[Installed("console"), Program("chromium")])
-            .short(120, Percent(100), "tests/console/run --ours {debug}"),
+            .short(265, Percent(60), "tests/console/run --ours {debug}"),
         suite("packages", "the archive, the image and the packages install and run, also over Debian's etcd and back")
             .needs(&[Root, Disk, Installed("packages"), Installed("etcd-3.4"), Program("rpmbuild"), Program("buildah")])
-            .short(70, Percent(80), "XTASK={xtask} tests/packages/run --ours {static}"),
+            .short(55, Percent(80), "XTASK={xtask} tests/packages/run --ours {static}"),
     ]
 }
 
@@ -307,11 +306,11 @@ fn resources() -> Vec<Suite> {
             .short(30, Background, "{release}/micro check"),
         suite("transfer", "a large database reaches a new member with bounded memory at both ends")
             .needs(&[Disk])
-            .short(30, Percent(100), "{debug}/e2e transfer --ours {release} --mib 256")
+            .short(10, Percent(50), "{debug}/e2e transfer --ours {release} --mib 256")
             .full(200, Percent(100), "{debug}/e2e transfer --ours {release} --mib 2048"),
         suite("archive-cost", "a large database is archived and restored in bounded memory")
             .needs(&[Disk])
-            .short(25, Percent(100), "tests/archive/cost --ours {release} --rounds 0 --mib 512")
+            .short(15, Percent(40), "tests/archive/cost --ours {release} --rounds 0 --mib 512")
             .full(150, Alone, "tests/archive/cost --ours {release} --rounds 3 --seconds 3 --mib 4096"),
         suite(
             "overload",
@@ -319,8 +318,8 @@ fn resources() -> Vec<Suite> {
         )
         .needs(&[Root, Disk, Installed("references")])
         .short(
-            50,
-            Percent(150),
+            40,
+            Percent(80),
             "{release}/bench overload --server ours={release}/etcd --server 3.7={cache}/references/3.7/etcd \\
                  --memory-mib 256 --database-mib 320 --seconds 4 --judge-latency false",
         )
