@@ -33,8 +33,12 @@ async fn a_full_backend_refuses_until_it_is_emptied() {
     assert!(written >= 40, "only {written} puts of 256 KiB fit into 16 MiB");
 
     // The alarm is raised and reported.
-    let alarms = maintenance.alarm(AlarmRequest { action: AlarmAction::Get as i32, ..Default::default() }).await;
-    let alarms = alarms.expect("alarms").into_inner().alarms;
+    let alarms = crate::common::until("the alarm", async || {
+        let request = AlarmRequest { action: AlarmAction::Get as i32, ..Default::default() };
+        let alarms = maintenance.clone().alarm(request).await.expect("alarms").into_inner().alarms;
+        (!alarms.is_empty()).then_some(alarms)
+    })
+    .await;
     assert_eq!(alarms.len(), 1);
     assert_eq!(alarms[0].alarm(), AlarmType::Nospace);
     let status = maintenance.status(StatusRequest {}).await.expect("a status").into_inner();
@@ -45,9 +49,11 @@ async fn a_full_backend_refuses_until_it_is_emptied() {
     // Reads and deletions work, writes do not.
     assert_eq!(get(&mut kv, "k0000").await.kvs.len(), 1);
     assert_eq!(put(&mut kv, "small", vec![]).await.expect_err("refused").message(), no_space);
+    // As in etcd, a put that exceeds the quota only when it is applied is refused, but takes effect.
+    let stored = written + get(&mut kv, &format!("k{:04}", written % 50)).await.count;
     let all = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
     let deleted = kv.delete_range(all).await.expect("deleted").into_inner();
-    assert_eq!(deleted.deleted, 50.min(written));
+    assert_eq!(deleted.deleted, 50.min(stored));
 
     // Compact, defragment, and clear the alarm.
     let revision = deleted.header.expect("a header").revision;
