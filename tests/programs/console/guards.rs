@@ -2,6 +2,7 @@
 
 use super::{base64, start};
 use crate::common::{get, http};
+use proto::calls::{Changes, Method};
 use serde_json::json;
 use std::io::Read;
 
@@ -84,9 +85,15 @@ async fn a_read_only_console_proposes_nothing() {
     let index = async || browser.ok("/v3/maintenance/status", "").await["raftIndex"].clone();
     let before = index().await;
     let reads = "Range RangeStream Txn Watch LeaseTimeToLive LeaseLeases MemberList Alarm Status Hash HashKV Snapshot \
-        AuthStatus Authenticate UserGet UserList RoleGet RoleList Leader Observe Usage Top AuditStatus ArchiveStatus";
+        AuthStatus Authenticate UserGet UserList RoleGet RoleList Leader Observe";
     for method in protojson::table::Method::all() {
-        if !reads.split(' ').any(|read| method.rpc.ends_with(&format!("/{read}"))) {
+        let changes = Method::of_path(method.rpc).expect("a row").row().changes;
+        if method.rpc.starts_with("/quoratepb.") && changes == Changes::Nothing {
+            // If the table of calls is wrong about one of Quorate's own calls, the index below shows it.
+            for path in method.paths {
+                assert_ne!(browser.call(path, "{}").await.err().as_deref(), Some(READ_ONLY), "{path}");
+            }
+        } else if !reads.split(' ').any(|read| method.rpc.ends_with(&format!("/{read}"))) {
             for path in method.paths {
                 assert_eq!(browser.error(path, "{}").await, READ_ONLY, "{path}");
             }

@@ -142,7 +142,8 @@ fn commands_in(help: &str) -> Vec<String> {
 }
 
 #[test]
-fn every_command_has_a_line() {
+fn every_command_has_a_line_or_refuses_surplus_arguments() {
+    let nobody = format!("--endpoints=127.0.0.1:{}", free_ports(1));
     let nowhere = Path::new("/nowhere");
     for (name, api, lines) in [
         ("etcdctl", "3", include_str!("wrong_use/etcdctl")),
@@ -163,8 +164,10 @@ fn every_command_has_a_line() {
             } else {
                 subs.iter().map(|sub| format!("{command} {sub}")).collect()
             };
-            for path in paths {
-                assert!(known.contains(&path), "no line for {name} {path} (API {api})");
+            for path in paths.iter().filter(|path| !known.contains(*path)) {
+                assert_eq!(api, "3", "no line for {name} {path} in tests/programs/tools/wrong_use");
+                let line = &table(&format!("128 {nobody} {path} a b c d e f => Error: "), nowhere)[0];
+                assert_eq!(verdict(line, &tool.run(&line.words)), None, "{path} must refuse surplus arguments");
             }
         }
     }
