@@ -75,8 +75,7 @@ impl Page {
                 prose.push('\n');
             }
         }
-        // Every second part between backticks is code.
-        let prose: String = prose.split('`').step_by(2).collect();
+        let prose: String = prose.split_inclusive("\n\n").map(without_code).collect();
         let targets = prose.split("](").skip(1).filter_map(|rest| rest.split([')', ' ']).next());
         let defined = prose.lines().filter_map(definition);
         page.links = targets.chain(defined).filter(|target| !target.contains("://")).map(str::to_owned).collect();
@@ -90,6 +89,21 @@ impl Page {
         let free = std::iter::once(anchor.clone()).chain(numbered).find(|name| !self.anchors.contains(name));
         self.anchors.extend(free);
     }
+}
+
+/// A paragraph without its code spans. A span ends at the next run of as many backticks as it began with.
+fn without_code(paragraph: &str) -> String {
+    let mut runs = paragraph.as_bytes().chunk_by(|one, next| (*one == b'`') == (*next == b'`'));
+    let mut prose = Vec::new();
+    while let Some(run) = runs.next() {
+        let mut after_span = runs.clone();
+        if run[0] != b'`' {
+            prose.extend(run);
+        } else if after_span.any(|later| later == run) {
+            runs = after_span;
+        }
+    }
+    String::from_utf8_lossy(&prose).into_owned()
 }
 
 /// The text of a line that is a heading.
@@ -173,6 +187,12 @@ mod tests {
         );
         assert_eq!(page.links, ["b.md#c", "d.md", "f.svg", "g.md"]);
         assert_eq!(page.anchors.iter().collect::<Vec<_>>(), ["limits", "limits-1", "whats-new"]);
+    }
+
+    #[test]
+    fn a_single_backtick_hides_no_link() {
+        let page = Page::parse("`` ` `` [a](a.md) `[no](link)`\n\na ` alone\n\n[b](b.md) `code`\n");
+        assert_eq!(page.links, ["a.md", "b.md"]);
     }
 
     #[test]

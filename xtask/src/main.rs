@@ -56,8 +56,10 @@ fn codegen(options: &[&str]) -> Result<(), BoxError> {
     if status.success() { Ok(()) } else { Err("the code generator has failed".into()) }
 }
 
-/// The root of the repository.
+/// The root of the repository around the working directory. A path that is fixed at compile time could name another
+/// checkout: Cargo reuses this program in a copy, and in clones that share a target folder.
 fn root() -> std::path::PathBuf {
-    let here = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.parent().expect("xtask lies one folder below the root").to_path_buf()
+    let here = std::env::current_dir().expect("the working directory exists");
+    let root = here.ancestors().find(|folder| folder.join("xtask/Cargo.toml").is_file());
+    root.expect("xtask runs within the repository").to_path_buf()
 }

@@ -10,7 +10,7 @@ mod protobuf;
 use prost_types::FileDescriptorProto;
 use std::fs;
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, ExitCode, Stdio};
 
 /// Any error that ends the program.
@@ -83,5 +83,7 @@ fn formatted(code: &str) -> Result<String, BoxError> {
 
 /// The root of the repository.
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+    let here = std::env::current_dir().expect("the working directory exists");
+    let root = here.ancestors().find(|folder| folder.join("proto/calls.txt").is_file());
+    root.expect("the generator runs within the repository").to_path_buf()
 }

@@ -1,8 +1,10 @@
 //! What this machine offers to the suites: folders, namespaces and installed programs.
 
+use super::say;
 use super::schedule::Capacity;
 use super::suite::{Build, Need, REFERENCES};
 use crate::{BoxError, root};
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -18,15 +20,17 @@ pub struct Machine {
     /// The words before a command that give it namespaces, if that is possible.
     pub unshare: Option<&'static [&'static str]>,
     pub cache: PathBuf,
-    target: PathBuf,
+    pub target: PathBuf,
     memory: PathBuf,
+    _lock: File,
 }
 
 impl Machine {
     pub fn examine() -> Result<Machine, BoxError> {
-        let target = root().join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()));
+        // Wherever Cargo was told to build, this program is `debug/xtask` there.
+        let target = std::env::current_exe()?.ancestors().nth(2).ok_or("no target folder")?.to_path_buf();
         let logs = target.join("suites");
-        std::fs::create_dir_all(&logs)?;
+        let lock = lock(&logs).map_err(|error| format!("{}: {error}", logs.display()))?;
         let works = |words: &&[&str]| {
             let mut probe = Command::new(words[0]);
             probe.args(&words[1..]).args(["ip", "link", "set", "lo", "up"]).stderr(Stdio::null());
@@ -34,10 +38,10 @@ impl Machine {
         };
         let unshare = [AS_ROOT, AS_USER].into_iter().find(works);
         if unshare.is_none() {
-            println!("no network namespace can be made here (with unshare and ip), so suites run one at a time");
+            say("no network namespace can be made here (with unshare and ip), so suites run one at a time");
         }
         let cache = ask_environment("echo \"$QUORATE_CACHE\"")?;
-        Ok(Machine { logs, unshare, target, cache, memory: ask_environment("memory_folder")? })
+        Ok(Machine { logs, unshare, target, cache, memory: ask_environment("memory_folder")?, _lock: lock })
     }
 
     pub fn capacity(&self) -> Capacity {
@@ -94,6 +98,17 @@ impl Machine {
             Build::Static => "one-piece",
         })
     }
+}
+
+/// Waits for another run with the same folder of logs, since verdicts are read from them.
+fn lock(logs: &Path) -> std::io::Result<File> {
+    std::fs::create_dir_all(logs)?;
+    let file = File::create(logs.join("lock"))?;
+    if file.try_lock().is_err() {
+        say("waiting for another run that uses this target folder");
+        file.lock()?;
+    }
+    Ok(file)
 }
 
 /// Returns the path that a command prints after it has read `tests/environment`.

@@ -13,6 +13,8 @@ use crate::BoxError;
 use machine::Machine;
 use process::Processes;
 use schedule::{Job, Schedule, Step};
+use std::fmt::Display;
+use std::io::Write;
 use std::time::Instant;
 use suite::{Form, Suite};
 use verdict::{Counts, Outcome, Verdict};
@@ -30,6 +32,10 @@ struct Options<'a> {
 
 /// Returns whether no suite has failed.
 pub fn run(words: &[&str]) -> Result<bool, BoxError> {
+    if words.iter().any(|word| matches!(*word, "--help" | "-h")) {
+        say(USAGE);
+        return Ok(true);
+    }
     let options = parse(words)?;
     let table = table::suites();
     if let Some(name) = options.names.iter().find(|name| table.iter().all(|suite| suite.name != **name)) {
@@ -37,7 +43,7 @@ pub fn run(words: &[&str]) -> Result<bool, BoxError> {
     }
     if options.list {
         let is_listed = |suite: &&Suite| options.names.is_empty() || options.names.contains(&suite.name);
-        table.iter().filter(is_listed).for_each(|suite| println!("{suite}"));
+        table.iter().filter(is_listed).for_each(|suite| say(suite));
         return Ok(true);
     }
     let began = Instant::now();
@@ -52,6 +58,13 @@ pub fn run(words: &[&str]) -> Result<bool, BoxError> {
     }
     execute(&suite::with_builds(&table, runnable, options.full), &machine, &mut report)?;
     Ok(report.finish())
+}
+
+/// Prints a line. If nobody reads it, as after `| head`, the run ends, and the suites with it.
+fn say(line: impl Display) {
+    if writeln!(std::io::stdout(), "{line}").is_err() {
+        std::process::exit(1);
+    }
 }
 
 fn parse<'a>(words: &[&'a str]) -> Result<Options<'a>, BoxError> {
@@ -72,7 +85,7 @@ fn execute(suites: &[(&Suite, &Form)], machine: &Machine, report: &mut Report) -
     let jobs = suites.iter().map(|(suite, form)| Job::of(suite, form)).collect();
     let mut schedule = Schedule::new(jobs, machine.capacity());
     let mut processes = Processes::new(machine);
-    println!("running {} suites; their logs are in {}", suites.len(), machine.logs.display());
+    say(format!("running {} suites; their logs are in {}", suites.len(), machine.logs.display()));
     loop {
         match schedule.next_step() {
             Step::Start(name) => {
@@ -106,22 +119,23 @@ impl Report<'_> {
             outcome.verdict = outcome.verdict.strict();
         }
         let secs = self.began.elapsed().as_secs();
-        println!("{:3}:{:02}  {outcome}", secs / 60, secs % 60);
+        say(format!("{:3}:{:02}  {outcome}", secs / 60, secs % 60));
         self.outcomes.push(outcome);
     }
 
     fn finish(self) -> bool {
         let full = if self.options.full { " --full" } else { "" };
+        let strict = if self.options.strict { " --strict" } else { "" };
         let is_failure = |outcome: &&Outcome| matches!(outcome.verdict, Verdict::Failed(_));
         for outcome in self.outcomes.iter().filter(is_failure).filter(|outcome| !outcome.tail.is_empty()) {
-            println!("\n=== the end of {}\n{}", self.machine.log(outcome.name).display(), outcome.tail);
+            say(format!("\n=== the end of {}\n{}", self.machine.log(outcome.name).display(), outcome.tail));
         }
-        println!();
+        say("");
         for outcome in self.outcomes.iter().filter(|outcome| outcome.verdict != Verdict::Passed) {
-            println!("{outcome}\n        repeat: cargo xtask test {}{full}", outcome.name);
+            say(format!("{outcome}\n        repeat: cargo xtask test {}{full}{strict}", outcome.name));
         }
         let counts = Counts::of(&self.outcomes);
-        println!("{counts}");
+        say(&counts);
         counts.failed == 0
     }
 }

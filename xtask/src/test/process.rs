@@ -52,6 +52,10 @@ impl<'a> Processes<'a> {
         command.args(["bash", "-euo", "pipefail", "-c", &format!(". tests/environment\n{script}")]);
         // Its default depends on TMPDIR, which is another in the suite.
         command.env("QUORATE_CACHE", &self.machine.cache);
+        // Scripts look for Cargo's output there, and don't read its configuration.
+        if self.machine.target != root().join("target") {
+            command.env("CARGO_TARGET_DIR", &self.machine.target);
+        }
         cargo::forget_own_package(&mut command);
         // In a group of its own, the supervisor survives Ctrl-C and can clean up.
         command.current_dir(root()).process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log);

@@ -33,7 +33,13 @@ fn builds() -> Vec<Suite> {
 
 fn source() -> Vec<Suite> {
     vec![
-        suite("fmt", "the Rust code is formatted").short(5, Percent(90), "cargo fmt --all --check"),
+        suite("fmt", "the Rust code is formatted").short(
+            5,
+            Percent(90),
+            "for folder in . recipes/rust tests/clients/rust crates/core/*/fuzz; do
+               (cd $folder && cargo fmt --check $([ $folder != . ] || echo --all))
+             done",
+        ),
         suite("clippy", "the Rust code has no warnings").needs(&[Registry, CargoLock]).short(
             480,
             Background,
