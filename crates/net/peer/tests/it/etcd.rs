@@ -211,7 +211,13 @@ async fn check_client(url: &str, leader: u64, cluster: u64, version: Version) {
         let future = fetcher.hash_kv(url, cluster, 1000, TIMEOUT).await.unwrap_err();
         assert!(matches!(future, CallError::Refused(HashKvError::FutureRevision)), "{future}");
     }
-    let promote = async |id| fetcher.promote(url, id, None, TIMEOUT).await.unwrap_err();
+    // etcd answers a change of members before its raft knows that it was applied, and drops one that follows at once.
+    let promote = async |id| match fetcher.promote(url, id, None, TIMEOUT).await.unwrap_err() {
+        CallError::Failed(_) | CallError::Refused(PromoteError::TimedOut) => {
+            fetcher.promote(url, id, None, TIMEOUT).await.unwrap_err()
+        }
+        refused @ CallError::Refused(_) => refused,
+    };
     assert!(matches!(promote(5).await, CallError::Refused(PromoteError::NotFound)));
     assert!(matches!(promote(leader).await, CallError::Refused(PromoteError::NotLearner)));
     assert_eq!(fetcher.lease_renew(url, 77, TIMEOUT).await.unwrap(), 60);
