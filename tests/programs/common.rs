@@ -142,6 +142,14 @@ pub async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T
     }
 }
 
+/// Runs `etcdctl` against a port. Returns its output, or its errors if it fails.
+pub fn etcdctl(port: u16, words: &[&str]) -> Result<String, String> {
+    let mut command = testkit::process::command(env!("CARGO_BIN_EXE_etcdctl"));
+    let output = command.arg(format!("--endpoints=127.0.0.1:{port}")).args(words).output().expect("it starts");
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
+}
+
 /// Sends an HTTP/1.1 request. Returns the status and the body.
 pub fn http(port: u16, method: &str, path: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("connected");

@@ -3,6 +3,7 @@
 mod data;
 mod lines;
 mod membership;
+mod proxy;
 mod serving;
 mod usage;
 

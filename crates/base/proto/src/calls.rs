@@ -166,6 +166,10 @@ pub enum ProxyRoute {
     KeepAlive,
     /// Returns the proxies, because clients should use these as members.
     MemberList,
+    /// Asks all members, and adds up their figures.
+    Top,
+    /// Asks all members, and returns the answer of the one that writes the archive.
+    ArchiveStatus,
 }
 
 #[cfg(test)]

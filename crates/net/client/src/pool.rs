@@ -110,16 +110,22 @@ impl Pool {
     }
 
     fn try_pick(&self) -> Option<Connection> {
-        let endpoints = &self.shared.endpoints;
         let from = self.cursor.fetch_add(1, Ordering::Relaxed);
-        (0..endpoints.len()).map(|step| (from + step) % endpoints.len()).find_map(|index| {
-            match &*lock(&endpoints[index].state) {
-                ConnectionState::Live { channel, generation } => {
-                    Some(Connection { channel: channel.clone(), endpoint_index: index, generation: *generation })
-                }
-                ConnectionState::Connecting | ConnectionState::Failed(_) => None,
+        (0..self.len()).find_map(|step| self.live((from + step) % self.len()))
+    }
+
+    /// The connections that are open now, in the order of their endpoints.
+    pub fn all_live(&self) -> Vec<Connection> {
+        (0..self.len()).filter_map(|index| self.live(index)).collect()
+    }
+
+    fn live(&self, endpoint_index: usize) -> Option<Connection> {
+        match &*lock(&self.shared.endpoints[endpoint_index].state) {
+            ConnectionState::Live { channel, generation } => {
+                Some(Connection { channel: channel.clone(), endpoint_index, generation: *generation })
             }
-        })
+            ConnectionState::Connecting | ConnectionState::Failed(_) => None,
+        }
     }
 
     /// Reports that a call found the connection broken, so that the pool opens a new one. Many calls may report the

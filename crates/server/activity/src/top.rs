@@ -201,13 +201,13 @@ impl Top {
             }
         }
         TopResponse {
-            header: None,
             window_ms: millis.saturating_sub(since) as i64,
             callers: sum.callers.heaviest(limit, |caller| caller.to_string().into()),
             prefixes: sum.prefixes.heaviest(limit, Bytes::from),
             methods: sum.methods.heaviest(limit, Bytes::from),
             slow_requests: lock(&self.slow_requests).iter().take(limit).cloned().collect(),
             total: Some(sum.total.row(Bytes::new())),
+            ..TopResponse::default()
         }
     }
 }

@@ -39,6 +39,7 @@ impl AccountingService {
             prefixes: report.rows,
             more: report.more,
             window_ms: report.window.as_micros().div_ceil(1000) as i64,
+            in_namespace: false,
         }))
     }
 }

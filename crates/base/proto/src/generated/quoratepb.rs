@@ -47,6 +47,9 @@ pub struct UsageResponse {
     pub more: bool,
     #[prost(int64, tag = "5")]
     pub window_ms: i64,
+    /// Set by a proxy that puts a namespace before all keys.
+    #[prost(bool, tag = "6")]
+    pub in_namespace: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TopRequest {
@@ -114,6 +117,9 @@ pub struct TopResponse {
     pub slow_requests: ::prost::alloc::vec::Vec<SlowRequest>,
     #[prost(message, optional, tag = "7")]
     pub total: ::core::option::Option<Load>,
+    /// Set by a proxy: the number of members whose figures it has added up.
+    #[prost(int64, tag = "8")]
+    pub members: i64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AuditStatusRequest {

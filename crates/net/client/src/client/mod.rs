@@ -77,6 +77,11 @@ impl Client {
         self.pool.pick().await
     }
 
+    /// The connections that are open now, one for each endpoint at most.
+    pub fn open_connections(&self) -> Vec<Connection> {
+        self.pool.all_live()
+    }
+
     /// Classifies the error of a call over this connection. If the connection is broken, later calls use another one.
     pub fn report_failure(&self, connection: &Connection, status: &Status) -> (Failure, Error) {
         let (failure, error) = classify(status);

@@ -17,6 +17,7 @@ mod namespace;
 mod range_cache;
 mod registration;
 mod relay;
+mod reports;
 mod service;
 mod upstream;
 mod watch;

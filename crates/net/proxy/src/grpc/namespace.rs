@@ -103,6 +103,7 @@ impl Namespace {
                 m.keys.iter_mut().for_each(|key| self.strip_from_key(key));
             }),
             Method::Usage => map_message(message, |m: &mut UsageResponse| {
+                m.in_namespace = true;
                 m.total.iter_mut().chain(&mut m.prefixes).for_each(|usage| self.strip_from_key(&mut usage.prefix));
             }),
             _ => Ok(message),

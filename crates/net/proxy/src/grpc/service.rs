@@ -29,6 +29,7 @@ use super::namespace::Namespace;
 use super::range_cache::RangeCache;
 use super::registration::ProxyMembers;
 use super::relay::{MapMessage, MapStatus, RelayOptions, RelayedBody};
+use super::reports;
 use super::upstream::{Upstream, client_status};
 use super::watch::{self, WatchProxy};
 use proto::calls::{Changes, Method, ProxyRoute};
@@ -153,6 +154,8 @@ impl Proxy {
                 self.watches.compacted(compaction.revision);
                 Ok(ProxyResponse::Ready(response))
             }
+            ProxyRoute::Top => reports::top(&self.upstream, &call).await.map(ProxyResponse::Ready),
+            ProxyRoute::ArchiveStatus => reports::archive_status(&self.upstream, &call).await.map(ProxyResponse::Ready),
             ProxyRoute::Forward | ProxyRoute::Watch | ProxyRoute::KeepAlive => self.forward(&call).await,
         }
     }

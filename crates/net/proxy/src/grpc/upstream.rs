@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use client::{Client, Connection, Error, Failure};
+use futures_util::future::join_all;
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderValue};
 use http_body_util::{BodyExt, Full};
@@ -26,6 +27,8 @@ use super::latest_header::LatestHeader;
 
 /// How long a call waits until a member can be reached.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
+/// How long a call to all members waits for one of them. It is below the timeout of `etcdctl`.
+const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a read is repeated if its connection breaks.
 const READ_RETRIES_MAX: usize = 3;
 /// The capacity of a stream's request queue.
@@ -87,17 +90,13 @@ impl Upstream {
         let mut attempts = 0;
         loop {
             let (client, mut connection) = self.connection(call.deadline).await?;
-            let sending = async {
-                std::future::poll_fn(|context| connection.channel.poll_ready(context)).await?;
-                connection.channel.call(http_request(call)).await
-            };
-            let error = match with_deadline(call.deadline, sending).await? {
+            let error = match with_deadline(call.deadline, send_on(&mut connection, call)).await? {
                 Ok(response) => return Ok((response, client, connection)),
                 // tonic also applies the deadline, but reports a different error.
                 Err(_) if call.deadline.is_some_and(|deadline| deadline <= Instant::now()) => {
                     return Err(deadline_exceeded());
                 }
-                Err(error) => Status::from_error(Box::new(error)),
+                Err(error) => error,
             };
             let (failure, known) = client.report_failure(&connection, &error);
             attempts += 1;
@@ -116,8 +115,38 @@ impl Upstream {
     /// Forwards a call and returns the complete encoded response.
     pub async fn call(&self, call: &Call) -> Result<Bytes, Status> {
         let (response, client, connection) = self.send(call).await?;
+        self.read_message(call, response, &client, &connection).await
+    }
+
+    /// Makes a call at each member that can be reached. Returns the encoded responses, of which there is at least one.
+    pub async fn call_all(&self, call: &Call) -> Result<Vec<Bytes>, Status> {
+        let (client, _) = self.connection(call.deadline).await?;
+        let ask = async |mut connection: Connection| {
+            let response = with_deadline(call.deadline, send_on(&mut connection, call)).await??;
+            self.read_message(call, response, &client, &connection).await
+        };
+        let ask_in_time = async |connection| {
+            let answer = tokio::time::timeout(MEMBER_TIMEOUT, ask(connection)).await;
+            answer.unwrap_or_else(|_elapsed| Err(deadline_exceeded()))
+        };
+        let outcomes = join_all(client.open_connections().into_iter().map(ask_in_time)).await;
+        let responses: Vec<Bytes> = outcomes.iter().flatten().cloned().collect();
+        if responses.is_empty() {
+            let failure = outcomes.into_iter().find_map(Result::err);
+            return Err(failure.unwrap_or_else(|| Status::unavailable("no member responds")));
+        }
+        Ok(responses)
+    }
+
+    async fn read_message(
+        &self,
+        call: &Call,
+        response: http::Response<Body>,
+        client: &Client,
+        connection: &Connection,
+    ) -> Result<Bytes, Status> {
         check_status(response.headers())?;
-        let broken = |status: Status| client_status(&client.report_failure(&connection, &status).1, &status);
+        let broken = |status: Status| client_status(&client.report_failure(connection, &status).1, &status);
         let (mut body, mut message) = (response.into_body(), BytesMut::new());
         while let Some(frame) = with_deadline(call.deadline, body.frame()).await? {
             match frame.map_err(broken)?.into_data() {
@@ -158,6 +187,14 @@ impl Upstream {
             Err(status) => Err(client_status(&client.report_failure(&connection, &status).1, &status)),
         }
     }
+}
+
+async fn send_on(connection: &mut Connection, call: &Call) -> Result<http::Response<Body>, Status> {
+    let sending = async {
+        std::future::poll_fn(|context| connection.channel.poll_ready(context)).await?;
+        connection.channel.call(http_request(call)).await
+    };
+    sending.await.map_err(|error| Status::from_error(Box::new(error)))
 }
 
 /// Errs if headers or trailers contain the status of a failure.

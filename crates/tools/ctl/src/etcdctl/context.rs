@@ -9,6 +9,7 @@ use client::methods;
 use client::{AttemptObserver, Client, Code, Config, Credentials, Error, MAX_RECV_BYTES, MAX_SEND_BYTES, Method};
 use prost::Message;
 use proto::etcdserverpb::MemberListRequest;
+use proto::quoratepb::UsageRequest;
 use tokio::time::Instant;
 
 use super::env;
@@ -126,6 +127,17 @@ impl Context {
             }
         }
         Ok(endpoints)
+    }
+
+    /// Errs if the endpoints are proxies with `--namespace`. For commands that need keys under their real names.
+    pub async fn refuse_namespace(&self, prefix: &[u8]) -> Result<(), Exit> {
+        let request = UsageRequest { prefix: prefix.to_vec().into(), depth: 0, limit: 1 };
+        // Members of etcd don't know the call, and need no warning in the log. The command itself meets other errors.
+        let quiet = Client::new(Config { observer: None, ..self.config.clone() })?.until(Some(self.deadline()));
+        if quiet.call(&methods::USAGE, request).await.is_ok_and(|usage| usage.in_namespace) {
+            return Err(Exit::error("this command can't work through a proxy with --namespace; name a member"));
+        }
+        Ok(())
     }
 
     /// A logged-in client of a single endpoint, with a deadline.

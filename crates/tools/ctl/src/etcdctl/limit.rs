@@ -131,6 +131,7 @@ fn set(invocation: &Invocation, kind: &Kind) -> Result<(), Exit> {
     };
     let request = PutRequest { key: kind.key(name), value: kind.value(&invocation.flags)?, ..PutRequest::default() };
     context::run_with_login(invocation, async |ctx| {
+        ctx.refuse_namespace(FOLDER.as_bytes()).await?;
         ctx.printer.print(&Output::Put(&ctx.timed_client().call(&methods::PUT, request).await?))
     })
 }
@@ -156,6 +157,7 @@ fn list(invocation: &Invocation) -> Result<(), Exit> {
     let (key, range_end) = key_range::prefix_range(FOLDER.into());
     let request = RangeRequest { key, range_end, ..RangeRequest::default() };
     context::run_with_login(invocation, async |ctx| {
+        ctx.refuse_namespace(FOLDER.as_bytes()).await?;
         let mut limits = Vec::new();
         for pair in ctx.timed_client().call(&methods::RANGE, request).await?.kvs {
             limits.push(describe(&ctx.timed_client(), pair).await?);

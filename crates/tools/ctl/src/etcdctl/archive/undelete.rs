@@ -67,6 +67,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let (key, range_end) = prefix_range(invocation.args[1].clone().into());
     context::run_with_login(invocation, async |ctx| {
         let (writes, is_json) = (flags.get(YES) && !flags.get(DRY_RUN), shared::wants_json(ctx.printer.format)?);
+        ctx.refuse_namespace(&invocation.args[1]).await?;
         // The archive's calls block, which they must not do inside this runtime.
         let rebuild = || {
             let archive = shared::open(&invocation.text(0), flags)?;

@@ -126,9 +126,17 @@ fn summary(tops: &[&TopResponse], sort: Column) -> Vec<String> {
         top.total.iter().for_each(|load| total.add(load, top.window_ms));
     }
     let [_, calls, errors, received, sent] = total.values;
-    let members = if tops.len() == 1 { "1 member".to_owned() } else { format!("{} members", tops.len()) };
+    let members = match tops.iter().map(|top| top.members.max(1)).sum() {
+        1_i64 => "1 member".to_owned(),
+        count => format!("{count} members"),
+    };
     vec![
-        format!("{members}, last {:.0} s, sorted by {}", window_ms as f64 / 1000.0, sort.name()),
+        format!(
+            "{members}, last {:.*} s, sorted by {}",
+            usize::from(window_ms < 1000),
+            window_ms as f64 / 1000.0,
+            sort.name()
+        ),
         format!(
             "{} calls/s, {} errors/s, {}/s received, {}/s sent",
             rate(calls),
