@@ -5,9 +5,7 @@
 //! cargo run --example queue -- take QUEUE       waits for one
 //! ```
 
-use etcd_client::{
-    Client, Compare, CompareOp, Error, GetOptions, SortOrder, SortTarget, Txn, TxnOp, WatchOptions,
-};
+use etcd_client::{Client, Compare, CompareOp, Error, GetOptions, SortOrder, SortTarget, Txn, TxnOp, WatchOptions};
 
 /// Revisions order the queue, so names only have to be unique. If a name exists, this tries the next one.
 async fn add(client: &mut Client, queue: &str, text: &str) -> Result<(), Error> {

@@ -68,7 +68,8 @@ async fn a_watch_resumes_from_a_revision() -> Result<(), Error> {
         client.put(key.as_str(), format!("{i}"), None).await?;
     }
     client.delete(key.as_str(), None).await?;
-    let mut stream = client.watch(key.as_str(), Some(WatchOptions::new().with_start_revision(start).with_prev_key())).await?;
+    let mut stream =
+        client.watch(key.as_str(), Some(WatchOptions::new().with_start_revision(start).with_prev_key())).await?;
     let mut seen = Vec::new();
     while seen.len() < 21 {
         let response = stream.message().await?.expect("the stream goes on");
@@ -132,7 +133,9 @@ async fn maintenance() -> Result<(), Error> {
     let members = client.member_list().await?;
     match std::env::var("QUORATE_PROXIED") {
         // A proxy lists itself as the member.
-        Ok(_) => assert_eq!(members.members()[0].client_urls(), [std::env::var("QUORATE_ENDPOINT").expect("it is set")]),
+        Ok(_) => {
+            assert_eq!(members.members()[0].client_urls(), [std::env::var("QUORATE_ENDPOINT").expect("it is set")])
+        }
         Err(_) => assert_eq!(status.leader(), members.members()[0].id()),
     }
     assert!(client.hash_kv(0).await?.hash() != 0);
