@@ -6,6 +6,7 @@ mod activity;
 mod auth;
 mod cluster;
 mod common;
+mod compatibility;
 mod console;
 mod discovery;
 mod encodings;

@@ -66,6 +66,22 @@ pub fn encode(message: &impl prost::Message, length: usize, out: &mut impl bytes
     }
 }
 
+impl raftpb::ConfChange {
+    /// The data of its log entry. ID, type and member are there even if they are zero, as in every release of etcd,
+    /// whose tools rely on it.
+    pub fn to_entry_data(&self) -> bytes::Bytes {
+        use prost::encoding::{self, int32, uint64};
+        let mut data = Vec::new();
+        uint64::encode(1, &self.id, &mut data);
+        int32::encode(2, &self.change_type, &mut data);
+        uint64::encode(3, &self.node_id, &mut data);
+        if !self.context.is_empty() {
+            encoding::bytes::encode(4, &self.context, &mut data);
+        }
+        data.into()
+    }
+}
+
 impl raftpb::MessageType {
     /// Whether members use this message only internally. Such messages are rejected if they arrive from a peer.
     pub fn is_local(self) -> bool {

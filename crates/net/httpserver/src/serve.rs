@@ -10,6 +10,7 @@ use crate::request_body::{BodyChannel, IncomingBody};
 use crate::wakeups::{SlotWaker, Wakeups};
 use bytes::BytesMut;
 use fnv::FnvHashMap;
+use http::header::EXPECT;
 use http::{HeaderMap, HeaderValue, StatusCode, Uri, Version};
 use http_body::Body;
 use http2::{Config, Connection, ErrorCode, Event, Request};
@@ -349,6 +350,10 @@ impl<'a, S: Service> Driver<'a, S> {
             self.slots.push(Slot { waker: flag.clone().into(), flag, call: None });
             self.slots.len() - 1
         });
+        let is_continue = |value: &HeaderValue| value.as_bytes().eq_ignore_ascii_case(b"100-continue");
+        if !is_complete && head.headers.get(EXPECT).is_some_and(is_continue) {
+            self.connection.send_continue(stream);
+        }
         let channel = (!is_complete).then(|| BodyChannel::new(self.slots[slot].flag.clone()));
         let mut request = http::Request::new(IncomingBody::new(body, channel.clone()));
         *request.method_mut() = head.method;

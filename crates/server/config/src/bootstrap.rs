@@ -69,8 +69,11 @@ pub fn check_start(config: &Config) -> Result<(), StartError> {
         return Err(StartError(format!("{text} {url} with HTTPS scheme")));
     }
     http_urls(config)?;
-    let others = first_tls(&config.listen_metrics_urls).or_else(|| first_tls(&config.console.urls));
-    if let Some(url) = others.filter(|_| lacks_client_cert) {
+    if lacks_client_cert && first_tls(&config.listen_metrics_urls).is_some() {
+        let text = "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url";
+        return Err(StartError(text.to_owned()));
+    }
+    if let Some(url) = first_tls(&config.console.urls).filter(|_| lacks_client_cert) {
         return Err(StartError(no_certificate(&url)));
     }
     config.auto_compaction().map(drop).map_err(StartError)

@@ -29,6 +29,13 @@ impl Connection {
         }
     }
 
+    /// Tells a client that waits with `Expect: 100-continue` to send its body.
+    pub fn send_continue(&mut self, stream: u32) {
+        if self.streams.get(&stream).is_some_and(|entry| !entry.has_responded) {
+            self.put_headers(stream, Some(StatusCode::CONTINUE), &HeaderMap::new(), false);
+        }
+    }
+
     /// Sends response data. Returns whether more can follow at once; otherwise [`Event::Drained`] says when.
     pub fn send_data(&mut self, stream: u32, mut data: Bytes) -> bool {
         let Some(entry) = self.streams.get_mut(&stream) else { return true };

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use prost::Message;
 use proto::raftpb::{ConfChange, ConfChangeType, Entry, EntryType, HardState};
 use state::members::Member;
 use wal::{InitialRecords, MemberDir, Wal};
@@ -143,7 +142,7 @@ pub(crate) fn bootstrap_entries(initial_members: &[Member]) -> Vec<Entry> {
                 node_id: member.id,
                 context: Bytes::from(member.to_json()),
             };
-            let data = Bytes::from(change.encode_to_vec());
+            let data = change.to_entry_data();
             Entry { entry_type: EntryType::EntryConfChange as i32, term: TERM, index, data }
         })
         .collect()
@@ -167,6 +166,7 @@ pub(super) fn bootstrap(options: &BootOptions, dir: &MemberDir) -> Result<Opened
 #[cfg(test)]
 mod tests {
     use super::*;
+    use prost::Message;
 
     fn member(name: &str, url: &str) -> InitialMember {
         InitialMember { name: name.into(), peer_urls: vec![url.into()] }

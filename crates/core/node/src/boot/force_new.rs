@@ -32,7 +32,7 @@ pub(super) fn rewrite(contents: &mut Contents, wal: &mut Wal, state: &State, com
     let added: Vec<Entry> = (commit + 1..)
         .zip(changes)
         .map(|(index, change)| {
-            let data = Bytes::from(change.encode_to_vec());
+            let data = change.to_entry_data();
             Entry { entry_type: EntryType::EntryConfChange as i32, term, index, data }
         })
         .collect();

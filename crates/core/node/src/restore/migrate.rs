@@ -19,11 +19,20 @@ pub enum MigrateResult {
     Unneeded,
     Done {
         from: Version,
-        /// Set if the log contains entries that require this newer release.
-        forced: Option<Version>,
+        /// Why the migration needed force.
+        forced: Option<Obstacle>,
         /// The cluster version, if it is above the target: servers of the target version refuse to start.
         cluster: Option<Version>,
     },
+}
+
+/// What refuses a migration without force.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// The log contains entries that require this newer release.
+    LogNeeds(Version),
+    /// No release has the target version.
+    UnknownTarget,
 }
 
 /// Migrates the storage of a data directory to `target`. A downgrade is refused if the log since the last snapshot
@@ -34,13 +43,14 @@ pub fn migrate(disk: Arc<dyn Disk>, data_dir: &Path, target: Version, force: boo
     let dir = MemberDir::new(data_dir, None);
     let mut store = open_store(&disk, &dir.db(), Options::default())?;
     let from = version_of(&store, &dir.db())?;
-    if !force && !(Version::V3_5..=Version::V3_7).contains(&target) {
+    let is_known = (Version::V3_5..=Version::V3_7).contains(&target);
+    if !force && !is_known {
         return Err(ToolError::NoSuchTarget { target });
     }
     if from == target {
         return Ok(MigrateResult::Unneeded);
     }
-    let (mut forced, mut cluster) = (None, None);
+    let (mut forced, mut cluster) = ((!is_known).then_some(Obstacle::UnknownTarget), None);
     if target < from {
         cluster = cluster_version(&store)?;
         match log_needs(&disk, &dir) {
@@ -48,11 +58,11 @@ pub fn migrate(disk: Arc<dyn Disk>, data_dir: &Path, target: Version, force: boo
                 cluster = cluster.max(Some(needs.start));
                 match needs.entries {
                     entries if entries <= target => {}
-                    entries if force => forced = Some(entries),
+                    entries if force => forced = Some(Obstacle::LogNeeds(entries)),
                     entries => return Err(ToolError::LogTooNew { needs: entries, target }),
                 }
             }
-            Err(_) if force => forced = Some(from),
+            Err(_) if force => forced = Some(Obstacle::LogNeeds(from)),
             Err(error) => return Err(error),
         }
     }

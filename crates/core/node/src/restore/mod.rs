@@ -10,7 +10,7 @@ mod verify;
 
 pub use backup::{BackupOptions, OmittedEntries, backup};
 pub use file::{DbSize, FileStatus, defragment, hash_kv, status};
-pub use migrate::{MigrateResult, migrate};
+pub use migrate::{MigrateResult, Obstacle, migrate};
 pub use snapshot::{RestoreOptions, Restored, check_restore, restore, restore_with};
 pub use verify::{Finding, Progress, Severity, VerifyOptions, verify};
 

@@ -9,8 +9,8 @@ use crate::common::*;
 use disk::{Disk, MemDisk, Open};
 use mvcc::HashRule;
 use node::restore::{
-    BackupOptions, Finding, MigrateResult, RestoreOptions, Severity, ToolError, VerifyOptions, backup, defragment,
-    hash_kv, migrate, restore, status, verify,
+    BackupOptions, Finding, MigrateResult, Obstacle, RestoreOptions, Severity, ToolError, VerifyOptions, backup,
+    defragment, hash_kv, migrate, restore, status, verify,
 };
 use node::{Config, Event, InitialMember, Proposal, ProposalKind};
 use proto::etcdserverpb::{DowngradeVersionTestRequest, InternalRaftRequest};
@@ -382,7 +382,7 @@ fn storage_goes_down_only_past_a_log_that_allows_it() {
     let refused = migrate(shared.clone(), data, Version::V3_5, false).unwrap_err();
     assert!(matches!(refused, ToolError::LogTooNew { needs: Version::V3_7, target: Version::V3_5 }), "{refused}");
     assert_eq!(version(), "3.7.0");
-    let forced = done(Version::V3_7, Some(Version::V3_7), Some(Version::V3_7));
+    let forced = done(Version::V3_7, Some(Obstacle::LogNeeds(Version::V3_7)), Some(Version::V3_7));
     assert_eq!(migrate(shared.clone(), data, Version::V3_5, true).unwrap(), forced);
     assert_eq!(version(), "");
     assert_eq!(migrate(shared.clone(), data, Version::V3_6, false).unwrap(), up);
@@ -390,6 +390,9 @@ fn storage_goes_down_only_past_a_log_that_allows_it() {
     assert_eq!(problems(&disk, "/data"), []);
     let unknown: Version = "3.9.0".parse().unwrap();
     assert!(matches!(migrate(shared.clone(), data, unknown, false), Err(ToolError::NoSuchTarget { .. })));
-    assert_eq!(migrate(shared.clone(), data, unknown, true).unwrap(), done(Version::V3_6, None, None));
+    assert_eq!(
+        migrate(shared.clone(), data, unknown, true).unwrap(),
+        done(Version::V3_6, Some(Obstacle::UnknownTarget), None)
+    );
     assert_eq!(version(), "3.9.0");
 }

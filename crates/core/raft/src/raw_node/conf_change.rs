@@ -43,10 +43,10 @@ impl AnyConfChange {
     /// The entry that contains the change, without term and index.
     pub fn to_entry(&self) -> Entry {
         let (entry_type, data) = match self {
-            Self::V1(change) => (EntryType::EntryConfChange, change.encode_to_vec()),
-            Self::V2(change) => (EntryType::EntryConfChangeV2, change.encode_to_vec()),
+            Self::V1(change) => (EntryType::EntryConfChange, change.to_entry_data()),
+            Self::V2(change) => (EntryType::EntryConfChangeV2, Bytes::from(change.encode_to_vec())),
         };
-        Entry { entry_type: entry_type as i32, data: Bytes::from(data), ..Default::default() }
+        Entry { entry_type: entry_type as i32, data, ..Default::default() }
     }
 
     /// The same change in the new format.

@@ -19,6 +19,7 @@ impl ApplyContext<'_, '_> {
             index,
             header,
             cluster_version: self.tables.versions.cluster,
+            release: self.config.release,
             hash: &mut hash,
             effects: &mut self.effects,
             writes: &mut writes,

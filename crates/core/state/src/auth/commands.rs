@@ -31,6 +31,8 @@ pub(crate) struct AuthContext<'a> {
     pub index: u64,
     pub header: pb::ResponseHeader,
     pub cluster_version: Option<Version>,
+    /// The release that this member reports.
+    pub release: Version,
     /// Computes the bcrypt hash of a plain password.
     pub hash: &'a mut dyn FnMut() -> String,
     pub effects: &'a mut Vec<Effect>,
@@ -96,9 +98,10 @@ pub(crate) fn execute(store: &mut Arc<AuthStore>, command: AuthCommand, cx: &mut
             Arc::make_mut(store).role_delete(r, cx)?;
             ApplyResponse::AuthRoleDelete(pb::AuthRoleDeleteResponse { header })
         }
-        AuthCommand::RoleGet(r) => {
-            ApplyResponse::AuthRoleGet(pb::AuthRoleGetResponse { header, perm: store.role_permissions(&r.role)? })
-        }
+        AuthCommand::RoleGet(r) => ApplyResponse::AuthRoleGet(pb::AuthRoleGetResponse {
+            header,
+            perm: store.role_permissions(&r.role, cx.release)?,
+        }),
         AuthCommand::RoleList => ApplyResponse::AuthRoleList(pb::AuthRoleListResponse {
             header,
             roles: store.roles.keys().cloned().collect(),
@@ -309,10 +312,10 @@ impl AuthStore {
         Ok(())
     }
 
-    /// The root role has all permissions, whatever was granted to it.
-    fn role_permissions(&self, name: &str) -> Result<Vec<authpb::Permission>, ClientError> {
+    /// The root role has all permissions, whatever was granted to it. Releases before 3.6 list the grants all the same.
+    fn role_permissions(&self, name: &str, release: Version) -> Result<Vec<authpb::Permission>, ClientError> {
         let role = self.role(name).ok_or(ClientError::RoleNotFound)?;
-        if name == ROOT {
+        if name == ROOT && release >= Version::V3_6 {
             let perm_type = Type::Readwrite as i32;
             return Ok(vec![authpb::Permission { perm_type, key: Bytes::new(), range_end: Bytes::from_static(b"\0") }]);
         }

@@ -5,7 +5,7 @@ use std::path::Path;
 use cli::exit::Exit;
 use cli::{Command, Invocation, parse_int};
 use gotext::quote;
-use node::restore::{self, MigrateResult};
+use node::restore::{self, MigrateResult, Obstacle};
 use state::Version;
 
 use crate::{log, offline};
@@ -43,8 +43,15 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             log::console("info", CALLER, "storage version up-to-date", &[("storage-version", version.into())]);
         }
         MigrateResult::Done { from, forced, cluster } => {
-            if let Some(required) = forced {
-                let text = format!("the log may contain entries that require release {required}");
+            if let Some(obstacle) = forced {
+                let text = match obstacle {
+                    Obstacle::LogNeeds(release) => {
+                        format!("the log may contain entries that require release {release}")
+                    }
+                    Obstacle::UnknownTarget => {
+                        format!("cannot create migration plan: version \"{target}\" is not supported")
+                    }
+                };
                 log::console("info", CALLER, "normal migrate failed, trying with force", &[("error", text.into())]);
                 // Older releases store no version.
                 if target < Version::V3_6 {

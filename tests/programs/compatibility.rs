@@ -1,0 +1,59 @@
+//! Details that other people's clients and tools rely on.
+
+use crate::common::{Server, etcdctl};
+use crate::wire::{DATA, END_HEADERS, END_STREAM, HEADERS, connect_to, frame, head_of, message, reads};
+use proto::etcdserverpb::RangeRequest;
+use proto::raftpb::EntryType;
+use std::io::Write;
+use testkit::TempDir;
+use testkit::ports::free_ports;
+
+#[tokio::test]
+async fn a_client_that_expects_100_is_told_to_continue() {
+    let scratch = TempDir::new("continue");
+    let server = Server::start(&scratch.path().join("m1.etcd"), &[]).await;
+    let mut connection = connect_to(server.port);
+    connection.set_read_timeout(Some(testkit::PATIENCE)).expect("set");
+    let head = head_of("/etcdserverpb.KV/Range", &[("expect", "100-Continue")]);
+    connection.write_all(&frame(HEADERS, END_HEADERS, 1, &head)).expect("sent");
+    assert!(reads(&mut connection, HEADERS, 1), "the interim response");
+    let request = message(&RangeRequest { key: "a".into(), ..Default::default() });
+    connection.write_all(&frame(DATA, END_STREAM, 1, &request)).expect("sent");
+    assert!(reads(&mut connection, HEADERS, 1) && reads(&mut connection, DATA, 1), "the response");
+}
+
+#[tokio::test]
+async fn the_role_root_lists_its_grants_before_3_6() {
+    for (release, permissions) in [("3.5", r#""perm":[{"key":"YQ=="}]"#), ("3.6", r#""range_end":"AA==""#)] {
+        let scratch = TempDir::new("root-role");
+        let server = Server::start(&scratch.path().join("m1.etcd"), &["--compat-version", release]).await;
+        etcdctl(server.port, &["role", "add", "root"]).expect("added");
+        etcdctl(server.port, &["role", "grant-permission", "root", "read", "a"]).expect("granted");
+        let role = etcdctl(server.port, &["role", "get", "root", "-w", "json"]).expect("a role");
+        assert!(role.contains(permissions), "{release}: {role}");
+    }
+}
+
+#[tokio::test]
+async fn a_change_of_members_has_its_type_in_the_log() {
+    let scratch = TempDir::new("change-type");
+    let data = scratch.path().join("m1.etcd");
+    let server = Server::start(&data, &[]).await;
+    etcdctl(server.port, &["member", "add", "m2", "--peer-urls=http://127.0.0.1:1"]).expect("added");
+    server.kill();
+    let log = wal::read_all(&disk::RealDisk, &data.join("member/wal"), &Default::default()).expect("a log");
+    let changes = log.entries.iter().filter(|entry| entry.entry_type() == EntryType::EntryConfChange);
+    // The ID comes first: a tag, and a number whose last byte has no high bit.
+    let after_id = |data: &[u8]| data[1..].iter().skip_while(|byte| **byte >= 0x80).skip(1).take(2).copied().collect();
+    assert_eq!(changes.map(|entry| after_id(&entry.data)).collect::<Vec<Vec<u8>>>(), [[0x10, 0]; 2]);
+}
+
+#[tokio::test]
+async fn a_secure_metrics_url_without_a_certificate_names_the_flags() {
+    let scratch = TempDir::new("secure-metrics");
+    let port = free_ports(3);
+    let flag = format!("--listen-metrics-urls=https://127.0.0.1:{}", port + 2);
+    let mut server = Server::spawn(&scratch.path().join("m1.etcd"), port, &[&flag]);
+    assert_eq!(server.ended().await.code(), Some(1));
+    assert!(server.log().contains("(--cert-file, --key-file) must be provided for metrics"), "{}", server.log());
+}
