@@ -199,7 +199,9 @@ mod tests {
             let changes_keys = is_write && row.names_keys;
             assert!(!changes_keys || row.proxy != ProxyRoute::Forward, "{}: the proxy's cache gets stale", row.name);
             assert!(!changes_keys || row.audit != Maintenance, "{}: StopWrites would let it pass", row.name);
-            assert!(row.changes != Changes::State || !row.may_repeat, "{}: repeat", row.name);
+            // etcd's client repeats these too. A second one leaves an unused lease, or finds its work done.
+            let is_harmless = matches!(row.method, Method::LeaseGrant | Method::LeaseRevoke | Method::MoveLeader);
+            assert!(row.changes != Changes::State || !row.may_repeat || is_harmless, "{}: repeat", row.name);
         }
     }
 }

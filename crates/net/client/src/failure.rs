@@ -12,7 +12,7 @@ use crate::error::Error;
 pub enum Failure {
     /// The server responded with an error.
     Refused,
-    /// There was no connection, so the server has not received the request.
+    /// There was no connection, or the server has refused the stream, so the request was not executed.
     NotSent,
     /// The connection broke during the request, so its outcome is unknown.
     Broken,
@@ -31,6 +31,10 @@ pub(crate) fn classify(status: &Status) -> (Failure, Error) {
         return (Failure::NotSent, Error::Status { code: Code::Unavailable, text });
     }
     let last = chain().last().map_or(text, ToString::to_string);
+    let is_refused = |error: &h2::Error| error.reason() == Some(h2::Reason::REFUSED_STREAM);
+    if chain().any(|error| error.downcast_ref().is_some_and(is_refused)) {
+        return (Failure::NotSent, Error::Status { code: Code::Unavailable, text: last });
+    }
     let text = format!("error reading from server: {last}");
     (Failure::Broken, Error::Status { code: Code::Unavailable, text })
 }

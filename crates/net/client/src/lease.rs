@@ -121,5 +121,6 @@ async fn connect(client: &Client, first: LeaseKeepAliveRequest) -> Result<Open, 
 /// new one.
 fn is_permanent(client: &Client, error: &Error) -> bool {
     let no_leader = error.known() == Some(ClientError::NoLeader);
-    no_leader || !(matches!(error.code(), Code::Unavailable | Code::Internal) || client.auth.needs_new_token(error))
+    let is_temporary = matches!(error.code(), Code::Unavailable | Code::Internal);
+    no_leader || !(is_temporary || client.auth.needs_new_token(error) || client.is_for_another_endpoint(error))
 }

@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 pub struct Method<Req, Res> {
     /// `/package.Service/Method`.
     pub path: &'static str,
-    /// Reads are repeated while the service is unavailable, writes only if they were not sent.
+    /// The call is repeated while the service is unavailable. Others are only if they were not executed.
     pub read: bool,
     types: PhantomData<fn(Req) -> Res>,
 }

@@ -63,7 +63,7 @@ impl Watch {
             let Some(open) = &mut self.open else {
                 match self.connect().await {
                     Ok(open) => self.open = Some(open),
-                    Err(error) if is_resumable(&error) => tokio::time::sleep(RESUME_PAUSE).await,
+                    Err(error) if is_resumable(&self.client, &error) => tokio::time::sleep(RESUME_PAUSE).await,
                     Err(error) => {
                         self.ended = true;
                         return Some(Err(error));
@@ -87,7 +87,7 @@ impl Watch {
                 Err(status) => {
                     let error = self.client.stream_error(&status);
                     self.resume();
-                    if !is_resumable(&error) {
+                    if !is_resumable(&self.client, &error) {
                         self.ended = true;
                         return Some(Err(error));
                     }
@@ -181,10 +181,10 @@ pub fn end_reason(response: &WatchResponse) -> Error {
 }
 
 /// Whether to resume after this error. Like etcd's client library, only after `Unavailable` and `Internal`, except if
-/// there is no leader.
-fn is_resumable(error: &Error) -> bool {
+/// there is no leader; and at another endpoint if a learner has refused.
+fn is_resumable(client: &Client, error: &Error) -> bool {
     let no_leader = error.known() == Some(proto::errors::ClientError::NoLeader);
-    matches!(error.code(), Code::Unavailable | Code::Internal) && !no_leader
+    matches!(error.code(), Code::Unavailable | Code::Internal) && !no_leader || client.is_for_another_endpoint(error)
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message;
+use proto::errors::ClientError;
 use tokio::time::Instant;
 use tokio_stream::Stream;
 use tonic::client::Grpc;
@@ -23,7 +24,7 @@ use crate::error::Error;
 use crate::failure::{Failure, classify};
 use crate::method::Method;
 use crate::pool::{Connection, Pool};
-use crate::raw::RawCodec;
+use crate::raw::{EncodedRequestCodec, RawCodec};
 
 const ATTEMPTS_MAX: u32 = 100;
 const RETRY_PAUSE: Duration = Duration::from_millis(25);
@@ -102,8 +103,8 @@ impl Client {
         self.pool.last_failure()
     }
 
-    /// Makes a unary call. Reads are repeated while the service is unavailable, writes only if they were not sent. If
-    /// the server rejects the auth token, the call is repeated with a new one.
+    /// Makes a unary call. Reads are repeated while the service is unavailable, writes only if they were not sent. What
+    /// a learner refuses goes to another endpoint. If the server rejects the auth token, the call gets a new one.
     pub async fn call<Req, Res>(&self, method: &Method<Req, Res>, request: Req) -> Result<Res, Error>
     where
         Req: Message + Clone + 'static,
@@ -140,18 +141,34 @@ impl Client {
                 Err(failed) => failed,
             };
             self.report_attempt(call.path, &endpoint, attempt, &error);
-            let is_repeatable = match failure {
-                Failure::NotSent => error.code() == Code::Unavailable,
-                Failure::Refused | Failure::Broken => call.read && error.code() == Code::Unavailable,
-            };
             attempt += 1;
-            if !is_repeatable || attempt >= ATTEMPTS_MAX {
+            if !self.pause_for_retry(attempt, &failure, &error, call.read).await {
                 return Err(error);
             }
-            if (attempt as usize).is_multiple_of(self.pool.len()) {
-                tokio::time::sleep(RETRY_PAUSE).await;
-            }
         }
+    }
+
+    /// Whether a call is made again after this many failed attempts. Pauses after each round of the endpoints.
+    async fn pause_for_retry(&self, attempts: u32, failure: &Failure, error: &Error, may_repeat: bool) -> bool {
+        let is_repeatable = match error {
+            _ if self.is_for_another_endpoint(error) => true,
+            Error::Status { code: Code::Unavailable, .. } => may_repeat || *failure == Failure::NotSent,
+            // The other end has given up, while the caller still waits.
+            Error::Status { code: Code::Cancelled | Code::DeadlineExceeded, .. } => may_repeat,
+            _ => false,
+        };
+        if !is_repeatable || attempts >= ATTEMPTS_MAX {
+            return false;
+        }
+        if (attempts as usize).is_multiple_of(self.pool.len()) {
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+        true
+    }
+
+    /// Whether a learner has refused a call, which another endpoint may serve.
+    pub(crate) fn is_for_another_endpoint(&self, error: &Error) -> bool {
+        self.pool.len() > 1 && error.known() == Some(ClientError::NotSupportedForLearner)
     }
 
     async fn attempt(&self, token: &AuthToken, call: &EncodedCall) -> Result<Bytes, (Failure, String, Error)> {
@@ -201,27 +218,33 @@ impl Client {
         }
     }
 
-    /// Opens a stream of responses to one request, within the deadline.
+    /// Opens a stream of responses to one request, within the deadline. Until the server has accepted it, it is repeated
+    /// like a read.
     pub async fn open_answers<Req, Res>(&self, stream: &'static str, request: Req) -> Result<Streaming<Res>, Error>
     where
         Req: Message + Send + Sync + 'static,
         Res: Message + Default + Send + Sync + 'static,
     {
-        let token = self.with_deadline(self.stream_token()).await??;
-        let connection = self.with_deadline(self.pool.pick()).await?;
-        let mut grpc = self.grpc(connection.channel.clone());
-        let opened = self.with_deadline(async {
-            grpc.ready().await.map_err(|error| Status::from_error(Box::new(error)))?;
-            grpc.server_streaming(
-                self.request(&token, request),
-                PathAndQuery::from_static(stream),
-                ProstCodec::default(),
-            )
-            .await
-        });
-        match opened.await? {
-            Ok(response) => Ok(response.into_inner()),
-            Err(status) => Err(self.report_failure(&connection, &status).1),
+        let (request, mut attempts) = (Bytes::from(request.encode_to_vec()), 0);
+        let mut token = self.with_deadline(self.stream_token()).await??;
+        loop {
+            let connection = self.with_deadline(self.pool.pick()).await?;
+            let mut grpc = self.grpc(connection.channel.clone());
+            let opened = self.with_deadline(async {
+                grpc.ready().await.map_err(|error| Status::from_error(Box::new(error)))?;
+                let (request, path) = (self.request(&token, request.clone()), PathAndQuery::from_static(stream));
+                grpc.server_streaming(request, path, EncodedRequestCodec::default()).await
+            });
+            let (failure, error) = match opened.await? {
+                Ok(response) => return Ok(response.into_inner()),
+                Err(status) => self.report_failure(&connection, &status),
+            };
+            attempts += 1;
+            if attempts < ATTEMPTS_MAX && self.auth.needs_new_token(&error) {
+                token = self.with_deadline(self.refresh_token(&token)).await??;
+            } else if !self.pause_for_retry(attempts, &failure, &error, true).await {
+                return Err(error);
+            }
         }
     }
 

@@ -20,10 +20,10 @@ pub mod methods {
         Method::new("/etcdserverpb.KV/Compact", false);
     /// `/etcdserverpb.Lease/LeaseGrant`
     pub const LEASE_GRANT: Method<proto::etcdserverpb::LeaseGrantRequest, proto::etcdserverpb::LeaseGrantResponse> =
-        Method::new("/etcdserverpb.Lease/LeaseGrant", false);
+        Method::new("/etcdserverpb.Lease/LeaseGrant", true);
     /// `/etcdserverpb.Lease/LeaseRevoke`
     pub const LEASE_REVOKE: Method<proto::etcdserverpb::LeaseRevokeRequest, proto::etcdserverpb::LeaseRevokeResponse> =
-        Method::new("/etcdserverpb.Lease/LeaseRevoke", false);
+        Method::new("/etcdserverpb.Lease/LeaseRevoke", true);
     /// `/etcdserverpb.Lease/LeaseTimeToLive`
     pub const LEASE_TIME_TO_LIVE: Method<
         proto::etcdserverpb::LeaseTimeToLiveRequest,
@@ -70,7 +70,7 @@ pub mod methods {
         Method::new("/etcdserverpb.Maintenance/HashKV", true);
     /// `/etcdserverpb.Maintenance/MoveLeader`
     pub const MOVE_LEADER: Method<proto::etcdserverpb::MoveLeaderRequest, proto::etcdserverpb::MoveLeaderResponse> =
-        Method::new("/etcdserverpb.Maintenance/MoveLeader", false);
+        Method::new("/etcdserverpb.Maintenance/MoveLeader", true);
     /// `/etcdserverpb.Maintenance/Downgrade`
     pub const DOWNGRADE: Method<proto::etcdserverpb::DowngradeRequest, proto::etcdserverpb::DowngradeResponse> =
         Method::new("/etcdserverpb.Maintenance/Downgrade", false);

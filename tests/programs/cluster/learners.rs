@@ -1,0 +1,31 @@
+//! Clients whose endpoints include a learner.
+
+use crate::common::{Server, etcdctl, until};
+use testkit::TempDir;
+use testkit::ports::free_ports;
+
+#[tokio::test]
+async fn what_a_learner_refuses_goes_to_another_endpoint() {
+    let scratch = TempDir::new("learner-endpoint");
+    let (voter, port) = (Server::start(&scratch.path().join("m1.etcd"), &[]).await, free_ports(2));
+    let peer = |port: u16| format!("http://127.0.0.1:{}", port + 1);
+    etcdctl(voter.port, &["member", "add", "m2", "--learner", "--peer-urls", &peer(port)]).expect("added");
+    let cluster = format!("--initial-cluster=m1={},m2={}", peer(voter.port), peer(port));
+    let flags = ["--name=m2", &cluster, "--initial-cluster-state=existing"];
+    let learner = Server::spawn_member(&scratch.path().join("m2.etcd"), port, &flags);
+    until("the learner", async || etcdctl(learner.port, &["endpoint", "status"]).ok()).await;
+    let alone = etcdctl(learner.port, &["put", "k", "v"]).expect_err("a refusal");
+    assert!(alone.contains("rpc not supported for learner"), "{alone}");
+
+    // The flag adds to the list, so the learner stands first.
+    let both = |words: &[&str]| etcdctl(learner.port, &[&["--endpoints", &voter.url()], words].concat());
+    for round in 0..4 {
+        both(&["put", "k", "v"]).expect("a write");
+        assert_eq!(both(&["get", "k"]).expect("a read"), "k\nv\n");
+        assert_eq!(both(&["get", "k", "--stream"]).expect("a stream"), "k\nv\n");
+        both(&["role", "add", &format!("r{round}")]).expect("a role");
+        let granted = both(&["lease", "grant", "60"]).expect("a lease");
+        both(&["lease", "keep-alive", "--once", granted.split(' ').nth(1).expect("an ID")]).expect("a renewal");
+        both(&["lock", "l", "true"]).expect("a lock");
+    }
+}
