@@ -108,3 +108,24 @@ async fn slow_requests_and_defragmentations_are_logged() {
     leases.lease_revoke(LeaseRevokeRequest { id }).await.expect("revoked");
     server.stop();
 }
+
+#[tokio::test]
+async fn a_log_pipe_that_nobody_reads_stops_neither_requests_nor_the_end() {
+    let scratch = TempDir::new("log-pipe");
+    let (pipe, file) = (scratch.path().join("pipe"), scratch.path().join("copy.log"));
+    assert!(std::process::Command::new("mkfifo").arg(&pipe).status().expect("it runs").success());
+    let _unread = std::fs::File::options().read(true).write(true).open(&pipe).expect("opened");
+    let outputs = format!("--log-outputs={},{}", pipe.display(), file.display());
+    let server = Server::start(&scratch.path().join("m1.etcd"), &[&outputs, "--warning-apply-duration=1ns"]).await;
+    // Each of these is logged with its key.
+    let (mut kv, key) = (server.kv().await, "k".repeat(500_000));
+    crate::common::until("dropped lines", async || {
+        crate::common::get(&mut kv, &key).await;
+        let page = crate::common::http(server.port, "GET", "/metrics").1;
+        (!page.contains("quorate_log_dropped_lines_total 0\n")).then_some(())
+    })
+    .await;
+    crate::common::put(&mut kv, "a", vec![]).await.expect("put");
+    server.stop();
+    assert!(std::fs::read_to_string(file).expect("a log").contains("closed etcd server"), "the other output is whole");
+}

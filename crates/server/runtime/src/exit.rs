@@ -77,6 +77,7 @@ pub fn end_at_next_interrupt() {
 #[expect(unsafe_code, reason = "signal dispositions have no safe interface in the standard library")]
 pub fn end_by(signal: Signal) -> ! {
     if std::process::id() != 1 {
+        telemetry::logging::flush();
         // SAFETY: the default disposition replaces the runtime's handler; nothing runs here after the signal.
         unsafe {
             libc::signal(signal.number(), libc::SIG_DFL);

@@ -2,7 +2,6 @@
 
 use crate::exit;
 use std::fmt::Display;
-use std::io::Write as _;
 use telemetry::logging;
 
 /// Threads without which the member can't serve.
@@ -28,8 +27,6 @@ pub fn end_process_if_a_member_thread_panics() {
             &[("thread", name.into()), ("error", what.into()), ("location", at.as_str().into())],
         );
         if MEMBER_THREADS.contains(&name) || failpoint::is_crash() {
-            // A failure to write is ignored: the process ends anyway.
-            std::io::stderr().flush().unwrap_or_default();
             std::process::exit(exit::MISUSE);
         }
     }));

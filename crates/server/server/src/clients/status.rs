@@ -66,6 +66,7 @@ impl Status for MemberStatus {
     }
 
     fn metrics_page(&self) -> String {
+        self.metrics.log_dropped_lines.add(telemetry::logging::take_dropped_lines());
         self.metrics.render(&self.scrape())
     }
 }

@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 
-use super::{Line, render};
+use super::output::Record;
 use config::{LogLevel, go_io_text};
 
 const SOCKET: &str = "/run/systemd/journal/socket";
@@ -27,11 +27,12 @@ impl Journal {
     }
 
     /// Sends one message. One that exceeds the size of a datagram, such as a request with very many keys, is truncated.
-    pub fn write(&self, line: &Line<'_>, text: &str) -> io::Result<()> {
-        match self.0.send(&entry(line, text)) {
+    pub fn write(&self, record: &Record) -> io::Result<()> {
+        let text = &record.text;
+        match self.0.send(&entry(record, text)) {
             Err(e) if e.raw_os_error() == Some(libc::EMSGSIZE) => {
                 let end = (0..=CUT_BYTES.min(text.len())).rev().find(|end| text.is_char_boundary(*end));
-                self.0.send(&entry(line, &text[..end.unwrap_or(0)])).map(|_| ())
+                self.0.send(&entry(record, &text[..end.unwrap_or(0)])).map(|_| ())
             }
             sent => sent.map(|_| ()),
         }
@@ -43,8 +44,8 @@ const CUT_BYTES: usize = 64 << 10;
 
 /// The whole line is the field `MESSAGE`. If it contains a newline, its length precedes it, so that no part of it can
 /// be taken for another field.
-fn entry(line: &Line<'_>, text: &str) -> Vec<u8> {
-    let priority = match line.level {
+fn entry(record: &Record, text: &str) -> Vec<u8> {
+    let priority = match record.level {
         LogLevel::Debug => 7,
         LogLevel::Info => 6,
         LogLevel::Warn => 4,
@@ -52,7 +53,7 @@ fn entry(line: &Line<'_>, text: &str) -> Vec<u8> {
         LogLevel::DPanic | LogLevel::Panic => 2,
         LogLevel::Fatal => 0,
     };
-    let (text, package) = (text.trim_end(), render::package(line));
+    let (text, package) = (text.trim_end(), &record.package);
     let mut entry = format!("PRIORITY={priority}\nPACKAGE={package}\nSYSLOG_IDENTIFIER=etcd\nMESSAGE").into_bytes();
     if text.contains('\n') {
         entry.push(b'\n');
@@ -69,14 +70,10 @@ fn entry(line: &Line<'_>, text: &str) -> Vec<u8> {
 mod tests {
     use super::*;
 
-    const LINE: Line<'static> = Line {
-        level: LogLevel::Warn,
-        logger: None,
-        file: "crates/server/member/src/a.rs",
-        line: 1,
-        message: "m",
-        fields: &[],
-    };
+    fn record(text: &str) -> Record {
+        Record { level: LogLevel::Warn, package: "member".to_owned(), text: text.to_owned() }
+    }
+
     const HEAD: &str = "PRIORITY=4\nPACKAGE=member\nSYSLOG_IDENTIFIER=etcd\nMESSAGE";
 
     #[test]
@@ -89,13 +86,13 @@ mod tests {
             let length = systemd.recv(&mut buffer).unwrap();
             buffer[..length].to_vec()
         };
-        journal.write(&LINE, "{}\n").unwrap();
+        journal.write(&record("{}\n")).unwrap();
         assert_eq!(receive(), format!("{HEAD}={{}}\n").into_bytes());
-        journal.write(&LINE, "a\nMESSAGE_ID=x\n").unwrap();
+        journal.write(&record("a\nMESSAGE_ID=x\n")).unwrap();
         let text = b"a\nMESSAGE_ID=x";
         let wanted = [HEAD.as_bytes(), b"\n", &14u64.to_le_bytes(), text, b"\n"].concat();
         assert_eq!(receive(), wanted);
-        journal.write(&LINE, &"é".repeat(1 << 20)).unwrap();
+        journal.write(&record(&"é".repeat(1 << 20))).unwrap();
         assert_eq!(receive().len(), HEAD.len() + 2 + CUT_BYTES, "too long for one datagram");
         std::fs::remove_file(&path).unwrap();
     }

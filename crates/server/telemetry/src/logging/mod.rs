@@ -8,6 +8,7 @@ mod args;
 mod bridge;
 mod journal;
 pub mod lines;
+mod output;
 mod render;
 mod rotating;
 mod sampler;
@@ -16,15 +17,21 @@ mod value;
 mod zone;
 
 use std::panic::Location;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 
+use self::output::{Output, Record};
 use config::{LogFormat, LogLevel, Notice, Severity};
 
 pub use args::arguments;
+pub use output::take_dropped_lines;
 pub use rotating::RotatingFile;
 pub use sink::Sinks;
 pub use value::{Field, Value};
+
+/// How long the end of the process waits for each output.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The current level; info before [`init`].
 static LEVEL: AtomicU8 = AtomicU8::new(LogLevel::Info as u8);
@@ -32,7 +39,9 @@ static LOGGER: OnceLock<Logger> = OnceLock::new();
 
 /// The outputs and format, set by [`init`].
 struct Logger {
-    sinks: Sinks,
+    outputs: Vec<Output>,
+    /// Held while a line is queued, so that all outputs have the same order.
+    order: Mutex<()>,
     format: LogFormat,
     sampler: sampler::Sampler,
 }
@@ -49,11 +58,34 @@ pub(crate) struct Line<'a> {
 }
 
 /// Initializes the logger of the process and installs the `tracing` subscriber. Only the first call has an effect.
+#[expect(unsafe_code, reason = "the standard library has no handlers for the end of the process")]
 pub fn init(sinks: Sinks, level: LogLevel, format: LogFormat) {
-    if LOGGER.set(Logger { sinks, format, sampler: sampler::Sampler::new() }).is_ok() {
+    extern "C" fn flush_at_exit() {
+        flush();
+    }
+    let outputs = sinks
+        .start(move |count| dropped_lines(format, count))
+        .unwrap_or_else(|error| fatal("failed to start the log", &[("error", error.to_string().into())]));
+    if LOGGER.set(Logger { outputs, order: Mutex::default(), format, sampler: sampler::Sampler::new() }).is_ok() {
         LEVEL.store(level as u8, Ordering::Relaxed);
         bridge::install();
+        // SAFETY: the handler does not unwind, and uses only a static that is never dropped.
+        unsafe { libc::atexit(flush_at_exit) };
     }
+}
+
+/// Waits for the lines that are not written yet. An exit does that by itself, but not the end by a signal.
+pub fn flush() {
+    LOGGER.get().into_iter().flat_map(|logger| &logger.outputs).for_each(|output| output.flush(FLUSH_TIMEOUT));
+}
+
+fn record(format: LogFormat, line: &Line<'_>) -> Record {
+    Record { level: line.level, package: render::package(line), text: render::render(format, line, &zone::now()) }
+}
+
+fn dropped_lines(format: LogFormat, count: u64) -> Record {
+    let (message, fields) = ("dropped log lines, because this output was blocked", &[("lines", count.into())]);
+    record(format, &Line { level: LogLevel::Warn, logger: None, file: file!(), line: line!(), message, fields })
 }
 
 /// Changes the level at run time.
@@ -78,14 +110,17 @@ pub(crate) fn write(line: &Line<'_>) {
     if !enabled(line.level) {
         return;
     }
-    let at = zone::now();
     match LOGGER.get() {
         Some(logger) if logger.sampler.allows(line.level, line.message) => {
-            logger.sinks.write(line, &render::render(logger.format, line, &at));
+            let record = Arc::new(record(logger.format, line));
+            let order = logger.order.lock().unwrap_or_else(PoisonError::into_inner);
+            let awaited = Vec::from_iter(logger.outputs.iter().filter(|output| output.push(record.clone())));
+            drop(order);
+            awaited.into_iter().for_each(Output::await_written);
         }
         Some(_) => {}
         // Before `init`, the outputs are unknown, and etcd uses stderr too.
-        None => sink::write_stderr(&render::render(LogFormat::Json, line, &at)),
+        None => sink::write_stderr(&record(LogFormat::Json, line).text),
     }
 }
 

@@ -4,8 +4,8 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 
-use super::Line;
 use super::journal::Journal;
+use super::output::{Output, Record, Work};
 use super::rotating::RotatingFile;
 use config::{Rotation, go_io_text};
 
@@ -48,16 +48,28 @@ impl Sinks {
         Ok(Sinks(sinks))
     }
 
-    /// Writes a message to all outputs. Errors are ignored, because there is no place to report them.
-    pub(super) fn write(&self, line: &Line<'_>, text: &str) {
-        for sink in &self.0 {
-            match sink {
-                Sink::Stderr => write_stderr(text),
-                Sink::Stdout => drop_failure(io::stdout().lock().write_all(text.as_bytes())),
-                Sink::File(file) => drop_failure((&*file).write_all(text.as_bytes())),
-                Sink::RotatingFile(file) => drop_failure(file.write(text)),
-                Sink::Journal(journal) => drop_failure(journal.write(line, text)),
-            }
+    /// Starts a thread for each output. `report` formats the line about dropped lines.
+    pub(super) fn start(self, report: impl Fn(u64) -> Record + Copy + Send + 'static) -> io::Result<Vec<Output>> {
+        let start = |sink: Sink| {
+            Output::start(move |work| match work {
+                Work::Write(record) => sink.write(record),
+                Work::ReportDropped(count) => sink.write(&report(count)),
+            })
+        };
+        self.0.into_iter().map(start).collect()
+    }
+}
+
+impl Sink {
+    /// Errors are ignored, because there is no place to report them.
+    fn write(&self, record: &Record) {
+        let text = &record.text;
+        match self {
+            Sink::Stderr => write_stderr(text),
+            Sink::Stdout => drop_failure(io::stdout().lock().write_all(text.as_bytes())),
+            Sink::File(file) => drop_failure((&*file).write_all(text.as_bytes())),
+            Sink::RotatingFile(file) => drop_failure(file.write(text)),
+            Sink::Journal(journal) => drop_failure(journal.write(record)),
         }
     }
 }

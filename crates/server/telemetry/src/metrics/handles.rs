@@ -86,7 +86,8 @@ handles! {
         overload_limit_waits = "quorate_overload_limit_waits_total", "Requests that waited for a limit of their caller or prefix.";
         overload_share_waits = "quorate_overload_share_waits_total", "Requests that waited because their caller had its fair share in progress.";
         overload_refused = "quorate_overload_refused_total", "Requests refused because of the memory budget, a limit or a full queue.";
-        // Slow requests and the audit log.
+        // Slow requests and the logs.
+        log_dropped_lines = "quorate_log_dropped_lines_total", "Log lines dropped because their output was blocked.";
         slow_requests = "quorate_slow_requests_total", "Unary calls that took too long, except waits for locks.";
         audit_written_lines = "quorate_audit_written_lines_total", "Lines written to the audit log.";
         audit_late_lines = "quorate_audit_late_lines_total", "Responses that left before their audit line was written.";
