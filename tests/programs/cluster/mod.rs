@@ -1,6 +1,7 @@
 //! Clusters of three processes: they start, lose members, recover, and change their membership.
 
 mod data;
+mod forwarding;
 mod learners;
 mod lines;
 mod membership;

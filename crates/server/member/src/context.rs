@@ -14,13 +14,14 @@ use config::{Config, Gates};
 use node::{Event, Node, RequestIds};
 use overload::Overload;
 use overload::rules::SharedRules;
-use peer::Dialing;
+use peer::{Dialing, PeerClient};
 use runtime::combiner::Combiner;
 use state::quota::Quota;
 use state::{StateReader, StateView, Version};
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use telemetry::metrics::Metrics;
 use tokio::sync::watch;
 
@@ -32,6 +33,7 @@ pub struct MemberContext {
     pub auth: Authentication,
     pub sharing: Sharing,
     pub hubs: Hubs,
+    pub forwarding: Forwarding,
     pub metrics: Arc<Metrics>,
     pub gauges: Arc<Gauges>,
     pub archive: Option<Arc<SharedArchiveState>>,
@@ -127,6 +129,20 @@ impl Sharing {
         let rules = Arc::new(SharedRules::default());
         rules.load(view.kv()).map_err(io::Error::other)?;
         Ok(Sharing { overload, rules, accounting: Accounting::new(config.prefix_metrics) })
+    }
+}
+
+/// The way of calls to other members.
+pub struct Forwarding {
+    /// One for all threads, so that the connections to a member don't multiply with them.
+    pub client: PeerClient,
+    /// The leader that the last forwarded call could not reach; 0 if it could.
+    pub unreachable_leader: AtomicU64,
+}
+
+impl Forwarding {
+    pub(crate) fn new(dialing: Dialing) -> Forwarding {
+        Forwarding { client: PeerClient::new(dialing), unreachable_leader: AtomicU64::new(0) }
     }
 }
 

@@ -40,7 +40,6 @@ pub struct MemberHandle {
     pub piece_turns: FairSemaphore,
     pub key_watchers: KeyWatchers,
     pub watch_hub: WatchHub,
-    peer_client: PeerClient,
     stop: watch::Receiver<bool>,
 }
 
@@ -66,7 +65,6 @@ impl MemberHandle {
         stop: watch::Receiver<bool>,
     ) -> MemberHandle {
         MemberHandle {
-            peer_client: PeerClient::new(shared.settings.dialing.clone()),
             shared,
             number,
             outgoing: Arc::default(),
@@ -79,9 +77,9 @@ impl MemberHandle {
         }
     }
 
-    /// Sends requests to other members, over connections of this thread.
+    /// Sends requests to other members.
     pub fn peer_client(&self) -> &PeerClient {
-        &self.peer_client
+        &self.shared.forwarding.client
     }
 
     /// Resolves when the process is asked to end. Streams must end then.

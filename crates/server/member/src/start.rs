@@ -3,7 +3,9 @@
 use super::applier::{self, ApplierMessage, ApplierTask};
 use super::archiver::{self, Archiver, Destination};
 use super::committer;
-use super::context::{Authentication, Identity, MemberContext, Published, RequestQueues, Settings, Sharing};
+use super::context::{
+    Authentication, Forwarding, Identity, MemberContext, Published, RequestQueues, Settings, Sharing,
+};
 use super::driver::{self, Driver, Phase, SharedStatus};
 use super::inbox::Queues;
 use super::log_writer::{self, LogTask};
@@ -147,6 +149,7 @@ impl Member {
         let driver = spawn("driver", move || driver_combiner.serve(driver, clock, || downstream.wake()))?;
         let shared = Arc::new(MemberContext {
             identity: Identity { member_id, cluster_id, version },
+            forwarding: Forwarding::new(dialing.clone()),
             settings: Settings::of(config, dialing),
             published: Published { reader, status, leader: leader_seen },
             auth,

@@ -97,7 +97,10 @@ async fn run_check(context: &Context, check: Check) -> Result<(), String> {
         }
         Check::DataCorruption => Ok(()),
         Check::SerializableRead => status.probe(Read::Serializable).await,
-        Check::LinearizableRead => status.probe(Read::Linearizable).await,
+        Check::LinearizableRead => {
+            status.check_forwarding().await?;
+            status.probe(Read::Linearizable).await
+        }
         Check::NonLearner if status.is_learner() => Err("not supported for learner".into()),
         Check::NonLearner => Ok(()),
     }

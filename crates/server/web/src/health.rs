@@ -40,6 +40,9 @@ async fn reason(context: &Context, excluded: &[String], serializable: bool) -> O
         logging::warn("serving /health false; no leader", &[]);
         return Some("RAFT NO LEADER".into());
     }
+    if !serializable && let Err(why) = status.check_forwarding().await {
+        return Some(format!("LEADER UNREACHABLE: {why}"));
+    }
     let read = if serializable { Read::Serializable } else { Read::Linearizable };
     let why = status.probe(read).await.err()?;
     logging::warn("serving /health false; Range fails", &[("error", (&why).into())]);

@@ -43,6 +43,10 @@ pub trait Status: Send + Sync + 'static {
     /// Reads one key as root, locally or through the leader. Errs with the text for the client. Gives up after the
     /// request timeout.
     fn probe(&self, read: Read) -> Pin<Box<dyn Future<Output = Result<(), String>> + Send + '_>>;
+    /// Errs with the cause if calls that only the leader answers can't reach it.
+    fn check_forwarding(&self) -> Pin<Box<dyn Future<Output = Result<(), String>> + Send + '_>> {
+        Box::pin(async { Ok(()) })
+    }
     /// The response to `/version`.
     fn versions(&self) -> Versions;
     /// Computes those values of the metrics page that take too long for a client thread.

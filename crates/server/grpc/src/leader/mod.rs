@@ -3,16 +3,21 @@
 pub mod leases;
 pub mod promotion;
 
+use ::peer::CallError;
 use member::failure::Failure;
 use member::handle::MemberHandle;
 use proto::errors::ClientError;
 use proto::etcdserverpb::Member;
+use std::error::Error;
 use std::fmt::Display;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(50);
+/// How long a health check waits for the leader. Probes of Kubernetes give up after a second.
+const CHECK_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// The time until which a call that begins now may be forwarded.
 pub fn deadline(handle: &MemberHandle) -> Instant {
@@ -31,13 +36,45 @@ pub struct Leader {
 impl Leader {
     /// Awaits a call to the leader. Returns `None` as soon as another member leads, so that a call that hangs does not
     /// delay one that the new leader can answer.
-    pub async fn while_leading<T>(&self, handle: &MemberHandle, call: impl Future<Output = T>) -> Option<T> {
+    pub async fn while_leading<T, E: Error>(
+        &self,
+        handle: &MemberHandle,
+        call: impl Future<Output = Result<T, CallError<E>>>,
+    ) -> Option<Result<T, CallError<E>>> {
         let mut leader = handle.shared.published.leader.clone();
-        tokio::select! {
-            response = call => Some(response),
-            Ok(_) = leader.wait_for(|leader| *leader != 0 && *leader != self.id) => None,
+        let response = tokio::select! {
+            response = call => response,
+            Ok(_) = leader.wait_for(|leader| *leader != 0 && *leader != self.id) => return None,
+        };
+        let unreachable = if matches!(response, Err(CallError::Failed(_))) { self.id } else { 0 };
+        let known = &handle.shared.forwarding.unreachable_leader;
+        // Read first, so that the threads don't contend for a value that hardly ever changes.
+        if known.load(Relaxed) != unreachable {
+            known.store(unreachable, Relaxed);
+        }
+        Some(response)
+    }
+}
+
+/// Errs with the cause if calls can't be forwarded to the leader, although raft may work: its messages also take the
+/// connections that the leader opens. Asks the leader only if the last forwarded call has failed.
+pub async fn check_path(handle: &MemberHandle) -> Result<(), String> {
+    let unreachable = &handle.shared.forwarding.unreachable_leader;
+    let id = unreachable.load(Relaxed);
+    if id == 0 || id != *handle.shared.published.leader.borrow() {
+        return Ok(());
+    }
+    let (urls, mut failures) = (urls_of(&handle.view().members().to_proto(), id), Vec::new());
+    for url in urls {
+        match handle.peer_client().version(&url, CHECK_TIMEOUT).await {
+            Ok(_) => {
+                unreachable.store(0, Relaxed);
+                return Ok(());
+            }
+            Err(failure) => failures.push(failure.to_string()),
         }
     }
+    Err(format!("lease renewals can't be forwarded to the leader {id:x}: {}", failures.join("; ")))
 }
 
 /// Waits for a leader. Its URLs are empty if it is this member. Errs with `NoLeader` if there is none by the deadline.

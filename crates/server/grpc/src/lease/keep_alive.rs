@@ -2,6 +2,7 @@
 
 use crate::call::ResponseFuture;
 use crate::call::admission::admit;
+use crate::call::audited::StreamTap;
 use crate::call::counted::CountedRequest;
 use crate::call::lifecycle::Call;
 use crate::call::request_body::RequestBody;
@@ -9,6 +10,8 @@ use crate::call::streams::{self, Requests, ResponseStream, Termination};
 use crate::framing;
 use crate::leader::leases;
 use access::Credentials;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{FuturesOrdered, StreamExt};
 use member::failure::{Failure, status};
 use member::handle::MemberHandle;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
@@ -17,6 +20,9 @@ use std::sync::Arc;
 use std::time::Instant;
 use telemetry::metrics::StreamApi;
 use tonic::{Request, Status};
+
+/// The renewals of one stream that are on their way to the leader at a time.
+const FORWARDED_MAX: usize = 256;
 
 pub fn serve(
     handle: Arc<MemberHandle>,
@@ -33,7 +39,9 @@ fn open(
 ) -> Result<ResponseStream<LeaseKeepAliveResponse>, Status> {
     let credentials = admit(&handle, &request)?;
     let termination = Termination::of(&handle, request.metadata());
-    let renewals = Renewals { handle, credentials, termination, requests: request.into_inner() };
+    let requests = request.into_inner();
+    let caller = Arc::new(Renewer { handle, credentials, tap: requests.tap.clone() });
+    let renewals = Renewals { caller, termination, requests, end: None, forwarded: FuturesOrdered::new() };
     Ok(Box::pin(futures_util::stream::unfold(Some(Box::new(renewals)), |renewals| async move {
         let mut renewals = renewals?;
         let response = renewals.next().await?;
@@ -42,35 +50,65 @@ fn open(
     })))
 }
 
+type Renewed = Result<LeaseKeepAliveResponse, Status>;
+
 /// The state of one stream. Boxed, since `unfold` moves it with every response.
 struct Renewals {
-    handle: Arc<MemberHandle>,
-    credentials: Credentials,
+    caller: Arc<Renewer>,
     termination: Termination,
     requests: Requests<LeaseKeepAliveRequest>,
+    /// How the requests have ended. The responses that are still due come first.
+    end: Option<Result<(), Status>>,
+    /// On a follower each renewal takes a round trip, so they overlap. Their responses keep the order.
+    forwarded: FuturesOrdered<BoxFuture<'static, Renewed>>,
+}
+
+struct Renewer {
+    handle: Arc<MemberHandle>,
+    credentials: Credentials,
+    tap: StreamTap,
 }
 
 impl Renewals {
     /// The next response; `None` after the client has sent its last request.
-    async fn next(&mut self) -> Option<Result<LeaseKeepAliveResponse, Status>> {
-        let request = tokio::select! {
-            biased;
-            request = self.requests.next() => request,
-            reason = self.termination.reason() => Err(status(reason)),
-        };
-        let id = match request {
-            Ok(request) => request?.id,
-            Err(status) => return Some(Err(status)),
-        };
+    async fn next(&mut self) -> Option<Renewed> {
+        loop {
+            if self.forwarded.is_empty()
+                && let Some(end) = self.end.take()
+            {
+                return end.err().map(Err);
+            }
+            let may_read = self.end.is_none() && self.forwarded.len() < FORWARDED_MAX;
+            let request = tokio::select! {
+                biased;
+                request = self.requests.next(), if may_read => request,
+                response = self.forwarded.next(), if !self.forwarded.is_empty() => return response,
+                reason = self.termination.reason() => return Some(Err(status(reason))),
+            };
+            let Ok(Some(LeaseKeepAliveRequest { id })) = request else {
+                self.end = Some(request.map(drop));
+                continue;
+            };
+            let shared = &self.caller.handle.shared;
+            if self.forwarded.is_empty() && *shared.published.leader.borrow() == shared.identity.member_id {
+                return Some(tokio::select! {
+                    biased;
+                    response = self.caller.renew(id) => response,
+                    reason = self.termination.reason() => Err(status(reason)),
+                });
+            }
+            let caller = self.caller.clone();
+            self.forwarded.push_back(Box::pin(async move { caller.renew(id).await }));
+        }
+    }
+}
+
+impl Renewer {
+    async fn renew(&self, id: i64) -> Renewed {
         let began = Instant::now();
-        let response = tokio::select! {
-            biased;
-            response = renew(&self.handle, &self.credentials, id) => response,
-            reason = self.termination.reason() => Err(reason.into()),
-        };
-        let response = response.map_err(Status::from);
-        self.requests.tap.report(&LeaseKeepAliveRequest { id }, began, response.as_ref().err()).await;
-        Some(response)
+        let response = renew(&self.handle, &self.credentials, id).await.map_err(Status::from);
+        self.tap.report(&LeaseKeepAliveRequest { id }, began, response.as_ref().err()).await;
+        response
     }
 }
 

@@ -51,6 +51,10 @@ impl Status for MemberStatus {
         })
     }
 
+    fn check_forwarding(&self) -> Pin<Box<dyn Future<Output = Result<(), String>> + Send + '_>> {
+        Box::pin(grpc::leader::check_path(&self.handle))
+    }
+
     fn versions(&self) -> Versions {
         let versions = self.handle.view().versions();
         Versions {

@@ -32,8 +32,9 @@ const QUEUED_MAX: usize = 16 << 10;
 /// A request without a response after this time no longer delays those behind it. One about a lease that is about to
 /// expire can take that long.
 const SLOW_AFTER: Duration = Duration::from_millis(200);
-/// Connections to one address that only wait for the response to a slow request.
-const SLOW_CONNECTIONS_MAX: usize = 256;
+/// Connections to one address that only wait for the response to a slow request. All connections of all followers must
+/// stay well below the leader's limit, which raft shares.
+const SLOW_CONNECTIONS_MAX: usize = 16;
 
 type ResponseResult = Result<Response<Bytes>, HttpError>;
 
