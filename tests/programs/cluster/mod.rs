@@ -2,6 +2,7 @@
 
 mod data;
 mod forwarding;
+mod large_values;
 mod learners;
 mod lines;
 mod membership;

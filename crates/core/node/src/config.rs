@@ -34,6 +34,10 @@ pub struct Config {
     pub snapshot_count: u64,
     /// Applied entries kept in memory for slow followers.
     pub catch_up_entries: u64,
+    /// Bounds both numbers in bytes of entries. A start reads all entries since the last snapshot file into memory.
+    pub log_bytes_max: usize,
+    /// Takes its place in memory while a snapshot is sent, whose receiver needs all entries since.
+    pub sending_log_bytes_max: usize,
     pub auto_compaction: AutoCompaction,
     /// Whether the leader writes the remaining TTLs of long leases to the log every five minutes.
     pub lease_checkpoint: bool,
@@ -69,6 +73,8 @@ impl Default for Config {
             learners_max: 1,
             snapshot_count: 10_000,
             catch_up_entries: 5000,
+            log_bytes_max: 64 << 20,
+            sending_log_bytes_max: 1 << 30,
             auto_compaction: AutoCompaction::Off,
             lease_checkpoint: false,
             lease_checkpoint_interval: Duration::from_secs(300),

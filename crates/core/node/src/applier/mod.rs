@@ -99,6 +99,8 @@ pub(crate) struct ApplierOptions {
     pub compaction_batch_limit: usize,
     pub compaction_sleep: Duration,
     pub snapshot_count: u64,
+    /// Bytes of applied entries after which a snapshot file is due, whatever their number.
+    pub snapshot_bytes: usize,
     pub request_timeout: Duration,
 }
 
@@ -339,6 +341,7 @@ impl Applier {
         let applied = self.state.apply_for(&entry, response_mode)?;
         v2::collect_watch_events(self.state.v2_tree(), &mut self.take_v2_events);
         self.observer.applied(&entry, &applied);
+        self.commits.note_entry(entry.data.len());
         self.step_size.note_entry(entry.data.len(), now.monotonic);
         self.route_effects(applied, batch, out, now);
         Ok(Ok(()))

@@ -245,7 +245,7 @@ fn assemble(
     let durable_commit = hard_state.commit;
     let request_timeout = options.node.request_timeout();
     let release = options.node.compat;
-    let snapshot_count = options.node.snapshot_count;
+    let (snapshot_count, snapshot_bytes) = (options.node.snapshot_count, options.node.log_bytes_max);
     let snapshot_receiver = SnapshotReceiver::new(options.disk.clone(), dir.clone());
     let start = NodeInit {
         id: member_id,
@@ -270,6 +270,7 @@ fn assemble(
         compaction_batch_limit: options.compaction_batch_limit,
         compaction_sleep: options.compaction_sleep,
         snapshot_count,
+        snapshot_bytes,
         request_timeout,
     };
     Ok(BootedMember {

@@ -364,13 +364,22 @@ impl RaftCore {
 
     /// If the log has more than `bytes_max` bytes, drops old entries that all members have. Only a leader knows them.
     pub fn compact_replicated(&mut self, bytes_max: usize) {
-        let storage = self.raft.storage();
-        if storage.data_bytes() <= bytes_max {
-            return;
+        if self.raft.storage().data_bytes() > bytes_max {
+            self.shrink(bytes_max, self.matched().into_values().min().unwrap_or(0));
         }
-        let replicated = self.matched().into_values().min().unwrap_or(0);
+    }
+
+    /// If the log has more than `bytes_max` bytes, drops old entries, even if a member then needs a snapshot.
+    pub fn compact_applied(&mut self, bytes_max: usize) {
+        if self.raft.storage().data_bytes() > bytes_max {
+            self.shrink(bytes_max, u64::MAX);
+        }
+    }
+
+    fn shrink(&mut self, bytes_max: usize, index_max: u64) {
+        let storage = self.raft.storage();
         // A little more than necessary, so that this does not run after each batch.
-        let target = storage.index_leaving(bytes_max / 16 * 15, replicated.min(self.applied.saturating_sub(1)));
+        let target = storage.index_leaving(bytes_max / 16 * 15, index_max.min(self.applied.saturating_sub(1)));
         if target >= storage.first_index() {
             self.compact_to(target);
         }

@@ -146,6 +146,11 @@ impl Node {
         let is_sending = self.snapshots.keep_log(now);
         let keep = if is_sending { self.entries_kept_while_sending() } else { self.config.catch_up_entries.max(1) };
         self.core.compact(keep, keep.min(COMPACTION_SLACK_MAX));
+        self.core.compact_applied(if is_sending {
+            self.config.sending_log_bytes_max
+        } else {
+            self.config.log_bytes_max
+        });
         if self.is_leader() {
             self.core.compact_replicated(REPLICATED_BYTES_MAX);
         }

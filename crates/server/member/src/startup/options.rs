@@ -72,7 +72,10 @@ fn options_in(config: &Config, disk: Arc<dyn Disk>, found: Bootstrap) -> Result<
 }
 
 pub fn node_config(config: &Config) -> Result<node::Config, StartError> {
+    let defaults = node::Config::default();
+    let quarter_of_memory = overload::memory::of_process().map(|bytes| to_usize(bytes / 4));
     Ok(node::Config {
+        sending_log_bytes_max: quarter_of_memory.unwrap_or(defaults.sending_log_bytes_max).max(defaults.log_bytes_max),
         name: config.name.clone(),
         client_urls: config.advertise_client_urls.iter().map(ToString::to_string).collect(),
         heartbeat: config.heartbeat_interval,
@@ -94,7 +97,7 @@ pub fn node_config(config: &Config) -> Result<node::Config, StartError> {
         learners_max: to_usize(config.max_learners),
         serves_v2: config.enable_v2,
         downgrade_check_interval: config.downgrade_check_time.unwrap_or(runtime::NEVER),
-        ..node::Config::default()
+        ..defaults
     })
 }
 

@@ -98,7 +98,9 @@ impl Applier {
 
     fn needs_snapshot_file(&self) -> bool {
         let entries = self.state.applied().index.saturating_sub(self.commits.snapshot_index);
-        let wanted = entries > self.options.snapshot_count || (entries > 0 && self.commits.force_snapshot_file);
+        let is_due =
+            self.commits.force_snapshot_file || self.commits.bytes_since_snapshot > self.options.snapshot_bytes;
+        let wanted = entries > self.options.snapshot_count || (entries > 0 && is_due);
         wanted && !self.is_replaying()
     }
 
@@ -121,6 +123,7 @@ impl Applier {
             );
             self.newest_unsealed = state::Version::V3_0;
             self.commits.force_snapshot_file = false;
+            self.commits.bytes_since_snapshot = 0;
         }
         let sealed = SealedCommit {
             index,

@@ -12,6 +12,8 @@ use crate::event::Ticket;
 pub(in crate::applier) struct CommitScheduler {
     pub(super) durable_commit: u64,
     pub(super) snapshot_index: u64,
+    /// Of the entries that were applied since the last snapshot file was begun.
+    pub(super) bytes_since_snapshot: usize,
     /// Whether to create a snapshot file with the next commit, regardless of the number of entries.
     pub(super) force_snapshot_file: bool,
     /// The time of the first change that is not sealed yet.
@@ -36,6 +38,7 @@ impl CommitScheduler {
         Self {
             durable_commit,
             snapshot_index,
+            bytes_since_snapshot: 0,
             force_snapshot_file: false,
             dirty_since: None,
             commit_soon: false,
@@ -64,6 +67,10 @@ impl CommitScheduler {
 
     pub fn is_running(&self) -> bool {
         self.running.is_some()
+    }
+
+    pub fn note_entry(&mut self, bytes: usize) {
+        self.bytes_since_snapshot += bytes;
     }
 
     /// Records that the state has changed.
@@ -127,6 +134,7 @@ impl CommitScheduler {
         self.force_snapshot_file = false;
         self.dirty_since = None;
         self.snapshot_index = snapshot_index;
+        self.bytes_since_snapshot = 0;
         self.durable_commit = self.durable_commit.max(snapshot_index);
     }
 }
