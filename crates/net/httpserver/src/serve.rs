@@ -29,6 +29,9 @@ const READ_BYTES_MIN: usize = 4 << 10;
 const READ_BYTES_MAX: usize = 64 << 10;
 /// The most slices in one vectored write.
 const SLICES_MAX: usize = 32;
+/// With this much unwritten output, nothing more is read. Flow control does not bound the heads of responses, resets and
+/// window updates, so only this stops a client that asks and never reads.
+const UNWRITTEN_BYTES_MAX: usize = 1 << 20;
 /// The memory limit for requests that wait because the backlog is full. Further requests are refused.
 const HELD_BYTES_MAX: usize = 32 << 20;
 /// The memory overhead of a waiting request.
@@ -420,7 +423,8 @@ impl<'a, S: Service> Driver<'a, S> {
     }
 
     fn poll_read<T: AsyncRead + Unpin>(&mut self, stream: &mut T, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.connection.is_closing() {
+        // The write that waits for the client wakes this task.
+        if self.connection.is_closing() || self.connection.unwritten_bytes() > UNWRITTEN_BYTES_MAX {
             return Poll::Pending;
         }
         self.input.reserve(self.read_bytes);

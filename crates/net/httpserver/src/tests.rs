@@ -245,6 +245,23 @@ async fn few_large_responses_are_produced_for_a_client_that_never_reads() {
         .await;
 }
 
+#[tokio::test]
+async fn a_client_that_never_reads_heads_is_not_read_until_it_does() {
+    const REQUESTS: u32 = 150_000;
+    LocalSet::new()
+        .run_until(async {
+            let mut fixture = Fixture::start(0, &[]);
+            fixture.send((0..REQUESTS).flat_map(|number| get(2 * number + 1, "/")).collect());
+            fixture.rest().await;
+            // A head takes ten bytes. The transport holds 64 KiB, and so many are read at a time.
+            assert!(fixture.begun() < ((1 << 20) + (128 << 10)) / 10, "{} calls", fixture.begun());
+            fixture.read();
+            fixture.rest().await;
+            assert_eq!(fixture.frames(HEADERS), REQUESTS as usize);
+        })
+        .await;
+}
+
 /// A connection with a full backlog. Its client reads, but its streams have no window.
 async fn full(response_bytes: usize) -> Fixture {
     let mut fixture = Fixture::start(response_bytes, &[0, 4, 0, 0, 0, 0]);

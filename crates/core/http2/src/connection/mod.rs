@@ -239,6 +239,11 @@ impl Connection {
         &mut self.output
     }
 
+    /// The size of the output.
+    pub fn unwritten_bytes(&self) -> usize {
+        self.output.len()
+    }
+
     /// Whether a request is in progress.
     pub fn is_idle(&self) -> bool {
         self.streams.is_empty()
