@@ -22,6 +22,7 @@ mod quota;
 mod serve;
 mod snapshot_timeout;
 mod snapshots;
+mod stopping;
 mod tools;
 mod traces;
 mod unread;

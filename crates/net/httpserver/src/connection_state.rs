@@ -1,14 +1,25 @@
 //! The state of a connection that its calls, its keepalive and the connection limiter share.
 
 use crate::Backlog;
+use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::task::Poll;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, oneshot};
 
 /// How long a client may leave a response unread before its connection counts as idle.
 const WRITE_STALL_MAX: Duration = Duration::from_secs(10);
+
+/// The interval at which a connection is checked while the process stops.
+const GRACE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// Time for calls that send nothing large when the process stops.
+const GRACE_PERIOD: Duration = Duration::from_millis(500);
+/// When the process stops, a transfer that pauses for this long is given up.
+const TRANSFER_PAUSE_MAX: Duration = Duration::from_secs(2);
+/// A write of this size is part of a transfer. Only these read the clock.
+const TRANSFER_BYTES_MIN: usize = 4 << 10;
 
 /// The origin of the timestamps in this module.
 static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
@@ -35,6 +46,8 @@ pub struct ConnectionState {
     last_read_millis: AtomicU64,
     /// The time at which writing blocked, in milliseconds since [`EPOCH`]; 0 if it is not blocked.
     blocked_since_millis: AtomicU64,
+    /// The time of the last write of a transfer, in milliseconds since [`EPOCH`]; 0 if there was none.
+    last_transfer_millis: AtomicU64,
     /// Resolves when the upgraded (WebSocket) connection has ended.
     upgraded: Mutex<Option<oneshot::Receiver<()>>>,
     is_upgraded: AtomicBool,
@@ -67,7 +80,11 @@ impl ConnectionState {
     }
 
     /// Records whether a write made progress or blocked. Only the connection's task calls this.
-    pub(crate) fn record_write_attempt(&self, made_progress: bool) {
+    pub(crate) fn record_write_attempt(&self, written: &Poll<io::Result<usize>>) {
+        if let Poll::Ready(Ok(TRANSFER_BYTES_MIN..)) = written {
+            self.last_transfer_millis.store(now_millis().max(1), Ordering::Relaxed);
+        }
+        let made_progress = written.is_ready();
         let waits = self.blocked_since_millis.load(Ordering::Relaxed) != 0;
         if made_progress == waits {
             self.blocked_since_millis.store(if made_progress { 0 } else { now_millis().max(1) }, Ordering::Relaxed);
@@ -160,10 +177,28 @@ impl ConnectionState {
         self.calls.load(Ordering::Relaxed) == 0
     }
 
-    /// Whether this is an HTTP/2 connection without calls. `hyper` closes idle HTTP/1 connections by itself at
-    /// shutdown.
-    pub fn is_idle_http2(&self) -> bool {
-        self.is_http2.load(Ordering::Relaxed) && self.is_idle()
+    /// Resolves when the connection has used up its time after the process was asked to stop. Transfers that make
+    /// progress and writes, whose outcome matters, get all of `timeout`.
+    pub async fn grace_period(&self, timeout: Duration) {
+        let (asked, mut has_transferred) = (Instant::now(), false);
+        let is_recent = |time: &AtomicU64| match time.load(Ordering::Relaxed) {
+            0 => false,
+            millis => Duration::from_millis(now_millis().saturating_sub(millis)) < TRANSFER_PAUSE_MAX,
+        };
+        while asked.elapsed() < timeout {
+            tokio::time::sleep(GRACE_CHECK_INTERVAL).await;
+            let is_writing = is_recent(&self.last_transfer_millis);
+            has_transferred |= is_writing;
+            // The end of a transfer lies in the kernel's buffer. A client that still reads it sends window updates.
+            let is_transferring = is_writing || has_transferred && is_recent(&self.last_read_millis);
+            // With a full backlog the client does not wait for responses, and the writes may not even have begun.
+            let awaits_write = self.has_pending_writes() && !self.backlog.is_full();
+            // `hyper` closes idle HTTP/1 connections by itself.
+            let is_idle = self.is_http2.load(Ordering::Relaxed) && self.is_idle();
+            if !is_transferring && !awaits_write && (is_idle || asked.elapsed() >= GRACE_PERIOD) {
+                return;
+            }
+        }
     }
 
     /// Whether the client is waiting for the result of a mutating call.

@@ -20,9 +20,11 @@ impl<S> MonitoredStream<S> {
         MonitoredStream { stream, peer, reader: None }
     }
 
-    fn record_write(&mut self, is_written: bool) {
-        self.peer.record_write_attempt(is_written);
-        if is_written && let Some(reader) = self.reader.take() {
+    fn record_write(&mut self, written: &Poll<io::Result<usize>>) {
+        self.peer.record_write_attempt(written);
+        if written.is_ready()
+            && let Some(reader) = self.reader.take()
+        {
             reader.wake();
         }
     }
@@ -45,7 +47,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for MonitoredStream<S> {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let written = Pin::new(&mut this.stream).poll_write(context, bytes);
-        this.record_write(written.is_ready());
+        this.record_write(&written);
         written
     }
 
@@ -56,7 +58,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for MonitoredStream<S> {
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let written = Pin::new(&mut this.stream).poll_write_vectored(context, slices);
-        this.record_write(written.is_ready());
+        this.record_write(&written);
         written
     }
 

@@ -89,7 +89,8 @@ pub struct CallParts<S: Service> {
 }
 
 /// Serves a connection until it ends. Once `stop` resolves, the client is asked to send no more requests, and those that
-/// it has sent are served.
+/// it has sent are served. It is then up to the client to close the connection, so the caller sets a time limit
+/// ([`ConnectionState::grace_period`]).
 pub async fn serve<T, S>(
     mut stream: T,
     options: ConnectionOptions,
@@ -106,17 +107,23 @@ where
     let mut control = pin!(crate::control::watch(&signals, options, peer, stop));
     let mut driver = Driver::new(options, peer, service, stream.is_write_vectored());
     let ended = poll_fn(|context| driver.poll(&mut stream, &signals, control.as_mut(), context)).await;
-    let error = driver.error.take();
+    let (error, is_stopping) = (driver.error.take(), driver.is_stopping);
     drop(driver);
     ended?;
     stream.shutdown().await?;
-    let Some(error) = error else { return Ok(()) };
-    // If the socket were closed with unread data, the client might not receive the reason.
+    if error.is_none() && !is_stopping {
+        return Ok(());
+    }
+    // Data that arrives at a closed socket resets the connection, and the client loses what it has not read yet.
     let mut buffer = BytesMut::with_capacity(READ_BYTES_MIN);
     let rest = async {
         while let Ok(1..) = stream.read_buf(&mut buffer).await {
             buffer.clear();
         }
+    };
+    let Some(error) = error else {
+        rest.await;
+        return Ok(());
     };
     let _either = tokio::time::timeout(LINGER_TIMEOUT, rest).await;
     Err(io::Error::other(error))
@@ -159,6 +166,7 @@ struct Driver<'a, S: Service> {
     control: Arc<SlotWaker>,
     control_waker: Waker,
     error: Option<http2::ConnectionError>,
+    is_stopping: bool,
 }
 
 /// The slot number of the control future.
@@ -192,6 +200,7 @@ impl<'a, S: Service> Driver<'a, S> {
             control,
             wakeups,
             error: None,
+            is_stopping: false,
         }
     }
 
@@ -240,7 +249,10 @@ impl<'a, S: Service> Driver<'a, S> {
             match signals.take() {
                 Control::None => {}
                 Control::Ping => self.connection.ping(),
-                Control::Stop => self.connection.shut_down(),
+                Control::Stop => {
+                    self.is_stopping = true;
+                    self.connection.shut_down();
+                }
                 Control::Close => self.connection.close(ErrorCode::NO_ERROR, ""),
             }
         }
@@ -411,7 +423,7 @@ impl<'a, S: Service> Driver<'a, S> {
                 1 => Pin::new(&mut *stream).poll_write(context, output.first()),
                 count => Pin::new(&mut *stream).poll_write_vectored(context, &slices[..count]),
             };
-            self.peer.record_write_attempt(written.is_ready());
+            self.peer.record_write_attempt(&written);
             match written? {
                 Poll::Ready(0) => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 Poll::Ready(written) => output.advance(written),

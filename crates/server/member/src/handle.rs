@@ -100,11 +100,6 @@ impl MemberHandle {
         std::future::pending().await
     }
 
-    /// Whether the process is asked to end.
-    pub fn is_stopping(&self) -> bool {
-        *self.stop.borrow()
-    }
-
     /// Waits for `work`, or fails with `Stopped` if the process is asked to end first.
     pub async fn unless_stopped<T>(&self, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
         tokio::select! {

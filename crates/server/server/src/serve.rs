@@ -191,18 +191,18 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let dispatcher = Dispatcher::new(threads.connection_queues(), &limits, http.partial_requests.clone());
     let ended = runtime.block_on(run(config, listeners, &member, dispatcher, &threads, &peering, &for_peers));
-    // First the listeners close, so that no new connections arrive while the threads stop.
-    let log_peers_closed =
-        |closed| config.listen_peer_urls.iter().for_each(|url| lines::peers_closed(&url.authority, closed));
-    log_peers_closed(false);
-    runtime.shutdown_background();
-    log_peers_closed(true);
     threads.stop();
     if let Ok(Ended::By(Signal::Interrupt)) = ended {
         // A second SIGINT means that the operator does not want to wait.
         exit::end_at_next_interrupt();
     }
-    let joined = threads.join();
+    // Calls in progress may take seconds. Meanwhile the runtime accepts peers, which forward renewals to a leader.
+    let joined = runtime.block_on(runtime.spawn_blocking(|| threads.join())).unwrap_or_else(|panic| Err(panic.into()));
+    let log_peers_closed =
+        |closed| config.listen_peer_urls.iter().for_each(|url| lines::peers_closed(&url.authority, closed));
+    log_peers_closed(false);
+    runtime.shutdown_background();
+    log_peers_closed(true);
     // A leader transfers its leadership over the peer connections, so they close last.
     member.stop();
     peering.stop();

@@ -33,8 +33,8 @@ use proto::calls::{Changes, Method};
 
 /// The delay after a failed accept, which is usually due to a lack of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
-/// How long calls may take to finish when the process stops.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long transfers may take to finish when the process stops: a member's default.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(7);
 /// The timeout for the first bytes of a connection, which show its protocol.
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -73,7 +73,18 @@ pub async fn accept(
         match accepted {
             Ok((stream, _)) => {
                 let (proxy, acceptor, stop) = (proxy.clone(), listener.tls.clone(), stop.clone());
-                connections.spawn(connection(stream, acceptor, proxy, options, stop));
+                let remote = stream.peer_addr().ok().map(|at| SocketAddr::new(at.ip().to_canonical(), at.port()));
+                connections.spawn(async move {
+                    let peer = ConnectionState::new(remote);
+                    let grace_period = async {
+                        drop(stop.clone().wait_for(|stop| *stop).await);
+                        peer.grace_period(SHUTDOWN_TIMEOUT).await;
+                    };
+                    tokio::select! {
+                        () = connection(stream, peer.clone(), acceptor, proxy, options, stop.clone()) => {}
+                        () = grace_period => {}
+                    }
+                });
             }
             Err(error) => {
                 tracing::warn!(%error, "failed to accept a connection");
@@ -81,23 +92,22 @@ pub async fn accept(
             }
         }
     }
-    // Connections that are still open after the timeout are aborted.
-    let all = async { while connections.join_next().await.is_some() {} };
-    let _finished = tokio::time::timeout(SHUTDOWN_TIMEOUT, all).await;
+    drop(listener);
+    while connections.join_next().await.is_some() {}
 }
 
 async fn connection(
     stream: TcpStream,
+    peer: Arc<ConnectionState>,
     acceptor: Option<Acceptor>,
     proxy: Arc<Proxy>,
     options: ClientConnectionOptions,
     stop: watch::Receiver<bool>,
 ) {
-    let remote = stream.peer_addr().ok().map(|at| SocketAddr::new(at.ip().to_canonical(), at.port()));
+    let remote = peer.remote;
     if stream.set_nodelay(true).is_err() {
         return;
     }
-    let peer = ConnectionState::new(remote);
     let Some(acceptor) = acceptor else { return http(stream, peer, proxy, options, stop).await };
     match acceptor.accept(stream, remote.map(|remote| remote.ip())).await {
         Ok(secured) => http(secured.stream, peer, proxy, options, stop).await,

@@ -25,7 +25,6 @@ use overload::request::KvRequest;
 use overload::semaphore::Permit;
 use prost::Message;
 use prost::encoding::encode_varint;
-use proto::errors::ClientError;
 use proto::etcdserverpb::range_request::SortTarget;
 use proto::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
 use state::{StateView, checks, kv};
@@ -206,9 +205,6 @@ fn chunks(
 
 impl Progress {
     async fn next(&mut self) -> Result<Bytes, Failure> {
-        if self.handle.is_stopping() {
-            return Err(ClientError::Stopped.into());
-        }
         let view = self.handle.view();
         // Checked in each view, so that a revoked permission ends the stream.
         self.credentials.range(&self.handle, &view, &self.query.key, &self.range_end).await?;

@@ -6,7 +6,6 @@ use member::failure::Failure;
 use member::handle::{MemberHandle, on_reader_thread};
 use member::pins::Pinned;
 use mvcc::SnapshotChunks;
-use proto::errors::ClientError;
 use proto::etcdserverpb::SnapshotResponse;
 use sha2::{Digest, Sha256};
 use std::time::{Duration, Instant};
@@ -76,9 +75,6 @@ impl Progress {
             lines::sending_checksum(self.len, sum.len());
             lines::sent_snapshot(self.len, self.began.elapsed(), &self.version);
             return Ok(self.message(sum));
-        }
-        if self.handle.is_stopping() {
-            return Err(ClientError::Stopped.into());
         }
         if self.unsent.is_empty() {
             self.unsent = self.read().await?;

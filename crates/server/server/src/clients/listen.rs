@@ -16,7 +16,7 @@ use net::sockets::{Accepted, ConnectionLimits, Listening, Stream};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use telemetry::logging::lines;
 use tls::Peek;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -24,10 +24,6 @@ use tokio::sync::{mpsc, watch};
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-/// The interval at which open connections are checked when the process stops.
-const GRACE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
-/// Time for calls in progress when the process stops. Writes get more, since their outcome matters.
-const GRACE_PERIOD: Duration = Duration::from_millis(500);
 /// Time in which an HTTP/1 connection must close if its slot is needed. A response in progress extends it.
 const HTTP1_CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
 /// Time for the head of an HTTP/1 request.
@@ -106,7 +102,7 @@ pub struct ConnectionSettings {
     pub ping_timeout: Duration,
     /// The minimum interval of a client's pings; zero for any.
     pub client_ping_interval_min: Duration,
-    /// Time for writes in progress when the process stops.
+    /// Time for writes and transfers in progress when the process stops.
     pub timeout: Duration,
 }
 
@@ -192,20 +188,6 @@ pub async fn serve(
         }
     }
     while tasks.join_next().await.is_some() {}
-}
-
-/// Resolves when a connection has used up its time after the process was asked to stop. A connection without calls
-/// whose client does not read has none.
-async fn grace_period(peer: &ConnectionState, timeout: Duration) {
-    let asked = Instant::now();
-    loop {
-        tokio::time::sleep(GRACE_CHECK_INTERVAL).await;
-        // With a full backlog the client does not wait for responses, and the writes may not even have begun.
-        let time = if peer.has_pending_writes() && !peer.backlog.is_full() { timeout } else { GRACE_PERIOD };
-        if peer.is_idle_http2() || asked.elapsed() >= time {
-            return;
-        }
-    }
 }
 
 /// A connection after its handshake.
@@ -320,7 +302,7 @@ async fn connection(
         outcome = served => outcome,
         () = async {
             stopped(&mut stop.clone()).await;
-            grace_period(&peer, settings.timeout).await;
+            peer.grace_period(settings.timeout).await;
         } => return,
     };
     if let Err(failure) = outcome {
