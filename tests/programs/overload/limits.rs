@@ -194,3 +194,50 @@ async fn hundreds_of_long_transactions_can_wait() {
     tokio::try_join!(try_join_all(writers.iter().map(|writer| writer.txn(puts()))), lift).expect("none is refused");
     server.stop();
 }
+
+#[tokio::test]
+async fn limits_count_what_a_request_does() {
+    let (server, _scratch) = start("effect", &["--overload-action=refuse"]).await;
+    let user = User::of(&server, Caller::default()).await;
+    for key in ["kept/k", "previous/k"] {
+        user.put(key, &"v".repeat(1 << 20)).await.expect("put");
+    }
+    for prefix in ["many/", "less/"] {
+        let keys = if prefix == "many/" { 0..100 } else { 0..1 };
+        user.txn(keys.map(|key| Request::RequestPut(put_request(&format!("{prefix}{key}"), "")))).await.expect("put");
+    }
+    user.limit("prefixes/kept/", r#"{"write_bytes_per_second": 1000}"#).await;
+    user.limit("prefixes/previous/", r#"{"read_bytes_per_second": 1000}"#).await;
+    user.limit("prefixes/many/", r#"{"writes_per_second": 1.1}"#).await;
+    user.limit("prefixes/less/", r#"{"writes_per_second": 1.1}"#).await;
+    user.limit("prefixes/compared/", r#"{"reads_per_second": 0.0001}"#).await;
+
+    let keep = || Request::RequestPut(PutRequest { ignore_value: true, ..put_request("kept/k", "") });
+    user.txn([keep()]).await.expect("the first write");
+    assert_eq!(text_of(user.txn([keep()]).await), TOO_MANY);
+
+    let replace = Request::RequestPut(PutRequest { prev_kv: true, ..put_request("previous/k", "") });
+    user.txn([replace]).await.expect("the first read");
+    assert_eq!(text_of(user.range("previous/k", "").await), TOO_MANY);
+
+    assert_eq!(user.delete("less/", "many0").await.expect("the first write"), 101);
+    user.put("less/1", "").await.expect("only one of the keys had this prefix");
+    assert_eq!(text_of(user.put("many/1", "").await), TOO_MANY);
+
+    let compare = Compare { key: "compared/".into(), range_end: "compared0".into(), ..Default::default() };
+    let scan = TxnRequest { compare: vec![compare], ..Default::default() };
+    user.kv.clone().txn(scan.clone()).await.expect("the first read");
+    assert_eq!(text_of(user.kv.clone().txn(scan).await), TOO_MANY);
+    server.stop();
+}
+
+#[tokio::test]
+async fn a_full_quota_tells_its_figures_only_to_those_who_may_read_the_prefix() {
+    let (server, _scratch) = start("figures", &[]).await;
+    let [root, ann, bob] = users(&server).await;
+    root.limit("quotas/", r#"{"keys": 1}"#).await;
+    let text = r#"etcdserver: quota of prefix "" exceeded"#;
+    assert_eq!(text_of(ann.put("k", "").await), format!("{text}: 1 of 1 keys are in use, and the request adds 1"));
+    assert_eq!(text_of(bob.put("k", "").await), text);
+    server.stop();
+}

@@ -59,10 +59,15 @@ impl Credentials {
         }
         // The client may just have deleted keys or raised the quota through another member.
         handle.read_index().await?;
-        reserve(quotas_of(handle, write)).map_err(|exceeded| {
-            handle.shared.metrics.prefix_quota_refusals.inc();
-            Failure::Refused(tonic::Code::ResourceExhausted, exceeded.to_string())
-        })
+        let exceeded = match reserve(quotas_of(handle, write)) {
+            Ok(reserved) => return Ok(reserved),
+            Err(exceeded) => exceeded,
+        };
+        handle.shared.metrics.prefix_quota_refusals.inc();
+        let (key, range_end) = mvcc::prefix::range(exceeded.prefix());
+        let may_read = self.range(handle, &handle.view(), key, &range_end).await.is_ok();
+        let text = if may_read { exceeded.to_string() } else { exceeded.without_figures() };
+        Err(Failure::Refused(tonic::Code::ResourceExhausted, text))
     }
 }
 

@@ -1,7 +1,9 @@
-//! The keys that a request touches, and what it costs, as far as the request itself says.
+//! The keys that a request touches, and what it costs.
 
+use super::prefix_map::overlaps;
+use mvcc::Image;
 use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
+use proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
 
 /// This many written bytes weigh as much as one operation.
 const BYTES_PER_UNIT: u64 = 16 << 10;
@@ -40,6 +42,18 @@ impl Cost {
         1 + (self.written_bytes + OPERATION_BYTES * (self.reads + self.writes)) / BYTES_PER_UNIT
     }
 
+    /// A transaction without operations still reads for its comparisons.
+    pub fn or_one_read(self) -> Cost {
+        if self == Cost::default() { Cost { reads: 1, ..self } } else { self }
+    }
+
+    fn of_larger_branch<'a>(txn: &'a TxnRequest, of_op: impl Fn(KvRequest<'a>) -> Cost) -> Cost {
+        let sum = |sum: Cost, op| sum.combine(of_op(op), u64::saturating_add);
+        let [success, failure] =
+            [&txn.success, &txn.failure].map(|ops| KvRequest::of_branch(ops).fold(Cost::default(), sum));
+        success.combine(failure, u64::max)
+    }
+
     fn combine(self, other: Cost, with: fn(u64, u64) -> u64) -> Cost {
         Cost {
             reads: with(self.reads, other.reads),
@@ -68,6 +82,17 @@ impl<'a> KvRequest<'a> {
         KvRequest::of_branch(&txn.success).chain(KvRequest::of_branch(&txn.failure)).for_each(|op| op.for_each(visit));
     }
 
+    /// Visits the key and the range end of every operation and comparison.
+    pub fn for_each_range(self, visit: &mut impl FnMut(&'a [u8], &'a [u8])) {
+        let KvRequest::Txn(txn) = self else {
+            let (key, range_end) = self.keys();
+            return visit(key, range_end);
+        };
+        txn.compare.iter().for_each(|compare| visit(&compare.key, &compare.range_end));
+        let ops = KvRequest::of_branch(&txn.success).chain(KvRequest::of_branch(&txn.failure));
+        ops.for_each(|op| op.for_each_range(visit));
+    }
+
     /// The key and the end of the range. Both are empty for a transaction.
     pub fn keys(self) -> (&'a [u8], &'a [u8]) {
         match self {
@@ -78,28 +103,61 @@ impl<'a> KvRequest<'a> {
         }
     }
 
+    /// The cost as far as the request itself says.
     pub fn cost(self) -> Cost {
-        let cost = self.cost_of(&|_, _| true);
-        // A transaction without operations still reads for its comparisons.
-        if cost == Cost::default() { Cost { reads: 1, ..cost } } else { cost }
+        self.stated_cost().or_one_read()
     }
 
-    /// The cost of the operations for whose key and range end `counts` is true.
-    pub fn cost_of(self, counts: &impl Fn(&[u8], &[u8]) -> bool) -> Cost {
+    /// What the request would do now to the keys with this prefix.
+    pub fn effect(self, keys: &Image, prefix: &[u8]) -> Cost {
         let (key, range_end) = self.keys();
-        let write = |bytes: usize| Cost { written_bytes: bytes as u64, ..Cost::ONE_WRITE };
-        let branch = |ops| {
-            let costs = KvRequest::of_branch(ops).map(|op| op.cost_of(counts));
-            costs.fold(Cost::default(), |sum, cost| sum.combine(cost, u64::saturating_add))
+        let write = |writes: u64, bytes: usize, prev_kv: bool| Cost {
+            reads: prev_kv.into(),
+            writes,
+            written_bytes: writes * bytes as u64,
         };
         match self {
-            KvRequest::Txn(txn) => branch(&txn.success).combine(branch(&txn.failure), u64::max),
-            _ if !counts(key, range_end) => Cost::default(),
+            KvRequest::Txn(txn) => {
+                let is_scan = |compare: &&Compare| {
+                    !compare.range_end.is_empty() && overlaps(prefix, &compare.key, &compare.range_end)
+                };
+                let scans = Cost { reads: txn.compare.iter().filter(is_scan).count() as u64, ..Cost::default() };
+                Cost::of_larger_branch(txn, |op| op.effect(keys, prefix)).combine(scans, u64::saturating_add)
+            }
+            _ if !overlaps(prefix, key, range_end) => Cost::default(),
             KvRequest::Range(_) => Cost { reads: 1, ..Cost::default() },
-            KvRequest::Put(put) => write(key.len() + put.value.len()),
-            KvRequest::Delete(_) => write(key.len()),
+            KvRequest::Put(put) => write(1, key.len() + put.value.len() + kept_value_len(put, keys), put.prev_kv),
+            KvRequest::Delete(delete) => {
+                write(count_within(keys, prefix, key, range_end).max(1), key.len(), delete.prev_kv)
+            }
         }
     }
+
+    fn stated_cost(self) -> Cost {
+        let write = |bytes: usize| Cost { written_bytes: bytes as u64, ..Cost::ONE_WRITE };
+        match self {
+            KvRequest::Txn(txn) => Cost::of_larger_branch(txn, KvRequest::stated_cost),
+            KvRequest::Range(_) => Cost { reads: 1, ..Cost::default() },
+            KvRequest::Put(put) => write(put.key.len() + put.value.len()),
+            KvRequest::Delete(delete) => write(delete.key.len()),
+        }
+    }
+}
+
+/// The length of the value that a put with `ignore_value` stores again; 0 for another put.
+pub fn kept_value_len(put: &PutRequest, keys: &Image) -> usize {
+    if put.ignore_value { keys.key_meta(&put.key).map_or(0, |meta| meta.value_len()) } else { 0 }
+}
+
+/// The keys of a range that have the prefix, which it overlaps.
+fn count_within(keys: &Image, prefix: &[u8], key: &[u8], range_end: &[u8]) -> u64 {
+    let (start, prefix_end) = mvcc::prefix::range(prefix);
+    let end = match (range_end, &prefix_end[..]) {
+        ([], _) => return 1,
+        ([0], end) | (end, [0]) => end,
+        (one, other) => one.min(other),
+    };
+    keys.count(key.max(start), end) as u64
 }
 
 #[cfg(test)]
@@ -117,10 +175,6 @@ mod tests {
         let txn = TxnRequest { success: vec![put("a", 1), op(Request::RequestTxn(inner))], failure, compare: vec![] };
         let cost = KvRequest::Txn(&txn).cost();
         assert_eq!((cost, cost.units()), (Cost { reads: 1, writes: 2, written_bytes: 40_003 }, 4));
-        assert_eq!(
-            KvRequest::Txn(&txn).cost_of(&|key, _| key == b"a"),
-            Cost { reads: 0, writes: 1, written_bytes: 10 }
-        );
         assert_eq!(KvRequest::Txn(&TxnRequest::default()).cost().reads, 1);
     }
 }

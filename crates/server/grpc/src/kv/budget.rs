@@ -87,6 +87,10 @@ impl Origin<'_> {
         if let Err(too_large) = check_whole(self.handle, bytes) {
             // The error tells the size of the data.
             self.credentials.key_request(self.handle, request).await?;
+            if let KvRequest::Put(_) | KvRequest::Delete(_) = request {
+                let (key, range_end) = request.keys();
+                self.credentials.range(self.handle, &self.handle.view(), key, range_end).await?;
+            }
             return Err(too_large);
         }
         let permit = self.reserve(&self.caller(), WHOLE_COPIES * bytes, request.cost().queued_units()).await?;

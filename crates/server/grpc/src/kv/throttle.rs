@@ -6,12 +6,12 @@ use httpserver::ConnectionState;
 use member::failure::Failure;
 use member::handle::MemberHandle;
 use overload::limiter::Limiter;
-use overload::prefix_map::overlaps;
-use overload::request::{Cost, KvRequest};
+use overload::request::{Cost, KvRequest, kept_value_len};
 use overload::rules::{Rules, has_only_limit_keys};
 use overload::semaphore::{Permit, QueueFull};
 use overload::window::{InProgress, Window};
 use proto::errors::ClientError;
+use proto::etcdserverpb::PutRequest;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -87,19 +87,26 @@ impl<'a> Origin<'a> {
 
     async fn pass_current_limits(self, request: Option<KvRequest<'_>>) -> Result<Admitted, Failure> {
         let (caller, mut changes) = (self.caller(), self.handle.shared.sharing.rules.subscribe());
-        let cost = request.map_or(Cost::ONE_WRITE, KvRequest::cost);
+        let stated = request.map_or(Cost::ONE_WRITE, KvRequest::cost);
+        // A request that is going to be denied has no effect. It must neither use up the limits of other people's keys,
+        // nor learn from its own limit how many they are.
+        let permitted = match request {
+            Some(request) => self.credentials.key_request(self.handle, request).await.ok().map(|()| request),
+            None => None,
+        };
         loop {
+            let cost = permitted.map_or(stated, |request| request.effect(self.handle.view().kv(), b"").or_one_read());
             let rules = changes.borrow_and_update().clone();
             let own = rules.of_caller(&caller, Instant::now());
             let mut charges =
                 Vec::from_iter(own.map(|limiter| Charge { limiter, cost, read_bytes_left: usize::MAX.into() }));
-            if let Some(request) = request {
-                charges.extend(self.prefix_charges(&rules, request).await);
+            if let Some(request) = permitted {
+                charges.extend(self.prefix_charges(&rules, request));
             }
             // A request that waits starts again if a limit changes, so that a raised limit takes effect at once.
             tokio::select! {
                 biased;
-                passed = self.pass(&caller, charges, cost.queued_units()) => return passed,
+                passed = self.pass(&caller, charges, stated.queued_units()) => return passed,
                 () = self.handle.stopped() => return Err(ClientError::Stopped.into()),
                 _changed = changes.changed() => {}
             }
@@ -107,24 +114,21 @@ impl<'a> Origin<'a> {
     }
 
     /// In the order of the prefixes, so that no two requests wait for each other's permits.
-    async fn prefix_charges(self, rules: &Rules, request: KvRequest<'_>) -> Vec<Charge> {
+    fn prefix_charges(self, rules: &Rules, request: KvRequest<'_>) -> Vec<Charge> {
         let mut found = BTreeMap::new();
-        request.for_each(&mut |op| {
-            let (key, range_end) = op.keys();
-            found.extend(rules.prefixes.overlapping(key, range_end));
-        });
-        // A request that is going to be denied must not use up the limits of other people's keys.
-        if found.is_empty() || self.credentials.key_request(self.handle, request).await.is_err() {
-            return Vec::new();
-        }
+        request.for_each_range(&mut |key, range_end| found.extend(rules.prefixes.overlapping(key, range_end)));
         found.into_iter().map(|(prefix, limiter)| self.prefix_charge(prefix, limiter.clone(), request)).collect()
     }
 
     fn prefix_charge(self, prefix: &[u8], limiter: Arc<Limiter>, request: KvRequest<'_>) -> Charge {
-        let cost = request.cost_of(&|key, range_end| overlaps(prefix, key, range_end));
-        let outside = request.cost_of(&|key, range_end| !mvcc::prefix::covering(key, range_end).starts_with(prefix));
+        let cost = request.effect(self.handle.view().kv(), prefix);
+        let mut reaches_outside = false;
+        request.for_each(&mut |op| {
+            let (key, range_end) = op.keys();
+            reaches_outside |= !mvcc::prefix::covering(key, range_end).starts_with(prefix);
+        });
         let mut read_bytes_max = usize::MAX;
-        if outside.reads > 0 {
+        if reaches_outside {
             let usage = self.handle.view().kv().usage(prefix);
             let bytes = usage.bytes as usize + RECORD_OVERHEAD_BYTES * usage.keys as usize;
             read_bytes_max = bytes.saturating_mul(cost.reads as usize);
@@ -169,7 +173,13 @@ impl<'a> Origin<'a> {
     /// Waits until the caller may propose this request.
     pub fn share_of_writes(self, request: KvRequest<'_>) -> impl Future<Output = Result<Share<'a>, Failure>> + use<'a> {
         let cost = request.cost();
-        let units = cost.units() + self.keys_in_ranges(request) / KEYS_PER_UNIT;
+        let mut written_bytes = cost.written_bytes;
+        request.for_each(&mut |op| {
+            if let KvRequest::Put(put @ PutRequest { ignore_value: true, .. }) = op {
+                written_bytes += kept_value_len(put, self.handle.view().kv()) as u64;
+            }
+        });
+        let units = Cost { written_bytes, ..cost }.units() + self.keys_in_ranges(request) / KEYS_PER_UNIT;
         self.share(&self.handle.shared.sharing.overload.writes, units, cost.queued_units())
     }
 

@@ -10,6 +10,7 @@ mod tests;
 use super::write::{self, KeySpan, Space, Write};
 use bytes::Bytes;
 use mvcc::{Image, View};
+use overload::request::KvRequest;
 use overload::rules::PrefixQuota;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{PutRequest, RequestOp};
@@ -32,6 +33,17 @@ pub struct QuotaExceeded {
     used: i64,
     limit: u64,
     added: i64,
+}
+
+impl QuotaExceeded {
+    pub fn prefix(&self) -> &[u8] {
+        &self.prefix
+    }
+
+    /// The text for a caller that may not read the keys of the prefix.
+    pub fn without_figures(&self) -> String {
+        format!("etcdserver: quota of prefix {} exceeded", gotext::quote_bytes(&self.prefix))
+    }
 }
 
 #[derive(Default)]
@@ -239,6 +251,13 @@ impl QuotaCheck<'_> {
         }
         for span in disjoint(deleted) {
             sum = sum + self.keys.usage_of_range(&span.start, span.end.as_deref().unwrap_or(b"\0")).into();
+            // A range without an end may be deleted beside puts into it. Their growth is measured against the stored keys.
+            KvRequest::of_branch(ops).for_each(|op| {
+                op.for_each(&mut |op| match op {
+                    KvRequest::Put(put) if span.contains(&put.key) => sum = sum - self.stored(&put.key),
+                    _ => {}
+                });
+            });
             freed.push(span);
         }
         sum

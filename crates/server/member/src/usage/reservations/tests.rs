@@ -56,6 +56,15 @@ fn nested(success: &[RequestOp], failure: &[RequestOp]) -> RequestOp {
 }
 
 #[test]
+fn a_key_that_is_deleted_and_put_again_frees_nothing() {
+    let mut fixture = Fixture::new(Some(2), None);
+    fixture.apply(txn(&[put("q/a", 1), put("q/b", 1)], &[]));
+    assert!(fixture.fits(&[delete("q/", "\0"), put("q/a", 1), put("q/c", 1)]));
+    assert!(!fixture.fits(&[delete("q/", "\0"), put("q/a", 1), put("q/b", 1), put("q/c", 1)]));
+    assert!(!fixture.fits(&[delete("q/", "\0"), nested(&[put("q/a", 1), put("q/b", 1)], &[]), put("q/c", 1)]));
+}
+
+#[test]
 fn a_write_counts_once_from_its_admission_on() {
     let mut fixture = Fixture::new(Some(2), None);
     let first = fixture.reserve(&[put("q/a", 0)]).unwrap();
