@@ -187,3 +187,14 @@ fn a_login_without_a_server_times_out_and_shows_no_secret() {
     let (code, _, err) = seen(&etcdctl(&given, &[]));
     assert!(code == Some(1) && !err.contains("s3cret"), "{err}");
 }
+
+#[test]
+fn a_mistyped_subcommand_of_our_own_commands_fails() {
+    let of_etcdctl = [&["limit", "lst"][..], &["limit", "set", "users", "ann"], &["archive", "staus"]];
+    let of_etcdutl = [["archive", "verfy"], ["audit", "verfy"]];
+    for output in of_etcdctl.map(|words| etcdctl(words, &[])).into_iter().chain(of_etcdutl.map(|words| etcdutl(&words)))
+    {
+        let (code, out, err) = seen(&output);
+        assert!(code == Some(1) && out.is_empty() && err.starts_with("Error: unknown command"), "{code:?}: {err}");
+    }
+}

@@ -66,6 +66,8 @@ pub struct Command {
     pub args: PositionalArgs,
     /// Works, but help, completion and suggestions leave it out.
     pub deprecated: bool,
+    /// For a group of commands: an unknown subcommand is an error. etcd's groups print their help and succeed.
+    pub is_strict: bool,
     /// `None` for a group of commands, which prints its help.
     pub run: Option<Run>,
 }
@@ -83,6 +85,7 @@ impl Command {
         subcommands: &[],
         args: PositionalArgs::Any,
         deprecated: false,
+        is_strict: false,
         run: None,
     };
 }

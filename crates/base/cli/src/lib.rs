@@ -111,7 +111,11 @@ pub fn dispatch(program: &'static Program, args: Vec<Vec<u8>>) -> Result<(), Exi
     let Some(run) = command.run else {
         if let Some(word) = parsed.args.first() {
             let (word, group) = (String::from_utf8_lossy(word), help::path_text(&path));
-            eprintln!("unknown command {} for {}", gotext::quote(&word), gotext::quote(&group));
+            let text = format!("unknown command {} for {}", gotext::quote(&word), gotext::quote(&group));
+            if command.is_strict {
+                return Err(usage_error(program, &text, &usage(program, &path)));
+            }
+            eprintln!("{text}");
         }
         return print(&help::help(program, &path));
     };

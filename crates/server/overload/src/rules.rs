@@ -5,11 +5,12 @@ use super::caller::CallerId;
 use super::limiter::{Limit, Limiter, PerCaller};
 use super::prefix_map::PrefixMap;
 pub use super::values::PrefixQuota;
+use super::values::check_numbers;
 use bytes::Bytes;
 use mvcc::{Event, EventKind, Image, RangeQuery};
 use proto::mvccpb::KeyValue;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use telemetry::logging;
@@ -49,16 +50,29 @@ impl Subject<'_> {
     }
 }
 
-/// Errs with the reason if a key or its value is not a valid limit.
+/// Errs with the reason if a key or its value is not a valid limit. This is stricter than the reading of stored limits,
+/// which keep their meaning.
 pub fn validate(key: &[u8], value: &[u8]) -> Result<(), String> {
-    match Subject::of(key)? {
-        Subject::Caller(name) => match name.parse::<IpAddr>().map(|address| address.to_canonical().to_string()) {
-            Ok(usual) if usual != name => Err(format!("write the address as {usual}")),
-            _ => Limit::parse(value).map(drop),
-        },
+    let subject = Subject::of(key)?;
+    check_numbers(value)?;
+    match subject {
+        Subject::Caller(name) => check_name(name).and_then(|()| Limit::parse(value).map(drop)),
         Subject::Prefix(_) => Limit::parse(value).map(drop),
         Subject::Quota(_) => PrefixQuota::parse(value).map(drop),
     }
+}
+
+/// Errs if a name is meant for callers that it would never match.
+fn check_name(name: &str) -> Result<(), String> {
+    let address = |text: &str| text.trim_matches(['[', ']']).parse::<IpAddr>().ok().map(|ip| ip.to_canonical());
+    if let Some(usual) = address(name).or(name.parse::<SocketAddr>().ok().map(|with_port| with_port.ip())) {
+        return if usual.to_string() == name { Ok(()) } else { Err(format!("write the address as {usual}")) };
+    }
+    let begins_with_address = name.split_once(['/', ',', '-']).is_some_and(|(first, _)| address(first).is_some());
+    if begins_with_address || name != ANY_CALLER && name.ends_with('*') {
+        return Err(format!("a limit is for one name or address, or for {ANY_CALLER}; not for a subnet or a pattern"));
+    }
+    if name.trim() != name { Err("the name begins or ends with a blank".to_owned()) } else { Ok(()) }
 }
 
 /// All limits at one revision. A limiter lives on, with what it has counted, until its key changes.
@@ -213,6 +227,28 @@ mod tests {
         rules.put(&kv("users/*", r#"{"concurrent_requests": 2}"#, 0));
         let max = |caller: &CallerId| rules.of_caller(caller, now).unwrap().limit.concurrent_requests;
         assert_eq!([&ann, &CallerId::Address([10, 0, 0, 1].into()), &bob].map(max), [None, Some(1), Some(2)]);
+    }
+
+    #[test]
+    fn what_could_be_misread_is_refused() {
+        let check = |name: &str, value: &str| validate(format!("/quorate/limits/{name}").as_bytes(), value.as_bytes());
+        for name in ["10.0.0.0/8", "fd00::/8", "10.0.0.*", "team-*", "10.0.0.1-9", "10.0.0.1,10.0.0.2"] {
+            assert!(check(&format!("users/{name}"), "{}").unwrap_err().contains("subnet or a pattern"), "{name}");
+        }
+        for (name, usual) in [("10.0.0.1:2379", "10.0.0.1"), ("[::1]", "::1"), ("::ffff:10.0.0.1", "10.0.0.1")] {
+            assert_eq!(check(&format!("users/{name}"), "{}"), Err(format!("write the address as {usual}")));
+        }
+        for name in ["*", "*.example.org", "system:node:a", "team/a", "::1", "10.0.0.1"] {
+            assert_eq!(check(&format!("users/{name}"), "{}"), Ok(()), "{name}");
+        }
+        for value in [r#"{"keys": 10.000}"#, r#"{"keys": "10.000"}"#, r#"{"bytes": "10.000 kB"}"#] {
+            assert!(check("quotas/a", value).unwrap_err().starts_with("10.000 can be read in two ways"), "{value}");
+        }
+        for number in ["0.001", "1.5", "1234.567", "1.2345", "10000"] {
+            assert_eq!(check("users/a", &format!(r#"{{"reads_per_second": "{number}"}}"#)), Ok(()), "{number}");
+        }
+        assert_eq!(check("users/a", r#"{"reads_per_second": 10.000}"#), Ok(()));
+        assert!(check("users/a", r#"{"reads_per_second": "10.000"}"#).is_err());
     }
 
     #[test]

@@ -50,6 +50,24 @@ impl PrefixQuota {
     }
 }
 
+/// Errs if a value has a number such as `10.000`, whose point separates thousands in much of the world. A rate
+/// that is a JSON number passes, since programs print rates with three decimals.
+pub fn check_numbers(value: &[u8]) -> Result<(), String> {
+    let text = gotext::decode_text(value.to_vec())?;
+    let is_plain_rate = |field: &str| field.split_once(r#"_per_second""#).is_some_and(|(_, rest)| !rest.contains('"'));
+    let fields = text.split(',').filter(|field| !is_plain_rate(field));
+    for number in fields.flat_map(|field| field.split(|char: char| !char.is_ascii_digit() && char != '.')) {
+        if let Some((whole, fraction)) = number.split_once('.')
+            && (1..=3).contains(&whole.len())
+            && !whole.starts_with('0')
+            && fraction.len() == 3
+        {
+            return Err(format!("{number} can be read in two ways; write {whole}{fraction} or {number}0"));
+        }
+    }
+    Ok(())
+}
+
 /// The fields of an object that were not taken yet.
 struct Fields {
     rest: Map<String, Value>,

@@ -32,6 +32,7 @@ pub const COMMAND: Command = Command {
     short: "Lists, checks, reads and restores a continuous archive",
     long: "Lists, checks, reads and restores a continuous archive.\n\nThe URL is the one that the members have in \
            --archive-to: a folder, s3://, gs:// or az://. No member has to run,\nand the archive is never changed.",
+    is_strict: true,
     subcommands: &[list::COMMAND, verify::COMMAND, restore::COMMAND, history::GET, history::CHANGES, keygen::COMMAND],
     ..Command::DEFAULT
 };

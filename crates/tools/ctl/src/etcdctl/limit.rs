@@ -7,7 +7,7 @@ use client::{Client, Code, methods};
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
 use proto::mvccpb::KeyValue;
 use proto::quoratepb::UsageRequest;
-use serde_json::{Map, Value};
+use serde_json::{Map, Number, Value};
 
 use crate::etcdctl::{context, key_range};
 use crate::print::{Limit, Output};
@@ -49,6 +49,7 @@ cli::flags! {
 pub const COMMAND: Command = Command {
     name: "limit",
     short: "Sets, lists and removes limits of users and prefixes, and quotas",
+    is_strict: true,
     subcommands: &[
         SET,
         Command {
@@ -72,6 +73,7 @@ pub const COMMAND: Command = Command {
 const SET: Command = Command {
     name: "set",
     short: "Sets a limit; it replaces all earlier values of that limit",
+    is_strict: true,
     subcommands: &[
         Command {
             name: USER.name,
@@ -114,7 +116,9 @@ impl Kind {
         let field = |flag: &Flag| {
             let given = flags.given_text(flag)?;
             let text = given.trim();
-            Some((flag.name.replace('-', "_"), text.parse().map_or_else(|_| Value::from(text), Value::Number)))
+            // The server must see what was typed: as a number, `10.000` would arrive as `10.0`.
+            let number = text.parse().ok().filter(|number: &Number| number.to_string() == text);
+            Some((flag.name.replace('-', "_"), number.map_or_else(|| Value::from(text), Value::Number)))
         };
         let fields: Map<_, _> = self.flags.iter().filter_map(field).collect();
         if fields.is_empty() {

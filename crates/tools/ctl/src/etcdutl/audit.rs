@@ -25,6 +25,7 @@ cli::flags! {
 pub const COMMAND: Command = Command {
     name: "audit",
     short: "Checks audit logs",
+    is_strict: true,
     subcommands: &[Command {
         name: "verify",
         args_usage: "<file>...",
