@@ -3,12 +3,11 @@
 use bytes::Bytes;
 use cli::exit::Exit;
 use cli::print;
-use gotext::quote_bytes;
 use proto::quoratepb::PrefixUsage;
 use serde_json::{Map, Value, json};
 
 use super::usage::{columns, prefix_text, quota_text};
-use super::{Format, Printer, table};
+use super::{Format, Printer, cell, table};
 
 const HEADER: [&str; 4] = ["KIND", "NAME", "LIMIT", "USED"];
 
@@ -50,7 +49,7 @@ impl Limit {
         let limit = match self.fields() {
             Some(fields) if fields.is_empty() => "none".to_owned(),
             Some(fields) => fields.into_iter().map(as_flag).collect::<Vec<_>>().join(" "),
-            None => quote_bytes(&self.value),
+            None => cell::text(&self.value),
         };
         let used = self.usage.as_ref().map(quota_text).unwrap_or_default();
         vec![self.kind.to_owned(), prefix_text(&self.name, hex), limit, used]

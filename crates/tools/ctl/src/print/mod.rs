@@ -3,6 +3,7 @@
 //! Each format has a function that renders an [`Output`]. It returns `None` if the format does not support that output.
 
 mod auth;
+pub mod cell;
 mod fields;
 mod files;
 mod json;

@@ -3,7 +3,7 @@
 use gotext::human_bytes;
 use proto::etcdserverpb::{Member, StatusResponse};
 
-use super::{Health, Output, files, list_text, took_text};
+use super::{Health, Output, cell, files, list_text, took_text};
 
 type Rows = (Vec<&'static str>, Vec<Vec<String>>);
 
@@ -106,7 +106,7 @@ pub fn draw(header: &[&str], rows: &[Vec<String>]) -> String {
     let header: Vec<String> = header.iter().map(|cell| cell.replace('_', " ").to_uppercase()).collect();
     let rows: Vec<Vec<&str>> = rows.iter().map(|row| row.iter().map(|cell| cell.trim()).collect()).collect();
     let width = |column: usize| {
-        let cells = rows.iter().map(|row| row[column].chars().count());
+        let cells = rows.iter().map(|row| cell::width(row[column]));
         cells.chain([header[column].chars().count()]).max().unwrap_or(0)
     };
     let widths: Vec<usize> = (0..header.len()).map(width).collect();
@@ -121,7 +121,8 @@ pub fn draw(header: &[&str], rows: &[Vec<String>]) -> String {
         out += &bar("├", "┼", "┤");
     }
     for row in &rows {
-        out += &line(row.iter().zip(&widths).map(|(cell, width)| format!(" {cell:>width$} ")).collect());
+        let padded = |(text, width): (&&str, &usize)| format!(" {}{text} ", cell::padding(text, *width));
+        out += &line(row.iter().zip(&widths).map(padded).collect());
     }
     out + &bar("└", "┴", "┘")
 }

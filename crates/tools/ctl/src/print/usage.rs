@@ -6,12 +6,12 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use cli::exit::Exit;
 use cli::{print, write_stdout};
-use gotext::{human_bytes, quote_bytes};
+use gotext::human_bytes;
 use prost::Message;
 use proto::quoratepb::{PrefixUsage, UsageResponse};
 use serde_json::{Value, json};
 
-use super::{Format, Printer, table};
+use super::{Format, Printer, cell, table};
 
 const HEADER: [&str; 6] = ["PREFIX", "KEYS", "SIZE", "WRITES/S", "WATCHERS", "QUOTA"];
 const NUMBERS: [&str; 4] = ["KEYS", "SIZE", "WRITES/S", "WATCHERS"];
@@ -71,13 +71,13 @@ pub(super) fn quota_text(row: &PrefixUsage) -> String {
 
 /// In quotes if it has blanks or characters that a terminal would not show as they are.
 pub(super) fn prefix_text(prefix: &[u8], hex: bool) -> String {
-    let quoted = quote_bytes(prefix);
-    let inner = &quoted[1..quoted.len() - 1];
     match prefix {
         [] => "(all keys)".to_owned(),
         _ if hex => prefix.iter().map(|byte| format!("\\x{byte:02x}")).collect(),
-        _ if inner.as_bytes() == prefix && !inner.contains(' ') => inner.to_owned(),
-        _ => quoted,
+        _ => match cell::text(prefix) {
+            text if text.contains(' ') && !text.starts_with('"') => format!("\"{text}\""),
+            text => text,
+        },
     }
 }
 
@@ -104,11 +104,12 @@ fn writes_per_second(row: &PrefixUsage, window_ms: i64) -> Option<f64> {
 pub(super) fn columns(header: &[&str], rows: &[Vec<String>]) -> String {
     let header: Vec<String> = header.iter().map(ToString::to_string).collect();
     let lines = || std::iter::once(&header).chain(rows);
-    let width = |column: usize| lines().map(|cells| cells[column].chars().count()).max().unwrap_or(0);
+    let width = |column: usize| lines().map(|cells| cell::width(&cells[column])).max().unwrap_or(0);
     let widths: Vec<usize> = (0..header.len()).map(width).collect();
     let line = |cells: &Vec<String>| {
-        let padded = cells.iter().zip(&widths).zip(&header).map(|((cell, width), title)| {
-            if NUMBERS.contains(&title.as_str()) { format!("{cell:>width$}") } else { format!("{cell:<width$}") }
+        let padded = cells.iter().zip(&widths).zip(&header).map(|((text, width), title)| {
+            let padding = cell::padding(text, *width);
+            if NUMBERS.contains(&title.as_str()) { padding + text } else { format!("{text}{padding}") }
         });
         format!("{}\n", padded.collect::<Vec<_>>().join("  ").trim_end())
     };

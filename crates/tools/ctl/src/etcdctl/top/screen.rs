@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use gotext::{format_date_time, human_bytes, quote_bytes};
+use gotext::{format_date_time, human_bytes};
 use proto::quoratepb::{Load, SlowRequest, TopResponse};
 
 use super::Report;
+use crate::print::cell::{self, cut, text};
 
 /// The width of the columns after a name.
 const FIGURES_WIDTH: usize = 50;
@@ -85,7 +86,7 @@ pub fn lines(reports: &[Report], layout: &Layout) -> Vec<String> {
     let mut lines = summary(&tops, layout.sort);
     if layout.size.is_some() {
         let failure = |report: &Report| Some(format!("{}: {}", report.endpoint, report.top.as_ref().err()?));
-        lines.extend(reports.iter().filter_map(failure).map(|line| text(line.as_bytes())));
+        lines.extend(reports.iter().filter_map(failure).map(|line| line.replace(char::is_control, " ")));
         lines.push(HELP.to_owned());
     }
     let mut lists = vec![
@@ -96,9 +97,12 @@ pub fn lines(reports: &[Report], layout: &Layout) -> Vec<String> {
     lists.extend(slow_list(&tops));
     let (columns, rows) = layout.size.unwrap_or((usize::MAX, usize::MAX));
     let shown = rows_each(&lists, rows.saturating_sub(lines.len() + 2 * lists.len())).min(layout.limit);
-    let names = lists.iter().flat_map(|list| list.rows.iter().take(shown)).map(|(name, _)| name.chars().count());
+    let names = lists.iter().flat_map(|list| list.rows.iter().take(shown)).map(|(name, _)| cell::width(name));
     let width = names.max().unwrap_or(0).min(columns.saturating_sub(FIGURES_WIDTH)).max(NAME_WIDTH_MIN);
-    let line = |(name, rest): &(String, String)| cut(format!("{:<width$}{rest}", cut(name, width)).trim_end(), columns);
+    let line = |(name, rest): &(String, String)| {
+        let name = cut(name, width);
+        cut(format!("{name}{}{rest}", cell::padding(&name, width)).trim_end(), columns)
+    };
     for list in &lists {
         lines.push(String::new());
         let title = line(&list.title);
@@ -184,21 +188,6 @@ fn slow_list(tops: &[&TopResponse]) -> Option<List> {
     };
     let title = ("SLOW REQUEST BY".to_owned(), format!("  {:<14}{:>9}{:>8}  CALL", "AT (UTC)", "TOOK", "OUT"));
     (!requests.is_empty()).then(|| List { title, rows: requests.iter().map(row).collect() })
-}
-
-/// Names and keys come from other users, so control characters must not reach the terminal.
-fn text(name: &[u8]) -> String {
-    match std::str::from_utf8(name) {
-        Ok(name) if !name.contains(char::is_control) => name.to_owned(),
-        _ => quote_bytes(name),
-    }
-}
-
-fn cut(text: &str, width: usize) -> String {
-    match text.chars().nth(width) {
-        Some(_) => text.chars().take(width.saturating_sub(1)).chain(['…']).collect(),
-        None => text.to_owned(),
-    }
 }
 
 fn rate(per_second: f64) -> String {
