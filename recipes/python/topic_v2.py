@@ -5,6 +5,7 @@ python topic_v2.py subscribe TOPIC [INDEX]    prints index and text; resume with
 """
 import os
 import sys
+import time
 from typing import Iterator
 
 import etcd
@@ -15,6 +16,9 @@ def subscribe(client: etcd.Client, topic: str, index: int) -> Iterator[tuple[int
         try:
             event = client.watch('/topics/' + topic, index=index, timeout=60)
         except etcd.EtcdWatchTimedOut:
+            continue
+        except etcd.EtcdConnectionFailed:
+            time.sleep(1)
             continue
         except etcd.EtcdEventIndexCleared:
             # Messages that have left the history are lost, except for the newest.
