@@ -12,18 +12,19 @@ pub fn suites() -> Vec<Suite> {
 }
 
 fn builds() -> Vec<Suite> {
+    const RELEASE: &str = "cargo build --release -p quorate -p bench --locked
+        mkdir -p {release}
+        ln -f ${CARGO_TARGET_DIR:-target}/release/{etcd,etcdctl,etcdutl,bench,micro} {release}";
     vec![
         // There are no examples. Asking for them makes Cargo resolve the features of `cargo test`, and reuse its build.
         suite("build-debug", "the programs of all suites that don't measure speed or memory compile")
             .needs(&[Registry, CargoLock])
             .short(700, Percent(200), "cargo build --locked --bins --examples -p quorate -p e2e -p sim"),
-        suite("build-release", "the optimised programs compile").needs(&[Registry]).short(
-            600,
-            Background,
-            "cargo build --release -p quorate -p bench --locked
-             mkdir -p {release}
-             ln -f ${CARGO_TARGET_DIR:-target}/release/{etcd,etcdctl,etcdutl,bench,micro} {release}",
-        ),
+        // In full, the longest suites wait for this build, so it doesn't yield to the others.
+        suite("build-release", "the optimised programs compile")
+            .needs(&[Registry])
+            .short(600, Background, RELEASE)
+            .full(900, Percent(120), RELEASE),
         suite("build-static", "the programs link statically; in full, as they are released")
             .needs(&[Registry, Built(Build::Release), Program("readelf")])
             .short(60, Percent(100), "packaging/binaries release {static}")
@@ -238,7 +239,7 @@ fn faults() -> Vec<Suite> {
         suite("archive", "archives in MinIO and Azurite restore after faults; a lost majority is recovered")
             .needs(&[Installed("stores"), Program("curl"), Program("openssl")])
             .short(150, Percent(60), "tests/archive/run --ours {debug} {3.7}")
-            .full(700, Percent(70), "tests/archive/run --ours {debug} {3.7} --full"),
+            .full(1100, Percent(60), "tests/archive/run --ours {debug} {3.7} --full"),
     ]
 }
 
