@@ -35,6 +35,21 @@ impl Server {
         Server { port, process: config.spawn().expect("the program starts") }
     }
 
+    /// Like [`Server::start`], with a limit of open files and two client threads.
+    pub async fn start_with_files(data: &Path, files: usize) -> Server {
+        let (script, port) = (data.with_extension("sh"), free_ports(2));
+        let program = env!("CARGO_BIN_EXE_etcd");
+        std::fs::write(&script, format!("ulimit -n {files}; GOMAXPROCS=2 exec '{program}' \"$@\"")).expect("written");
+        let url = |port| format!("http://127.0.0.1:{port}");
+        let mut command = testkit::process::command("sh");
+        command.arg(script).arg("--data-dir").arg(data).args(["--listen-peer-urls", &url(port + 1)]);
+        command.args(["--listen-client-urls", &url(port), "--advertise-client-urls", &url(port)]);
+        let process = testkit::server::Server::spawn(&mut command, &data.with_extension("log")).expect("it starts");
+        let mut server = Server { port, process };
+        server.ready().await;
+        server
+    }
+
     /// Starts the server and waits until it serves requests.
     pub async fn start(data: &Path, flags: &[&str]) -> Server {
         let mut server = Server::spawn(data, free_ports(2), flags);

@@ -1,5 +1,6 @@
 //! The memory budget of responses, fair shares, and the limits under `/quorate/limits/`.
 
+mod connections;
 mod limits;
 mod memory;
 

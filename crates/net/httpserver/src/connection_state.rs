@@ -4,10 +4,11 @@ use crate::Backlog;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, OnceLock, PoisonError};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, oneshot};
+use tokio::task::AbortHandle;
 
 /// How long a client may leave a response unread before its connection counts as idle.
 const WRITE_STALL_MAX: Duration = Duration::from_secs(10);
@@ -53,6 +54,8 @@ pub struct ConnectionState {
     is_upgraded: AtomicBool,
     /// Notified when the connection limiter needs room for a new connection.
     eviction: Notify,
+    /// The task that serves the connection.
+    task: OnceLock<AbortHandle>,
 }
 
 /// Counts a call as in progress until it is dropped.
@@ -108,7 +111,22 @@ impl ConnectionState {
         (*EPOCH + Duration::from_millis(self.last_read_millis.load(Ordering::Relaxed))).into()
     }
 
-    /// Marks the connection as upgraded to WebSocket. It counts as open until the returned sender is dropped.
+    /// When the client last sent something or took a part of a transfer. Only for comparisons.
+    pub fn last_activity(&self) -> u64 {
+        self.last_read_millis.load(Ordering::Relaxed).max(self.last_transfer_millis.load(Ordering::Relaxed))
+    }
+
+    pub fn set_task(&self, task: AbortHandle) {
+        self.task.get_or_init(|| task);
+    }
+
+    /// Ends the connection with its calls, without a word to the client.
+    pub fn disconnect(&self) {
+        self.task.get().into_iter().for_each(AbortHandle::abort);
+    }
+
+    /// Marks the connection as upgraded to WebSocket. It counts as open until the returned sender is dropped, and must
+    /// end if the sender is closed.
     pub fn hold_open(&self) -> oneshot::Sender<()> {
         let (held, end) = oneshot::channel();
         *self.upgraded.lock().unwrap_or_else(PoisonError::into_inner) = Some(end);

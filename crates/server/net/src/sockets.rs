@@ -109,6 +109,9 @@ impl Drop for SocketFile {
 /// The maximum number of connections of each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConnectionLimits {
+    /// The limit of the process.
+    pub files: usize,
+    /// The share of clients if all other listeners are full.
     pub clients: usize,
     pub metrics: usize,
     pub peers: usize,
@@ -120,11 +123,11 @@ impl ConnectionLimits {
     /// Divides the file descriptors among the listeners, so that a full one takes none from the others or from the
     /// member's own files.
     fn of(files: u64) -> ConnectionLimits {
-        let rest = usize::try_from(files.saturating_sub(OWN_FDS)).unwrap_or(usize::MAX);
+        let [files, rest] = [files, files.saturating_sub(OWN_FDS)].map(|n| usize::try_from(n).unwrap_or(usize::MAX));
         let share = |parts: usize, max: usize| (rest / parts).clamp(1, max);
         let (metrics, peers, peer_handshakes) = (share(16, 256), share(8, 1024), share(8, 512));
         let clients = rest.saturating_sub(metrics + peers + peer_handshakes).max(1);
-        ConnectionLimits { clients, metrics, peers, peer_handshakes }
+        ConnectionLimits { files, clients, metrics, peers, peer_handshakes }
     }
 
     /// Raises the limit of open files to its maximum, and divides it.
@@ -143,6 +146,11 @@ impl ConnectionLimits {
         }
         Ok(ConnectionLimits::of(files))
     }
+}
+
+/// The number of descriptors that this process has open; `None` without `/proc`, or if none is left to read it.
+pub fn open_files() -> Option<usize> {
+    std::fs::read_dir("/proc/self/fd").ok().map(Iterator::count)
 }
 
 /// The connection limit of a process that is not a member and has no other listeners.
@@ -280,14 +288,15 @@ mod tests {
 
     #[test]
     fn file_descriptors_are_divided_among_the_listeners() {
-        let limits =
-            |clients, metrics, peers, peer_handshakes| ConnectionLimits { clients, metrics, peers, peer_handshakes };
-        assert_eq!(ConnectionLimits::of(151), limits(1, 1, 1, 1));
-        assert_eq!(ConnectionLimits::of(1024), limits(602, 54, 109, 109));
-        assert_eq!(ConnectionLimits::of(65_536), limits(63_594, 256, 1024, 512));
+        let shares = |files| {
+            let ConnectionLimits { clients, metrics, peers, peer_handshakes, .. } = ConnectionLimits::of(files);
+            [clients, metrics, peers, peer_handshakes]
+        };
+        assert_eq!(shares(151), [1, 1, 1, 1]);
+        assert_eq!(shares(1024), [602, 54, 109, 109]);
+        assert_eq!(shares(65_536), [63_594, 256, 1024, 512]);
         for files in [200, 1024, 4096, 1 << 20] {
-            let ConnectionLimits { clients, metrics, peers, peer_handshakes } = ConnectionLimits::of(files);
-            assert_eq!((clients + metrics + peers + peer_handshakes) as u64, files - OWN_FDS);
+            assert_eq!(shares(files).iter().sum::<usize>() as u64, files - OWN_FDS);
         }
     }
 

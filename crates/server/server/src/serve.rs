@@ -189,7 +189,7 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     crate::jobs::start(config, &for_peers, peering.transport());
     lines::now_serving(config, member.shared.identity.member_id);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let dispatcher = Dispatcher::new(threads.connection_queues(), &limits, http.partial_requests.clone());
+    let dispatcher = Dispatcher::new(threads.connection_queues(), &limits, &http.metrics);
     let ended = runtime.block_on(run(config, listeners, &member, dispatcher, &threads, &peering, &for_peers));
     threads.stop();
     if let Ok(Ended::By(Signal::Interrupt)) = ended {
@@ -230,7 +230,7 @@ async fn run(
     let stop = threads.stopping();
     let accept = |opened: Vec<OpenListener>| accept_all(opened, &dispatcher, &stop);
     for (bound, secured) in listeners.peers {
-        tokio::spawn(peers::accept(bound.listen()?, secured, peering.transport().clone()));
+        tokio::spawn(peers::accept(bound.listen()?, secured, peering.transport().clone(), dispatcher.clone()));
     }
     config.listen_peer_urls.iter().for_each(|url| lines::serving_peers(&url.authority));
     accept(listeners.metrics)?;

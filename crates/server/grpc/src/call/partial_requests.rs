@@ -11,7 +11,6 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
-use std::time::Instant;
 use tonic::Status;
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
@@ -39,7 +38,6 @@ struct All {
 
 struct Part {
     bytes: usize,
-    began: Instant,
     eviction: Arc<Eviction>,
 }
 
@@ -76,16 +74,11 @@ impl PartialRequests {
         let (number, eviction) = (all.next, Arc::new(Eviction::default()));
         all.next += 1;
         all.bytes += CALL_BYTES;
-        all.parts.insert(number, Part { bytes: CALL_BYTES, began: Instant::now(), eviction: eviction.clone() });
+        all.parts.insert(number, Part { bytes: CALL_BYTES, eviction: eviction.clone() });
         drop(all);
         let partial = PartialRequest { partial_requests: self.clone(), number, eviction };
         partial.set_received(bytes);
         partial
-    }
-
-    /// Drops the requests that began before this time.
-    pub fn evict_before(&self, time: Instant) {
-        self.lock().evict_while(|_, oldest| oldest.began < time);
     }
 
     /// Wraps the body of a request that is read as a whole, and keeps it registered until it ends.
@@ -101,10 +94,10 @@ impl All {
         Some(eviction)
     }
 
-    /// Drops the oldest request for as long as `must_go` holds for the bytes of all and for that request.
-    fn evict_while(&mut self, must_go: impl Fn(usize, &Part) -> bool) {
-        while let Some((&number, oldest)) = self.parts.first_key_value()
-            && must_go(self.bytes, oldest)
+    /// Drops the oldest requests until the others fit.
+    fn evict_down_to(&mut self, bytes_max: usize) {
+        while self.bytes > bytes_max
+            && let Some((&number, _)) = self.parts.first_key_value()
             && let Some(eviction) = self.remove(number)
         {
             eviction.is_evicted.store(true, Ordering::Release);
@@ -120,7 +113,7 @@ impl PartialRequest {
         let Some(part) = all.parts.get_mut(&self.number) else { return };
         let now = CALL_BYTES.saturating_add(bytes);
         all.bytes = all.bytes - std::mem::replace(&mut part.bytes, now) + now;
-        all.evict_while(|bytes, _| bytes > self.partial_requests.bytes_max);
+        all.evict_down_to(self.partial_requests.bytes_max);
     }
 
     /// Resolves with the status for the caller if this request was dropped.

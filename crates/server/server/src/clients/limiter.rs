@@ -1,156 +1,290 @@
-//! Limits the number of client connections. If one more arrives, the server closes connections that never sent a
-//! request, then those that have been idle longest. A well-behaved client just reconnects for its next request, and a
-//! client that only opens connections displaces its own. Requests that are slow to arrive are dropped then too, which
-//! makes their connections idle.
+//! Limits the connections of clients to the file descriptors that the member itself doesn't need. Beyond the limit, the
+//! address with the most connections loses one: an idle one if it has any, and otherwise the one that has been silent
+//! longest. So a client that leaks connections displaces its own.
 
-use grpc::call::PartialRequests;
 use httpserver::ConnectionState;
+use net::sockets::ConnectionLimits;
 use std::collections::HashMap;
+use std::convert::Infallible;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::timeout;
+use std::time::Duration;
+use telemetry::logging;
+use telemetry::metrics::Metrics;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
 
-/// The interval of the search for idle connections while the limit is reached.
-const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
-/// One in this many connections is closed at a time, so that a flood does not cause a search for each new connection.
-const SHARE: usize = 64;
-/// How long an incomplete request may keep a slot that a new connection needs.
-const PARTIAL_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// So many descriptors stay free for the files and connections that the member opens.
+const RESERVE: usize = 64;
+/// How long a count of the open descriptors is used.
+const COUNT_INTERVAL: Duration = Duration::from_millis(250);
+/// A younger connection stays, so that new ones don't displace each other before they are served.
+const AGE_MIN: Duration = Duration::from_millis(500);
+/// How long a connection may take to close before the choice is made again.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(50);
+/// One in this many connections is closed ahead, so that a flood does not cause a search for each new connection.
+const AHEAD: usize = 1024;
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The number of descriptors that the process has open; `None` if that can't be found out.
+type CountFiles = Box<dyn Fn() -> Option<usize> + Send + Sync>;
 
 /// The connections of some listeners.
 pub struct ConnectionLimiter {
-    permits: Arc<Semaphore>,
-    max: usize,
+    /// The limit if the descriptors are not counted.
+    share: usize,
+    /// The process's limit of descriptors, if these connections may use all that are free.
+    files: Option<(usize, CountFiles)>,
     connections: Mutex<Connections>,
-    /// The incomplete requests on these connections. `None` for the metrics listeners, which read no request bodies.
-    partial_requests: Option<Arc<PartialRequests>>,
+    has_closed: Notify,
+    metrics: Arc<Metrics>,
 }
 
 #[derive(Default)]
 struct Connections {
     next: u64,
-    open: HashMap<u64, Arc<ConnectionState>>,
+    open: HashMap<u64, Connection>,
+    /// The other descriptors of the process, and when they were counted.
+    others: Option<(usize, Instant)>,
+    logged_at: Option<Instant>,
 }
 
-/// A slot without a connection.
-pub struct FreeSlot {
-    limiter: Arc<ConnectionLimiter>,
-    permit: OwnedSemaphorePermit,
+struct Connection {
+    peer: Arc<ConnectionState>,
+    /// `None` while it waits for room.
+    admitted_at: Option<Instant>,
+    is_closing: bool,
 }
 
-/// The slot of a connection, free again on drop.
+/// Counts as a connection until it is dropped.
 pub struct Slot {
     limiter: Arc<ConnectionLimiter>,
     number: u64,
-    _permit: OwnedSemaphorePermit,
 }
 
 impl ConnectionLimiter {
-    pub fn new(max: usize, partial_requests: Option<Arc<PartialRequests>>) -> Arc<ConnectionLimiter> {
-        let max = max.min(Semaphore::MAX_PERMITS);
-        let permits = Arc::new(Semaphore::new(max));
-        Arc::new(ConnectionLimiter { permits, max, connections: Mutex::default(), partial_requests })
+    pub fn of_clients(limits: &ConnectionLimits, metrics: Arc<Metrics>) -> Arc<ConnectionLimiter> {
+        ConnectionLimiter::new(limits.clients, Some((limits.files, Box::new(net::sockets::open_files))), metrics)
+    }
+
+    pub fn new(share: usize, files: Option<(usize, CountFiles)>, metrics: Arc<Metrics>) -> Arc<ConnectionLimiter> {
+        let (connections, has_closed) = Default::default();
+        Arc::new(ConnectionLimiter { share, files, connections, has_closed, metrics })
     }
 
     fn lock(&self) -> MutexGuard<'_, Connections> {
         self.connections.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for a free slot, and closes idle connections if there is none.
-    pub async fn free_slot(self: &Arc<Self>) -> FreeSlot {
+    /// Counts a connection that was accepted, and waits until it is within the limit.
+    pub async fn admit(self: &Arc<Self>, peer: &Arc<ConnectionState>) -> Slot {
+        let slot = {
+            let mut connections = self.lock();
+            let number = connections.next;
+            connections.next += 1;
+            let connection = Connection { peer: peer.clone(), admitted_at: None, is_closing: false };
+            connections.open.insert(number, connection);
+            Slot { limiter: self.clone(), number }
+        };
+        self.make_room(RESERVE).await;
+        self.lock().open.entry(slot.number).and_modify(|connection| connection.admitted_at = Some(Instant::now()));
+        slot
+    }
+
+    /// Counts a connection that another listener has accepted. It may use half of the reserve, so it rarely waits.
+    pub async fn admit_other(&self) {
+        self.lock().others.iter_mut().for_each(|(others, _)| *others += 1);
+        self.make_room(RESERVE / 2).await;
+    }
+
+    /// Restores the reserve when the member has used some of it.
+    pub async fn keep_reserve(&self) -> Infallible {
+        while self.is_near_limit(&self.lock()) {
+            sleep(COUNT_INTERVAL).await;
+            self.make_room(RESERVE).await;
+        }
+        std::future::pending().await
+    }
+
+    /// Far from the limit, nothing needs to be counted.
+    fn is_near_limit(&self, connections: &Connections) -> bool {
+        connections.open.len() > self.share - (self.share / 2).min(1024)
+    }
+
+    async fn make_room(&self, reserve: usize) {
         loop {
-            if let Ok(permit) = self.permits.clone().try_acquire_owned() {
-                return FreeSlot { limiter: self.clone(), permit };
+            let has_closed = self.has_closed.notified();
+            if !self.close_excess(reserve) {
+                return;
             }
-            self.drop_slow_requests();
-            self.close_idle();
-            let free = self.permits.clone().acquire_owned();
-            // Connections that are busy now may be idle at the next attempt.
-            if let Ok(Ok(permit)) = timeout(IDLE_CHECK_INTERVAL, free).await {
-                return FreeSlot { limiter: self.clone(), permit };
-            }
+            let _either = timeout(CLOSE_TIMEOUT, has_closed).await;
         }
     }
 
-    /// Runs even if a connection is idle. That one may just have been accepted, and new connections would otherwise
-    /// only displace each other.
-    fn drop_slow_requests(&self) {
-        if let Some(partial_requests) = &self.partial_requests
-            && let Some(time) = Instant::now().checked_sub(PARTIAL_REQUEST_TIMEOUT)
-        {
-            partial_requests.evict_before(time);
+    /// Returns whether there are too many connections.
+    fn close_excess(&self, reserve: usize) -> bool {
+        let mut connections = self.lock();
+        if !self.is_near_limit(&connections) {
+            return false;
         }
+        let limit = self.limit(&mut connections, reserve);
+        let excess = connections.open.len().saturating_sub(limit);
+        if excess == 0 {
+            return false;
+        }
+        let (address, held) = connections.busiest_address();
+        let closed = connections.close_some(address, excess + limit / AHEAD);
+        self.metrics.overload_closed_connections.add(closed);
+        if connections.logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
+            connections.logged_at = Some(Instant::now());
+            drop(connections);
+            let caller = address.map_or_else(|| "local".to_owned(), |address| address.to_string());
+            let fields = [("remote", caller.into()), ("its-connections", held.into()), ("limit", limit.into())];
+            logging::warn("too many connections; closing some of the address with the most", &fields);
+        }
+        true
     }
 
-    fn close_idle(&self) {
-        let connections = self.lock();
-        // Read once, since other threads change these values during the selection.
-        let idle = connections.open.values().filter(|peer| peer.is_evictable());
-        let mut idle: Vec<_> = idle.map(|peer| ((peer.has_received_request(), peer.last_read()), peer)).collect();
-        let count = (self.max / SHARE).clamp(1, idle.len().max(1));
-        if count < idle.len() {
-            idle.select_nth_unstable_by_key(count, |(key, _)| *key);
+    fn limit(&self, connections: &mut Connections, reserve: usize) -> usize {
+        let Some((files, count)) = &self.files else { return self.share };
+        if connections.others.is_none_or(|(_, at)| at.elapsed() >= COUNT_INTERVAL) {
+            connections.others = count().map(|all| (all.saturating_sub(connections.open.len()), Instant::now()));
         }
-        idle.iter().take(count).for_each(|(_, peer)| peer.request_eviction());
+        connections.others.map_or(self.share, |(others, _)| files.saturating_sub(others + reserve))
     }
 }
 
-impl FreeSlot {
-    /// Assigns the slot to a connection.
-    pub fn assign(self, peer: &Arc<ConnectionState>) -> Slot {
-        let FreeSlot { limiter, permit } = self;
-        let mut connections = limiter.lock();
-        let number = connections.next;
-        connections.next += 1;
-        connections.open.insert(number, peer.clone());
-        drop(connections);
-        Slot { limiter, number, _permit: permit }
+impl Connection {
+    fn address(&self) -> Option<IpAddr> {
+        self.peer.remote.map(|remote| remote.ip())
+    }
+
+    fn may_close(&self, now: Instant) -> bool {
+        self.admitted_at.is_some_and(|at| now - at >= AGE_MIN)
+    }
+}
+
+impl Connections {
+    /// With its number of connections. Among equals, one that has an idle connection.
+    fn busiest_address(&self) -> (Option<IpAddr>, usize) {
+        let (mut counts, now) = (HashMap::<Option<IpAddr>, (usize, bool)>::new(), Instant::now());
+        for connection in self.open.values() {
+            let (count, has_idle) = counts.entry(connection.address()).or_default();
+            *count += 1;
+            *has_idle |= connection.may_close(now) && connection.peer.is_evictable();
+        }
+        counts.into_iter().max_by_key(|(_, rank)| *rank).map_or((None, 0), |(address, (count, _))| (address, count))
+    }
+
+    /// Closes up to `count` connections of an address. Returns how many of them were not closing already.
+    fn close_some(&mut self, address: Option<IpAddr>, count: usize) -> u64 {
+        let now = Instant::now();
+        let may_close = |one: &&mut Connection| one.address() == address && one.may_close(now);
+        let mut candidates: Vec<&mut Connection> = self.open.values_mut().filter(may_close).collect();
+        // Cached, since other threads change these values meanwhile.
+        candidates.sort_by_cached_key(|Connection { peer, is_closing, .. }| {
+            let loss = (!peer.is_evictable(), peer.has_received_request(), peer.has_pending_writes());
+            (!is_closing, loss, peer.last_activity())
+        });
+        let mut closed = 0;
+        for connection in candidates.into_iter().take(count) {
+            // An idle client is told first, so that it loses no request.
+            if connection.peer.is_evictable() && !connection.is_closing {
+                connection.peer.request_eviction();
+            } else {
+                connection.peer.disconnect();
+            }
+            closed += u64::from(!std::mem::replace(&mut connection.is_closing, true));
+        }
+        closed
     }
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
         self.limiter.lock().open.remove(&self.number);
+        self.limiter.has_closed.notify_waiters();
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use futures_util::poll;
-    use std::pin::pin;
-    use std::task::Poll;
+    use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+    use tokio::task::JoinHandle;
 
-    #[tokio::test]
-    async fn unused_connections_close_first_and_busy_ones_never() {
-        let limiter = ConnectionLimiter::new(3, None);
-        let [busy, served, silent, later] = [(); 4].map(|()| ConnectionState::new(None));
-        busy.begin_call();
-        served.begin_call();
-        served.end_call();
-        let _busy = limiter.free_slot().await.assign(&busy);
-        let slot_of_served = limiter.free_slot().await.assign(&served);
-        let slot_of_silent = limiter.free_slot().await.assign(&silent);
-        let (mut busy_goes, mut served_goes) = (pin!(busy.evicted()), pin!(served.evicted()));
-        let mut silent_goes = pin!(silent.evicted());
-        let all = [poll!(&mut busy_goes), poll!(&mut served_goes), poll!(&mut silent_goes)];
-        assert!(all.iter().all(Poll::is_pending), "the limit was not reached");
+    /// Opens a connection that ends when it is asked to. `open` counts the descriptors.
+    async fn connect(
+        limiter: &Arc<ConnectionLimiter>,
+        host: u8,
+        is_busy: bool,
+        open: &Arc<AtomicUsize>,
+    ) -> JoinHandle<()> {
+        let (peer, open) = (ConnectionState::new(Some(([10, 0, 0, host], 1).into())), Descriptor::of(open));
+        if is_busy {
+            peer.begin_call();
+        }
+        let (slot, served) = (limiter.admit(&peer).await, peer.clone());
+        let task = tokio::spawn(async move {
+            let _held = (open, slot);
+            served.evicted().await;
+        });
+        peer.set_task(task.abort_handle());
+        task
+    }
 
-        let mut next = pin!(limiter.free_slot());
-        assert!(poll!(&mut next).is_pending());
-        silent_goes.await;
-        assert!(poll!(&mut served_goes).is_pending(), "one is enough");
-        drop(slot_of_silent);
-        let _later = next.await.assign(&later);
+    struct Descriptor(Arc<AtomicUsize>);
 
-        later.begin_call();
-        let mut next = pin!(limiter.free_slot());
-        assert!(poll!(&mut next).is_pending());
-        served_goes.await;
-        drop(slot_of_served);
-        next.await;
-        assert!(poll!(&mut busy_goes).is_pending());
-        assert_eq!(limiter.lock().open.len(), 2);
+    impl Descriptor {
+        fn of(open: &Arc<AtomicUsize>) -> Descriptor {
+            open.fetch_add(1, SeqCst);
+            Descriptor(open.clone())
+        }
+    }
+
+    impl Drop for Descriptor {
+        fn drop(&mut self) {
+            self.0.fetch_sub(1, SeqCst);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_address_with_the_most_connections_loses_and_its_idle_ones_first() {
+        let (limiter, open) = (ConnectionLimiter::new(5, None, Arc::new(Metrics::new(false))), Arc::default());
+        let mut tasks = Vec::new();
+        for (host, is_busy) in [(1, false), (2, true), (2, true), (2, false), (2, true)] {
+            tasks.push(connect(&limiter, host, is_busy, &open).await);
+        }
+        let ended = |tasks: &[JoinHandle<()>]| Vec::from_iter((0..5).filter(|index| tasks[*index].is_finished()));
+        assert_eq!(ended(&tasks), [0; 0]);
+        tasks.push(connect(&limiter, 3, false, &open).await);
+        assert_eq!(ended(&tasks), [3]);
+        for _ in 0..20 {
+            tasks.push(connect(&limiter, 2, true, &open).await);
+        }
+        assert!(!tasks[0].is_finished() && !tasks[5].is_finished(), "the idle connections of others stay");
+        assert_eq!(open.load(SeqCst), 5);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn clients_use_the_free_descriptors_and_give_them_back() {
+        let open = Arc::new(AtomicUsize::new(10));
+        let counted = open.clone();
+        let files = (RESERVE + 110, Box::new(move || Some(counted.load(SeqCst))) as CountFiles);
+        let limiter = ConnectionLimiter::new(20, Some(files), Arc::new(Metrics::new(false)));
+        for _ in 0..120 {
+            connect(&limiter, 1, true, &open).await;
+        }
+        assert_eq!((limiter.lock().open.len(), open.load(SeqCst)), (100, 110));
+
+        let mut others = Vec::new();
+        for _ in 0..RESERVE {
+            others.push(Descriptor::of(&open));
+            limiter.admit_other().await;
+            assert!(open.load(SeqCst) <= 110 + RESERVE / 2);
+        }
+        others.push(Descriptor::of(&open));
+        assert!(timeout(8 * AGE_MIN, limiter.keep_reserve()).await.is_err());
+        assert_eq!((limiter.lock().open.len(), open.load(SeqCst)), (100 - others.len(), 110));
     }
 }

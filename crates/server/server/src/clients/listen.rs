@@ -6,7 +6,6 @@ use super::limiter::{ConnectionLimiter, Slot};
 use crate::clients::Routes;
 use crate::clients::routes::Http2Service;
 use access::connection::ConnInfo;
-use grpc::call::PartialRequests;
 use httpserver::{ConnectionState, MonitoredStream, Protocol, Rewind};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -18,6 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use telemetry::logging::lines;
+use telemetry::metrics::Metrics;
 use tls::Peek;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, watch};
@@ -127,32 +127,41 @@ impl Dispatcher {
     pub fn new(
         threads: Vec<mpsc::UnboundedSender<Assigned>>,
         limits: &ConnectionLimits,
-        partial_requests: Arc<PartialRequests>,
+        metrics: &Arc<Metrics>,
     ) -> Dispatcher {
-        let clients = ConnectionLimiter::new(limits.clients, Some(partial_requests));
-        let metrics = ConnectionLimiter::new(limits.metrics, None);
+        let clients = ConnectionLimiter::of_clients(limits, metrics.clone());
+        let metrics = ConnectionLimiter::new(limits.metrics, None, metrics.clone());
         Dispatcher { threads, turn: Arc::default(), clients, metrics }
+    }
+
+    /// Waits for a connection that is not a client's. Clients give way if descriptors are scarce.
+    pub async fn next_other(&self, listener: &Listening) -> Accepted {
+        let socket = listener.next().await;
+        self.clients.admit_other().await;
+        socket
+    }
+
+    async fn next(&self, kind: Listener, listener: &Listening) -> (Accepted, Arc<ConnectionState>, Slot) {
+        let (socket, limiter) = match kind {
+            Listener::Client | Listener::Grpc | Listener::Http | Listener::Console => tokio::select! {
+                socket = listener.next() => (socket, &self.clients),
+                never = self.clients.keep_reserve() => match never {},
+            },
+            Listener::Metrics => (self.next_other(listener).await, &self.metrics),
+        };
+        let peer = ConnectionState::new(socket.remote());
+        let slot = limiter.admit(&peer).await;
+        (socket, peer, slot)
     }
 
     /// Accepts connections of one listener until `stop` is set.
     pub async fn accept(self, kind: Listener, tls: ListenerTls, listener: Listening, mut stop: watch::Receiver<bool>) {
-        let limiter = match kind {
-            Listener::Client | Listener::Grpc | Listener::Http | Listener::Console => &self.clients,
-            Listener::Metrics => &self.metrics,
-        };
         loop {
-            // First the connection, then its slot: no other connection is closed for one that may never arrive.
-            let next = async {
-                let socket = listener.next().await;
-                (limiter.free_slot().await, socket)
-            };
-            let (slot, socket) = tokio::select! {
-                next = next => next,
+            let (socket, peer, slot) = tokio::select! {
+                next = self.next(kind, &listener) => next,
                 () = stopped(&mut stop) => return,
             };
             let handle = self.turn.fetch_add(1, Ordering::Relaxed) % self.threads.len();
-            let peer = ConnectionState::new(socket.remote());
-            let slot = slot.assign(&peer);
             if self.threads[handle].send(Assigned { listener: kind, tls: tls.clone(), socket, peer, slot }).is_err() {
                 return;
             }
@@ -178,8 +187,9 @@ pub async fn serve(
             assigned = connections.recv() => match assigned {
                 Some(assigned) => {
                     let listener_routes = routes.of_listener(assigned.listener);
-                    let active_calls = routes.active_calls.clone();
-                    tasks.spawn(connection(assigned, listener_routes, active_calls, settings, stop.clone()));
+                    let (active_calls, peer) = (routes.active_calls.clone(), assigned.peer.clone());
+                    let served = connection(assigned, listener_routes, active_calls, settings, stop.clone());
+                    peer.set_task(tasks.spawn(served));
                 }
                 None => break,
             },

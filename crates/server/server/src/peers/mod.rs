@@ -5,6 +5,7 @@
 pub mod corruption;
 mod host;
 
+use crate::clients::listen::Dispatcher;
 use ::peer::{Config, Dialing, Identity, Limits, Socket, Transport, TransportTask};
 use host::Host;
 use member::handle::MemberHandle;
@@ -127,9 +128,9 @@ impl PeerThread {
 }
 
 /// Accepts connections of a peer URL forever.
-pub async fn accept(listener: Listening, secured: bool, transport: Transport) {
+pub async fn accept(listener: Listening, secured: bool, transport: Transport, dispatcher: Dispatcher) {
     loop {
-        let socket = match listener.next().await {
+        let socket = match dispatcher.next_other(&listener).await {
             Accepted::Tcp(stream) => Socket::Tcp(stream),
             Accepted::Unix(stream) => Socket::Unix(stream),
         };

@@ -86,6 +86,7 @@ handles! {
         overload_limit_waits = "quorate_overload_limit_waits_total", "Requests that waited for a limit of their caller or prefix.";
         overload_share_waits = "quorate_overload_share_waits_total", "Requests that waited because their caller had its fair share in progress.";
         overload_refused = "quorate_overload_refused_total", "Requests refused because of the memory budget, a limit or a full queue.";
+        overload_closed_connections = "quorate_overload_closed_connections_total", "Connections of clients that were closed because descriptors were scarce.";
         // Slow requests and the logs.
         log_dropped_lines = "quorate_log_dropped_lines_total", "Log lines dropped because their output was blocked.";
         slow_requests = "quorate_slow_requests_total", "Unary calls that took too long, except waits for locks.";

@@ -58,13 +58,15 @@ pub async fn upgrade(
         Err(status) => return gateway.dialect.error(&status),
     };
     let name = common_name(&parts.extensions).map(GatewayName);
-    let (gateway, held) = (gateway.clone(), peer.hold_open());
+    let (gateway, mut held) = (gateway.clone(), peer.hold_open());
     let bytes_max = text_bytes_max(gateway.services.receive_bytes_max());
     let upgrade = upgrade.max_message_size(bytes_max).max_frame_size(bytes_max).protocols([BEARER]);
     upgrade.on_upgrade(move |socket| async move {
         let call = method.map(|method| Call { method, metadata, peer, name, is_read_only: gateway.is_read_only });
-        gateway.run_on_socket(call, socket).await;
-        drop(held);
+        tokio::select! {
+            () = gateway.run_on_socket(call, socket) => {}
+            () = held.closed() => {}
+        }
     })
 }
 
