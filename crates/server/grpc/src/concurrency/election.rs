@@ -141,7 +141,11 @@ impl Observer {
         loop {
             if self.leader.is_none() {
                 self.epoch = self.handle.shared.auth.guard.epoch();
-                let found = queue::oldest(&self.handle, &self.credentials, &self.prefix).await?;
+                let found = match queue::oldest(&self.handle, &self.credentials, &self.prefix).await {
+                    // The stream outlives an election among the members, as a watch does.
+                    Err(Failure::Client(ClientError::LeaderChanged)) => continue,
+                    found => found?,
+                };
                 if let Some(kv) = found.first {
                     self.leader = Some(kv.clone());
                     return Ok(LeaderResponse { header: found.header, kv: Some(kv) });
