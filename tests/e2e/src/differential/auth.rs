@@ -276,9 +276,9 @@ impl ServerClient {
 
 /// Whether older releases may respond differently: they need no credentials for calls about leases, and check a watch
 /// without an end only for its first key.
-fn is_known_to_differ(caller: Caller, op: &Op) -> bool {
+fn is_known_to_differ(caller: Caller, op: &Op, is_on: bool) -> bool {
     match op {
-        Op::LeaseGrant(_) | Op::LeaseRevoke(_) => caller != Caller::User("root"),
+        Op::LeaseGrant(_) | Op::LeaseRevoke(_) => is_on && caller != Caller::User("root"),
         // A request without a name refers to the user without one.
         Op::UserGet(get) => caller == Caller::Anonymous && get.name.is_empty(),
         // Releases before 3.6 list the permissions of the role root, which needs none.
@@ -334,7 +334,7 @@ pub async fn run_auth(servers: &[Server], seed: u64, count: usize) -> Result<boo
         };
         // Older releases refuse old tokens even while authentication is off.
         let caller = if is_on { caller } else { Caller::Anonymous };
-        if is_known_to_differ(caller, &op) {
+        if is_known_to_differ(caller, &op, is_on) {
             left_out += 1;
             continue;
         }

@@ -49,6 +49,17 @@ pub const LIST: &[Difference] = &[
         },
     },
     Difference {
+        name: "hash-after-compaction-at-0",
+        reason: "from 3.5 on, the hash of a compaction at revision 0 is later returned as that of the newest revision",
+        explains: |op, reference, ours| {
+            let has = |outcome: &Outcome, part: &str| matches!(outcome, Outcome::Ok(text) if text.contains(part));
+            matches!(op, Op::HashKv(request) if request.revision == 0)
+                && has(reference, "hash: 1084519789, compact_revision: -1,")
+                && has(ours, "compact_revision: ")
+                && !has(ours, "compact_revision: -1,")
+        },
+    },
+    Difference {
         name: "txn-checks-in-order",
         reason: "from 3.6 on the operations of a transaction are checked one by one, up to 3.5 all puts and then all ranges",
         explains: |op, reference, ours| {
