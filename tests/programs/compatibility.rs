@@ -2,7 +2,8 @@
 
 use crate::common::{Server, etcdctl};
 use crate::wire::{DATA, END_HEADERS, END_STREAM, HEADERS, connect_to, frame, head_of, message, reads};
-use proto::etcdserverpb::RangeRequest;
+use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::{PutRequest, RangeRequest, RequestOp, TxnRequest};
 use proto::raftpb::EntryType;
 use std::io::Write;
 use testkit::TempDir;
@@ -31,6 +32,22 @@ async fn the_role_root_lists_its_grants_before_3_6() {
         etcdctl(server.port, &["role", "grant-permission", "root", "read", "a"]).expect("granted");
         let role = etcdctl(server.port, &["role", "get", "root", "-w", "json"]).expect("a role");
         assert!(role.contains(permissions), "{release}: {role}");
+    }
+}
+
+#[tokio::test]
+async fn a_transaction_with_several_errors_reports_the_one_that_its_release_does() {
+    let future = Request::RequestRange(RangeRequest { key: "a".into(), revision: 99, ..Default::default() });
+    let put = Request::RequestPut(PutRequest { key: "b".into(), ignore_value: true, lease: 7, ..Default::default() });
+    let (no_key, no_lease, too_new) = ("key not found", "lease not found", "future revision");
+    for (release, errors) in [("3.5", [no_key, no_key]), ("3.6", [no_key, too_new]), ("3.7", [no_lease, too_new])] {
+        let scratch = TempDir::new("order-of-checks");
+        let server = Server::start(&scratch.path().join("m1.etcd"), &["--compat-version", release]).await;
+        for (ops, error) in [[&put, &future], [&future, &put]].into_iter().zip(errors) {
+            let success = ops.map(|op| RequestOp { request: Some(op.clone()) }).to_vec();
+            let status = server.kv().await.txn(TxnRequest { success, ..Default::default() }).await.expect_err("errors");
+            assert!(status.message().ends_with(error), "{release}: {status}");
+        }
     }
 }
 

@@ -6,6 +6,7 @@ use proto::errors::ClientError;
 use proto::etcdserverpb::{self as pb, request_op::Request, response_op::Response};
 
 use super::{ClientResult, check_revision, header, holds, range};
+use crate::Version;
 use crate::applied::ResponseMode;
 use crate::apply::ApplyContext;
 use crate::error::Result;
@@ -27,6 +28,12 @@ struct BranchPlan {
     nested: Vec<BranchPlan>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Checked {
+    Puts,
+    All,
+}
+
 fn branch<'a>(r: &'a pb::TxnRequest, plan: &BranchPlan) -> &'a [pb::RequestOp] {
     if plan.succeeded { &r.success } else { &r.failure }
 }
@@ -42,6 +49,10 @@ impl ApplyContext<'_, '_> {
         if r.lease != 0 && self.tables.leases.leases().get(r.lease).is_none() {
             return Err(ClientError::LeaseNotFound);
         }
+        self.check_kept_key(r)
+    }
+
+    fn check_kept_key(&self, r: &pb::PutRequest) -> ClientResult<()> {
         if (r.ignore_value || r.ignore_lease) && self.txn.key_meta(&r.key).is_none() {
             return Err(ClientError::KeyNotFound);
         }
@@ -93,7 +104,10 @@ impl ApplyContext<'_, '_> {
     /// All compares and checks of a transaction, including nested ones, see the state before the transaction.
     pub(crate) fn write_txn(&mut self, r: &pb::TxnRequest) -> Result<ClientResult<pb::TxnResponse>> {
         let plan = self.plan_branches(r)?;
-        check!(self.check_plan(r, &plan));
+        if self.config.release < Version::V3_6 {
+            check!(self.check_plan(r, &plan, Checked::Puts));
+        }
+        check!(self.check_plan(r, &plan, Checked::All));
         let mut response = check!(self.execute_plan(r, &plan)?);
         response.header = header(self.txn.revision());
         Ok(Ok(response))
@@ -109,16 +123,20 @@ impl ApplyContext<'_, '_> {
         Ok(plan)
     }
 
-    /// Checks the operations in order.
-    fn check_plan(&self, r: &pb::TxnRequest, plan: &BranchPlan) -> ClientResult<()> {
+    /// Checks the operations in order. The release decides only which of several errors is reported.
+    fn check_plan(&self, r: &pb::TxnRequest, plan: &BranchPlan, checked: Checked) -> ClientResult<()> {
         let mut nested = plan.nested.iter();
         branch(r, plan).iter().try_for_each(|op| match &op.request {
+            Some(Request::RequestRange(_)) if checked == Checked::Puts => Ok(()),
             Some(Request::RequestRange(r)) => {
                 check_revision(r, self.txn.revision(), self.txn.image().compact_revision())
             }
+            Some(Request::RequestPut(r)) if self.config.release < Version::V3_7 => {
+                self.check_kept_key(r).and_then(|()| self.check_put(r))
+            }
             Some(Request::RequestPut(r)) => self.check_put(r),
             Some(Request::RequestTxn(r)) => {
-                self.check_plan(r, nested.next().expect("a plan has one entry for each nested transaction"))
+                self.check_plan(r, nested.next().expect("a plan has one entry for each nested transaction"), checked)
             }
             Some(Request::RequestDeleteRange(_)) | None => Ok(()),
         })
