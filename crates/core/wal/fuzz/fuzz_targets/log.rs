@@ -3,4 +3,6 @@
 #[path = "../../tests/it/targets.rs"]
 mod targets;
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| _ = targets::log(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
+    let _any_outcome = targets::log(bytes);
+});
