@@ -119,7 +119,11 @@ class Kubelet(threading.Thread):
                 self.follow()
 
     def follow(self) -> None:
-        wanted = {path.name.removesuffix(".yaml"): path.read_text() for path in sorted(self.folder.glob("*.yaml"))}
+        try:
+            wanted = {path.name.removesuffix(".yaml"): path.read_text() for path in sorted(self.folder.glob("*.yaml"))}
+        except FileNotFoundError:
+            # A manifest is being moved. The next round sees the result.
+            return
         if "" in wanted.values():
             # The file is being written.
             return
