@@ -43,7 +43,7 @@ pub fn run(words: &[&str]) -> Result<bool, BoxError> {
     }
     if options.list {
         let is_listed = |suite: &&Suite| options.names.is_empty() || options.names.contains(&suite.name);
-        table.iter().filter(is_listed).for_each(|suite| say(suite));
+        table.iter().filter(is_listed).for_each(say);
         return Ok(true);
     }
     let began = Instant::now();
