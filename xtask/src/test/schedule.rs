@@ -111,7 +111,8 @@ impl Schedule {
             Load::Background => self.running.iter().filter(|other| other.load == Load::Background).count() < cores,
             Load::Percent(percent) => {
                 let share = |other: &Job| if let Load::Percent(percent) = other.load { percent } else { 0 };
-                let taken: usize = self.running.iter().map(share).sum();
+                // A build shares only with builds: a long suite that uses little would keep it waiting, and all that need it.
+                let taken: usize = self.running.iter().filter(|other| other.is_build || !job.is_build).map(share).sum();
                 taken == 0 || taken + percent <= 100 * cores
             }
         }
@@ -186,6 +187,15 @@ mod tests {
         schedule.finish("build", false);
         assert_eq!(schedule.next_step(), Step::GiveUp { name: "suite", build: "build" });
         assert_eq!(schedule.next_step(), Step::Done);
+    }
+
+    #[test]
+    fn a_build_does_not_wait_for_a_suite() {
+        let build = |name, secs, percent| Job { is_build: true, ..job(name, secs, Percent(percent)) };
+        let jobs = vec![build("release", 9, 120), build("debug", 7, 200), job("an hour", 3600, Percent(20))];
+        let mut schedule = on_two_cores(jobs);
+        assert_eq!(starts_after(&mut schedule, &[]), ["release", "an hour"]);
+        assert_eq!(starts_after(&mut schedule, &["release"]), ["debug"]);
     }
 
     #[test]
