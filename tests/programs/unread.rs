@@ -19,10 +19,9 @@ use std::time::Duration;
 use testkit::TempDir;
 use tonic::transport::Channel;
 
-/// The limit for unread data, in addition to the largest response.
-const BYTES_MAX: usize = 32 << 20;
-/// The overhead that is charged for each response in addition to its data.
-const RESPONSE_BYTES: usize = 1 << 10;
+const BUDGET_BYTES: usize = 16 << 20;
+const BUDGET_FLAG: &str = "--response-memory-budget=16MiB";
+const RST_STREAM: u8 = 3;
 /// The number of equal readings after which a value counts as stable.
 const LOOKS: usize = 20;
 
@@ -30,7 +29,7 @@ const LOOKS: usize = 20;
 fn count(port: u16, page: &str, series: &str) -> usize {
     let page = http(port, "GET", page).1;
     let values = page.lines().filter(|line| line.starts_with(series)).filter_map(|line| line.rsplit(' ').next());
-    values.filter_map(|value| value.parse::<usize>().ok()).sum()
+    values.map(|value| value.parse::<f64>().expect("a number") as usize).sum()
 }
 
 /// Waits until the value is at least `min` and no longer changes.
@@ -57,18 +56,15 @@ fn patient(connection: TcpStream) -> TcpStream {
 }
 
 #[tokio::test]
-async fn calls_wait_if_their_client_reads_no_responses() {
+async fn watches_and_renewals_go_on_while_other_calls_wait() {
     const LARGE: usize = 400;
-    const CALLS: usize = 3000;
+    const CALLS: usize = 1000;
     const VALUE_BYTES: usize = 100_000;
     let scratch = TempDir::new("unread");
-    let server = Server::start(&scratch.path().join("m1.etcd"), &[]).await;
-    let proxy = Proxy::start("grpc-proxy", &["--endpoints", &server.url()]).await;
+    let server = Server::start(&scratch.path().join("m1.etcd"), &[BUDGET_FLAG]).await;
+    let proxy = Proxy::start("grpc-proxy", &["--endpoints", &server.url(), BUDGET_FLAG]).await;
     put(&mut server.kv().await, "a", vec![7; VALUE_BYTES]).await.expect("put");
     for port in [server.port, proxy.port] {
-        let page = if port == proxy.port { "/proxy/metrics" } else { "/metrics" };
-        let made = || count(port, page, "grpc_server_msg_sent_total{grpc_method=\"Range\"");
-        let before = made();
         let mut connection = patient(connect_with(port, &NO_WINDOW));
         let of =
             |key: &'static str| message(&RangeRequest { key: key.into(), serializable: true, ..Default::default() });
@@ -84,16 +80,11 @@ async fn calls_wait_if_their_client_reads_no_responses() {
         for stream in streams.by_ref().take(LARGE) {
             send(&mut connection, stream, "/etcdserverpb.KV/Range", &of("a"));
         }
-        let fitting = BYTES_MAX / (VALUE_BYTES + RESPONSE_BYTES);
-        let answers = settled(fitting, || made() - before).await;
-        assert!(answers < fitting + 20, "{answers} answers");
         for stream in streams.take(CALLS - LARGE) {
             send(&mut connection, stream, "/etcdserverpb.KV/Range", &of("none"));
         }
         connection.write_all(&frame(PING, 0, 0, &[0; 8])).expect("sent");
         assert!(reads(&mut connection, PING, 0), "the connection itself goes on");
-        assert_eq!(settled(fitting, || made() - before).await, answers);
-        // Watches and renewals continue while other calls wait.
         put(&mut server.kv().await, "watched", vec![7]).await.expect("put");
         assert!(reads(&mut connection, DATA, watching), "an event");
         let renewing = 2 * CALLS as u32 + 3;
@@ -107,14 +98,15 @@ async fn calls_wait_if_their_client_reads_no_responses() {
         assert!(reads(&mut connection, DATA, renewing), "a renewal");
         // A window for all responses.
         connection.write_all(&frame(SETTINGS, 0, 0, &[0, 4, 0, 0x10, 0, 0])).expect("sent");
-        let (mut bytes, mut answered) = (0, HashSet::new());
-        while bytes < LARGE * VALUE_BYTES || answered.len() < CALLS {
+        // Calls that have held memory without progress may have been ended, to make room for those behind them.
+        let mut answered = HashSet::new();
+        while !answered.contains(&(2 * LARGE as u32 + 1)) || !answered.contains(&(2 * CALLS as u32 + 1)) {
             let (kind, stream, payload) = next_frame(&mut connection).expect("a frame in time");
-            if kind == HEADERS && ![watching, renewing].contains(&stream) {
+            assert!(kind != RST_STREAM || stream <= 2 * LARGE as u32 + 1, "a small call has ended");
+            if kind == DATA {
                 answered.insert(stream);
             }
             if kind == DATA && !payload.is_empty() {
-                bytes += payload.len();
                 let room = (payload.len() as u32).to_be_bytes();
                 connection.write_all(&frame(WINDOW_UPDATE, 0, 0, &room)).expect("sent");
             }
@@ -123,66 +115,38 @@ async fn calls_wait_if_their_client_reads_no_responses() {
     server.stop();
 }
 
-#[tokio::test]
-async fn few_large_answers_are_read_on_a_connection_in_use() {
-    const CALLS: usize = 100;
-    const KEYS: usize = 5;
-    const VALUE_BYTES: usize = 1 << 20;
-    let scratch = TempDir::new("warm");
-    let server = Server::start(&scratch.path().join("m1.etcd"), &[]).await;
-    let mut kv = server.kv().await;
-    for key in 0..KEYS {
-        put(&mut kv, &format!("k{key}"), vec![7; VALUE_BYTES]).await.expect("put");
-    }
-    let mut connection = patient(connect_to(server.port));
-    let small = message(&RangeRequest { key: "none".into(), ..Default::default() });
-    let mut streams = (1..).step_by(2);
-    for stream in streams.by_ref().take(1100) {
-        send(&mut connection, stream, "/etcdserverpb.KV/Range", &small);
-        assert!(reads(&mut connection, DATA, stream));
-        connection.write_all(&frame(WINDOW_UPDATE, 0, 0, &100_u32.to_be_bytes())).expect("sent");
-    }
-    connection.write_all(&frame(SETTINGS, 0, 0, &NO_WINDOW)).expect("sent");
-    let ranges = || count(server.port, "/metrics", "etcd_mvcc_range_total ");
-    let before = ranges();
-    let all = RangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
-    let all = RequestOp { request: Some(Request::RequestRange(all)) };
-    let txn = message(&TxnRequest { success: vec![all], ..Default::default() });
-    for stream in streams.take(CALLS) {
-        send(&mut connection, stream, "/etcdserverpb.KV/Txn", &txn);
-    }
-    let fitting = BYTES_MAX / (KEYS * VALUE_BYTES);
-    let read = settled(fitting, || ranges() - before).await;
-    assert!(read < fitting + 12, "{read} answers");
-    server.stop();
-}
-
 /// These calls wait for the cluster, so all have begun before the first response counts as unread.
 #[tokio::test]
 async fn few_large_values_are_read_for_calls_that_arrive_together() {
     const CALLS: u32 = 400;
     let scratch = TempDir::new("together");
-    let server = Server::start(&scratch.path().join("m1.etcd"), &[]).await;
-    let proxy = Proxy::start("grpc-proxy", &["--endpoints", &server.url()]).await;
+    let server = Server::start(&scratch.path().join("m1.etcd"), &[BUDGET_FLAG]).await;
+    let proxy = Proxy::start("grpc-proxy", &["--endpoints", &server.url(), BUDGET_FLAG]).await;
     put(&mut server.kv().await, "a", vec![7; 1 << 20]).await.expect("put");
     let get = RangeRequest { key: "a".into(), ..Default::default() };
     let write = Request::RequestPut(PutRequest { key: "b".into(), ..Default::default() });
     let success =
         [write, Request::RequestRange(get.clone())].map(|request| RequestOp { request: Some(request) }).into();
     let txn = TxnRequest { success, ..Default::default() };
-    for (port, method, request, series, calls_max) in [
-        (server.port, "Range", message(&get), "etcd_mvcc_range_total ", 48),
-        (server.port, "Txn", message(&txn), "etcd_mvcc_put_total ", 66),
-        (proxy.port, "Range", message(&get), "grpc_server_started_total{grpc_method=\"Range\"", 48),
+    for (port, method, request) in [
+        (server.port, "Range", message(&get)),
+        (server.port, "Txn", message(&txn)),
+        (proxy.port, "Range", message(&get)),
     ] {
-        let before = count(server.port, "/metrics", series);
-        let mut connection = patient(connect_with(port, &NO_WINDOW));
+        let metric = |name: &str| count(server.port, "/metrics", name);
+        let before = metric("grpc_server_started_total");
+        let mut connection = patient(connect_to(port));
         let head = head_of(&format!("/etcdserverpb.KV/{method}"), &[]);
         let call =
             |stream| [frame(HEADERS, END_HEADERS, stream, &head), frame(DATA, END_STREAM, stream, &request)].concat();
         connection.write_all(&(1..2 * CALLS).step_by(2).flat_map(call).collect::<Vec<u8>>()).expect("sent");
-        let calls = settled(20, || count(server.port, "/metrics", series) - before).await;
-        assert!(calls <= calls_max, "{calls} of {series}");
+        let calls = settled(4, || metric("grpc_server_started_total") - before).await;
+        let reserved = settled(0, || metric("quorate_overload_memory_reserved_bytes ")).await;
+        assert!(reserved <= BUDGET_BYTES, "{method}: {reserved} bytes");
+        assert!(if port == proxy.port { calls <= 16 } else { reserved > BUDGET_BYTES / 4 }, "{method}: {calls} calls");
+        assert_eq!(metric("quorate_overload_dropped_calls_total "), 0, "nobody else needs the memory");
+        drop(connection);
+        until("the release", async || (metric("quorate_overload_memory_reserved_bytes ") == 0).then_some(())).await;
     }
     server.stop();
 }
@@ -216,5 +180,29 @@ async fn puts_go_on_beside_paused_streams() {
             while parts.message().await.expect("no error").is_some() {}
         }
     }
+    server.stop();
+}
+
+/// With the default budget of a member in 512 MiB.
+#[tokio::test]
+async fn a_burst_of_small_reads_is_served() {
+    const CALLS: u32 = 25_000;
+    let scratch = TempDir::new("burst");
+    let server = Server::start(&scratch.path().join("m1.etcd"), &["--response-memory-budget=128MiB"]).await;
+    let mut connection = patient(connect_to(server.port));
+    let (head, get) =
+        (head_of("/etcdserverpb.KV/Range", &[]), message(&RangeRequest { key: "a".into(), ..Default::default() }));
+    let call = |stream| [frame(HEADERS, END_HEADERS, stream, &head), frame(DATA, END_STREAM, stream, &get)].concat();
+    let mut burst = frame(WINDOW_UPDATE, 0, 0, &(1_u32 << 30).to_be_bytes());
+    burst.extend((1..2 * CALLS).step_by(2).flat_map(call));
+    let mut sender = connection.try_clone().expect("a socket");
+    let sending = std::thread::spawn(move || sender.write_all(&burst));
+    let mut answered = 0;
+    while answered < CALLS {
+        let (kind, stream, payload) = next_frame(&mut connection).expect("a frame in time");
+        assert_ne!(kind, RST_STREAM, "{stream}");
+        answered += u32::from(kind == DATA && !payload.is_empty());
+    }
+    sending.join().expect("no panic").expect("sent");
     server.stop();
 }

@@ -45,18 +45,25 @@ impl Socket {
 
     /// The next message; `None` if the server closes the connection.
     fn receive(&mut self) -> Option<Value> {
+        let mut text = Vec::new();
+        loop {
+            let (kind, part) = self.next_frame();
+            assert!(kind & 0xf == u8::from(text.is_empty()) || kind == 0x88, "an unexpected frame: {kind:#x}");
+            text.extend(part);
+            if kind & 0x80 != 0 {
+                return (kind != 0x88).then(|| value(&text));
+            }
+        }
+    }
+
+    fn next_frame(&mut self) -> (u8, Vec<u8>) {
         let head = self.0.raw(2).expect("a frame");
         let length = match head[1] {
             126 => self.0.raw(2).expect("a length").into_iter().fold(0, |length, byte| length << 8 | usize::from(byte)),
             127 => self.0.raw(8).expect("a length").into_iter().fold(0, |length, byte| length << 8 | usize::from(byte)),
             length => length.into(),
         };
-        let text = self.0.raw(length).expect("a text");
-        match head[0] {
-            0x81 => Some(value(&text)),
-            0x88 => None,
-            other => panic!("an unexpected frame: {other:#x}"),
-        }
+        (head[0], self.0.raw(length).expect("a text"))
     }
 }
 
@@ -75,6 +82,19 @@ fn a_watch_over_a_socket() {
     assert_eq!(socket.receive().expect("canceled")["result"]["canceled"], true);
     socket.frame(8, &[]).expect("closed");
     assert_eq!(socket.receive(), None);
+}
+
+#[test]
+fn a_large_response_is_one_message() {
+    let (server, large) = (server(&[]), "QUJD".repeat(100_000));
+    assert_eq!(call(&server, "/v3/kv/put", &format!(r#"{{"key":"YQ==","value":"{large}"}}"#)).0, 200);
+    let mut range = Socket::open(&server, "/v3/kv/range", &[]);
+    range.send(r#"{"key":"YQ=="}"#);
+    assert!(range.receive().expect("a response")["kvs"][0]["value"] == large);
+    let mut watch = Socket::open(&server, "/v3/watch", &[]);
+    watch.send(r#"{"create_request":{"key":"YQ==","start_revision":"1"}}"#);
+    assert_eq!(watch.receive().expect("created")["result"]["created"], true);
+    assert!(watch.receive().expect("an event")["result"]["events"][0]["kv"]["value"] == large);
 }
 
 #[test]

@@ -49,7 +49,7 @@ async fn a_client_that_leaks_watches_displaces_only_its_own() {
     for _ in 0..FILES {
         leaked.push(watch(server.port).await);
     }
-    server.writes(r#""remote":"127.0.0.2","its-connections""#).await;
+    server.writes(r#""caller-name":"127.0.0.2","its-connections""#).await;
     assert!(!http(server.port, "GET", "/metrics").1.contains(none_closed));
     assert_eq!(http(server.port, "GET", "/health").0, 200);
     put(&mut server.kv().await, "w", vec![]).await.expect("a new client is served");

@@ -1,6 +1,7 @@
-//! The memory budget of responses.
+//! The memory budget.
 
 use super::*;
+use client::rpc::etcdserverpb::watch_client::WatchClient;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::response_op::Response;
 use protojson::table::Method;
@@ -27,7 +28,7 @@ fn assert_has(response: &RangeResponse, pairs: &[(String, String)]) {
 }
 
 #[tokio::test]
-async fn a_caller_that_reads_nothing_delays_only_its_own_large_responses() {
+async fn connections_that_read_nothing_pay_for_those_that_need_memory() {
     let (server, _scratch) = start("budget", &[BUDGET_FLAG]).await;
     let [_, ann, bob] = users(&server).await;
     let pairs = fill(&ann).await;
@@ -36,22 +37,21 @@ async fn a_caller_that_reads_nothing_delays_only_its_own_large_responses() {
     let txn = txn_request([Request::RequestRange(all.clone())]);
     for method in ["Range", "Txn", "RangeStream"] {
         let stall =
-            |_| if method == "Txn" { ann.stall(&server, method, &txn, 2) } else { ann.stall(&server, method, &all, 2) };
+            |_| if method == "Txn" { ann.stall(&server, method, &txn, 6) } else { ann.stall(&server, method, &all, 6) };
+        let dropped = metric(&server, "dropped_calls_total");
         let stalled: Vec<_> = (0..10).map(stall).collect();
-        metric_becomes(&server, "waiting_requests", |count| count >= 15.0).await;
+        metric_becomes(&server, "waiting_requests", |count| count > 0.0).await;
         let reserved = metric(&server, "memory_reserved_bytes");
         assert!(reserved > BUDGET / 4.0 && reserved <= BUDGET, "{method}: {reserved}");
         ann.put("small", "1").await.expect("a small write");
         assert_eq!(ann.range("small", "").await.expect("a small read").count, 1);
         assert_has(&bob.range("k", "l").await.expect("larger than the budget"), &pairs);
-        let waits = metric(&server, "memory_waits_total");
-        let leave = async {
-            metric_becomes(&server, "memory_waits_total", |count| count > waits).await;
-            drop(stalled);
-        };
-        assert_has(&tokio::join!(ann.range("k", "l"), leave).0.expect("memory is free again"), &pairs);
+        assert_has(&ann.range("k", "l").await.expect("on a connection that is read"), &pairs);
+        metric_becomes(&server, "dropped_calls_total", |count| count > dropped).await;
+        drop(stalled);
         metric_becomes(&server, "memory_reserved_bytes", |bytes| bytes == 0.0).await;
     }
+    server.writes(r#"makes no progress","caller-name":"ann""#).await;
     server.stop();
 }
 
@@ -60,13 +60,14 @@ async fn an_operator_can_choose_to_refuse() {
     let (server, _scratch) = start("refuse", &[BUDGET_FLAG, "--overload-action=refuse"]).await;
     let user = User::of(&server, Caller::default()).await;
     let pairs = fill(&user).await;
-    let stalled = user.stall(&server, "Txn", &txn_request([Request::RequestRange(range_request("k", "l"))]), 1);
-    metric_becomes(&server, "memory_reserved_bytes", |bytes| bytes > 0.0).await;
-    assert_eq!(text_of(user.range("k", "l").await), TOO_MANY);
+    let (txn, mut stalled) = (txn_request([Request::RequestRange(range_request("k", "l"))]), Vec::new());
+    let refusal = until("a refusal", async || {
+        stalled.extend((0..10).map(|_| user.stall(&server, "Txn", &txn, 3)));
+        user.range("k", "l").await.err()
+    });
+    assert_eq!(refusal.await.message(), TOO_MANY);
+    // A write is applied before the size of its response is known, so that waits.
     let delete = DeleteRangeRequest { prev_kv: true, ..delete_request("k", "l") };
-    assert_eq!(text_of(user.kv.clone().delete_range(delete.clone()).await), TOO_MANY);
-    drop(stalled);
-    metric_becomes(&server, "memory_reserved_bytes", |bytes| bytes == 0.0).await;
     assert_eq!(user.kv.clone().delete_range(delete).await.expect("deleted").into_inner().prev_kvs.len(), pairs.len());
     server.stop();
 }
@@ -98,5 +99,69 @@ async fn responses_larger_than_the_budget_arrive_complete() {
     let sorted = user.kv.clone().range(RangeRequest { sort_target, sort_order, ..range_request("k", "l") }).await;
     pairs.reverse();
     assert_has(sorted.expect("a range").get_ref(), &pairs);
+    server.stop();
+}
+
+#[tokio::test]
+async fn a_large_write_and_its_event_have_all_previous_values() {
+    let (server, _scratch) = start("previous", &[BUDGET_FLAG]).await;
+    let user = User::of(&server, Caller::default()).await;
+    let pairs = fill(&user).await;
+    let watch = async |start_revision| {
+        let (key, range_end) = ("k".into(), "l".into());
+        let create = WatchCreateRequest { key, range_end, start_revision, prev_kv: true, ..Default::default() };
+        let request = WatchRequest { request_union: Some(watch_request::RequestUnion::CreateRequest(create)) };
+        let mut client = WatchClient::new(server.channel().await).max_decoding_message_size(usize::MAX);
+        let mut responses = client.watch(tokio_stream::iter([request])).await.expect("a stream").into_inner();
+        assert!(responses.message().await.expect("no error").expect("a response").created);
+        responses
+    };
+    let early = watch(0).await;
+    let delete = DeleteRangeRequest { prev_kv: true, ..delete_request("k", "l") };
+    let all = || Request::RequestRange(range_request("k", "l"));
+    let txn = user.txn([all(), Request::RequestDeleteRange(delete), all()]).await.expect("a transaction");
+    let responses: Vec<_> = txn.responses.iter().flat_map(|op| &op.response).collect();
+    let [Response::ResponseRange(before), Response::ResponseDeleteRange(deleted), Response::ResponseRange(after)] =
+        responses[..]
+    else {
+        panic!("other responses")
+    };
+    assert_has(before, &pairs);
+    assert!(deleted.prev_kvs == before.kvs && after.kvs.is_empty());
+    let late = watch(txn.header.expect("a header").revision).await;
+    for mut responses in [early, late] {
+        let events = responses.message().await.expect("no error").expect("one response for the revision").events;
+        assert!(events.iter().map(|event| event.prev_kv.as_ref()).eq(before.kvs.iter().map(Some)));
+    }
+    server.stop();
+}
+
+#[tokio::test]
+async fn writers_that_together_exceed_the_budget_all_succeed() {
+    let (server, _scratch) = start("writers", &[BUDGET_FLAG]).await;
+    let value = "v".repeat(1 << 20);
+    let write = async |_| {
+        let user = User::of(&server, Caller::default()).await;
+        user.put("k", &value).await.and(user.put("k", &value).await)
+    };
+    try_join_all((0..10).map(write)).await.expect("no refusal");
+    server.stop();
+}
+
+/// etcd3gw parses each chunk as a message.
+#[tokio::test]
+async fn a_large_event_is_one_chunk() {
+    let (server, _scratch) = start("chunk", &[BUDGET_FLAG]).await;
+    let value = "v".repeat(300_000);
+    User::of(&server, Caller::default()).await.put("k", &value).await.expect("put");
+    let create = r#"{"create_request": {"key": "aw==", "start_revision": 1}}"#;
+    let mut connection = TcpStream::connect(("127.0.0.1", server.port)).expect("connected");
+    write!(connection, "POST /v3/watch HTTP/1.1\r\nHost: a\r\nContent-Length: {}\r\n\r\n{create}", create.len())
+        .expect("sent");
+    let mut lines = std::io::BufRead::lines(std::io::BufReader::new(connection)).map(|line| line.expect("a line"));
+    assert!(lines.by_ref().any(|line| line.contains(r#""created":true"#)));
+    let [_, length, line] = std::array::from_fn(|_| lines.next().expect("a chunk"));
+    assert_eq!(usize::from_str_radix(&length, 16), Ok(line.len() + 1));
+    assert!(line.len() > value.len() && serde_json::from_str::<serde_json::Value>(&line).is_ok());
     server.stop();
 }

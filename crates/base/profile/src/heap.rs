@@ -94,15 +94,24 @@ const MMAP_THRESHOLD_BYTES: libc::c_int = 8 << 20;
 #[cfg(target_env = "gnu")]
 const TRIM_THRESHOLD_BYTES: libc::c_int = 32 << 20;
 
-/// Limits the free memory that glibc keeps. Must be called before other threads start. Does nothing with other C
-/// libraries, which keep little.
-pub fn limit_retained_memory() {
+/// Each arena keeps free memory of its own, so a small process gets one for each such part of its memory.
+#[cfg(target_env = "gnu")]
+const BYTES_PER_ARENA: u64 = 128 << 20;
+
+/// Limits the free memory that glibc keeps in a process that may use so many bytes. Must be called before other threads
+/// start. Does nothing with other C libraries, which keep little.
+#[cfg_attr(not(target_env = "gnu"), expect(unused_variables, reason = "only glibc has these options"))]
+pub fn limit_retained_memory(process_bytes: Option<u64>) {
     #[cfg(target_env = "gnu")]
-    for (option, bytes) in
-        [(libc::M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES), (libc::M_TRIM_THRESHOLD, TRIM_THRESHOLD_BYTES)]
     {
-        // SAFETY: `mallopt` only sets a number, and no other thread runs yet.
-        let _set = unsafe { libc::mallopt(option, bytes) };
+        let arenas = process_bytes.map(|bytes| (bytes / BYTES_PER_ARENA).max(2)).filter(|arenas| *arenas <= 16);
+        let arenas = arenas.map(|arenas| (libc::M_ARENA_MAX, arenas as libc::c_int));
+        let thresholds =
+            [(libc::M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES), (libc::M_TRIM_THRESHOLD, TRIM_THRESHOLD_BYTES)];
+        for (option, value) in thresholds.into_iter().chain(arenas) {
+            // SAFETY: `mallopt` only sets a number, and no other thread runs yet.
+            let _set = unsafe { libc::mallopt(option, value) };
+        }
     }
 }
 

@@ -130,6 +130,8 @@ pub enum Changes {
     Token,
     /// How a member stores its data, but not the data.
     Storage,
+    /// Which clients are connected to a member.
+    Clients,
     /// Like `State`, except for requests that only read.
     ByRequest,
     /// Keys, leases, users, members or the leader.
@@ -141,7 +143,7 @@ impl Changes {
     #[inline]
     pub fn is_write(self) -> bool {
         match self {
-            Changes::Nothing | Changes::Token | Changes::Storage => false,
+            Changes::Nothing | Changes::Token | Changes::Storage | Changes::Clients => false,
             Changes::ByRequest | Changes::State => true,
         }
     }

@@ -9,6 +9,7 @@
 
 pub mod calls;
 pub mod errors;
+mod holdings;
 mod secrets;
 
 macro_rules! packages {

@@ -6,6 +6,7 @@
 //! `pbjson` converts only to and from decoded Rust structs and knows no HTTP routes, whereas the gateway passes encoded
 //! messages to the gRPC services and must escape strings as Go does.
 
+mod converter;
 mod from_json;
 mod generated;
 mod integer;
@@ -13,6 +14,7 @@ mod splitter;
 pub mod table;
 mod to_json;
 
+pub use converter::Converter;
 pub use from_json::{JsonError, from_json};
 pub use splitter::Splitter;
 pub use to_json::{Escape, WireError, to_json};

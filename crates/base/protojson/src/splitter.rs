@@ -24,12 +24,25 @@ impl Splitter {
             self.position -= self.start;
             self.start = 0;
         }
+        // Doubling would leave up to half of a large buffer unused.
+        if self.buffer.capacity() - self.buffer.len() < chunk.len() {
+            self.buffer.reserve_exact(chunk.len().max(self.buffer.len() / 4));
+        }
         self.buffer.extend_from_slice(chunk);
     }
 
     /// The number of bytes that are not part of a returned object.
     pub fn pending_bytes(&self) -> usize {
         self.buffer.len() - self.start
+    }
+
+    /// Frees the objects that were returned. Returns the memory that is left.
+    pub fn shrink(&mut self) -> usize {
+        if self.start > 0 {
+            self.feed(&[]);
+            self.buffer.shrink_to_fit();
+        }
+        self.buffer.capacity()
     }
 
     /// The next object, or `None` if it is incomplete. Fails if the next value is not an object.

@@ -6,12 +6,12 @@ use base64::engine::general_purpose::STANDARD;
 use std::io::Write;
 
 /// The maximum nesting of messages.
-const DEPTH_MAX: usize = 100;
+pub(crate) const DEPTH_MAX: usize = 100;
 
 /// The bytes are not a valid message of the named type. Messages that the server encodes are always valid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the message of type {0} is not well-formed")]
-pub struct WireError(&'static str);
+pub struct WireError(pub(crate) &'static str);
 
 /// The characters to escape in strings, in addition to those that JSON requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub fn to_json(message: &'static Message, wire: &[u8], escape: Escape, json: &mu
 
 /// An encoded value.
 #[derive(Clone, Copy)]
-enum Value<'a> {
+pub(crate) enum Value<'a> {
     Number(u64),
     Bytes(&'a [u8]),
 }
@@ -88,14 +88,14 @@ fn write_array(
     Ok(())
 }
 
-fn is_zero(field: &Field, value: Value<'_>) -> bool {
+pub(crate) fn is_zero(field: &Field, value: Value<'_>) -> bool {
     match value {
         Value::Number(number) => number == 0,
         Value::Bytes(bytes) => bytes.is_empty() && !matches!(field.kind, FieldType::Message(_)),
     }
 }
 
-fn write_element(
+pub(crate) fn write_element(
     field: &'static Field,
     value: Value<'_>,
     escape: Escape,
@@ -155,7 +155,7 @@ fn write_string(text: &str, escape: Escape, json: &mut Vec<u8>) {
 }
 
 /// Parses the values of known fields, sorted by the index of the field. Returns `None` if the message is invalid.
-fn parse_fields<'a>(message: &'static Message, mut wire: &'a [u8]) -> Option<Vec<(usize, Value<'a>)>> {
+pub(crate) fn parse_fields<'a>(message: &'static Message, mut wire: &'a [u8]) -> Option<Vec<(usize, Value<'a>)>> {
     let mut values = Vec::new();
     while !wire.is_empty() {
         let tag = read_varint(&mut wire)?;
@@ -190,7 +190,7 @@ fn is_number(kind: FieldType) -> bool {
     !matches!(kind, FieldType::Bytes | FieldType::String | FieldType::Message(_))
 }
 
-fn read_varint(wire: &mut &[u8]) -> Option<u64> {
+pub(crate) fn read_varint(wire: &mut &[u8]) -> Option<u64> {
     let mut value = 0;
     for shift in (0..64).step_by(7) {
         let (first, rest) = wire.split_first()?;

@@ -7,6 +7,8 @@ use std::io::IoSlice;
 /// Shorter parts are copied into one buffer, which costs less than a separate slice in a vectored write.
 const COPIED_BYTES_MAX: usize = 4 << 10;
 
+const KEPT_BYTES_MAX: usize = 64 << 10;
+
 /// The bytes to write next.
 #[derive(Default)]
 pub struct Output {
@@ -76,8 +78,11 @@ impl Output {
             self.parts.pop_front();
         }
         if written == self.tail.len() {
-            // Keeps the whole buffer for the next bytes.
+            // Keeps the whole buffer for the next bytes, unless an idle connection would then hold much.
             self.tail.clear();
+            if !self.copies_all && self.tail.try_reclaim(KEPT_BYTES_MAX) {
+                self.tail = BytesMut::new();
+            }
         } else {
             self.tail.advance(written);
         }

@@ -12,6 +12,8 @@ pub(crate) const DISCARDED_BYTES_MAX: u64 = 64 << 10;
 #[derive(Debug)]
 pub(crate) enum Part {
     Data(Bytes),
+    /// Sends nothing, but waits like data.
+    Turn,
     /// The last part.
     End(Option<HeaderMap>),
 }

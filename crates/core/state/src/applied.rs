@@ -6,11 +6,13 @@ use proto::raftpb;
 use crate::error::ApplyError;
 use crate::versions::Version;
 
-/// Whether a client of this member waits for the response. If not, requests that only read are skipped, and ranges in
-/// a transaction are checked but not read. The state after the entry is the same.
+/// Whether a client of this member waits for the response. If not, requests that only read are skipped, ranges in a
+/// transaction are checked but not read, and no previous values are. The state after the entry is the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ResponseMode {
     Full,
+    /// Keys beyond this many bytes are deferred ([`ApplyResponse::Deferred`]).
+    Within(usize),
     Discard,
 }
 
@@ -39,6 +41,8 @@ pub enum ApplyResponse {
     Put(pb::PutResponse),
     DeleteRange(pb::DeleteRangeResponse),
     Txn(pb::TxnResponse),
+    /// One of the three before, with keys that are not read yet.
+    Deferred(Box<crate::kv::Deferred>),
     /// If `physical` is set, the response must be held back until the sweep has reached the revision and a commit has
     /// followed ([`Effect::CompactionScheduled`]).
     Compaction {
@@ -77,6 +81,17 @@ pub enum ApplyResponse {
     Done,
     /// The response of the v2 tree.
     V2(crate::v2::V2Response),
+}
+
+impl ApplyResponse {
+    /// The response without its deferred keys.
+    pub fn outline(&self) -> &ApplyResponse {
+        if let ApplyResponse::Deferred(deferred) = self { &deferred.response } else { self }
+    }
+
+    pub fn outline_mut(&mut self) -> &mut ApplyResponse {
+        if let ApplyResponse::Deferred(deferred) = self { &mut deferred.response } else { self }
+    }
 }
 
 /// An action outside the state machine that an entry requires. An entry at or below the consistent index yields only

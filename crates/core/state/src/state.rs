@@ -13,6 +13,7 @@ use crate::applied::{ApplyResult, Effect, ResponseMode};
 use crate::apply::{ApplyContext, EntryResult, v2};
 use crate::command::{Command, DecodedEntry, decode};
 use crate::error::{Error, Result};
+use crate::kv::Lister;
 use crate::members;
 use crate::open::Occasion;
 use crate::options::StateOptions;
@@ -126,6 +127,7 @@ impl State {
             term: entry.term,
             id: decoded.id,
             response_mode,
+            lister: Lister::new(if let ResponseMode::Within(bytes) = response_mode { bytes } else { usize::MAX }),
             backend_bytes,
             effects: Vec::new(),
         };

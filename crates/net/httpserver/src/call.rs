@@ -1,13 +1,14 @@
 //! One call of an HTTP/2 connection: its response, from the request to the last byte.
 
+use crate::ResponseKind;
 use crate::request_body::BodyChannel;
 use crate::serve::{CallParts, ResponseBody, Service};
-use crate::{ConnectionState, LargeResponsePermit, ResponseKind};
 use bytes::Bytes;
 use http::HeaderValue;
 use http::header::CONTENT_LENGTH;
 use http_body::{Body, Frame};
 use http2::{Connection, ErrorCode};
+use ledger::Account;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -30,6 +31,28 @@ pub(crate) struct Call<S: Service> {
     /// Dropped when the call ends.
     _guard: S::Guard,
     pub request: Option<Arc<BodyChannel>>,
+    /// `None` unless something waits for the client.
+    pub unread: Option<Unread>,
+    /// The bytes of `unread` that the connection has charged.
+    pub charged_bytes: usize,
+}
+
+/// What waits for the client: at most [`AHEAD_BYTES_MAX`], and then one more part.
+#[derive(Clone, Copy)]
+pub(crate) struct Unread {
+    pub since: Instant,
+    /// Without the data that has a charge of its own.
+    pub bytes: usize,
+    /// Nothing more is produced until the client has read this.
+    is_full: bool,
+}
+
+impl Unread {
+    fn add(unread: &mut Option<Unread>, bytes: usize, is_last: bool) {
+        let unread = unread.get_or_insert_with(|| Unread { since: Instant::now(), bytes: 0, is_full: false });
+        unread.bytes += PART_BYTES + bytes;
+        unread.is_full |= is_last || unread.bytes > AHEAD_BYTES_MAX;
+    }
 }
 
 enum CallStage<S: Service> {
@@ -43,37 +66,25 @@ enum CallStage<S: Service> {
 struct Sending<B> {
     body: B,
     kind: ResponseKind,
-    has_begun: bool,
-    /// Data that waits for the client. At most [`AHEAD_BYTES_MAX`], and then one more part.
-    ahead_bytes: usize,
-    /// Resolves when the next part may be produced.
-    waiting: Option<Pin<Box<dyn Future<Output = Option<LargeResponsePermit>> + Send>>>,
-    permit: Option<LargeResponsePermit>,
 }
 
 impl<S: Service> Call<S> {
     pub fn new(stream: u32, parts: CallParts<S>, request: Option<Arc<BodyChannel>>) -> Call<S> {
         let CallParts { response, deadline, guard } = parts;
-        Call { stream, stage: CallStage::Responding(response), deadline, timeout: None, _guard: guard, request }
+        let stage = CallStage::Responding(response);
+        Call { stream, stage, deadline, timeout: None, _guard: guard, request, unread: None, charged_bytes: 0 }
     }
 
     /// The client has read everything so far.
     pub fn drained(&mut self) {
-        match &mut self.stage {
-            CallStage::Sending(sending) => sending.ahead_bytes = 0,
-            CallStage::Unread => self.stage = CallStage::Ended,
-            CallStage::Responding(_) | CallStage::Ended => {}
+        if let CallStage::Unread = self.stage {
+            self.stage = CallStage::Ended;
         }
-        self.timeout = None;
+        (self.unread, self.timeout) = (None, None);
     }
 
     /// Sends what is ready. Resolves when the response is complete, or can't be completed.
-    pub fn poll(
-        &mut self,
-        connection: &mut Connection,
-        peer: &Arc<ConnectionState>,
-        context: &mut Context<'_>,
-    ) -> Poll<()> {
+    pub fn poll(&mut self, connection: &mut Connection, account: &Account, context: &mut Context<'_>) -> Poll<()> {
         if let CallStage::Responding(response) = &mut self.stage {
             let Ok(response) = ready!(Pin::new(response).poll(context));
             let (mut head, body) = response.into_parts();
@@ -85,12 +96,11 @@ impl<S: Service> Call<S> {
             if is_empty {
                 return Poll::Ready(());
             }
-            let kind = body.kind();
-            let (waiting, permit) = (None, None);
-            self.stage = CallStage::Sending(Sending { body, kind, has_begun: false, ahead_bytes: 0, waiting, permit });
+            self.stage = CallStage::Sending(Sending { kind: body.kind(), body });
         }
         if let CallStage::Sending(sending) = &mut self.stage
-            && let Progress::Complete { is_sent } = ready!(sending.poll(self.stream, connection, peer, context))
+            && let Progress::Complete { is_sent } =
+                ready!(sending.poll(self.stream, &mut self.unread, connection, account, context))
         {
             self.stage = if is_sent { CallStage::Ended } else { CallStage::Unread };
         }
@@ -119,19 +129,20 @@ impl<B: ResponseBody> Sending<B> {
     fn poll(
         &mut self,
         stream: u32,
+        unread: &mut Option<Unread>,
         connection: &mut Connection,
-        peer: &Arc<ConnectionState>,
+        account: &Account,
         context: &mut Context<'_>,
     ) -> Poll<Progress> {
-        while self.ahead_bytes <= AHEAD_BYTES_MAX {
-            if self.kind != ResponseKind::Buffered {
-                ready!(self.poll_permit(peer, context));
+        while !unread.is_some_and(|unread| unread.is_full) {
+            if self.kind == ResponseKind::Incremental && !account.has_room() && !connection.await_turn(stream) {
+                Unread::add(unread, 0, true);
+                break;
             }
             let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
-            self.permit = None;
             let is_sent = match frame.map(|frame| frame.map(Frame::into_data)) {
                 Some(Ok(Ok(data))) => {
-                    self.send(stream, data, connection, peer);
+                    self.send(stream, data, unread, connection);
                     continue;
                 }
                 Some(Ok(Err(frame))) => match frame.into_trailers() {
@@ -150,42 +161,11 @@ impl<B: ResponseBody> Sending<B> {
         Poll::Ready(Progress::Ahead)
     }
 
-    fn send(&mut self, stream: u32, data: Bytes, connection: &mut Connection, peer: &ConnectionState) {
+    fn send(&mut self, stream: u32, data: Bytes, unread: &mut Option<Unread>, connection: &mut Connection) {
         let bytes = data.len();
-        if bytes == 0 {
-            return;
+        if bytes > 0 && !connection.send_data(stream, data) {
+            let is_reserved = self.kind == ResponseKind::Reserved && bytes > AHEAD_BYTES_MAX;
+            Unread::add(unread, if is_reserved { 0 } else { bytes }, is_reserved);
         }
-        self.has_begun = true;
-        if !connection.send_data(stream, data) {
-            self.ahead_bytes += PART_BYTES + bytes;
-            peer.backlog.add(stream, bytes);
-        }
-    }
-
-    /// Resolves when the next part may be produced.
-    fn poll_permit(&mut self, peer: &Arc<ConnectionState>, context: &mut Context<'_>) -> Poll<()> {
-        let is_read = self.kind == ResponseKind::Paged;
-        if self.permit.is_some() {
-            return Poll::Ready(());
-        }
-        if self.waiting.is_none() {
-            self.permit = if is_read { peer.backlog.try_acquire_read() } else { None };
-            if self.permit.is_some() || !is_read && (self.has_begun || !peer.backlog.is_full()) {
-                return Poll::Ready(());
-            }
-        }
-        let waiting = self.waiting.get_or_insert_with(|| {
-            let (peer, has_begun) = (peer.clone(), self.has_begun);
-            Box::pin(async move {
-                if is_read {
-                    return Some(peer.backlog.acquire_read_for(has_begun).await);
-                }
-                peer.backlog.wait_for_space().await;
-                None
-            })
-        });
-        self.permit = ready!(waiting.as_mut().poll(context));
-        self.waiting = None;
-        Poll::Ready(())
     }
 }

@@ -6,6 +6,7 @@ use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use http_body::{Body, Frame};
+use ledger::{Account, Charge, SMALL_BYTES};
 use std::io::{ErrorKind, Read, Write};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -20,6 +21,8 @@ const GZIP: &str = "gzip";
 const PREFIX_BYTES: usize = 5;
 /// Longer messages are compressed on a blocking thread, so that they do not delay other calls.
 const INLINE_BYTES_MAX: usize = 64 << 10;
+/// While a message is compressed, it is in memory so many times at most.
+const COPIES: usize = 3;
 
 /// A decoding error, with the text of grpc-go.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -163,35 +166,54 @@ fn compress(message: &[u8]) -> Bytes {
     out.freeze()
 }
 
-/// A response body that compresses its messages.
+/// A response body that compresses its messages. The length of a message precedes it, so it can only be compressed as a
+/// whole. If there is no memory to spare for that, it passes uncompressed, which gRPC allows for each message.
 pub struct GzipBody<B> {
     answer: B,
+    /// What was read from `answer` and not looked at yet.
+    input: Bytes,
     /// An incomplete message.
     buffer: BytesMut,
+    /// How much is missing of a message that passes.
+    passing_bytes: usize,
     compressing: Option<JoinHandle<Bytes>>,
+    memory: Charge,
 }
 
 impl<B> GzipBody<B> {
-    pub fn new(answer: B) -> GzipBody<B> {
-        GzipBody { answer, buffer: BytesMut::new(), compressing: None }
+    pub fn new(answer: B, account: &Account) -> GzipBody<B> {
+        let (input, buffer, memory) = (Bytes::new(), BytesMut::new(), account.response());
+        GzipBody { answer, input, buffer, passing_bytes: 0, compressing: None, memory }
     }
 
     pub fn answer(&self) -> &B {
         &self.answer
     }
 
-    /// Compresses the next complete message. A long one is passed to a blocking thread instead of being returned.
+    /// Moves input to the buffer until that has `len` bytes. Returns whether it has.
+    fn fill(&mut self, len: usize) -> bool {
+        let missing = len.saturating_sub(self.buffer.len());
+        self.buffer.reserve(missing);
+        self.buffer.extend_from_slice(&self.input.split_to(missing.min(self.input.len())));
+        self.buffer.len() >= len
+    }
+
+    /// The next output. A long message is passed to a blocking thread instead of being returned.
     fn next(&mut self) -> Option<Bytes> {
-        let (_, length) = prefix(&self.buffer)?;
-        if self.buffer.len() < PREFIX_BYTES + length {
-            return None;
+        if self.passing_bytes > 0 {
+            let part = self.input.split_to(self.passing_bytes.min(self.input.len()));
+            self.passing_bytes -= part.len();
+            return Some(part).filter(|part| !part.is_empty());
         }
-        let mut message = self.buffer.split_to(PREFIX_BYTES + length).freeze();
-        if length == 0 {
-            return Some(message);
+        let (_, length) = self.fill(PREFIX_BYTES).then(|| prefix(&self.buffer))??;
+        if length == 0 || length > SMALL_BYTES && !self.memory.try_set_ahead(COPIES * length) {
+            self.passing_bytes = length;
+            return Some(std::mem::take(&mut self.buffer).freeze());
         }
+        let mut message = self.fill(PREFIX_BYTES + length).then(|| std::mem::take(&mut self.buffer).freeze())?;
         message.advance(PREFIX_BYTES);
         if length <= INLINE_BYTES_MAX {
+            self.memory.set(0);
             return Some(compress(&message));
         }
         self.compressing = Some(spawn_blocking(move || compress(&message)));
@@ -209,9 +231,11 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for GzipBody<B> 
             if let Some(packing) = &mut this.compressing {
                 let packed = ready!(Pin::new(packing).poll(context));
                 this.compressing = None;
+                // The connection charges what it can't send.
+                this.memory.set(0);
                 return Poll::Ready(Some(packed.map(Frame::data).map_err(Into::into)));
             }
-            if let Some(message) = this.next() {
+            if let Some(message) = (!this.input.is_empty()).then(|| this.next()).flatten() {
                 return Poll::Ready(Some(Ok(Frame::data(message))));
             }
             if this.compressing.is_some() {
@@ -219,7 +243,7 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for GzipBody<B> 
             }
             match ready!(Pin::new(&mut this.answer).poll_frame(context)) {
                 Some(Ok(frame)) => match frame.into_data() {
-                    Ok(data) => this.buffer.extend_from_slice(&data),
+                    Ok(data) => this.input = data,
                     Err(trailers) => return Poll::Ready(Some(Ok(trailers))),
                 },
                 end => return Poll::Ready(end.map(|end| end.map_err(Into::into))),
@@ -228,7 +252,7 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for GzipBody<B> 
     }
 
     fn is_end_stream(&self) -> bool {
-        self.compressing.is_none() && self.buffer.is_empty() && self.answer.is_end_stream()
+        self.compressing.is_none() && self.input.is_empty() && self.buffer.is_empty() && self.answer.is_end_stream()
     }
 }
 
@@ -239,6 +263,10 @@ mod tests {
 
     const BYTES_MAX: usize = 200_000;
 
+    fn account(budget: Option<u64>) -> Account {
+        ledger::Ledger::new(budget).open(ledger::CallerId::Local)
+    }
+
     fn plain(message: &[u8]) -> Vec<u8> {
         let mut out = BytesMut::new();
         put_message(&mut out, 0, message);
@@ -248,14 +276,14 @@ mod tests {
     #[tokio::test]
     async fn messages_round_trip_in_chunks_of_any_size() {
         let messages = [&b"abc"[..], b"", &[7; 300], &[8; 150_000], b"d"].map(plain).concat();
-        for size in [1000, 7, messages.len()] {
+        for (size, budget) in [(1000, None), (7, None), (messages.len(), None), (999, Some(1 << 20))] {
             let parts: Vec<_> = messages
                 .chunks(size)
                 .map(|part| Ok::<_, BoxError>(Frame::data(Bytes::copy_from_slice(part))))
                 .collect();
-            let packed = GzipBody::new(StreamBody::new(futures_util::stream::iter(parts)));
+            let packed = GzipBody::new(StreamBody::new(futures_util::stream::iter(parts)), &account(budget));
             let packed = packed.collect().await.expect("no failure").to_bytes();
-            assert!(packed.len() < messages.len() / 10, "{} bytes", packed.len());
+            assert_eq!(packed.len() < messages.len() / 10, budget.is_none(), "{} bytes", packed.len());
             let mut decoder = MessageDecoder::new(BYTES_MAX);
             let unpacked: Vec<_> = packed.chunks(size).map(|part| decoder.take(part).expect("right")).collect();
             assert!(unpacked.concat() == messages, "in parts of {size}");
@@ -286,7 +314,7 @@ mod tests {
         let trailers = HeaderMap::from_iter([(http::header::ETAG, HeaderValue::from_static("a"))]);
         let answer =
             Full::new(Bytes::from(plain(b"abc"))).with_trailers(std::future::ready(Some(Ok(trailers.clone()))));
-        let packed = GzipBody::new(answer).collect().await.expect("no failure");
+        let packed = GzipBody::new(answer, &account(None)).collect().await.expect("no failure");
         assert_eq!(packed.trailers(), Some(&trailers));
     }
 

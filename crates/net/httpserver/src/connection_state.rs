@@ -1,14 +1,13 @@
 //! The state of a connection that its calls, its keepalive and the connection limiter share.
 
-use crate::Backlog;
+use ledger::{Account, CallerId, Ledger};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, oneshot};
-use tokio::task::AbortHandle;
 
 /// How long a client may leave a response unread before its connection counts as idle.
 const WRITE_STALL_MAX: Duration = Duration::from_secs(10);
@@ -30,15 +29,14 @@ fn now_millis() -> u64 {
 }
 
 /// The activity on one client connection.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct ConnectionState {
     pub remote: Option<SocketAddr>,
-    /// The responses that the client has not read. HTTP/2 only.
-    pub backlog: Backlog,
+    pub account: Account,
     /// Whether the connection uses HTTP/2.
     is_http2: AtomicBool,
-    /// Whether the client has sent at least one request.
-    has_received_request: AtomicBool,
+    /// The requests and WebSocket messages that have arrived.
+    requests: AtomicU64,
     /// The number of calls in progress.
     calls: AtomicUsize,
     /// The number of mutating calls that have no response yet.
@@ -54,12 +52,10 @@ pub struct ConnectionState {
     is_upgraded: AtomicBool,
     /// Notified when the connection limiter needs room for a new connection.
     eviction: Notify,
-    /// The task that serves the connection.
-    task: OnceLock<AbortHandle>,
 }
 
 /// Counts a call as in progress until it is dropped.
-pub struct ActiveCall(Arc<ConnectionState>);
+pub struct ActiveCall(pub(crate) Arc<ConnectionState>);
 
 impl Drop for ActiveCall {
     fn drop(&mut self) {
@@ -68,14 +64,36 @@ impl Drop for ActiveCall {
 }
 
 impl ConnectionState {
+    /// A connection without a budget.
     pub fn new(remote: Option<SocketAddr>) -> Arc<ConnectionState> {
-        let peer = ConnectionState { remote, ..ConnectionState::default() };
+        ConnectionState::in_ledger(remote, &Ledger::new(None))
+    }
+
+    pub fn in_ledger(remote: Option<SocketAddr>, ledger: &Arc<Ledger>) -> Arc<ConnectionState> {
+        let peer = ConnectionState {
+            remote,
+            account: ledger.open(CallerId::of_address(remote)),
+            is_http2: false.into(),
+            requests: 0.into(),
+            calls: 0.into(),
+            writes: 0.into(),
+            last_read_millis: 0.into(),
+            blocked_since_millis: 0.into(),
+            last_transfer_millis: 0.into(),
+            upgraded: Mutex::default(),
+            is_upgraded: false.into(),
+            eviction: Notify::new(),
+        };
         peer.record_read();
         Arc::new(peer)
     }
 
     pub(crate) fn set_http2(&self) {
         self.is_http2.store(true, Ordering::Relaxed);
+    }
+
+    pub fn is_http2(&self) -> bool {
+        self.is_http2.load(Ordering::Relaxed)
     }
 
     pub(crate) fn record_read(&self) {
@@ -116,15 +134,6 @@ impl ConnectionState {
         self.last_read_millis.load(Ordering::Relaxed).max(self.last_transfer_millis.load(Ordering::Relaxed))
     }
 
-    pub fn set_task(&self, task: AbortHandle) {
-        self.task.get_or_init(|| task);
-    }
-
-    /// Ends the connection with its calls, without a word to the client.
-    pub fn disconnect(&self) {
-        self.task.get().into_iter().for_each(AbortHandle::abort);
-    }
-
     /// Marks the connection as upgraded to WebSocket. It counts as open until the returned sender is dropped, and must
     /// end if the sender is closed.
     pub fn hold_open(&self) -> oneshot::Sender<()> {
@@ -144,7 +153,7 @@ impl ConnectionState {
     }
 
     pub fn begin_call(&self) {
-        self.has_received_request.store(true, Ordering::Relaxed);
+        self.note_request();
         self.calls.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -154,8 +163,22 @@ impl ConnectionState {
         ActiveCall(self.clone())
     }
 
+    /// A request, or a message of a WebSocket, has arrived. Only the connection's thread calls this.
+    pub fn note_request(&self) {
+        self.requests.store(self.requests() + 1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn requests(&self) -> u64 {
+        self.requests.load(Ordering::Relaxed)
+    }
+
     pub fn has_received_request(&self) -> bool {
-        self.has_received_request.load(Ordering::Relaxed)
+        self.requests() > 0
+    }
+
+    /// Whether what arrives belongs to no call yet: it is the head of a request, or a message of a WebSocket.
+    pub(crate) fn awaits_request(&self) -> bool {
+        self.is_idle() || self.is_upgraded.load(Ordering::Relaxed)
     }
 
     /// Whether the connection can be closed without losing a request or a response.
@@ -209,10 +232,10 @@ impl ConnectionState {
             has_transferred |= is_writing;
             // The end of a transfer lies in the kernel's buffer. A client that still reads it sends window updates.
             let is_transferring = is_writing || has_transferred && is_recent(&self.last_read_millis);
-            // With a full backlog the client does not wait for responses, and the writes may not even have begun.
-            let awaits_write = self.has_pending_writes() && !self.backlog.is_full();
+            // A client that leaves its responses unread does not wait for more, and the writes may not even have begun.
+            let awaits_write = self.has_pending_writes() && self.account.may_respond();
             // `hyper` closes idle HTTP/1 connections by itself.
-            let is_idle = self.is_http2.load(Ordering::Relaxed) && self.is_idle();
+            let is_idle = self.is_http2() && self.is_idle();
             if !is_transferring && !awaits_write && (is_idle || asked.elapsed() >= GRACE_PERIOD) {
                 return;
             }

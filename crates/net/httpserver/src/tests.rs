@@ -31,6 +31,9 @@ const END_HEADERS: u8 = 4;
 const END_STREAM: u8 = 1;
 /// The number of rounds without a change after which the server counts as idle.
 const QUIET_ROUNDS: usize = 200;
+const BUDGET: u64 = 64 << 20;
+/// What a single connection may hold: half of seven eighths.
+const SHARE: usize = 28 << 20;
 
 fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     let mut bytes = (payload.len() as u32).to_be_bytes()[1..].to_vec();
@@ -79,7 +82,7 @@ impl Body for TestBody {
 
 impl ResponseBody for TestBody {
     fn kind(&self) -> ResponseKind {
-        ResponseKind::Buffered
+        ResponseKind::Whole
     }
 }
 
@@ -131,7 +134,9 @@ const OPTIONS: ConnectionOptions = ConnectionOptions {
 impl Fixture {
     fn start(response_bytes: usize, settings: &[u8]) -> Fixture {
         let (client, server) = duplex(64 << 10);
-        let (peer, begun) = (ConnectionState::new(None), Arc::new(AtomicUsize::new(0)));
+        let ledger = ledger::Ledger::new(Some(BUDGET));
+        let (peer, begun) = (ConnectionState::in_ledger(None, &ledger), Arc::new(AtomicUsize::new(0)));
+        spawn_local(async move { ledger.reclaim(|_, _| ()).await });
         let (state, service) = (peer.clone(), TestService { response_bytes, begun: begun.clone() });
         spawn_local(async move { serve(server, OPTIONS, &state, pending(), service).await });
         let (reading, mut writing) = split(client);
@@ -209,8 +214,8 @@ fn large_window() -> Vec<u8> {
     frame(WINDOW_UPDATE, 0, 0, &0x7fff_0000_u32.to_be_bytes())
 }
 
-#[tokio::test]
-async fn a_client_that_never_reads_fills_the_backlog_and_gets_all_responses_later() {
+#[tokio::test(start_paused = true)]
+async fn a_client_that_never_reads_fills_its_share_and_gets_all_responses_later() {
     const REQUESTS: usize = 6000;
     const RESPONSE_BYTES: usize = 10_000;
     LocalSet::new()
@@ -219,19 +224,19 @@ async fn a_client_that_never_reads_fills_the_backlog_and_gets_all_responses_late
             fixture.send(large_window());
             (0..REQUESTS as u32).for_each(|number| fixture.send(get(2 * number + 1, "/")));
             fixture.rest().await;
-            // The largest response does not count, nor does what the output and the transport hold.
-            let fitting = (32 << 20) / (RESPONSE_BYTES + 1024);
-            assert!((fitting..fitting + 30).contains(&fixture.begun()), "{} calls", fixture.begun());
-            assert!(fixture.peer.backlog.is_full());
+            // A call takes about 4 KiB besides its response.
+            let fitting = SHARE / (RESPONSE_BYTES + 4400);
+            assert!((fitting..fitting * 21 / 20).contains(&fixture.begun()), "{} calls", fixture.begun());
+            assert!(!fixture.peer.account.may_respond());
             fixture.read();
             fixture.rest().await;
             assert_eq!((fixture.begun(), fixture.data_bytes.get()), (REQUESTS, REQUESTS * RESPONSE_BYTES));
-            assert!(!fixture.peer.backlog.is_full());
+            assert_eq!(fixture.peer.account.ledger().used_bytes(), 0);
         })
         .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn few_large_responses_are_produced_for_a_client_that_never_reads() {
     LocalSet::new()
         .run_until(async {
@@ -240,7 +245,7 @@ async fn few_large_responses_are_produced_for_a_client_that_never_reads() {
             fixture.send(large_window());
             (0..500).for_each(|number| fixture.send(get(2 * number + 1, "/")));
             fixture.rest().await;
-            assert!((32..35).contains(&fixture.begun()), "{} calls", fixture.begun());
+            assert!((28..31).contains(&fixture.begun()), "{} calls", fixture.begun());
         })
         .await;
 }
@@ -262,21 +267,36 @@ async fn a_client_that_never_reads_heads_is_not_read_until_it_does() {
         .await;
 }
 
-/// A connection with a full backlog. Its client reads, but its streams have no window.
+/// A connection that has used up its share. Its client reads, but its streams have no window.
 async fn full(response_bytes: usize) -> Fixture {
     let mut fixture = Fixture::start(response_bytes, &[0, 4, 0, 0, 0, 0]);
     fixture.read();
-    let fitting = (32 << 20) / response_bytes as u32 + 1;
+    let fitting = (SHARE / response_bytes) as u32;
     (0..fitting).for_each(|number| fixture.send(get(2 * number + 1, "/")));
     fixture.rest().await;
-    assert!(fixture.peer.backlog.is_full());
+    assert!(!fixture.peer.account.may_respond());
     fixture
 }
 
 /// The first stream after those of [`full`].
 const NEXT: u32 = 1001;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
+async fn streams_that_are_not_read_give_way_only_to_a_call_that_waits() {
+    LocalSet::new()
+        .run_until(async {
+            let fixture = full(1 << 20).await;
+            let begun = fixture.begun();
+            tokio::time::sleep(Duration::from_secs(3600)).await;
+            assert_eq!(fixture.frames(RST_STREAM), 0);
+            fixture.send(get(NEXT, "/"));
+            tokio::time::sleep(Duration::from_secs(60)).await;
+            assert_eq!((fixture.begun(), fixture.frames(RST_STREAM)), (begun + 1, begun / 4));
+        })
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn pings_resets_and_urgent_calls_are_handled_while_thousands_wait() {
     const REQUESTS: u32 = 5000;
     LocalSet::new()

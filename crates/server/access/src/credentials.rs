@@ -3,8 +3,8 @@
 use crate::connection::{ConnInfo, GatewayName};
 use auth::Found;
 use http::{Extensions, HeaderMap, HeaderName, HeaderValue, header};
+use ledger::CallerId;
 use member::handle::MemberHandle;
-use overload::caller::CallerId;
 use proto::calls::Privilege;
 use proto::errors::ClientError;
 use state::auth::AuthStore;
@@ -95,6 +95,11 @@ impl Credentials {
     /// Whether a token identifies the caller.
     pub fn has_token(&self) -> bool {
         self.token.is_some()
+    }
+
+    /// Whether the call may count for a name instead of its address.
+    pub fn may_have_name(&self) -> bool {
+        self.token.is_some() || self.common_name.is_some() || self.name_without_rights.is_some()
     }
 
     /// Whom the call counts for. This grants nothing: a call with an invalid token counts for its address.

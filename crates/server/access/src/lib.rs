@@ -13,4 +13,4 @@ mod quotas;
 pub mod table;
 
 pub use credentials::Credentials;
-pub use overload::caller::CallerId;
+pub use ledger::CallerId;

@@ -3,7 +3,7 @@
 use super::Credentials;
 use bytes::Bytes;
 use member::failure::Failure;
-use member::handle::MemberHandle;
+use member::handle::{MemberHandle, on_reader_thread};
 use proto::etcdserverpb::InternalRaftRequest;
 use state::KeyRequest;
 use telemetry::metrics::Op;
@@ -17,10 +17,14 @@ impl Credentials {
         fill: impl FnOnce(&mut InternalRaftRequest),
     ) -> Result<state::ApplyResponse, Failure> {
         let caller = self.proposer(handle).await?;
-        handle.propose_as(op, caller, fill).await.map(|(outcome, _)| outcome)
+        match handle.propose_as(op, caller, fill).await?.0 {
+            state::ApplyResponse::Deferred(deferred) => Ok(on_reader_thread(|| deferred.complete()).await??),
+            whole => Ok(whole),
+        }
     }
 
-    /// Like [`Credentials::propose`], for requests that write keys. Also returns the entry's data, for the log line of a slow request.
+    /// Like [`Credentials::propose`], for requests that write keys, whose response may be deferred. Also returns the
+    /// entry's data, for the log line of a slow request.
     pub async fn propose_key_request(
         &self,
         handle: &MemberHandle,

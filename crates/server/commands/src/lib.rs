@@ -18,7 +18,7 @@ use telemetry::logging::{self, Sinks, lines};
 /// Runs the program with the arguments and variables of this process.
 pub fn main() -> ExitCode {
     cli::signals::terminate_as_pid_1();
-    profile::heap::limit_retained_memory();
+    profile::heap::limit_retained_memory(ledger::process_bytes());
     exit::ignore_user_signal();
     if let Err(line) = failpoint::start() {
         to_stdout(&format!("{line}\n"));

@@ -30,6 +30,25 @@ pub enum MemoryBudget {
     Percent(u8),
 }
 
+impl MemoryBudget {
+    /// `None` means no limit. `process_bytes` is the memory that the process may use, if that is known.
+    pub fn bytes(self, process_bytes: Option<u64>) -> Option<u64> {
+        match self {
+            MemoryBudget::Unlimited => None,
+            MemoryBudget::Bytes(bytes) => Some(bytes),
+            MemoryBudget::Percent(percent) => process_bytes.map(|bytes| bytes / 100 * u64::from(percent)),
+        }
+    }
+}
+
+impl std::str::FromStr for MemoryBudget {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<MemoryBudget, String> {
+        memory_budget(text)
+    }
+}
+
 /// What happens to a request that exceeds a budget or a limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OverloadAction {

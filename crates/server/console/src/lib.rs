@@ -113,19 +113,19 @@ impl Console {
         match parts.uri.path() {
             "/api/session" => session::serve(self, &caller).await,
             "/api/overview" => overview::serve(self, &caller).await,
-            "/api/children" => keys::children(self, &caller, self.parse(body).await?).await,
-            "/api/history" => keys::history(self, &caller, self.parse(body).await?).await,
+            "/api/children" => keys::children(self, &caller, self.parse(&caller, body).await?).await,
+            "/api/history" => keys::history(self, &caller, self.parse(&caller, body).await?).await,
             "/api/move-leader" | "/api/defragment" if !self.shared.write => Err(read_only::refusal()),
-            "/api/move-leader" => maintenance::move_leader(self, &caller, self.parse(body).await?).await,
-            "/api/defragment" => maintenance::defragment(self, &caller, self.parse(body).await?).await,
+            "/api/move-leader" => maintenance::move_leader(self, &caller, self.parse(&caller, body).await?).await,
+            "/api/defragment" => maintenance::defragment(self, &caller, self.parse(&caller, body).await?).await,
             snapshot::PATH => snapshot::issue_ticket(self, &caller).await,
             _ => Err(Status::not_found("Not Found")),
         }
     }
 
     /// Reads a JSON object. An empty body stands for an empty object.
-    async fn parse<T: DeserializeOwned>(&self, body: Body) -> Result<T, Status> {
-        let text = self.gateway.read_object(body).await?;
+    async fn parse<T: DeserializeOwned>(&self, caller: &Caller, body: Body) -> Result<T, Status> {
+        let text = self.gateway.read_object(body, &caller.peer).await?;
         let text = text.as_deref().unwrap_or(b"{}");
         serde_json::from_slice(text).map_err(|error| Status::invalid_argument(format!("invalid request: {error}")))
     }
@@ -150,8 +150,7 @@ impl Console {
 impl Caller {
     fn of(request: &Request) -> Caller {
         let token = request.headers().get(header::AUTHORIZATION).map(|token| (header::AUTHORIZATION, token.clone()));
-        let peer = request.extensions().get::<Arc<ConnectionState>>().cloned();
-        Caller { headers: token.into_iter().collect(), peer: peer.unwrap_or_else(|| ConnectionState::new(None)) }
+        Caller { headers: token.into_iter().collect(), peer: web::peer_of(request.extensions()) }
     }
 
     fn credentials(&self) -> Credentials {

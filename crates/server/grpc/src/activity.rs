@@ -1,14 +1,18 @@
 //! The Activity service: who is busy on this member, and the state of its audit log.
 
 use super::call::admission::admit;
+use crate::handlers::peer_of;
 use activity::Recorder;
 use member::failure::status;
 use member::handle::on_reader_thread;
 use proto::calls::Method;
 use proto::etcdserverpb::ResponseHeader;
-use proto::quoratepb::{AuditStatusRequest, AuditStatusResponse, TopRequest, TopResponse};
+use proto::quoratepb::{
+    AuditStatusRequest, AuditStatusResponse, DisconnectRequest, DisconnectResponse, TopRequest, TopResponse,
+};
 use std::sync::Arc;
 use std::time::Instant;
+use telemetry::logging;
 use tonic::{Request, Response, Status};
 
 const ROWS_DEFAULT: usize = 20;
@@ -37,10 +41,27 @@ impl ActivityService {
             0 => ROWS_DEFAULT,
             limit => limit.min(ROWS_MAX),
         };
-        let activity = self.recorder.activity.clone();
+        let (activity, shared) = (self.recorder.activity.clone(), handle.shared.clone());
         // Merging the tables of many threads would delay the other calls of this one.
-        let report = on_reader_thread(move || activity.top.report(Instant::now(), limit)).await?;
-        Ok(Response::new(TopResponse { header: self.header(), ..report }))
+        let report = move || (activity.top.report(Instant::now(), limit), shared.sharing.overload.holdings());
+        let (report, mut holdings) = on_reader_thread(report).await?;
+        holdings.truncate(limit);
+        Ok(Response::new(TopResponse { header: self.header(), holdings, ..report }))
+    }
+
+    pub async fn disconnect(
+        &self,
+        request: Request<DisconnectRequest>,
+    ) -> Result<Response<DisconnectResponse>, Status> {
+        let handle = &self.recorder.handle;
+        admit(handle, &request)?.require(handle, Method::Disconnect.privilege()).await.map_err(status)?;
+        let caller = request.get_ref().caller.as_str();
+        if caller.is_empty() {
+            return Err(Status::invalid_argument("etcdserver: caller is not provided"));
+        }
+        let connections = handle.shared.sharing.overload.ledger.disconnect(caller, Some(&peer_of(&request).account));
+        logging::info("disconnected a caller", &[("name", caller.into()), ("connections", connections.into())]);
+        Ok(Response::new(DisconnectResponse { header: self.header(), connections: connections as i64 }))
     }
 
     pub async fn audit_status(

@@ -10,6 +10,7 @@ use crate::call::{RequestBody, ResponseFuture, grpc_go, unary};
 use crate::{Services, framing, kv, lease, watch};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use httpserver::ConnectionState;
 use prost::Message;
 use std::sync::Arc;
 use tonic::metadata::MetadataMap;
@@ -25,13 +26,13 @@ impl Services {
     pub(crate) fn unary<S: Send + Sync + 'static, M: Message + Default + 'static, R: Message + 'static>(
         &self,
         request: HttpRequest,
-        call: Call,
+        mut call: Call,
         service: &Arc<S>,
         handler: Handler<S, M, Response<R>>,
     ) -> ResponseFuture {
-        let (request, service) = (self.read(request), service.clone());
+        let (request, service) = (self.read(request, &call), service.clone());
         Box::pin(async move {
-            let response = async { unary::framed(handler(&service, decoded(request.await?)?).await?) };
+            let response = async { unary::framed(handler(&service, decoded(request.await?, &mut call)?).await?) };
             Ok(unary::respond_framed(response.await, call))
         })
     }
@@ -40,19 +41,21 @@ impl Services {
     pub(crate) fn stream<S: Send + Sync + 'static, M: Message + Default + 'static, R: Message + 'static>(
         &self,
         request: HttpRequest,
-        call: Call,
+        mut call: Call,
         service: &Arc<S>,
         handler: Handler<S, M, ResponseStream<R>>,
     ) -> ResponseFuture {
-        let (request, service) = (self.read(request), service.clone());
+        let (request, service) = (self.read(request, &call), service.clone());
         Box::pin(async move {
-            let responses = async { handler(&service, decoded(request.await?)?).await };
-            Ok(streams::respond(responses.await, |response, out| framing::put(out, &response), call))
+            let responses = async { handler(&service, decoded(request.await?, &mut call)?).await };
+            Ok(streams::respond(responses.await, streams::write_whole, call))
         })
     }
 
-    fn read(&self, request: HttpRequest) -> BoxFuture<'static, Result<Request<Bytes>, Status>> {
-        let (http::request::Parts { headers, extensions, .. }, body) = request.into_parts();
+    /// The handler finds the connection in the extensions.
+    fn read(&self, request: HttpRequest, call: &Call) -> BoxFuture<'static, Result<Request<Bytes>, Status>> {
+        let (http::request::Parts { headers, mut extensions, .. }, body) = request.into_parts();
+        extensions.insert(call.peer().clone());
         let message = framing::read_encoded(None, body, self.receive_bytes_max());
         Box::pin(async move {
             let message = message.await.map_err(grpc_go::translate_status)?;
@@ -61,9 +64,15 @@ impl Services {
     }
 }
 
-fn decoded<M: Message + Default>(request: Request<Bytes>) -> Result<Request<M>, Status> {
+fn decoded<M: Message + Default>(request: Request<Bytes>, call: &mut Call) -> Result<Request<M>, Status> {
+    call.hold_request(request.get_ref().len());
     let message = framing::decode(request.get_ref().clone()).map_err(grpc_go::translate_status)?;
     Ok(request.map(|_| message))
+}
+
+/// The connection of a request that a function of a service has got.
+pub fn peer_of<M>(request: &Request<M>) -> Arc<ConnectionState> {
+    request.extensions().get().cloned().expect("invariant: `Services::read` has added it")
 }
 
 /// The frequent calls.
@@ -103,21 +112,15 @@ impl Services {
 
     pub(crate) fn lease_grant(&self, request: HttpRequest, call: Call) -> ResponseFuture {
         let (service, peer) = (self.lease.clone(), call.peer().clone());
-        unary::serve(
-            request,
-            call,
-            self.receive_bytes_max(),
-            |request| async move { service.grant(request, &peer).await },
-        )
+        unary::serve(request, call, self.receive_bytes_max(), |request| async move {
+            service.grant(request, &peer).await.map(unary::Reply::Message)
+        })
     }
 
     pub(crate) fn lease_revoke(&self, request: HttpRequest, call: Call) -> ResponseFuture {
         let (service, peer) = (self.lease.clone(), call.peer().clone());
-        unary::serve(
-            request,
-            call,
-            self.receive_bytes_max(),
-            |request| async move { service.revoke(request, &peer).await },
-        )
+        unary::serve(request, call, self.receive_bytes_max(), |request| async move {
+            service.revoke(request, &peer).await.map(unary::Reply::Message)
+        })
     }
 }

@@ -12,6 +12,7 @@ mod generated;
 mod handlers;
 mod health;
 pub mod kv;
+mod large;
 pub mod leader;
 mod lease;
 pub mod maintenance;
@@ -21,7 +22,7 @@ use self::call::audited::Unlogged;
 use self::call::counted::{CountedRequest, compression_error};
 use self::call::deadline::{self, Deadline};
 use self::call::lifecycle::{Call, CallContext};
-use self::call::{PartialRequests, RequestBody, ResponseFuture, admission, grpc_go, refuse, refused, response_body};
+use self::call::{RequestBody, ResponseFuture, admission, grpc_go, refuse, refused, response_body};
 use ::activity::Recorder;
 use httpserver::{ConnectionState, MessageDecoder, strip_gzip_encoding};
 use member::handle::MemberHandle;
@@ -48,16 +49,10 @@ pub struct Services {
 
 impl Services {
     /// `tracer` is `None` if tracing is off.
-    pub fn new(
-        handle: &MemberHandle,
-        recorder: &Arc<Recorder>,
-        partial_requests: Arc<PartialRequests>,
-        tracer: Option<Arc<Tracer>>,
-    ) -> Arc<Services> {
+    pub fn new(handle: &MemberHandle, recorder: &Arc<Recorder>, tracer: Option<Arc<Tracer>>) -> Arc<Services> {
         let metrics = handle.shared.metrics.clone();
         let context = CallContext {
             metrics,
-            partial_requests,
             slow: handle.shared.settings.limits.slow_call,
             tracer,
             recorder: Some(recorder.clone()),
@@ -82,11 +77,6 @@ impl Services {
     /// The largest message received.
     pub fn receive_bytes_max(&self) -> usize {
         self.handle.shared.settings.limits.receive_bytes_max()
-    }
-
-    /// The requests that have arrived only in part.
-    pub fn partial_requests(&self) -> &Arc<PartialRequests> {
-        &self.context.partial_requests
     }
 
     /// Answers one gRPC request.
@@ -123,9 +113,11 @@ impl Services {
             }
         };
         let unpacker = is_compressed.then(|| MessageDecoder::new(self.receive_bytes_max()));
+        let packing = is_compressed.then(|| call.peer().clone());
         let response = self.admit(request.map(|body| CountedRequest::new(body, &call, unpacker)), call);
         let response = audited(response);
-        if is_compressed { Box::pin(async move { response.await.map(response_body::pack) }) } else { response }
+        let Some(peer) = packing else { return response };
+        Box::pin(async move { response.await.map(|response| response_body::pack(response, &peer.account)) })
     }
 
     fn admit(&self, request: handlers::HttpRequest, call: Call) -> ResponseFuture {

@@ -6,20 +6,26 @@ use super::call::audited::StreamTap;
 use super::call::counted::CountedRequest;
 use super::call::lifecycle::Call;
 use super::call::request_body::RequestBody;
-use super::call::streams::{self, Requests, ResponseStream, Termination};
+use super::call::streams::{self, Requests, ResponseStream, Rest, Termination};
 use crate::framing;
+use crate::kv::throttle::Origin;
+use crate::large::{self, Batches, Part};
 use access::Credentials;
-use member::failure::status;
+use futures_util::{StreamExt, stream};
+use httpserver::ConnectionState;
+use ledger::SMALL_BYTES;
+use member::failure::{Failure, status};
 use member::handle::MemberHandle;
 use member::watch::hub::WatchStream;
-use mvcc::watch::{ResponseKind, StreamResponse};
-use proto::errors::ClientError;
-use proto::etcdserverpb::WatchRequest;
+use mvcc::watch::{Events, ResponseKind, StreamResponse};
+use overload::holdings::{TooManyWatchers, Watchers};
+use prost::Message;
 use proto::etcdserverpb::watch_request::RequestUnion;
+use proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
 use state::command::Caller;
 use std::sync::Arc;
 use std::time::Instant;
-use telemetry::metrics::{CODES, Metrics, StreamApi};
+use telemetry::metrics::{CODES, StreamApi};
 use tonic::{Request, Status};
 
 pub fn serve(
@@ -27,20 +33,24 @@ pub fn serve(
     request: http::Request<CountedRequest<RequestBody>>,
     call: Call,
 ) -> ResponseFuture {
-    let metrics = handle.shared.metrics.clone();
-    let write = move |output, out: &mut Vec<u8>| write(&output, out, &metrics);
-    streams::serve(handle, StreamApi::Watch, request, call, open, write)
+    let (peer, writing) = (call.peer().clone(), (handle.clone(), call.peer().clone()));
+    let write = move |output, out: &mut Vec<u8>| write(output, out, &writing.0, &writing.1);
+    streams::serve(handle, StreamApi::Watch, request, call, |handle, request| open(handle, request, peer), write)
 }
 
 fn open(
     handle: Arc<MemberHandle>,
     request: Request<Requests<WatchRequest>>,
+    peer: Arc<ConnectionState>,
 ) -> Result<ResponseStream<StreamResponse>, Status> {
     let credentials = admit(&handle, &request)?;
+    let caller = Origin { handle: &handle, credentials: &credentials, peer: &peer }.caller();
     // Boxed, since `unfold` moves it with every response.
     let session = Box::new(Session {
         termination: Termination::of(&handle, request.metadata()),
-        stream: handle.watch_hub.open(),
+        stream: handle.watch_hub.open(&peer.account),
+        watchers: handle.shared.sharing.overload.watchers_of(&caller, &peer.account),
+        peer,
         tap: request.get_ref().tap.clone(),
         requests: Some(request.into_inner()),
         credentials,
@@ -48,7 +58,7 @@ fn open(
         epoch: handle.shared.auth.guard.epoch(),
         handle,
     });
-    Ok(Box::pin(futures_util::stream::unfold(Some(session), |session| async move {
+    Ok(Box::pin(stream::unfold(Some(session), |session| async move {
         let mut session = session?;
         match session.next().await {
             Ok(output) => Some((Ok(output), Some(session))),
@@ -57,16 +67,38 @@ fn open(
     })))
 }
 
-/// Encodes a response and measures how long that takes.
-fn write(output: &StreamResponse, out: &mut Vec<u8>, metrics: &Metrics) {
-    let began = Instant::now();
-    framing::append(out, output.encoded_len(), |out| output.encode(out));
-    let (took, events) = (began.elapsed(), output.event_count());
+/// Encodes a response, or the beginning of a large one, and measures how long that takes.
+fn write(output: StreamResponse, out: &mut Vec<u8>, handle: &MemberHandle, peer: &ConnectionState) -> Option<Rest> {
+    let (began, len, events, metrics) =
+        (Instant::now(), output.encoded_len(), output.event_count(), &handle.shared.metrics);
+    let rest = if len <= SMALL_BYTES && !output.is_stored() {
+        framing::append(out, len, |out| output.encode(out));
+        None
+    } else {
+        let (head, events) = output.split();
+        framing::put_prefix(out, len);
+        head.encode_raw(out);
+        events.map(|events| Rest { len: len - head.encoded_len(), pieces: pieces_of(events, handle, peer) })
+    };
+    let took = began.elapsed();
     match u32::try_from(events) {
         Ok(0) => metrics.watch_control.observe(took),
         count => {
             metrics.watch_send.observe(took);
             metrics.watch_send_per_event.observe(took / count.unwrap_or(u32::MAX));
+        }
+    }
+    rest
+}
+
+fn pieces_of(events: Events, handle: &MemberHandle, peer: &ConnectionState) -> large::Pieces {
+    match events {
+        Events::Held(mut held) => {
+            stream::iter(std::iter::from_fn(move || held.next_piece(SMALL_BYTES).map(Ok))).boxed()
+        }
+        Events::Stored(stored) => {
+            let (shared, account) = (handle.shared.clone(), &peer.account);
+            large::pieces(handle, Box::new(Batches::new(vec![Part::Events(stored)], shared, account.caller(), account)))
         }
     }
 }
@@ -76,6 +108,8 @@ struct Session {
     handle: Arc<MemberHandle>,
     termination: Termination,
     stream: WatchStream,
+    watchers: Watchers,
+    peer: Arc<ConnectionState>,
     /// `None` after the client has half-closed, which does not end the stream.
     requests: Option<Requests<WatchRequest>>,
     tap: StreamTap,
@@ -100,8 +134,12 @@ impl Session {
                     tokio::time::sleep,
                     if matches!(output.kind(), ResponseKind::Events | ResponseKind::Progress | ResponseKind::Compacted)
                 );
-                if output.kind() == ResponseKind::Events {
-                    self.handle.shared.metrics.watch_events.add(output.event_count() as u64);
+                match output.kind() {
+                    ResponseKind::Events => self.handle.shared.metrics.watch_events.add(output.event_count() as u64),
+                    ResponseKind::Progress | ResponseKind::Created => {}
+                    ResponseKind::Refused | ResponseKind::Canceled | ResponseKind::Compacted => {
+                        self.watchers.reduce_to(self.stream.watcher_count());
+                    }
                 }
                 return Ok(output);
             }
@@ -117,56 +155,53 @@ impl Session {
                 biased;
                 reason = self.termination.reason() => return Err(status(reason)),
                 request = request, if readable => match request? {
-                    Some(request) => {
-                        let watcher = handle_request(&self.handle, &self.credentials, &self.stream, &self.tap, &request).await;
-                        self.watcher = watcher.unwrap_or_else(|| std::mem::take(&mut self.watcher));
-                    }
+                    Some(request) => self.handle_request(&request).await,
                     None => self.requests = None,
                 },
                 () = self.stream.woken.notified() => {}
             }
         }
     }
-}
 
-/// Handles a request. Returns the caller if it was authorized to create a watcher.
-async fn handle_request(
-    handle: &MemberHandle,
-    credentials: &Credentials,
-    stream: &WatchStream,
-    tap: &StreamTap,
-    request: &WatchRequest,
-) -> Option<Caller> {
-    let mut watcher = None;
-    // An invalid start revision is refused regardless of permissions.
-    if let Some(RequestUnion::CreateRequest(create)) = &request.request_union
-        && create.start_revision >= 0
-    {
-        let began = Instant::now();
-        let permitted = credentials.watch(handle, create).await;
-        tap.report(request, began, permitted.as_ref().err().map(|refusal| status(*refusal)).as_ref()).await;
-        match permitted {
-            Ok(caller) => watcher = Some(caller),
-            Err(refusal) => {
-                stream.refuse(&go_error_text(refusal));
-                return None;
+    async fn handle_request(&mut self, request: &WatchRequest) {
+        // An invalid start revision is refused regardless of permissions.
+        if let Some(RequestUnion::CreateRequest(create)) = &request.request_union
+            && create.start_revision >= 0
+        {
+            let began = Instant::now();
+            let permitted = self.credentials.watch(&self.handle, create).await.map_err(Failure::from);
+            let admitted = permitted.and_then(|watcher| self.count(create).map(|()| watcher)).map_err(Status::from);
+            self.tap.report(request, began, admitted.as_ref().err()).await;
+            match admitted {
+                Ok(watcher) => self.watcher = watcher,
+                Err(refusal) => return self.stream.refuse(&go_error_text(&refusal)),
             }
         }
+        self.stream.request(request);
     }
-    stream.request(request);
-    watcher
+
+    /// Counts a new watcher. Errs if its caller may have no more.
+    fn count(&mut self, create: &WatchCreateRequest) -> Result<(), Failure> {
+        let origin = Origin { handle: &self.handle, credentials: &self.credentials, peer: &self.peer };
+        origin.admit_connection()?;
+        let max = self.handle.shared.sharing.rules.count_max(self.watchers.caller(), |limit| limit.watchers);
+        self.watchers.try_add(create.key.len() + create.range_end.len(), max).map_err(|why| match why {
+            TooManyWatchers::ForLimit => origin.refuse_more("watchers", max),
+            TooManyWatchers::ForMemory => origin.refuse(),
+        })
+    }
 }
 
 /// Cancels the watchers that the client may no longer read.
 async fn recheck_permissions(handle: &MemberHandle, credentials: &Credentials, watcher: &Caller, stream: &WatchStream) {
     for (id, key, range_end) in stream.watched() {
         if let Err(refusal) = credentials.watch_on(handle, watcher, &key, &range_end).await {
-            stream.revoke(id, &go_error_text(refusal));
+            stream.revoke(id, &go_error_text(&status(refusal)));
         }
     }
 }
 
 /// The cancel reason of a watcher, in the text form of a Go gRPC error, with Go's name for the code.
-fn go_error_text(refusal: ClientError) -> String {
-    format!("rpc error: code = {} desc = {}", CODES[refusal.code() as usize], refusal.text())
+fn go_error_text(refusal: &Status) -> String {
+    format!("rpc error: code = {} desc = {}", CODES[refusal.code() as usize], refusal.message())
 }

@@ -11,6 +11,7 @@ use crate::snapshots::{SendSettings, SnapshotReader};
 use ::peer::Transport;
 use auth::Guard;
 use node::{AppliedBatch, Applier, ApplierOutput, ApplyBatch, CommitJob, CommitResult, Event, Now, SnapshotTo, Ticket};
+use overload::holdings::LeaseOwners;
 use overload::rules::SharedRules;
 use proto::raftpb::Message;
 use runtime::clock::Clock;
@@ -74,6 +75,7 @@ pub struct ApplierLinks {
     pub transport: Transport,
     pub guard: Arc<Guard>,
     pub rules: Arc<SharedRules>,
+    pub lease_owners: Arc<LeaseOwners>,
     /// The watchers of the v2 tree.
     pub v2: super::v2::V2Watchers,
     /// The members as last logged and passed to the transport.
@@ -179,6 +181,8 @@ fn deliver_output(output: &mut ApplierOutput, links: &mut ApplierLinks, pending_
             .rules
             .load(links.reader.view().kv())
             .unwrap_or_else(|failure| fatal("failed to read the limits", &failure));
+        let view = links.reader.view();
+        links.lease_owners.retain(|id| view.leases().get(id).is_some());
         members_changed(links);
     }
     for effect in output.effects.drain(..) {

@@ -52,6 +52,16 @@ impl MemberContext {
         self.queues.inbox.send(event);
     }
 
+    /// Lets responses that wait for their clients give up their old views. Never ends.
+    pub async fn refresh_views(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(crate::pins::REFRESH_INTERVAL).await;
+            let view = self.published.reader.view();
+            self.gauges.pins.refresh(std::time::Instant::now(), view.kv(), view.kv().size());
+            self.hubs.move_views(view.kv());
+        }
+    }
+
     /// Runs a function on the node, between two of its events.
     pub fn inspect_node(&self, inspect: impl FnOnce(&Node) + Send + 'static) {
         self.queues.inbox.inspect(inspect);

@@ -163,7 +163,7 @@ impl MemberHandle {
         if let Some(slow) = self.shared.settings.limits.slow(took, Duration::ZERO)
             && let Ok((outcome, data)) = &outcome
         {
-            slow.log_change(data, outcome);
+            slow.log_change(data, outcome.outline());
         }
         outcome
     }

@@ -19,6 +19,9 @@ pub struct Limits {
     pub slow_call: Duration,
 }
 
+/// Further keys in the response to a write or a transaction are read only when there is memory to send them. What each
+/// call is charged covers about this much.
+pub const UNDEFERRED_BYTES_MAX: usize = 4 << 10;
 /// Allowance for the message around the largest request.
 const REQUEST_OVERHEAD_BYTES: usize = 512 * 1024;
 

@@ -1,17 +1,21 @@
-//! Answers that hold a view of the store, or data read from it, while a slow client receives them. Each has a maximum
-//! age, after which the view is dropped: views keep old database pages alive, so they live for a bounded time. Only
-//! snapshots for clients have no limit.
+//! Responses that hold a view of the store, or data read from it, while a slow client receives them. A view keeps old
+//! pages of the database from being used again, so each moves on to the newest view that has the same keys. Only a
+//! compaction prevents that. A response is cut if it has then held its view for long, and the file has grown meanwhile.
 
+use mvcc::View;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+/// The interval of [`Pins::refresh`].
+pub const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// Data that can be read again is dropped if its client takes nothing for this long.
-pub const IDLE_MAX: Duration = Duration::from_secs(30);
-/// The interval of [`Pins::expire`].
-pub const EXPIRE_INTERVAL: Duration = Duration::from_secs(1);
+const IDLE_MAX: Duration = Duration::from_secs(30);
+/// A view is dropped when it has exceeded both.
+const AGE_MAX: Duration = Duration::from_secs(600);
+const GROWTH_BYTES_MAX: u64 = 64 << 20;
 
-/// All answers in progress.
+/// All responses in progress.
 #[derive(Default)]
 pub struct Pins {
     registry: Mutex<Registry>,
@@ -20,172 +24,161 @@ pub struct Pins {
 #[derive(Default)]
 struct Registry {
     next: u64,
-    answers: BTreeMap<u64, Arc<dyn Expire>>,
+    responses: BTreeMap<u64, Arc<dyn Refresh>>,
 }
 
-/// An answer of any type.
-trait Expire: Send + Sync {
-    /// The start of the answer; `None` if it holds no view.
+/// A response of any type.
+trait Refresh: Send + Sync {
+    /// Since when it has held its present view; `None` if it holds none.
     fn held_since(&self) -> Option<Instant>;
-    /// Drops the view if it was held for too long.
-    fn expire(&self, now: Instant);
+    fn refresh(&self, now: Instant, newest: &View, file_bytes: u64);
 }
 
-/// The source of an answer: a view, or data read from one. A thread takes it out to read from it, and puts it back
-/// while the client receives the result.
+/// The source of a response. A thread takes it out to read from it, and puts it back while the client receives the
+/// result.
 pub struct Pinned<T: Send + 'static> {
-    cell: Arc<Cell<T>>,
+    cell: Arc<Mutex<Cell<T>>>,
     pins: Arc<Pins>,
     number: u64,
 }
 
+/// Lets a source continue in a newer view. Returns whether it holds no older one any more.
+pub type MoveTo<T> = fn(&mut T, &View) -> bool;
+
 struct Cell<T> {
-    has_view: bool,
-    began: Instant,
-    age_max: Duration,
-    state: Mutex<State<T>>,
+    /// `None` while it is taken out, and after it was cut.
+    source: Option<T>,
+    is_cut: bool,
+    /// `None` for data that needs no view.
+    move_to: Option<MoveTo<T>>,
+    /// When it got its view; for data, when that was last used.
+    since: Instant,
+    /// The size of the database when the view first had to stay.
+    file_bytes: Option<u64>,
 }
 
-enum State<T> {
-    /// The client receives data, since this time.
-    Idle(Instant, T),
-    Taken,
-    Cut,
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Pins {
-    fn open(&self) -> MutexGuard<'_, Registry> {
-        self.registry.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Registers a source that holds a view, for an answer that may take `age_max` in all.
-    pub fn hold<T: Send + 'static>(self: &Arc<Self>, source: T, age_max: Duration) -> Pinned<T> {
-        self.register(source, true, age_max)
+    /// Registers a source that holds a view.
+    pub fn hold<T: Send + 'static>(self: &Arc<Self>, source: T, move_to: MoveTo<T>) -> Pinned<T> {
+        self.register(Some(source), Some(move_to))
     }
 
     /// Registers data that was read and needs no view any more.
-    pub fn hold_buffer<T: Send + 'static>(self: &Arc<Self>, read: T, age_max: Duration) -> Pinned<T> {
-        self.register(read, false, age_max)
+    pub fn hold_buffer<T: Send + 'static>(self: &Arc<Self>, read: T) -> Pinned<T> {
+        self.register(Some(read), None)
     }
 
-    fn register<T: Send + 'static>(self: &Arc<Self>, source: T, has_view: bool, age_max: Duration) -> Pinned<T> {
-        let began = Instant::now();
-        let cell = Arc::new(Cell { has_view, began, age_max, state: Mutex::new(State::Idle(began, source)) });
-        let mut open = self.open();
-        open.next += 1;
-        let number = open.next;
-        open.answers.insert(number, cell.clone());
+    /// Counts a view that is never taken away, such as that of a snapshot.
+    pub fn mark(self: &Arc<Self>) -> Pinned<()> {
+        self.register(None, Some(|(), _| false))
+    }
+
+    fn register<T: Send + 'static>(self: &Arc<Self>, source: Option<T>, move_to: Option<MoveTo<T>>) -> Pinned<T> {
+        let cell =
+            Arc::new(Mutex::new(Cell { source, is_cut: false, move_to, since: Instant::now(), file_bytes: None }));
+        let mut registry = lock(&self.registry);
+        registry.next += 1;
+        let number = registry.next;
+        registry.responses.insert(number, cell.clone());
         Pinned { cell, pins: self.clone(), number }
+    }
+
+    fn all(&self) -> Vec<Arc<dyn Refresh>> {
+        lock(&self.registry).responses.values().cloned().collect()
     }
 
     /// The age of the oldest view held.
     pub fn oldest(&self) -> Duration {
-        let open = self.open();
-        let held = open.answers.values().filter_map(|answer| answer.held_since());
-        held.min().map(|since| since.elapsed()).unwrap_or_default()
+        self.all().iter().filter_map(|response| response.held_since()).min().map(|at| at.elapsed()).unwrap_or_default()
     }
 
-    /// Cuts the answers that are too old.
-    pub fn expire(&self, now: Instant) {
-        let answers: Vec<Arc<dyn Expire>> = self.open().answers.values().cloned().collect();
-        answers.iter().for_each(|answer| answer.expire(now));
+    /// Moves responses to the newest view, and cuts those that do harm. `file_bytes` is the size of the database.
+    pub fn refresh(&self, now: Instant, newest: &View, file_bytes: u64) {
+        self.all().iter().for_each(|response| response.refresh(now, newest, file_bytes));
     }
 }
 
 impl<T: Send + 'static> Pinned<T> {
-    fn state(&self) -> MutexGuard<'_, State<T>> {
-        self.cell.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Takes the source out to read from it; `None` if the answer was cut.
+    /// Takes the source out to read from it; `None` if the response was cut.
     pub fn take(&self) -> Option<T> {
-        let mut state = self.state();
-        match std::mem::replace(&mut *state, State::Taken) {
-            State::Idle(_, source) => Some(source),
-            State::Taken => None,
-            State::Cut => {
-                *state = State::Cut;
-                None
-            }
-        }
+        lock(&self.cell).source.take()
     }
 
-    /// Puts the source back, unless the answer is too old.
     pub fn put_back(&self, source: T) {
-        let now = Instant::now();
-        let over = now.duration_since(self.cell.began) > self.cell.age_max;
-        *self.state() = if over { State::Cut } else { State::Idle(now, source) };
+        let mut cell = lock(&self.cell);
+        cell.source = Some(source);
+        if cell.move_to.is_none() {
+            cell.since = Instant::now();
+        }
     }
 }
 
 impl<T: Send + 'static> Drop for Pinned<T> {
     fn drop(&mut self) {
-        drop(self.pins.open().answers.remove(&self.number));
+        lock(&self.pins.registry).responses.remove(&self.number);
     }
 }
 
-impl<T: Send> Expire for Cell<T> {
+impl<T: Send> Refresh for Mutex<Cell<T>> {
     fn held_since(&self) -> Option<Instant> {
-        if !self.has_view {
-            return None;
-        }
-        match *self.state.lock().unwrap_or_else(PoisonError::into_inner) {
-            State::Idle(..) | State::Taken => Some(self.began),
-            State::Cut => None,
-        }
+        let cell = lock(self);
+        (cell.move_to.is_some() && !cell.is_cut).then_some(cell.since)
     }
 
-    fn expire(&self, now: Instant) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        let State::Idle(since, _) = &*state else { return };
-        let idle = !self.has_view && now.duration_since(*since) > IDLE_MAX;
-        if idle || now.duration_since(self.began) > self.age_max {
-            // The view is dropped after the lock is released.
-            let cut = std::mem::replace(&mut *state, State::Cut);
-            drop(state);
-            drop(cut);
-        }
+    fn refresh(&self, now: Instant, newest: &View, file_bytes: u64) {
+        let cell = &mut *lock(self);
+        let Some(source) = &mut cell.source else { return };
+        let age = now.saturating_duration_since(cell.since);
+        cell.is_cut = match cell.move_to.map(|move_to| move_to(source, newest)) {
+            None => age > IDLE_MAX,
+            Some(false) => file_bytes > *cell.file_bytes.get_or_insert(file_bytes) + GROWTH_BYTES_MAX && age > AGE_MAX,
+            Some(true) => {
+                (cell.since, cell.file_bytes) = (now, None);
+                false
+            }
+        };
+        cell.source.take_if(|_| cell.is_cut);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const MINUTE: Duration = Duration::from_secs(60);
+    use state::testing::Machine;
 
     #[test]
-    fn an_answer_that_its_client_does_not_take_drops_its_view() {
-        let pins = Arc::new(Pins::default());
-        let source = Arc::new(());
-        let answer = pins.hold(source.clone(), MINUTE * 10);
-        pins.expire(Instant::now() + MINUTE * 9);
-        assert_eq!(Arc::strong_count(&source), 2, "its client may pause");
-        let taken = answer.take().expect("it is idle");
-        pins.expire(Instant::now() + MINUTE * 11);
-        answer.put_back(taken);
+    fn a_paused_response_is_cut_only_if_its_view_stays_and_the_file_grows() {
+        let (pins, start, view) = (Arc::new(Pins::default()), Instant::now(), Machine::empty().state.reader().view());
+        let refresh =
+            |ages: u32, growths: u64| pins.refresh(start + AGE_MAX * ages, view.kv(), growths * GROWTH_BYTES_MAX);
+        let (source, moving) = (Arc::new(()), pins.hold((), |(), _| true));
+        let staying = pins.hold(source.clone(), |_, _| false);
+        for (ages, growths) in [(0, 0), (0, 9), (9, 1)] {
+            refresh(ages, growths);
+            assert_eq!(Arc::strong_count(&source), 2, "{ages} {growths}");
+        }
+        let taken = staying.take().expect("it is idle");
+        refresh(9, 9);
+        staying.put_back(taken);
         assert_eq!(Arc::strong_count(&source), 2, "it is not cut while it is read");
-        pins.expire(Instant::now() + MINUTE * 11);
-        assert_eq!(Arc::strong_count(&source), 1);
-        assert_eq!(pins.oldest(), Duration::ZERO, "it holds nothing any more");
-        assert!(answer.take().is_none());
-        assert!(answer.take().is_none());
+        refresh(19, 19);
+        assert!(Arc::strong_count(&source) == 1 && staying.take().is_none() && moving.take().is_some());
+        assert_eq!(pins.oldest(), Duration::ZERO, "no old view is left");
     }
 
     #[test]
-    fn an_answer_is_cut_at_its_maximum_age_and_removed_on_drop() {
+    fn idle_data_is_dropped_and_a_mark_stays() {
         let pins = Arc::new(Pins::default());
-        let first = pins.hold((), Duration::ZERO);
-        first.take().expect("it is idle");
-        std::thread::sleep(Duration::from_millis(1));
-        assert!(pins.oldest() > Duration::ZERO);
-        first.put_back(());
-        assert!(first.take().is_none(), "its time is over");
-        drop((first, pins.hold((), MINUTE)));
-        assert_eq!(pins.oldest(), Duration::ZERO);
-        let read = pins.hold_buffer((), MINUTE);
-        assert!(pins.open().answers.values().all(|answer| answer.held_since().is_none()), "it has no view");
-        pins.expire(Instant::now() + IDLE_MAX * 2);
-        assert!(read.take().is_none(), "its client took nothing");
+        let (read, mark) = (pins.hold_buffer(()), pins.mark());
+        let views = || pins.all().iter().filter_map(|response| response.held_since()).count();
+        assert_eq!(views(), 1);
+        pins.refresh(Instant::now() + AGE_MAX * 2, Machine::empty().state.reader().view().kv(), u64::MAX / 2);
+        assert!(read.take().is_none() && views() == 1);
+        drop(mark);
+        assert_eq!(views(), 0);
     }
 }

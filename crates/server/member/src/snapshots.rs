@@ -57,11 +57,8 @@ pub struct SnapshotReader {
 impl SnapshotReader {
     pub fn new(source: &mvcc::SnapshotSource, pins: &Arc<Pins>, sending: Arc<SendSettings>) -> SnapshotReader {
         let age_max = sending.timeout.for_bytes(source.len());
-        let pin = pins.hold((), age_max);
-        // A source that is taken out never expires: this reader has a limit of its own.
-        pin.take();
         let (size, index, until) = (source.len(), source.last().index, Instant::now() + age_max);
-        SnapshotReader { chunks: source.stream(), size, index, until, sending, _pin: pin }
+        SnapshotReader { chunks: source.stream(), size, index, until, sending, _pin: pins.mark() }
     }
 
     fn pause_after(&self, bytes: usize) {

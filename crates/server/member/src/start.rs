@@ -89,11 +89,13 @@ impl Member {
         let apply_observer = ApplyObserver {
             metrics: metrics.clone(),
             gauges: gauges.clone(),
+            lease_owners: sharing.overload.leases.clone(),
             clock,
             slow: config.warning_apply_duration,
             times: Times::default(),
         };
         applier.observe(Box::new(apply_observer));
+        applier.defer_keys_beyond(crate::limits::UNDEFERRED_BYTES_MAX);
 
         let (archiver, archive) = archive.map(|archive| archiver::prepare(archive, ids.next(), clock)).unzip();
         let (to_committer, commit_queue) = mpsc::channel();
@@ -130,6 +132,7 @@ impl Member {
             transport,
             guard: auth.guard.clone(),
             rules: sharing.rules.clone(),
+            lease_owners: sharing.overload.leases.clone(),
             v2: super::v2::V2Watchers::default(),
             members: reader.view().members().clone(),
             last_reported: AppliedBatch::default(),

@@ -12,6 +12,9 @@ const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
 /// The interval of the probes, and the number of unanswered ones that ends the connection.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 const KEEPALIVE_PROBES: u32 = 9;
+/// The kernel takes no more for a client that does not read. It would otherwise hold megabytes, which no budget sees.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES_MAX: u32 = 128 << 10;
 
 /// Options of a listener.
 #[derive(Clone, Copy, Debug)]
@@ -58,6 +61,9 @@ fn open(at: SocketAddr, options: Options, both_families: bool) -> rustix::io::Re
     sockopt::set_tcp_keepidle(&socket, options.keepalive_idle)?;
     sockopt::set_tcp_keepintvl(&socket, KEEPALIVE_INTERVAL)?;
     sockopt::set_tcp_keepcnt(&socket, KEEPALIVE_PROBES)?;
+    // An old kernel lacks the option, and serves all the same.
+    #[cfg(target_os = "linux")]
+    let _unknown = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
     net::bind(&socket, &at)?;
     net::listen(&socket, BACKLOG)?;
     Ok(TcpListener::from(socket))

@@ -1,12 +1,11 @@
-//! Keeps one caller from hurting the others (docs/overload.md): the memory budget of responses, fair shares, and the
-//! limits that operators set at run time. The services decide where a request passes them (`grpc/kv`).
+//! Keeps one caller from hurting the others (docs/overload.md): the memory budget, fair shares, and the limits that
+//! operators set at run time. The services decide where a request passes them (`grpc/kv`).
 //!
-//! Nothing here is replicated or runs at apply. A small request takes no lock unless a limit is set or many requests
-//! are in progress.
+//! Nothing here is replicated or changes what is applied. A small request takes no lock unless a limit is set or many
+//! requests are in progress.
 
-pub mod caller;
+pub mod holdings;
 pub mod limiter;
-pub mod memory;
 pub mod prefix_map;
 pub mod readers;
 pub mod request;
@@ -16,20 +15,27 @@ pub mod snapshot_pace;
 mod values;
 pub mod window;
 
-use self::memory::ResponseMemory;
+use self::holdings::LeaseOwners;
 use self::readers::BulkReaders;
 use self::snapshot_pace::SnapshotPace;
 use self::window::Window;
 use config::{OverloadAction, OverloadConfig, processors};
+use ledger::{Account, Charge, Ledger, Raised, Tally};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 use telemetry::metrics::{Counter, Metrics};
+use tokio::task::JoinSet;
+
+/// Ranges are read in file order, in batches of up to this size. Larger batches need fewer passes over the file.
+const BATCH_BYTES_MAX: usize = 16 << 20;
 
 /// What the callers of one member share.
 pub struct Overload {
-    pub memory: ResponseMemory,
+    /// The memory of all connections of clients.
+    pub ledger: Arc<Ledger>,
+    watchers: Tally,
+    pub leases: Arc<LeaseOwners>,
     /// Proposals in progress.
     pub writes: Window,
     /// Ranges that wait for a read index.
@@ -40,45 +46,60 @@ pub struct Overload {
     /// What happens to a request that exceeds the memory budget, or a limit that does not say otherwise.
     pub action: OverloadAction,
     metrics: Arc<Metrics>,
-    waiting: AtomicUsize,
 }
 
 impl Overload {
     pub fn start(config: &OverloadConfig, metrics: Arc<Metrics>) -> io::Result<Overload> {
         Ok(Overload {
-            memory: ResponseMemory::new(config.response_memory, memory::of_process()),
+            ledger: Ledger::new(config.response_memory.bytes(ledger::process_bytes())),
+            watchers: Tally::default(),
+            leases: Arc::default(),
             writes: Window::new(config.fair_share_requests),
             reads: Window::new(config.fair_share_requests),
             readers: BulkReaders::start(processors::used())?,
             snapshot_pace: SnapshotPace::new(config.snapshot_bytes_per_second),
             action: config.action,
             metrics,
-            waiting: AtomicUsize::new(0),
         })
     }
 
-    /// Counts a request in `cause`, and as waiting until the result is dropped.
-    pub fn begin_wait(&self, cause: &Counter) -> Wait<'_> {
-        cause.inc();
-        self.waiting.fetch_add(1, Ordering::Relaxed);
-        Wait { overload: self, began: Instant::now() }
+    /// The most that one response reads ahead.
+    pub fn batch_bytes_max(&self) -> usize {
+        self.ledger.budget_bytes().map_or(BATCH_BYTES_MAX, |budget| BATCH_BYTES_MAX.min(budget / 16))
     }
 
-    /// The number of requests that wait now.
-    pub fn waiting(&self) -> usize {
-        self.waiting.load(Ordering::Relaxed)
+    /// Counts a request in `cause`, and as waiting until the result is dropped.
+    pub fn begin_wait<'a>(&'a self, cause: &Counter, account: &'a Account) -> Wait<'a> {
+        cause.inc();
+        Wait { metrics: &self.metrics, began: Instant::now(), _waiting: account.waiting().raise() }
+    }
+
+    /// Waits until a response fits into the budget. Cancel-safe.
+    pub async fn reserve(&self, account: &Account, bytes: usize) -> Charge {
+        if let Some(charge) = account.try_reserve(bytes) {
+            return charge;
+        }
+        let _wait = self.begin_wait(&self.metrics.overload_memory_waits, account);
+        // A task waits, since a body that its connection no longer polls must not hold up the next in turn.
+        let (mut task, own) = (JoinSet::new(), account.clone());
+        task.spawn(async move { own.reserve(bytes).await });
+        match task.join_next().await {
+            Some(Ok(charge)) => charge,
+            // The thread is ending.
+            _ => account.response(),
+        }
     }
 }
 
 /// See [`Overload::begin_wait`].
 pub struct Wait<'a> {
-    overload: &'a Overload,
+    metrics: &'a Metrics,
     began: Instant,
+    _waiting: Raised<'a>,
 }
 
 impl Drop for Wait<'_> {
     fn drop(&mut self) {
-        self.overload.waiting.fetch_sub(1, Ordering::Relaxed);
-        self.overload.metrics.overload_wait.observe(self.began.elapsed());
+        self.metrics.overload_wait.observe(self.began.elapsed());
     }
 }

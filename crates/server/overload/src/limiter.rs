@@ -1,9 +1,9 @@
 //! Enforces the [`Limit`] of one caller or prefix on this member.
 
-use super::caller::CallerId;
 use super::request::Cost;
-use super::semaphore::{Capacity, FairSemaphore, QueueFull};
+use super::semaphore::{Capacity, FairSemaphore};
 pub use super::values::Limit;
+use ledger::CallerId;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -104,11 +104,11 @@ impl Limiter {
         self.queue(cost).used() == 0 && self.buckets().try_take(cost, now).is_ok()
     }
 
-    /// Waits until the rates allow a request, and counts it. `units` is the size of the whole request. Cancel-safe.
-    pub async fn pass(&self, caller: &CallerId, cost: Cost, units: u64) -> Result<(), QueueFull> {
-        let _first = self.queue(cost).acquire(caller, 1, units).await?;
+    /// Waits until the rates allow a request, and counts it. Cancel-safe.
+    pub async fn pass(&self, caller: &CallerId, cost: Cost) {
+        let _first = self.queue(cost).acquire(caller, 1).await;
         loop {
-            let Err(wait) = self.buckets().try_take(cost, Instant::now()) else { return Ok(()) };
+            let Err(wait) = self.buckets().try_take(cost, Instant::now()) else { return };
             tokio::time::sleep(wait + Duration::from_micros(1)).await;
         }
     }
@@ -126,7 +126,7 @@ impl Limiter {
 
 /// One limit that applies to each caller separately.
 pub struct PerCaller {
-    limit: Limit,
+    pub limit: Limit,
     table: Mutex<Table>,
 }
 

@@ -1,8 +1,8 @@
 //! The threads that read large ranges. They serve callers in turn, and have a lower priority than the threads that
 //! serve small calls and other members.
 
-use super::caller::CallerId;
 use auth::FairQueue;
+use ledger::CallerId;
 use proto::errors::ClientError;
 use runtime::{priority, spawn};
 use std::io;

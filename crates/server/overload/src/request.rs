@@ -7,8 +7,6 @@ use proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RangeRequest,
 
 /// This many written bytes weigh as much as one operation.
 const BYTES_PER_UNIT: u64 = 16 << 10;
-/// About what a decoded operation takes in memory, besides its key and value.
-const OPERATION_BYTES: u64 = 128;
 
 /// A request of the KV service, or an operation of a transaction.
 #[derive(Clone, Copy, Debug)]
@@ -35,11 +33,6 @@ impl Cost {
     /// The work of the request; 1 for a small put or a range.
     pub fn units(self) -> u64 {
         self.writes.max(1) + self.written_bytes / BYTES_PER_UNIT
-    }
-
-    /// The memory of the request while it waits in a queue; 1 for a small one.
-    pub fn queued_units(self) -> u64 {
-        1 + (self.written_bytes + OPERATION_BYTES * (self.reads + self.writes)) / BYTES_PER_UNIT
     }
 
     /// A transaction without operations still reads for its comparisons.

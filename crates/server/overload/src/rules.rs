@@ -1,12 +1,12 @@
 //! The limits that operators set at run time. They are ordinary keys under [`PREFIX`], so that every member has them,
 //! also one of etcd, which ignores them. The applier keeps a parsed copy up to date.
 
-use super::caller::CallerId;
 use super::limiter::{Limit, Limiter, PerCaller};
 use super::prefix_map::PrefixMap;
 pub use super::values::PrefixQuota;
 use super::values::check_numbers;
 use bytes::Bytes;
+use ledger::{Account, CallerId};
 use mvcc::{Event, EventKind, Image, RangeQuery};
 use proto::mvccpb::KeyValue;
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,7 +57,7 @@ pub fn validate(key: &[u8], value: &[u8]) -> Result<(), String> {
     check_numbers(value)?;
     match subject {
         Subject::Caller(name) => check_name(name).and_then(|()| Limit::parse(value).map(drop)),
-        Subject::Prefix(_) => Limit::parse(value).map(drop),
+        Subject::Prefix(_) => Limit::parse_for_prefix(value).map(drop),
         Subject::Quota(_) => PrefixQuota::parse(value).map(drop),
     }
 }
@@ -94,6 +94,11 @@ impl Rules {
             CallerId::Address(_) | CallerId::Local => self.callers.get(caller.to_string().as_str()),
         };
         own.cloned().or_else(|| Some(self.any_caller.as_ref()?.of(caller, now)))
+    }
+
+    pub fn limits_connections(&self) -> bool {
+        let named = self.callers.values().map(|limiter| &limiter.limit);
+        named.chain(self.any_caller.iter().map(|any| &any.limit)).any(|limit| limit.connections.is_some())
     }
 
     /// Whether the revocation of this lease would delete a limit.
@@ -158,6 +163,18 @@ impl SharedRules {
     /// Whether any caller or prefix has a limit of rate or concurrency. Takes no lock.
     pub fn has_limiters(&self) -> bool {
         self.has_limiters.load(Ordering::Acquire)
+    }
+
+    /// How many of something a caller may have; `of` selects it.
+    pub fn count_max(&self, caller: &CallerId, of: fn(&Limit) -> Option<u64>) -> usize {
+        let limiter = self.has_limiters().then(|| self.current().of_caller(caller, Instant::now())).flatten();
+        limiter.and_then(|limiter| usize::try_from(of(&limiter.limit)?).ok()).unwrap_or(usize::MAX)
+    }
+
+    /// The limit on its caller's connections, if this one is beyond it. The oldest ones are within.
+    pub fn exceeded_connections(&self, account: &Account) -> Option<usize> {
+        let max = self.has_limiters().then(|| self.count_max(&account.caller(), |limit| limit.connections))?;
+        (max != usize::MAX && !account.is_among_oldest(max)).then_some(max)
     }
 
     /// Takes no lock.

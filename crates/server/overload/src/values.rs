@@ -16,6 +16,10 @@ pub struct Limit {
     pub read_bytes_per_second: Option<f64>,
     pub write_bytes_per_second: Option<f64>,
     pub concurrent_requests: Option<u64>,
+    /// These three are for callers only. Beyond them a request is always refused.
+    pub connections: Option<u64>,
+    pub watchers: Option<u64>,
+    pub leases: Option<u64>,
     /// `None` leaves it to `--overload-action`.
     pub when_exceeded: Option<OverloadAction>,
 }
@@ -36,9 +40,20 @@ impl Limit {
             read_bytes_per_second: fields.take("read_bytes_per_second", byte_rate)?,
             write_bytes_per_second: fields.take("write_bytes_per_second", byte_rate)?,
             concurrent_requests: fields.take("concurrent_requests", |text| positive(count(text)?))?,
+            connections: fields.take("connections", |text| positive(count(text)?))?,
+            watchers: fields.take("watchers", count)?,
+            leases: fields.take("leases", count)?,
             when_exceeded: fields.take("when_exceeded", action)?,
         };
         fields.finish().map(|()| limit)
+    }
+
+    pub fn parse_for_prefix(value: &[u8]) -> Result<Limit, String> {
+        let limit = Limit::parse(value)?;
+        match limit.connections.or(limit.watchers).or(limit.leases) {
+            Some(_) => Err("connections, watchers and leases can be limited only for a user".to_owned()),
+            None => Ok(limit),
+        }
     }
 }
 
@@ -143,6 +158,7 @@ mod tests {
             write_bytes_per_second: Some(1e6),
             concurrent_requests: Some(4),
             when_exceeded: Some(OverloadAction::Refuse),
+            ..Limit::default()
         };
         assert_eq!(Limit::parse(text.as_bytes()), Ok(expected));
         assert_eq!(Limit::parse(br#"{"reads_per_second": null}"#), Ok(Limit::default()));

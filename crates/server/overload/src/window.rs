@@ -2,9 +2,9 @@
 //! is its part of the requests in progress. While several callers are active, each may therefore have only a window of
 //! requests in progress. A caller that is alone has no limit.
 
-use super::caller::CallerId;
 use super::semaphore::{Capacity, FairSemaphore};
 use fnv::FnvBuildHasher;
+use ledger::CallerId;
 use std::hash::BuildHasher;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Instant;

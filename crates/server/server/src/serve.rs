@@ -10,7 +10,6 @@ use auth::TokenOptions;
 use config::processors;
 use config::{Config, Url};
 use discovery::DiscoveryError;
-use grpc::call::PartialRequests;
 use member::archiver::Destination;
 use member::driver::Phase;
 use member::handle::MemberHandle;
@@ -171,25 +170,15 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     let member = Member::start(config, parts)?;
     let args = telemetry::logging::arguments().into();
     let tracer = spans.as_ref().map(|spans| spans.tracer.clone());
-    let partial_requests = PartialRequests::new(member.shared.settings.limits.receive_bytes_max());
     let console = security.console.map(|tls| console::Shared::new(config, tls));
-    let http = HttpServices {
-        console,
-        activity,
-        metrics,
-        config: Arc::new(config.clone()),
-        partial_requests,
-        v2_stats,
-        args,
-        tracer,
-    };
+    let http = HttpServices { console, activity, metrics, config: Arc::new(config.clone()), v2_stats, args, tracer };
     let threads = ClientThreads::start(&member.shared, batches.into_iter().zip(feed_ends).collect(), &http, clock)?;
     let for_peers = threads.for_peers(&member.shared, clock);
     let peering = prepared.start(for_peers.clone(), peer_batches)?;
     crate::jobs::start(config, &for_peers, peering.transport());
     lines::now_serving(config, member.shared.identity.member_id);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let dispatcher = Dispatcher::new(threads.connection_queues(), &limits, &http.metrics);
+    let dispatcher = Dispatcher::new(threads.connection_queues(), &limits, &member.shared);
     let ended = runtime.block_on(run(config, listeners, &member, dispatcher, &threads, &peering, &for_peers));
     threads.stop();
     if let Ok(Ended::By(Signal::Interrupt)) = ended {
@@ -228,6 +217,7 @@ async fn run(
 ) -> Result<Ended, ServeError> {
     let mut signals = Signals::listen()?;
     let stop = threads.stopping();
+    dispatcher.start_reclaiming(&member.shared);
     let accept = |opened: Vec<OpenListener>| accept_all(opened, &dispatcher, &stop);
     for (bound, secured) in listeners.peers {
         tokio::spawn(peers::accept(bound.listen()?, secured, peering.transport().clone(), dispatcher.clone()));
@@ -268,7 +258,7 @@ async fn run(
         // It was removed before it was ready, and learned that from its log.
         service_manager::ready();
     }
-    tokio::spawn(expire_pins(member.shared.gauges.pins.clone()));
+    tokio::spawn(member.shared.clone().refresh_views());
     let ended = tokio::select! {
         signal = signals.caught() => {
             lines::received_signal(signal.name());
@@ -322,13 +312,6 @@ fn accept_all(
         tokio::spawn(dispatcher.clone().accept(kind, tls, bound.listen()?, stop.clone()));
     }
     Ok(())
-}
-
-async fn expire_pins(pins: Arc<member::pins::Pins>) {
-    loop {
-        tokio::time::sleep(member::pins::EXPIRE_INTERVAL).await;
-        pins.expire(std::time::Instant::now());
-    }
 }
 
 impl Listeners {

@@ -31,6 +31,7 @@ use self::v2::path::{self, RequestPath};
 use access::table;
 use activity::Recorder;
 use config::Config;
+use httpserver::ConnectionState;
 use member::handle::on_reader_thread;
 use telemetry::metrics::{self, Metrics};
 
@@ -104,6 +105,15 @@ enum Listener {
 /// Marks a request that came over TLS. DNS rebinding can't produce one, because the certificate would not match.
 #[derive(Clone, Copy, Debug)]
 pub struct Secured;
+
+/// Marks a response that ends by itself, even if its length is not known.
+#[derive(Clone, Copy, Debug)]
+pub struct Finite;
+
+/// The connection of a request.
+pub fn peer_of(extensions: &http::Extensions) -> Arc<ConnectionState> {
+    extensions.get().cloned().unwrap_or_else(|| ConnectionState::new(None))
+}
 
 /// The state that all requests share.
 struct Context {

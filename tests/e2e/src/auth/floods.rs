@@ -14,6 +14,12 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+/// The default budget depends on the machine.
+async fn start_with_budget(target: Target<'_>) -> Result<AuthServer, BoxError> {
+    let budget: &[&str] = if target.is_ours { &["--response-memory-budget=128MiB"] } else { &[] };
+    AuthServer::start(target, &[FAST_PASSWORDS, budget].concat()).await
+}
+
 /// Writes a program that starts the server with a low limit of open files.
 fn with_few_files(target: Target<'_>, scratch: &TempDir) -> Result<std::path::PathBuf, BoxError> {
     let program = scratch.path().join("few-files");
@@ -118,7 +124,7 @@ fn floods() -> Vec<(&'static str, Vec<Vec<u8>>)> {
 /// During a flood of frames, other clients are served. Afterwards the server's memory has not grown.
 pub async fn floods_of_frames(target: Target<'_>) -> Result<(), BoxError> {
     const GROWTH_KIB_MAX: u64 = 256 << 10;
-    let mut server = AuthServer::start(target, FAST_PASSWORDS).await?;
+    let mut server = start_with_budget(target).await?;
     let bearer = server.bearer(&server.token("alice").await?);
     let before = server.memory_peak_kib()?;
     for (what, parts) in floods() {
@@ -144,7 +150,7 @@ pub async fn floods_of_frames(target: Target<'_>) -> Result<(), BoxError> {
 pub async fn requests_without_end(target: Target<'_>) -> Result<(), BoxError> {
     const CONNECTIONS: usize = 4;
     const CALLS: usize = 45;
-    let mut server = AuthServer::start(target, FAST_PASSWORDS).await?;
+    let mut server = start_with_budget(target).await?;
     let request = Bytes::from(message(&put_of("app/1", &"x".repeat(1_900_000)).encode_to_vec()));
     let without_its_end = request.slice(..request.len() - 1);
     let mut calls = JoinSet::new();

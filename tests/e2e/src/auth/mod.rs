@@ -25,6 +25,8 @@ pub use server::{AuthServer, FAST_PASSWORDS};
 #[derive(Clone, Copy, Debug)]
 pub struct Target<'a> {
     pub binary: &'a Path,
+    /// It is Quorate, and knows flags that etcd doesn't.
+    pub is_ours: bool,
     /// The client port; the peer port is the next one.
     pub port: u16,
     /// How long to wait for an event that must happen. Short for servers that are known to fail.

@@ -31,7 +31,7 @@ async fn attack(arguments: &Arguments) -> Result<usize, BoxError> {
     let (mut violations, mut run) = (0, 0);
     for attack in ATTACKS.iter().filter(|attack| only.is_empty() || only.iter().any(|name| name == attack.name)) {
         run += 1;
-        let outcome = (attack.run)(Target { binary: &ours, port, timeout: TIMEOUT }).await;
+        let outcome = (attack.run)(Target { binary: &ours, is_ours: true, port, timeout: TIMEOUT }).await;
         println!("{:<32} ours: {}", attack.name, shown(&outcome));
         violations += usize::from(outcome.is_err());
         if let Some(reference) = &reference {
@@ -53,7 +53,7 @@ async fn reference_fares(attack: &Attack, binary: &Path, port: u16) -> usize {
         return 0;
     }
     let timeout = if matches!(attack.etcd_3_5_1, Etcd351Result::Vulnerable(_)) { VULNERABLE_TIMEOUT } else { TIMEOUT };
-    let outcome = (attack.run)(Target { binary, port: port + 2, timeout }).await;
+    let outcome = (attack.run)(Target { binary, is_ours: false, port: port + 2, timeout }).await;
     match (attack.etcd_3_5_1, &outcome) {
         (Etcd351Result::Resists, Ok(())) => 0,
         (Etcd351Result::Vulnerable(what), Err(_)) => {

@@ -59,10 +59,11 @@ pub enum Method {
     Usage,
     Top,
     AuditStatus,
+    Disconnect,
     ArchiveStatus,
 }
 
-pub(super) static ROWS: [Row; 56] = [
+pub(super) static ROWS: [Row; 57] = [
     Row {
         method: Method::Range,
         name: "Range",
@@ -999,6 +1000,23 @@ pub(super) static ROWS: [Row; 56] = [
         proxy: ProxyRoute::Forward,
     },
     Row {
+        method: Method::Disconnect,
+        name: "Disconnect",
+        path: "/quoratepb.Activity/Disconnect",
+        service: "quoratepb.Activity",
+        short_name: "Disconnect",
+        flow: Flow::Unary,
+        privilege: Privilege::Admin,
+        audit: AuditKind::Maintenance,
+        changes: Changes::Clients,
+        may_repeat: false,
+        names_keys: false,
+        may_delay: false,
+        may_block: false,
+        for_learners: true,
+        proxy: ProxyRoute::Forward,
+    },
+    Row {
         method: Method::ArchiveStatus,
         name: "ArchiveStatus",
         path: "/quoratepb.Archive/ArchiveStatus",
@@ -1074,6 +1092,7 @@ pub(super) fn by_path(path: &str) -> Option<Method> {
         "/quoratepb.Accounting/Usage" => Method::Usage,
         "/quoratepb.Activity/Top" => Method::Top,
         "/quoratepb.Activity/AuditStatus" => Method::AuditStatus,
+        "/quoratepb.Activity/Disconnect" => Method::Disconnect,
         "/quoratepb.Archive/ArchiveStatus" => Method::ArchiveStatus,
         _ => return None,
     })

@@ -100,6 +100,27 @@ pub struct SlowRequest {
     #[prost(string, tag = "9")]
     pub code: ::prost::alloc::string::String,
 }
+/// What a caller holds now.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Holding {
+    #[prost(string, tag = "1")]
+    pub caller: ::prost::alloc::string::String,
+    #[prost(int64, tag = "2")]
+    pub memory_bytes: i64,
+    #[prost(int64, tag = "3")]
+    pub connections: i64,
+    /// Calls that have not ended, including streams.
+    #[prost(int64, tag = "4")]
+    pub calls: i64,
+    #[prost(int64, tag = "5")]
+    pub watchers: i64,
+    /// Those that were granted through this member since its start.
+    #[prost(int64, tag = "6")]
+    pub leases: i64,
+    /// Requests that wait for memory, a limit or a fair share.
+    #[prost(int64, tag = "7")]
+    pub waiting_requests: i64,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TopResponse {
     #[prost(message, optional, tag = "1")]
@@ -120,6 +141,23 @@ pub struct TopResponse {
     /// Set by a proxy: the number of members whose figures it has added up.
     #[prost(int64, tag = "8")]
     pub members: i64,
+    /// The most memory first.
+    #[prost(message, repeated, tag = "9")]
+    pub holdings: ::prost::alloc::vec::Vec<Holding>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DisconnectRequest {
+    /// A user, a name in certificates, or an IP address.
+    #[prost(string, tag = "1")]
+    pub caller: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DisconnectResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<super::etcdserverpb::ResponseHeader>,
+    /// How many were closed.
+    #[prost(int64, tag = "2")]
+    pub connections: i64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AuditStatusRequest {

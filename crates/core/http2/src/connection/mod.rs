@@ -244,6 +244,18 @@ impl Connection {
         self.output.len()
     }
 
+    /// The memory of the open streams, without request data and responses.
+    pub fn streams_bytes(&self) -> usize {
+        self.streams_bytes
+    }
+
+    /// The input that waits: an incomplete head, and request data that the caller has not released.
+    pub fn waiting_input_bytes(&self) -> usize {
+        let unreleased =
+            self.config.window_bytes.max(WINDOW_BYTES).saturating_sub(self.receive_window + self.unannounced);
+        unreleased as usize + self.partial.as_ref().map_or(0, PartialBlock::bytes)
+    }
+
     /// Whether a request is in progress.
     pub fn is_idle(&self) -> bool {
         self.streams.is_empty()

@@ -21,6 +21,12 @@ pub(super) struct PartialBlock {
     block: BytesMut,
 }
 
+impl PartialBlock {
+    pub fn bytes(&self) -> usize {
+        self.block.len()
+    }
+}
+
 /// A complete header block.
 struct Block<'a> {
     stream: u32,

@@ -10,6 +10,8 @@ use http::{HeaderMap, StatusCode};
 enum Sent {
     /// The queue is now empty.
     All,
+    /// The same, and the stream is about to use the window that is left.
+    Turn,
     /// More follows, and can be sent.
     Frame,
     /// The stream's window is exhausted.
@@ -51,6 +53,25 @@ impl Connection {
         }
         self.enqueue(stream, Part::Data(data));
         false
+    }
+
+    /// Returns whether data of this stream would leave at once; otherwise [`Event::Drained`] says when it is its turn.
+    pub fn await_turn(&mut self, stream: u32) -> bool {
+        let Some(entry) = self.streams.get(&stream) else { return true };
+        let can_send = entry.queue.is_empty() && entry.window_offset + self.initial_window > 0 && self.can_send();
+        if !can_send {
+            self.enqueue(stream, Part::Turn);
+        }
+        can_send
+    }
+
+    fn can_send(&self) -> bool {
+        self.window > 0 && self.output.len() < OUTPUT_BYTES_MAX
+    }
+
+    /// Whether the client takes data of other streams, but not of this one.
+    pub fn is_held_back(&self, stream: u32) -> bool {
+        self.can_send() && self.streams.get(&stream).is_some_and(|entry| entry.window_offset + self.initial_window <= 0)
     }
 
     /// Completes a response. Returns whether all of it is in the output; otherwise [`Event::Drained`] says when. The client
@@ -128,7 +149,7 @@ impl Connection {
     pub(super) fn schedule(&mut self, stream: u32) {
         let Some(entry) = self.streams.get_mut(&stream) else { return };
         let can_send = match entry.queue.front() {
-            Some(Part::Data(_)) => entry.window_offset + self.initial_window > 0,
+            Some(Part::Data(_) | Part::Turn) => entry.window_offset + self.initial_window > 0,
             Some(Part::End(_)) => true,
             None => false,
         };
@@ -156,6 +177,7 @@ impl Connection {
                 Sent::Frame => self.schedule(stream),
                 Sent::StreamBlocked => {}
                 Sent::All => self.events.push_back(Event::Drained { stream }),
+                Sent::Turn => return self.events.push_back(Event::Drained { stream }),
                 Sent::ConnectionBlocked => {
                     if let Some(entry) = self.streams.get_mut(&stream) {
                         entry.is_scheduled = true;
@@ -173,6 +195,17 @@ impl Connection {
         let window = entry.window_offset + self.initial_window;
         match entry.queue.pop_front() {
             None => Sent::All,
+            Some(Part::Turn) if window > 0 && self.window > 0 => {
+                if entry.queue.is_empty() {
+                    Sent::Turn
+                } else {
+                    Sent::Frame
+                }
+            }
+            Some(Part::Turn) => {
+                entry.queue.push_front(Part::Turn);
+                if window <= 0 { Sent::StreamBlocked } else { Sent::ConnectionBlocked }
+            }
             Some(Part::End(trailers)) => {
                 self.put_end(stream, trailers);
                 Sent::All

@@ -70,7 +70,7 @@ impl<I: Borrow<Image>> EncodedRange<I> {
     /// Appends to `out` until it holds at least `bytes_min` bytes. Returns false at the end.
     pub fn fill(&mut self, out: &mut BytesMut, bytes_min: usize) -> Result<bool> {
         while let Some(missing) = bytes_min.checked_sub(out.len()).filter(|missing| *missing > 0) {
-            if self.batch.put_next(out, missing) {
+            if self.batch.put_next(out, self.range.tag, missing) {
                 continue;
             }
             // frees the old batch before the next one is read
@@ -87,12 +87,12 @@ impl<I: Borrow<Image>> EncodedRange<I> {
 
 impl Batch {
     /// Appends the next record, or up to `bytes` encoded bytes. Returns false if nothing is left.
-    fn put_next(&mut self, out: &mut BytesMut, bytes: usize) -> bool {
+    fn put_next(&mut self, out: &mut BytesMut, tag: u8, bytes: usize) -> bool {
         match self {
             Batch::Records(records) => {
                 let Some(record) = records.next() else { return false };
                 out.reserve(field_len(record.len()));
-                put_field(out, &record);
+                put_field(out, tag, &record);
             }
             Batch::Encoded(fields) if fields.is_empty() => return false,
             Batch::Encoded(fields) => {

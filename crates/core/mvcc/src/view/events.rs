@@ -17,9 +17,9 @@ pub struct EventScan {
 }
 
 impl EventScan {
-    pub(crate) fn new(view: View, from: i64) -> EventScan {
+    pub(crate) fn new(view: View, from: Revision) -> EventScan {
         let end = Revision::first_of(view.revision().saturating_add(1));
-        let records = view.layers.records(Revision::first_of(from.max(0)), end);
+        let records = view.layers.records(from, end);
         EventScan { view, records }
     }
 

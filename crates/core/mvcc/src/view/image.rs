@@ -14,7 +14,7 @@ use crate::index::{Index, KeyMeta, KeyRange};
 use crate::record;
 use crate::revision::{RecordKey, Revision};
 use crate::store::EntryId;
-use crate::view::{HashKv, HashRule, Range, RangeQuery};
+use crate::view::{HashKv, HashRule, Range, RangeQuery, View};
 
 /// A pinned commit of the file, the frozen overlays, the live overlay, and the key index, all as of one moment.
 /// Persistent: a clone is a snapshot in O(1).
@@ -43,6 +43,11 @@ impl Image {
     /// The last applied entry: consistent index and its term.
     pub fn applied(&self) -> EntryId {
         self.applied
+    }
+
+    /// This state as a view, in O(1). Within a transaction it has the changes so far.
+    pub fn snapshot(&self) -> View {
+        View::new(self.clone())
     }
 
     /// Selects keys. Fails with `Compacted` or `FutureRevision` if the revision is not available.

@@ -16,7 +16,7 @@ use crate::view::image::Image;
 use crate::view::range::{FoundKey, Range};
 
 /// Tag and wire type of the field `kvs` of a `RangeResponse`.
-const KVS_TAG: u8 = 0x12;
+pub(super) const KVS_TAG: u8 = 0x12;
 /// Keys read together. More keys mean fewer passes over the file; each key takes 32 bytes.
 const KEYS_MAX: usize = 1 << 18;
 
@@ -91,7 +91,7 @@ impl<I: Borrow<Image>> Range<I> {
         let mut bytes = vec![0; end];
         self.lookup = bolt::SequentialLookup::with_readahead();
         for (start, found) in found {
-            put_field(&mut &mut bytes[start..], &self.read_found(&found)?);
+            put_field(&mut &mut bytes[start..], self.tag, &self.read_found(&found)?);
         }
         self.lookup = bolt::SequentialLookup::default();
         Ok(KvFields { bytes: bytes.into(), last: 0..0, left })
@@ -102,7 +102,7 @@ impl<I: Borrow<Image>> Range<I> {
         while bytes.len() <= bytes_max
             && let Some(item) = self.next_item()?
         {
-            put_field(&mut bytes, &item.record);
+            put_field(&mut bytes, self.tag, &item.record);
             left += 1;
         }
         Ok(KvFields { bytes: bytes.into(), last: 0..0, left })
@@ -114,8 +114,8 @@ pub(super) fn field_len(record_len: usize) -> usize {
     1 + encoded_len_varint(record_len as u64) + record_len
 }
 
-pub(super) fn put_field(out: &mut impl BufMut, record: &Bytes) {
-    out.put_u8(KVS_TAG);
+pub(super) fn put_field(out: &mut impl BufMut, tag: u8, record: &Bytes) {
+    out.put_u8(tag);
     encode_varint(record.len() as u64, out);
     out.put_slice(record);
 }

@@ -17,6 +17,7 @@ use std::ops::Deref;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::error::{Error, Result};
+use crate::revision::Revision;
 
 pub use encoding::EncodedRange;
 pub use events::EventScan;
@@ -67,7 +68,12 @@ impl View {
         if from < self.compact_revision() {
             return Err(Error::Compacted);
         }
-        Ok(EventScan::new(self.clone(), from))
+        Ok(EventScan::new(self.clone(), Revision::first_of(from.max(0))))
+    }
+
+    /// Whether a read at this revision has the same result in `newer`.
+    pub fn is_kept_in(&self, newer: &View, revision: i64) -> bool {
+        newer.revision >= self.revision && newer.compact_revision <= revision.max(self.compact_revision)
     }
 }
 

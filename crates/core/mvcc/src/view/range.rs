@@ -15,10 +15,10 @@ use crate::index::{Direction, KeyMeta, KeyRange};
 use crate::record::{self, FieldLengths};
 use crate::revision::Revision;
 use crate::view::image::Image;
-use crate::view::kv_fields::field_len;
+use crate::view::kv_fields::{KVS_TAG, field_len};
 use crate::view::query::{Filter, KeysOnly, RangeQuery, SortOrder, SortTarget};
 use crate::view::selected::SelectedKeys;
-use crate::view::sort;
+use crate::view::{View, sort};
 
 /// The keys selected by a range, read one by one. `I` is `&Image` or [`crate::View`]. Holds no values; a sorted range
 /// holds the index entry of each key up to the limit.
@@ -41,6 +41,8 @@ pub struct Range<I: Borrow<Image>> {
     position: usize,
     /// Where the last record was found. Keys that were written together are close to each other in the file.
     pub(super) lookup: bolt::SequentialLookup,
+    /// The tag and wire type of each encoded key.
+    pub(super) tag: u8,
 }
 
 /// The position of a walk by key.
@@ -101,6 +103,7 @@ impl<I: Borrow<Image>> Range<I> {
             slice: SelectedKeys::default(),
             position: 0,
             lookup: bolt::SequentialLookup::default(),
+            tag: KVS_TAG,
         };
         if query.count_only {
             range.count = range.image.borrow().index.count(query.key_range(), at) as i64;
@@ -208,6 +211,12 @@ impl<I: Borrow<Image>> Range<I> {
         self.encoded_len
     }
 
+    /// Encodes the keys as another field of a message, whose number is below 16.
+    pub fn set_field(&mut self, number: u8) {
+        assert!(number < 16, "the tag of field {number} is longer than a byte");
+        self.tag = number << 3 | 2;
+    }
+
     /// Whether all keys were yielded.
     fn is_exhausted(&self) -> bool {
         self.yielded == self.len
@@ -312,6 +321,18 @@ impl<I: Borrow<Image>> Range<I> {
                 break;
             }
         }
+    }
+}
+
+impl Range<View> {
+    /// Continues in a newer view if that has the same keys, so that the old one can go. The range must not be from the
+    /// middle of a transaction.
+    pub fn move_to(&mut self, newer: &View) -> bool {
+        let is_kept = self.image.is_kept_in(newer, self.at);
+        if is_kept {
+            (self.image, self.lookup) = (newer.clone(), bolt::SequentialLookup::default());
+        }
+        is_kept
     }
 }
 

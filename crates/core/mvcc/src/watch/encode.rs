@@ -9,6 +9,7 @@ use proto::mvccpb::KeyValue;
 
 use super::publish::Hit;
 use crate::event::{Event, EventKind};
+use crate::record;
 use crate::view::View;
 
 /// Tag of `WatchResponse.events` (11, length-delimited).
@@ -40,6 +41,8 @@ pub(super) struct EventEncoder<'a> {
     view: &'a View,
     plain: Vec<Option<Bytes>>,
     with_prev: Vec<Option<Bytes>>,
+    /// The lengths with previous values; 0 if not known yet.
+    prev_lens: Vec<usize>,
     /// The last list built: watchers of the same range usually follow each other.
     last: Option<(bool, Vec<u32>, EncodedEvents)>,
 }
@@ -47,15 +50,37 @@ pub(super) struct EventEncoder<'a> {
 impl<'a> EventEncoder<'a> {
     /// Reads previous values from `view`.
     pub(super) fn new(events: &'a [Event], view: &'a View) -> EventEncoder<'a> {
-        EventEncoder { events, view, plain: Vec::new(), with_prev: Vec::new(), last: None }
+        EventEncoder { events, view, plain: Vec::new(), with_prev: Vec::new(), prev_lens: Vec::new(), last: None }
     }
 
     pub(super) fn event(&self, number: u32) -> &'a Event {
         &self.events[number as usize]
     }
 
+    pub(super) fn events(&self) -> &'a [Event] {
+        self.events
+    }
+
+    pub(super) fn view(&self) -> &'a View {
+        self.view
+    }
+
+    /// See [`encoded_len`].
+    pub(super) fn len(&mut self, number: u32, prev_kv: bool) -> usize {
+        let event = self.event(number);
+        if !prev_kv {
+            return encoded_len(event, false, self.view);
+        }
+        self.prev_lens.resize(self.events.len(), 0);
+        let known = &mut self.prev_lens[number as usize];
+        if *known == 0 {
+            *known = encoded_len(event, true, self.view);
+        }
+        *known
+    }
+
     /// One event as a field of `WatchResponse`. Fails only if a previous value cannot be read from disk.
-    pub(super) fn one(&mut self, number: u32, prev_kv: bool) -> crate::Result<Bytes> {
+    fn one(&mut self, number: u32, prev_kv: bool) -> crate::Result<Bytes> {
         let cache = if prev_kv { &mut self.with_prev } else { &mut self.plain };
         if cache.is_empty() {
             cache.resize(self.events.len(), None);
@@ -63,9 +88,9 @@ impl<'a> EventEncoder<'a> {
         if let Some(bytes) = &cache[number as usize] {
             return Ok(bytes.clone());
         }
-        let event = &self.events[number as usize];
-        let prev = if prev_kv { previous(event, self.view)? } else { None };
-        let bytes = encode(event, prev.as_ref());
+        let mut bytes = BytesMut::new();
+        encode(&self.events[number as usize], prev_kv, self.view, &mut bytes)?;
+        let bytes = bytes.freeze();
         cache[number as usize] = Some(bytes.clone());
         Ok(bytes)
     }
@@ -100,30 +125,52 @@ fn previous(event: &Event, view: &View) -> crate::Result<Option<KeyValue>> {
     }
 }
 
-fn encode(event: &Event, prev: Option<&KeyValue>) -> Bytes {
-    let is_delete = event.kind == EventKind::Delete;
+fn nested(len: usize) -> usize {
+    1 + encoded_len_varint(len as u64) + len
+}
+
+/// The lengths of the field `kv` and of the whole `Event`.
+fn lengths(event: &Event, prev_len: Option<usize>) -> (usize, usize) {
     // the record of a put is the encoded key-value pair
-    let kv_len = if is_delete { event.kv.encoded_len() } else { event.record.len() };
-    let prev_len = prev.map(Message::encoded_len);
-    let nested = |len: usize| 1 + encoded_len_varint(len as u64) + len;
-    let len = if is_delete { 2 } else { 0 } + nested(kv_len) + prev_len.map_or(0, nested);
-    let mut out = BytesMut::with_capacity(nested(len));
+    let (type_len, kv_len) = match event.kind {
+        EventKind::Put => (0, event.record.len()),
+        EventKind::Delete => (2, event.kv.encoded_len()),
+    };
+    (kv_len, type_len + nested(kv_len) + prev_len.map_or(0, nested))
+}
+
+/// The length of an event as a field of `WatchResponse`. The index knows that of a previous value.
+pub(super) fn encoded_len(event: &Event, prev_kv: bool, view: &View) -> usize {
+    let prev_len = || {
+        let (key, at) = (&event.kv.key, view.resolve(event.revision.main - 1).ok()?);
+        let meta = view.index.meta_at(key, at)?;
+        Some(record::encoded_len(key.len(), meta.lengths, meta.create_revision, meta.mod_revision(), meta.version))
+    };
+    nested(lengths(event, (prev_kv && !event.is_create()).then(prev_len).flatten()).1)
+}
+
+/// Appends an event as a field of `WatchResponse`. Fails only if a previous value cannot be read from disk.
+pub(super) fn encode(event: &Event, prev_kv: bool, view: &View, out: &mut BytesMut) -> crate::Result<()> {
+    let prev = if prev_kv { previous(event, view)? } else { None };
+    let (is_delete, prev_len) = (event.kind == EventKind::Delete, prev.as_ref().map(Message::encoded_len));
+    let (kv_len, len) = lengths(event, prev_len);
+    out.reserve(nested(len));
     out.put_u8(EVENTS_TAG);
-    encode_varint(len as u64, &mut out);
+    encode_varint(len as u64, out);
     if is_delete {
         out.put_slice(&[TYPE_TAG, 1]);
     }
     out.put_u8(KV_TAG);
-    encode_varint(kv_len as u64, &mut out);
+    encode_varint(kv_len as u64, out);
     if is_delete {
-        event.kv.encode_raw(&mut out);
+        event.kv.encode_raw(out);
     } else {
         out.put_slice(&event.record);
     }
     if let (Some(prev), Some(len)) = (prev, prev_len) {
         out.put_u8(PREV_KV_TAG);
-        encode_varint(len as u64, &mut out);
-        prev.encode_raw(&mut out);
+        encode_varint(len as u64, out);
+        prev.encode_raw(out);
     }
-    out.freeze()
+    Ok(())
 }

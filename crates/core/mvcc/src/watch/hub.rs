@@ -6,11 +6,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::response::{ResponseKind, StreamResponse};
-use super::stream::{Stream, WatchEntry};
+use super::response::StreamResponse;
+use super::stream::{QueueMemory, Stream, WatchEntry};
 use super::sync::SyncQueue;
 use super::watcher::{Phase, Watcher, Watchers};
 use crate::view::View;
+
+/// See [`Hub::move_views`].
+const FAILED_MOVES_MAX: u32 = 60;
 
 /// Identifies a stream of a hub. Never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -23,6 +26,10 @@ pub struct HubConfig {
     pub member_id: u64,
     /// Queued bytes of a stream above which its watchers fall back to reading history.
     pub stream_bytes_max: usize,
+    /// The most that a stream holds in memory, even for one batch or revision.
+    pub held_bytes_max: usize,
+    /// A stream holds this much without asking its [`QueueMemory`]. Not zero.
+    pub small_bytes: usize,
     /// A response ends at the first revision boundary after this many bytes of events.
     pub response_bytes: usize,
     /// Responses of this size are split if the watcher allows it: etcd's request limit and 512 KiB.
@@ -31,6 +38,8 @@ pub struct HubConfig {
     pub slice_revisions: usize,
     /// Bytes of records after which a slice of history ends, at the next revision boundary.
     pub slice_bytes: usize,
+    /// A revision with more events is part of no slice: its responses are planned without holding it.
+    pub slice_events_max: usize,
 }
 
 impl Default for HubConfig {
@@ -39,10 +48,13 @@ impl Default for HubConfig {
             cluster_id: 0,
             member_id: 0,
             stream_bytes_max: 1 << 20,
+            held_bytes_max: 5 << 20,
+            small_bytes: 32 << 10,
             response_bytes: 1 << 20,
             fragment_bytes: (3 << 19) + (1 << 19),
             slice_revisions: 1000,
             slice_bytes: 2 << 20,
+            slice_events_max: 10_000,
         }
     }
 }
@@ -75,10 +87,35 @@ pub struct Hub {
     pub(super) progress_waits: Vec<StreamId>,
     /// Kept to reuse its allocation.
     pub(super) scratch: Vec<StreamResponse>,
-    ready: Vec<StreamId>,
+    pub(super) queued: Queued,
     last_stream: u64,
+}
+
+/// What the hub knows about the queues of all streams.
+#[derive(Debug, Default)]
+pub(super) struct Queued {
+    ready: Vec<StreamId>,
+    /// Streams whose queue may have stored events.
+    storing: BTreeSet<StreamId>,
     pending_events: usize,
     events_total: u64,
+}
+
+impl Queued {
+    #[inline]
+    pub(super) fn push(&mut self, id: StreamId, stream: &mut Stream, output: StreamResponse, config: &HubConfig) {
+        let events = output.event_count();
+        self.pending_events += events;
+        self.events_total += events as u64;
+        if output.is_stored() {
+            self.storing.insert(id);
+        }
+        stream.push(output, config.stream_bytes_max);
+        if !stream.is_ready {
+            stream.is_ready = true;
+            self.ready.push(id);
+        }
+    }
 }
 
 impl Hub {
@@ -98,10 +135,8 @@ impl Hub {
             ticks: BTreeSet::new(),
             progress_waits: Vec::new(),
             scratch: Vec::new(),
-            ready: Vec::new(),
+            queued: Queued::default(),
             last_stream: 0,
-            pending_events: 0,
-            events_total: 0,
         }
     }
 
@@ -126,12 +161,34 @@ impl Hub {
         id
     }
 
+    /// Without this, the queue of a stream gets all the memory that the configuration allows.
+    pub fn set_memory(&mut self, id: StreamId, memory: Box<dyn QueueMemory>) {
+        if let Some(stream) = self.streams.get_mut(&id) {
+            stream.memory = Some(memory);
+        }
+    }
+
+    /// Lets queued responses continue in the newest view, so that a client that doesn't read keeps no old one alive. If
+    /// a compaction prevents that in many calls, the response is given up, and fails when it is read.
+    pub fn move_views(&mut self, newest: &View) {
+        self.queued.storing.retain(|id| {
+            let mut has_any = false;
+            for stored in self.streams.get_mut(id).into_iter().flat_map(Stream::stored_events) {
+                has_any = true;
+                if !stored.move_to(newest) && stored.failed_moves >= FAILED_MOVES_MAX {
+                    stored.give_up();
+                }
+            }
+            has_any
+        });
+    }
+
     /// Removes a stream with its watchers, and drops its queued responses.
     pub fn close_stream(&mut self, id: StreamId) {
         let Some(stream) = self.streams.remove(&id) else {
             return;
         };
-        self.pending_events -= stream.queued_events();
+        self.queued.pending_events -= stream.queued_events();
         self.ticks.remove(&(stream.tick_at, id));
         for entry in stream.ids.into_values() {
             if let WatchEntry::Live(number) = entry {
@@ -143,27 +200,27 @@ impl Hub {
     /// Streams that have received responses since the last call. Drain them with [`Hub::next_response`]: a stream is
     /// reported again only after it was empty.
     pub fn take_ready(&mut self) -> Vec<StreamId> {
-        std::mem::take(&mut self.ready)
+        std::mem::take(&mut self.queued.ready)
     }
 
-    /// The next response of a stream.
+    /// The next response of a stream. The memory of the previous one counts until this call.
     pub fn next_response(&mut self, id: StreamId) -> Option<StreamResponse> {
         let stream = self.streams.get_mut(&id)?;
-        let Some(mut output) = stream.pop() else {
+        let Some(next) = stream.release_next(&self.config) else {
             stream.is_ready = false;
             return None;
         };
-        if output.kind == ResponseKind::Events {
-            self.pending_events -= output.event_count();
+        next.set_identity(self.config.cluster_id, self.config.member_id, self.raft_term);
+        self.queued.pending_events -= next.event_count();
+        if !stream.full || !stream.has_space(&self.config) {
+            return stream.pop();
         }
-        if stream.full && stream.queued_bytes() <= self.config.stream_bytes_max / 2 {
-            stream.full = false;
-            for number in std::mem::take(&mut stream.parked) {
-                self.unpark(number, id);
-            }
+        stream.full = false;
+        let output = stream.pop();
+        for number in std::mem::take(&mut stream.parked) {
+            self.unpark(number, id);
         }
-        output.set_identity(self.config.cluster_id, self.config.member_id, self.raft_term);
-        Some(output)
+        output
     }
 
     /// Whether the stream's queue is so full that the caller should read no further requests from it.
@@ -173,8 +230,7 @@ impl Hub {
 
     /// The number of the stream's watchers that can still receive events.
     pub fn watcher_count(&self, id: StreamId) -> usize {
-        let live = |entry: &&WatchEntry| matches!(entry, WatchEntry::Live(_));
-        self.streams.get(&id).map_or(0, |stream| stream.ids.values().filter(live).count())
+        self.streams.get(&id).map_or(0, |stream| stream.ids.len() - stream.ended)
     }
 
     /// The stream's live watchers: id, key and range end, as in a request.
@@ -205,23 +261,14 @@ impl Hub {
             streams: self.streams.len(),
             watchers: self.watchers.len(),
             slow_watchers: self.watchers.len() - self.watchers.synced_len(),
-            pending_events: self.pending_events,
-            events_total: self.events_total,
+            pending_events: self.queued.pending_events,
+            events_total: self.queued.events_total,
         }
     }
 
     pub(super) fn push(&mut self, id: StreamId, output: StreamResponse) {
-        let Some(stream) = self.streams.get_mut(&id) else {
-            return;
-        };
-        if output.kind == ResponseKind::Events {
-            self.pending_events += output.event_count();
-            self.events_total += output.event_count() as u64;
-        }
-        stream.push(output, self.config.stream_bytes_max);
-        if !stream.is_ready {
-            stream.is_ready = true;
-            self.ready.push(id);
+        if let Some(stream) = self.streams.get_mut(&id) {
+            self.queued.push(id, stream, output, &self.config);
         }
     }
 

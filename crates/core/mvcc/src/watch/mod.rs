@@ -11,7 +11,8 @@
 //! * If the queue of a stream is full, its watchers become unsynced: their events are dropped and later read again
 //!   from history. No event is lost, repeated, reordered or stored twice.
 //!
-//! Events are encoded once per batch and shared by all responses that contain them ([`StreamResponse`]).
+//! Events are encoded once per batch and shared by all responses that contain them ([`StreamResponse`]). A revision
+//! for which a queue has no memory is not held at all, but read from the store while it is sent ([`StoredEvents`]).
 //!
 //! The hub uses no clock, no threads and no sockets. The caller passes the time in, [`Hub::take_ready`] reports the
 //! streams with output, and [`Hub::next_response`] returns it. A lost batch does no harm: the next one reveals the
@@ -25,6 +26,7 @@ mod publish;
 mod requests;
 mod response;
 mod responses;
+mod stored;
 mod stream;
 mod sync;
 mod watcher;
@@ -34,4 +36,6 @@ mod watcher_index;
 mod tests;
 
 pub use hub::{Hub, HubConfig, HubStats, StreamId};
-pub use response::{ResponseKind, StreamResponse};
+pub use response::{Events, HeldEvents, ResponseKind, StreamResponse};
+pub use stored::StoredEvents;
+pub use stream::QueueMemory;

@@ -26,7 +26,7 @@ impl Hub {
     }
 
     fn tick_stream(&mut self, id: StreamId) {
-        let Some(stream) = self.streams.get(&id) else {
+        let Some(stream) = self.streams.get(&id).filter(|stream| !stream.full) else {
             return;
         };
         let live = |entry: &WatchEntry| match entry {

@@ -82,51 +82,49 @@ impl Hub {
         let [(number, first), ..] = *share else {
             return Ok(());
         };
-        let full = self.watchers.get(number).is_some_and(|w| self.is_full(w.stream));
-        let result = if full { Ok(()) } else { self.send_events(share, encoder, None) };
-        if full || result.is_err() {
+        let result = self.send_events(share, encoder, None);
+        if let Some(next) = result.as_ref().map_or_else(|_| Some(encoder.event(first).revision.main), |next| *next) {
             // Dropped: the watcher reads the events from history once the stream's queue has space.
-            let next = encoder.event(first).revision.main;
             if let Some(watcher) = self.watchers.get_mut(number) {
                 watcher.next = watcher.next.max(next);
             }
             self.watchers.set_phase(number, Phase::Unsynced);
             self.enqueue(number);
         }
-        result
+        result.map(drop)
     }
 
     /// Queues the events for a watcher as responses of bounded size, cut at revision boundaries. On an error, queues
     /// none. The header contains `revision`, or the revision of the response's last event if that is `None`.
+    /// If the queue is full before the last event, returns the first revision that is missing.
     pub(super) fn send_events(
         &mut self,
         share: &[Hit],
         encoder: &mut EventEncoder<'_>,
         revision: Option<i64>,
-    ) -> crate::Result<()> {
+    ) -> crate::Result<Option<i64>> {
         let Some(watcher) = share.first().and_then(|(number, _)| self.watchers.get_mut(*number)) else {
-            return Ok(());
+            return Ok(None);
         };
-        watcher.quiet = false;
         let stream = watcher.stream;
-        let mut answers = ResponseBuilder {
-            config: &self.config,
-            watch_id: watcher.id,
-            prev_kv: watcher.prev_kv,
-            fragment: watcher.fragment,
-            revision,
-            outputs: std::mem::take(&mut self.scratch),
-        };
-        let built = answers.build(share, encoder);
+        let Some(queue) = self.streams.get_mut(&stream) else { return Ok(None) };
+        if queue.full {
+            return Ok(Some(encoder.event(share[0].1).revision.main));
+        }
+        watcher.quiet = false;
+        let mut answers =
+            ResponseBuilder { config: &self.config, watcher, revision, outputs: std::mem::take(&mut self.scratch) };
+        let built = answers.build(share, encoder, queue).map(|added| share.get(added));
+        queue.full |= matches!(built, Ok(Some(_)));
         let mut outputs = answers.outputs;
         if built.is_err() {
             outputs.clear();
         }
         for output in outputs.drain(..) {
-            self.push(stream, output);
+            self.queued.push(stream, queue, output, &self.config);
         }
         self.scratch = outputs;
-        built
+        Ok(built?.map(|(_, number)| encoder.event(*number).revision.main))
     }
 }
 

@@ -88,13 +88,13 @@ impl Hub {
     }
 
     fn end(&mut self, stream: StreamId, watch_id: i64, reason: &str, published: i64) {
-        let entry = self.streams.get_mut(&stream).and_then(|s| s.ids.remove(&watch_id));
-        match entry {
+        let Some(own) = self.streams.get_mut(&stream) else { return };
+        match own.ids.remove(&watch_id) {
             None => return,
             Some(WatchEntry::Live(number)) => {
                 self.remove_watcher(number);
             }
-            Some(WatchEntry::Ended) => {}
+            Some(WatchEntry::Ended) => own.ended -= 1,
         }
         let mut output = StreamResponse::control(ResponseKind::Canceled, watch_id, published.max(self.revision));
         output.head.canceled = true;

@@ -5,6 +5,7 @@ use prost::Message;
 use proto::etcdserverpb::{ResponseHeader, WatchResponse};
 
 use super::encode::EncodedEvents;
+use super::stored::StoredEvents;
 
 /// The kind of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -21,14 +22,48 @@ pub enum ResponseKind {
     Events,
 }
 
-/// One response of a stream. [`StreamResponse::encode`] writes it in wire format, [`StreamResponse::to_message`]
-/// returns the same content as a message.
+/// The events of a response.
+#[derive(Clone, Debug)]
+pub enum Events {
+    Held(HeldEvents),
+    Stored(Box<StoredEvents>),
+}
+
+/// Encoded events in memory, which other responses may share.
+#[derive(Clone, Debug)]
+pub struct HeldEvents {
+    pub(super) encoded: EncodedEvents,
+    /// The event and the byte in it at which the next piece begins.
+    position: (u32, u32),
+}
+
+impl HeldEvents {
+    pub(super) fn new(encoded: EncodedEvents) -> HeldEvents {
+        HeldEvents { encoded, position: (0, 0) }
+    }
+
+    /// The next `bytes_max` bytes, or the rest; `None` at the end.
+    pub fn next_piece(&mut self, bytes_max: usize) -> Option<Bytes> {
+        let mut piece = Vec::with_capacity(bytes_max);
+        while let Some(part) = self.encoded.parts().get(self.position.0 as usize).filter(|_| piece.len() < bytes_max) {
+            let (number, offset) = self.position;
+            let rest = &part[offset as usize..];
+            let taken = rest.len().min(bytes_max - piece.len());
+            piece.extend_from_slice(&rest[..taken]);
+            self.position = if taken == rest.len() { (number + 1, 0) } else { (number, offset + taken as u32) };
+        }
+        (!piece.is_empty()).then(|| piece.into())
+    }
+}
+
+/// One response of a stream. A small one is written by [`StreamResponse::encode`], any one in pieces after
+/// [`StreamResponse::split`].
 #[derive(Clone, Debug)]
 pub struct StreamResponse {
     pub(super) kind: ResponseKind,
     /// Everything except the events.
     pub(super) head: WatchResponse,
-    pub(super) events: Option<EncodedEvents>,
+    pub(super) events: Option<Events>,
     /// Encoded length of the events.
     pub(super) events_len: usize,
 }
@@ -54,7 +89,21 @@ impl StreamResponse {
     }
 
     pub fn event_count(&self) -> usize {
-        self.events.as_ref().map_or(0, |chunk| chunk.parts().len())
+        match &self.events {
+            None => 0,
+            Some(Events::Held(held)) => held.encoded.parts().len(),
+            Some(Events::Stored(stored)) => stored.len(),
+        }
+    }
+
+    /// Whether the events have to be read from the store.
+    pub fn is_stored(&self) -> bool {
+        matches!(self.events, Some(Events::Stored(_)))
+    }
+
+    /// The fields before the events, and the events.
+    pub fn split(self) -> (WatchResponse, Option<Events>) {
+        (self.head, self.events)
     }
 
     /// The length that [`StreamResponse::encode`] writes.
@@ -62,11 +111,13 @@ impl StreamResponse {
         self.head.encoded_len() + self.events_len
     }
 
-    /// Writes the encoded `WatchResponse`.
+    /// Writes the encoded `WatchResponse`. Panics if it is stored and can't be read.
     pub fn encode(&self, out: &mut impl BufMut) {
         proto::encode(&self.head, self.head.encoded_len(), out);
-        for part in self.events.iter().flat_map(|chunk| chunk.parts()) {
-            out.put_slice(part);
+        match &self.events {
+            None => {}
+            Some(Events::Held(held)) => held.encoded.parts().iter().for_each(|part| out.put_slice(part)),
+            Some(Events::Stored(stored)) => out.put_slice(&stored.clone().read(self.events_len).expect("readable")),
         }
     }
 

@@ -3,61 +3,85 @@
 use super::encode::EventEncoder;
 use super::hub::HubConfig;
 use super::publish::Hit;
-use super::response::{ResponseKind, StreamResponse};
+use super::response::{Events, HeldEvents, ResponseKind, StreamResponse};
+use super::stored::StoredPlan;
+use super::stream::Stream;
+use super::watcher::Watcher;
 
 /// Encoded length of `WatchResponse.fragment` if set.
-const FRAGMENT_FLAG: usize = 2;
+pub(super) const FRAGMENT_FLAG: usize = 2;
 
 /// The responses being built for one watcher.
 pub(super) struct ResponseBuilder<'a> {
     pub(super) config: &'a HubConfig,
-    pub(super) watch_id: i64,
-    pub(super) prev_kv: bool,
-    pub(super) fragment: bool,
+    pub(super) watcher: &'a Watcher,
     /// The revision in the header; `None` = the revision of the response's last event.
     pub(super) revision: Option<i64>,
     pub(super) outputs: Vec<StreamResponse>,
 }
 
 impl ResponseBuilder<'_> {
-    /// Adds responses with these events in this order.
-    pub(super) fn build(&mut self, share: &[Hit], encoder: &mut EventEncoder<'_>) -> crate::Result<()> {
-        let mut rest = share;
-        while !rest.is_empty() {
-            let (count, events_len) = self.whole_revisions(rest, encoder)?;
-            let (answer, later) = rest.split_at(count);
-            rest = later;
-            let newest = answer.last().map_or(0, |(_, number)| encoder.event(*number).revision.main);
-            let revision = self.revision.unwrap_or(newest);
-            let output =
-                StreamResponse { events_len, ..StreamResponse::control(ResponseKind::Events, self.watch_id, revision) };
-            if self.fragment && answer.len() > 1 && output.encoded_len() >= self.config.fragment_bytes {
-                self.split(output, answer, encoder)?;
-            } else {
-                self.add(output, answer, encoder)?;
+    /// Adds responses with these events in this order, as far as the stream has memory for them. A large revision that
+    /// does not fit is added too, but stays in the store. Returns the number of events that were added.
+    pub(super) fn build(
+        &mut self,
+        share: &[Hit],
+        encoder: &mut EventEncoder<'_>,
+        stream: &mut Stream,
+    ) -> crate::Result<usize> {
+        let events = encoder.events();
+        let main = |(_, number): &Hit| events[*number as usize].revision.main;
+        // The open response has the events `start..end`, of `len` bytes.
+        let (mut start, mut end, mut len, mut total_len) = (0, 0, 0, 0);
+        for hits in share.chunk_by(|one, next| main(one) == main(next)) {
+            let bytes: usize = hits.iter().map(|(_, number)| encoder.len(*number, self.watcher.prev_kv)).sum();
+            total_len += bytes;
+            if !stream.make_room(total_len, self.config) {
+                self.hold(&share[start..end], len, encoder)?;
+                return Ok(if bytes > self.config.small_bytes { end + self.store(hits, encoder) } else { end });
+            }
+            (end, len) = (end + hits.len(), len + bytes);
+            if len >= self.config.response_bytes {
+                self.hold(&share[start..end], len, encoder)?;
+                (start, len) = (end, 0);
             }
         }
-        Ok(())
+        self.hold(&share[start..], len, encoder).map(|()| end)
     }
 
-    fn add(&mut self, output: StreamResponse, events: &[Hit], encoder: &mut EventEncoder<'_>) -> crate::Result<()> {
-        let events = Some(encoder.chunk(events, self.prev_kv)?);
-        self.outputs.push(StreamResponse { events, ..output });
-        Ok(())
-    }
-
-    // The number of events for the next response, and their bytes.
-    fn whole_revisions(&self, events: &[Hit], encoder: &mut EventEncoder<'_>) -> crate::Result<(usize, usize)> {
-        let (mut len, mut revision) = (0, 0);
-        for (count, (_, number)) in events.iter().enumerate() {
-            let own = encoder.event(*number).revision.main;
-            if own != revision && len >= self.config.response_bytes {
-                return Ok((count, len));
-            }
-            revision = own;
-            len += encoder.one(*number, self.prev_kv)?.len();
+    /// Adds a response with these events of whole revisions, if there are any.
+    fn hold(&mut self, events: &[Hit], events_len: usize, encoder: &mut EventEncoder<'_>) -> crate::Result<()> {
+        let Some((_, newest)) = events.last() else { return Ok(()) };
+        let revision = self.revision.unwrap_or(encoder.event(*newest).revision.main);
+        let output =
+            StreamResponse { events_len, ..StreamResponse::control(ResponseKind::Events, self.watcher.id, revision) };
+        if self.watcher.fragment && events.len() > 1 && output.encoded_len() >= self.config.fragment_bytes {
+            self.split(output, events, encoder)
+        } else {
+            self.add(output, events, encoder)
         }
-        Ok((events.len(), len))
+    }
+
+    /// Adds the responses for one revision. Returns the number of its events.
+    fn store(&mut self, events: &[Hit], encoder: &mut EventEncoder<'_>) -> usize {
+        let revision = self.revision.unwrap_or(encoder.event(events[0].1).revision.main);
+        let mut plan = StoredPlan::new(self.watcher, revision, self.config.fragment_bytes);
+        for (_, number) in events {
+            plan.add(encoder.event(*number).revision, encoder.len(*number, self.watcher.prev_kv));
+        }
+        self.outputs.extend(plan.responses(self.watcher, encoder.view()));
+        events.len()
+    }
+
+    fn add(&mut self, mut output: StreamResponse, events: &[Hit], encoder: &mut EventEncoder<'_>) -> crate::Result<()> {
+        let encoded = encoder.chunk(events, self.watcher.prev_kv)?;
+        if self.watcher.prev_kv {
+            // A record that etcd would not write is not as long as the index says.
+            output.events_len = encoded.parts().iter().map(|part| part.len()).sum();
+        }
+        output.events = Some(Events::Held(HeldEvents::new(encoded)));
+        self.outputs.push(output);
+        Ok(())
     }
 
     fn split(&mut self, whole: StreamResponse, events: &[Hit], encoder: &mut EventEncoder<'_>) -> crate::Result<()> {
@@ -66,7 +90,7 @@ impl ResponseBuilder<'_> {
         while !rest.is_empty() {
             let (mut count, mut events_len) = (0, 0);
             for (_, number) in rest {
-                let own = encoder.one(*number, self.prev_kv)?.len();
+                let own = encoder.len(*number, self.watcher.prev_kv);
                 if count > 0 && head + events_len + own >= self.config.fragment_bytes {
                     break;
                 }

@@ -4,16 +4,23 @@
 //! bytes. All watchers whose next revision is inside share it. A served watcher is served again only after all others
 //! in the queue, so a watcher far behind does not delay one that is nearly synced.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::encode::EventEncoder;
+use super::encode::{EventEncoder, encoded_len};
 use super::hub::{Hub, StreamId};
 use super::publish::{Hit, by_watcher};
 use super::response::{ResponseKind, StreamResponse};
+use super::stored::StoredPlan;
 use super::stream::WatchEntry;
 use super::watcher::{Phase, Watcher};
 use crate::event::Event;
 use crate::view::View;
+
+/// A stream that lacks memory takes little at a time, so its slices are smaller by this factor.
+const SCARCE_SLICE_DIVISOR: usize = 16;
+
+/// A watcher whose stream had no space, and the first revision that it has not received.
+type LeftOut = (u32, i64);
 
 /// The unsynced watchers, ordered by next revision and in a queue.
 #[derive(Debug, Default)]
@@ -48,7 +55,7 @@ impl Hub {
     /// cannot be read.
     pub fn sync(&mut self, view: &View) -> crate::Result<()> {
         self.end_compacted(view.compact_revision());
-        let Some(from) = self.next_in_line() else {
+        let Some((from, stream)) = self.next_in_line() else {
             return Ok(());
         };
         if from > view.revision() {
@@ -56,21 +63,55 @@ impl Hub {
             self.catch_up(&HistorySlice { from, events: Vec::new(), to: from - 1 }, view, &[]);
             return Ok(());
         }
-        let slice = self.read(view, from)?;
+        let is_scarce = self.streams.get(&stream).is_some_and(|stream| stream.lacks_memory);
+        let bytes_max = self.config.slice_bytes.div_ceil(if is_scarce { SCARCE_SLICE_DIVISOR } else { 1 });
+        let slice = self.read(view, from, bytes_max)?;
+        if slice.to < from {
+            return self.sync_large_revision(view, from);
+        }
         let hits = self.slice_hits(&slice);
         let mut encoder = EventEncoder::new(&slice.events, view);
         let (mut left_out, mut result) = (Vec::new(), Ok(()));
         for share in by_watcher(&hits) {
             let number = share[0].0;
             let full = self.watchers.get(number).is_some_and(|w| self.is_full(w.stream));
-            let sent = if full { Ok(()) } else { self.send_events(share, &mut encoder, Some(view.revision())) };
-            if full || sent.is_err() {
-                left_out.push(number);
-            }
-            result = result.and(sent);
+            let sent = if full { Ok(Some(from)) } else { self.send_events(share, &mut encoder, Some(view.revision())) };
+            left_out.extend(sent.as_ref().unwrap_or(&Some(from)).map(|next| (number, next)));
+            result = result.and(sent.map(drop));
         }
         self.catch_up(&slice, view, &left_out);
         result
+    }
+
+    /// Serves one revision to the watchers that need it next, by responses whose events stay in the store.
+    fn sync_large_revision(&mut self, view: &View, main: i64) -> crate::Result<()> {
+        let (mut plans, mut found) = (BTreeMap::new(), Vec::new());
+        for event in view.events(main)? {
+            let event = event?;
+            if event.revision.main > main {
+                break;
+            }
+            self.watchers.unsynced.find_all(&event.kv.key, &mut found);
+            for number in found.drain(..) {
+                let takes_part = |w: &&Watcher| w.phase == Phase::Unsynced && w.next == main && w.wants(&event);
+                let Some(watcher) = self.watchers.get(number).filter(takes_part) else { continue };
+                let new = || StoredPlan::new(watcher, view.revision(), self.config.fragment_bytes);
+                plans.entry(number).or_insert_with(new).add(event.revision, encoded_len(&event, watcher.prev_kv, view));
+            }
+        }
+        let mut left_out = Vec::new();
+        for (number, plan) in plans {
+            let Some(watcher) = self.watchers.get_mut(number) else { continue };
+            let stream = watcher.stream;
+            if self.streams.get(&stream).is_some_and(|stream| stream.full) {
+                left_out.push((number, main));
+                continue;
+            }
+            watcher.quiet = false;
+            plan.responses(watcher, view).into_iter().for_each(|response| self.push(stream, response));
+        }
+        self.catch_up(&HistorySlice { from: main, events: Vec::new(), to: main }, view, &left_out);
+        Ok(())
     }
 
     /// Adds an unsynced watcher to the queue.
@@ -106,8 +147,8 @@ impl Hub {
         }
     }
 
-    /// The first revision of the next slice.
-    fn next_in_line(&mut self) -> Option<i64> {
+    /// The first revision of the next slice, and the stream for which it is read.
+    fn next_in_line(&mut self) -> Option<(i64, StreamId)> {
         if self.sync_queue.by_next.is_empty() {
             return None;
         }
@@ -134,22 +175,27 @@ impl Hub {
             }
             self.sync_queue.next_round.push_back(number);
             if served < self.sync_queue.round {
-                return Some(next);
+                return Some((next, stream));
             }
         }
     }
 
-    fn read(&self, view: &View, from: i64) -> crate::Result<HistorySlice> {
+    /// The slice ends before a revision with too many events, so it may cover none.
+    fn read(&self, view: &View, from: i64, bytes_max: usize) -> crate::Result<HistorySlice> {
         let (mut events, mut bytes, mut revisions, mut to) = (Vec::new(), 0, 0, from - 1);
+        let mut revision_start = 0;
         for event in view.events(from)? {
             let event: Event = event?;
             let revision = event.revision.main;
             if revision != to {
-                if revisions == self.config.slice_revisions || bytes >= self.config.slice_bytes {
+                if revisions == self.config.slice_revisions || bytes >= bytes_max {
                     return Ok(HistorySlice { from, events, to });
                 }
-                revisions += 1;
-                to = revision;
+                (revisions, to, revision_start) = (revisions + 1, revision, events.len());
+            }
+            if events.len() - revision_start == self.config.slice_events_max {
+                events.truncate(revision_start);
+                return Ok(HistorySlice { from, events, to: revision - 1 });
             }
             bytes += event.kv.key.len() + event.record.len();
             events.push(event);
@@ -175,15 +221,15 @@ impl Hub {
         hits
     }
 
-    /// Moves all watchers that shared the slice to its end, except those in `left_out` (sorted), whose stream had no
-    /// space.
-    fn catch_up(&mut self, slice: &HistorySlice, view: &View, left_out: &[u32]) {
+    /// Moves all watchers that shared the slice to its end, except those in `left_out` (sorted).
+    fn catch_up(&mut self, slice: &HistorySlice, view: &View, left_out: &[LeftOut]) {
         let taken = self.sync_queue.by_next.range((slice.from, 0)..=(slice.to.max(slice.from), u32::MAX));
         let part: Vec<(i64, u32)> = taken.copied().collect();
         let (next, now) = (slice.to.max(slice.from - 1) + 1, view.revision());
         for (old, number) in part {
-            if left_out.binary_search(&number).is_ok() {
+            if let Ok(index) = left_out.binary_search_by_key(&number, |(number, _)| *number) {
                 self.park(number);
+                self.watchers.get_mut(number).into_iter().for_each(|watcher| watcher.next = old.max(left_out[index].1));
                 continue;
             }
             let Some(watcher) = self.watchers.get_mut(number) else {
@@ -211,6 +257,7 @@ impl Hub {
             };
             if let Some(stream) = self.streams.get_mut(&watcher.stream) {
                 stream.ids.insert(watcher.id, WatchEntry::Ended);
+                stream.ended += 1;
             }
             let mut output = StreamResponse::control(ResponseKind::Compacted, watcher.id, 0);
             output.head.canceled = true;

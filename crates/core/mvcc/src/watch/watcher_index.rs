@@ -26,6 +26,13 @@ impl WatchTarget {
         })
     }
 
+    pub(super) fn contains(&self, key: &[u8]) -> bool {
+        match self {
+            WatchTarget::Key(own) => own == key,
+            WatchTarget::Range(start, end) => start[..] <= *key && end.as_ref().is_none_or(|end| *key < end[..]),
+        }
+    }
+
     /// Key and `range_end` as in a request.
     pub(super) fn to_request(&self) -> (Bytes, Bytes) {
         match self {

@@ -142,6 +142,8 @@ pub struct Applier {
     /// Whether the log still contains v2 requests that crash members of etcd 3.6 and later.
     log_has_v2_requests: bool,
     observer: Box<dyn Observer>,
+    /// For the requests of this member.
+    response_mode: ResponseMode,
     /// Events for watchers of the v2 tree that were not returned yet.
     take_v2_events: Vec<(state::v2::WatchId, V2WatchEvent)>,
 }
@@ -169,6 +171,7 @@ impl Applier {
             newest_unsealed: Version::V3_0,
             log_has_v2_requests: false,
             observer: Box::new(observer::NoopObserver),
+            response_mode: ResponseMode::Full,
             take_v2_events: Vec::new(),
         }
     }
@@ -176,6 +179,11 @@ impl Applier {
     /// Sets the observer of all further work.
     pub fn observe(&mut self, observer: Box<dyn Observer>) {
         self.observer = observer;
+    }
+
+    /// Later responses have at most this many bytes of keys; the others are deferred.
+    pub fn defer_keys_beyond(&mut self, bytes: usize) {
+        self.response_mode = ResponseMode::Within(bytes);
     }
 
     /// Applies a batch in order and publishes it once.
@@ -333,7 +341,7 @@ impl Applier {
         self.track_entry_version(&entry, summary);
         let response_mode = if self.options.ids.is_own(summary.id) {
             batch.applied.tickets.push(summary.id);
-            ResponseMode::Full
+            self.response_mode
         } else {
             ResponseMode::Discard
         };

@@ -36,6 +36,7 @@ pub(crate) struct ApplyContext<'a, 's> {
     /// The ticket of the proposer.
     pub id: u64,
     pub response_mode: ResponseMode,
+    pub lister: kv::Lister,
     /// Size of the database file before the entry, in bytes.
     pub backend_bytes: u64,
     pub effects: Vec<Effect>,
@@ -120,16 +121,16 @@ impl ApplyContext<'_, '_> {
             }),
             Command::Put(r) => self.put(&r)?.map(|mut x| {
                 self.complete(&mut x.header);
-                Some(ApplyResponse::Put(x))
+                Some(self.lister.finish(ApplyResponse::Put(x)))
             }),
             Command::DeleteRange(r) => {
                 let mut x = self.delete_range(&r)?;
                 self.complete(&mut x.header);
-                Ok(Some(ApplyResponse::DeleteRange(x)))
+                Ok(Some(self.lister.finish(ApplyResponse::DeleteRange(x))))
             }
             Command::Txn(r) => self.write_txn(&r)?.map(|mut x| {
                 self.complete(&mut x.header);
-                Some(ApplyResponse::Txn(x))
+                Some(self.lister.finish(ApplyResponse::Txn(x)))
             }),
             Command::Compaction(r) => self.compact(r)?.map(Some),
             Command::LeaseGrant(r) => self.lease_grant(r).map(Some),

@@ -1,6 +1,7 @@
 //! Operations on keys: ranges, puts, deletes and transactions. Revisions, sorting, filters and limits are in `mvcc`.
 
 mod compare;
+mod deferred;
 mod write;
 
 use mvcc::{Image, KeysOnly, RangeQuery};
@@ -8,7 +9,10 @@ use proto::errors::ClientError;
 use proto::etcdserverpb::{self as pb, request_op::Request, response_op::Response};
 
 pub use compare::holds;
+pub(crate) use deferred::Lister;
+pub use deferred::{Deferred, KeyList, Segment};
 
+use crate::applied::ApplyResponse;
 use crate::error::{Error, Result};
 use crate::versions::Version;
 
@@ -26,20 +30,42 @@ pub fn query(r: &pb::RangeRequest, release: Version) -> RangeQuery {
 
 /// Answers a range from one state of the store. The header contains its current revision, not the requested one.
 pub fn range(image: &Image, r: &pb::RangeRequest, release: Version) -> Result<ClientResult<pb::RangeResponse>> {
-    let mut range = match image.range(&query(r, release)) {
-        Ok(range) => range,
-        Err(e) => return refusal(e).map(Err),
-    };
-    let mut response_mode = pb::RangeResponse { header: header(range.revision()), ..Default::default() };
-    while let Some(kv) = range.next_kv()? {
-        response_mode.kvs.push(kv);
-    }
-    (response_mode.count, response_mode.more) = (range.count(), range.more());
-    Ok(Ok(response_mode))
+    list_range(image, false, &mut Lister::new(usize::MAX), query(r, release))
+}
+
+fn list_range(
+    image: &Image,
+    has_changes: bool,
+    lister: &mut Lister,
+    query: RangeQuery,
+) -> Result<ClientResult<pb::RangeResponse>> {
+    let listed = lister.list(image, has_changes, query)?;
+    let header = header(image.revision());
+    Ok(listed.map(|listed| pb::RangeResponse { header, kvs: listed.kvs, more: listed.more, count: listed.count }))
 }
 
 /// Answers a transaction that consists of ranges only, without a raft entry.
 pub fn read_txn(image: &Image, r: &pb::TxnRequest, release: Version) -> Result<ClientResult<pb::TxnResponse>> {
+    list_txn(image, r, release, &mut Lister::new(usize::MAX))
+}
+
+/// Like [`read_txn`], but defers the keys beyond `bytes_max`.
+pub fn read_txn_within(
+    image: &Image,
+    r: &pb::TxnRequest,
+    release: Version,
+    bytes_max: usize,
+) -> Result<ClientResult<ApplyResponse>> {
+    let mut lister = Lister::new(bytes_max);
+    Ok(list_txn(image, r, release, &mut lister)?.map(|txn| lister.finish(ApplyResponse::Txn(txn))))
+}
+
+fn list_txn(
+    image: &Image,
+    r: &pb::TxnRequest,
+    release: Version,
+    lister: &mut Lister,
+) -> Result<ClientResult<pb::TxnResponse>> {
     let succeeded = holds(image, &r.compare)?;
     let ops = if succeeded { &r.success } else { &r.failure };
     let ranges = ops.iter().filter_map(|op| match &op.request {
@@ -54,10 +80,11 @@ pub fn read_txn(image: &Image, r: &pb::TxnRequest, release: Version) -> Result<C
     }
     let mut responses = Vec::with_capacity(ops.len());
     for r in ranges {
-        match range(image, r, release)? {
+        match list_range(image, false, lister, query(r, release))? {
             Ok(x) => responses.push(pb::ResponseOp { response: Some(Response::ResponseRange(x)) }),
             Err(refusal) => return Ok(Err(refusal)),
         }
+        lister.end_operation();
     }
     Ok(Ok(pb::TxnResponse { header: header(image.revision()), succeeded, responses }))
 }

@@ -2,10 +2,12 @@
 //!
 //! All checks that can refuse a request run before its first write, because writes of an entry are never undone.
 
+use bytes::Bytes;
 use proto::errors::ClientError;
 use proto::etcdserverpb::{self as pb, request_op::Request, response_op::Response};
+use proto::mvccpb::KeyValue;
 
-use super::{ClientResult, check_revision, header, holds, range};
+use super::{ClientResult, check_revision, header, holds, list_range, query};
 use crate::Version;
 use crate::applied::ResponseMode;
 use crate::apply::ApplyContext;
@@ -61,19 +63,17 @@ impl ApplyContext<'_, '_> {
 
     fn put_checked(&mut self, r: &pb::PutRequest) -> Result<pb::PutResponse> {
         let (mut value, mut lease) = (r.value.clone(), r.lease);
-        let mut prev_kv = None;
-        if r.ignore_value || r.ignore_lease || r.prev_kv {
-            let present = self.txn.get_kv(&r.key)?;
-            if let Some(kv) = &present {
-                if r.ignore_value {
-                    value = kv.value.clone();
-                }
-                if r.ignore_lease {
-                    lease = kv.lease;
-                }
+        if (r.ignore_value || r.ignore_lease)
+            && let Some(kv) = self.txn.get_kv(&r.key)?
+        {
+            if r.ignore_value {
+                value = kv.value;
             }
-            prev_kv = present.filter(|_| r.prev_kv);
+            if r.ignore_lease {
+                lease = kv.lease;
+            }
         }
+        let prev_kv = if r.prev_kv { self.previous_kvs(&r.key, &Bytes::new())?.pop() } else { None };
         self.txn.put(&r.key, &value, lease);
         let attached = self.tables.leases.attach(&r.key, lease);
         // with `ignore_lease` the id comes from the stored record, whose lease may be missing
@@ -83,16 +83,19 @@ impl ApplyContext<'_, '_> {
 
     /// The revision does not change if no key is deleted.
     pub(crate) fn delete_range(&mut self, r: &pb::DeleteRangeRequest) -> Result<pb::DeleteRangeResponse> {
-        let mut prev_kvs = Vec::new();
-        if r.prev_kv {
-            let all = mvcc::RangeQuery { key: r.key.clone(), range_end: r.range_end.clone(), ..Default::default() };
-            let mut range = self.txn.range(&all)?;
-            while let Some(kv) = range.next_kv()? {
-                prev_kvs.push(kv);
-            }
-        }
+        let prev_kvs = if r.prev_kv { self.previous_kvs(&r.key, &r.range_end)? } else { Vec::new() };
         let deleted = self.delete_keys(&r.key, &r.range_end);
         Ok(pb::DeleteRangeResponse { header: header(self.txn.revision()), deleted: deleted as i64, prev_kvs })
+    }
+
+    /// The keys that a write is about to replace; none if they are deferred, or nobody waits for them.
+    fn previous_kvs(&mut self, key: &Bytes, range_end: &Bytes) -> Result<Vec<KeyValue>> {
+        if self.response_mode == ResponseMode::Discard {
+            return Ok(Vec::new());
+        }
+        let all = mvcc::RangeQuery { key: key.clone(), range_end: range_end.clone(), ..Default::default() };
+        let listed = self.lister.list(self.txn.image(), self.txn.has_changes(), all)?;
+        Ok(listed.expect("the current revision can be read").kvs)
     }
 
     /// Deletes the keys of a range and detaches them from their leases. Returns their number.
@@ -150,7 +153,9 @@ impl ApplyContext<'_, '_> {
             let response = match &op.request {
                 Some(Request::RequestRange(_)) if self.response_mode == ResponseMode::Discard => None,
                 Some(Request::RequestRange(r)) => {
-                    Some(Response::ResponseRange(check!(range(self.txn.image(), r, self.config.release)?)))
+                    let query = query(r, self.config.release);
+                    let range = list_range(self.txn.image(), self.txn.has_changes(), &mut self.lister, query)?;
+                    Some(Response::ResponseRange(check!(range)))
                 }
                 Some(Request::RequestPut(r)) => Some(Response::ResponsePut(self.put_checked(r)?)),
                 Some(Request::RequestDeleteRange(r)) => Some(Response::ResponseDeleteRange(self.delete_range(r)?)),
@@ -161,6 +166,9 @@ impl ApplyContext<'_, '_> {
                 // the gRPC service refuses empty operations
                 None => None,
             };
+            if !matches!(response, Some(Response::ResponseTxn(_)) | None) {
+                self.lister.end_operation();
+            }
             txn.responses.push(pb::ResponseOp { response });
         }
         Ok(Ok(txn))

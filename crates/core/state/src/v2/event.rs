@@ -103,43 +103,107 @@ impl Event {
         w.into_bytes()
     }
 
+    /// The memory of the event without its values, which the tree shares, and the length of the longest value.
+    pub fn sizes(&self) -> (usize, usize) {
+        let nodes = self.node.below.iter().map(|(_, node)| node).chain([&self.node]).chain(&self.prev_node);
+        nodes.fold((0, 0), |(bytes, longest), node| {
+            let value_len = node.value.as_ref().map_or(0, |value| value.len());
+            (bytes + size_of::<(usize, NodeView)>() + node.key.len(), longest.max(value_len))
+        })
+    }
+
     /// Like [`Event::to_json`], for requests with `noValueOnSuccess`.
     pub fn to_json_without_nodes(&self) -> Vec<u8> {
         format!("{{\"action\":\"{}\"}}", self.action.name()).into_bytes()
     }
 
     pub(super) fn write(&self, w: &mut JsonWriter, prefix: &str, now: Option<UnixNanos>, with_refresh: bool) {
-        w.raw("{\"action\":\"");
-        w.raw(self.action.name());
-        w.raw("\",\"node\":");
-        self.node.write(w, prefix, now);
-        if let Some(prev) = &self.prev_node {
-            w.raw(",\"prevNode\":");
-            prev.write(w, prefix, now);
-        }
+        let mut position = Position::default();
+        while self.write_step(w, prefix, now, &mut position) {}
         if self.refresh && with_refresh {
             w.raw(",\"refresh\":true");
         }
         w.raw("}");
     }
-}
 
-impl NodeView {
-    fn write(&self, w: &mut JsonWriter, prefix: &str, now: Option<UnixNanos>) {
-        let mut open = vec![self];
-        self.write_head(w, prefix, now);
-        for (depth, node) in &self.below {
+    /// Writes the next node. Returns false after all but the end of the event was written.
+    fn write_step(&self, w: &mut JsonWriter, prefix: &str, now: Option<UnixNanos>, position: &mut Position) -> bool {
+        let Position { nodes, open } = position;
+        if *nodes == 0 {
+            w.raw("{\"action\":\"");
+            w.raw(self.action.name());
+            w.raw("\",\"node\":");
+            self.node.open(w, prefix, now, open);
+        } else if let Some((depth, node)) = self.node.below.get(*nodes - 1) {
             if *depth == open.len() {
                 w.name("nodes");
                 w.raw("[");
             } else {
-                close_to(w, &mut open, *depth);
+                close_to(w, open, *depth);
                 w.raw(",");
             }
-            node.write_head(w, prefix, now);
-            open.push(node);
+            node.open(w, prefix, now, open);
+        } else {
+            close_to(w, open, 0);
+            // It is never listed.
+            if let Some(prev) = &self.prev_node {
+                w.raw(",\"prevNode\":");
+                prev.open(w, prefix, now, open);
+                close_to(w, open, 0);
+            }
+            return false;
         }
-        close_to(w, &mut open, 0);
+        *nodes += 1;
+        true
+    }
+}
+
+/// How much of an event was written.
+#[derive(Default)]
+struct Position {
+    nodes: usize,
+    /// The modified and the created index of each node that is not closed, which follow its children.
+    open: Vec<[u64; 2]>,
+}
+
+/// [`Event::to_json`] in pieces of whole nodes.
+pub struct JsonPieces {
+    event: Arc<Event>,
+    prefix: &'static str,
+    now: Option<UnixNanos>,
+    writer: JsonWriter,
+    /// `None` at the end.
+    position: Option<Position>,
+}
+
+impl JsonPieces {
+    pub fn new(event: Arc<Event>, prefix: &'static str, now: Option<UnixNanos>) -> JsonPieces {
+        JsonPieces { event, prefix, now, writer: JsonWriter::default(), position: Some(Position::default()) }
+    }
+
+    pub fn is_finished(&self) -> bool {
+        self.position.is_none()
+    }
+
+    /// The text up to the node that exceeds `bytes_min`; empty at the end.
+    pub fn next_piece(&mut self, bytes_min: usize) -> Vec<u8> {
+        while let Some(position) = &mut self.position {
+            if self.writer.len() > bytes_min {
+                return self.writer.take_piece();
+            }
+            if !self.event.write_step(&mut self.writer, self.prefix, self.now, position) {
+                self.writer.raw("}");
+                self.position = None;
+            }
+        }
+        std::mem::take(&mut self.writer).into_bytes()
+    }
+}
+
+impl NodeView {
+    fn open(&self, w: &mut JsonWriter, prefix: &str, now: Option<UnixNanos>, open: &mut Vec<[u64; 2]>) {
+        self.write_head(w, prefix, now);
+        open.push([self.modified_index, self.created_index]);
     }
 
     fn write_head(&self, w: &mut JsonWriter, prefix: &str, now: Option<UnixNanos>) {
@@ -171,12 +235,12 @@ impl NodeView {
 
 // Closes all open nodes at or below this depth and the lists that contain them, but keeps the list at this depth
 // open.
-fn close_to(w: &mut JsonWriter, open: &mut Vec<&NodeView>, depth: usize) {
+fn close_to(w: &mut JsonWriter, open: &mut Vec<[u64; 2]>, depth: usize) {
     while open.len() > depth {
-        let Some(node) = open.pop() else {
+        let Some(indexes) = open.pop() else {
             return;
         };
-        for (name, index) in [("modifiedIndex", node.modified_index), ("createdIndex", node.created_index)] {
+        for (name, index) in ["modifiedIndex", "createdIndex"].into_iter().zip(indexes) {
             if index != 0 {
                 w.name(name);
                 w.number(index);
@@ -218,6 +282,12 @@ mod tests {
             r#"{"key":"/e","dir":true,"modifiedIndex":4,"createdIndex":4}]}}"#
         );
         assert_eq!(String::from_utf8(event.to_json("/1", None)).unwrap(), want);
+        for bytes_min in [1, 30, 100, 1000] {
+            let mut pieces = JsonPieces::new(Arc::new(event.clone()), "/1", None);
+            let all: Vec<_> =
+                std::iter::from_fn(|| (!pieces.is_finished()).then(|| pieces.next_piece(bytes_min))).collect();
+            assert_eq!((String::from_utf8(all.concat()).unwrap().as_str(), all.len() > 1), (want, bytes_min < 1000));
+        }
     }
 
     #[test]

@@ -27,7 +27,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub use error::{ErrorCode, V2Error};
-pub use event::{Action, Event, NodeView};
+pub use event::{Action, Event, JsonPieces, NodeView};
 pub use gotext::UnixNanos;
 pub use json::LoadError;
 pub use members::MembershipError;

@@ -174,6 +174,9 @@ pub mod methods {
     /// `/quoratepb.Activity/AuditStatus`
     pub const AUDIT_STATUS: Method<proto::quoratepb::AuditStatusRequest, proto::quoratepb::AuditStatusResponse> =
         Method::new("/quoratepb.Activity/AuditStatus", true);
+    /// `/quoratepb.Activity/Disconnect`
+    pub const DISCONNECT: Method<proto::quoratepb::DisconnectRequest, proto::quoratepb::DisconnectResponse> =
+        Method::new("/quoratepb.Activity/Disconnect", false);
     /// `/quoratepb.Archive/ArchiveStatus`
     pub const ARCHIVE_STATUS: Method<proto::quoratepb::ArchiveStatusRequest, proto::quoratepb::ArchiveStatusResponse> =
         Method::new("/quoratepb.Archive/ArchiveStatus", true);

@@ -202,6 +202,20 @@ pub mod activity_client {
             req.extensions_mut().insert(GrpcMethod::new("quoratepb.Activity", "AuditStatus"));
             self.inner.unary(req, path, codec).await
         }
+        pub async fn disconnect(
+            &mut self,
+            request: impl tonic::IntoRequest<::proto::quoratepb::DisconnectRequest>,
+        ) -> std::result::Result<tonic::Response<::proto::quoratepb::DisconnectResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/quoratepb.Activity/Disconnect");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("quoratepb.Activity", "Disconnect"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated client implementations.

@@ -1,15 +1,21 @@
 //! Incoming calls: method, caller, deadline and message.
 
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use http::header::{HeaderMap, HeaderName, HeaderValue};
+use http_body::Body as _;
 use http_body_util::BodyExt;
+use ledger::{Account, IncomingRequest};
 use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
 
 use proto::calls::Method;
+use proto::errors::ClientError;
 
 /// The length of the prefix of each message, which has a compression flag and the length of the message.
 pub const PREFIX_BYTES: usize = 5;
@@ -51,11 +57,18 @@ impl Caller {
 }
 
 impl Call {
-    /// Reads the only request of a call. Errs if it is larger than `bytes_max`.
-    pub async fn read(method: Method, headers: HeaderMap, body: Body, bytes_max: usize) -> Result<Call, Status> {
-        let deadline = deadline(&headers);
-        let message = read_message(body, bytes_max).await?;
-        Ok(Call { method, metadata: forwarded_metadata(headers), message, deadline })
+    /// Reads the only request of a call, and charges it. Errs if it is larger than `bytes_max`.
+    pub async fn read(
+        method: Method,
+        headers: HeaderMap,
+        body: Body,
+        bytes_max: usize,
+        account: &Account,
+    ) -> Result<(Call, IncomingRequest), Status> {
+        let (deadline, mut memory) = (deadline(&headers), IncomingRequest::new(account));
+        let message = read_message(body, bytes_max, &mut memory).await?;
+        memory.complete();
+        Ok((Call { method, metadata: forwarded_metadata(headers), message, deadline }, memory))
     }
 
     pub fn caller(&self) -> Caller {
@@ -101,12 +114,18 @@ pub async fn with_deadline<T>(deadline: Option<Instant>, work: impl Future<Outpu
     }
 }
 
-async fn read_message(mut body: Body, bytes_max: usize) -> Result<Bytes, Status> {
-    let mut read = BytesMut::new();
-    while let Some(frame) = body.frame().await {
-        let frame = frame?;
-        if let Ok(data) = frame.into_data() {
+async fn read_message(mut body: Body, bytes_max: usize, memory: &mut IncomingRequest) -> Result<Bytes, Status> {
+    let (mut read, exhausted) =
+        (BytesMut::new(), |_| Status::resource_exhausted(ClientError::RequestTooManyRequests.text()));
+    loop {
+        let next = poll_fn(|context| match Pin::new(&mut body).poll_frame(context) {
+            Poll::Pending => memory.poll_claimed(context).map(|why| Some(Err(exhausted(why)))),
+            frame => frame,
+        });
+        let Some(frame) = next.await else { break };
+        if let Ok(data) = frame?.into_data() {
             read.put(data);
+            memory.set_bytes(read.len()).map_err(exhausted)?;
         }
         if let Some(prefix) = MessagePrefix::parse(&read) {
             let has_excess = read.len() > PREFIX_BYTES + prefix.length;

@@ -20,12 +20,12 @@ pub fn decompress_request(mut request: Request<Body>, bytes_max: usize) -> Resul
 }
 
 /// Compresses the messages of a response, if it has any.
-pub fn compress_response(mut response: Response<Body>) -> Response<Body> {
+pub fn compress_response(mut response: Response<Body>, account: &ledger::Account) -> Response<Body> {
     if response.headers().contains_key("grpc-status") {
         return response;
     }
     httpserver::set_gzip_encoding(response.headers_mut());
-    response.map(|body| Body::new(GzipBody::new(body)))
+    response.map(|body| Body::new(GzipBody::new(body, account)))
 }
 
 fn status(error: DecodeError) -> Status {

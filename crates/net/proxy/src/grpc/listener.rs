@@ -13,8 +13,8 @@ use http::{HeaderValue, Request};
 use http_body::{Frame, SizeHint};
 use http_body_util::BodyExt;
 use httpserver::{
-    ActiveCall, CallParts, ConnectionState, IncomingBody, MonitoredStream, Protocol, ResponseBody, ResponseKind,
-    Rewind, Service,
+    ActiveCall, CallParts, ConnectionState, IncomingBody, MonitoredStream, PacedBody, Protocol, ResponseBody,
+    ResponseKind, Rewind, Service,
 };
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -29,7 +29,7 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::service::Proxy;
-use proto::calls::{Changes, Method};
+use proto::calls::Method;
 
 /// The delay after a failed accept, which is usually due to a lack of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -75,7 +75,7 @@ pub async fn accept(
                 let (proxy, acceptor, stop) = (proxy.clone(), listener.tls.clone(), stop.clone());
                 let remote = stream.peer_addr().ok().map(|at| SocketAddr::new(at.ip().to_canonical(), at.port()));
                 connections.spawn(async move {
-                    let peer = ConnectionState::new(remote);
+                    let peer = ConnectionState::in_ledger(remote, &proxy.ledger);
                     let grace_period = async {
                         drop(stop.clone().wait_for(|stop| *stop).await);
                         peer.grace_period(SHUTDOWN_TIMEOUT).await;
@@ -180,24 +180,16 @@ impl Service for Http2Service {
     type Guard = ActiveCall;
 
     fn may_wait(&self, path: &str) -> bool {
-        Method::of_path(path).is_none_or(|method| method.row().may_delay)
+        Method::of_path(path).is_none_or(|method| method.row().may_delay && !method.row().may_block)
     }
 
     fn call(&self, mut request: Request<IncomingBody>, authority: Option<HeaderValue>) -> CallParts<Http2Service> {
         if let Some(authority) = authority {
             request.headers_mut().entry(HOST).or_insert(authority);
         }
-        request.extensions_mut().insert(self.peer.clone());
-        let method = Method::of_path(request.uri().path());
-        // Responses to lease renewals are small, so they count as buffered.
-        let kind = if method.is_some_and(|method| method.row().changes == Changes::Nothing) {
-            ResponseKind::Events
-        } else {
-            ResponseKind::Buffered
-        };
-        let proxy = self.proxy.clone();
+        let (proxy, account) = (self.proxy.clone(), self.peer.account.clone());
         let response =
-            async move { Ok(proxy.handle(request.map(canceled)).await.map(|body| ProxyBody { body, kind })) };
+            async move { Ok(proxy.handle(request.map(canceled), &account).await.map(|body| ProxyBody { body })) };
         CallParts { response: Box::pin(response), deadline: None, guard: self.peer.start_call() }
     }
 }
@@ -205,12 +197,15 @@ impl Service for Http2Service {
 /// The body of a response.
 struct ProxyBody {
     body: Body,
-    kind: ResponseKind,
 }
 
 impl ResponseBody for ProxyBody {
     fn kind(&self) -> ResponseKind {
-        self.kind
+        if http_body::Body::size_hint(&self.body).exact().is_some() {
+            ResponseKind::Whole
+        } else {
+            ResponseKind::Incremental
+        }
     }
 }
 
@@ -251,12 +246,10 @@ where
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).title_case_headers(true);
     let service = service_fn(move |request: Request<Incoming>| {
-        let (proxy, active_call) = (proxy.clone(), peer.start_call());
+        let (proxy, active_call, account) = (proxy.clone(), peer.start_call(), peer.account.clone());
         let request = request.map(canceled);
         async move {
-            Ok::<_, Infallible>(
-                proxy.handle(request).await.map(|body| ActiveCallBody { body, _active_call: active_call }),
-            )
+            Ok::<_, Infallible>(proxy.handle(request, &account).await.map(|body| PacedBody::new(body, active_call)))
         }
     });
     let mut serving = std::pin::pin!(builder.serve_connection(TokioIo::new(stream), service));
@@ -266,30 +259,4 @@ where
     }
     // If this takes too long, [`accept`] aborts the connection.
     serving.await
-}
-
-/// The body of a response. Its call counts as active until the body is dropped.
-struct ActiveCallBody {
-    body: Body,
-    _active_call: ActiveCall,
-}
-
-impl http_body::Body for ActiveCallBody {
-    type Data = bytes::Bytes;
-    type Error = Status;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<bytes::Bytes>, Status>>> {
-        Pin::new(&mut self.body).poll_frame(context)
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
-    }
 }

@@ -43,6 +43,9 @@ pub use http_pages::ProfileHandler;
 pub use listener::{ClientConnectionOptions, Listener};
 pub use registration::Registration;
 
+/// With more, the responses that clients leave unread could fill the window of the connection to a member.
+const BUDGET_BYTES_MAX: u64 = 512 << 20;
+
 pub struct Options {
     /// The client configuration for connections to the cluster.
     pub cluster: client::Config,
@@ -63,6 +66,8 @@ pub struct Options {
     /// Whether to log each call.
     pub log_calls: bool,
     pub connections: ClientConnectionOptions,
+    /// The memory for clients; `None` for no limit.
+    pub budget_bytes: Option<u64>,
     /// Returns the metrics of the process in the text format of Prometheus.
     pub process_metrics: fn() -> String,
     /// `None` if profiles are not served.
@@ -107,7 +112,10 @@ pub async fn serve(
         namespace,
         metrics,
         send_bytes_max,
+        ledger: ledger::Ledger::new(Some(options.budget_bytes.unwrap_or(u64::MAX).min(BUDGET_BYTES_MAX))),
     });
+    let report =
+        |caller: &ledger::CallerId, calls| tracing::debug!(%caller, calls, "dropped calls to free their memory");
     let accepting = listeners
         .into_iter()
         .map(|listener| listener::accept(listener, proxy.clone(), options.connections, stop.clone()));
@@ -120,6 +128,7 @@ pub async fn serve(
     let all = async { tokio::join!(futures_util::future::join_all(accepting), registering, leasing_session) };
     tokio::select! {
         _ = all => {}
+        () = proxy.ledger.reclaim(report) => {}
         () = sync_endpoints(&upstream, &options.cluster, options.endpoint_sync_interval) => {}
     }
     Ok(())

@@ -31,7 +31,7 @@ pub struct RelayOptions {
     /// The largest accepted message.
     pub message_bytes_max: usize,
     /// Covers what the member has sent and the proxy has not relayed yet.
-    pub _permit: Option<httpserver::LargeResponsePermit>,
+    pub _memory: Option<ledger::Charge>,
 }
 
 /// The body of a relayed response.
@@ -159,7 +159,7 @@ mod tests {
             map_status: Arc::new(|_| Status::unavailable("broken")),
             latest_header: latest_header.clone(),
             message_bytes_max: 100,
-            _permit: None,
+            _memory: None,
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use prost::Message;
-use proto::quoratepb::{ArchiveStatusResponse, Load, TopResponse};
+use proto::quoratepb::{ArchiveStatusResponse, Holding, Load, TopResponse};
 use tonic::Status;
 
 use super::call::Call;
@@ -55,6 +55,7 @@ fn sum(mut tops: Vec<TopResponse>) -> TopResponse {
         total: rows(|top| top.total.as_slice()).pop(),
         slow_requests,
         members: tops.len() as i64,
+        holdings: Holding::merge(tops.iter().flat_map(|top| top.holdings.clone())),
     }
 }
 

@@ -8,7 +8,7 @@ use futures_util::{Stream, StreamExt, stream};
 use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
-use httpserver::{ConnectionState, LargeResponsePermit};
+use ledger::{Account, Charge, Ledger};
 use prost::Message;
 use proto::etcdserverpb::{CompactionRequest, PutRequest, RangeRequest};
 use tokio::time::Instant;
@@ -37,6 +37,8 @@ use proto::calls::{Changes, Method, ProxyRoute};
 /// Reserved for each response that may hold values, whose size is unknown in advance. A member can send up to twice
 /// as much, the window of a stream, before the proxy reads it.
 const RESPONSE_BYTES: usize = 1 << 20;
+/// The same for a list that may be cached, and is therefore buffered as a whole.
+const CACHED_LIST_BYTES: usize = 8 << 20;
 
 /// The proxy, which all connections share.
 pub struct Proxy {
@@ -51,10 +53,11 @@ pub struct Proxy {
     pub http_pages: HttpPages,
     pub metrics: Arc<Metrics>,
     pub send_bytes_max: usize,
+    pub ledger: Arc<Ledger>,
 }
 
 impl Proxy {
-    pub async fn handle(self: Arc<Self>, request: Request<Body>) -> Response<Body> {
+    pub async fn handle(self: Arc<Self>, request: Request<Body>, account: &Account) -> Response<Body> {
         let kind = request.headers().get(http::header::CONTENT_TYPE);
         if !kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
             return self.http_pages.handle(request).await;
@@ -64,42 +67,41 @@ impl Proxy {
             return Status::unimplemented(format!("the gRPC proxy does not support the call {path}")).into_http();
         };
         match decompress_request(request, self.send_bytes_max) {
-            Ok((request, false)) => self.handle_call(method, request).await,
-            Ok((request, true)) => compress_response(self.handle_call(method, request).await),
+            Ok((request, false)) => self.handle_call(method, request, account).await,
+            Ok((request, true)) => compress_response(self.handle_call(method, request, account).await, account),
             Err(error) => error.into_http(),
         }
     }
 
-    async fn handle_call(self: Arc<Self>, method: Method, request: Request<Body>) -> Response<Body> {
+    async fn handle_call(self: Arc<Self>, method: Method, request: Request<Body>, account: &Account) -> Response<Body> {
         let mut recorder = CallRecorder::begin(&self.metrics, method);
         match method.row().proxy {
             ProxyRoute::Watch => self.watch(method, request, recorder),
             ProxyRoute::KeepAlive => self.keep_alive(method, request, recorder),
             _ => {
                 let (head, body) = request.into_parts();
-                let peer = head.extensions.get::<Arc<ConnectionState>>();
-                let mut permit = None;
-                let response = match Call::read(method, head.headers, body, self.send_bytes_max).await {
-                    Ok(call) => {
+                let mut memory = None;
+                let response = match Call::read(method, head.headers, body, self.send_bytes_max, account).await {
+                    Ok((call, _request)) => {
                         recorder.received();
-                        if let Some(peer) = peer.filter(|_| may_return_values(&call)) {
-                            permit = Some(peer.backlog.acquire_buffer(RESPONSE_BYTES).await);
+                        if let Some(bytes) = response_bytes(&call) {
+                            memory = Some(account.reserve(bytes).await);
                         }
-                        self.unary(call, peer).await
+                        self.unary(call).await
                     }
                     Err(status) => Err(status),
                 };
                 match response {
                     Ok(ProxyResponse::Ready(message)) => {
                         // Several callers may have shared this message. From here on, each has its own copy.
-                        if let Some(peer) = peer.filter(|_| method.row().changes == Changes::Nothing) {
-                            peer.backlog.wait_for_space().await;
+                        if method.row().changes == Changes::Nothing {
+                            account.wait_to_respond().await;
                         }
                         recorder.sent();
                         recorder.set_code(Code::Ok);
                         unary_response(&message)
                     }
-                    Ok(ProxyResponse::Relayed(response, settings)) => relayed(response, settings, recorder, permit),
+                    Ok(ProxyResponse::Relayed(response, settings)) => relayed(response, settings, recorder, memory),
                     Err(status) => {
                         recorder.set_code(status.code());
                         status.into_http()
@@ -110,7 +112,7 @@ impl Proxy {
     }
 
     /// Handles a call with one request.
-    async fn unary(&self, mut call: Call, peer: Option<&Arc<ConnectionState>>) -> Result<ProxyResponse, Status> {
+    async fn unary(&self, mut call: Call) -> Result<ProxyResponse, Status> {
         let method = call.method;
         let malformed =
             |error: prost::DecodeError| Status::internal(format!("grpc: error unmarshalling request: {error}"));
@@ -121,13 +123,6 @@ impl Proxy {
             ProxyRoute::MemberList => Ok(ProxyResponse::Ready(self.proxy_members.list().encode_to_vec().into())),
             ProxyRoute::Range => {
                 let range = RangeRequest::decode(call.message.clone()).map_err(malformed)?;
-                // The response to such a read may be large, and is buffered as a whole.
-                let _permit = match peer {
-                    Some(peer) if range.serializable && !range.range_end.is_empty() => {
-                        Some(peer.backlog.acquire_read().await)
-                    }
-                    _ => None,
-                };
                 let response = match &self.leasing {
                     _ if range.serializable => Some(self.range_cache.range(&call, range).await?),
                     Some(leasing) => leasing.range(&call, &range).await,
@@ -209,12 +204,18 @@ impl Proxy {
     }
 }
 
-fn may_return_values(call: &Call) -> bool {
+/// What to reserve for the response; `None` if it holds no values.
+fn response_bytes(call: &Call) -> Option<usize> {
+    let is_cached_list = |range: RangeRequest| range.serializable && !range.range_end.is_empty();
     match call.method {
-        Method::Put => PutRequest::decode(call.message.clone()).is_ok_and(|put| put.prev_kv),
-        method => {
-            matches!(method, Method::Range | Method::RangeStream | Method::DeleteRange | Method::Txn | Method::Snapshot)
+        Method::Put => PutRequest::decode(call.message.clone()).is_ok_and(|put| put.prev_kv).then_some(RESPONSE_BYTES),
+        Method::Range if RangeRequest::decode(call.message.clone()).is_ok_and(is_cached_list) => {
+            Some(CACHED_LIST_BYTES)
         }
+        Method::Range | Method::RangeStream | Method::DeleteRange | Method::Txn | Method::Snapshot => {
+            Some(RESPONSE_BYTES)
+        }
+        _ => None,
     }
 }
 
@@ -237,7 +238,7 @@ fn relayed(
     mut response: Response<Body>,
     settings: PendingRelay,
     mut recorder: CallRecorder,
-    permit: Option<LargeResponsePermit>,
+    memory: Option<Charge>,
 ) -> Response<Body> {
     // If the call failed immediately, its status is in the headers.
     recorder.set_code_from(response.headers());
@@ -247,7 +248,7 @@ fn relayed(
     response.map(|body| {
         Body::new(RelayedBody::new(
             body,
-            RelayOptions { map_message, recorder, map_status, latest_header, message_bytes_max, _permit: permit },
+            RelayOptions { map_message, recorder, map_status, latest_header, message_bytes_max, _memory: memory },
         ))
     })
 }

@@ -59,6 +59,8 @@ cli::flags! {
     RESOLVER_PREFIX: String = "resolver-prefix", "",
         "key prefix for registering the proxy; the same for all proxies of a group";
     RESOLVER_TTL: i64 = "resolver-ttl", "0", "time to live of the registration in seconds";
+    RESPONSE_MEMORY_BUDGET: String = "response-memory-budget", "25%",
+        "memory for all that is held for clients: a size, or a percentage of what the process may use; at most 512MiB";
     NAMESPACE: String = "namespace", "", "prefix that is added to all keys";
     ENABLE_PPROF: bool = "enable-pprof", "false", "serve profiles of the proxy under /debug/pprof/";
     DATA_DIR: String = "data-dir", "default.proxy", "directory for generated certificates";
@@ -168,7 +170,10 @@ async fn run(flags: &Values) -> Result<Result<(), exit::Signal>, Exit> {
     let http1_connector =
         client::http1::connector(&settings, to_members.is_some(), &cluster.endpoints).map_err(refused)?;
     let prefix = flags.get(RESOLVER_PREFIX).to_owned();
+    let budget = flags.get(RESPONSE_MEMORY_BUDGET).parse::<config::MemoryBudget>();
+    let budget = budget.map_err(|why| refused(format!("--response-memory-budget: {why}")))?;
     let options = Options {
+        budget_bytes: budget.bytes(ledger::process_bytes()),
         cluster,
         http1_connector,
         endpoint_sync_interval: time(ENDPOINTS_AUTO_SYNC_INTERVAL),

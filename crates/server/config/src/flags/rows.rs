@@ -50,7 +50,7 @@ flags! {
     MAX_CONCURRENT_STREAMS: Uint32 { name: "max-concurrent-streams", default: "4294967295", since: "3.4", key: Key::Same, status: Supported, section: Section::Member,
         help: "Maximum number of concurrent streams on a client connection." },
     RESPONSE_MEMORY_BUDGET: Text { name: "response-memory-budget", default: "25%", since: "own", key: Key::Same, status: Supported, section: Section::Member,
-        help: "Memory for large responses in progress: a size such as 512MiB, or a percentage of the memory that\nthe process may use (its cgroup's limit, else the machine's). 0 means no limit." },
+        help: "Memory for all that is held for clients: a size such as 512MiB, or a percentage of the memory that\nthe process may use (its cgroup's limit, else the machine's). 0 means no limit." },
     OVERLOAD_ACTION: Choice(&["wait", "refuse"]) { name: "overload-action", default: "wait", since: "own", key: Key::Same, status: Supported, section: Section::Member,
         help: "What a request does that exceeds the memory budget or a limit under /quorate/limits/:\n'wait' until its deadline, or 'refuse' at once with \"too many requests\"." },
     FAIR_SHARE_REQUESTS: Uint { name: "fair-share-requests", default: "128", since: "own", key: Key::Same, status: Supported, section: Section::Member,

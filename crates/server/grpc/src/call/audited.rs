@@ -123,8 +123,7 @@ impl Unlogged {
             }
             let is_unary = self.flow == Flow::Unary;
             let mut response = response.map(|body| Box::new(AuditedBody { body, stage: Stage::First(self) }));
-            // The connection polls only a few bodies of ranges at a time, so they must not wait there. A stream must not
-            // wait here, because its first message may take long.
+            // A stream must not wait here, because its first message may take long.
             if is_unary {
                 poll_fn(|context| response.body_mut().poll_written(context)).await;
             }

@@ -1,27 +1,29 @@
 //! The body of a request, which counts its messages and bytes as they pass.
 
 use super::audited::RequestTap;
-use super::lifecycle::{Call, CallContext};
+use super::exhausted;
+use super::lifecycle::{Call, CallContext, UNCHARGED_BYTES_MAX};
 use super::message_counter::MessageCounter;
-use super::partial_requests::PartialRequest;
 use super::response_body::BoxError;
 use bytes::{Buf, Bytes};
 use http_body::{Body, Frame, SizeHint};
-use httpserver::{DecodeError, MessageDecoder};
-use proto::calls::Method;
+use httpserver::{ConnectionState, DecodeError, MessageDecoder};
+use ledger::{Exhausted, IncomingRequest};
+use proto::calls::{Flow, Method};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use tonic::{Code, Status};
 
-/// The body of a request, which counts messages as they are read. An incomplete message is registered as a
-/// [`PartialRequest`], which may be evicted.
+/// The body of a request, which counts messages as they are read. An incomplete message is charged.
 pub struct CountedRequest<B> {
     body: B,
     context: Arc<CallContext>,
     method: Method,
     counter: MessageCounter,
-    partial: Option<PartialRequest>,
+    peer: Arc<ConnectionState>,
+    /// `None` until something has to be charged or awaited.
+    incoming: Option<Box<IncomingRequest>>,
     /// `Some` if the client may compress messages.
     unpacker: Option<Box<MessageDecoder>>,
     /// `Some` until the message of an observed call is complete.
@@ -36,7 +38,8 @@ impl<B> CountedRequest<B> {
             context,
             method,
             counter: MessageCounter::default(),
-            partial: None,
+            peer: call.peer().clone(),
+            incoming: None,
             unpacker,
             tap: RequestTap::of(call),
         }
@@ -55,17 +58,34 @@ impl<B> CountedRequest<B> {
         frame
     }
 
-    /// Whether the client has announced compression, and so gets a compressed response.
-    pub fn is_compressed(&self) -> bool {
-        self.unpacker.is_some()
+    fn incoming(&mut self) -> &mut IncomingRequest {
+        self.incoming.get_or_insert_with(|| Box::new(IncomingRequest::new(&self.peer.account)))
+    }
+
+    /// Charges an incomplete message, and so many bytes of messages that were just decompressed.
+    fn charge(&mut self, unpacked_bytes: usize) -> Result<(), Exhausted> {
+        let partial = self.counter.partial_len();
+        let bytes = partial.unwrap_or(0) + unpacked_bytes;
+        if self.incoming.is_none() && bytes <= UNCHARGED_BYTES_MAX {
+            return Ok(());
+        }
+        if partial.is_none() {
+            self.incoming().complete();
+        }
+        self.incoming().set_bytes(bytes)
     }
 
     /// Called when no more data is available. Resolves if the incomplete request must be dropped.
-    fn poll_evicted(&mut self, context: &mut Context<'_>) -> Poll<Status> {
-        if self.partial.is_none() {
-            self.partial = self.counter.partial_len().map(|bytes| self.context.partial_requests.begin(bytes));
+    fn poll_claimed(&mut self, context: &Context<'_>) -> Poll<Exhausted> {
+        if let Err(lack) = self.charge(0) {
+            return Poll::Ready(lack);
         }
-        self.partial.as_ref().map_or(Poll::Pending, |partial| partial.poll_evicted(context))
+        match self.counter.partial_len() {
+            // A stream may be silent for long, even before its first request.
+            None => Poll::Pending,
+            Some(0) if self.method.flow() == Flow::BidiStream => Poll::Pending,
+            Some(_) => self.incoming().poll_claimed(context),
+        }
     }
 
     fn count(&mut self, data: &[u8]) {
@@ -77,12 +97,6 @@ impl<B> CountedRequest<B> {
         if self.unpacker.is_none() {
             self.context.metrics.client_received_bytes.add(bytes);
         }
-        if let Some(partial) = &self.partial {
-            match self.counter.partial_len() {
-                Some(bytes) => partial.set_received(bytes),
-                None => self.partial = None,
-            }
-        }
     }
 }
 
@@ -93,14 +107,17 @@ impl<B: Body<Data = Bytes, Error = BoxError> + Unpin> Body for CountedRequest<B>
     fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
         loop {
             let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(context) else {
-                return self.poll_evicted(context).map(|status| Some(Err(status.into())));
+                return self.poll_claimed(context).map(|lack| Some(Err(exhausted(lack).into())));
             };
             if let Some(data) = frame_data(&frame) {
                 self.count(data.chunk());
             }
-            let Some(unpacker) = &mut self.unpacker else { return Poll::Ready(self.tapped(frame)) };
-            let frame = decompress(unpacker, frame);
-            match frame_data(&frame) {
+            let frame = if let Some(unpacker) = &mut self.unpacker { decompress(unpacker, frame) } else { frame };
+            let unpacked = frame_data(&frame).filter(|_| self.unpacker.is_some());
+            if let Err(lack) = self.charge(unpacked.map_or(0, Bytes::len)) {
+                return Poll::Ready(Some(Err(exhausted(lack).into())));
+            }
+            match unpacked {
                 // An incomplete message: read on.
                 Some(data) if data.is_empty() => continue,
                 Some(messages) => {

@@ -115,7 +115,7 @@ pub struct DeadlineBody {
 impl DeadlineBody {
     /// See [`ResponseBody::response_kind`].
     pub fn response_kind(&self) -> ResponseKind {
-        self.body.as_ref().map_or(ResponseKind::Buffered, ResponseBody::response_kind)
+        self.body.as_ref().map_or(ResponseKind::Whole, ResponseBody::response_kind)
     }
 }
 

@@ -1,6 +1,5 @@
 //! One gRPC call from its headers to its end: its metrics, its trace, its caller, and the writes that its connection waits for.
 
-use super::partial_requests::PartialRequests;
 use super::request_body::RequestBody;
 use super::slow_log::{self, Details};
 use access::Credentials;
@@ -9,6 +8,7 @@ use activity::describe::Rpc;
 use activity::{Observed, Origin, Recorder};
 use config::LogLevel;
 use httpserver::ConnectionState;
+use ledger::Charge;
 use proto::calls::{Flow, Method};
 use proto::quoratepb::SlowRequest;
 use std::sync::Arc;
@@ -18,10 +18,12 @@ use telemetry::metrics::{CODES, Metrics};
 use telemetry::traces::{TracedCall, Tracer};
 use tonic::Code;
 
+/// A smaller request is covered by what the connection charges for each call.
+pub const UNCHARGED_BYTES_MAX: usize = 2 << 10;
+
 /// What all calls on one client thread share.
 pub struct CallContext {
     pub metrics: Arc<Metrics>,
-    pub partial_requests: Arc<PartialRequests>,
     /// Unary calls that take longer are logged.
     pub slow: Duration,
     /// `None` if tracing is off.
@@ -46,6 +48,7 @@ pub struct Call {
     who: Who,
     /// For the list of slow requests, until the code is known.
     slow: Option<Box<SlowRequest>>,
+    request_memory: Option<Box<Charge>>,
 }
 
 enum Who {
@@ -65,6 +68,7 @@ impl Call {
         context.metrics.grpc.started(method);
         context.metrics.client_requests.count(method.flow() != Flow::Unary, version);
         peer.begin_call();
+        peer.account.calls().add(1);
         let is_write = method.row().changes.is_write();
         if is_write {
             peer.begin_write();
@@ -81,6 +85,7 @@ impl Call {
             traced: None,
             who: Who::Presented(Credentials::default()),
             slow: None,
+            request_memory: None,
         }
     }
 
@@ -95,6 +100,9 @@ impl Call {
     pub fn observe(&mut self, request: &http::Request<RequestBody>) {
         let Some(recorder) = &self.context.recorder else { return };
         let credentials = Credentials::presented(request.headers(), request.extensions());
+        if credentials.may_have_name() && !self.peer.account.is_named() {
+            self.peer.account.identify(&credentials.caller_id(&recorder.handle, self.peer.remote));
+        }
         if self.method.flow() == Flow::Unary && !recorder.is_wanted(self.began) {
             self.who = Who::Presented(credentials);
             return;
@@ -107,6 +115,14 @@ impl Call {
         };
         let rpc = Rpc::of(self.method);
         self.who = Who::Observed(Observed::begin(recorder, origin, rpc.name, rpc.kind));
+    }
+
+    /// Charges the request, which has arrived, until the response is ready.
+    #[inline]
+    pub fn hold_request(&mut self, bytes: usize) {
+        if bytes > UNCHARGED_BYTES_MAX {
+            self.request_memory.insert(Box::new(self.peer.account.request())).set(bytes);
+        }
     }
 
     pub fn observed(&self) -> Option<&Arc<Observed>> {
@@ -185,6 +201,7 @@ impl Call {
         if self.method.flow() != Flow::Unary || std::mem::replace(&mut self.logged, true) {
             return;
         }
+        self.request_memory = None;
         let spent = self.began.elapsed();
         let is_slow = spent > self.context.slow;
         if !is_slow && !logging::enabled(LogLevel::Debug) {
@@ -215,6 +232,7 @@ impl Drop for Call {
         let late = !self.ended && self.deadline.is_some_and(|deadline| tokio::time::Instant::now() >= deadline);
         self.log_unary(None);
         self.end(if late { Code::DeadlineExceeded } else { Code::Cancelled } as i32);
+        self.peer.account.calls().remove(1);
         self.peer.end_call();
     }
 }
@@ -227,7 +245,6 @@ mod tests {
     fn a_write_is_pending_until_it_is_answered_or_dropped() {
         let context = Arc::new(CallContext {
             metrics: Arc::new(Metrics::new(false)),
-            partial_requests: PartialRequests::new(0),
             slow: Duration::from_secs(1),
             tracer: None,
             recorder: None,
@@ -249,7 +266,6 @@ mod tests {
     fn a_call_is_counted_once_and_as_canceled_if_it_is_dropped() {
         let context = Arc::new(CallContext {
             metrics: Arc::new(Metrics::new(false)),
-            partial_requests: PartialRequests::new(0),
             slow: Duration::from_secs(1),
             tracer: None,
             recorder: None,

@@ -8,7 +8,6 @@ pub mod deadline;
 pub mod grpc_go;
 pub mod lifecycle;
 mod message_counter;
-pub mod partial_requests;
 pub mod priority;
 pub mod request_body;
 pub mod response_body;
@@ -16,7 +15,6 @@ pub mod slow_log;
 pub mod streams;
 pub mod unary;
 
-pub use self::partial_requests::{PartialRequest, PartialRequests};
 pub use self::priority::may_wait;
 pub use self::request_body::RequestBody;
 pub use self::response_body::ResponseBody;
@@ -40,6 +38,11 @@ pub fn refused(refusal: Status, mut call: Call) -> http::Response<ResponseBody> 
     call.log_unary(None);
     call.end(code_of(&refusal));
     refusal.into_http::<tonic::body::Body>().map(ResponseBody::plain)
+}
+
+/// The status of a request for which there is no memory.
+pub fn exhausted(_: ledger::Exhausted) -> Status {
+    Status::resource_exhausted(proto::errors::ClientError::RequestTooManyRequests.text())
 }
 
 /// The code of an error, for the counters. An error can't count as `Ok`.

@@ -4,10 +4,11 @@ use super::audited::AuditedBody;
 use super::deadline::DeadlineBody;
 use super::streams::StreamBody;
 use super::unary::MessageBody;
-use crate::kv::range::RangeBody;
+use crate::large::LargeBody;
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
-use httpserver::{ActiveCall, GzipBody, ResponseKind, set_gzip_encoding};
+use httpserver::{GzipBody, PacedBody, ResponseKind, set_gzip_encoding};
+use ledger::Account;
 use member::failure::Failure;
 use std::error::Error;
 use std::pin::Pin;
@@ -30,7 +31,8 @@ pub enum ResponseBody {
     Message(MessageBody),
     /// Messages that are encoded as they become available.
     Stream(StreamBody),
-    Range(Box<RangeBody>),
+    /// One message in pieces.
+    Large(Box<LargeBody>),
     /// A stream that ends at its deadline.
     WithDeadline(Box<DeadlineBody>),
     /// Another body that waits for its line in the audit log.
@@ -38,7 +40,7 @@ pub enum ResponseBody {
     /// Compresses the messages of another body.
     GzipBody(Box<GzipBody<ResponseBody>>),
     /// Also holds the call, which stays in progress until the body has been sent.
-    Http(axum::body::Body, ActiveCall),
+    Http(PacedBody<axum::body::Body>),
 }
 
 impl ResponseBody {
@@ -46,26 +48,31 @@ impl ResponseBody {
         ResponseBody::Plain(body)
     }
 
-    /// Lease renewals are small and never wait, so they count as buffered.
-    pub(super) fn response_kind(&self) -> ResponseKind {
+    pub fn response_kind(&self) -> ResponseKind {
         match self {
-            ResponseBody::Range(body) if body.has_pieces() => ResponseKind::Paged,
+            ResponseBody::Plain(_) => ResponseKind::Whole,
+            ResponseBody::Message(body) => body.kind,
+            ResponseBody::Large(body) => body.kind,
             ResponseBody::Stream(body) => body.response_kind(),
             ResponseBody::WithDeadline(body) => body.response_kind(),
             ResponseBody::Audited(body) => body.response_kind(),
-            ResponseBody::GzipBody(packed) => packed.answer().response_kind(),
-            _ => ResponseKind::Buffered,
+            // A reservation does not pass on to the compressed bytes.
+            ResponseBody::GzipBody(packed) if packed.answer().response_kind() == ResponseKind::Whole => {
+                ResponseKind::Whole
+            }
+            ResponseBody::GzipBody(_) => ResponseKind::Incremental,
+            ResponseBody::Http(body) => body.kind(),
         }
     }
 }
 
 /// Compresses the messages of a response, if it has any.
-pub fn pack(mut response: http::Response<ResponseBody>) -> http::Response<ResponseBody> {
+pub fn pack(mut response: http::Response<ResponseBody>, account: &Account) -> http::Response<ResponseBody> {
     if matches!(response.body(), ResponseBody::Plain(_)) {
         return response;
     }
     set_gzip_encoding(response.headers_mut());
-    response.map(|body| ResponseBody::GzipBody(Box::new(GzipBody::new(body))))
+    response.map(|body| ResponseBody::GzipBody(Box::new(GzipBody::new(body, account))))
 }
 
 impl httpserver::ResponseBody for ResponseBody {
@@ -83,11 +90,11 @@ impl Body for ResponseBody {
             ResponseBody::Plain(body) => Pin::new(body).poll_frame(context).map_err(Into::into),
             ResponseBody::Message(body) => Pin::new(body).poll_frame(context).map_err(Into::into),
             ResponseBody::Stream(body) => Pin::new(body).poll_frame(context).map_err(Into::into),
-            ResponseBody::Range(body) => Pin::new(body.as_mut()).poll_frame(context).map_err(Into::into),
+            ResponseBody::Large(body) => Pin::new(body.as_mut()).poll_frame(context).map_err(Into::into),
             ResponseBody::WithDeadline(body) => Pin::new(body.as_mut()).poll_frame(context),
             ResponseBody::Audited(body) => Pin::new(body.as_mut()).poll_frame(context),
             ResponseBody::GzipBody(body) => Pin::new(body.as_mut()).poll_frame(context),
-            ResponseBody::Http(body, _) => Pin::new(body).poll_frame(context).map_err(Into::into),
+            ResponseBody::Http(body) => Pin::new(body).poll_frame(context).map_err(Into::into),
         }
     }
 
@@ -96,11 +103,11 @@ impl Body for ResponseBody {
             ResponseBody::Plain(body) => body.is_end_stream(),
             ResponseBody::Message(body) => body.is_end_stream(),
             ResponseBody::Stream(body) => body.is_end_stream(),
-            ResponseBody::Range(body) => body.is_end_stream(),
+            ResponseBody::Large(body) => body.is_end_stream(),
             ResponseBody::WithDeadline(body) => body.is_end_stream(),
             ResponseBody::Audited(body) => body.is_end_stream(),
             ResponseBody::GzipBody(body) => body.is_end_stream(),
-            ResponseBody::Http(body, _) => body.is_end_stream(),
+            ResponseBody::Http(body) => body.is_end_stream(),
         }
     }
 
@@ -109,11 +116,11 @@ impl Body for ResponseBody {
             ResponseBody::Plain(body) => body.size_hint(),
             ResponseBody::Message(body) => body.size_hint(),
             ResponseBody::Stream(body) => body.size_hint(),
-            ResponseBody::Range(body) => body.size_hint(),
+            ResponseBody::Large(body) => body.size_hint(),
             ResponseBody::WithDeadline(body) => body.size_hint(),
             ResponseBody::Audited(body) => body.size_hint(),
             ResponseBody::GzipBody(body) => body.size_hint(),
-            ResponseBody::Http(body, _) => body.size_hint(),
+            ResponseBody::Http(body) => body.size_hint(),
         }
     }
 }

@@ -10,6 +10,7 @@ use super::request_body::RequestBody;
 use super::response_body::{ResponseBody, check_length};
 use crate::call::{ResponseFuture, code_of, refused};
 use crate::framing::{self, Messages, PREFIX_BYTES};
+use crate::large::Pieces;
 use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use http::HeaderMap;
@@ -60,7 +61,7 @@ pub fn serve<M: Message + Default + 'static, T: 'static>(
     request: http::Request<CountedRequest<RequestBody>>,
     call: Call,
     open: impl FnOnce(Arc<MemberHandle>, Request<Requests<M>>) -> Result<ResponseStream<T>, Status>,
-    write: impl FnMut(T, &mut Vec<u8>) + Send + 'static,
+    write: impl FnMut(T, &mut Vec<u8>) -> Option<Rest> + Send + 'static,
 ) -> ResponseFuture {
     let (http::request::Parts { headers, extensions, .. }, body) = request.into_parts();
     let messages = Messages::new(body, handle.shared.settings.limits.receive_bytes_max());
@@ -101,10 +102,23 @@ impl Termination {
 /// The responses of a stream.
 pub type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// Answers a call that was accepted or refused. `write` appends one response to the buffer, as [`framing::put`] does.
+/// The end of a message that is sent in pieces.
+pub struct Rest {
+    pub len: usize,
+    pub pieces: Pieces,
+}
+
+/// Writes a whole response, for [`respond`].
+pub fn write_whole(response: impl Message, out: &mut Vec<u8>) -> Option<Rest> {
+    framing::put(out, &response);
+    None
+}
+
+/// Answers a call that was accepted or refused. `write` appends one response with its prefix to the buffer, or only the
+/// beginning of one.
 pub fn respond<T: 'static>(
     outcome: Result<ResponseStream<T>, Status>,
-    write: impl FnMut(T, &mut Vec<u8>) + Send + 'static,
+    write: impl FnMut(T, &mut Vec<u8>) -> Option<Rest> + Send + 'static,
     mut call: Call,
 ) -> http::Response<ResponseBody> {
     match outcome {
@@ -124,32 +138,38 @@ pub fn respond<T: 'static>(
 
 /// Responses that are encoded when the transport asks for them.
 trait EncodeResponses: Send {
-    /// Appends the next response to `out` and returns its length.
-    fn poll_write(&mut self, context: &mut Context<'_>, out: &mut Vec<u8>) -> Poll<Option<Result<usize, Status>>>;
+    /// Appends the next response to `out`.
+    fn poll_write(&mut self, context: &mut Context<'_>, out: &mut Vec<u8>) -> Poll<Option<Result<Written, Status>>>;
 }
+
+/// The length of a response, and what is missing of it.
+type Written = (usize, Option<Pieces>);
 
 struct Encoder<T, W> {
     responses: ResponseStream<T>,
     write: W,
 }
 
-impl<T, W: FnMut(T, &mut Vec<u8>) + Send> EncodeResponses for Encoder<T, W> {
-    fn poll_write(&mut self, context: &mut Context<'_>, out: &mut Vec<u8>) -> Poll<Option<Result<usize, Status>>> {
+impl<T, W: FnMut(T, &mut Vec<u8>) -> Option<Rest> + Send> EncodeResponses for Encoder<T, W> {
+    fn poll_write(&mut self, context: &mut Context<'_>, out: &mut Vec<u8>) -> Poll<Option<Result<Written, Status>>> {
         let response = match std::task::ready!(self.responses.as_mut().poll_next(context)) {
             Some(Ok(response)) => response,
-            end => return Poll::Ready(end.map(|end| end.map(|_| 0))),
+            end => return Poll::Ready(end.map(|end| end.map(|_| (0, None)))),
         };
         let begin = out.len();
-        (self.write)(response, out);
-        let length = out.len() - begin - PREFIX_BYTES;
+        let rest = (self.write)(response, out);
+        let length = out.len() - begin - PREFIX_BYTES + rest.as_ref().map_or(0, |rest| rest.len);
+        let written = (length, rest.map(|rest| rest.pieces));
         Poll::Ready(Some(
-            check_length(length).inspect_err(|_| out.truncate(begin)).map(|()| length).map_err(Status::from),
+            check_length(length).inspect_err(|_| out.truncate(begin)).map(|()| written).map_err(Status::from),
         ))
     }
 }
 
 enum StreamStage {
     Open,
+    /// Within a message.
+    InPieces(Pieces),
     /// All responses were sent; this becomes the trailers.
     Ending(Result<(), Status>),
     Ended,
@@ -168,9 +188,10 @@ impl StreamBody {
     /// See [`ResponseBody::response_kind`].
     pub fn response_kind(&self) -> ResponseKind {
         match self.call.method() {
-            Method::RangeStream => ResponseKind::Paged,
-            Method::Watch => ResponseKind::Events,
-            _ => ResponseKind::Buffered,
+            Method::RangeStream => ResponseKind::Reserved,
+            // Renewals are small, and never wait for memory.
+            Method::LeaseKeepAlive => ResponseKind::Whole,
+            _ => ResponseKind::Incremental,
         }
     }
 
@@ -181,7 +202,13 @@ impl StreamBody {
         let mut part = Vec::new();
         loop {
             match self.responses.poll_write(context, &mut part) {
-                Poll::Ready(Some(Ok(length))) => self.call.sent(1, length as u64),
+                Poll::Ready(Some(Ok((length, rest)))) => {
+                    self.call.sent(1, length as u64);
+                    if let Some(pieces) = rest {
+                        self.stage = StreamStage::InPieces(pieces);
+                        return Poll::Ready(part);
+                    }
+                }
                 Poll::Ready(end) => {
                     self.stage = StreamStage::Ending(end.map_or(Ok(()), |end| end.map(drop)));
                     return Poll::Ready(part);
@@ -213,6 +240,19 @@ impl Body for StreamBody {
     type Error = Status;
 
     fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        if let StreamStage::InPieces(pieces) = &mut self.stage {
+            match std::task::ready!(pieces.poll_next_unpin(context)) {
+                Some(Ok(piece)) => return Poll::Ready(Some(Ok(Frame::data(piece)))),
+                Some(Err(failure)) => {
+                    // No trailers can follow a part of a message.
+                    let failure = Status::from(failure);
+                    self.stage = StreamStage::Ended;
+                    self.call.end(code_of(&failure));
+                    return Poll::Ready(Some(Err(failure)));
+                }
+                None => self.stage = StreamStage::Open,
+            }
+        }
         if matches!(self.stage, StreamStage::Open) {
             let part = std::task::ready!(self.poll_part(context));
             if !part.is_empty() {

@@ -9,42 +9,53 @@ use super::response_body::{ResponseBody, check_length};
 use super::slow_log::Details;
 use crate::call::{ResponseFuture, refused};
 use crate::framing::{self, PREFIX_BYTES, Reading};
+use crate::large::Encoded;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use http_body::{Body, Frame};
-use overload::semaphore::Permit;
+use httpserver::ResponseKind;
 use prost::Message;
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll};
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Response, Status};
 
+/// What a service returns.
+pub enum Reply<M> {
+    Message(Response<M>),
+    /// With the details for the log line, if the call was slow.
+    Encoded(Box<(Encoded, Option<Details>)>),
+}
+
 /// Serves one call with this function of a service.
 pub fn serve<M, R, F>(
     request: http::Request<CountedRequest<RequestBody>>,
-    call: Call,
+    mut call: Call,
     receive_bytes_max: usize,
     service: impl FnOnce(Request<M>) -> F + Send + 'static,
 ) -> ResponseFuture
 where
     M: Message + Default + 'static,
     R: Message,
-    F: Future<Output = Result<Response<R>, Status>> + Send + 'static,
+    F: Future<Output = Result<Reply<R>, Status>> + Send + 'static,
 {
     // Takes the request apart, so that the future does not keep unused parts for as long as the call takes. Futures
     // above 1 KiB cost more to allocate.
     let (http::request::Parts { headers, extensions, .. }, body) = request.into_parts();
     let request = move |message| Request::from_parts(MetadataMap::from_headers(headers), extensions, message);
-    match framing::read(body, receive_bytes_max) {
+    match framing::read::<M, _>(body, receive_bytes_max) {
         Reading::Complete(message) => {
+            call.hold_request(message.encoded_len());
             // An `async` block would hold the service's future twice.
             Box::pin(service(request(message)).map(|result| Ok(respond(result, call))))
         }
         Reading::Pending(message) => Box::pin(async move {
             let result = match message.await {
-                Ok(message) => service(request(message)).await,
+                Ok(message) => {
+                    call.hold_request(message.encoded_len());
+                    service(request(message)).await
+                }
                 Err(refusal) => Err(grpc_go::translate_status(refusal)),
             };
             Ok(respond(result, call))
@@ -52,8 +63,15 @@ where
     }
 }
 
-fn respond<R: Message>(result: Result<Response<R>, Status>, call: Call) -> http::Response<ResponseBody> {
-    respond_framed(result.and_then(framed), call)
+fn respond<R: Message>(result: Result<Reply<R>, Status>, mut call: Call) -> http::Response<ResponseBody> {
+    match result {
+        Ok(Reply::Message(response)) => respond_framed(framed(response), call),
+        Ok(Reply::Encoded(reply)) => {
+            call.log_unary(reply.1.as_ref());
+            reply.0.respond(call)
+        }
+        Err(refusal) => refused(refusal, call),
+    }
 }
 
 /// Encodes a response with its prefix. Errs if it is too long to be sent.
@@ -72,13 +90,9 @@ pub struct Framed {
 
 pub fn respond_framed(result: Result<Framed, Status>, mut call: Call) -> http::Response<ResponseBody> {
     match result {
-        Ok(Framed { mut message, extensions }) => {
+        Ok(Framed { message, extensions }) => {
             call.log_unary(extensions.get::<Details>());
-            if let Some(memory) = extensions.get::<Arc<Permit>>() {
-                message = memory.clone().attach(message);
-            }
-            let body = MessageBody { stage: UnaryStage::Message(message), call };
-            framing::response(ResponseBody::Message(body))
+            MessageBody::respond(message, ResponseKind::Whole, call)
         }
         Err(refusal) => refused(refusal, call),
     }
@@ -93,7 +107,15 @@ enum UnaryStage {
 /// The body of a response with one message; ends its call.
 pub struct MessageBody {
     stage: UnaryStage,
+    pub kind: ResponseKind,
     call: Call,
+}
+
+impl MessageBody {
+    /// `message` has its prefix.
+    pub fn respond(message: Bytes, kind: ResponseKind, call: Call) -> http::Response<ResponseBody> {
+        framing::response(ResponseBody::Message(MessageBody { stage: UnaryStage::Message(message), kind, call }))
+    }
 }
 
 impl Body for MessageBody {

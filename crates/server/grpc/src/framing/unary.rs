@@ -1,11 +1,11 @@
 //! Reads the single message of a unary call.
 
 use super::BoxError;
-use super::headers::Prefix;
+use super::headers::{PREFIX_BYTES, Prefix};
 use super::replayed::{First, Replayed};
 use bytes::{Buf, Bytes};
 use futures_util::FutureExt;
-use http_body::Body;
+use http_body::{Body, Frame};
 use prost::Message;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -63,6 +63,7 @@ where
         Some(first) => first,
         None => poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await,
     };
+    let first = complete(first, &mut body, bytes_max).await;
     if let Some(message) = whole_message(&first, &body, bytes_max) {
         return Ok(message);
     }
@@ -71,6 +72,35 @@ where
     // Reads to the end, so that the stream is not reset.
     messages.trailers().await?;
     Ok(message)
+}
+
+/// Adds frames to the first until it has a whole message. tonic would allocate all that the prefix announces, although
+/// only what has arrived is charged.
+async fn complete<B: Body<Data = Bytes> + Unpin>(
+    first: First<B::Error>,
+    body: &mut B,
+    bytes_max: usize,
+) -> First<B::Error> {
+    let end_of = |data: &[u8]| match Prefix::of(data) {
+        Some(prefix) if prefix.is_plain(bytes_max) => prefix.end(),
+        Some(_) => 0,
+        None => PREFIX_BYTES,
+    };
+    let data = first.iter().flatten().find_map(Frame::data_ref).filter(|data| data.len() < end_of(data));
+    let Some(mut message) = data.map(|data| data.to_vec()) else { return first };
+    drop(first);
+    while message.len() < end_of(&message) {
+        let data = match poll_fn(|context| Pin::new(&mut *body).poll_frame(context)).await {
+            Some(Ok(frame)) => frame.into_data().unwrap_or_default(),
+            Some(Err(failure)) => return Some(Err(failure)),
+            None => break,
+        };
+        if message.capacity() - message.len() < data.len() {
+            message.reserve_exact((end_of(&message) - message.len()).min(message.len()).max(data.len()));
+        }
+        message.extend_from_slice(&data);
+    }
+    Some(Ok(Frame::data(message.into())))
 }
 
 /// Leaves messages encoded.

@@ -107,6 +107,9 @@ impl Services {
             Method::AuditStatus => {
                 self.unary(request, call, &self.activity, |it, request| Box::pin(it.audit_status(request)))
             }
+            Method::Disconnect => {
+                self.unary(request, call, &self.activity, |it, request| Box::pin(it.disconnect(request)))
+            }
             Method::ArchiveStatus => {
                 self.unary(request, call, &self.archive, |it, request| Box::pin(it.archive_status(request)))
             }

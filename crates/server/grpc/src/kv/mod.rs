@@ -4,20 +4,23 @@ mod abandoned;
 mod budget;
 pub mod range;
 pub mod range_stream;
+mod reply;
 pub mod throttle;
 
 use self::abandoned::Waits;
-use self::budget::WholeResponse;
-use self::throttle::{Admitted, Origin, Share};
+use self::budget::INLINE_KEYS_MAX;
+use self::reply::{AdmittedWrite, Effect, reply};
+use self::throttle::Origin;
 use crate::call::admission::admit;
 use crate::call::slow_log::Details;
+use crate::call::unary::Reply;
 use access::Credentials;
 use activity::describe;
-use bytes::Bytes;
-use httpserver::{ConnectionState, LargeResponsePermit};
+use httpserver::ConnectionState;
 use member::Operations;
 use member::failure::{Failure, status};
 use member::handle::{MemberHandle, on_reader_thread};
+use member::limits::UNDEFERRED_BYTES_MAX;
 use member::monitor::request_text;
 use member::usage::write::Write;
 use overload::request::KvRequest;
@@ -39,21 +42,6 @@ pub struct KvService {
     pub handle: MemberHandle,
 }
 
-/// What a write holds from its admission until it is applied.
-struct AdmittedWrite<'a> {
-    limits: Admitted,
-    memory: WholeResponse,
-    _connection: Option<LargeResponsePermit>,
-    _share: Share<'a>,
-}
-
-impl AdmittedWrite<'_> {
-    fn finish<M: Message>(self, response: Response<M>) -> Response<M> {
-        self.limits.count_read(|| response.get_ref().encoded_len());
-        self.memory.attach_to(response)
-    }
-}
-
 impl KvService {
     /// Waits until a write may be proposed. The fair share comes last, so that no other wait takes up a part of it.
     async fn admit_write<'a>(
@@ -64,29 +52,9 @@ impl KvService {
     ) -> Result<AdmittedWrite<'a>, Failure> {
         let origin = Origin { handle: &self.handle, credentials, peer };
         let limits = origin.pass_limits(Some(request)).await?;
-        let (connection, memory) = origin.reserve_for_write(request).await?;
         let share = origin.share_of_writes(request).await?;
         credentials.change_limits(&self.handle, request).await?;
-        Ok(AdmittedWrite { limits, memory, _connection: connection, _share: share })
-    }
-
-    /// A response, with the details for the log line if the call was slow.
-    fn with_details<M: Message>(&self, began: Instant, message: M, entry: &Bytes, counts: [i64; 2]) -> Response<M> {
-        if !self.handle.shared.settings.limits.is_logged(began.elapsed()) {
-            return Response::new(message);
-        }
-        let response_size = message.encoded_len() as i64;
-        let [request_count, response_count] = counts;
-        let mut response = Response::new(message);
-        response.extensions_mut().insert(Details {
-            request_count,
-            request_size: request_text::request_len(entry) as i64,
-            response_count,
-            response_size,
-            content: request_text::of_request(entry),
-            key: describe::first_key_of_entry(entry),
-        });
-        response
+        Ok(AdmittedWrite { limits, origin, _share: share })
     }
 
     async fn write_txn(
@@ -94,20 +62,13 @@ impl KvService {
         credentials: &Credentials,
         request: Box<TxnRequest>,
         peer: &Arc<ConnectionState>,
-    ) -> Result<Response<TxnResponse>, Failure> {
+    ) -> Result<Reply<TxnResponse>, Failure> {
         let began = Instant::now();
         let admitted = self.admit_write(credentials, peer, KvRequest::Txn(&request)).await?;
         credentials.write_txn(&self.handle, &request).await?;
         let space = credentials.reserve_space(&self.handle, Write::Txn(&request)).await?;
         let outcome = credentials.propose_key_request(&self.handle, Op::Txn, |entry| entry.txn = Some(*request)).await;
-        match space.settle(outcome)? {
-            (ApplyResponse::Txn(mut response), entry) => {
-                self.handle.fill_header_ids(&mut response.header);
-                let ops = response.responses.len() as i64;
-                Ok(admitted.finish(self.with_details(began, response, &entry, [ops, 0])))
-            }
-            _ => Err(Failure::wrong_reply()),
-        }
+        admitted.finish(began, space.settle(outcome)?)
     }
 
     async fn read_txn(
@@ -116,7 +77,7 @@ impl KvService {
         request: &Arc<TxnRequest>,
         steps: &mut Steps,
         peer: &Arc<ConnectionState>,
-    ) -> Result<TxnResponse, Failure> {
+    ) -> Result<ApplyResponse, Failure> {
         let origin = Origin { handle: &self.handle, credentials, peer };
         if !checks::is_serializable(request) {
             let began = Instant::now();
@@ -124,31 +85,30 @@ impl KvService {
             self.handle.read_index().await?;
             steps.read_index_wait = began.elapsed();
         }
-        // Before the turn: responses that hold memory need turns to finish.
-        steps.memory = steps.waits.exclude(origin.reserve_whole(KvRequest::Txn(request))).await?;
-        // Other responses may have been queued meanwhile. Ranges take turns, so that the size of each counts before the
-        // next one starts.
-        let _turn = if is_small(request) { None } else { Some(steps.waits.exclude(peer.backlog.acquire_read()).await) };
-        steps.waits.exclude(peer.backlog.wait_for_space()).await;
+        if !peer.account.may_respond() {
+            steps.waits.exclude(origin.wait_to_respond()).await;
+        }
         steps.success_label = Some(true);
         let (view, release) = (self.handle.view(), self.handle.shared.identity.version);
         credentials.read_txn(&self.handle, &view, request).await?;
         steps.success_label = Some(false);
         let outcome = if is_small(request) {
-            kv::read_txn(view.kv(), request, release)
+            kv::read_txn_within(view.kv(), request, release, UNDEFERRED_BYTES_MAX)
         } else {
+            let mut visited = 0;
+            KvRequest::Txn(request).for_each_range(&mut |key, end| visited += view.kv().count(key, end) as usize);
             let (view, request) = (view.clone(), request.clone());
-            let read = move || kv::read_txn(view.kv(), &request, release);
-            if steps.memory.is_large() {
+            let read = move || kv::read_txn_within(view.kv(), &request, release, UNDEFERRED_BYTES_MAX);
+            if visited > INLINE_KEYS_MAX {
                 self.handle.shared.sharing.overload.readers.run(&origin.caller(), read).await?
             } else {
                 on_reader_thread(read).await?
             }
         };
         let mut response = outcome??;
-        let ops = Operations::of(&response);
-        self.handle.shared.metrics.ranges_run.add(ops.ranges);
-        response.header = response.header.map(|header| self.handle.header(&view, header.revision));
+        let ApplyResponse::Txn(txn) = response.outline_mut() else { return Err(Failure::wrong_reply()) };
+        self.handle.shared.metrics.ranges_run.add(Operations::of(txn).ranges);
+        txn.header = txn.header.map(|header| self.handle.header(&view, header.revision));
         steps.success_label = Some(true);
         Ok(response)
     }
@@ -158,7 +118,7 @@ impl KvService {
         took: Duration,
         steps: &Steps,
         request: &TxnRequest,
-        outcome: &Result<TxnResponse, Failure>,
+        outcome: &Result<ApplyResponse, Failure>,
         caller: impl FnOnce() -> Caller,
     ) {
         let shared = &self.handle.shared;
@@ -179,7 +139,7 @@ impl KvService {
             error: error.as_deref(),
             caller: Some(caller()),
         });
-        if let Ok(response) = outcome {
+        if let Ok(ApplyResponse::Txn(response)) = outcome.as_ref().map(ApplyResponse::outline) {
             slow.log_read_txn(request, response.header.as_ref());
         }
     }
@@ -191,7 +151,6 @@ struct Steps {
     /// How long it waited for the read index.
     read_index_wait: Duration,
     waits: Waits,
-    memory: WholeResponse,
     /// The `success` label of the request metric, as in etcd: `None`, and not counted, before the read index is
     /// confirmed; true for a caller without permission.
     success_label: Option<bool>,
@@ -211,7 +170,7 @@ impl KvService {
         self: Arc<Self>,
         request: Request<PutRequest>,
         peer: Arc<ConnectionState>,
-    ) -> impl Future<Output = Result<Response<PutResponse>, Status>> + Send + 'static {
+    ) -> impl Future<Output = Result<Reply<PutResponse>, Status>> + Send + 'static {
         let began = Instant::now();
         let credentials = admit(&self.handle, &request);
         let request = Box::new(request.into_inner());
@@ -223,13 +182,7 @@ impl KvService {
             let space = credentials.reserve_space(&self.handle, Write::Put(&request)).await?;
             let outcome =
                 credentials.propose_key_request(&self.handle, Op::Put, |entry| entry.put = Some(*request)).await;
-            match space.settle(outcome)? {
-                (ApplyResponse::Put(mut response), entry) => {
-                    self.handle.fill_header_ids(&mut response.header);
-                    Ok(admitted.finish(self.with_details(began, response, &entry, [1, 0])))
-                }
-                _ => Err(Failure::wrong_reply().into()),
-            }
+            Ok(admitted.finish(began, space.settle(outcome)?)?)
         }
     }
 
@@ -237,23 +190,16 @@ impl KvService {
         &self,
         request: Request<DeleteRangeRequest>,
         peer: &Arc<ConnectionState>,
-    ) -> Result<Response<DeleteRangeResponse>, Status> {
+    ) -> Result<Reply<DeleteRangeResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         let request = request.into_inner();
         checks::delete_range(&request).map_err(status)?;
         let began = Instant::now();
         let admitted = self.admit_write(&credentials, peer, KvRequest::Delete(&request)).await?;
-        match credentials
+        let outcome = credentials
             .propose_key_request(&self.handle, Op::DeleteRange, |entry| entry.delete_range = Some(request))
-            .await?
-        {
-            (ApplyResponse::DeleteRange(mut response), entry) => {
-                self.handle.fill_header_ids(&mut response.header);
-                let deleted = response.deleted;
-                Ok(admitted.finish(self.with_details(began, response, &entry, [0, deleted])))
-            }
-            _ => Err(Failure::wrong_reply().into()),
-        }
+            .await?;
+        Ok(admitted.finish(began, outcome)?)
     }
 
     /// See [`KvService::put`].
@@ -261,7 +207,7 @@ impl KvService {
         self: Arc<Self>,
         request: Request<TxnRequest>,
         peer: Arc<ConnectionState>,
-    ) -> impl Future<Output = Result<Response<TxnResponse>, Status>> + Send + 'static {
+    ) -> impl Future<Output = Result<Reply<TxnResponse>, Status>> + Send + 'static {
         let credentials = admit(&self.handle, &request);
         let request = Box::new(request.into_inner());
         async move {
@@ -280,7 +226,7 @@ impl KvService {
         credentials: &Credentials,
         request: TxnRequest,
         peer: &Arc<ConnectionState>,
-    ) -> Result<Response<TxnResponse>, Status> {
+    ) -> Result<Reply<TxnResponse>, Status> {
         let origin = Origin { handle: &self.handle, credentials, peer };
         let admitted = origin.pass_limits(Some(KvRequest::Txn(&request))).await?;
         let (began, request, mut steps) = (Instant::now(), Arc::new(request), Steps::default());
@@ -288,21 +234,16 @@ impl KvService {
         let caller =
             || Caller { name: credentials.caller_id(&self.handle, peer.remote).to_string(), remote: peer.remote };
         self.observe_read_txn(began.elapsed(), &steps, &request, &outcome, caller);
-        let mut response = steps.memory.attach_to(Response::new(outcome?));
-        admitted.count_read(|| response.get_ref().encoded_len());
-        if self.handle.shared.settings.limits.is_logged(began.elapsed()) {
-            let message = response.get_ref();
-            let details = Details {
-                request_count: message.responses.len() as i64,
-                request_size: request.encoded_len() as i64,
-                response_count: 0,
-                response_size: message.encoded_len() as i64,
-                content: request_text::txn(&request),
-                key: describe::first_key_of_txn(TxnRequest::clone(&request)),
-            };
-            response.extensions_mut().insert(details);
-        }
-        Ok(response)
+        let outcome = outcome?;
+        let details = self.handle.shared.settings.limits.is_logged(began.elapsed()).then(|| Details {
+            request_count: if let ApplyResponse::Txn(txn) = outcome.outline() { txn.responses.len() as i64 } else { 0 },
+            request_size: request.encoded_len() as i64,
+            response_count: 0,
+            response_size: 0,
+            content: request_text::txn(&request),
+            key: describe::first_key_of_txn(TxnRequest::clone(&request)),
+        });
+        Ok(reply(origin, outcome, (admitted, Effect::None), details)?)
     }
 
     pub async fn compact(&self, request: Request<CompactionRequest>) -> Result<Response<CompactionResponse>, Status> {

@@ -12,24 +12,25 @@ use crate::call::counted::CountedRequest;
 use crate::call::grpc_go;
 use crate::call::lifecycle::Call;
 use crate::call::request_body::RequestBody;
-use crate::call::streams::{self, ResponseStream};
+use crate::call::streams::{self, ResponseStream, Rest};
 use crate::framing;
 use access::{CallerId, Credentials};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use futures_util::{StreamExt, stream};
 use httpserver::ConnectionState;
+use ledger::{Account, Charge};
 use member::failure::{Failure, status};
 use member::handle::MemberHandle;
 use member::pins::Pinned;
-use mvcc::{KvFields, RangeQuery};
+use mvcc::{KvFields, Range, RangeQuery, View};
 use overload::request::KvRequest;
-use overload::semaphore::Permit;
 use prost::Message;
 use prost::encoding::encode_varint;
 use proto::etcdserverpb::range_request::SortTarget;
 use proto::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
 use state::{StateView, checks, kv};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use telemetry::metrics::Op;
 use tokio_stream::Stream;
 use tonic::Status;
@@ -40,8 +41,6 @@ const FIRST_CHUNK_KEYS: i64 = 10;
 const KEY_OVERHEAD_BYTES: usize = 32;
 /// The most keys that are prefetched at a time, for several chunks.
 const PREFETCH_KEYS_MAX: i64 = 1 << 16;
-/// How long prefetched keys may be held in memory.
-const PREFETCH_AGE_MAX: Duration = Duration::from_secs(600);
 /// The tag and wire type of the field `range_response` of a `RangeStreamResponse`.
 pub const RESPONSE_TAG: u8 = 0x0a;
 
@@ -61,7 +60,6 @@ pub fn serve(
     let (http::request::Parts { headers, extensions, .. }, body) = request.into_parts();
     Box::pin(async move {
         let credentials = Credentials::shown(&headers, &extensions);
-        let delivery = range::delivery(&body);
         let request = framing::read(body, handle.shared.settings.limits.receive_bytes_max())
             .message()
             .await
@@ -73,13 +71,15 @@ pub fn serve(
         });
         let opened = match checked {
             Ok(request) if request.sort_target != SortTarget::Key as i32 => {
-                return Ok(range::as_one_part(handle, &credentials, &request, delivery, call).await);
+                return Ok(range::as_one_part(handle, &credentials, &request, call).await);
             }
             Ok(request) => open(handle, credentials, request, call.peer()).await,
             Err(refusal) => Err(refusal),
         };
-        let write =
-            |chunk: Bytes, out: &mut Vec<u8>| framing::append(out, chunk.len(), |out| out.extend_from_slice(&chunk));
+        let write = |chunk: Bytes, out: &mut Vec<u8>| {
+            framing::put_prefix(out, chunk.len());
+            Some(Rest { len: chunk.len(), pieces: stream::iter([Ok(chunk)]).boxed() })
+        };
         Ok(streams::respond(opened, write, call))
     })
 }
@@ -97,8 +97,10 @@ async fn open(
         let _share = origin.share_of_reads().await?;
         handle.read_index().await.map_err(status)?;
     }
-    let memory = origin.reserve(&caller, CHUNK_COPIES * chunk_bytes(&handle, &request), 1).await?;
-    Ok(Box::pin(chunks(handle, credentials, request, Admission { caller, limits, _memory: memory })))
+    let needed_bytes = CHUNK_COPIES * chunk_bytes(&handle, &request);
+    let memory = Some(origin.reserve(needed_bytes).await?);
+    let admission = Admission { caller, limits, account: peer.account.clone(), needed_bytes, memory };
+    Ok(Box::pin(chunks(handle, credentials, request, admission)))
 }
 
 /// The expected size of the largest chunk.
@@ -112,7 +114,11 @@ fn chunk_bytes(handle: &MemberHandle, request: &RangeRequest) -> usize {
 struct Admission {
     caller: CallerId,
     limits: Admitted,
-    _memory: Permit,
+    account: Account,
+    /// The memory that the next chunk is expected to need. Each chunk takes its charge with it.
+    needed_bytes: usize,
+    /// For the first chunk.
+    memory: Option<Charge>,
 }
 
 /// The state of one stream.
@@ -123,6 +129,8 @@ struct Progress {
     range_end: Bytes,
     /// The rest of the range. Its key advances with each chunk.
     query: RangeQuery,
+    /// The client has named no revision.
+    is_current: bool,
     /// The keys that may still be sent; `i64::MAX` without a limit.
     keys_left: i64,
     chunk_keys: i64,
@@ -144,7 +152,7 @@ struct Prefetched {
     count: i64,
     /// The range continues after these keys.
     more: bool,
-    _budget: Option<Permit>,
+    _budget: Option<Charge>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -157,7 +165,7 @@ struct Size {
 struct Plan {
     query: RangeQuery,
     bytes_max: usize,
-    budget: Option<Permit>,
+    budget: Option<Charge>,
 }
 
 struct Chunk {
@@ -185,6 +193,7 @@ fn chunks(
         credentials,
         admission,
         range_end,
+        is_current: query.revision <= 0,
         query,
         keys_left,
         chunk_keys: FIRST_CHUNK_KEYS,
@@ -193,7 +202,7 @@ fn chunks(
         range_header: None,
         ended: false,
     };
-    futures_util::stream::unfold(progress, |mut progress| async move {
+    stream::unfold(progress, |mut progress| async move {
         if progress.ended {
             return None;
         }
@@ -205,13 +214,18 @@ fn chunks(
 
 impl Progress {
     async fn next(&mut self) -> Result<Bytes, Failure> {
-        let view = self.handle.view();
-        // Checked in each view, so that a revoked permission ends the stream.
-        self.credentials.range(&self.handle, &view, &self.query.key, &self.range_end).await?;
-        if self.range_header.is_none() && self.query.revision <= 0 {
-            self.query.revision = view.kv().revision();
-        }
-        let chunk = self.read(view.clone()).await?;
+        let (view, chunk, mut memory) = loop {
+            let memory = self.reserve().await;
+            let view = self.handle.view();
+            // Checked in each view, so that a revoked permission ends the stream.
+            self.credentials.range(&self.handle, &view, &self.query.key, &self.range_end).await?;
+            if self.range_header.is_none() && self.is_current {
+                self.query.revision = view.kv().revision();
+            }
+            if let Some((chunk, memory)) = self.read(view.clone(), memory).await? {
+                break (view, chunk, memory);
+            }
+        };
         let (header, count) =
             *self.range_header.get_or_insert_with(|| (self.handle.header(&view, view.kv().revision()), chunk.count));
         self.admission.limits.count_read(|| chunk.kvs.len() - HEAD_ROOM);
@@ -227,10 +241,23 @@ impl Progress {
             tail.count = count;
             tail.more = !chunk.exhausted && !self.query.count_only;
         }
-        Ok(assemble(&head, chunk.kvs, &tail))
+        let message = assemble(&head, chunk.kvs, &tail);
+        memory.set(message.len().max(if self.prefetched.is_some() { memory.bytes() } else { 0 }));
+        Ok(Arc::new(memory).attach(message))
     }
 
-    async fn read(&mut self, view: StateView) -> Result<Chunk, Failure> {
+    async fn reserve(&mut self) -> Charge {
+        let Admission { account, needed_bytes, memory, .. } = &mut self.admission;
+        if let Some(memory) = memory.take().or_else(|| account.try_reserve(*needed_bytes)) {
+            return memory;
+        }
+        // Nobody waits for memory while holding some.
+        self.prefetched = None;
+        self.handle.shared.sharing.overload.reserve(account, *needed_bytes).await
+    }
+
+    /// `None` if the chunk needs more memory than it can get now.
+    async fn read(&mut self, view: StateView, mut memory: Charge) -> Result<Option<(Chunk, Charge)>, Failure> {
         let began = Instant::now();
         let (keys_max, bytes_max) =
             (self.chunk_keys.min(self.keys_left), self.handle.shared.settings.limits.request_bytes_max);
@@ -242,23 +269,35 @@ impl Progress {
             }
         };
         let read = self.handle.shared.sharing.overload.readers.run(&self.admission.caller, move || {
-            let mut prefetched = ready.or_else(|plan| plan.read(&view))?;
+            let (mut prefetched, needed_bytes) = match ready {
+                Ok(prefetched) => (prefetched, None),
+                Err(plan) => {
+                    let range = view.kv().range(&plan.query)?;
+                    let largest = bytes_max + range.encoded_len().div_ceil(range.len().max(1));
+                    let needed_bytes = CHUNK_COPIES * range.encoded_len().min(largest);
+                    if !memory.try_set(needed_bytes) {
+                        return Ok((Some(needed_bytes), None));
+                    }
+                    (plan.read(range)?, Some(needed_bytes))
+                }
+            };
             let chunk = take_chunk(&mut prefetched, keys_max, bytes_max)?;
             // Used-up keys are freed here, on a thread that serves no clients.
-            Ok((chunk, prefetched.size, Some(prefetched).filter(|prefetched| !prefetched.fields.is_empty())))
+            let (size, rest) = (prefetched.size, Some(prefetched).filter(|prefetched| !prefetched.fields.is_empty()));
+            Ok((needed_bytes, Some((chunk, memory, size, rest))))
         });
         let read: mvcc::Result<_> = read.await?;
         self.handle.shared.metrics.ranges.observe(Op::Range, read.is_ok(), began.elapsed());
-        let (chunk, read, prefetched) = read?;
+        let (needed_bytes, read) = read?;
+        self.admission.needed_bytes = needed_bytes.unwrap_or(self.admission.needed_bytes);
+        let Some((chunk, memory, read, prefetched)) = read else { return Ok(None) };
         self.adapt_chunk_size(chunk.size, keys_max, read);
         match (prefetched, &self.prefetched) {
             (None, _) => self.prefetched = None,
             (Some(prefetched), Some(pinned)) => pinned.put_back(prefetched),
-            (Some(prefetched), None) => {
-                self.prefetched = Some(self.handle.shared.gauges.pins.hold_buffer(prefetched, PREFETCH_AGE_MAX))
-            }
+            (Some(prefetched), None) => self.prefetched = Some(self.handle.shared.gauges.pins.hold_buffer(prefetched)),
         }
-        Ok(chunk)
+        Ok(Some((chunk, memory)))
     }
 
     /// Doubles or halves the next chunk, so that its size approaches the request size limit.
@@ -277,11 +316,9 @@ impl Progress {
     /// Plans the next read: one chunk, or several if the memory budget allows.
     fn plan(&self) -> Plan {
         let bytes_max = self.handle.shared.settings.limits.request_bytes_max;
-        let memory = &self.handle.shared.sharing.overload.memory;
-        let prefetch_bytes = memory.batch_bytes_max;
+        let prefetch_bytes = self.handle.shared.sharing.overload.batch_bytes_max();
         let last_read = self.last_read.filter(|_| prefetch_bytes > bytes_max);
-        let budget =
-            last_read.and_then(|last| Some((last, memory.try_read_ahead(&self.admission.caller, prefetch_bytes)?)));
+        let budget = last_read.and_then(|last| Some((last, self.admission.account.try_reserve_ahead(prefetch_bytes)?)));
         let (keys, bytes_max, budget) = match budget {
             Some((last, budget)) => (last.prefetch_keys(prefetch_bytes), prefetch_bytes, Some(budget)),
             None => (self.chunk_keys, bytes_max, None),
@@ -304,8 +341,7 @@ impl Size {
 }
 
 impl Plan {
-    fn read(self, view: &StateView) -> mvcc::Result<Prefetched> {
-        let mut range = view.kv().range(&self.query)?;
+    fn read(self, mut range: Range<View>) -> mvcc::Result<Prefetched> {
         let (count, len, more) = (range.count(), range.len(), range.more());
         let fields = range.next_fields(self.bytes_max)?;
         let size = Size { keys: fields.len() as i64, bytes: fields.bytes().len() };

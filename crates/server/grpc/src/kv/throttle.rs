@@ -8,7 +8,7 @@ use member::handle::MemberHandle;
 use overload::limiter::Limiter;
 use overload::request::{Cost, KvRequest, kept_value_len};
 use overload::rules::{Rules, has_only_limit_keys};
-use overload::semaphore::{Permit, QueueFull};
+use overload::semaphore::Permit;
 use overload::window::{InProgress, Window};
 use proto::errors::ClientError;
 use proto::etcdserverpb::PutRequest;
@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use tokio::time::Instant;
+use tonic::Code;
 
 /// To delete, read or compare this many keys takes the applier about as long as a small put takes the member.
 const KEYS_PER_UNIT: u64 = 16;
@@ -68,13 +69,28 @@ pub struct Share<'a> {
 
 impl<'a> Origin<'a> {
     pub fn caller(self) -> CallerId {
-        self.credentials.caller_id(self.handle, self.peer.remote)
+        let caller = self.credentials.caller_id(self.handle, self.peer.remote);
+        self.peer.account.identify(&caller);
+        caller
     }
 
     /// Counts a refusal, and returns its error.
     pub fn refuse(self) -> Failure {
         self.handle.shared.metrics.overload_refused.inc();
         ClientError::RequestTooManyRequests.into()
+    }
+
+    /// Like [`Origin::refuse`], for a caller that has reached its limit of these things.
+    pub fn refuse_more(self, things: &str, max: usize) -> Failure {
+        self.handle.shared.metrics.overload_refused.inc();
+        let text = format!("etcdserver: too many {things}: the limit of this caller on each member is {max}");
+        Failure::Refused(Code::ResourceExhausted, text)
+    }
+
+    /// Errs if the caller has as many older connections as its limit allows.
+    pub fn admit_connection(self) -> Result<(), Failure> {
+        let exceeded = self.handle.shared.sharing.rules.exceeded_connections(&self.peer.account);
+        exceeded.map_or(Ok(()), |max| Err(self.refuse_more("connections", max)))
     }
 
     /// Waits until the limits allow a request. `None` is a write without keys.
@@ -87,6 +103,7 @@ impl<'a> Origin<'a> {
 
     async fn pass_current_limits(self, request: Option<KvRequest<'_>>) -> Result<Admitted, Failure> {
         let (caller, mut changes) = (self.caller(), self.handle.shared.sharing.rules.subscribe());
+        self.admit_connection()?;
         let stated = request.map_or(Cost::ONE_WRITE, KvRequest::cost);
         // A request that is going to be denied has no effect. It must neither use up the limits of other people's keys,
         // nor learn from its own limit how many they are.
@@ -106,7 +123,7 @@ impl<'a> Origin<'a> {
             // A request that waits starts again if a limit changes, so that a raised limit takes effect at once.
             tokio::select! {
                 biased;
-                passed = self.pass(&caller, charges, stated.queued_units()) => return passed,
+                passed = self.pass(&caller, charges) => return passed,
                 () = self.handle.stopped() => return Err(ClientError::Stopped.into()),
                 _changed = changes.changed() => {}
             }
@@ -137,7 +154,7 @@ impl<'a> Origin<'a> {
     }
 
     /// Rates come first, so that a request that waits for one takes no place among the concurrent ones.
-    async fn pass(self, caller: &CallerId, charges: Vec<Charge>, units: u64) -> Result<Admitted, Failure> {
+    async fn pass(self, caller: &CallerId, charges: Vec<Charge>) -> Result<Admitted, Failure> {
         let shared = &self.handle.shared;
         let mut wait = None;
         let mut begin_wait =
@@ -145,7 +162,7 @@ impl<'a> Origin<'a> {
                 OverloadAction::Refuse => Err(self.refuse()),
                 OverloadAction::Wait => {
                     wait.get_or_insert_with(|| {
-                        shared.sharing.overload.begin_wait(&shared.metrics.overload_limit_waits)
+                        shared.sharing.overload.begin_wait(&shared.metrics.overload_limit_waits, &self.peer.account)
                     });
                     Ok(())
                 }
@@ -153,7 +170,7 @@ impl<'a> Origin<'a> {
         for Charge { limiter, cost, .. } in &charges {
             if !limiter.try_pass(*cost, Instant::now()) {
                 begin_wait(limiter)?;
-                limiter.pass(caller, *cost, units).await.map_err(|QueueFull| self.refuse())?;
+                limiter.pass(caller, *cost).await;
             }
         }
         let mut permits = Vec::new();
@@ -163,7 +180,7 @@ impl<'a> Origin<'a> {
                 Some(permit) => permit,
                 None => {
                     begin_wait(limiter)?;
-                    concurrency.acquire(caller, 1, units).await.map_err(|QueueFull| self.refuse())?
+                    concurrency.acquire(caller, 1).await
                 }
             });
         }
@@ -180,12 +197,12 @@ impl<'a> Origin<'a> {
             }
         });
         let units = Cost { written_bytes, ..cost }.units() + self.keys_in_ranges(request) / KEYS_PER_UNIT;
-        self.share(&self.handle.shared.sharing.overload.writes, units, cost.queued_units())
+        self.share(&self.handle.shared.sharing.overload.writes, units)
     }
 
     /// Waits until the caller may propose a write without keys.
     pub fn share_of_one_write(self) -> impl Future<Output = Result<Share<'a>, Failure>> {
-        self.share(&self.handle.shared.sharing.overload.writes, 1, 1)
+        self.share(&self.handle.shared.sharing.overload.writes, 1)
     }
 
     /// The keys that the applier would visit now for the ranges, deletes and comparisons of a write.
@@ -202,36 +219,30 @@ impl<'a> Origin<'a> {
 
     /// Waits until the caller may ask for a read index.
     pub fn share_of_reads(self) -> impl Future<Output = Result<Share<'a>, Failure>> {
-        self.share(&self.handle.shared.sharing.overload.reads, 1, 1)
+        self.share(&self.handle.shared.sharing.overload.reads, 1)
     }
 
-    /// `units` is the work of the request, and `size` what it takes up while it waits.
-    async fn share(self, window: &'a Window, units: u64, size: u64) -> Result<Share<'a>, Failure> {
+    /// `units` is the work of the request.
+    async fn share(self, window: &'a Window, units: u64) -> Result<Share<'a>, Failure> {
         let in_progress = window.enter(units);
         let caller = in_progress.is_crowded.then(|| self.caller());
         let permit = match caller.filter(|caller| window.is_shared(caller, std::time::Instant::now)) {
-            Some(caller) => Some(Box::new(Box::pin(self.wait_for_window(window, caller, units, size)).await?)),
+            Some(caller) => Some(Box::new(Box::pin(self.wait_for_window(window, caller, units)).await?)),
             None => None,
         };
         Ok(Share { _in_progress: in_progress, _permit: permit })
     }
 
-    async fn wait_for_window(
-        self,
-        window: &Window,
-        caller: CallerId,
-        units: u64,
-        size: u64,
-    ) -> Result<Permit, Failure> {
+    async fn wait_for_window(self, window: &Window, caller: CallerId, units: u64) -> Result<Permit, Failure> {
         if let Some(permit) = window.shares.try_acquire(&caller, units) {
             return Ok(permit);
         }
         let shared = &self.handle.shared;
-        let _wait = shared.sharing.overload.begin_wait(&shared.metrics.overload_share_waits);
+        let _wait = shared.sharing.overload.begin_wait(&shared.metrics.overload_share_waits, &self.peer.account);
         // Without a leader nothing moves, and the request must fail as it would have without the wait.
         let acquiring =
-            tokio::time::timeout(shared.settings.limits.request_timeout, window.shares.acquire(&caller, units, size));
-        acquiring.await.map_err(|_| ClientError::Timeout)?.map_err(|QueueFull| self.refuse())
+            tokio::time::timeout(shared.settings.limits.request_timeout, window.shares.acquire(&caller, units));
+        acquiring.await.map_err(|_| ClientError::Timeout.into())
     }
 }
 

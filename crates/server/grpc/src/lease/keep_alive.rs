@@ -7,7 +7,6 @@ use crate::call::counted::CountedRequest;
 use crate::call::lifecycle::Call;
 use crate::call::request_body::RequestBody;
 use crate::call::streams::{self, Requests, ResponseStream, Termination};
-use crate::framing;
 use crate::leader::leases;
 use access::Credentials;
 use futures_util::future::BoxFuture;
@@ -29,8 +28,7 @@ pub fn serve(
     request: http::Request<CountedRequest<RequestBody>>,
     call: Call,
 ) -> ResponseFuture {
-    let write = |response, out: &mut Vec<u8>| framing::put(out, &response);
-    streams::serve(handle, StreamApi::LeaseKeepAlive, request, call, open, write)
+    streams::serve(handle, StreamApi::LeaseKeepAlive, request, call, open, streams::write_whole)
 }
 
 fn open(

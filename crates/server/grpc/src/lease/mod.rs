@@ -52,6 +52,10 @@ impl LeaseService {
             // Lease IDs are positive, so the sign bit is cleared. 0 would request a generated ID again.
             request.id = (self.handle.shared.next_id() & (u64::MAX >> 1)) as i64;
         }
+        let (caller, sharing) = (origin.caller(), &self.handle.shared.sharing);
+        let max = sharing.rules.count_max(&caller, |limit| limit.leases);
+        let counted = sharing.overload.leases.begin_grant(request.id, &caller, max);
+        let _counted = counted.ok_or_else(|| origin.refuse_more("leases", max))?;
         match credentials.propose(&self.handle, Op::LeaseGrant, |entry| entry.lease_grant = Some(request)).await? {
             ApplyResponse::LeaseGrant(mut response) => {
                 self.handle.fill_header_ids(&mut response.header);

@@ -6,6 +6,8 @@ mod snapshot;
 
 use crate::call::admission::admit;
 use crate::call::streams::ResponseStream;
+use crate::handlers::peer_of;
+use crate::kv::throttle::Origin;
 use member::failure::{Failure, status};
 use member::handle::{MemberHandle, on_reader_thread};
 use member::replies::Reply;
@@ -160,7 +162,8 @@ impl MaintenanceService {
     ) -> Result<ResponseStream<SnapshotResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         credentials.require(&self.handle, Method::Snapshot.privilege()).await.map_err(status)?;
-        Ok(Box::pin(snapshot::parts(self.handle.clone()).await?))
+        let origin = Origin { handle: &self.handle, credentials: &credentials, peer: &peer_of(&request) };
+        Ok(Box::pin(snapshot::parts(self.handle.clone(), origin.reserve(snapshot::MEMORY_BYTES).await?).await?))
     }
 
     pub async fn move_leader(

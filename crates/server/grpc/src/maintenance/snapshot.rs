@@ -2,19 +2,22 @@
 //! and the commit that the chunks are read from, whose pages are not reused meanwhile.
 
 use bytes::Bytes;
+use ledger::Charge;
 use member::failure::Failure;
 use member::handle::{MemberHandle, on_reader_thread};
 use member::pins::Pinned;
 use mvcc::SnapshotChunks;
 use proto::etcdserverpb::SnapshotResponse;
 use sha2::{Digest, Sha256};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use telemetry::logging::lines;
 use tokio_stream::Stream;
 use tonic::Status;
 
 /// The bytes in one message.
 const PART_BYTES: usize = 32 * 1024;
+/// What a snapshot holds of the database at a time.
+pub const MEMORY_BYTES: usize = 128 << 10;
 
 struct Progress {
     handle: MemberHandle,
@@ -31,20 +34,20 @@ struct Progress {
     began: Instant,
     /// Counts this snapshot among the views that are held.
     _pin: Pinned<()>,
+    _memory: Charge,
 }
 
 /// The messages of a snapshot of the current applied state.
 pub async fn parts(
     handle: MemberHandle,
+    memory: Charge,
 ) -> Result<impl Stream<Item = Result<SnapshotResponse, Status>> + Send + use<>, Failure> {
     let (began, source) = (Instant::now(), handle.snapshot_source().await?);
     let versions = handle.view().versions();
     let version = versions.storage.filter(|_| handle.shared.identity.version >= state::Version::V3_6);
     let (len, version) = (source.len(), version.map(|version| version.to_string()).unwrap_or_default());
     lines::sending_snapshot(len, &version);
-    let pin = handle.shared.gauges.pins.hold((), Duration::MAX);
-    // Taking the value exempts the pin from the check that drops responses held for too long.
-    pin.take();
+    let pin = handle.shared.gauges.pins.mark();
     let progress = Progress {
         chunks: Some(source.stream()),
         handle,
@@ -56,6 +59,7 @@ pub async fn parts(
         ended: false,
         began,
         _pin: pin,
+        _memory: memory,
     };
     Ok(futures_util::stream::unfold(progress, |mut progress| async move {
         if progress.ended {

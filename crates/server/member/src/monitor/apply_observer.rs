@@ -3,6 +3,7 @@
 use super::gauges::Gauges;
 use super::request_text;
 use mvcc::{EventBatch, EventKind, Image, SweepProgress, SweepStage};
+use overload::holdings::LeaseOwners;
 use proto::errors::ClientError;
 use proto::etcdserverpb::TxnResponse;
 use proto::etcdserverpb::response_op::Response;
@@ -18,6 +19,7 @@ use telemetry::metrics::Metrics;
 pub struct ApplyObserver {
     pub metrics: Arc<Metrics>,
     pub gauges: Arc<Gauges>,
+    pub lease_owners: Arc<LeaseOwners>,
     pub clock: Clock,
     /// An entry that takes longer is logged.
     pub slow: Duration,
@@ -54,7 +56,7 @@ impl node::Observer for ApplyObserver {
         let refused = outcome.as_ref().err().filter(|error| !is_success(error));
         self.metrics.applies.observe(request_text::op_of(&entry.data), refused.is_none(), took);
         if let Ok(outcome) = outcome {
-            self.count_operations(outcome);
+            self.count_operations(outcome.outline());
         }
         if let Some(error) = refused {
             lines::failed_to_apply(took, &request_text::of_entry(&entry.data), &error.to_string());
@@ -130,11 +132,15 @@ impl ApplyObserver {
     fn count_leases(&self, effects: &[Effect]) {
         for effect in effects {
             match effect {
-                Effect::LeaseGranted { ttl_secs, .. } => {
+                Effect::LeaseGranted { id, ttl_secs } => {
+                    self.lease_owners.note_grant(*id);
                     self.metrics.leases_granted.inc();
                     self.metrics.lease_ttls.observe_units(u64::try_from(*ttl_secs).unwrap_or_default());
                 }
-                Effect::LeaseRevoked { .. } => self.metrics.leases_revoked.inc(),
+                Effect::LeaseRevoked { id } => {
+                    self.lease_owners.note_revocation(*id);
+                    self.metrics.leases_revoked.inc();
+                }
                 _ => {}
             }
         }

@@ -196,26 +196,37 @@ fn op(op: &RequestOp) -> String {
 
 /// The response to an applied entry.
 pub fn of_outcome(outcome: &ApplyResponse) -> String {
-    let size = match outcome {
-        ApplyResponse::Range(r) => return of_range(r.kvs.len(), r.encoded_len()),
+    match outcome {
+        ApplyResponse::Range(r) => of_range(r.kvs.len(), r.encoded_len()),
+        _ => response_len(outcome).map(|size| format!("size:{size}")).unwrap_or_default(),
+    }
+}
+
+/// With deferred keys it lacks a few bytes.
+fn response_len(outcome: &ApplyResponse) -> Option<usize> {
+    Some(match outcome {
         ApplyResponse::Put(r) => r.encoded_len(),
         ApplyResponse::DeleteRange(r) => r.encoded_len(),
         ApplyResponse::Txn(r) => r.encoded_len(),
+        ApplyResponse::Deferred(deferred) => response_len(&deferred.response)? + deferred.size().1,
         ApplyResponse::Compaction { response, .. } => response.encoded_len(),
         ApplyResponse::LeaseGrant(r) => r.encoded_len(),
         ApplyResponse::LeaseRevoke(r) => r.encoded_len(),
-        _ => return String::new(),
-    };
-    format!("size:{size}")
+        _ => return None,
+    })
 }
 
 /// The response to a read-only transaction.
-pub fn of_read_txn(response: &TxnResponse) -> String {
-    let counts = in_short(&response.responses, |op| match &op.response {
-        Some(response_op::Response::ResponseRange(range)) => format!("range_response_count:{}", range.kvs.len()),
+pub fn of_read_txn(outcome: &ApplyResponse) -> String {
+    let ApplyResponse::Txn(response) = outcome.outline() else { return String::new() };
+    let deferred = |number| if let ApplyResponse::Deferred(deferred) = outcome { deferred.keys_of(number) } else { 0 };
+    let counts = in_short(&Vec::from_iter(response.responses.iter().enumerate()), |(number, op)| match &op.response {
+        Some(response_op::Response::ResponseRange(range)) => {
+            format!("range_response_count:{}", range.kvs.len() + deferred(*number))
+        }
         _ => String::new(),
     });
-    format!("responses:<{counts}> size:{}", response.encoded_len())
+    format!("responses:<{counts}> {}", of_outcome(outcome))
 }
 
 /// The response to a range.

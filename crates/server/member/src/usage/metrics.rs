@@ -56,7 +56,8 @@ impl MemberContext {
         PrefixMetrics { fullest_quota: values.fullest_quota, ..PrefixMetrics::default() }
     }
 
-    fn shows_prefixes(&self) -> bool {
+    /// Whether the metrics page, which is open to all, may name prefixes and callers.
+    pub fn shows_prefixes(&self) -> bool {
         match self.sharing.accounting.metrics.config.show {
             ShowPrefixes::Always => true,
             ShowPrefixes::Never => false,

@@ -5,8 +5,9 @@ use super::feeds::{FeedEnd, Listener, Listeners};
 use super::key_watchers::KeyWatchers;
 use crate::context::MemberContext;
 use bytes::Bytes;
-use mvcc::EventBatch;
-use mvcc::watch::{Hub, HubConfig, HubStats, StreamId, StreamResponse};
+use ledger::{Account, Charge};
+use mvcc::watch::{Hub, HubConfig, HubStats, QueueMemory, StreamId, StreamResponse};
+use mvcc::{EventBatch, View};
 use proto::etcdserverpb::WatchRequest;
 use runtime::clock::Clock;
 use std::collections::HashMap;
@@ -36,7 +37,17 @@ struct Inner {
     wakeups: HashMap<StreamId, Arc<Notify>>,
 }
 
-/// The hubs of all threads, for the metrics.
+/// Queued events only spare a watcher reading them from the store, so they get memory only while there is plenty.
+#[derive(Debug)]
+struct QueueCharge(Charge);
+
+impl QueueMemory for QueueCharge {
+    fn try_set(&mut self, bytes: usize) -> bool {
+        self.0.try_set_ahead(bytes)
+    }
+}
+
+/// The hubs of all threads.
 #[derive(Default)]
 pub struct Hubs(Mutex<Vec<Weak<Mutex<Inner>>>>);
 
@@ -73,6 +84,14 @@ impl Hubs {
         found
     }
 
+    /// See [`Hub::move_views`].
+    pub fn move_views(&self, newest: &View) {
+        let hubs = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        for hub in hubs.iter().filter_map(Weak::upgrade) {
+            hub.lock().unwrap_or_else(PoisonError::into_inner).hub.move_views(newest);
+        }
+    }
+
     fn add(&self, hub: &Arc<Mutex<Inner>>) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(hub));
     }
@@ -106,8 +125,8 @@ impl WatchHub {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Opens a stream.
-    pub fn open(&self) -> WatchStream {
+    /// Opens a stream, whose queue is charged to this account.
+    pub fn open(&self, account: &Account) -> WatchStream {
         // Up to a tenth more, so that streams opened together do not send their progress notifications all at once.
         let jitter =
             self.progress_every.mul_f64(f64::from(self.clock.now().monotonic.subsec_nanos() % 1000) / 10_000.0);
@@ -120,6 +139,7 @@ impl WatchHub {
             inner.hub.reset(view.kv());
         }
         let id = inner.hub.open_stream(self.clock.now().monotonic, self.progress_every + jitter);
+        inner.hub.set_memory(id, Box::new(QueueCharge(account.response())));
         inner.wakeups.insert(id, woken.clone());
         WatchStream { hub: self.clone(), id, _listener: listener, woken }
     }
@@ -220,12 +240,16 @@ impl WatchStream {
         self.hub.feeder_wakeup.notify_one();
     }
 
-    /// Rejects a request to create a watcher, since the caller lacks the permission.
+    /// Rejects a request to create a watcher.
     pub fn refuse(&self, reason: &str) {
         let view = self.hub.shared.published.reader.view();
         let mut inner = self.hub.lock();
         inner.hub.set_raft_term(view.applied_entry().term);
         inner.hub.refuse(self.id, reason, view.kv().revision());
+    }
+
+    pub fn watcher_count(&self) -> usize {
+        self.hub.lock().hub.watcher_count(self.id)
     }
 
     /// Its watchers: id, key and end of the range.

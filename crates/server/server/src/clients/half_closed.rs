@@ -1,6 +1,6 @@
 //! HTTP/1 clients that close their sending side after the request, as `nc -N` does, and still expect the response.
 //! `hyper` takes that for the end of the client and drops the response, so [`HalfClosed`] reports the end of the input
-//! only after the response was sent. There are two exceptions: a response without a length, such as a watch, and a call
+//! only after the response was sent. There are two exceptions: a response without an end, such as a watch, and a call
 //! that waits for other clients end with the client.
 
 use std::io;
@@ -122,7 +122,10 @@ where
                     response.await
                 }
             };
-            if answer.as_ref().is_ok_and(|answer| answer.body().size_hint().exact().is_none()) {
+            let is_endless = |answer: &D::Response| {
+                answer.body().size_hint().exact().is_none() && answer.extensions().get::<web::Finite>().is_none()
+            };
+            if answer.as_ref().is_ok_and(is_endless) {
                 pending.settle();
             }
             answer

@@ -1,12 +1,13 @@
 //! Limits the connections of clients to the file descriptors that the member itself doesn't need. Beyond the limit, the
-//! address with the most connections loses one: an idle one if it has any, and otherwise the one that has been silent
+//! caller with the most connections loses one: an idle one if it has any, and otherwise the one that has been silent
 //! longest. So a client that leaks connections displaces its own.
 
 use httpserver::ConnectionState;
+use ledger::CallerId;
 use net::sockets::ConnectionLimits;
+use overload::rules::SharedRules;
 use std::collections::HashMap;
 use std::convert::Infallible;
-use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use telemetry::logging;
@@ -24,6 +25,7 @@ const AGE_MIN: Duration = Duration::from_millis(500);
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(50);
 /// One in this many connections is closed ahead, so that a flood does not cause a search for each new connection.
 const AHEAD: usize = 1024;
+const ENFORCE_INTERVAL: Duration = Duration::from_secs(1);
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The number of descriptors that the process has open; `None` if that can't be found out.
@@ -106,6 +108,23 @@ impl ConnectionLimiter {
         std::future::pending().await
     }
 
+    /// Closes the idle connections that are beyond the limits of their callers. Never ends.
+    pub async fn enforce(self: Arc<Self>, rules: Arc<SharedRules>) {
+        loop {
+            sleep(ENFORCE_INTERVAL).await;
+            if !rules.current().limits_connections() {
+                continue;
+            }
+            let peers: Vec<_> = self.lock().open.values().map(|connection| connection.peer.clone()).collect();
+            // A new connection has had no time to say whose it is.
+            let silent =
+                peers.iter().filter(|peer| peer.is_evictable() && peer.last_read().elapsed() >= ENFORCE_INTERVAL);
+            silent
+                .filter(|peer| rules.exceeded_connections(&peer.account).is_some())
+                .for_each(|peer| peer.request_eviction());
+        }
+    }
+
     /// Far from the limit, nothing needs to be counted.
     fn is_near_limit(&self, connections: &Connections) -> bool {
         connections.open.len() > self.share - (self.share / 2).min(1024)
@@ -123,42 +142,40 @@ impl ConnectionLimiter {
 
     /// Returns whether there are too many connections.
     fn close_excess(&self, reserve: usize) -> bool {
-        let mut connections = self.lock();
-        if !self.is_near_limit(&connections) {
+        if !self.is_near_limit(&self.lock()) {
             return false;
         }
-        let limit = self.limit(&mut connections, reserve);
+        let limit = self.limit(reserve);
+        let mut connections = self.lock();
         let excess = connections.open.len().saturating_sub(limit);
         if excess == 0 {
             return false;
         }
-        let (address, held) = connections.busiest_address();
-        let closed = connections.close_some(address, excess + limit / AHEAD);
+        let (caller, held) = connections.busiest_caller();
+        let closed = connections.close_some(&caller, excess + limit / AHEAD);
         self.metrics.overload_closed_connections.add(closed);
         if connections.logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
             connections.logged_at = Some(Instant::now());
             drop(connections);
-            let caller = address.map_or_else(|| "local".to_owned(), |address| address.to_string());
-            let fields = [("remote", caller.into()), ("its-connections", held.into()), ("limit", limit.into())];
-            logging::warn("too many connections; closing some of the address with the most", &fields);
+            let fields =
+                [("caller-name", caller.to_string().into()), ("its-connections", held.into()), ("limit", limit.into())];
+            logging::warn("too many connections; closing some of the caller with the most", &fields);
         }
         true
     }
 
-    fn limit(&self, connections: &mut Connections, reserve: usize) -> usize {
+    fn limit(&self, reserve: usize) -> usize {
         let Some((files, count)) = &self.files else { return self.share };
-        if connections.others.is_none_or(|(_, at)| at.elapsed() >= COUNT_INTERVAL) {
-            connections.others = count().map(|all| (all.saturating_sub(connections.open.len()), Instant::now()));
+        if self.lock().others.is_none_or(|(_, at)| at.elapsed() >= COUNT_INTERVAL) {
+            // Without the lock, for which threads would wait. A connection that closes meanwhile counts as another file.
+            let (all, mut connections) = (count(), self.lock());
+            connections.others = all.map(|all| (all.saturating_sub(connections.open.len()), Instant::now()));
         }
-        connections.others.map_or(self.share, |(others, _)| files.saturating_sub(others + reserve))
+        self.lock().others.map_or(self.share, |(others, _)| files.saturating_sub(others + reserve))
     }
 }
 
 impl Connection {
-    fn address(&self) -> Option<IpAddr> {
-        self.peer.remote.map(|remote| remote.ip())
-    }
-
     fn may_close(&self, now: Instant) -> bool {
         self.admitted_at.is_some_and(|at| now - at >= AGE_MIN)
     }
@@ -166,20 +183,23 @@ impl Connection {
 
 impl Connections {
     /// With its number of connections. Among equals, one that has an idle connection.
-    fn busiest_address(&self) -> (Option<IpAddr>, usize) {
-        let (mut counts, now) = (HashMap::<Option<IpAddr>, (usize, bool)>::new(), Instant::now());
+    fn busiest_caller(&self) -> (CallerId, usize) {
+        let (mut counts, now) = (HashMap::<CallerId, (usize, bool)>::new(), Instant::now());
         for connection in self.open.values() {
-            let (count, has_idle) = counts.entry(connection.address()).or_default();
+            let (count, has_idle) = counts.entry(connection.peer.account.caller()).or_default();
             *count += 1;
             *has_idle |= connection.may_close(now) && connection.peer.is_evictable();
         }
-        counts.into_iter().max_by_key(|(_, rank)| *rank).map_or((None, 0), |(address, (count, _))| (address, count))
+        counts
+            .into_iter()
+            .max_by_key(|(_, rank)| *rank)
+            .map_or((CallerId::Local, 0), |(caller, (count, _))| (caller, count))
     }
 
-    /// Closes up to `count` connections of an address. Returns how many of them were not closing already.
-    fn close_some(&mut self, address: Option<IpAddr>, count: usize) -> u64 {
+    /// Closes up to `count` connections of a caller. Returns how many of them were not closing already.
+    fn close_some(&mut self, caller: &CallerId, count: usize) -> u64 {
         let now = Instant::now();
-        let may_close = |one: &&mut Connection| one.address() == address && one.may_close(now);
+        let may_close = |one: &&mut Connection| one.peer.account.caller() == *caller && one.may_close(now);
         let mut candidates: Vec<&mut Connection> = self.open.values_mut().filter(may_close).collect();
         // Cached, since other threads change these values meanwhile.
         candidates.sort_by_cached_key(|Connection { peer, is_closing, .. }| {
@@ -192,7 +212,7 @@ impl Connections {
             if connection.peer.is_evictable() && !connection.is_closing {
                 connection.peer.request_eviction();
             } else {
-                connection.peer.disconnect();
+                connection.peer.account.disconnect();
             }
             closed += u64::from(!std::mem::replace(&mut connection.is_closing, true));
         }
@@ -229,7 +249,7 @@ mod tests {
             let _held = (open, slot);
             served.evicted().await;
         });
-        peer.set_task(task.abort_handle());
+        peer.account.set_task(task.abort_handle());
         task
     }
 
@@ -249,7 +269,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_address_with_the_most_connections_loses_and_its_idle_ones_first() {
+    async fn the_caller_with_the_most_connections_loses_and_its_idle_ones_first() {
         let (limiter, open) = (ConnectionLimiter::new(5, None, Arc::new(Metrics::new(false))), Arc::default());
         let mut tasks = Vec::new();
         for (host, is_busy) in [(1, false), (2, true), (2, true), (2, false), (2, true)] {

@@ -9,7 +9,9 @@ use access::connection::ConnInfo;
 use httpserver::{ConnectionState, MonitoredStream, Protocol, Rewind};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use ledger::Ledger;
 use member::active_calls::ActiveCalls;
+use member::context::MemberContext;
 use net::security::TlsListener;
 use net::sockets::{Accepted, ConnectionLimits, Listening, Stream};
 use std::net::SocketAddr;
@@ -17,7 +19,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use telemetry::logging::lines;
-use telemetry::metrics::Metrics;
 use tls::Peek;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, watch};
@@ -28,6 +29,8 @@ type BoxError = Box<dyn std::error::Error + Send + Sync>;
 const HTTP1_CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
 /// Time for the head of an HTTP/1 request.
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(300);
+/// The memory of all connections to the metrics listeners.
+const METRICS_BUDGET_BYTES: u64 = 32 << 20;
 
 /// The kind of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,39 +121,57 @@ impl ConnectionSettings {
 pub struct Dispatcher {
     threads: Vec<mpsc::UnboundedSender<Assigned>>,
     turn: Arc<AtomicUsize>,
-    clients: Arc<ConnectionLimiter>,
-    /// A limit of their own, so that clients and metric scrapers can't displace each other.
-    metrics: Arc<ConnectionLimiter>,
+    clients: Pool,
+    /// Apart, so that clients and metric scrapers can't displace each other.
+    metrics: Pool,
+}
+
+/// The descriptors and the memory that some listeners share.
+#[derive(Clone)]
+struct Pool {
+    limiter: Arc<ConnectionLimiter>,
+    ledger: Arc<Ledger>,
 }
 
 impl Dispatcher {
     pub fn new(
         threads: Vec<mpsc::UnboundedSender<Assigned>>,
         limits: &ConnectionLimits,
-        metrics: &Arc<Metrics>,
+        shared: &MemberContext,
     ) -> Dispatcher {
-        let clients = ConnectionLimiter::of_clients(limits, metrics.clone());
-        let metrics = ConnectionLimiter::new(limits.metrics, None, metrics.clone());
+        let limiter = ConnectionLimiter::of_clients(limits, shared.metrics.clone());
+        let clients = Pool { limiter, ledger: shared.sharing.overload.ledger.clone() };
+        let limiter = ConnectionLimiter::new(limits.metrics, None, shared.metrics.clone());
+        let metrics = Pool { limiter, ledger: Ledger::new(Some(METRICS_BUDGET_BYTES)) };
         Dispatcher { threads, turn: Arc::default(), clients, metrics }
+    }
+
+    /// Starts the tasks that take memory and connections back from clients.
+    pub fn start_reclaiming(&self, shared: &MemberContext) {
+        tokio::spawn(self.clients.limiter.clone().enforce(shared.sharing.rules.clone()));
+        tokio::spawn(super::reclaim::release_free_memory(self.clients.ledger.clone()));
+        for pool in [&self.clients, &self.metrics] {
+            tokio::spawn(super::reclaim::run(pool.ledger.clone(), shared.metrics.clone()));
+        }
     }
 
     /// Waits for a connection that is not a client's. Clients give way if descriptors are scarce.
     pub async fn next_other(&self, listener: &Listening) -> Accepted {
         let socket = listener.next().await;
-        self.clients.admit_other().await;
+        self.clients.limiter.admit_other().await;
         socket
     }
 
     async fn next(&self, kind: Listener, listener: &Listening) -> (Accepted, Arc<ConnectionState>, Slot) {
-        let (socket, limiter) = match kind {
+        let (socket, pool) = match kind {
             Listener::Client | Listener::Grpc | Listener::Http | Listener::Console => tokio::select! {
                 socket = listener.next() => (socket, &self.clients),
-                never = self.clients.keep_reserve() => match never {},
+                never = self.clients.limiter.keep_reserve() => match never {},
             },
             Listener::Metrics => (self.next_other(listener).await, &self.metrics),
         };
-        let peer = ConnectionState::new(socket.remote());
-        let slot = limiter.admit(&peer).await;
+        let peer = ConnectionState::in_ledger(socket.remote(), &pool.ledger);
+        let slot = pool.limiter.admit(&peer).await;
         (socket, peer, slot)
     }
 
@@ -189,7 +210,7 @@ pub async fn serve(
                     let listener_routes = routes.of_listener(assigned.listener);
                     let (active_calls, peer) = (routes.active_calls.clone(), assigned.peer.clone());
                     let served = connection(assigned, listener_routes, active_calls, settings, stop.clone());
-                    peer.set_task(tasks.spawn(served));
+                    peer.account.set_task(tasks.spawn(served));
                 }
                 None => break,
             },

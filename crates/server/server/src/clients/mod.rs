@@ -4,6 +4,7 @@ mod half_closed;
 pub mod http1;
 mod limiter;
 pub mod listen;
+mod reclaim;
 mod routes;
 mod status;
 pub mod threads;

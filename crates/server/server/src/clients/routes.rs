@@ -8,7 +8,7 @@ use grpc::call::{RequestBody, ResponseBody, ResponseFuture, grpc_go, may_wait};
 use grpc::framing::IncomingBody;
 use http::HeaderValue;
 use http::header::HOST;
-use httpserver::{ActiveCall, CallParts, ConnectionState};
+use httpserver::{ActiveCall, CallParts, ConnectionState, PacedBody};
 use member::active_calls::{self, ActiveCalls};
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -117,7 +117,9 @@ impl Routes {
         request.extensions_mut().insert(self.peer.clone());
         let under_way = self.peer.start_call();
         let answering = self.http.clone().call(request);
-        Box::pin(async move { answering.await.map(|answer| answer.map(|body| ResponseBody::Http(body, under_way))) })
+        Box::pin(async move {
+            answering.await.map(|answer| answer.map(|body| ResponseBody::Http(PacedBody::new(body, under_way))))
+        })
     }
 }
 
@@ -138,7 +140,7 @@ impl hyper::service::Service<http::Request<Http1Body>> for Routes {
 
     fn call(&self, mut request: http::Request<Http1Body>) -> ResponseFuture {
         if let Some(refusal) = web::refuse_without_host(&request) {
-            let refusal = refusal.map(|body| ResponseBody::Http(body, self.peer.start_call()));
+            let refusal = refusal.map(|body| ResponseBody::Http(PacedBody::new(body, self.peer.start_call())));
             return Box::pin(async move { Ok(refusal) });
         }
         if let Some(conn) = &self.conn {

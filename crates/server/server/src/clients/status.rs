@@ -10,7 +10,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Instant;
-use telemetry::metrics::{ArchiveScrape, MemberAlarm, Metrics, Op, Scrape, V2Store};
+use telemetry::metrics::{ArchiveScrape, CallerMetrics, MemberAlarm, Metrics, Op, Scrape, V2Store};
 use web::{Alarm, Read, Status, Versions};
 
 /// The member as the HTTP handlers of one client thread see it.
@@ -88,7 +88,7 @@ impl MemberStatus {
             Some(MemberAlarm { member: alarm.member_id, kind })
         };
         let audit_log = self.activity.audit_log.as_ref();
-        let watching = shared.hubs.stats();
+        let (watching, holdings) = (shared.hubs.stats(), shared.sharing.overload.holdings());
         Scrape {
             has_leader: Some(i64::from(node.leader != 0)),
             is_leader: Some(i64::from(node.role == Role::Leader)),
@@ -107,9 +107,9 @@ impl MemberStatus {
             compaction_last: Some(shared.gauges.compaction_last()),
             defrag_inflight: Some(i64::from(shared.gauges.is_defragmenting())),
             oldest_view_secs: Some(shared.gauges.pins.oldest().as_secs() as i64),
-            response_budget_bytes: shared.sharing.overload.memory.budget_bytes.map(|bytes| bytes as i64),
-            response_reserved_bytes: Some(shared.sharing.overload.memory.reserved_bytes() as i64),
-            waiting_requests: Some(shared.sharing.overload.waiting() as i64),
+            response_budget_bytes: shared.sharing.overload.ledger.budget_bytes().map(|bytes| bytes as i64),
+            response_reserved_bytes: Some(shared.sharing.overload.ledger.used_bytes() as i64),
+            waiting_requests: Some(holdings.iter().map(|holding| holding.waiting_requests).sum()),
             limit_keys: Some(shared.sharing.rules.current().valid_keys() as i64),
             invalid_limit_keys: Some(shared.sharing.rules.current().invalid_keys() as i64),
             pending_events: Some(watching.pending_events as i64),
@@ -126,6 +126,7 @@ impl MemberStatus {
             alarms: view.alarms().all().iter().filter_map(alarm).collect(),
             gates: Some(shared.settings.gates.clone()),
             prefixes: Some(shared.prefix_metrics()),
+            callers: Some(CallerMetrics(if shared.shows_prefixes() { holdings } else { Vec::new() })),
             v2: Some(V2Store(view.v2().stats().clone())),
             archive: shared.archive.as_ref().map(|state| state.report()).map(|report| ArchiveScrape {
                 revision: report.revision(),

@@ -6,7 +6,6 @@ use crate::clients::Routes;
 use activity::{Activity, Recorder};
 use config::Config;
 use grpc::Services;
-use grpc::call::PartialRequests;
 use member::context::MemberContext;
 use member::handle::MemberHandle;
 use member::monitor::v2_stats::V2Stats;
@@ -42,8 +41,6 @@ pub struct HttpServices {
     pub metrics: Arc<Metrics>,
     pub config: Arc<Config>,
     pub activity: Arc<Activity>,
-    /// Partially received requests, of all threads.
-    pub partial_requests: Arc<PartialRequests>,
     /// Only if the v2 API is served.
     pub v2_stats: Option<Arc<V2Stats>>,
     /// The command line without secrets.
@@ -151,10 +148,9 @@ impl HttpServices {
         };
         let metrics = || self.metrics.clone();
         let recorder = Recorder::new(&self.activity, handle);
-        let services = Services::new(handle, &recorder, self.partial_requests.clone(), self.tracer.clone());
+        let services = Services::new(handle, &recorder, self.tracer.clone());
         let gateway = self.config.grpc_gateway.then(|| Gateway::new(&services, handle));
-        let v2 =
-            self.v2_stats.as_ref().map(|v2_stats| V2::new(handle, self.partial_requests.clone(), v2_stats.clone()));
+        let v2 = self.v2_stats.as_ref().map(|v2_stats| V2::new(handle, v2_stats.clone()));
         let debug = Some(DebugPages::new(handle, self.args.clone(), self.config.has_profiles()));
         let apis = Apis { recorder: Some(recorder), gateway, v2, debug, log_level: Some(LogLevelPage::new(handle)) };
         ListenerRoutes {

@@ -82,10 +82,11 @@ handles! {
         client_received_bytes = "etcd_network_client_grpc_received_bytes_total", "Bytes of gRPC messages from clients.";
         client_sent_bytes = "etcd_network_client_grpc_sent_bytes_total", "Bytes of gRPC messages to clients.";
         // Overload.
-        overload_memory_waits = "quorate_overload_memory_waits_total", "Requests that waited for the memory budget of responses.";
+        overload_memory_waits = "quorate_overload_memory_waits_total", "Requests that waited for the memory budget.";
         overload_limit_waits = "quorate_overload_limit_waits_total", "Requests that waited for a limit of their caller or prefix.";
         overload_share_waits = "quorate_overload_share_waits_total", "Requests that waited because their caller had its fair share in progress.";
-        overload_refused = "quorate_overload_refused_total", "Requests refused because of the memory budget, a limit or a full queue.";
+        overload_refused = "quorate_overload_refused_total", "Requests refused because of the memory budget or a limit.";
+        overload_dropped_calls = "quorate_overload_dropped_calls_total", "Calls that were ended or turned away to free memory.";
         overload_closed_connections = "quorate_overload_closed_connections_total", "Connections of clients that were closed because descriptors were scarce.";
         // Slow requests and the logs.
         log_dropped_lines = "quorate_log_dropped_lines_total", "Log lines dropped because their output was blocked.";

@@ -5,6 +5,7 @@
 //! start, so it must be updated somewhere; a test searches the sources for its name.
 
 mod archive;
+mod callers;
 mod grpc;
 mod grpc_proxy;
 mod handles;
@@ -24,6 +25,7 @@ use std::fmt::Write as _;
 use primitives::{buckets, cells, text};
 
 pub use self::archive::ArchiveScrape;
+pub use callers::CallerMetrics;
 pub use cells::{Counter, Histogram};
 pub use grpc::CODES;
 pub use grpc::Grpc;

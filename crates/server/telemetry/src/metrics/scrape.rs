@@ -24,6 +24,7 @@ macro_rules! gauges {
             pub alarms: Vec<MemberAlarm>,
             pub gates: Option<Gates>,
             pub prefixes: Option<super::PrefixMetrics>,
+            pub callers: Option<super::CallerMetrics>,
             /// The statistics of the v2 store.
             pub v2: Option<V2Store>,
             pub archive: Option<super::ArchiveScrape>,
@@ -62,8 +63,8 @@ gauges! {
     audit_queued_bytes = "quorate_audit_queued_bytes", "Audit lines that wait to be written.";
     auth_revision = "etcd_debugging_auth_revision", "Revision of users and roles.";
     oldest_view_secs = "quorate_mvcc_oldest_view_age_seconds", "Age of the oldest open view of the store.";
-    response_budget_bytes = "quorate_overload_memory_budget_bytes", "Memory budget of responses; absent if there is no limit.";
-    response_reserved_bytes = "quorate_overload_memory_reserved_bytes", "Memory reserved for responses in progress.";
+    response_budget_bytes = "quorate_overload_memory_budget_bytes", "Memory budget for all that is held for clients; absent if there is no limit.";
+    response_reserved_bytes = "quorate_overload_memory_reserved_bytes", "Memory held for clients: requests, responses and watchers.";
     waiting_requests = "quorate_overload_waiting_requests", "Requests that wait for the memory budget, a limit or a fair share.";
     limit_keys = "quorate_overload_limit_keys", "Keys under /quorate/limits/ that are in effect.";
     invalid_limit_keys = "quorate_overload_invalid_limit_keys", "Keys under /quorate/limits/ that are ignored because they are invalid.";
@@ -104,6 +105,7 @@ impl Scrape {
         self.render_alarms(page, seen);
         self.render_members(page);
         self.render_gates(page);
+        self.callers.iter().for_each(|callers| callers.render(page));
         self.prefixes.iter().for_each(|prefixes| prefixes.render(page));
         self.archive.iter().for_each(|archive| archive.render(page));
         self.v2.iter().for_each(|store| store.render(page));

@@ -1,15 +1,15 @@
 //! One gateway call, passed to the gRPC services.
 
 use super::metadata::Metadata;
-use super::range_json;
 use super::read_only;
 use super::requests::{Requests, Source, text_bytes_max};
-use super::responses::Responses;
+use super::responses::{Piece, Responses};
 use access::connection::GatewayName;
 use axum::body::Body;
 use grpc::Services;
 use grpc::call::{RequestBody, may_wait};
 use httpserver::ConnectionState;
+use ledger::Charge;
 use protojson::table::Method;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -27,44 +27,26 @@ pub struct Call {
 impl Call {
     fn requests(&self, services: &Services, source: Source) -> Requests {
         let text_bytes_max = text_bytes_max(services.receive_bytes_max());
-        Requests::new(self.method.request(), source, text_bytes_max, services.partial_requests())
+        Requests::new(self.method.request(), source, text_bytes_max, &self.peer.account)
     }
 
-    /// Runs a unary call.
-    pub async fn unary(self, services: &Services, source: Source) -> Result<Vec<u8>, Status> {
-        self.run(services, source, |mut responses| async move { responses.only_json().await }).await
-    }
-
-    /// Like [`Call::unary`], but a large range is converted while the client reads it.
-    pub async fn unary_body(self, services: &Services, source: Source) -> Result<Body, Status> {
-        let is_range = self.method.rpc == proto::calls::Method::Range.path();
-        let convert = |mut responses: Responses| async move {
-            if is_range && let Some(len) = responses.begin_longer_than(range_json::WHOLE_BYTES_MAX).await? {
-                return Ok(Body::from_stream(range_json::parts(responses, len)));
-            }
-            responses.only_json().await.map(Body::from)
-        };
-        self.run(services, source, convert).await
-    }
-
-    async fn run<T, F: Future<Output = Result<T, Status>>>(
+    /// Runs a unary call up to the first piece of its response. `reserved` is for the request.
+    pub async fn unary(
         self,
         services: &Services,
         source: Source,
-        convert: impl FnOnce(Responses) -> F,
-    ) -> Result<T, Status> {
+        reserved: Option<Charge>,
+    ) -> Result<(Piece, Responses), Status> {
         let mut requests = self.requests(services, source);
         let request = requests.only().await?;
         if self.is_read_only {
             read_only::check_request(self.method.rpc, &request)?;
         }
-        // The whole response may be held in memory before any of it is sent.
-        let _turn = if self.method.rpc == proto::calls::Method::Range.path() {
-            Some(self.peer.backlog.acquire_proposal(usize::MAX).await)
-        } else {
-            None
+        let response = async move {
+            let mut responses = self.begin(services, Body::from(request)).await;
+            drop(reserved);
+            Ok((responses.next_of_only().await?, responses))
         };
-        let response = async move { convert(self.begin(services, Body::from(request)).await).await };
         tokio::select! {
             response = response => response,
             () = requests.drain() => Err(Status::internal("invariant: draining does not end")),
@@ -89,7 +71,7 @@ impl Call {
         let Call { method, metadata: Metadata { headers, timeout }, peer, name, .. } = self;
         // Waits here again, because the message may be complete before the request has ended.
         if may_wait(method.rpc) {
-            peer.backlog.wait_for_space().await;
+            peer.account.wait_to_respond().await;
         }
         let mut request = http::Request::new(RequestBody::Gateway(body));
         *request.method_mut() = http::Method::POST;
@@ -102,6 +84,6 @@ impl Call {
         let deadline = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
         let response = services.serve(request, &peer, Ok(deadline)).await;
         let Ok(response) = response;
-        Responses::new(response, method.response())
+        Responses::new(response, method.response(), &peer.account)
     }
 }

@@ -6,9 +6,9 @@
 
 mod call;
 mod dialect;
+mod lines;
 mod metadata;
 mod path;
-mod range_json;
 pub mod read_only;
 mod requests;
 mod responses;
@@ -18,16 +18,16 @@ use self::call::Call;
 use self::dialect::Dialect;
 use self::requests::{Objects, Source};
 pub use self::responses::Responses;
-use super::{plain_text, with_type};
+use super::{Finite, peer_of, plain_text, with_type};
 use access::Credentials;
 use access::connection::{ConnInfo, GatewayName, common_name};
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
-use bytes::Bytes;
-use futures_util::{Stream, StreamExt, stream};
+use futures_util::{StreamExt, TryStreamExt, stream};
 use grpc::Services;
 use httpserver::ConnectionState;
+use ledger::Charge;
 use member::handle::MemberHandle;
 use std::sync::Arc;
 use tonic::Status;
@@ -87,9 +87,9 @@ impl Gateway {
     }
 
     /// Reads a JSON object for another HTTP handler, within the limits on requests. `None` if the body is empty.
-    pub async fn read_object(&self, body: Body) -> Result<Option<Vec<u8>>, Status> {
+    pub async fn read_object(&self, body: Body, peer: &ConnectionState) -> Result<Option<Vec<u8>>, Status> {
         let text_bytes_max = requests::text_bytes_max(self.services.receive_bytes_max());
-        let mut objects = Objects::new(requests::of_body(body), text_bytes_max, self.services.partial_requests());
+        let mut objects = Objects::new(requests::of_body(body), text_bytes_max, &peer.account);
         objects.next(|object| Ok(object.to_vec())).await
     }
 
@@ -123,18 +123,14 @@ impl Gateway {
             None => self.dialect.not_found(),
             Some(_) if metadata::http_method(&request) != Method::POST => self.dialect.method_not_allowed(),
             Some(method) => {
-                let peer = request
-                    .extensions()
-                    .get::<Arc<ConnectionState>>()
-                    .cloned()
-                    .unwrap_or_else(|| ConnectionState::new(None));
+                let peer = peer_of(request.extensions());
                 let (parts, body) = request.into_parts();
                 match metadata::of(&parts.headers) {
                     Err(status) => self.dialect.error(&status),
                     Ok(metadata) => {
                         let name = common_name(&parts.extensions).map(GatewayName);
                         let call = Call { method, metadata, peer, name, is_read_only: self.is_read_only };
-                        self.call(call, requests::of_body(body)).await
+                        self.call(call, body).await
                     }
                 }
             }
@@ -156,13 +152,26 @@ impl Gateway {
         Some(plain_text(StatusCode::BAD_REQUEST, text))
     }
 
-    async fn call(&self, call: Call, source: Source) -> Response<Body> {
+    /// Over HTTP/1 a large write waits for memory before it is read, since that holds up no other call.
+    async fn reserve_write(&self, call: &Call, bytes: Option<u64>) -> Option<Charge> {
+        let bytes = usize::try_from(bytes?).ok()?;
+        let is_write = proto::calls::Method::of_path(call.method.rpc)?.row().changes.is_write();
+        let may_wait =
+            is_write && !call.peer.is_http2() && bytes <= requests::text_bytes_max(self.services.receive_bytes_max());
+        Some(self.handle.shared.sharing.overload.reserve(&call.peer.account, Some(bytes).filter(|_| may_wait)?).await)
+    }
+
+    async fn call(&self, call: Call, body: Body) -> Response<Body> {
         if call.method.server_streams {
-            return self.stream(call, source).await;
+            return self.stream(call, requests::of_body(body)).await;
         }
-        match call.unary_body(&self.services, source).await {
-            Ok(body) => {
+        let memory = self.reserve_write(&call, body.size_hint().exact()).await;
+        match call.unary(&self.services, requests::of_body(body), memory).await {
+            Ok((first, responses)) => {
+                let body =
+                    if first.is_last() { Body::from(first.json) } else { body_of(lines::of_unary(first, responses)) };
                 let mut response = Response::new(body);
+                response.extensions_mut().insert(Finite);
                 response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(JSON));
                 response.headers_mut().insert(GRPC_CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
                 response
@@ -173,19 +182,22 @@ impl Gateway {
 
     /// Waits for the first message before the headers, so that an earlier error gets its own HTTP status.
     async fn stream(&self, call: Call, source: Source) -> Response<Body> {
+        let peer = call.peer.clone();
         let mut responses = match call.open(&self.services, source).await {
             Ok(responses) => responses,
             Err(status) => return self.dialect.error(&status),
         };
-        let first = match responses.next_json().await {
-            Some(Ok(json)) => Some(line(&json)),
-            Some(Err(status)) => return self.dialect.stream_failed(&status),
-            None => None,
+        let first = match lines::next(&mut responses).await {
+            Ok(first) => first,
+            Err(status) => return self.dialect.stream_failed(&status),
         };
         let is_empty = first.is_none();
-        let lines =
-            stream::iter(first).chain(lines(responses, self.dialect)).map(Ok::<Bytes, std::convert::Infallible>);
-        let mut response = Response::new(Body::from_stream(lines));
+        let lines = stream::iter(first.map(Ok)).chain(lines::of_stream(responses, self.dialect));
+        let mut response = Response::new(if peer.is_http2() {
+            body_of(lines.boxed())
+        } else {
+            Body::from_stream(lines::in_chunks(lines.boxed(), self.handle.shared.clone(), peer.account.clone()))
+        });
         if !is_empty {
             response.headers_mut().insert(GRPC_CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
         }
@@ -197,17 +209,6 @@ impl Gateway {
     }
 }
 
-/// One line for each message, and one for an error at the end.
-fn lines(responses: Responses, dialect: Dialect) -> impl Stream<Item = Bytes> + Send {
-    stream::unfold(Some(responses), move |responses| async move {
-        let mut responses = responses?;
-        match responses.next_json().await? {
-            Ok(json) => Some((line(&json), Some(responses))),
-            Err(status) => Some((dialect.stream_error(&status).into(), None)),
-        }
-    })
-}
-
-fn line(json: &[u8]) -> Bytes {
-    [b"{\"result\":", json, b"}\n"].concat().into()
+fn body_of(lines: lines::Lines) -> Body {
+    Body::from_stream(lines.map_ok(|piece| piece.json))
 }

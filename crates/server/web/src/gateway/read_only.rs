@@ -15,7 +15,7 @@ pub fn refusal() -> Status {
 pub fn check_method(rpc: &str) -> Result<(), Status> {
     match Method::of_path(rpc).ok_or_else(refusal)?.row().changes {
         Changes::Nothing | Changes::Token => Ok(()),
-        Changes::Storage | Changes::ByRequest | Changes::State => Err(refusal()),
+        Changes::Storage | Changes::Clients | Changes::ByRequest | Changes::State => Err(refusal()),
     }
 }
 

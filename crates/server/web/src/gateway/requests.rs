@@ -4,11 +4,11 @@ use axum::body::Body;
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt};
-use grpc::call::{PartialRequest, PartialRequests};
+use grpc::call::exhausted;
 use grpc::framing;
+use ledger::{Account, IncomingRequest};
 use protojson::table::Message;
 use protojson::{JsonError, Splitter};
-use std::sync::Arc;
 use tonic::Status;
 
 /// The allowance for JSON text, in bytes for each byte of the message: the names and quotes of small fields take about
@@ -33,15 +33,14 @@ pub struct Objects {
     splitter: Splitter,
     text_bytes_max: usize,
     ended: bool,
-    partial_requests: Arc<PartialRequests>,
-    partial: Option<PartialRequest>,
+    incoming: IncomingRequest,
     has_started: bool,
 }
 
 impl Objects {
-    pub fn new(source: Source, text_bytes_max: usize, partial_requests: &Arc<PartialRequests>) -> Objects {
-        let (splitter, partial_requests) = (Splitter::default(), partial_requests.clone());
-        Objects { source, splitter, text_bytes_max, ended: false, partial_requests, partial: None, has_started: false }
+    pub fn new(source: Source, text_bytes_max: usize, account: &Account) -> Objects {
+        let (splitter, incoming) = (Splitter::default(), IncomingRequest::new(account));
+        Objects { source, splitter, text_bytes_max, ended: false, incoming, has_started: false }
     }
 
     /// The next object, converted by `read`, or `None` at the end of the text.
@@ -49,7 +48,8 @@ impl Objects {
         loop {
             let bad = |error: JsonError| Status::invalid_argument(error.to_string());
             if let Some(object) = self.splitter.next_object().map_err(bad)? {
-                (self.partial, self.has_started) = (None, true);
+                self.incoming.complete();
+                self.has_started = true;
                 return read(object).map(Some).map_err(bad);
             }
             if self.splitter.pending_bytes() > self.text_bytes_max {
@@ -62,30 +62,23 @@ impl Objects {
                 return self.splitter.finish().map(|()| None).map_err(bad);
             }
             match self.next_chunk().await? {
-                Some(chunk) => self.splitter.feed(&chunk),
+                Some(chunk) => {
+                    self.splitter.feed(&chunk);
+                    self.incoming.set_bytes(self.splitter.shrink()).map_err(exhausted)?;
+                }
                 None => self.ended = true,
             }
         }
     }
 
-    /// The next chunk of text. Errs if this request was evicted from [`PartialRequests`].
+    /// The next chunk of text. Errs if this request has to give up its memory.
     async fn next_chunk(&mut self) -> Result<Option<Bytes>, Status> {
-        let bytes = self.splitter.pending_bytes();
-        // Between two requests, a stream may be idle for long without counting as partial.
-        if bytes > 0 || !self.has_started {
-            self.partial.get_or_insert_with(|| self.partial_requests.begin(bytes)).set_received(bytes);
+        self.incoming.set_bytes(self.splitter.shrink()).map_err(exhausted)?;
+        // Between two requests, a stream may be silent for long.
+        if self.splitter.pending_bytes() == 0 && self.has_started {
+            return self.source.next().await.transpose();
         }
-        let partial = &self.partial;
-        let evicted = async {
-            match partial {
-                Some(partial) => partial.evicted().await,
-                None => std::future::pending().await,
-            }
-        };
-        tokio::select! {
-            chunk = self.source.next() => chunk.transpose(),
-            status = evicted => Err(status),
-        }
+        self.incoming.wait_for(self.source.next()).await.map_err(exhausted)?.transpose()
     }
 }
 
@@ -96,13 +89,8 @@ pub struct Requests {
 }
 
 impl Requests {
-    pub fn new(
-        message: &'static Message,
-        source: Source,
-        text_bytes_max: usize,
-        partial_requests: &Arc<PartialRequests>,
-    ) -> Requests {
-        Requests { message, objects: Objects::new(source, text_bytes_max, partial_requests) }
+    pub fn new(message: &'static Message, source: Source, text_bytes_max: usize, account: &Account) -> Requests {
+        Requests { message, objects: Objects::new(source, text_bytes_max, account) }
     }
 
     /// The next request as a gRPC frame, or `None` at the end of the text.
@@ -113,7 +101,10 @@ impl Requests {
 
     /// The request of a unary call. An empty body stands for the empty message.
     pub async fn only(&mut self) -> Result<Bytes, Status> {
-        Ok(self.next().await?.unwrap_or_else(|| frame(&[])))
+        let request = self.next().await?.unwrap_or_else(|| frame(&[]));
+        // From here on, the call charges the request.
+        self.objects.incoming.set_bytes(self.objects.splitter.shrink()).map_err(exhausted)?;
+        Ok(request)
     }
 
     /// Discards the rest of the body, so that the client can finish sending. Never resolves, so that it can run in a

@@ -1,117 +1,174 @@
-//! The responses of a gRPC call as JSON.
+//! The responses of a gRPC call as JSON. A large one is converted piece by piece, as the client reads it.
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use grpc::call::ResponseBody;
 use grpc::framing::PREFIX_BYTES;
 use http_body::Body;
-use member::handle::on_reader_thread;
-use protojson::Escape;
+use httpserver::ResponseKind;
+use ledger::{Account, Charge, SMALL_BYTES};
 use protojson::table::Message;
+use protojson::{Converter, Escape};
 use std::future::poll_fn;
 use std::pin::Pin;
 use tonic::{Code, Status};
 
-/// Larger messages are converted on a reader thread.
-const INLINE_BYTES_MAX: usize = 256 << 10;
+/// So much of a large message is converted at a time.
+const PIECE_BYTES: usize = 24 << 10;
 
 /// The response messages of one call.
 pub struct Responses {
-    pub message: &'static Message,
+    message: &'static Message,
     body: ResponseBody,
     /// The status, if the headers or trailers carried it.
     status: Option<Status>,
-    /// Data that was read and not taken yet.
-    pub buffer: BytesMut,
+    /// The rest of the last frame.
+    input: Bytes,
+    /// For that frame, if it is large and has no charge of its own.
+    memory: Charge,
+    /// `Some` within a large message.
+    converter: Option<Converter>,
     ended: bool,
 }
 
-impl Responses {
-    pub fn new(response: http::Response<ResponseBody>, message: &'static Message) -> Responses {
-        let status = Status::from_header_map(response.headers());
-        Responses { message, body: response.into_body(), status, buffer: BytesMut::new(), ended: false }
-    }
+/// A part of the JSON of one message.
+pub struct Piece {
+    pub json: Vec<u8>,
+    pub is_first: bool,
+    /// Of the encoded message, after this piece.
+    pub missing_bytes: usize,
+}
 
-    /// The next message of a stream as JSON. An error ends the stream.
-    pub async fn next_json(&mut self) -> Option<Result<Vec<u8>, Status>> {
-        match self.next().await {
-            Ok(None) => None,
-            Ok(Some(wire)) => Some(to_json(self.message, wire, Escape::Html).await),
-            Err(status) => Some(Err(status)),
+impl Piece {
+    pub fn is_last(&self) -> bool {
+        self.missing_bytes == 0
+    }
+}
+
+impl Responses {
+    pub fn new(response: http::Response<ResponseBody>, message: &'static Message, account: &Account) -> Responses {
+        let (status, memory) = (Status::from_header_map(response.headers()), account.buffer());
+        Responses {
+            message,
+            body: response.into_body(),
+            status,
+            input: Bytes::new(),
+            memory,
+            converter: None,
+            ended: false,
         }
     }
 
-    /// The message of a unary call as JSON.
-    pub async fn only_json(&mut self) -> Result<Vec<u8>, Status> {
-        to_json(self.message, self.only().await?, Escape::Minimal).await
+    /// Whether a message has begun and not ended. An error can then only break off the response.
+    pub fn is_within_message(&self) -> bool {
+        self.converter.is_some()
+    }
+
+    /// The next piece of JSON; `None` at the end of the call.
+    pub async fn next_piece(&mut self, escape: Escape) -> Result<Option<Piece>, Status> {
+        let invalid = |error: protojson::WireError| Status::internal(error.to_string());
+        let (mut json, is_first) = (Vec::new(), !self.is_within_message());
+        if is_first {
+            let Some(len) = self.next_len().await? else { return Ok(None) };
+            if len <= SMALL_BYTES {
+                json.reserve(2 * len);
+                protojson::to_json(self.message, &self.take(len).await?, escape, &mut json).map_err(invalid)?;
+                return Ok(Some(Piece { json, is_first, missing_bytes: 0 }));
+            }
+            self.converter = Some(Converter::new(self.message, len, escape, &mut json));
+        }
+        while let Some(missing) = self.converter.as_ref().map(Converter::missing).filter(|_| json.len() < PIECE_BYTES) {
+            let wire = self.take_some(missing.min(PIECE_BYTES)).await?;
+            self.converter.iter_mut().try_for_each(|converter| converter.feed(&wire, &mut json)).map_err(invalid)?;
+            self.converter.take_if(|converter| converter.missing() == 0);
+        }
+        Ok(Some(Piece { json, is_first, missing_bytes: self.converter.as_ref().map_or(0, Converter::missing) }))
+    }
+
+    /// The next piece of the only message of a unary call, which may still fail after it.
+    pub async fn next_of_only(&mut self) -> Result<Piece, Status> {
+        let piece = self.next_piece(Escape::Minimal).await?.ok_or_else(no_response)?;
+        if piece.is_last() {
+            self.next().await?;
+        }
+        Ok(piece)
     }
 
     /// The message of a unary call.
     pub async fn only(&mut self) -> Result<Bytes, Status> {
-        let Some(wire) = self.next().await? else {
-            return Err(Status::internal("a call has ended without a response"));
-        };
-        // A call may still fail after its message.
+        let wire = self.next().await?.ok_or_else(no_response)?;
         self.next().await?;
         Ok(wire)
     }
 
-    /// If the next message is longer than `bytes`, removes its prefix from the buffer and returns its length.
-    pub async fn begin_longer_than(&mut self, bytes: usize) -> Result<Option<usize>, Status> {
-        while self.next_len().is_none() && self.read_more().await? {}
-        Ok(self.next_len().filter(|len| *len > bytes).inspect(|_| self.buffer.advance(PREFIX_BYTES)))
-    }
-
     /// The next message of a stream.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Status> {
-        loop {
-            if let Some(len) = self.next_len().filter(|len| self.buffer.len() >= PREFIX_BYTES + len) {
-                self.buffer.advance(PREFIX_BYTES);
-                return Ok(Some(self.buffer.split_to(len).freeze()));
-            }
-            if !self.read_more().await? {
-                return Ok(None);
-            }
-        }
+        let Some(len) = self.next_len().await? else { return Ok(None) };
+        self.take(len).await.map(Some)
     }
 
-    /// Reads one frame. Returns false after the end of the call.
-    pub async fn read_more(&mut self) -> Result<bool, Status> {
-        if let Some(status) = self.status.take() {
-            self.ended = true;
-            return if status.code() == Code::Ok { Ok(false) } else { Err(status) };
+    /// Reads the prefix of the next message.
+    async fn next_len(&mut self) -> Result<Option<usize>, Status> {
+        if !self.fill().await? {
+            return Ok(None);
         }
-        if self.ended {
-            return Ok(false);
+        let prefix = self.take(PREFIX_BYTES).await?;
+        Ok(prefix.last_chunk().map(|length| u32::from_be_bytes(*length) as usize))
+    }
+
+    async fn take(&mut self, len: usize) -> Result<Bytes, Status> {
+        if self.input.len() >= len {
+            return Ok(self.input.split_to(len));
         }
-        match poll_fn(|context| Pin::new(&mut self.body).poll_frame(context)).await {
-            None => self.ended = true,
-            Some(Err(failure)) => {
+        let mut bytes = BytesMut::with_capacity(len);
+        while bytes.len() < len {
+            bytes.extend_from_slice(&self.take_some(len - bytes.len()).await?);
+        }
+        Ok(bytes.freeze())
+    }
+
+    async fn take_some(&mut self, len_max: usize) -> Result<Bytes, Status> {
+        if !self.fill().await? {
+            return Err(Status::internal("a call has ended within its response"));
+        }
+        Ok(self.input.split_to(len_max.min(self.input.len())))
+    }
+
+    /// Reads until there is input. Returns false after the end of the call.
+    async fn fill(&mut self) -> Result<bool, Status> {
+        while self.input.is_empty() {
+            // An empty slice would keep its frame alive, and with it the memory that the next one may wait for.
+            self.input = Bytes::new();
+            self.memory.set(0);
+            if let Some(status) = self.status.take() {
                 self.ended = true;
-                return Err(failure
-                    .downcast::<Status>()
-                    .map_or_else(|other| Status::unknown(other.to_string()), |s| *s));
+                return if status.code() == Code::Ok { Ok(false) } else { Err(status) };
             }
-            Some(Ok(frame)) => match frame.into_data() {
-                Ok(data) => self.buffer.extend_from_slice(&data),
-                Err(frame) => self.status = frame.trailers_ref().and_then(Status::from_header_map),
-            },
+            if self.ended {
+                return Ok(false);
+            }
+            self.read_frame().await?;
         }
         Ok(true)
     }
 
-    /// The length of the next message, if its prefix has arrived.
-    fn next_len(&self) -> Option<usize> {
-        let [_, length @ ..] = *self.buffer.first_chunk::<PREFIX_BYTES>()?;
-        Some(u32::from_be_bytes(length) as usize)
+    async fn read_frame(&mut self) -> Result<(), Status> {
+        let frame = poll_fn(|context| Pin::new(&mut self.body).poll_frame(context)).await;
+        self.ended = !matches!(frame, Some(Ok(_)));
+        let status_of = |failure: Box<dyn std::error::Error + Send + Sync>| {
+            failure.downcast::<Status>().map_or_else(|other| Status::unknown(other.to_string()), |status| *status)
+        };
+        match frame.transpose().map_err(status_of)?.map(http_body::Frame::into_data) {
+            Some(Ok(data)) => self.input = data,
+            Some(Err(frame)) => self.status = frame.trailers_ref().and_then(Status::from_header_map),
+            None => {}
+        }
+        if self.input.len() > PIECE_BYTES && self.body.response_kind() != ResponseKind::Reserved {
+            self.memory.set(self.input.len());
+        }
+        Ok(())
     }
 }
 
-pub async fn to_json(message: &'static Message, wire: Bytes, escape: Escape) -> Result<Vec<u8>, Status> {
-    let is_large = wire.len() > INLINE_BYTES_MAX;
-    let write = move || {
-        let mut json = Vec::with_capacity(wire.len() * 2);
-        protojson::to_json(message, &wire, escape, &mut json).map(|()| json)
-    };
-    let json = if is_large { on_reader_thread(write).await? } else { write() };
-    json.map_err(|error| Status::internal(error.to_string()))
+fn no_response() -> Status {
+    Status::internal("a call has ended without a response")
 }

@@ -1,22 +1,31 @@
 //! Gateway calls over WebSocket. Each text message of the client is a part of the request, and each message of the
-//! server is a line of the response.
+//! server is a line of the response. A long line is sent in several frames.
 
 use super::call::Call;
+use super::lines::{self, Lines};
 use super::requests::{Source, text_bytes_max};
-use super::{Gateway, lines, metadata};
+use super::responses::Piece;
+use super::{Gateway, metadata};
+use crate::{TEXT, peer_of, with_type};
 use access::connection::{GatewayName, common_name};
 use axum::body::Body;
-use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
-use axum::extract::{FromRequestParts, Request};
-use axum::http::{HeaderMap, HeaderValue, Method, Response, Version, header};
-use axum::response::IntoResponse;
+use axum::extract::Request;
+use axum::http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Version, header};
 use bytes::Bytes;
-use futures_util::stream::{self, BoxStream, SplitStream};
+use futures_util::stream::{self, SplitStream};
 use futures_util::{SinkExt, StreamExt};
 use httpserver::ConnectionState;
-use std::sync::Arc;
+use hyper::upgrade::{OnUpgrade, Upgraded};
+use hyper_util::rt::TokioIo;
 use tokio::sync::mpsc;
-use tonic::Status;
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
+use tokio_tungstenite::tungstenite::protocol::frame::Frame;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
+use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
+
+type WebSocket = WebSocketStream<TokioIo<Upgraded>>;
 
 /// The subprotocol that carries a token.
 const BEARER: &str = "Bearer";
@@ -24,6 +33,8 @@ const BEARER: &str = "Bearer";
 const COOKIE: &str = "token";
 /// How many messages may wait for the call to read them.
 const PENDING_MAX: usize = 1;
+/// What an idle socket holds for its next message.
+const READ_BUFFER_BYTES: usize = 4 << 10;
 
 /// Reports whether the client requests an upgrade.
 pub fn is_upgrade(request: &Request) -> bool {
@@ -43,12 +54,14 @@ pub async fn upgrade(
     method: Option<&'static protojson::table::Method>,
     request: Request,
 ) -> Response<Body> {
-    let peer =
-        request.extensions().get::<Arc<ConnectionState>>().cloned().unwrap_or_else(|| ConnectionState::new(None));
+    let peer = peer_of(request.extensions());
     let (mut parts, _) = request.into_parts();
-    let upgrade = match WebSocketUpgrade::from_request_parts(&mut parts, &()).await {
-        Ok(upgrade) => upgrade,
-        Err(refusal) => return refusal.into_response(),
+    let response = match accept(&parts.headers) {
+        Ok(response) => response,
+        Err(why) => return with_type(StatusCode::BAD_REQUEST, TEXT, why),
+    };
+    let Some(upgrade) = parts.extensions.remove::<OnUpgrade>() else {
+        return with_type(StatusCode::UPGRADE_REQUIRED, TEXT, "this connection can't be upgraded");
     };
     if let Some(token) = token(&parts.headers) {
         parts.headers.insert(header::AUTHORIZATION, token);
@@ -60,14 +73,38 @@ pub async fn upgrade(
     let name = common_name(&parts.extensions).map(GatewayName);
     let (gateway, mut held) = (gateway.clone(), peer.hold_open());
     let bytes_max = text_bytes_max(gateway.services.receive_bytes_max());
-    let upgrade = upgrade.max_message_size(bytes_max).max_frame_size(bytes_max).protocols([BEARER]);
-    upgrade.on_upgrade(move |socket| async move {
-        let call = method.map(|method| Call { method, metadata, peer, name, is_read_only: gateway.is_read_only });
+    let config = WebSocketConfig::default().read_buffer_size(READ_BUFFER_BYTES);
+    let config = config.max_message_size(Some(bytes_max)).max_frame_size(Some(bytes_max));
+    tokio::spawn(async move {
+        // It errs if the client has left.
+        let Ok(upgraded) = upgrade.await else { return };
+        let socket = WebSocket::from_raw_socket(TokioIo::new(upgraded), Role::Server, Some(config)).await;
+        let is_read_only = gateway.is_read_only;
+        let call = method.map(|method| Call { method, metadata, peer: peer.clone(), name, is_read_only });
         tokio::select! {
-            () = gateway.run_on_socket(call, socket) => {}
+            () = gateway.run_on_socket(call, socket, &peer) => {}
             () = held.closed() => {}
         }
-    })
+    });
+    response
+}
+
+/// The response that completes the handshake.
+fn accept(request: &HeaderMap) -> Result<Response<Body>, &'static str> {
+    let key = request.get(header::SEC_WEBSOCKET_KEY).ok_or("the header Sec-WebSocket-Key is missing")?;
+    if request.get(header::SEC_WEBSOCKET_VERSION).is_none_or(|version| version != "13") {
+        return Err("the header Sec-WebSocket-Version must be 13");
+    }
+    let mut response = Response::builder()
+        .status(StatusCode::SWITCHING_PROTOCOLS)
+        .header(header::CONNECTION, "upgrade")
+        .header(header::UPGRADE, "websocket")
+        .header(header::SEC_WEBSOCKET_ACCEPT, derive_accept_key(key.as_bytes()));
+    let offered = request.get_all(header::SEC_WEBSOCKET_PROTOCOL).into_iter().filter_map(|value| value.to_str().ok());
+    if offered.flat_map(|value| value.split(',')).any(|protocol| protocol.trim() == BEARER) {
+        response = response.header(header::SEC_WEBSOCKET_PROTOCOL, BEARER);
+    }
+    Ok(response.body(Body::empty()).expect("the headers are valid"))
 }
 
 /// The token from the subprotocol or cookie: browsers can't set headers on a WebSocket.
@@ -84,7 +121,7 @@ fn token(headers: &HeaderMap) -> Option<HeaderValue> {
 
 impl Gateway {
     /// Runs a call until it ends, the client leaves or the process stops.
-    async fn run_on_socket(&self, call: Option<Call>, socket: WebSocket) {
+    async fn run_on_socket(&self, call: Option<Call>, socket: WebSocket, peer: &ConnectionState) {
         let (mut outgoing, mut incoming) = socket.split();
         let (sender, receiver) = mpsc::channel(PENDING_MAX);
         let mut sender = Some(sender);
@@ -94,12 +131,14 @@ impl Gateway {
         loop {
             let line = tokio::select! {
                 line = lines.next() => line,
-                () = forward(&mut incoming, &mut sender) => break,
+                () = forward(&mut incoming, &mut sender, peer) => break,
                 () = self.handle.stopped(), if is_unary => break,
             };
-            let Some(line) = line else { break };
-            let text = String::from_utf8_lossy(line.trim_ascii_end()).into_owned();
-            if outgoing.send(Message::Text(text.into())).await.is_err() {
+            let Some(Ok(piece)) = line else { break };
+            let (is_last, Piece { mut json, is_first, .. }) = (piece.is_last(), piece);
+            json.pop_if(|last| is_last && *last == b'\n');
+            let frame = Frame::message(json, OpCode::Data(if is_first { Data::Text } else { Data::Continue }), is_last);
+            if outgoing.send(Message::Frame(frame)).await.is_err() {
                 return;
             }
         }
@@ -108,33 +147,32 @@ impl Gateway {
     }
 
     /// The response lines of a call.
-    fn lines_of(&self, call: Option<Call>, receiver: mpsc::Receiver<Bytes>) -> BoxStream<'static, Bytes> {
+    fn lines_of(&self, call: Option<Call>, receiver: mpsc::Receiver<Bytes>) -> Lines {
         let Some(call) = call else {
-            return stream::once(std::future::ready(self.dialect.not_found_body().into())).boxed();
+            return lines::one(self.dialect.not_found_body());
         };
         let source: Source =
             stream::unfold(receiver, |mut receiver| async move { Some((Ok(receiver.recv().await?), receiver)) })
                 .boxed();
         let (services, dialect) = (self.services.clone(), self.dialect);
-        if call.method.server_streams {
-            let open = async move {
-                match call.open(&services, source).await {
-                    Ok(responses) => lines(responses, dialect).boxed(),
-                    Err(status) => stream::once(std::future::ready(dialect.error_body(&status).into())).boxed(),
-                }
+        let open = async move {
+            let lines = if call.method.server_streams {
+                call.open(&services, source).await.map(|responses| lines::of_stream(responses, dialect))
+            } else {
+                call.unary(&services, source, None).await.map(|(first, responses)| lines::of_unary(first, responses))
             };
-            return stream::once(open).flatten().boxed();
-        }
-        let unary = async move {
-            let response: Result<Vec<u8>, Status> = call.unary(&services, source).await;
-            response.unwrap_or_else(|status| dialect.error_body(&status).into_bytes()).into()
+            lines.unwrap_or_else(|status| lines::one(dialect.error_body(&status)))
         };
-        stream::once(unary).boxed()
+        stream::once(open).flatten().boxed()
     }
 }
 
 /// Forwards messages to the call, no faster than it reads them. Resolves when the client has left.
-async fn forward(incoming: &mut SplitStream<WebSocket>, sender: &mut Option<mpsc::Sender<Bytes>>) {
+async fn forward(
+    incoming: &mut SplitStream<WebSocket>,
+    sender: &mut Option<mpsc::Sender<Bytes>>,
+    peer: &ConnectionState,
+) {
     loop {
         // After the call has stopped reading, messages are discarded, but the end of the connection is still noticed.
         let permit = match sender {
@@ -144,9 +182,11 @@ async fn forward(incoming: &mut SplitStream<WebSocket>, sender: &mut Option<mpsc
         if permit.is_none() {
             *sender = None;
         }
-        let text = match incoming.next().await {
+        let message = incoming.next().await;
+        peer.note_request();
+        let text = match message {
             Some(Ok(message @ (Message::Text(_) | Message::Binary(_)))) => message.into_data(),
-            Some(Ok(Message::Ping(_) | Message::Pong(_))) => continue,
+            Some(Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_))) => continue,
             Some(Ok(Message::Close(_)) | Err(_)) | None => return,
         };
         if let Some(permit) = permit {

@@ -13,6 +13,7 @@ use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::http::{Method, Response, StatusCode, header, request};
 use bytes::Bytes;
+use futures_util::TryStreamExt;
 use httpserver::ConnectionState;
 use proto::etcdserverpb::V2Request;
 use serde_json::json;
@@ -38,10 +39,20 @@ pub async fn observe<F: Future<Output = Response<Body>>>(
         Err(refusal) => response::refusal(&error_of(refusal)),
     };
     unlogged.0 = None;
-    observed.count_sent(response.body().size_hint().exact().unwrap_or(0));
+    let response = response.map(|body| counted(body, &observed));
     observed.count_call(response.status().as_u16() >= 400, true);
     let Some(receipt) = observed.log(&ending_of(&response)) else { return response };
     receipt.wait().await.map_or_else(|error| response::refusal(&error_of(error)), |()| response)
+}
+
+/// Counts the bytes of a response: at once, or as they are produced.
+fn counted(body: Body, observed: &Arc<Observed>) -> Body {
+    if let Some(bytes) = body.size_hint().exact() {
+        observed.count_sent(bytes);
+        return body;
+    }
+    let observed = observed.clone();
+    Body::from_stream(body.into_data_stream().inspect_ok(move |piece| observed.count_sent(piece.len() as u64)))
 }
 
 /// Reports a user whose password was accepted.

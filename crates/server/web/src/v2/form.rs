@@ -7,7 +7,7 @@ use axum::http::{HeaderMap, Method, header, request};
 use super::path::unescape;
 
 /// The largest form, as in Go.
-const BYTES_MAX: usize = 10 << 20;
+pub(super) const BYTES_MAX: usize = 10 << 20;
 const URL_ENCODED: &str = "application/x-www-form-urlencoded";
 
 /// All other parameters are skipped, so that a body with millions of them takes no extra memory.

@@ -11,8 +11,10 @@ use state::v2::{Action, ErrorCode, Event, KEYS_PREFIX, ListOptions, V2Error};
 
 use super::form::Form;
 use super::params::{self, Params};
-use super::{V2, audited, refuse_method, response, unix_nanos};
+use super::{V2, audited, bodies, refuse_method, response, unix_nanos};
+use crate::{Finite, peer_of};
 use access::table;
+use ledger::{Account, Charge};
 use member::v2::WatchRequest;
 
 const METHODS: &str = "HEAD,GET,PUT,POST,DELETE";
@@ -51,35 +53,45 @@ impl V2 {
             request.method = "QGET".to_owned();
         }
         let (method, waits, began) = (request.method.clone(), request.wait, Instant::now());
-        let outcome = self.run_request(request).await;
+        let outcome = self.run_request(request, &peer_of(&parts.extensions).account).await;
         if !waits {
             let counted = outcome.as_ref().map(|_| began.elapsed()).map_err(|error| error.code.http_status());
             self.handle.shared.metrics.v2_requests.count(&method, counted);
         }
-        Ok(self.event_response(&*outcome?, no_value_on_success))
+        outcome.map(|(event, memory)| self.event_response(event, memory, no_value_on_success))
     }
 
-    /// Runs a request that is not a watch.
-    async fn run_request(&self, request: V2Request) -> Result<Arc<Event>, V2Error> {
-        if matches!(request.method.as_str(), "GET" | "HEAD") {
-            let listing = ListOptions { recursive: request.recursive };
-            return self.handle.view().v2().get(&request.path, listing, unix_nanos()).map(Arc::new);
+    /// Runs a request that is not a watch, and reserves the memory of its response.
+    async fn run_request(&self, request: V2Request, account: &Account) -> Result<(Arc<Event>, Charge), V2Error> {
+        let overload = &self.handle.shared.sharing.overload;
+        if !matches!(request.method.as_str(), "GET" | "HEAD") {
+            let event = self.handle.propose_v2(request).await?;
+            let memory = overload.reserve(account, bodies::memory_of(&event)).await;
+            return Ok((event, memory));
         }
-        self.handle.propose_v2(request).await
+        let listing = ListOptions { recursive: request.recursive };
+        let mut memory = account.response();
+        loop {
+            let event = self.handle.view().v2().get(&request.path, listing, unix_nanos())?;
+            let bytes = bodies::memory_of(&event);
+            if memory.try_set(bytes) {
+                return Ok((Arc::new(event), memory));
+            }
+            // Nobody waits for memory while holding some.
+            drop((event, memory));
+            memory = overload.reserve(account, bytes + bytes / 8).await;
+        }
     }
 
-    fn event_response(&self, event: &Event, no_value: bool) -> Response<Body> {
+    fn event_response(&self, event: Arc<Event>, memory: Charge, no_value: bool) -> Response<Body> {
         let has_value = matches!(event.action, Action::Set | Action::Create | Action::Update | Action::CompareAndSwap);
-        let mut body = match no_value && has_value {
-            true => event.to_json_without_nodes(),
-            false => event.to_json(KEYS_PREFIX, Some(unix_nanos())),
+        let (status, index) = (if event.is_created() { StatusCode::CREATED } else { StatusCode::OK }, event.etcd_index);
+        let body = match no_value && has_value {
+            true => [event.to_json_without_nodes(), b"\n".into()].concat().into(),
+            false => bodies::of_event(event, unix_nanos(), memory),
         };
-        body.push(b'\n');
-        let status = if event.is_created() { StatusCode::CREATED } else { StatusCode::OK };
-        response::with_indexes(
-            response::json(status, body),
-            event.etcd_index,
-            &self.handle.shared.published.status.get(),
-        )
+        let mut response = response::json(status, body);
+        response.extensions_mut().insert(Finite);
+        response::with_indexes(response, index, &self.handle.shared.published.status.get())
     }
 }

@@ -6,6 +6,7 @@
 
 mod audited;
 mod auth;
+mod bodies;
 mod form;
 mod keys;
 mod members;
@@ -24,15 +25,15 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use axum::body::Body;
 use axum::extract::Request;
-use axum::http::{Method, Response, Uri, request};
+use axum::http::{Method, Response, StatusCode, Uri, request};
 use proto::errors::ClientError;
 
 pub(super) use self::audited::observe;
 use self::path::RequestPath;
-use super::{method_not_allowed_but, not_found};
+use super::{method_not_allowed_but, not_found, peer_of};
 use access::Credentials;
 use access::table::{self, Call};
-use grpc::call::PartialRequests;
+use ledger::IncomingRequest;
 use member::handle::MemberHandle;
 use member::monitor::v2_stats::V2Stats;
 
@@ -45,13 +46,12 @@ const ROLES: &str = "/v2/auth/roles";
 #[derive(Clone)]
 pub struct V2 {
     handle: MemberHandle,
-    partial_requests: Arc<PartialRequests>,
     stats: Arc<V2Stats>,
 }
 
 impl V2 {
-    pub fn new(handle: &MemberHandle, partial_requests: Arc<PartialRequests>, stats: Arc<V2Stats>) -> V2 {
-        V2 { handle: handle.clone(), partial_requests, stats }
+    pub fn new(handle: &MemberHandle, stats: Arc<V2Stats>) -> V2 {
+        V2 { handle: handle.clone(), stats }
     }
 
     /// Reports whether this API handles a path: everything below `/v2/`, and paths that must be cleaned first.
@@ -71,7 +71,13 @@ impl V2 {
             RequestPath::Malformed => return response::bad_request(),
         };
         let (parts, body) = request.into_parts();
-        let body = Body::new(self.partial_requests.hold(body));
+        let account = &peer_of(&parts.extensions).account;
+        let mut incoming = IncomingRequest::new(account);
+        let body = bodies::read(&parts.method, body, &mut incoming).await.ok();
+        let Some(body) = body.filter(|_| self.handle.shared.sharing.rules.exceeded_connections(account).is_none())
+        else {
+            return self.too_many_requests();
+        };
         match path.as_str() {
             "/v2/machines" => self.machines(&parts).await,
             "/v2/stats/self" | "/v2/stats/store" | "/v2/stats/leader" => self.stats(&path, &parts).await,
@@ -88,6 +94,11 @@ impl V2 {
                 _ => not_found(),
             },
         }
+    }
+
+    fn too_many_requests(&self) -> Response<Body> {
+        self.handle.shared.metrics.overload_refused.inc();
+        response::message(StatusCode::TOO_MANY_REQUESTS, ClientError::RequestTooManyRequests.text())
     }
 
     /// Reports whether v3 authentication permits this call.

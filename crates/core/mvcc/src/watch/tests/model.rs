@@ -71,6 +71,9 @@ impl Run {
             fragment_bytes: rng.random_range(50..300),
             slice_revisions: rng.random_range(1..20),
             slice_bytes: rng.random_range(1..1000),
+            held_bytes_max: rng.random_range(50..5000),
+            small_bytes: rng.random_range(1..200),
+            slice_events_max: rng.random_range(1..10),
             ..HubConfig::default()
         };
         let fragment_bytes = config.fragment_bytes;

@@ -92,6 +92,7 @@ impl Run {
             fragment_bytes: size("fragment_bytes", default.fragment_bytes),
             slice_revisions: size("slice_revisions", default.slice_revisions),
             slice_bytes: size("slice_bytes", default.slice_bytes),
+            ..default
         };
         let mut run = Run { fixture: Fixture::new(config), streams: BTreeMap::new() };
         run.fixture.hub.set_raft_term(case.parsed("term").unwrap_or(0));

@@ -2,8 +2,12 @@
 
 use std::time::Duration;
 
-use super::fixture::{Fixture, create, put};
-use crate::watch::{HubConfig, ResponseKind};
+use bytes::Bytes;
+use prost::Message;
+use proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
+
+use super::fixture::{Fixture, Op, create, put};
+use crate::watch::{Events, HubConfig, QueueMemory, ResponseKind, StreamId, StreamResponse};
 
 #[test]
 fn events_are_shared_between_watchers() {
@@ -17,7 +21,8 @@ fn events_are_shared_between_watchers() {
     let mut bytes = [s, t].map(|stream| {
         assert_eq!(fixture.hub.next_response(stream).unwrap().kind(), ResponseKind::Created);
         let output = fixture.hub.next_response(stream).unwrap();
-        output.events.unwrap().parts()[0].clone()
+        let Some(Events::Held(held)) = output.events else { panic!("it is small") };
+        held.encoded.parts()[0].clone()
     });
     assert_eq!(bytes[0].as_ptr(), bytes[1].as_ptr());
     bytes[1] = bytes[1].slice(1..);
@@ -140,4 +145,85 @@ fn a_hundred_thousand_watchers_come_and_go() {
     assert_eq!(fixture.drain(stream).len(), 2);
     fixture.hub.close_stream(stream);
     assert_eq!(fixture.hub.stats().watchers, 0);
+}
+
+#[derive(Debug)]
+struct NoMemory;
+
+impl QueueMemory for NoMemory {
+    fn try_set(&mut self, bytes: usize) -> bool {
+        bytes == 0
+    }
+}
+
+/// 100 keys of 1 kB, deleted in revision 102. A watcher with previous values begins at `start`.
+fn deleted_prefix(config: HubConfig, start: i64, memory: Option<NoMemory>) -> (Fixture, StreamId) {
+    let mut fixture = Fixture::new(config);
+    (0..100).for_each(|i| fixture.apply(&[put(&format!("k{i:02}"), &"v".repeat(1000))]));
+    fixture.apply(&[Op::Delete("k".into(), "l".into())]);
+    fixture.publish();
+    fixture.feed();
+    let stream = fixture.open();
+    if let Some(memory) = memory {
+        fixture.hub.set_memory(stream, Box::new(memory));
+    }
+    fixture.hub.create(stream, &WatchCreateRequest { prev_kv: true, ..create("k10", "k90", start) }, 102);
+    fixture.drain(stream);
+    fixture.sync();
+    (fixture, stream)
+}
+
+/// Encodes a response in pieces, of which none may be large.
+fn in_pieces(response: StreamResponse) -> crate::Result<WatchResponse> {
+    let (len, (head, events)) = (response.encoded_len(), response.split());
+    let pieces: Vec<Bytes> = match events.expect("events") {
+        Events::Held(mut held) => std::iter::from_fn(|| held.next_piece(700)).collect(),
+        Events::Stored(mut stored) => {
+            std::iter::from_fn(|| (!stored.is_empty()).then(|| stored.read(700))).take(100).collect::<Result<_, _>>()?
+        }
+    };
+    assert!(pieces.iter().all(|piece| piece.len() < 2000));
+    let wire = [head.encode_to_vec(), pieces.concat()].concat();
+    assert_eq!(wire.len(), len);
+    Ok(WatchResponse::decode(&wire[..]).unwrap())
+}
+
+#[test]
+fn a_revision_is_the_same_response_wherever_its_events_are() {
+    let of = |config, memory| {
+        let (mut fixture, stream) = deleted_prefix(config, 102, memory);
+        let response = fixture.hub.next_response(stream).unwrap();
+        (response.is_stored(), in_pieces(response).unwrap())
+    };
+    let (is_stored, held) = of(HubConfig::default(), None);
+    assert!(!is_stored && held.events.len() == 80 && held.events.iter().all(|event| event.prev_kv.is_some()));
+    let stored = (true, held);
+    assert_eq!(of(HubConfig::default(), Some(NoMemory)), stored);
+    assert_eq!(of(HubConfig { held_bytes_max: 50_000, ..HubConfig::default() }, None), stored);
+    assert_eq!(of(HubConfig { slice_events_max: 99, ..HubConfig::default() }, None), stored);
+}
+
+#[test]
+fn a_stream_without_memory_gets_all_events_in_small_responses() {
+    let (mut fixture, stream) = deleted_prefix(HubConfig::default(), 2, Some(NoMemory));
+    let mut events = 0;
+    while let Some(response) = fixture.hub.next_response(stream) {
+        assert!(response.is_stored() || response.encoded_len() < 33_000);
+        events += response.event_count();
+        fixture.sync();
+    }
+    assert_eq!((events, fixture.hub.stats().slow_watchers), (160, 0));
+}
+
+#[test]
+fn a_queued_revision_outlasts_its_compaction_for_a_while() {
+    for (compaction, moves, is_readable) in [(101, 100, true), (102, 59, true), (102, 60, false)] {
+        let (mut fixture, stream) = deleted_prefix(HubConfig::default(), 102, Some(NoMemory));
+        fixture.compact(compaction).unwrap();
+        let view = fixture.view();
+        (0..moves).for_each(|_| fixture.hub.move_views(&view));
+        let read = in_pieces(fixture.hub.next_response(stream).unwrap());
+        let with_values = read.map(|response| response.events.iter().filter(|event| event.prev_kv.is_some()).count());
+        assert_eq!(with_values.ok(), is_readable.then_some(80), "{compaction}, {moves}");
+    }
 }

@@ -11,6 +11,16 @@ impl JsonWriter {
         self.out
     }
 
+    pub(in crate::v2) fn len(&self) -> usize {
+        self.out.len()
+    }
+
+    /// Takes the text so far, except its last byte, on which the next comma depends.
+    pub(in crate::v2) fn take_piece(&mut self) -> Vec<u8> {
+        let last = Vec::from_iter(self.out.pop());
+        std::mem::replace(&mut self.out, last)
+    }
+
     /// Appends text that is already valid JSON.
     pub(in crate::v2) fn raw(&mut self, text: &str) {
         self.out.extend_from_slice(text.as_bytes());

@@ -2,15 +2,11 @@
 //! pieces, from one view, as the client reads it. The message length precedes the keys, so it is computed from the key
 //! index.
 
-mod batches;
-mod body;
 mod open;
 
-pub use self::batches::Delivery;
-pub use self::body::RangeBody;
-
-use self::open::{Keys, Opened};
+use self::open::{Found, Keys, Opened};
 use super::abandoned::{RangeInProgress, Waits};
+use super::range_stream::RESPONSE_TAG;
 use super::throttle::{Admitted, Origin};
 use crate::call::admission::{admit_headers, admit_range};
 use crate::call::counted::CountedRequest;
@@ -20,13 +16,16 @@ use crate::call::request_body::RequestBody;
 use crate::call::response_body::{ResponseBody, check_length};
 use crate::call::slow_log::Details;
 use crate::call::{ResponseFuture, refused};
-use crate::framing::{self, Reading};
+use crate::framing::{self, PREFIX_BYTES, Reading};
+use crate::large::Encoded;
 use access::Credentials;
+use bytes::BytesMut;
 use member::failure::{Failure, status};
 use member::handle::MemberHandle;
 use member::monitor::request_text;
 use overload::request::KvRequest;
 use prost::Message;
+use prost::encoding::{encode_varint, encoded_len_varint};
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use state::checks;
 use std::sync::Arc;
@@ -42,7 +41,7 @@ pub fn serve(
 ) -> ResponseFuture {
     let (http::request::Parts { headers, extensions, .. }, body) = request.into_parts();
     let credentials = Credentials::shown(&headers, &extensions);
-    let admitted = admit_headers(&handle, &headers).map(|()| delivery(&body));
+    let admitted = admit_headers(&handle, &headers);
     match framing::read(body, handle.shared.settings.limits.receive_bytes_max()) {
         Reading::Complete(request) => respond(handle, credentials, admitted, request, call),
         Reading::Pending(request) => Box::pin(async move {
@@ -54,30 +53,27 @@ pub fn serve(
     }
 }
 
-/// A client that compresses its request gets a compressed response.
-pub fn delivery(request: &CountedRequest<RequestBody>) -> Delivery {
-    if request.is_compressed() { Delivery::Whole } else { Delivery::InPieces }
-}
-
 /// `admitted` is what the headers lead to. The request is checked for learners first.
 fn respond(
     handle: Arc<MemberHandle>,
     credentials: Credentials,
-    admitted: Result<Delivery, Status>,
+    admitted: Result<(), Status>,
     request: RangeRequest,
     mut call: Call,
 ) -> ResponseFuture {
+    call.hold_request(request.key.len() + request.range_end.len());
     Box::pin(async move {
         let admitted = admit_range(&handle, request.serializable).and(admitted);
-        let outcome = match admitted.and_then(|delivery| checks::range(&request).map(|()| delivery).map_err(status)) {
-            Ok(delivery) => prepare(&handle, &credentials, &request, delivery, &call).await,
+        let outcome = match admitted.and_then(|()| checks::range(&request).map_err(status)) {
+            Ok(()) => prepare(&handle, &credentials, &request, &call).await,
             Err(refusal) => Err(refusal),
         };
-        Ok(match outcome {
-            Ok((ready, admitted)) => {
-                call.log_unary(ready.details.as_ref());
-                framing::response(ResponseBody::Range(Box::new(RangeBody::new(ready, admitted, handle, call))))
-            }
+        let encoded = outcome.and_then(|(ready, admitted)| {
+            call.log_unary(ready.details.as_ref());
+            Ok(ready.encode(&handle, admitted)?)
+        });
+        Ok(match encoded {
+            Ok(encoded) => encoded.respond(call),
             Err(refusal) => refused(refusal, call),
         })
     })
@@ -89,19 +85,16 @@ pub async fn as_one_part(
     handle: Arc<MemberHandle>,
     credentials: &Credentials,
     request: &RangeRequest,
-    delivery: Delivery,
     call: Call,
 ) -> http::Response<ResponseBody> {
     let origin = Origin { handle: &handle, credentials, peer: call.peer() };
     let outcome = async {
         let admitted = origin.pass_limits(Some(KvRequest::Range(request))).await?;
-        let ready = EncodedResponse::of(open::open(origin, request, delivery, &mut Waits::default()).await?)?;
-        Ok::<_, Failure>((EncodedResponse { is_part: true, ..ready }, admitted))
+        let ready = EncodedResponse::of(open::open(origin, request, &mut Waits::default()).await?)?;
+        EncodedResponse { is_part: true, ..ready }.encode(&handle, admitted)
     };
     match outcome.await {
-        Ok((ready, admitted)) => {
-            framing::response(ResponseBody::Range(Box::new(RangeBody::new(ready, admitted, handle, call))))
-        }
+        Ok(encoded) => encoded.respond(call),
         Err(failure) => refused(failure.into(), call),
     }
 }
@@ -114,6 +107,7 @@ struct EncodedResponse {
     head: RangeResponse,
     tail: RangeResponse,
     keys: Keys,
+    found: Found,
     details: Option<Details>,
     /// When the read began, after the read index and the permission check.
     began: Instant,
@@ -123,14 +117,13 @@ async fn prepare(
     handle: &MemberHandle,
     credentials: &Credentials,
     request: &RangeRequest,
-    delivery: Delivery,
     call: &Call,
 ) -> Result<(EncodedResponse, Admitted), Status> {
     let origin = Origin { handle, credentials, peer: call.peer() };
     let admitted = origin.pass_limits(Some(KvRequest::Range(request))).await?;
     let began = Instant::now();
     let mut in_progress = RangeInProgress { handle, request, began, call, waits: Waits::default() };
-    let outcome = open::open(origin, request, delivery, &mut in_progress.waits).await.and_then(EncodedResponse::of);
+    let outcome = open::open(origin, request, &mut in_progress.waits).await.and_then(EncodedResponse::of);
     let (took, waited) = in_progress.finish();
     handle.shared.metrics.requests.observe(Op::Range, outcome.is_ok(), took);
     if took - waited > handle.shared.settings.limits.slow_apply {
@@ -153,7 +146,7 @@ fn log_slow(
 ) {
     handle.shared.metrics.slow_apply.inc();
     let error = outcome.as_ref().err().map(ToString::to_string);
-    let response = outcome.as_ref().map(|ready| request_text::of_range(ready.keys.range().len(), ready.message_len()));
+    let response = outcome.as_ref().map(|ready| request_text::of_range(ready.found.size.keys, ready.message_len()));
     lines::apply_took_too_long(&SlowApply {
         took,
         expected: handle.shared.settings.limits.slow_apply,
@@ -168,30 +161,55 @@ fn log_slow(
     if let Ok(ready) = outcome
         && let Some(slow) = handle.shared.settings.limits.slow(took, read_index_wait(ready))
     {
-        let range = ready.keys.range();
-        slow.log_range(request, range.len(), range.revision());
+        slow.log_range(request, ready.found.size.keys, ready.found.revision);
     }
 }
 
 impl EncodedResponse {
     fn of(opened: Opened) -> Result<EncodedResponse, Failure> {
-        let Opened { header, keys, began } = opened;
+        let Opened { header, keys, found, began } = opened;
         let head = RangeResponse { header: Some(header), ..Default::default() };
-        let tail = RangeResponse { more: keys.range().more(), count: keys.range().count(), ..Default::default() };
-        let ready = EncodedResponse { is_part: false, head, tail, keys, details: None, began };
+        let tail = RangeResponse { more: found.more, count: found.count, ..Default::default() };
+        let ready = EncodedResponse { is_part: false, head, tail, keys, found, details: None, began };
         check_length(ready.message_len())?;
         Ok(ready)
     }
 
     fn message_len(&self) -> usize {
-        self.head.encoded_len() + self.keys.range().encoded_len() + self.tail.encoded_len()
+        self.head.encoded_len() + self.found.size.bytes + self.tail.encoded_len()
+    }
+
+    fn encode(self, handle: &MemberHandle, admitted: Admitted) -> Result<Encoded, Failure> {
+        let range_len = self.message_len();
+        admitted.count_read(|| range_len);
+        let len = range_len + if self.is_part { 1 + encoded_len_varint(range_len as u64) } else { 0 };
+        let mut head = Vec::with_capacity(PREFIX_BYTES + len - self.found.size.bytes);
+        framing::put_prefix(&mut head, len);
+        if self.is_part {
+            head.push(RESPONSE_TAG);
+            encode_varint(range_len as u64, &mut head);
+        }
+        self.head.encode_raw(&mut head);
+        match self.keys {
+            Keys::Small(mut range, memory) => {
+                let mut message = BytesMut::with_capacity(PREFIX_BYTES + len);
+                message.extend_from_slice(&head);
+                range.fill(&mut message, usize::MAX)?;
+                self.tail.encode_raw(&mut message);
+                Ok(Encoded::whole(message.freeze(), memory.map(|memory| *memory)))
+            }
+            Keys::Large(mut batches) => {
+                batches.push(self.tail.encode_to_vec());
+                Ok(Encoded::in_pieces(handle, head, batches, len, admitted))
+            }
+        }
     }
 
     fn details_of(&self, request: &RangeRequest) -> Details {
         Details {
             request_count: 0,
             request_size: request.encoded_len() as i64,
-            response_count: self.keys.range().count(),
+            response_count: self.found.count,
             response_size: self.message_len() as i64,
             content: request_text::range(request),
             key: Some(audit::KeyAccess::new("get", request.key.clone(), request.range_end.clone())),

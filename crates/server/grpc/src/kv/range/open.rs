@@ -1,15 +1,14 @@
 //! Opens a range: a small one on the client thread, a large one on a reader thread, after its memory is reserved.
 
-use super::batches::{Batches, Delivery, Reservation, Size};
 use crate::call::response_body::check_length;
 use crate::kv::abandoned::Waits;
-use crate::kv::budget::{self, INLINE_KEYS_MAX};
+use crate::kv::budget::{self, INLINE_BYTES_MAX, INLINE_KEYS_MAX};
 use crate::kv::throttle::Origin;
+use crate::large::{Batches, Part, Size};
+use ledger::{Charge, SMALL_BYTES};
 use member::failure::Failure;
 use member::handle::MemberHandle;
 use mvcc::{EncodedRange, Image, Range, RangeQuery, View};
-use overload::memory::UNRESERVED_BYTES_MAX;
-use overload::semaphore::Permit;
 use proto::etcdserverpb::{RangeRequest, ResponseHeader};
 use state::{StateView, kv};
 use std::time::Instant;
@@ -17,51 +16,51 @@ use telemetry::metrics::Op;
 
 /// Ranges with at most this many keys are always opened on the client thread.
 const FEW_KEYS: usize = 16;
-/// The size up to which a range is read on the client thread, and sent in one piece.
-const INLINE_BYTES_MAX: usize = 256 << 10;
 
 /// The keys of a response.
 pub enum Keys {
-    /// Read already. The permit is for their memory, unless they are very few. The box costs less than the many moves.
-    Small(Box<EncodedRange<View>>, Option<Box<Permit>>),
+    /// Read already. The charge is for their memory, unless they are very few. The box costs less than the many moves.
+    Small(Box<EncodedRange<View>>, Option<Box<Charge>>),
     Large(Box<Batches>),
 }
 
-impl Keys {
-    pub fn range(&self) -> &Range<View> {
-        match self {
-            Keys::Small(encoded, _) => encoded.range(),
-            Keys::Large(batches) => batches.range(),
-        }
+/// What a range has found.
+#[derive(Clone, Copy)]
+pub struct Found {
+    pub size: Size,
+    pub count: i64,
+    pub more: bool,
+    pub revision: i64,
+}
+
+impl Found {
+    fn of(range: &Range<View>) -> Found {
+        Found { size: Size::of(range), count: range.count(), more: range.more(), revision: range.revision() }
     }
 }
 
 pub struct Opened {
     pub header: ResponseHeader,
     pub keys: Keys,
+    pub found: Found,
     /// When the read began, after the read index and the permission check.
     pub began: Instant,
 }
 
 /// The outcome of an attempt to open a range with the memory at hand.
 enum Attempt {
-    Opened(Keys),
+    Opened(Keys, Found),
     Needs(Size),
 }
 
-pub async fn open(
-    origin: Origin<'_>,
-    request: &RangeRequest,
-    delivery: Delivery,
-    waits: &mut Waits,
-) -> Result<Opened, Failure> {
+pub async fn open(origin: Origin<'_>, request: &RangeRequest, waits: &mut Waits) -> Result<Opened, Failure> {
     let Origin { handle, credentials, peer } = origin;
     if !request.serializable {
         let _share = origin.share_of_reads().await?;
         handle.read_index().await?;
     }
-    if peer.backlog.is_full() {
-        Box::pin(waits.exclude(peer.backlog.wait_for_space())).await;
+    if !peer.account.may_respond() {
+        Box::pin(waits.exclude(origin.wait_to_respond())).await;
     }
     let view = handle.view();
     credentials.range(handle, &view, &request.key, &request.range_end).await?;
@@ -70,7 +69,7 @@ pub async fn open(
         let attempt = if is_small(view.kv(), request) {
             open_small(origin, view.kv(), &query)
         } else {
-            Ok(Attempt::Needs(Size::estimate(view.kv(), &query)))
+            Ok(Attempt::Needs(estimate(view.kv(), &query)))
         };
         match conclude(handle, &view, began, attempt)? {
             Ok(opened) => return Ok(opened),
@@ -79,7 +78,7 @@ pub async fn open(
     };
     // A view must not wait for memory: it keeps pages of the file in use.
     drop(view);
-    Box::pin(open_large(origin, request, size, delivery, waits)).await
+    Box::pin(open_large(origin, request, size, waits)).await
 }
 
 /// Reports whether a range is opened on the client thread, because it is expected to have few keys and bytes.
@@ -94,63 +93,62 @@ fn is_small(keys: &Image, request: &RangeRequest) -> bool {
     count <= INLINE_KEYS_MAX && budget::average_record_bytes(keys).saturating_mul(count) <= INLINE_BYTES_MAX
 }
 
-/// A single piece from this thread is sent, or counts as unread, before the next call runs. So it needs no memory from
-/// the connection's budget.
+/// Generous, because too much is returned after the range is open, while too little may mean to open it again.
+fn estimate(keys: &Image, query: &RangeQuery) -> Size {
+    let count = budget::keys_returned(keys, query);
+    Size { keys: count, bytes: budget::average_record_bytes(keys).saturating_mul(2 * count) }
+}
+
 fn open_small(origin: Origin<'_>, keys: &View, query: &RangeQuery) -> mvcc::Result<Attempt> {
     let range = keys.range(query)?;
-    let size = Size::of(&range);
-    let permit = match size.bytes {
-        0..=UNRESERVED_BYTES_MAX => None,
-        bytes => {
-            let needed = &origin.handle.shared.sharing.overload.memory.needed;
-            match (bytes <= INLINE_BYTES_MAX).then(|| needed.try_acquire(&origin.caller(), bytes as u64)).flatten() {
-                Some(permit) => Some(Box::new(permit)),
-                None => return Ok(Attempt::Needs(size)),
-            }
-        }
+    let found = Found::of(&range);
+    let memory = match found.size.bytes {
+        0..=SMALL_BYTES => None,
+        bytes => match (bytes <= INLINE_BYTES_MAX).then(|| origin.peer.account.try_reserve(bytes)).flatten() {
+            Some(memory) => Some(Box::new(memory)),
+            None => return Ok(Attempt::Needs(found.size)),
+        },
     };
-    Ok(Attempt::Opened(Keys::Small(Box::new(range.encode()?), permit)))
+    Ok(Attempt::Opened(Keys::Small(Box::new(range.encode()?), memory), found))
 }
 
 /// Waits for the memory first, so that the range is opened and sorted once. Only if it turns out much larger than
-/// `size` while a budget is used up, it waits again.
+/// `size` while the budget is used up, it waits again.
 async fn open_large(
     origin: Origin<'_>,
     request: &RangeRequest,
     mut size: Size,
-    delivery: Delivery,
     waits: &mut Waits,
 ) -> Result<Opened, Failure> {
-    let (Origin { handle, credentials, peer }, caller) = (origin, origin.caller());
+    let (Origin { handle, credentials, .. }, caller) = (origin, origin.caller());
     loop {
         let query = kv::query(request, handle.shared.identity.version);
-        let bytes = size.memory(&query, delivery);
-        let connection = waits.exclude(peer.backlog.acquire_buffer(bytes)).await;
-        let member = waits.exclude(origin.reserve(&caller, bytes, 1)).await?;
-        let mut reservation = Reservation { member, connection, caller: caller.clone(), peer: peer.clone() };
+        let mut memory = waits.exclude(origin.reserve(size.memory(&query))).await?;
         let view = handle.view();
         credentials.range(handle, &view, &request.key, &request.range_end).await?;
-        let (began, keys, shared) = (Instant::now(), view.kv().clone(), handle.shared.clone());
+        let (began, keys, shared, owner) = (Instant::now(), view.kv().clone(), handle.shared.clone(), caller.clone());
         let open = move || {
-            let range = keys.range(&query)?;
-            let size = Size::of(&range);
-            if !reservation.try_resize(size.memory(&query, delivery)) {
-                return Ok(Attempt::Needs(size));
+            let range = Box::new(keys.range(&query)?);
+            let found = Found::of(&range);
+            if !memory.try_set(found.size.memory(&query)) {
+                return Ok(Attempt::Needs(found.size));
             }
-            let is_one_batch = size.bytes <= shared.sharing.overload.memory.batch_bytes_max;
-            let mut batches = Box::new(Batches::new(range, reservation, shared));
-            if is_one_batch && batches.must_read() {
+            let unread_bytes = found.size.bytes;
+            let reads_now = (memory.bytes() > 0 || memory.account().has_room())
+                && unread_bytes <= shared.sharing.overload.batch_bytes_max();
+            let parts =
+                Vec::from_iter((unread_bytes > 0).then_some(Part::Open { range, unread_bytes, may_move: true }));
+            let mut batches = Box::new(Batches::new(parts, shared, owner, memory.account()));
+            batches.set_memory(memory);
+            if reads_now && batches.must_read() {
                 batches.read()?;
             }
-            Ok(Attempt::Opened(Keys::Large(batches)))
+            Ok(Attempt::Opened(Keys::Large(batches), found))
         };
         let attempt = handle.shared.sharing.overload.readers.run(&caller, open).await?;
         let outcome = conclude(handle, &view, began, attempt)?;
-        size = outcome.as_ref().map_or_else(|size| *size, |opened| Size::of(opened.keys.range()));
+        size = outcome.as_ref().map_or_else(|size| *size, |opened| opened.found.size);
         check_length(size.bytes)?;
-        if delivery == Delivery::Whole {
-            budget::check_whole(handle, size.bytes)?;
-        }
         if let Ok(opened) = outcome {
             return Ok(opened);
         }
@@ -168,11 +166,11 @@ fn conclude(
 ) -> Result<Result<Opened, Size>, Failure> {
     let keys = match attempt {
         Ok(Attempt::Needs(size)) => return Ok(Err(size)),
-        Ok(Attempt::Opened(keys)) => Ok(keys),
+        Ok(Attempt::Opened(keys, found)) => Ok((keys, found)),
         Err(error) => Err(error),
     };
     handle.shared.metrics.ranges_run.inc();
     handle.shared.metrics.ranges.observe(Op::Range, keys.is_ok(), began.elapsed());
-    let keys = keys?;
-    Ok(Ok(Opened { header: handle.header(view, keys.range().revision()), keys, began }))
+    let (keys, found) = keys?;
+    Ok(Ok(Opened { header: handle.header(view, found.revision), keys, found, began }))
 }

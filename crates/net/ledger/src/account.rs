@@ -1,0 +1,376 @@
+//! The account of one connection, and the charges on it.
+
+use crate::book::{Book, Fits, Kind, Need};
+use crate::{CallerId, Ledger, SMALL_BYTES};
+use bytes::Bytes;
+use std::fmt;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use tokio::sync::oneshot;
+use tokio::task::AbortHandle;
+
+/// Clones are the same account. It is open as long as a clone or a charge exists.
+#[derive(Clone)]
+pub struct Account(Arc<Inner>);
+
+#[derive(Clone)]
+pub(crate) struct WeakAccount(Weak<Inner>);
+
+struct Inner {
+    ledger: Arc<Ledger>,
+    number: u64,
+    address: CallerId,
+    caller: Mutex<CallerId>,
+    is_named: AtomicBool,
+    has_unread: AtomicBool,
+    calls: Gauge,
+    waiting: Gauge,
+    /// The calls of a connection wait in their order, and only the first one in the book.
+    response_turn: tokio::sync::Mutex<()>,
+    room_turn: tokio::sync::Mutex<()>,
+    task: OnceLock<AbortHandle>,
+}
+
+/// A number that only reports show.
+#[derive(Debug, Default)]
+pub struct Gauge(AtomicUsize);
+
+/// Counts one in a gauge until it is dropped.
+pub struct Raised<'a>(&'a Gauge);
+
+/// Memory that is held for a connection, until this is dropped.
+pub struct Charge {
+    account: Account,
+    kind: Kind,
+    bytes: usize,
+}
+
+impl Ledger {
+    /// Opens the account of a connection that comes from this address.
+    pub fn open(self: &Arc<Self>, address: CallerId) -> Account {
+        let mut book = self.lock();
+        let (is_named, has_unread, calls, waiting, response_turn, room_turn, task) = Default::default();
+        let account = Account(Arc::new(Inner {
+            ledger: self.clone(),
+            number: book.next_number(),
+            caller: Mutex::new(address.clone()),
+            address,
+            is_named,
+            has_unread,
+            calls,
+            waiting,
+            response_turn,
+            room_turn,
+            task,
+        }));
+        book.open(account.0.number, &account.0.address, WeakAccount(Arc::downgrade(&account.0)));
+        account
+    }
+}
+
+impl Drop for Inner {
+    fn drop(&mut self) {
+        self.ledger.lock().close(self.number);
+    }
+}
+
+impl WeakAccount {
+    pub fn upgrade(&self) -> Option<Account> {
+        self.0.upgrade().map(Account)
+    }
+}
+
+/// Whose it is.
+impl Account {
+    pub fn address(&self) -> &CallerId {
+        &self.0.address
+    }
+
+    pub fn caller(&self) -> CallerId {
+        self.0.caller.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Whether a user or a certificate has identified the connection.
+    pub fn is_named(&self) -> bool {
+        self.0.is_named.load(Relaxed)
+    }
+
+    /// From now on the connection counts for this caller, if that is a name.
+    pub fn identify(&self, caller: &CallerId) {
+        if matches!(caller, CallerId::Address(_) | CallerId::Local) {
+            return;
+        }
+        let mut current = self.0.caller.lock().unwrap_or_else(PoisonError::into_inner);
+        if *current != *caller {
+            self.change(|book, number| book.rename(number, caller));
+            *current = caller.clone();
+            self.0.is_named.store(true, Relaxed);
+        }
+    }
+
+    /// Whether its caller has fewer than `count` older connections.
+    pub fn is_among_oldest(&self, count: usize) -> bool {
+        self.0.ledger.lock().is_among_oldest(self.0.number, count)
+    }
+
+    /// Calls that have not ended.
+    pub fn calls(&self) -> &Gauge {
+        &self.0.calls
+    }
+
+    /// Requests that wait for memory, a limit or a fair share.
+    pub fn waiting(&self) -> &Gauge {
+        &self.0.waiting
+    }
+
+    /// Names the task that serves the connection.
+    pub fn set_task(&self, task: AbortHandle) {
+        self.0.task.get_or_init(|| task);
+    }
+
+    /// Ends the connection with its calls, without a word to the client. Returns whether it was being served.
+    pub fn disconnect(&self) -> bool {
+        self.0.task.get().filter(|task| !task.is_finished()).map(AbortHandle::abort).is_some()
+    }
+}
+
+/// What it may hold.
+impl Account {
+    pub fn ledger(&self) -> &Ledger {
+        &self.0.ledger
+    }
+
+    pub(crate) fn change<T>(&self, change: impl FnOnce(&mut Book, u64) -> T) -> T {
+        self.0.ledger.change(|book| change(book, self.0.number))
+    }
+
+    fn empty(&self, kind: Kind) -> Charge {
+        Charge { account: self.clone(), kind, bytes: 0 }
+    }
+
+    /// An empty charge for memory that exists before it is charged.
+    pub fn buffer(&self) -> Charge {
+        self.empty(Kind::Buffer)
+    }
+
+    /// An empty charge for a request.
+    pub fn request(&self) -> Charge {
+        self.empty(Kind::Request)
+    }
+
+    /// An empty charge for memory that is charged before it is filled.
+    pub fn response(&self) -> Charge {
+        self.empty(Kind::Response)
+    }
+
+    /// Whether the connection should begin more calls, and produce what its client can't take yet.
+    pub fn has_room(&self) -> bool {
+        self.0.ledger.is_ample() || self.0.ledger.lock().has_room(self.0.number)
+    }
+
+    /// Whether the connection must drop calls, since waiting has not kept it within its share.
+    pub fn is_overdrawn(&self) -> bool {
+        !self.0.ledger.is_ample() && !self.buffer().try_raise(0, Book::fits_buffer, true)
+    }
+
+    /// The same for the data of its requests.
+    pub fn has_too_much_input(&self) -> bool {
+        !self.0.ledger.is_ample() && !self.request().try_raise(0, Book::fits_request, true)
+    }
+
+    /// Says whether output waits for the client. Only the connection's task calls this.
+    pub fn set_unread(&self, has_unread: bool) {
+        if self.0.has_unread.swap(has_unread, Relaxed) != has_unread {
+            self.change(|book, number| book.set_unread(number, has_unread));
+        }
+    }
+
+    pub fn has_unread(&self) -> bool {
+        self.0.has_unread.load(Relaxed)
+    }
+
+    /// Whether a small response may be produced now.
+    pub fn may_respond(&self) -> bool {
+        !self.has_unread() || self.has_room()
+    }
+
+    /// Resolves when [`Account::may_respond`] has held. Cancel-safe.
+    pub async fn wait_to_respond(&self) {
+        if !self.may_respond() {
+            let _turn = self.0.room_turn.lock().await;
+            self.wait_out_of_turn().await;
+        }
+    }
+
+    /// Like [`Account::wait_to_respond`], for the connection's own task, which polls the calls that wait in turn.
+    pub async fn wait_out_of_turn(&self) {
+        if !self.may_respond() {
+            self.wait_for(Need::Room).await;
+        }
+    }
+
+    /// Charges a response if it fits and no earlier one of the connection waits.
+    pub fn try_reserve(&self, bytes: usize) -> Option<Charge> {
+        let mut charge = self.response();
+        let is_next = bytes <= SMALL_BYTES || self.0.response_turn.try_lock().is_ok();
+        (is_next && charge.try_set(bytes)).then_some(charge)
+    }
+
+    /// Waits until a response fits. A call must not wait while it holds another response. Cancel-safe.
+    pub async fn reserve(&self, bytes: usize) -> Charge {
+        if let Some(charge) = self.try_reserve(bytes) {
+            return charge;
+        }
+        let _turn = self.0.response_turn.lock().await;
+        self.wait_for(Need::Response(bytes)).await
+    }
+
+    /// Charges memory that only makes a response faster, if there is plenty.
+    pub fn try_reserve_ahead(&self, bytes: usize) -> Option<Charge> {
+        let mut charge = self.response();
+        charge.try_set_ahead(bytes).then_some(charge)
+    }
+
+    async fn wait_for(&self, need: Need) -> Charge {
+        /// The book has charged the bytes if the ticket is gone.
+        struct Queued(u64, Option<Charge>);
+        impl Drop for Queued {
+            fn drop(&mut self) {
+                if let Some(charge) = &mut self.1
+                    && charge.account.change(|book, _| book.cancel(self.0))
+                {
+                    charge.bytes = 0;
+                }
+            }
+        }
+        let (granted, is_granted) = oneshot::channel();
+        let ticket = self.change(|book, number| book.enqueue(number, need, granted));
+        let mut charge = self.response();
+        if let Need::Response(bytes) = need {
+            charge.bytes = bytes;
+        }
+        let mut queued = Queued(ticket, Some(charge));
+        is_granted.await.expect("invariant: only its owner removes a waiter without a grant");
+        queued.1.take().expect("invariant: it is taken once")
+    }
+}
+
+impl PartialEq for Account {
+    fn eq(&self, other: &Account) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl fmt::Debug for Account {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Account({})", self.caller())
+    }
+}
+
+impl Charge {
+    pub fn account(&self) -> &Account {
+        &self.account
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Changes the amount, whatever the budget says.
+    pub fn set(&mut self, bytes: usize) {
+        if bytes != self.bytes {
+            self.account.change(|book, number| book.set(number, self.kind, self.bytes, bytes));
+            self.bytes = bytes;
+        }
+    }
+
+    /// Changes the amount. Returns false, and changes nothing, if a larger one does not fit now; stalled clients then
+    /// have to make room for the next attempt. A small response is not charged: it is sent, or its connection charges
+    /// it, before the next one is produced.
+    pub fn try_set(&mut self, bytes: usize) -> bool {
+        let (bytes, fits): (usize, Fits) = match self.kind {
+            Kind::Buffer => (bytes, Book::fits_buffer),
+            Kind::Request => (bytes, Book::fits_request),
+            Kind::Response => (if bytes <= SMALL_BYTES { 0 } else { bytes }, Book::fits_response),
+        };
+        if bytes > self.bytes {
+            return self.try_raise(bytes, fits, true);
+        }
+        self.set(bytes);
+        true
+    }
+
+    /// Like [`Charge::try_set`], for memory that only makes a response faster.
+    pub fn try_set_ahead(&mut self, bytes: usize) -> bool {
+        if bytes > self.bytes {
+            return self.try_raise(bytes, Book::fits_ahead, false);
+        }
+        self.set(bytes);
+        true
+    }
+
+    fn try_raise(&mut self, bytes: usize, fits: Fits, is_needed: bool) -> bool {
+        let has_raised = self.account.change(|book, number| {
+            let has_raised = book.try_raise(number, self.kind, (self.bytes, bytes), fits);
+            if !has_raised && is_needed {
+                book.note_refusal(number, bytes);
+            }
+            has_raised
+        });
+        if has_raised {
+            self.bytes = bytes;
+        }
+        has_raised
+    }
+
+    /// The same bytes, which hold the charge until their last part has been sent or dropped.
+    pub fn attach(self: Arc<Self>, bytes: Bytes) -> Bytes {
+        struct Attached {
+            bytes: Bytes,
+            _charge: Arc<Charge>,
+        }
+        impl AsRef<[u8]> for Attached {
+            fn as_ref(&self) -> &[u8] {
+                &self.bytes
+            }
+        }
+        Bytes::from_owner(Attached { bytes, _charge: self })
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}
+
+impl fmt::Debug for Charge {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Charge({:?}, {})", self.kind, self.bytes)
+    }
+}
+
+impl Gauge {
+    pub fn add(&self, count: usize) {
+        self.0.fetch_add(count, Relaxed);
+    }
+
+    pub fn remove(&self, count: usize) {
+        self.0.fetch_sub(count, Relaxed);
+    }
+
+    pub fn raise(&self) -> Raised<'_> {
+        self.add(1);
+        Raised(self)
+    }
+
+    pub fn get(&self) -> usize {
+        self.0.load(Relaxed)
+    }
+}
+
+impl Drop for Raised<'_> {
+    fn drop(&mut self) {
+        self.0.remove(1);
+    }
+}

@@ -1,0 +1,74 @@
+//! The memory of a request while it arrives.
+
+use crate::{Account, Charge, SMALL_BYTES, Stall};
+use std::task::{Context, Poll, ready};
+use tokio::time::Instant;
+
+/// Less is covered by what each call is charged. More is charged in such steps.
+const STEP_BYTES: usize = 4 << 10;
+
+/// The request is dropped, because its memory is lacking or is needed by others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Exhausted;
+
+impl std::fmt::Display for Exhausted {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("the memory for requests is used up")
+    }
+}
+
+impl std::error::Error for Exhausted {}
+
+/// The charge for the bytes that have arrived. It can serve the requests of a stream, one after the other.
+pub struct IncomingRequest {
+    charge: Charge,
+    /// With the bytes that had arrived when it began.
+    stall: Option<(Stall, usize)>,
+}
+
+impl IncomingRequest {
+    pub fn new(account: &Account) -> IncomingRequest {
+        IncomingRequest { charge: account.request(), stall: None }
+    }
+
+    /// So many bytes are held now.
+    pub fn set_bytes(&mut self, bytes: usize) -> Result<(), Exhausted> {
+        let bytes = bytes - bytes % STEP_BYTES;
+        if let Some((stall, before)) = &mut self.stall
+            && bytes >= *before + SMALL_BYTES
+        {
+            stall.restart(Instant::now());
+            *before = bytes;
+        }
+        if self.charge.try_set(bytes) { Ok(()) } else { Err(self.lose()) }
+    }
+
+    /// Call this while more of the request is awaited. Resolves if it must be dropped.
+    pub fn poll_claimed(&mut self, context: &Context<'_>) -> Poll<Exhausted> {
+        let begin = || (self.charge.account().stall(Instant::now()), self.charge.bytes());
+        ready!(self.stall.get_or_insert_with(begin).0.poll_claim(context));
+        Poll::Ready(self.lose())
+    }
+
+    /// Waits for more of the request, unless it must be dropped first.
+    pub async fn wait_for<T>(&mut self, more: impl Future<Output = T>) -> Result<T, Exhausted> {
+        let mut more = std::pin::pin!(more);
+        std::future::poll_fn(|context| match more.as_mut().poll(context) {
+            Poll::Ready(more) => Poll::Ready(Ok(more)),
+            Poll::Pending => self.poll_claimed(context).map(Err),
+        })
+        .await
+    }
+
+    /// No more is awaited. The bytes stay charged.
+    pub fn complete(&mut self) {
+        self.stall = None;
+    }
+
+    fn lose(&mut self) -> Exhausted {
+        self.stall = None;
+        self.charge.set(0);
+        self.charge.account().note_loss(1);
+        Exhausted
+    }
+}

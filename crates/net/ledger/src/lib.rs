@@ -1,0 +1,133 @@
+//! Whatever a server holds for a client is charged to that client until it is released (docs/overload.md).
+//!
+//! Each connection has an [`Account`] in the server's [`Ledger`], and belongs to a caller. Memory is a [`Charge`] on
+//! an account. Whoever waits for its client declares a [`Stall`], and gives up its memory if the ledger claims it for
+//! somebody who needs it. `book` has the rules. The crate knows no protocol.
+
+mod account;
+mod book;
+mod caller;
+mod incoming;
+mod process;
+mod stall;
+mod tally;
+
+pub use account::{Account, Charge, Gauge, Raised};
+pub use book::Claim;
+pub use caller::CallerId;
+pub use incoming::{Exhausted, IncomingRequest};
+pub use process::process_bytes;
+pub use stall::Stall;
+pub use tally::{Count, Tally};
+
+use self::book::Book;
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+/// A connection may always hold this much, so a small call never waits for another connection.
+pub const SMALL_BYTES: usize = 32 << 10;
+/// A client that takes longer for one piece of a response or request makes no progress.
+pub const STALL_TIME: Duration = Duration::from_secs(2);
+/// The time that the owners of stalls have to release memory before more is claimed.
+const CLAIM_INTERVAL: Duration = Duration::from_millis(100);
+/// Stands for no limit, and leaves room for multiples.
+const UNLIMITED: usize = usize::MAX / 16;
+
+/// The memory that a server holds for its clients.
+pub struct Ledger {
+    budget: usize,
+    book: Mutex<Book>,
+    /// A copy of the book's sum. While it is low, nobody needs the lock to ask for room.
+    used: AtomicUsize,
+    /// Notified while somebody lacks memory.
+    shortage: Notify,
+}
+
+/// What the connections of one caller hold.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Holding {
+    pub bytes: usize,
+    pub connections: usize,
+    pub calls: usize,
+    pub waiting: usize,
+}
+
+impl Ledger {
+    /// `None` means no limit.
+    pub fn new(budget_bytes: Option<u64>) -> Arc<Ledger> {
+        let budget = budget_bytes.map_or(UNLIMITED, |bytes| bytes.min(UNLIMITED as u64) as usize);
+        Arc::new(Ledger { budget, book: Mutex::new(Book::new(budget)), used: 0.into(), shortage: Notify::new() })
+    }
+
+    pub fn budget_bytes(&self) -> Option<usize> {
+        (self.budget != UNLIMITED).then_some(self.budget)
+    }
+
+    pub fn used_bytes(&self) -> usize {
+        self.used.load(Relaxed)
+    }
+
+    fn is_ample(&self) -> bool {
+        self.used_bytes() < self.budget / 8
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Book> {
+        self.book.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// No account may be dropped within `change`: that takes the lock too.
+    fn change<T>(&self, change: impl FnOnce(&mut Book) -> T) -> T {
+        let mut book = self.lock();
+        let result = change(&mut book);
+        self.used.store(book.used(), Relaxed);
+        if book.is_short() {
+            self.shortage.notify_one();
+        }
+        result
+    }
+
+    /// All open accounts, each with its bytes.
+    fn accounts(&self) -> Vec<(Account, usize)> {
+        let handles = self.lock().handles();
+        handles.into_iter().filter_map(|(handle, bytes)| Some((handle.upgrade()?, bytes))).collect()
+    }
+
+    pub fn holdings(&self) -> HashMap<CallerId, Holding> {
+        let mut holdings = HashMap::<CallerId, Holding>::new();
+        for (account, bytes) in self.accounts() {
+            let holding = holdings.entry(account.caller()).or_default();
+            holding.bytes += bytes;
+            holding.connections += 1;
+            holding.calls += account.calls().get();
+            holding.waiting += account.waiting().get();
+        }
+        holdings
+    }
+
+    /// Ends the connections that belong to a caller of this name or come from this address, but not `spared`. Returns
+    /// their number.
+    pub fn disconnect(&self, name: &str, spared: Option<&Account>) -> usize {
+        let is_named =
+            |account: &Account| [&account.caller(), account.address()].iter().any(|id| id.to_string() == name);
+        let accounts = self.accounts().into_iter().map(|(account, _)| account);
+        accounts.filter(|account| Some(account) != spared && is_named(account) && account.disconnect()).count()
+    }
+
+    /// Takes memory back from stalled clients while others lack it. `report` gets each caller that has lost calls, and
+    /// their number. Never ends.
+    pub async fn reclaim(&self, mut report: impl FnMut(&CallerId, u64)) {
+        loop {
+            self.shortage.notified().await;
+            self.change(|book| book.claim(Instant::now()));
+            tokio::time::sleep(CLAIM_INTERVAL).await;
+            self.change(Book::take_losses).iter().for_each(|(caller, calls)| report(caller, *calls));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,67 @@
+//! A wait for a client, whose memory the ledger may claim.
+
+use crate::{Account, Claim};
+use futures_util::task::AtomicWaker;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll};
+use tokio::time::Instant;
+
+#[derive(Default)]
+pub(crate) struct Signal {
+    claim: Mutex<Option<Claim>>,
+    waker: AtomicWaker,
+}
+
+impl Signal {
+    pub fn raise(&self, claim: Claim) {
+        let mut current = self.claim.lock().unwrap_or_else(PoisonError::into_inner);
+        *current = current.max(Some(claim));
+        drop(current);
+        self.waker.wake();
+    }
+
+    fn take(&self) -> Option<Claim> {
+        self.claim.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+}
+
+/// The wait lasts until this is dropped.
+pub struct Stall {
+    account: Account,
+    ticket: u64,
+    signal: Arc<Signal>,
+}
+
+impl Account {
+    /// Declares that memory of this account has waited for the client since then.
+    pub fn stall(&self, since: Instant) -> Stall {
+        let signal = Arc::<Signal>::default();
+        let ticket = self.change(|book, number| book.begin_stall(number, since, signal.clone()));
+        Stall { account: self.clone(), ticket, signal }
+    }
+
+    /// Counts calls that were ended to free their memory.
+    pub fn note_loss(&self, calls: u64) {
+        self.change(|book, number| book.note_loss(number, calls));
+    }
+}
+
+impl Stall {
+    /// Resolves when the wait has lasted [`crate::STALL_TIME`] and somebody needs the memory; again, if that goes on.
+    pub fn poll_claim(&self, context: &Context<'_>) -> Poll<Claim> {
+        self.signal.waker.register(context.waker());
+        self.signal.take().map_or(Poll::Pending, Poll::Ready)
+    }
+
+    /// The client has made progress, and what waits now has done so since then.
+    pub fn restart(&self, since: Instant) {
+        self.account.change(|book, _| book.restart_stall(self.ticket, since));
+        self.signal.take();
+    }
+}
+
+impl Drop for Stall {
+    fn drop(&mut self) {
+        self.account.change(|book, _| book.end_stall(self.ticket));
+    }
+}

@@ -1,0 +1,184 @@
+//! Reads a large message in batches, within the memory that is reserved for it.
+
+use access::CallerId;
+use bytes::Bytes;
+use ledger::{Account, Charge};
+use member::context::MemberContext;
+use mvcc::watch::StoredEvents;
+use mvcc::{Range, RangeQuery, SortTarget, View};
+use overload::readers::OpenRange;
+use state::kv::KeyList;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// The size of a batch if there is no memory to read ahead.
+const SMALL_BATCH_BYTES: usize = 256 << 10;
+/// What a range that is not in key order holds for each key.
+const SORTED_KEY_BYTES: usize = 160;
+
+/// The size of some keys in a response.
+#[derive(Clone, Copy)]
+pub struct Size {
+    pub keys: usize,
+    pub bytes: usize,
+}
+
+impl Size {
+    pub fn of(range: &Range<View>) -> Size {
+        Size { keys: range.len(), bytes: range.encoded_len() }
+    }
+
+    /// A batch ends with the first record beyond its size.
+    fn small_batch_bytes(self) -> usize {
+        self.bytes.min(SMALL_BATCH_BYTES.saturating_add(self.bytes.div_ceil(self.keys.max(1))))
+    }
+
+    /// The memory that it takes to send them.
+    pub fn memory(self, query: &RangeQuery) -> usize {
+        self.small_batch_bytes() + if query.sort_target == SortTarget::Key { 0 } else { self.keys * SORTED_KEY_BYTES }
+    }
+}
+
+/// A part of a message. None is empty.
+pub enum Part {
+    Encoded(Bytes),
+    /// Keys whose range is opened when their turn comes.
+    Listed(Box<KeyList>),
+    Open {
+        range: Box<Range<View>>,
+        unread_bytes: usize,
+        may_move: bool,
+    },
+    Events(Box<StoredEvents>),
+}
+
+impl Part {
+    fn memory(&self) -> usize {
+        match self {
+            Part::Encoded(_) => 0,
+            Part::Listed(list) => Size { keys: list.keys, bytes: list.encoded_len }.memory(&list.query),
+            Part::Open { range, .. } => Size::of(range).small_batch_bytes(),
+            Part::Events(events) => events.read_bytes_max(SMALL_BATCH_BYTES),
+        }
+    }
+
+    fn move_to(&mut self, newer: &View) -> bool {
+        match self {
+            Part::Encoded(_) => true,
+            Part::Listed(list) => list.move_to(newer),
+            Part::Open { range, may_move, .. } => *may_move && range.move_to(newer),
+            Part::Events(events) => events.move_to(newer),
+        }
+    }
+}
+
+/// What has not been sent yet of a message.
+pub struct Batches {
+    parts: VecDeque<Part>,
+    /// What was read.
+    batch: Bytes,
+    /// All of the present batch. To free a large one takes a while, so a reader thread should have the last reference.
+    whole_batch: Bytes,
+    /// For the largest small batch. Batches share it, so that it lasts until they are sent. `None` until it is reserved.
+    memory: Option<Arc<Charge>>,
+    /// For the parts that are encoded already.
+    encoded: Charge,
+    _open: OpenRange,
+    pub(super) shared: Arc<MemberContext>,
+    pub(super) caller: CallerId,
+}
+
+impl Batches {
+    pub fn new(parts: Vec<Part>, shared: Arc<MemberContext>, caller: CallerId, account: &Account) -> Batches {
+        let mut encoded = account.buffer();
+        encoded.set(parts.iter().map(|part| if let Part::Encoded(bytes) = part { bytes.len() } else { 0 }).sum());
+        let (batch, whole_batch, _open) = (Bytes::new(), Bytes::new(), shared.sharing.overload.readers.open_range());
+        Batches { parts: parts.into(), batch, whole_batch, memory: None, encoded, _open, shared, caller }
+    }
+
+    pub(super) fn account(&self) -> &Account {
+        self.encoded.account()
+    }
+
+    /// Adds bytes at the end.
+    pub fn push(&mut self, bytes: Vec<u8>) {
+        self.parts.extend((!bytes.is_empty()).then(|| Part::Encoded(bytes.into())));
+    }
+
+    /// What has to be reserved before anything is read; `None` if that was done.
+    pub fn missing_memory(&self) -> Option<usize> {
+        self.memory.is_none().then(|| self.parts.iter().map(Part::memory).max().unwrap_or(0))
+    }
+
+    pub fn set_memory(&mut self, memory: Charge) {
+        self.memory = Some(Arc::new(memory));
+    }
+
+    /// Whether the pieces have a charge of their own. That of a small message would be zero.
+    pub(super) fn is_reserved(&self) -> bool {
+        self.missing_memory().or(self.memory.as_ref().map(|memory| memory.bytes())) > Some(ledger::SMALL_BYTES)
+    }
+
+    /// See [`member::pins::MoveTo`].
+    pub(super) fn move_to(&mut self, newer: &View) -> bool {
+        self.parts.iter_mut().map(|part| part.move_to(newer)).filter(|has_moved| !has_moved).count() == 0
+    }
+
+    pub fn must_read(&self) -> bool {
+        self.batch.is_empty() && !matches!(self.parts.front(), None | Some(Part::Encoded(_)))
+    }
+
+    pub(super) fn is_finished(&self) -> bool {
+        self.batch.is_empty() && self.parts.is_empty()
+    }
+
+    /// Takes up to this many bytes that need not be read, without a copy.
+    pub(super) fn take(&mut self, bytes_max: usize) -> Bytes {
+        if self.batch.is_empty()
+            && let Some(Part::Encoded(bytes)) = self.parts.pop_front_if(|part| matches!(part, Part::Encoded(_)))
+        {
+            self.batch = bytes;
+        }
+        if self.batch.len() > bytes_max { self.batch.split_to(bytes_max) } else { std::mem::take(&mut self.batch) }
+    }
+
+    /// Reads the next batch, which blocks. It is a large one if few ranges are open and there is plenty of memory.
+    pub fn read(&mut self) -> mvcc::Result<()> {
+        self.whole_batch = Bytes::new();
+        let part = self.parts.pop_front().expect("invariant: it must read");
+        let (batch, mut extra, rest) = match part {
+            Part::Encoded(bytes) => (bytes, self.account().response(), None),
+            Part::Listed(list) => self.read_keys(Box::new(list.open()?), list.encoded_len, list.may_move())?,
+            Part::Open { range, unread_bytes, may_move } => self.read_keys(range, unread_bytes, may_move)?,
+            Part::Events(mut events) => {
+                let batch = events.read(SMALL_BATCH_BYTES)?;
+                (batch, self.account().response(), (!events.is_empty()).then_some(Part::Events(events)))
+            }
+        };
+        rest.into_iter().for_each(|rest| self.parts.push_front(rest));
+        let reserved = self.memory.clone().expect("invariant: memory is reserved before the first read");
+        // A record may be much larger than the average.
+        extra.set(if batch.len() > ledger::SMALL_BYTES { batch.len().saturating_sub(reserved.bytes()) } else { 0 });
+        self.batch = Arc::new(extra).attach(reserved.attach(batch));
+        self.whole_batch.clone_from(&self.batch);
+        Ok(())
+    }
+
+    /// Returns a batch, the charge for reading ahead, and what is left.
+    fn read_keys(
+        &self,
+        mut range: Box<Range<View>>,
+        unread_bytes: usize,
+        may_move: bool,
+    ) -> mvcc::Result<(Bytes, Charge, Option<Part>)> {
+        let (overload, mut ahead) = (&self.shared.sharing.overload, self.account().response());
+        let bytes = unread_bytes.min(overload.batch_bytes_max());
+        let is_large = bytes > Size::of(&range).small_batch_bytes()
+            && !overload.readers.is_crowded()
+            && ahead.try_set_ahead(bytes);
+        let batch = range.next_fields(if is_large { bytes } else { SMALL_BATCH_BYTES })?.bytes().clone();
+        assert!(!batch.is_empty(), "invariant: the index knows the length of a range");
+        let unread_bytes = unread_bytes - batch.len();
+        Ok((batch, ahead, (unread_bytes > 0).then_some(Part::Open { range, unread_bytes, may_move })))
+    }
+}
