@@ -1,6 +1,7 @@
-//! The memory budget of responses, fair shares, and the limits under `/quorate/limits/`.
+//! The memory budget, fair shares, and the limits under `/quorate/limits/`.
 
 mod connections;
+mod holdings;
 mod limits;
 mod memory;
 

@@ -77,6 +77,10 @@
  *   string>>} Load
  */
 /**
+ * @typedef {Partial<Record<"caller" | "memory_bytes" | "connections" | "calls" | "watchers" | "leases" |
+ *   "waiting_requests", string>>} Holding
+ */
+/**
  * @typedef {Partial<Record<"time_ms" | "caller" | "address" | "method" | "key" | "range_end" | "duration_us" |
  *   "sent_bytes" | "code", string>>} SlowRequest
  */
@@ -111,7 +115,7 @@
  *   "v3/auth/role/get": {perm?: {permType?: "READ" | "WRITE" | "READWRITE", key?: string, range_end?: string}[]},
  *   "v3/quorate/usage": {total?: PrefixUsage, prefixes?: PrefixUsage[], more?: boolean, window_ms?: string},
  *   "v3/quorate/top": {window_ms?: string, total?: Load, callers?: Load[], prefixes?: Load[], methods?: Load[],
- *     slow_requests?: SlowRequest[]},
+ *     holdings?: Holding[], slow_requests?: SlowRequest[]},
  *   "v3/quorate/audit/status": {enabled?: boolean, destination?: string, written_lines?: string, lost_lines?: string,
  *     error?: string, lines?: string[]},
  *   "v3/quorate/archive/status": Headed & {enabled?: boolean, url?: string, encrypted?: boolean, writing?: boolean,

@@ -1,4 +1,4 @@
-// Who keeps this member busy, and its slow requests.
+// Who keeps this member busy, what it holds for whom, and its slow requests.
 
 import { call, session } from "../lib/api.js";
 import { escaped, fromBase64 } from "../lib/bytes.js";
@@ -11,7 +11,7 @@ import { rangeLink } from "../ui/ranges.js";
 
 /** @import { Bytes } from "../lib/bytes.js" */
 /** @import { Page } from "../lib/route.js" */
-/** @import { Load, Responses, SlowRequest } from "../lib/types.js" */
+/** @import { Holding, Load, Responses, SlowRequest } from "../lib/types.js" */
 /** @import { Child } from "../ui/dom.js" */
 /** @import { Column } from "../ui/parts.js" */
 
@@ -37,8 +37,21 @@ const SLOW_COLUMNS = [
   ["Result", ({ code = "OK" }) => (code === "OK" ? code : badge("bad", code))],
 ];
 
+/** @type {Column<Holding>[]} */
+const HOLDING_COLUMNS = [
+  ["Caller", (row) => row.caller, "wide"],
+  ["Memory", (row) => size(row.memory_bytes), "number"],
+  ["Connections", (row) => count(row.connections), "number"],
+  ["Open calls", (row) => count(row.calls), "number"],
+  ["Watchers", (row) => count(row.watchers), "number"],
+  ["Leases", (row) => count(row.leases), "number"],
+  ["Waiting requests", (row) => count(row.waiting_requests), "number"],
+];
+
 /** @param {Responses["v3/quorate/top"]} top */
-function view({ window_ms, total = {}, callers = [], prefixes = [], methods = [], slow_requests: slow = [] }) {
+function view(top) {
+  const { window_ms, total = {}, callers = [], prefixes = [], methods = [] } = top;
+  const { holdings = [], slow_requests: slow = [] } = top;
   const seconds = Number(window_ms ?? 0) / 1000;
   const rate = (/** @type {string | undefined} */ amount) => (seconds ? Number(amount ?? 0) / seconds : 0);
   const mean = (/** @type {Load} */ load) => latency(Number(load.duration_us ?? 0) / 1e6 / Number(load.calls ?? 1));
@@ -82,6 +95,11 @@ function view({ window_ms, total = {}, callers = [], prefixes = [], methods = []
       name === "(others)" ? name : h("a", { class: "key", href: prefixHref(name) }, escaped(name) || "(all keys)"),
     ),
     loads("Heaviest calls", "Call", methods, (name) => methodName(escaped(name))),
+    card(
+      "Held now",
+      "the most memory first",
+      table("Held now", HOLDING_COLUMNS, holdings, (row) => row.caller ?? ""),
+    ),
     card(
       "Slow requests",
       "the newest first",

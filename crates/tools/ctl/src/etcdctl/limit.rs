@@ -23,7 +23,7 @@ struct Kind {
     flags: &'static [Flag],
 }
 
-const USER: Kind = Kind { name: "user", folder: "users/", flags: RATE_FLAGS };
+const USER: Kind = Kind { name: "user", folder: "users/", flags: USER_FLAGS };
 const PREFIX: Kind = Kind { name: "prefix", folder: "prefixes/", flags: RATE_FLAGS };
 const QUOTA: Kind = Kind { name: "quota", folder: "quotas/", flags: QUOTA_FLAGS };
 const KINDS: [&Kind; 3] = [&USER, &PREFIX, &QUOTA];
@@ -38,6 +38,19 @@ cli::flags! {
     CONCURRENT_REQUESTS: String = "concurrent-requests", "", "requests in progress on each member";
     WHEN_EXCEEDED: String = "when-exceeded", "",
         "'wait' or 'refuse'; by default as the members' --overload-action says";
+}
+
+cli::flags! {
+    USER_FLAGS:
+    READS_PER_SECOND;
+    WRITES_PER_SECOND;
+    READ_BYTES_PER_SECOND;
+    WRITE_BYTES_PER_SECOND;
+    CONCURRENT_REQUESTS;
+    WHEN_EXCEEDED;
+    CONNECTIONS: String = "connections", "", "connections to each member";
+    WATCHERS: String = "watchers", "", "watchers on each member";
+    LEASES: String = "leases", "", "leases granted through each member";
 }
 
 cli::flags! {

@@ -5,6 +5,7 @@ mod auth;
 mod check;
 mod concurrency;
 mod context;
+mod disconnect;
 mod env;
 mod global_flags;
 pub mod key_range;
@@ -64,6 +65,7 @@ static ROOT: Command = Command {
         usage::COMMAND,
         limit::COMMAND,
         archive::COMMAND,
+        disconnect::COMMAND,
         OPTIONS,
         HELP,
     ],

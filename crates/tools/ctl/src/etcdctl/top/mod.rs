@@ -9,7 +9,7 @@ use std::time::Duration;
 use cli::exit::Exit;
 use cli::{Command, Invocation, PositionalArgs, print};
 use client::{Client, Config, methods};
-use proto::quoratepb::{Load, SlowRequest, TopRequest, TopResponse};
+use proto::quoratepb::{Holding, Load, SlowRequest, TopRequest, TopResponse};
 use serde_json::{Value, json};
 
 use self::screen::{Column, Layout};
@@ -34,7 +34,7 @@ cli::flags! {
 pub const COMMAND: Command = Command {
     name: "top",
     short: "Shows the busiest callers, prefixes and calls",
-    long: "Shows the busiest callers, prefixes and calls of the last ten seconds, and the last slow requests.\n\nThe \
+    long: "Shows the busiest callers, prefixes and calls of the last ten seconds, what callers hold now, and the\nlast slow requests.\n\nThe \
            figures of all endpoints are added up. BUSY is the average number of calls in progress. In a terminal, the \
            screen is\nrefreshed until you press q; otherwise, and with --once or -w json, one report is printed. If \
            authentication is on,\nthe role root is required.",
@@ -182,6 +182,7 @@ fn as_json(endpoint: &str, top: &TopResponse, options: &Options) -> Value {
         "callers": rows(&top.callers),
         "prefixes": rows(&top.prefixes),
         "methods": rows(&top.methods),
+        "holdings": Value::from_iter(top.holdings.iter().take(options.limit).map(holding_json)),
         "slow_requests": Value::from_iter(top.slow_requests.iter().take(options.limit).map(slow_json)),
     })
 }
@@ -199,6 +200,18 @@ fn load_json(load: &Load) -> Value {
         row["address"] = load.address.as_str().into();
     }
     row
+}
+
+fn holding_json(held: &Holding) -> Value {
+    json!({
+        "caller": held.caller,
+        "memory_bytes": held.memory_bytes,
+        "connections": held.connections,
+        "calls": held.calls,
+        "watchers": held.watchers,
+        "leases": held.leases,
+        "waiting_requests": held.waiting_requests,
+    })
 }
 
 fn slow_json(slow: &SlowRequest) -> Value {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use gotext::{format_date_time, human_bytes};
-use proto::quoratepb::{Load, SlowRequest, TopResponse};
+use proto::quoratepb::{Holding, Load, SlowRequest, TopResponse};
 
 use super::Report;
 use crate::print::cell::{self, cut, text};
@@ -94,6 +94,7 @@ pub fn lines(reports: &[Report], layout: &Layout) -> Vec<String> {
         load_list("PREFIX", &tops, |top| &top.prefixes, layout.sort),
         load_list("CALL", &tops, |top| &top.methods, layout.sort),
     ];
+    lists.extend(holding_list(&tops));
     lists.extend(slow_list(&tops));
     let (columns, rows) = layout.size.unwrap_or((usize::MAX, usize::MAX));
     let shown = rows_each(&lists, rows.saturating_sub(lines.len() + 2 * lists.len())).min(layout.limit);
@@ -165,6 +166,23 @@ fn load_list(title: &str, tops: &[&TopResponse], of: fn(&TopResponse) -> &Vec<Lo
     let heads =
         format!("{:>7}{:>9}{:>9}{:>8}{:>8}{:>9}{address}", "BUSY", "CALLS/s", "ERRORS/s", "IN/s", "OUT/s", "AVERAGE");
     List { title: (title.to_owned(), heads), rows: sums.iter().map(row).collect() }
+}
+
+/// `None` if no member reports holdings, as earlier releases don't.
+fn holding_list(tops: &[&TopResponse]) -> Option<List> {
+    let columns = |[memory, connections, calls, watchers, leases, waiting]: [String; 6]| {
+        format!("{memory:>8}{connections:>8}{calls:>8}{watchers:>10}{leases:>8}{waiting:>8}")
+    };
+    let row = |held: &Holding| {
+        let counts = [held.connections, held.calls, held.watchers, held.leases, held.waiting_requests];
+        let [connections, calls, watchers, leases, waiting] = counts.map(|count| count.to_string());
+        let figures = [bytes(held.memory_bytes as f64), connections, calls, watchers, leases, waiting];
+        (text(held.caller.as_bytes()), columns(figures))
+    };
+    let holdings = Holding::merge(tops.iter().flat_map(|top| top.holdings.clone()));
+    let heads = ["MEMORY", "CONNS", "CALLS", "WATCHERS", "LEASES", "WAITING"].map(str::to_owned);
+    let title = ("HELD NOW BY".to_owned(), columns(heads));
+    (!holdings.is_empty()).then(|| List { title, rows: holdings.iter().map(row).collect() })
 }
 
 fn slow_list(tops: &[&TopResponse]) -> Option<List> {
