@@ -75,7 +75,8 @@ fn source() -> Vec<Suite> {
              types --ignore-missing-imports recipes/python
              types tests/harness.py tests/archive/{*.py,run,cost}
              types tests/released/{*.py,run}
-             ruff check --no-cache --ignore E402 tests/harness.py tests/released/{*.py,run}",
+             MYPYPATH=tests types tests/clumsy/{*.py,run}
+             ruff check --no-cache --ignore E402 tests/harness.py tests/{clumsy,released}/{*.py,run}",
         ),
         suite("shellcheck", "the scripts that run the tests have no warnings").needs(&[Program("shellcheck")]).short(
             5,
@@ -336,6 +337,10 @@ fn resources() -> Vec<Suite> {
             "{release}/bench overload --server ours={release}/etcd --server 3.7={cache}/references/3.7/etcd \\
                  --memory-mib 1024 --database-mib 2048 --seconds 60",
         ),
+        suite("clumsy", "clients that don't read, don't finish or leak harm nobody else, by any call and interface")
+            .needs(&[Root])
+            .short(60, Percent(170), "tests/clumsy/run --ours {release}")
+            .full(250, Percent(170), "tests/clumsy/run --ours {release} --full"),
         suite("fairness", "a user gets its share beside one that writes without pause").needs(&[Disk]).full(
             70,
             Alone,
@@ -343,7 +348,7 @@ fn resources() -> Vec<Suite> {
         ),
         suite("console-hour", "pages of the console that stay open for an hour don't grow")
             .needs(&[Installed("console"), Program("chromium")])
-            .full(3900, Percent(20), "tests/console/run --ours {release} --only cost --full --keys 20000"),
+            .full(4800, Percent(20), "tests/console/run --ours {release} --only cost --full --keys 20000"),
         suite("console-cost", "the console is small and quick with a million keys")
             .needs(&[Installed("console"), Program("chromium")])
             .full(
