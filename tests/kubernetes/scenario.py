@@ -34,7 +34,7 @@ class Scenario:
     def execute(self) -> None:
         machines = self.plane.machines
         for machine in machines:
-            machine.check("ln -s /run/programs/archive /root/etcd-v3.7.4-linux-amd64.tar.gz")
+            machine.check("ln -s /run/programs/archive /root/etcd-v3.7.5-linux-amd64.tar.gz")
             machine.check("ln -s /run/programs/kubernetes/kubectl /usr/local/bin/")
         self.plane.wait_ready()
         self.plane.grant_admin()

@@ -289,7 +289,7 @@ async fn streamed_ranges_are_complete_for_all_value_sizes() {
 #[tokio::test]
 async fn responses_match_the_reported_release() {
     let scratch = TempDir::new("compat");
-    for (release, reported, lease_shown) in [("3.6", "3.6.17", 7), ("3.7", env!("CARGO_PKG_VERSION"), 0)] {
+    for (release, reported, lease_shown) in [("3.6", "3.6.18", 7), ("3.7", env!("CARGO_PKG_VERSION"), 0)] {
         let server = Server::start(&scratch.path().join(release), &["--compat-version", release]).await;
         let mut kv = server.kv().await;
         LeaseClient::new(server.channel().await)

@@ -85,7 +85,7 @@ impl Alarm {
 /// The versions that `/version` reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Versions {
-    /// For example `3.7.4`.
+    /// For example `3.7.5`.
     pub server: String,
     /// For example `3.7.0`; `None` until the cluster has decided it.
     pub cluster: Option<String>,

@@ -130,8 +130,8 @@ pub fn version(compat: Compat) -> Version {
     match compat {
         Compat::V3_4 => Version { patch: 45, ..Version::V3_4 },
         Compat::V3_5 => Version { patch: 37, ..Version::V3_5 },
-        Compat::V3_6 => Version { patch: 17, ..Version::V3_6 },
-        Compat::V3_7 => Version { patch: 4, ..Version::V3_7 },
+        Compat::V3_6 => Version { patch: 18, ..Version::V3_6 },
+        Compat::V3_7 => Version { patch: 5, ..Version::V3_7 },
     }
 }
 

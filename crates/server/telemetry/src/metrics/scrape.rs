@@ -14,7 +14,7 @@ macro_rules! gauges {
         #[derive(Clone, Debug, Default)]
         pub struct Scrape {
             $(#[doc = concat!("`", $name, "`: ", $help)] pub $field: Option<i64>,)*
-            /// The release that this member reports, for example `3.7.4`.
+            /// The release that this member reports, for example `3.7.5`.
             pub server_version: String,
             pub server_id: Option<u64>,
             /// For example `3.7`; `None` until the cluster has decided it.
