@@ -1,4 +1,5 @@
-//! Lists the files of the folder `assets` for `src/files.rs`, which embeds them as they are.
+//! Lists the files of the folder `assets` for `src/files.rs`, which embeds them as they are. The style sheets are served
+//! as one file, since the first paint waits for each response.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -7,9 +8,10 @@ use std::path::{Path, PathBuf};
 const FOLDER: &str = "assets";
 /// Files for tools, not for browsers.
 const LEFT_OUT: [&str; 3] = ["node_modules", "package.json", "tsconfig.json"];
-const TYPES: [(&str, &str); 5] = [
+/// In the order of the cascade.
+const STYLE_SHEETS: [&str; 5] = ["base", "layout", "parts", "tables", "keys"];
+const TYPES: [(&str, &str); 4] = [
     ("html", "text/html; charset=utf-8"),
-    ("css", "text/css; charset=utf-8"),
     ("js", "text/javascript; charset=utf-8"),
     ("json", "application/json"),
     ("svg", "image/svg+xml"),
@@ -27,6 +29,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         let bytes = format!("include_bytes!(concat!(env!(\"CARGO_MANIFEST_DIR\"), \"/{FOLDER}\", {name:?}))");
         writeln!(list, "    File {{ path: {name:?}, content_type: {content_type:?}, bytes: {bytes} }},")?;
     }
+    let sheet = |name| format!("include_str!(concat!(env!(\"CARGO_MANIFEST_DIR\"), \"/{FOLDER}/style/{name}.css\"))");
+    let bytes = format!("concat!({}).as_bytes()", STYLE_SHEETS.map(sheet).join(", "));
+    writeln!(list, "    File {{ path: \"/style.css\", content_type: \"text/css; charset=utf-8\", bytes: {bytes} }},")?;
     list.push(']');
     Ok(std::fs::write(PathBuf::from(std::env::var("OUT_DIR")?).join("console_files.rs"), list)?)
 }
