@@ -235,6 +235,8 @@ impl Host {
             snapshot_count: options.snapshot_count,
             catch_up_entries: options.catch_up_entries,
             unsynced_bytes_max: UNSYNCED_BYTES_MAX,
+            // Some starts find a log that is too long for memory.
+            log_bytes_max: if options.seed % 5 == 3 { 8 << 10 } else { defaults.log_bytes_max },
             purge_interval: Duration::from_secs(5),
             downgrade_check_interval: Duration::from_secs(1),
             pre_vote: options.pre_vote,

@@ -88,6 +88,16 @@ impl State {
         Ok(ApplyResult { index: entry.index, term: entry.term, id, outcome, revision, effects })
     }
 
+    /// Whether the data of an entry matters although the backend contains its effect. If not, an empty entry can take
+    /// its place.
+    pub fn needs_replay(entry: &Entry) -> bool {
+        use Command::{ClusterMemberAttrSet, ClusterVersionSet, ConfChange, V2};
+        // A bad entry is reported when it is applied.
+        decode(entry).map_or(true, |decoded| {
+            matches!(decoded.command, ConfChange(_) | V2(_) | ClusterVersionSet(_) | ClusterMemberAttrSet(_))
+        })
+    }
+
     /// Replays an entry that the backend already contains. Only the v2 tree and its membership may be behind.
     fn replay(&mut self, entry: &Entry, decoded: DecodedEntry) -> Result<Vec<Effect>> {
         let tables = &mut self.tables;

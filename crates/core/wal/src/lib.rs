@@ -25,7 +25,7 @@ pub use error::WalError;
 pub use log::{InitialRecords, Options, SEGMENT_BYTES, Wal};
 pub use member::{FileKind, MemberDir, PreparedDir};
 pub use names::exists;
-pub use open::{Contents, Opened, Repaired, read_all, repair, valid_snapshot_records, verify};
+pub use open::{Contents, Opened, Repaired, Thinning, read_all, repair, valid_snapshot_records, verify};
 pub use snap::{LoadedSnapshot, SnapFiles};
 pub use tail::Tail;
 

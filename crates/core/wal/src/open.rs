@@ -24,12 +24,28 @@ pub struct Contents {
     pub hard_state: HardState,
     /// Without gaps, from the snapshot's index + 1 on.
     pub entries: Vec<Entry>,
+    /// So many of the first entries have been subject to [`Thinning`], and may lack their data.
+    pub thinned: usize,
     /// Whether the record of the requested snapshot exists. etcd's server does not check it, its tools do.
     pub snapshot_found: bool,
     /// Unknown file names in the directory, which deserve a warning.
     pub ignored_names: Vec<String>,
     /// The position of an incomplete record, if it ended the read. Always `None` after opening for appending.
     pub torn_at: Option<(PathBuf, u64)>,
+}
+
+/// Bounds the memory for a long log: its oldest entries lose the data that the reader does not need.
+#[derive(Clone, Copy, Debug)]
+pub struct Thinning {
+    /// Later entries stay whole.
+    pub index_max: u64,
+    /// So do the newest ones, up to this size.
+    pub kept_bytes: usize,
+    pub needs_data: fn(&Entry) -> bool,
+}
+
+impl Thinning {
+    pub const NONE: Thinning = Thinning { index_max: 0, kept_bytes: 0, needs_data: |_| true };
 }
 
 /// An opened log.
@@ -55,7 +71,7 @@ pub fn read_all(disk: &dyn Disk, dir: &Path, at: &walpb::Snapshot) -> Result<Con
     let (all, ignored_names) = names::list(disk, dir)?;
     let segments = open_for_reading(disk, dir, segments_from(&all, dir, at.index)?)?;
     let mut reader = Reader::new(&segments)?;
-    let mut collector = Collector::new(at);
+    let mut collector = Collector::new(at, Thinning::NONE);
     let torn_at = torn_end(collector.run(&mut reader))?;
     Ok(Contents { ignored_names, torn_at, ..collector.contents })
 }
@@ -90,11 +106,14 @@ pub(crate) struct Collector<'a> {
     pub(crate) contents: Contents,
     /// The index of the last entry read.
     pub(crate) last_entry: u64,
+    thinning: Thinning,
+    /// Of the entries after the thinned ones.
+    whole_bytes: usize,
 }
 
 impl<'a> Collector<'a> {
-    pub(crate) fn new(at: &'a walpb::Snapshot) -> Collector<'a> {
-        Collector { at, metadata: None, contents: Contents::default(), last_entry: 0 }
+    pub(crate) fn new(at: &'a walpb::Snapshot, thinning: Thinning) -> Collector<'a> {
+        Collector { at, metadata: None, contents: Contents::default(), last_entry: 0, thinning, whole_bytes: 0 }
     }
 
     /// Reads to the end of the log. After an error, `contents` has everything before it.
@@ -152,6 +171,9 @@ impl<'a> Collector<'a> {
             let file = path.to_path_buf();
             return Err(RecordError::Final(WalError::SliceOutOfRange { file, offset, entry: entry.index, last }));
         }
+        let replaced = &entries[self.contents.thinned.max(slot as usize)..];
+        self.whole_bytes -= replaced.iter().map(|entry| entry.data.len()).sum::<usize>();
+        self.contents.thinned = self.contents.thinned.min(slot as usize);
         entries.truncate(slot as usize);
         if let Some(before) = entries.last()
             && before.term > entry.term
@@ -159,8 +181,21 @@ impl<'a> Collector<'a> {
             let reason = format!("entry {} has term {}, the one before it {}", entry.index, entry.term, before.term);
             return Err(RecordError::Invalid(reason));
         }
+        self.whole_bytes += entry.data.len();
         entries.push(entry);
+        self.thin();
         Ok(())
+    }
+
+    fn thin(&mut self) {
+        let Contents { entries, thinned, .. } = &mut self.contents;
+        while self.whole_bytes > self.thinning.kept_bytes && entries[*thinned].index <= self.thinning.index_max {
+            let entry = &mut entries[*thinned];
+            self.whole_bytes -= entry.data.len();
+            // copied, so that it does not keep a whole read buffer in memory
+            entry.data = Bytes::copy_from_slice(if (self.thinning.needs_data)(entry) { &entry.data } else { &[] });
+            *thinned += 1;
+        }
     }
 
     fn state(&mut self, data: Bytes) -> Result<(), RecordError> {

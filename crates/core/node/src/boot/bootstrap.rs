@@ -160,7 +160,17 @@ pub(super) fn bootstrap(options: &BootOptions, dir: &MemberDir) -> Result<Opened
     let disk = options.disk.clone();
     let wal = Wal::create_with(disk, dir.wal(), member_id, cluster_id, &initial, wal_options)?;
     let log = InitialLog { entries, ..InitialLog::default() };
-    Ok(OpenedMember { member_id, cluster_id, wal, hard_state, log, state, state_options, fresh: true })
+    Ok(OpenedMember {
+        snapshot_index: 0,
+        member_id,
+        cluster_id,
+        wal,
+        hard_state,
+        log,
+        state,
+        state_options,
+        fresh: true,
+    })
 }
 
 #[cfg(test)]

@@ -188,6 +188,7 @@ pub(super) fn join(
     let (disk, cluster_id) = (options.disk.clone(), existing.cluster_id);
     let wal = Wal::create_with(disk, dir.wal(), joined.member_id, cluster_id, &InitialRecords::default(), wal_options)?;
     Ok(OpenedMember {
+        snapshot_index: 0,
         member_id: joined.member_id,
         cluster_id,
         wal,

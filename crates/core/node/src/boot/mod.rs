@@ -196,6 +196,8 @@ struct OpenedMember {
     wal: Wal,
     hard_state: HardState,
     log: InitialLog,
+    /// Of the newest snapshot on disk. The log may begin later.
+    snapshot_index: u64,
     state: State,
     state_options: StateOptions,
     fresh: bool,
@@ -231,10 +233,10 @@ fn assemble(
     notes: Vec<BootNote>,
     now: Now,
 ) -> Result<BootedMember, BootError> {
-    let OpenedMember { member_id, cluster_id, wal, hard_state, log, state, state_options, fresh } = found;
+    let OpenedMember { member_id, cluster_id, wal, hard_state, log, snapshot_index, state, state_options, fresh } =
+        found;
     let ids = Arc::new(RequestIds::new(member_id, now.unix_millis));
     let reader = state.reader();
-    let snapshot_index = log.index;
     let mut applied = AppliedBatch { index: log.index, term: log.term, ..AppliedBatch::default() };
     let view = reader.view();
     fill_applied(&mut applied, &state, &view, true);

@@ -6,15 +6,16 @@ use prost::Message as _;
 use proto::raftpb::{ConfState, HardState, Snapshot, SnapshotMetadata};
 use proto::walpb;
 use state::{State, V2Snapshot};
-use wal::{Contents, MemberDir, Opened, SnapFiles, Wal, WalError};
+use wal::{Contents, MemberDir, Opened, SnapFiles, Thinning, Wal, WalError};
 
-use super::database::open_for_log;
+use super::database::{consistent_index, open_for_log};
 use super::{BootError, BootNote, BootOptions, OpenedMember, force_new};
 use crate::node::InitialLog;
 use crate::snapshot_receiver::received_dbs;
 
 /// The snapshot after which the log is read: the newest snapshot file with a record in the log, or only the newest
 /// record.
+#[derive(Clone)]
 struct LogStart {
     record: walpb::Snapshot,
     json: bytes::Bytes,
@@ -58,13 +59,18 @@ pub(super) fn restart(
             Some(V2Snapshot { index: base.record.index, term: base.record.term, json: base.json.clone() });
         state_options.snapshot_conf_state = base.record.conf_state.clone();
     }
-    let state = open_for_log(&state_options, dir, base.record.index, notes)?;
+    let mut state = open_for_log(&state_options, dir, base.record.index, notes)?;
     log_backend(&state, base.record.index);
     if state.members().is_removed(identity.node_id) {
         return Err(BootError::Removed);
     }
     let wal_commit = contents.hard_state.commit;
-    let RecoveredLog { log, hard_state, wal } = finish(options, dir, base, contents, wal, &state, notes)?;
+    let (snapshot_index, thinned) = (base.record.index, contents.thinned);
+    let RecoveredLog { mut log, hard_state, wal } = finish(options, dir, base, contents, wal, &state, notes)?;
+    replay_thinned(&mut log, thinned, &mut state)?;
+    if state.members().is_removed(identity.node_id) {
+        return Err(BootError::Removed);
+    }
     if options.force_new_cluster {
         tracing::info!(
             "cluster-id" = %format_args!("{:x}", identity.cluster_id),
@@ -87,6 +93,7 @@ pub(super) fn restart(
         wal,
         hard_state,
         log,
+        snapshot_index,
         state,
         state_options,
         fresh: false,
@@ -138,15 +145,32 @@ fn open_log(
     newest: walpb::Snapshot,
 ) -> Result<(LogStart, Opened), BootError> {
     let wal_options = wal::Options { segment_bytes: options.wal_segment_bytes };
-    match Wal::open(options.disk.clone(), dir.wal(), &base.record, wal_options) {
-        Ok(opened) => Ok((base, opened)),
+    // What is wrong with the database shows when it is opened.
+    let index_max = consistent_index(&options.disk, &dir.db()).unwrap_or(0);
+    let thinning = Thinning { index_max, kept_bytes: options.node.log_bytes_max, needs_data: State::needs_replay };
+    let open = |at| Wal::open_thinned(options.disk.clone(), dir.wal(), at, wal_options, thinning);
+    match open(&base.record) {
+        Ok(opened) => Ok((base.clone(), opened)),
         Err(WalError::FileNotFound { .. }) if newest.index > base.record.index => {
-            let base = LogStart::of_record(newest);
-            let opened = Wal::open(options.disk.clone(), dir.wal(), &base.record, wal_options)?;
-            Ok((base, opened))
+            Ok((LogStart::of_record(newest.clone()), open(&newest)?))
         }
         Err(error) => Err(error.into()),
     }
+}
+
+/// Applies the first entries and lets the log begin after them, so that raft never sends an entry without its data.
+fn replay_thinned(log: &mut InitialLog, thinned: usize, state: &mut State) -> Result<(), BootError> {
+    if thinned == 0 {
+        return Ok(());
+    }
+    for entry in log.entries.drain(..thinned) {
+        assert!(entry.index <= state.consistent().index, "entry {} is thinned, but not in the database", entry.index);
+        state.apply(&entry).map_err(BootError::State)?;
+        (log.index, log.term) = (entry.index, entry.term);
+    }
+    log.conf_state = state.conf_state();
+    state.publish();
+    Ok(())
 }
 
 /// Removes received databases other than the current one. The log does not contain their snapshot, or has newer ones.

@@ -156,6 +156,8 @@ pub struct Status {
     pub snapshot_index: u64,
     /// Bytes of entries that are not yet durable.
     pub unsynced_bytes: usize,
+    /// Bytes of the entries that the log in memory holds.
+    pub log_bytes: usize,
 }
 
 /// The initial state of a node, created by [`crate::boot`].
@@ -330,6 +332,7 @@ impl Node {
             leases_expired: self.counters.leases_expired,
             snapshot_index: self.snapshot_index,
             unsynced_bytes: self.in_flight_bytes,
+            log_bytes: self.core.log_bytes(),
         }
     }
 

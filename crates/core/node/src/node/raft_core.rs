@@ -362,6 +362,10 @@ impl RaftCore {
         }
     }
 
+    pub fn log_bytes(&self) -> usize {
+        self.raft.storage().data_bytes()
+    }
+
     /// If the log has more than `bytes_max` bytes, drops old entries that all members have. Only a leader knows them.
     pub fn compact_replicated(&mut self, bytes_max: usize) {
         if self.raft.storage().data_bytes() > bytes_max {

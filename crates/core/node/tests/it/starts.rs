@@ -222,3 +222,23 @@ fn a_forced_new_cluster_outlives_a_power_cut_at_once() {
     assert_eq!(member.booted.reader.view().members().len(), 1);
     member.put("k", "v", 0).unwrap();
 }
+
+/// etcd writes a snapshot only after many entries, whatever their size.
+#[test]
+fn a_start_holds_only_the_newest_entries_of_a_long_log() {
+    let (disk, value) = (MemDisk::new(1), "v".repeat(1000));
+    let mut member = start(&disk);
+    for n in 0..100 {
+        member.put(&format!("k{n}"), &value, 0).unwrap();
+    }
+    member.stop();
+    let small = || options(Arc::new(disk.clone()), Config { log_bytes_max: 10_000, ..config() });
+    let booted = node::boot(small(), node::Now { monotonic: Duration::ZERO, unix_millis: 1 }).unwrap();
+    assert!((9000..=10_000).contains(&booted.node.status().log_bytes), "{:?}", booted.node.status());
+    drop(booted);
+    let mut member = Member::start(small()).unwrap();
+    member.put("more", "x", 0).unwrap();
+    assert_eq!((member.get("k0"), member.revision()), (Some(value), 102));
+    let view = member.booted.reader.view();
+    assert_eq!(Vec::from_iter(view.members().iter().map(|member| member.name.as_str())), ["default"]);
+}

@@ -21,7 +21,7 @@ use crate::frame::{Encoder, WORD_BYTES};
 use crate::names::{self, SegmentName};
 use crate::open::{Collector, lock_file, segments_from};
 use crate::reader::{Reader, Segment};
-use crate::{Opened, WalError, repair};
+use crate::{Opened, Thinning, WalError, repair};
 
 /// The preallocated size of a segment, after which the next one begins.
 pub const SEGMENT_BYTES: u64 = 64_000_000;
@@ -74,23 +74,40 @@ impl Wal {
     /// Opens the log for appending and reads the records after the snapshot record `at` ((0, 0) for all). Repairs a
     /// torn tail, and zeroes everything after the last record.
     pub fn open(disk: Arc<dyn Disk>, dir: &Path, at: &walpb::Snapshot, options: Options) -> Result<Opened, WalError> {
-        match Wal::open_whole(disk.clone(), dir, at, options) {
+        Wal::open_thinned(disk, dir, at, options, Thinning::NONE)
+    }
+
+    /// Like [`Wal::open`], without holding the data of all entries.
+    pub fn open_thinned(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        at: &walpb::Snapshot,
+        options: Options,
+        thinning: Thinning,
+    ) -> Result<Opened, WalError> {
+        match Wal::open_whole(disk.clone(), dir, at, options, thinning) {
             Err(WalError::UnexpectedEof { .. }) => {
                 let repaired = repair(&*disk, dir)?;
-                Ok(Opened { repaired, ..Wal::open_whole(disk, dir, at, options)? })
+                Ok(Opened { repaired, ..Wal::open_whole(disk, dir, at, options, thinning)? })
             }
             outcome => outcome,
         }
     }
 
     /// Opens a log without a torn tail. Everything that is read from it is durable.
-    fn open_whole(disk: Arc<dyn Disk>, dir: &Path, at: &walpb::Snapshot, options: Options) -> Result<Opened, WalError> {
+    fn open_whole(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        at: &walpb::Snapshot,
+        options: Options,
+        thinning: Thinning,
+    ) -> Result<Opened, WalError> {
         let (all, ignored_names) = names::list(&*disk, dir)?;
         let locked = lock_segments(&*disk, dir, segments_from(&all, dir, at.index)?)?;
         let segments: Vec<Segment> =
             locked.iter().map(|locked| Segment { path: locked.path.clone(), file: locked.file.clone() }).collect();
         let mut reader = Reader::new(&segments)?;
-        let mut collector = Collector::new(at);
+        let mut collector = Collector::new(at, thinning);
         collector.run(&mut reader)?;
         make_durable(&*disk, dir, &mut reader)?;
 
