@@ -12,6 +12,7 @@ mod path;
 pub mod read_only;
 mod requests;
 mod responses;
+mod short_frames;
 mod websocket;
 
 use self::call::Call;

@@ -5,6 +5,7 @@ use super::call::Call;
 use super::lines::{self, Lines};
 use super::requests::{Source, text_bytes_max};
 use super::responses::Piece;
+use super::short_frames::{FRAGMENT_BYTES, ShortFrames};
 use super::{Gateway, metadata};
 use crate::{TEXT, peer_of, with_type};
 use access::connection::{GatewayName, common_name};
@@ -25,7 +26,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::Frame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
-type WebSocket = WebSocketStream<TokioIo<Upgraded>>;
+type WebSocket = WebSocketStream<ShortFrames<TokioIo<Upgraded>>>;
 
 /// The subprotocol that carries a token.
 const BEARER: &str = "Bearer";
@@ -33,8 +34,6 @@ const BEARER: &str = "Bearer";
 const COOKIE: &str = "token";
 /// How many messages may wait for the call to read them.
 const PENDING_MAX: usize = 1;
-/// What an idle socket holds for its next message.
-const READ_BUFFER_BYTES: usize = 4 << 10;
 
 /// Reports whether the client requests an upgrade.
 pub fn is_upgrade(request: &Request) -> bool {
@@ -73,12 +72,12 @@ pub async fn upgrade(
     let name = common_name(&parts.extensions).map(GatewayName);
     let (gateway, mut held) = (gateway.clone(), peer.hold_open());
     let bytes_max = text_bytes_max(gateway.services.receive_bytes_max());
-    let config = WebSocketConfig::default().read_buffer_size(READ_BUFFER_BYTES);
-    let config = config.max_message_size(Some(bytes_max)).max_frame_size(Some(bytes_max));
+    let config = WebSocketConfig::default().read_buffer_size(FRAGMENT_BYTES).max_message_size(Some(bytes_max));
     tokio::spawn(async move {
         // It errs if the client has left.
         let Ok(upgraded) = upgrade.await else { return };
-        let socket = WebSocket::from_raw_socket(TokioIo::new(upgraded), Role::Server, Some(config)).await;
+        let stream = ShortFrames::new(TokioIo::new(upgraded), bytes_max);
+        let socket = WebSocket::from_raw_socket(stream, Role::Server, Some(config)).await;
         let is_read_only = gateway.is_read_only;
         let call = method.map(|method| Call { method, metadata, peer: peer.clone(), name, is_read_only });
         tokio::select! {
