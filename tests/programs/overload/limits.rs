@@ -241,3 +241,28 @@ async fn a_full_quota_tells_its_figures_only_to_those_who_may_read_the_prefix() 
     assert_eq!(text_of(bob.put("k", "").await), text);
     server.stop();
 }
+
+#[tokio::test]
+async fn limits_hold_for_locks_elections_and_the_v2_api() {
+    use client::rpc::v3electionpb::election_client::ElectionClient;
+    use proto::v3electionpb::{CampaignRequest, LeaderRequest, ProclaimRequest, ResignRequest};
+
+    let (server, _scratch) = start("concurrency", &["--enable-v2"]).await;
+    let (user, channel) = (User::of(&server, Caller::default()).await, server.channel().await);
+    let (mut locks, mut elections) = (LockClient::new(channel.clone()), ElectionClient::new(channel));
+    user.limit("users/*", r#"{"leases": 1, "watchers": 1}"#).await;
+    let campaign = CampaignRequest { name: "e".into(), ..Default::default() };
+    let leader = elections.campaign(campaign).await.expect("with a lease of its own").into_inner().leader;
+    assert!(text_of(locks.lock(LockRequest { name: "l".into(), lease: 0 }).await).contains("too many leases"));
+    let _observing = elections.observe(LeaderRequest { name: "e".into() }).await.expect("the first");
+    assert!(text_of(elections.observe(LeaderRequest { name: "e".into() }).await).contains("too many watchers"));
+
+    user.limit("users/*", r#"{"write_bytes_per_second": 1, "when_exceeded": "refuse"}"#).await;
+    let proclaim = ProclaimRequest { leader: leader.clone(), value: vec![b'v'; 10_000].into() };
+    elections.proclaim(proclaim.clone()).await.expect("a large request passes once");
+    assert_eq!(text_of(elections.proclaim(proclaim).await), TOO_MANY);
+    assert_eq!(http(server.port, "PUT", "/v2/keys/a?value=1").0, 429);
+    assert_eq!(http(server.port, "GET", "/v2/keys/").0, 200);
+    elections.resign(ResignRequest { leader }).await.expect("nothing holds a release back");
+    server.stop();
+}

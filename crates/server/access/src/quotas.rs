@@ -8,7 +8,6 @@ use member::handle::MemberHandle;
 use member::usage::reservations::Reservation;
 use member::usage::write::Write;
 use overload::rules::PrefixQuota;
-use proto::errors::ClientError;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
@@ -20,17 +19,12 @@ impl ReservedSpace {
     /// Takes the outcome of the proposal. After a timeout, or a change of the leader, the entry may still be applied.
     pub fn settle<T>(self, outcome: Result<T, Failure>) -> Result<T, Failure> {
         if let Some(reservation) = self.0
-            && !matches!(&outcome, Err(Failure::Client(error)) if is_undecided(*error))
+            && !outcome.as_ref().is_err_and(Failure::is_undecided)
         {
             reservation.release();
         }
         outcome
     }
-}
-
-fn is_undecided(error: ClientError) -> bool {
-    use tonic::Code::{Cancelled, DeadlineExceeded, Unavailable};
-    matches!(tonic::Code::from(error.code() as i32), Cancelled | DeadlineExceeded | Unavailable)
 }
 
 impl Credentials {

@@ -18,7 +18,7 @@ use member::failure::{Failure, status};
 use member::handle::MemberHandle;
 use member::watch::hub::WatchStream;
 use mvcc::watch::{Events, ResponseKind, StreamResponse};
-use overload::holdings::{TooManyWatchers, Watchers};
+use overload::holdings::Watchers;
 use prost::Message;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
@@ -183,12 +183,7 @@ impl Session {
     /// Counts a new watcher. Errs if its caller may have no more.
     fn count(&mut self, create: &WatchCreateRequest) -> Result<(), Failure> {
         let origin = Origin { handle: &self.handle, credentials: &self.credentials, peer: &self.peer };
-        origin.admit_connection()?;
-        let max = self.handle.shared.sharing.rules.count_max(self.watchers.caller(), |limit| limit.watchers);
-        self.watchers.try_add(create.key.len() + create.range_end.len(), max).map_err(|why| match why {
-            TooManyWatchers::ForLimit => origin.refuse_more("watchers", max),
-            TooManyWatchers::ForMemory => origin.refuse(),
-        })
+        origin.admit_watcher(&mut self.watchers, create.key.len() + create.range_end.len())
     }
 }
 

@@ -19,6 +19,13 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// Whether a proposal that has failed like this may still be applied.
+    pub fn is_undecided(&self) -> bool {
+        use tonic::Code::{Cancelled, DeadlineExceeded, Unavailable};
+        let Failure::Client(error) = self else { return false };
+        matches!(tonic::Code::from(error.code() as i32), Cancelled | DeadlineExceeded | Unavailable)
+    }
+
     /// The reply has a type that this request can't have.
     pub fn wrong_reply() -> Failure {
         Failure::Other("etcdserver: unexpected type of response".to_owned())

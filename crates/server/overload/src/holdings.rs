@@ -4,10 +4,15 @@ use crate::Overload;
 use fnv::FnvHashMap;
 use ledger::{Account, CallerId, Charge, Count, Tally};
 use proto::quoratepb::Holding;
+use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// About the memory of a watcher, without its keys.
 const WATCHER_BYTES: usize = 320;
+/// A grant that has timed out or was cancelled counts for so long, because it may still be applied.
+const UNDECIDED_TIME: Duration = Duration::from_secs(10);
 
 impl Overload {
     /// What each caller holds now, the most memory first.
@@ -21,6 +26,7 @@ impl Overload {
             waiting_requests: held.waiting as i64,
             ..of(caller)
         }));
+        self.leases.forget_undecided();
         let (watchers, leases) = (self.watchers.all(), self.leases.tally.all());
         rows.extend(watchers.into_iter().map(|(caller, count)| Holding { watchers: count as i64, ..of(caller) }));
         rows.extend(leases.into_iter().map(|(caller, count)| Holding { leases: count as i64, ..of(caller) }));
@@ -82,6 +88,8 @@ impl Watchers {
 pub struct LeaseOwners {
     tally: Tally,
     leases: Mutex<FnvHashMap<i64, Lease>>,
+    /// Grants without an outcome, and when they were given up.
+    undecided: Mutex<VecDeque<(i64, Instant)>>,
 }
 
 struct Lease {
@@ -89,7 +97,7 @@ struct Lease {
     _count: Count,
 }
 
-/// A lease that was asked for. It stops counting on drop, unless it was granted.
+/// A lease that was asked for. If this is dropped, the outcome is unknown.
 pub struct PendingGrant<'a>(&'a LeaseOwners, i64);
 
 impl LeaseOwners {
@@ -99,11 +107,26 @@ impl LeaseOwners {
 
     /// `None` if the caller has `max` others.
     pub fn begin_grant(&self, id: i64, caller: &CallerId, max: usize) -> Option<PendingGrant<'_>> {
+        self.forget_undecided();
         if let std::collections::hash_map::Entry::Vacant(place) = self.lock().entry(id) {
             let mut count = self.tally.count(caller);
             count.try_set(1, max).then(|| place.insert(Lease { is_granted: false, _count: count }))?;
         }
         Some(PendingGrant(self, id))
+    }
+
+    fn forget_undecided(&self) {
+        let mut undecided = self.undecided.lock().unwrap_or_else(PoisonError::into_inner);
+        while let Some((id, _)) = undecided.pop_front_if(|(_, since)| since.elapsed() >= UNDECIDED_TIME) {
+            self.forget_unless_granted(id);
+        }
+    }
+
+    fn forget_unless_granted(&self, id: i64) {
+        let mut leases = self.lock();
+        if leases.get(&id).is_some_and(|lease| !lease.is_granted) {
+            leases.remove(&id);
+        }
     }
 
     pub fn note_grant(&self, id: i64) {
@@ -120,12 +143,17 @@ impl LeaseOwners {
     }
 }
 
+impl PendingGrant<'_> {
+    /// The lease was granted, or never will be.
+    pub fn settle(self) {
+        self.0.forget_unless_granted(self.1);
+        std::mem::forget(self);
+    }
+}
+
 impl Drop for PendingGrant<'_> {
     fn drop(&mut self) {
-        let mut leases = self.0.lock();
-        if leases.get(&self.1).is_some_and(|lease| !lease.is_granted) {
-            leases.remove(&self.1);
-        }
+        self.0.undecided.lock().unwrap_or_else(PoisonError::into_inner).push_back((self.1, Instant::now()));
     }
 }
 
@@ -137,15 +165,30 @@ mod tests {
     fn a_lease_counts_from_its_request_to_its_end() {
         let (owners, ann) = (LeaseOwners::default(), CallerId::User("ann".into()));
         let (first, failed) = (owners.begin_grant(1, &ann, 2), owners.begin_grant(2, &ann, 2));
-        assert!(owners.begin_grant(3, &ann, 2).is_none() && owners.begin_grant(3, &CallerId::Local, 2).is_some());
+        assert!(owners.begin_grant(3, &ann, 2).is_none());
+        owners.begin_grant(3, &CallerId::Local, 2).expect("another caller").settle();
         owners.note_grant(1);
-        drop((first, failed, owners.begin_grant(1, &CallerId::Local, 2)));
+        [first, failed, owners.begin_grant(1, &CallerId::Local, 2)]
+            .into_iter()
+            .flatten()
+            .for_each(PendingGrant::settle);
         assert_eq!(owners.tally.all(), [(ann.clone(), 1)].into());
         let _pending = owners.begin_grant(4, &ann, 2);
         owners.retain(|_| false);
         assert_eq!(owners.tally.all(), [(ann, 1)].into());
         owners.note_revocation(4);
         assert_eq!(owners.tally.all(), [].into());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_cancelled_grant_counts_if_it_is_applied_later() {
+        let (owners, ann) = (LeaseOwners::default(), CallerId::User("ann".into()));
+        drop((owners.begin_grant(1, &ann, 2), owners.begin_grant(2, &ann, 2)));
+        assert!(owners.begin_grant(3, &ann, 2).is_none());
+        owners.note_grant(1);
+        tokio::time::advance(UNDECIDED_TIME).await;
+        owners.forget_undecided();
+        assert_eq!(owners.tally.all(), [(ann, 1)].into());
     }
 
     #[test]

@@ -4,14 +4,15 @@ use super::queue::{self, without_code};
 use crate::call::admission::admit;
 use crate::call::streams::ResponseStream;
 use crate::call::streams::Termination;
+use crate::handlers::peer_of;
+use crate::kv::throttle::Origin;
 use access::Credentials;
 use bytes::Bytes;
 use member::failure::{Failure, status};
-use member::handle::MemberHandle;
+use member::handle::{MemberHandle, on_reader_thread};
 use member::watch::key_watchers::{KeyNotice, KeyWatcher};
-use mvcc::EventKind;
+use overload::holdings::Watchers;
 use proto::errors::ClientError;
-use proto::etcdserverpb::request_op::Request as Op;
 use proto::etcdserverpb::{PutRequest, TxnResponse};
 use proto::mvccpb::KeyValue;
 use proto::v3electionpb::*;
@@ -24,17 +25,13 @@ pub struct ElectionService {
 }
 
 impl ElectionService {
-    async fn win_election(
-        &self,
-        credentials: &Credentials,
-        request: CampaignRequest,
-    ) -> Result<CampaignResponse, Failure> {
-        let handle = &self.handle;
+    async fn win_election(&self, origin: Origin<'_>, request: CampaignRequest) -> Result<CampaignResponse, Failure> {
+        let Origin { handle, credentials, .. } = origin;
         let CampaignRequest { name, lease, value } = request;
-        let (position, mut guard) = queue::enqueue(handle, credentials, &name, lease, value.clone()).await?;
+        let (position, mut guard) = queue::enqueue(origin, &name, lease, value.clone()).await?;
         if position.existing.as_ref().is_some_and(|kv| kv.value != value) {
             guard.release_on_drop(&position);
-            self.put_value(credentials, &position.key, position.revision, position.lease, value).await?;
+            self.put_value(origin, &position.key, position.revision, position.lease, value).await?;
         }
         queue::wait_for_turn(handle, credentials, &name, &position, &mut guard).await?;
         guard.keep();
@@ -45,15 +42,14 @@ impl ElectionService {
     /// Writes a value if the key still belongs to this campaign.
     async fn put_value(
         &self,
-        credentials: &Credentials,
+        origin: Origin<'_>,
         key: &Bytes,
         revision: i64,
         lease: i64,
         value: Bytes,
     ) -> Result<TxnResponse, Failure> {
         let put = PutRequest { key: key.clone(), value, lease, ..Default::default() };
-        let response =
-            queue::txn(&self.handle, credentials, queue::created_at(key, revision), Op::RequestPut(put)).await?;
+        let response = queue::put_created(origin, put, revision).await?;
         if response.succeeded { Ok(response) } else { Err(ClientError::ElectionNotLeader.into()) }
     }
 }
@@ -65,8 +61,9 @@ fn require_leader(leader: Option<LeaderKey>) -> Result<LeaderKey, Status> {
 impl ElectionService {
     pub async fn campaign(&self, request: Request<CampaignRequest>) -> Result<Response<CampaignResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
+        let origin = Origin { handle: &self.handle, credentials: &credentials, peer: &peer_of(&request) };
         self.handle
-            .unless_stopped(self.win_election(&credentials, request.into_inner()))
+            .unless_stopped(self.win_election(origin, request.into_inner()))
             .await
             .map(Response::new)
             .map_err(without_code)
@@ -74,10 +71,11 @@ impl ElectionService {
 
     pub async fn proclaim(&self, request: Request<ProclaimRequest>) -> Result<Response<ProclaimResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
+        let origin = Origin { handle: &self.handle, credentials: &credentials, peer: &peer_of(&request) };
         let request = request.into_inner();
         let LeaderKey { key, rev, lease, .. } = require_leader(request.leader)?;
-        let lease = queue::lease_or_own(&self.handle, &credentials, lease).await.map_err(without_code)?;
-        let response = self.put_value(&credentials, &key, rev, lease, request.value).await.map_err(without_code)?;
+        let lease = queue::lease_or_own(origin, lease).await.map_err(without_code)?;
+        let response = self.put_value(origin, &key, rev, lease, request.value).await.map_err(without_code)?;
         Ok(Response::new(ProclaimResponse { header: response.header }))
     }
 
@@ -92,8 +90,12 @@ impl ElectionService {
     pub async fn observe(&self, request: Request<LeaderRequest>) -> Result<ResponseStream<LeaderResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         let termination = Termination::of(&Arc::new(self.handle.clone()), request.metadata());
+        let origin = Origin { handle: &self.handle, credentials: &credentials, peer: &peer_of(&request) };
         let prefix = queue::prefix(&request.into_inner().name);
+        let mut counted = self.handle.shared.sharing.overload.watchers_of(&origin.caller(), &origin.peer.account);
+        origin.admit_watcher(&mut counted, prefix.len() + KeyWatcher::BYTES_MAX)?;
         let observer = Observer {
+            _counted: counted,
             watcher: self.handle.key_watchers.watch_prefix(prefix.clone()),
             handle: self.handle.clone(),
             credentials,
@@ -129,7 +131,8 @@ struct Observer {
     credentials: Credentials,
     prefix: Bytes,
     watcher: KeyWatcher,
-    /// The leader reported last.
+    _counted: Watchers,
+    /// The leader reported last, without its value.
     leader: Option<KeyValue>,
     /// The auth epoch at which the leader was read.
     epoch: u64,
@@ -147,34 +150,45 @@ impl Observer {
                     found => found?,
                 };
                 if let Some(kv) = found.first {
-                    self.leader = Some(kv.clone());
+                    self.remember(&kv);
                     return Ok(LeaderResponse { header: found.header, kv: Some(kv) });
                 }
             }
             match self.watcher.next().await {
                 KeyNotice::Missed => self.leader = None,
-                KeyNotice::Changed(event) => {
-                    let Some(leader) = self.leader.as_ref().filter(|leader| leader.key == event.kv.key) else {
-                        continue;
-                    };
-                    if event.kv.mod_revision <= leader.mod_revision {
-                        continue;
-                    }
-                    match event.kind {
-                        // The permission to read may be gone. Reading the leader again checks it.
-                        EventKind::Put if self.epoch != self.handle.shared.auth.guard.epoch() => self.leader = None,
-                        EventKind::Put => return Ok(self.value_changed(event.kv)),
-                        EventKind::Delete => self.leader = None,
+                KeyNotice::Changed(revision) => {
+                    if let Some(kv) = self.new_value_at(revision).await? {
+                        self.remember(&kv);
+                        let header = self.handle.header(&self.handle.view(), kv.mod_revision);
+                        return Ok(LeaderResponse { header: Some(header), kv: Some(kv) });
                     }
                 }
             }
         }
     }
 
-    /// Reports a new value of the current leader.
-    fn value_changed(&mut self, kv: KeyValue) -> LeaderResponse {
-        self.leader = Some(kv.clone());
-        let header = self.handle.header(&self.handle.view(), kv.mod_revision);
-        LeaderResponse { header: Some(header), kv: Some(kv) }
+    /// The leader's key, if it has got a new value by this revision. Forgets the leader if it must be read again.
+    async fn new_value_at(&mut self, revision: i64) -> Result<Option<KeyValue>, Failure> {
+        let view = self.handle.view();
+        let has_changed = |leader: &&KeyValue| {
+            revision > leader.mod_revision
+                && view.kv().key_meta(&leader.key).is_none_or(|now| now.revision.main != leader.mod_revision)
+        };
+        let Some(leader) = self.leader.as_ref().filter(has_changed).cloned() else { return Ok(None) };
+        // A revision that can't be read is compacted; any other cause shows in the next read.
+        let found = on_reader_thread(move || view.kv().get_kv(&leader.key, revision)).await?.ok().flatten();
+        // The permission to read may be gone. Reading the leader again checks it.
+        let may_read = self.epoch == self.handle.shared.auth.guard.epoch();
+        let Some(kv) = found.filter(|kv| may_read && kv.create_revision == leader.create_revision) else {
+            self.leader = None;
+            return Ok(None);
+        };
+        Ok((kv.mod_revision > leader.mod_revision).then_some(kv))
+    }
+
+    fn remember(&mut self, leader: &KeyValue) {
+        // The key is copied, since it shares its memory with the value.
+        let (key, value) = (Bytes::copy_from_slice(&leader.key), Bytes::new());
+        self.leader = Some(KeyValue { key, value, ..leader.clone() });
     }
 }

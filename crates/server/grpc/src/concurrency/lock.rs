@@ -2,7 +2,8 @@
 
 use super::queue::{self, without_code};
 use crate::call::admission::admit;
-use access::Credentials;
+use crate::handlers::peer_of;
+use crate::kv::throttle::Origin;
 use member::failure::Failure;
 use member::handle::MemberHandle;
 use proto::errors::ClientError;
@@ -16,10 +17,9 @@ pub struct LockService {
 }
 
 impl LockService {
-    async fn acquire(&self, credentials: &Credentials, request: LockRequest) -> Result<LockResponse, Failure> {
-        let handle = &self.handle;
-        let (position, mut guard) =
-            queue::enqueue(handle, credentials, &request.name, request.lease, Default::default()).await?;
+    async fn acquire(&self, origin: Origin<'_>, request: LockRequest) -> Result<LockResponse, Failure> {
+        let Origin { handle, credentials, .. } = origin;
+        let (position, mut guard) = queue::enqueue(origin, &request.name, request.lease, Default::default()).await?;
         let mut header = position.header;
         if queue::wait_for_turn(handle, credentials, &request.name, &position, &mut guard).await? {
             // The lease may have expired while the call waited.
@@ -38,8 +38,9 @@ impl LockService {
 impl LockService {
     pub async fn lock(&self, request: Request<LockRequest>) -> Result<Response<LockResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
+        let origin = Origin { handle: &self.handle, credentials: &credentials, peer: &peer_of(&request) };
         self.handle
-            .unless_stopped(self.acquire(&credentials, request.into_inner()))
+            .unless_stopped(self.acquire(origin, request.into_inner()))
             .await
             .map(Response::new)
             .map_err(without_code)

@@ -1,12 +1,12 @@
 //! What locks and elections share: a queue of keys under a common prefix, ordered by create revision.
 
+use crate::kv::throttle::Origin;
 use access::Credentials;
 use bytes::{BufMut, Bytes, BytesMut};
 use member::failure::Failure;
 use member::handle::{MemberHandle, on_reader_thread};
 use member::usage::write::Write;
-use member::watch::key_watchers::{KeyNotice, PREFIX_END};
-use mvcc::EventKind;
+use member::watch::key_watchers::PREFIX_END;
 use overload::request::KvRequest;
 use prost::Message;
 use proto::errors::ClientError;
@@ -71,30 +71,29 @@ fn new_lease_id(handle: &MemberHandle) -> i64 {
     (handle.shared.next_id() & (u64::MAX >> 1)) as i64
 }
 
-async fn grant(handle: &MemberHandle, credentials: &Credentials, id: i64) -> Result<(), Failure> {
-    handle.check_quota(quota::lease_grant_cost()).await?;
-    let request = LeaseGrantRequest { id, ttl: OWN_LEASE_SECS };
-    credentials.propose(handle, Op::LeaseGrant, |entry| entry.lease_grant = Some(request)).await.map(drop)
+async fn grant(origin: Origin<'_>, id: i64) -> Result<(), Failure> {
+    origin.handle.check_quota(quota::lease_grant_cost()).await?;
+    crate::lease::grant_counted(origin, LeaseGrantRequest { id, ttl: OWN_LEASE_SECS }).await.map(drop)
 }
 
 /// Returns the lease, or grants one if it is 0: a key without a lease would never leave its queue.
-pub async fn lease_or_own(handle: &MemberHandle, credentials: &Credentials, lease: i64) -> Result<i64, Failure> {
+pub async fn lease_or_own(origin: Origin<'_>, lease: i64) -> Result<i64, Failure> {
     if lease != 0 {
         return Ok(lease);
     }
-    let id = new_lease_id(handle);
-    grant(handle, credentials, id).await.map(|()| id)
+    let id = new_lease_id(origin.handle);
+    grant(origin, id).await.map(|()| id)
 }
 
 /// Enqueues a key for the lease, or finds the existing one. If the lease is 0, grants one first. Quota, size and
 /// permissions are checked before anything is written, because an abandoned key would block the others.
 pub async fn enqueue(
-    handle: &MemberHandle,
-    credentials: &Credentials,
+    origin: Origin<'_>,
     name: &Bytes,
     lease: i64,
     value: Bytes,
 ) -> Result<(QueuePosition, ReleaseGuard), Failure> {
+    let Origin { handle, credentials, .. } = origin;
     let is_own = lease == 0;
     let lease = if is_own { new_lease_id(handle) } else { lease };
     let key = queue_key(name, lease);
@@ -103,9 +102,10 @@ pub async fn enqueue(
     let request = if_then_else(created_at(&key, 0), vec![Request::RequestPut(put)], vec![Request::RequestRange(get)]);
     check(handle, &request).await?;
     credentials.queue(handle, &below(&prefix(name))).await?;
+    let _turn = origin.turn_to_write(KvRequest::Txn(&request)).await?;
     let mut guard = ReleaseGuard { handle: handle.clone(), credentials: credentials.clone(), acquired: None };
     if is_own {
-        grant(handle, credentials, lease).await?;
+        grant(origin, lease).await?;
         guard.acquired = Some(Acquired::Lease(lease));
     }
     let response = propose(handle, credentials, request).await?;
@@ -145,21 +145,16 @@ pub async fn wait_for_turn(
     while let Some(older) = read_local(handle, credentials, &before).await?.first {
         guard.release_on_drop(position);
         has_waited = true;
-        wait_until_gone(handle, older.key).await?;
+        wait_until_gone(handle, &older).await;
     }
     Ok(has_waited)
 }
 
-async fn wait_until_gone(handle: &MemberHandle, key: Bytes) -> Result<(), Failure> {
-    let mut watcher = handle.key_watchers.watch_key(key.clone());
-    while handle.view().kv().key_meta(&key).is_some() {
-        if let KeyNotice::Changed(event) = watcher.next().await
-            && event.kind == EventKind::Delete
-        {
-            return Ok(());
-        }
+async fn wait_until_gone(handle: &MemberHandle, older: &KeyValue) {
+    let mut watcher = handle.key_watchers.watch_key(older.key.clone());
+    while handle.view().kv().key_meta(&older.key).is_some_and(|now| now.create_revision == older.create_revision) {
+        watcher.next().await;
     }
-    Ok(())
 }
 
 /// The oldest key of the queue, which holds the lock or leads.
@@ -198,7 +193,7 @@ async fn read_local(
 }
 
 /// A condition on the create revision of a key. 0 means that the key does not exist.
-pub fn created_at(key: &Bytes, revision: i64) -> Compare {
+fn created_at(key: &Bytes, revision: i64) -> Compare {
     Compare {
         result: CompareResult::Equal as i32,
         target: CompareTarget::Create as i32,
@@ -240,19 +235,15 @@ async fn propose(
     }
 }
 
-/// Runs `then` if the condition holds.
-pub async fn txn(
-    handle: &MemberHandle,
-    credentials: &Credentials,
-    compare: Compare,
-    then: Request,
-) -> Result<TxnResponse, Failure> {
-    let request = if_then_else(compare, vec![then], vec![]);
-    check(handle, &request).await?;
-    propose(handle, credentials, request).await
+/// Writes a key if it still has this create revision.
+pub async fn put_created(origin: Origin<'_>, put: PutRequest, revision: i64) -> Result<TxnResponse, Failure> {
+    let request = if_then_else(created_at(&put.key, revision), vec![Request::RequestPut(put)], vec![]);
+    check(origin.handle, &request).await?;
+    let _turn = origin.turn_to_write(KvRequest::Txn(&request)).await?;
+    propose(origin.handle, origin.credentials, request).await
 }
 
-/// Deletes a key if it still has this create revision.
+/// Deletes a key if it still has this create revision. No limit holds that back, since others wait for it.
 pub async fn delete_created(
     handle: &MemberHandle,
     credentials: &Credentials,
@@ -260,7 +251,9 @@ pub async fn delete_created(
     revision: i64,
 ) -> Result<TxnResponse, Failure> {
     let delete = DeleteRangeRequest { key: key.clone(), ..Default::default() };
-    txn(handle, credentials, created_at(key, revision), Request::RequestDeleteRange(delete)).await
+    let request = if_then_else(created_at(key, revision), vec![Request::RequestDeleteRange(delete)], vec![]);
+    check(handle, &request).await?;
+    propose(handle, credentials, request).await
 }
 
 pub async fn delete(
@@ -335,5 +328,8 @@ impl Drop for ReleaseGuard {
 /// Maps errors to the code `Unknown`. etcd's lock and election services call the server through a client, which loses
 /// the code. Refusals that etcd does not have keep theirs.
 pub fn without_code(failure: Failure) -> tonic::Status {
-    if matches!(failure, Failure::Refused(..)) { failure.into() } else { tonic::Status::unknown(failure.to_string()) }
+    match failure {
+        Failure::Refused(..) | Failure::Client(ClientError::RequestTooManyRequests) => failure.into(),
+        _ => tonic::Status::unknown(failure.to_string()),
+    }
 }

@@ -5,6 +5,7 @@ use config::OverloadAction;
 use httpserver::ConnectionState;
 use member::failure::Failure;
 use member::handle::MemberHandle;
+use overload::holdings::{TooManyWatchers, Watchers};
 use overload::limiter::Limiter;
 use overload::request::{Cost, KvRequest, kept_value_len};
 use overload::rules::{Rules, has_only_limit_keys};
@@ -93,18 +94,40 @@ impl<'a> Origin<'a> {
         exceeded.map_or(Ok(()), |max| Err(self.refuse_more("connections", max)))
     }
 
+    /// Counts one more watcher, which holds so many bytes, or refuses it.
+    pub fn admit_watcher(self, watchers: &mut Watchers, bytes: usize) -> Result<(), Failure> {
+        self.admit_connection()?;
+        let max = self.handle.shared.sharing.rules.count_max(watchers.caller(), |limit| limit.watchers);
+        watchers.try_add(bytes, max).map_err(|why| match why {
+            TooManyWatchers::ForLimit => self.refuse_more("watchers", max),
+            TooManyWatchers::ForMemory => self.refuse(),
+        })
+    }
+
+    /// Waits until the limits and the caller's share allow a write.
+    pub async fn turn_to_write(self, request: KvRequest<'_>) -> Result<(Admitted, Share<'a>), Failure> {
+        Ok((self.pass_limits(Some(request)).await?, self.share_of_writes(request).await?))
+    }
+
+    /// Waits until the caller's limit allows a request that touches no key of the v3 API.
+    pub async fn pass_own_limit(self, cost: Cost) -> Result<Admitted, Failure> {
+        if !self.handle.shared.sharing.rules.has_limiters() {
+            return Ok(Admitted(None));
+        }
+        Box::pin(self.pass_current_limits(None, cost)).await
+    }
+
     /// Waits until the limits allow a request. `None` is a write without keys.
     pub async fn pass_limits(self, request: Option<KvRequest<'_>>) -> Result<Admitted, Failure> {
         if !self.handle.shared.sharing.rules.has_limiters() || request.is_some_and(is_about_limits) {
             return Ok(Admitted(None));
         }
-        Box::pin(self.pass_current_limits(request)).await
+        Box::pin(self.pass_current_limits(request, request.map_or(Cost::ONE_WRITE, KvRequest::cost))).await
     }
 
-    async fn pass_current_limits(self, request: Option<KvRequest<'_>>) -> Result<Admitted, Failure> {
+    async fn pass_current_limits(self, request: Option<KvRequest<'_>>, stated: Cost) -> Result<Admitted, Failure> {
         let (caller, mut changes) = (self.caller(), self.handle.shared.sharing.rules.subscribe());
         self.admit_connection()?;
-        let stated = request.map_or(Cost::ONE_WRITE, KvRequest::cost);
         // A request that is going to be denied has no effect. It must neither use up the limits of other people's keys,
         // nor learn from its own limit how many they are.
         let permitted = match request {

@@ -19,6 +19,20 @@ use std::sync::Arc;
 use telemetry::metrics::Op;
 use tonic::{Request, Response, Status};
 
+/// Proposes a grant, if the caller may have one more lease.
+pub async fn grant_counted(origin: Origin<'_>, request: LeaseGrantRequest) -> Result<ApplyResponse, Failure> {
+    let (caller, sharing) = (origin.caller(), &origin.handle.shared.sharing);
+    let max = sharing.rules.count_max(&caller, |limit| limit.leases);
+    let counted = sharing.overload.leases.begin_grant(request.id, &caller, max);
+    let counted = counted.ok_or_else(|| origin.refuse_more("leases", max))?;
+    let fill = |entry: &mut InternalRaftRequest| entry.lease_grant = Some(request);
+    let outcome = origin.credentials.propose(origin.handle, Op::LeaseGrant, fill).await;
+    if !outcome.as_ref().is_err_and(Failure::is_undecided) {
+        counted.settle();
+    }
+    outcome
+}
+
 pub struct LeaseService {
     pub handle: MemberHandle,
 }
@@ -52,11 +66,7 @@ impl LeaseService {
             // Lease IDs are positive, so the sign bit is cleared. 0 would request a generated ID again.
             request.id = (self.handle.shared.next_id() & (u64::MAX >> 1)) as i64;
         }
-        let (caller, sharing) = (origin.caller(), &self.handle.shared.sharing);
-        let max = sharing.rules.count_max(&caller, |limit| limit.leases);
-        let counted = sharing.overload.leases.begin_grant(request.id, &caller, max);
-        let _counted = counted.ok_or_else(|| origin.refuse_more("leases", max))?;
-        match credentials.propose(&self.handle, Op::LeaseGrant, |entry| entry.lease_grant = Some(request)).await? {
+        match grant_counted(origin, request).await? {
             ApplyResponse::LeaseGrant(mut response) => {
                 self.handle.fill_header_ids(&mut response.header);
                 Ok(Response::new(response))

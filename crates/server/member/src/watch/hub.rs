@@ -13,7 +13,7 @@ use runtime::clock::Clock;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
 /// The interval of the feeding task if no watcher wants progress notifications.
 const IDLE: Duration = Duration::from_secs(3600);
@@ -48,13 +48,30 @@ impl QueueMemory for QueueCharge {
 }
 
 /// The hubs of all threads.
-#[derive(Default)]
-pub struct Hubs(Mutex<Vec<Weak<Mutex<Inner>>>>);
+pub struct Hubs {
+    all: Mutex<Vec<Weak<Mutex<Inner>>>>,
+    /// A quarter of the processors never reads history. Otherwise the threads of a lower priority would starve.
+    history_turns: Semaphore,
+}
+
+impl Default for Hubs {
+    fn default() -> Hubs {
+        let turns = (config::processors::available() * 3 / 4).max(1);
+        Hubs { all: Mutex::default(), history_turns: Semaphore::new(turns) }
+    }
+}
 
 impl Hubs {
+    /// Lets the other tasks of the thread run first.
+    async fn turn_for_history(&self) -> Option<SemaphorePermit<'_>> {
+        tokio::task::yield_now().await;
+        // The semaphore is never closed.
+        self.history_turns.acquire().await.ok()
+    }
+
     /// The sums over all hubs.
     pub fn stats(&self) -> HubStats {
-        let hubs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let hubs = self.all.lock().unwrap_or_else(PoisonError::into_inner);
         let mut sum = HubStats::default();
         for hub in hubs.iter().filter_map(Weak::upgrade) {
             let stats = hub.lock().unwrap_or_else(PoisonError::into_inner).hub.stats();
@@ -69,7 +86,7 @@ impl Hubs {
 
     /// For each watcher within `prefix`, the longest prefix that covers all it watches.
     pub fn watched_prefixes(&self, prefix: &[u8]) -> Vec<Bytes> {
-        let hubs = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let hubs = self.all.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let mut found = Vec::new();
         for hub in hubs.iter().filter_map(Weak::upgrade) {
             let mut next = Some(0);
@@ -86,14 +103,14 @@ impl Hubs {
 
     /// See [`Hub::move_views`].
     pub fn move_views(&self, newest: &View) {
-        let hubs = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let hubs = self.all.lock().unwrap_or_else(PoisonError::into_inner).clone();
         for hub in hubs.iter().filter_map(Weak::upgrade) {
             hub.lock().unwrap_or_else(PoisonError::into_inner).hub.move_views(newest);
         }
     }
 
     fn add(&self, hub: &Arc<Mutex<Inner>>) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(hub));
+        self.all.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(hub));
     }
 }
 
@@ -167,7 +184,7 @@ impl WatchHub {
                     }
                     None => return,
                 },
-                () = tokio::task::yield_now(), if behind => self.serve_history(),
+                _turn = self.shared.hubs.turn_for_history(), if behind => self.serve_history(),
                 () = self.feeder_wakeup.notified() => {}
                 // It errs if the member ends.
                 Ok(()) = epochs.changed() => self.wake_all(),

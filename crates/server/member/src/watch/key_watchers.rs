@@ -14,10 +14,11 @@ const NOTICES_MAX: usize = 256;
 /// The last byte of every prefix.
 pub const PREFIX_END: u8 = b'/';
 
-/// What a watcher receives.
-#[derive(Clone, Debug)]
+/// What a watcher receives. It holds neither key nor value, so a watcher that is not read keeps little memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyNotice {
-    Changed(Event),
+    /// At this revision.
+    Changed(i64),
     /// Changes were lost; take a new view.
     Missed,
 }
@@ -112,12 +113,15 @@ impl Registry {
         let below = ends.filter_map(|(at, _)| self.prefixes.get(&key[..=at]));
         for sender in self.keys.get(key).into_iter().chain(below).flat_map(BTreeMap::values) {
             // `KeyWatcher::next` detects a full queue itself.
-            let _full = sender.try_send(KeyNotice::Changed(event.clone()));
+            let _full = sender.try_send(KeyNotice::Changed(event.revision.main));
         }
     }
 }
 
 impl KeyWatcher {
+    /// The memory of a full queue.
+    pub const BYTES_MAX: usize = NOTICES_MAX * size_of::<KeyNotice>();
+
     /// The next notice. After a full queue the notices in it are replaced by `Missed`.
     pub async fn next(&mut self) -> KeyNotice {
         if self.receiver.len() == NOTICES_MAX {
@@ -148,17 +152,17 @@ mod tests {
     use mvcc::{EventKind, Revision};
     use proto::mvccpb::KeyValue;
 
-    fn put(key: &'static str) -> Event {
+    fn put(key: &'static str, main: i64) -> Event {
         let kv = KeyValue { key: key.into(), ..Default::default() };
-        Event { kind: EventKind::Put, revision: Revision::default(), kv, record: Bytes::new() }
+        Event { kind: EventKind::Put, revision: Revision { main, sub: 0 }, kv, record: Bytes::new() }
     }
 
-    fn received(watcher: &mut KeyWatcher) -> Vec<Bytes> {
-        let mut keys = Vec::new();
-        while let Ok(KeyNotice::Changed(event)) = watcher.receiver.try_recv() {
-            keys.push(event.kv.key);
+    fn received(watcher: &mut KeyWatcher) -> Vec<i64> {
+        let mut revisions = Vec::new();
+        while let Ok(KeyNotice::Changed(revision)) = watcher.receiver.try_recv() {
+            revisions.push(revision);
         }
-        keys
+        revisions
     }
 
     #[tokio::test]
@@ -169,11 +173,11 @@ mod tests {
         let mut deeper = registry.watch_prefix("a/b/".into());
         {
             let registry = registry.lock();
-            ["a", "a/b", "a/b/c", "b/a/"].into_iter().for_each(|key| registry.notify(&put(key)));
+            ["a", "a/b", "a/b/c", "b/a/"].into_iter().zip(1..).for_each(|(key, main)| registry.notify(&put(key, main)));
         }
-        assert_eq!(received(&mut key), ["a/b"]);
-        assert_eq!(received(&mut prefix), ["a/b", "a/b/c"]);
-        assert_eq!(received(&mut deeper), ["a/b/c"]);
+        assert_eq!(received(&mut key), [2]);
+        assert_eq!(received(&mut prefix), [2, 3]);
+        assert_eq!(received(&mut deeper), [3]);
         registry.notify_missed();
         assert!(matches!(key.next().await, KeyNotice::Missed));
         drop((key, prefix, deeper));
@@ -186,10 +190,10 @@ mod tests {
         let registry = KeyWatchers::default();
         let mut key = registry.watch_key("a".into());
         for _ in 0..=NOTICES_MAX {
-            registry.lock().notify(&put("a"));
+            registry.lock().notify(&put("a", 1));
         }
         assert!(matches!(key.next().await, KeyNotice::Missed));
-        registry.lock().notify(&put("a"));
+        registry.lock().notify(&put("a", 1));
         assert!(matches!(key.next().await, KeyNotice::Changed(_)));
     }
 }

@@ -13,9 +13,11 @@ use super::form::Form;
 use super::params::{self, Params};
 use super::{V2, audited, bodies, refuse_method, response, unix_nanos};
 use crate::{Finite, peer_of};
-use access::table;
+use access::{Credentials, table};
+use grpc::kv::throttle::Origin;
 use ledger::{Account, Charge};
 use member::v2::WatchRequest;
+use overload::request::Cost;
 
 const METHODS: &str = "HEAD,GET,PUT,POST,DELETE";
 
@@ -53,7 +55,14 @@ impl V2 {
             request.method = "QGET".to_owned();
         }
         let (method, waits, began) = (request.method.clone(), request.wait, Instant::now());
-        let outcome = self.run_request(request, &peer_of(&parts.extensions).account).await;
+        let (credentials, peer) =
+            (Credentials::presented(&parts.headers, &parts.extensions), peer_of(&parts.extensions));
+        let origin = Origin { handle: &self.handle, credentials: &credentials, peer: &peer };
+        let Ok(admitted) = origin.pass_own_limit(cost_of(&request)).await else {
+            return Ok(super::too_many_requests());
+        };
+        let outcome = self.run_request(request, &peer.account).await;
+        admitted.count_read(|| outcome.as_ref().map_or(0, |(event, _)| bodies::memory_of(event)));
         if !waits {
             let counted = outcome.as_ref().map(|_| began.elapsed()).map_err(|error| error.code.http_status());
             self.handle.shared.metrics.v2_requests.count(&method, counted);
@@ -93,5 +102,12 @@ impl V2 {
         let mut response = response::json(status, body);
         response.extensions_mut().insert(Finite);
         response::with_indexes(response, index, &self.handle.shared.published.status.get())
+    }
+}
+
+fn cost_of(request: &V2Request) -> Cost {
+    match request.method.as_str() {
+        "GET" | "HEAD" | "QGET" => Cost::default().or_one_read(),
+        _ => Cost { written_bytes: (request.path.len() + request.val.len()) as u64, ..Cost::ONE_WRITE },
     }
 }

@@ -76,7 +76,7 @@ impl V2 {
         let body = bodies::read(&parts.method, body, &mut incoming).await.ok();
         let Some(body) = body.filter(|_| self.handle.shared.sharing.rules.exceeded_connections(account).is_none())
         else {
-            return self.too_many_requests();
+            return self.refuse();
         };
         match path.as_str() {
             "/v2/machines" => self.machines(&parts).await,
@@ -96,9 +96,9 @@ impl V2 {
         }
     }
 
-    fn too_many_requests(&self) -> Response<Body> {
+    fn refuse(&self) -> Response<Body> {
         self.handle.shared.metrics.overload_refused.inc();
-        response::message(StatusCode::TOO_MANY_REQUESTS, ClientError::RequestTooManyRequests.text())
+        too_many_requests()
     }
 
     /// Reports whether v3 authentication permits this call.
@@ -122,6 +122,10 @@ pub async fn is_authorized(handle: &MemberHandle, call: &Call, parts: &request::
         return checked.is_ok();
     }
     Credentials::shown(&parts.headers, &parts.extensions).require(handle, call.privilege).await.is_ok()
+}
+
+fn too_many_requests() -> Response<Body> {
+    response::message(StatusCode::TOO_MANY_REQUESTS, ClientError::RequestTooManyRequests.text())
 }
 
 /// Splits a path below one of the roots. The rest begins with `/`.

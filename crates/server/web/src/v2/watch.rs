@@ -20,7 +20,7 @@ impl V2 {
         let id = Credentials::presented(&caller.headers, &caller.extensions).caller_id(&self.handle, peer.remote);
         let mut counted = sharing.overload.watchers_of(&id, &peer.account);
         if counted.try_add(request.path.len(), sharing.rules.count_max(&id, |limit| limit.watchers)).is_err() {
-            return Ok(self.too_many_requests());
+            return Ok(self.refuse());
         }
         let watcher = self.handle.watch_v2(request).await?;
         let index = watcher.index;

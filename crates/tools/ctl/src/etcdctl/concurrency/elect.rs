@@ -58,7 +58,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 async fn observe(ctx: &Context, name: &str) -> Result<(), Exit> {
     let mut observer = Observer::new(&ctx.client, name);
     loop {
-        let leader = observer.next().await.map_err(|_| Exit::error("elect: observer lost"))?;
+        let leader = observer.next().await.map_err(|cause| Exit::error(format!("elect: observer lost: {cause}")))?;
         ctx.printer.print(&Output::Get(&leader))?;
     }
 }
