@@ -30,6 +30,12 @@ thread_local! {
 /// The system's allocator behind the cache of the calling thread.
 pub struct Cached;
 
+/// Hands the blocks that the calling thread keeps back to the system's allocator.
+pub fn empty_thread_cache() {
+    // A thread that is ending has no cache any more.
+    let _ending = CACHE.try_with(Cache::empty);
+}
+
 /// A size class, below [`CLASSES`]. All its blocks come from [`System`] with [`Class::layout`], so any of them serves any
 /// request of the class, on any thread.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -94,16 +100,20 @@ impl Cache {
         list.len.set(len);
         true
     }
-}
 
-impl Drop for Cache {
-    fn drop(&mut self) {
+    fn empty(&self) {
         for class in (0..CLASSES).map(Class) {
             while let Some(block) = self.take(class) {
                 // SAFETY: the block is of this class, and no longer in the list.
                 unsafe { System.dealloc(block, class.layout()) };
             }
         }
+    }
+}
+
+impl Drop for Cache {
+    fn drop(&mut self) {
+        self.empty();
     }
 }
 
@@ -228,6 +238,9 @@ mod tests {
             assert_eq!(CACHE.with(|cache| cache.0[class.0].len.get()), kept);
             let again: Vec<Block> = (0..kept).map(|_| Block::new(layout(size, 1), 2)).collect();
             assert_eq!(again[kept - 1].0, first);
+            drop(again);
+            empty_thread_cache();
+            assert_eq!(CACHE.with(|cache| cache.0[class.0].len.get()), 0);
         }
     }
 

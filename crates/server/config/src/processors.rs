@@ -5,15 +5,28 @@ use std::thread::available_parallelism;
 const VARIABLE: &str = "GOMAXPROCS";
 /// More threads would only use more memory.
 const THREADS_MAX: usize = 256;
+/// A thread has four descriptors. So many threads leave clients as many as etcd does.
+const THREADS_WITH_FEW_FILES: usize = 15;
+/// Further threads take at most one descriptor in 64.
+const FILES_PER_THREAD: usize = 256;
 
 /// The processors that this process may use.
 pub fn available() -> usize {
     available_parallelism().map_or(1, usize::from)
 }
 
-/// The number of client threads.
+/// The processors that the pools of threads are made for.
 pub fn used() -> usize {
     thread_count(std::env::var(VARIABLE).ok().as_deref(), available())
+}
+
+/// The number of client threads in a process that may open so many files.
+pub fn client_threads(files: usize) -> usize {
+    thread_count(std::env::var(VARIABLE).ok().as_deref(), available().min(threads_for(files)))
+}
+
+fn threads_for(files: usize) -> usize {
+    (files / FILES_PER_THREAD).max(THREADS_WITH_FEW_FILES)
 }
 
 fn thread_count(given: Option<&str>, available: usize) -> usize {
@@ -23,7 +36,12 @@ fn thread_count(given: Option<&str>, available: usize) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::thread_count;
+    use super::{thread_count, threads_for};
+
+    #[test]
+    fn few_files_mean_few_threads() {
+        assert_eq!([1024, 4096, 65_536].map(threads_for), [15, 16, 256]);
+    }
 
     #[test]
     fn only_a_positive_number_sets_the_threads() {

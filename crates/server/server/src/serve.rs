@@ -108,7 +108,7 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     let clock = Clock::start();
     let security = Security::open(config, !options::has_log(config))?;
     let listeners = Listeners::bind(config, &security)?;
-    let limits = ConnectionLimits::measure().map_err(ServeError::Config)?;
+    let limits = ConnectionLimits::measure().map_err(ServeError::Config)?.within_memory(ledger::process_bytes());
     let dialing = Dialing { connector: Some(security.connector.clone()), ..dialing::dialing(config) };
     lines::starting(
         config,
@@ -134,7 +134,7 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     if !booted.fresh && config.gates.enabled(config::Gate::InitialCorruptCheck) {
         corruption::check_before_serving(&booted, &dialing)?;
     }
-    let count = processors::used();
+    let count = processors::client_threads(limits.files);
     // The thread of the peer protocol waits for replies as well, but watches nothing.
     let (pending_replies, mut batches) = PendingReplies::new(count + 1);
     let (feeds, feed_ends) = feeds(count);

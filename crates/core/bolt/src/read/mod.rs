@@ -67,6 +67,11 @@ impl ReadTx {
         self.shared().published().pins.values().map(|pins| pins.count).sum()
     }
 
+    /// The memory of the database's cache of pages.
+    pub fn cache_bytes(&self) -> usize {
+        self.shared().store.cache.used_bytes()
+    }
+
     /// The bucket with this name; `None` if absent.
     pub fn bucket(&self, name: &[u8]) -> Result<Option<Bucket>> {
         self.top().nested(name)

@@ -84,6 +84,11 @@ impl Image {
         self.layers.file.tx().open_readers()
     }
 
+    /// The memory of the file's cache of pages.
+    pub fn cache_bytes(&self) -> usize {
+        self.layers.file.tx().cache_bytes()
+    }
+
     /// A raw pair. Read `consistent_index` and `term` through [`Image::applied`] instead.
     pub fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>> {
         match bucket {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use telemetry::logging;
 use telemetry::metrics::Metrics;
+use tokio::sync::Notify;
 
 /// In this time a caller is named once, and so many callers at most.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -13,6 +14,17 @@ const LOGGED_CALLERS_MAX: usize = 10;
 /// After clients have held more than this, free memory is returned to the system.
 const RELEASED_BYTES_MIN: usize = 32 << 20;
 const RELEASE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Notified before free memory is returned. Like the allocator, it belongs to the process.
+static RELEASING: Notify = Notify::const_new();
+
+/// Each block in a thread's cache keeps its page from going back to the system. Never ends.
+pub async fn empty_thread_cache() {
+    loop {
+        RELEASING.notified().await;
+        allocator::empty_thread_cache();
+    }
+}
 
 /// The allocator keeps what each thread has freed. That is returned after a burst, and while the budget is tight, since
 /// the threads together could keep a multiple of it. Never ends.
@@ -23,6 +35,8 @@ pub async fn release_free_memory(ledger: Arc<Ledger>) {
         let used = ledger.used_bytes();
         peak = used.max(peak);
         if peak > RELEASED_BYTES_MIN && (used < peak / 4 || used > tight) {
+            RELEASING.notify_waiters();
+            tokio::time::sleep(RELEASE_INTERVAL / 10).await;
             // It errs only if the process is ending.
             let _ending = tokio::task::spawn_blocking(profile::heap::release_free_memory).await;
             peak = used;

@@ -89,7 +89,14 @@ impl MemberStatus {
         };
         let audit_log = self.activity.audit_log.as_ref();
         let (watching, holdings) = (shared.hubs.stats(), shared.sharing.overload.holdings());
+        let connections: i64 = holdings.iter().map(|holding| holding.connections).sum();
         Scrape {
+            memory: vec![
+                ("clients", shared.sharing.overload.ledger.used_bytes()),
+                ("connections", connections as usize * net::sockets::CONNECTION_BYTES),
+                ("log", node.log_bytes),
+                ("page_cache", view.kv().cache_bytes()),
+            ],
             has_leader: Some(i64::from(node.leader != 0)),
             is_leader: Some(i64::from(node.role == Role::Leader)),
             is_learner: Some(i64::from(view.members().is_learner(shared.identity.member_id))),

@@ -23,6 +23,8 @@ macro_rules! gauges {
             pub members: Vec<u64>,
             pub alarms: Vec<MemberAlarm>,
             pub gates: Option<Gates>,
+            /// The parts of the member's memory that follow its load, with their bytes.
+            pub memory: Vec<(&'static str, usize)>,
             pub prefixes: Option<super::PrefixMetrics>,
             pub callers: Option<super::CallerMetrics>,
             /// The statistics of the v2 store.
@@ -105,10 +107,23 @@ impl Scrape {
         self.render_alarms(page, seen);
         self.render_members(page);
         self.render_gates(page);
+        self.render_memory(page);
         self.callers.iter().for_each(|callers| callers.render(page));
         self.prefixes.iter().for_each(|prefixes| prefixes.render(page));
         self.archive.iter().for_each(|archive| archive.render(page));
         self.v2.iter().for_each(|store| store.render(page));
+    }
+
+    fn render_memory(&self, page: &mut Page) {
+        if self.memory.is_empty() {
+            return;
+        }
+        let name = "quorate_memory_bytes";
+        page.family(name, "Memory that follows the load, by its use.", MetricType::Gauge, |out| {
+            for (part, bytes) in &self.memory {
+                text::sample(out, name, &label("part", part), *bytes as f64);
+            }
+        });
     }
 
     fn render_versions(&self, page: &mut Page, seen: &Seen) {

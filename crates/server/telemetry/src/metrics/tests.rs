@@ -29,6 +29,7 @@ fn families(page: &str) -> BTreeMap<String, (String, Vec<String>)> {
 fn scrape() -> Scrape {
     Scrape {
         has_leader: Some(1),
+        memory: vec![("log", 4096)],
         quota_backend_bytes: Some(2_147_483_648),
         compact_revision: Some(-1),
         server_version: env!("CARGO_PKG_VERSION").into(),
