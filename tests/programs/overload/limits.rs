@@ -4,7 +4,7 @@ use super::*;
 use crate::auth::DENIED;
 use client::rpc::etcdserverpb::lease_client::LeaseClient;
 use client::rpc::v3lockpb::lock_client::LockClient;
-use proto::v3lockpb::LockRequest;
+use proto::v3lockpb::{LockRequest, UnlockRequest};
 use std::time::Duration;
 
 const ONE_OF_EACH: &str = r#"{"reads_per_second": 0.0001, "writes_per_second": 0.0001, "when_exceeded": "refuse"}"#;
@@ -74,13 +74,15 @@ async fn a_rate_applies_to_its_user_in_all_calls() {
     assert_eq!(refusals, [TOO_MANY; 8]);
     assert_eq!(metric(&server, "refused_total"), 8.0);
     assert_eq!(bob.range("k", "").await.expect("no limit").kvs[0].value, "1");
-    // Renewals and locks have no limit.
+    // Renewals and unlocking have no limit.
     leases.lease_grant(bob.caller.ask(LeaseGrantRequest { ttl: 600, id: 5 })).await.expect("no limit");
     let renewal = ann.caller.ask(futures_util::stream::iter([LeaseKeepAliveRequest { id: 5 }]));
     let renewed = leases.lease_keep_alive(renewal).await.expect("a stream").into_inner().message().await;
     assert_eq!(renewed.expect("no error").expect("a response").ttl, 600);
-    let lock = ann.caller.ask(LockRequest { name: "lock".into(), lease: 5 });
-    LockClient::new(server.channel().await).lock(lock).await.expect("locked");
+    let (mut locks, lock) = (LockClient::new(server.channel().await), LockRequest { name: "door".into(), lease: 5 });
+    assert_eq!(text_of(locks.lock(ann.caller.ask(lock.clone())).await), TOO_MANY);
+    let key = locks.lock(bob.caller.ask(lock)).await.expect("no limit").into_inner().key;
+    locks.unlock(ann.caller.ask(UnlockRequest { key })).await.expect("no limit");
     server.stop();
 }
 
