@@ -30,7 +30,7 @@ def plan(context: Context, *words: Word) -> Json:
 def recover(context: Context, history: History, revision: int, *words: Word) -> None:
     context.sandbox.run(context.etcdutl, "recover", *words, "--yes", *context.new_cluster_flags())
     keys, restored = context.read_restored()
-    check(restored == revision + BUMP, f"{words} give revision {restored} in place of {revision}")
+    check(restored >= revision + BUMP, f"{words} give revision {restored} after {revision}")
     history.compare(keys, revision)
 
 

@@ -119,7 +119,11 @@ fn a_moment_is_restored_with_leases_and_users_and_a_higher_revision() {
 
     let port = free_ports(2);
     let restored = site.restore("restored", port, &format!("--to-time {moment}"));
-    assert_eq!((&restored["restored"]["revision"], &restored["revision"]), (&json!(3), &json!(6 + BUMP)));
+    assert_eq!(restored["restored"]["revision"], 3);
+    let again = site.restore("again", port, "");
+    assert!(
+        Some(6 + BUMP) < restored["revision"].as_i64() && restored["revision"].as_i64() < again["revision"].as_i64()
+    );
     let server = site.server_at(port, "restored", &[]);
     assert_eq!(site.ctl(&server, "get a z"), "a\n1\nb\n2\n");
     assert_eq!(site.ctl(&server, "user list"), "root\n");
@@ -345,4 +349,83 @@ fn recover_takes_an_archive_up_to_its_damaged_end() {
     site.fails(&format!("{recover} --keep-snapshot new/kept.db"), "--keep-snapshot must be outside --data-dir");
     assert!(site.succeeds(recover).contains("ends with a damaged object"));
     assert_eq!(site.ctl(&site.server_at(free_ports(2), "new", &[]), "get a"), "a\nkept\n");
+}
+
+#[test]
+fn members_of_a_cluster_are_restored_alike_and_never_with_the_old_id() {
+    let (site, port) = (Site::new("ids"), free_ports(2));
+    let server = site.archiving_at(port, "data", &[]);
+    site.catch_up(&server);
+    site.restore("alone", port, "");
+    site.ctl(&server, "member add other --learner --peer-urls http://127.0.0.1:1");
+    site.catch_up(&server);
+    let peer = format!("http://127.0.0.1:{}", port + 1);
+    let same = format!("--initial-cluster default={peer} --initial-advertise-peer-urls {peer}");
+    site.fails(&format!("etcdutl archive restore archive --data-dir x {same}"), "set a new --initial-cluster-token");
+
+    let of_two = |name: &str| {
+        let cluster = "--initial-cluster a=http://a:1,b=http://b:1";
+        format!("etcdutl archive restore archive --name {name} {cluster} --initial-advertise-peer-urls http://{name}:1")
+    };
+    site.fails(&format!("{} --to-time -1s", of_two("a")), "another moment for each member");
+    for name in ["a", "b"] {
+        let restored = site.json(&of_two(name));
+        assert_eq!((&restored["revision"], &restored["next_bump_revision"]), (&json!(1 + BUMP), &json!(2 * BUMP)));
+    }
+    site.fails("etcdutl archive restore archive --data-dir x --to-time 2200-01-01", "is in the future");
+    site.fails("etcdutl archive restore archive --data-dir x --mark-compacted=false", "marked as compacted");
+    let mut in_no_zone = testkit::process::command(programs().join("etcdutl"));
+    in_no_zone.args(["archive", "get", "archive", "k", "--at-time=2026-01-01 10:00"]).env("TZ", "Mars/Olympus");
+    assert!(String::from_utf8_lossy(&in_no_zone.output().unwrap().stderr).contains("cannot be loaded"));
+}
+
+#[test]
+fn status_looks_at_the_store() {
+    let site = Site::new("proof");
+    let server = site.archiving(&[]);
+    site.ctl(&server, "put a 1");
+    site.catch_up(&server);
+    fs::remove_file(&site.objects("parts")[0]).unwrap();
+    site.fails(&format!("etcdctl --endpoints {} archive status", server.address), "can't be restored to its end");
+    site.catch_up(&server);
+    assert_eq!(site.succeeds("etcdutl archive get archive a"), "a\n1\n");
+}
+
+#[test]
+fn a_key_that_is_refused_does_not_stop_the_others() {
+    let site = Site::new("refused");
+    let server = site.archiving(&[]);
+    site.catch_up(&server);
+    for line in ["put p/a 1", "put p/b/c 2", "put p/d 3", "del p/ --prefix", "limit set quota p/b/ --keys=0"] {
+        site.ctl(&server, line);
+    }
+    site.catch_up(&server);
+    let undelete = format!("etcdctl --endpoints {} archive undelete archive p/ --at-revision 4 --yes", server.address);
+    site.fails(&undelete, "Cannot put back p/b/c: ");
+    assert_eq!(site.ctl(&server, "get p/ --prefix --print-value-only"), "1\n3\n");
+}
+
+#[test]
+fn a_snapshot_file_is_written_for_the_release_that_reads_it() {
+    let site = Site::new("releases");
+    let server = site.archiving(&[]);
+    site.ctl(&server, "put a 1");
+    site.catch_up(&server);
+    for (release, variable, tool) in [
+        ("3.4", "QUORATE_ETCD_3_4", "etcdctl"),
+        ("3.5", "QUORATE_ETCD_3_5", "etcdutl"),
+        ("3.6", "QUORATE_ETCD_3_6", "etcdutl"),
+    ] {
+        site.succeeds(&format!("etcdutl archive restore archive --snapshot-file {release}.db --for-version {release}"));
+        let Some(etcd) = std::env::var_os(variable).map(PathBuf::from) else {
+            eprintln!("SKIPPED: {variable} is not set");
+            continue;
+        };
+        let (port, tool) = (free_ports(2), etcd.with_file_name(tool));
+        let peer = format!("http://127.0.0.1:{}", port + 1);
+        let cluster = format!("--initial-cluster default={peer} --initial-advertise-peer-urls {peer}");
+        site.succeeds(&format!("{} snapshot restore {release}.db --data-dir {release} {cluster}", tool.display()));
+        let restored = TempServer::start(&etcd, port, &[&site.flag("data-dir", release)]).expect("etcd starts");
+        assert_eq!(site.ctl(&restored, "get a"), "a\n1\n", "{release}");
+    }
 }

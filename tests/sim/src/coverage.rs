@@ -38,7 +38,7 @@ const COMMON: [EventKind; 16] = [
     EventKind::SnapshotInstalled,
     EventKind::ConnectionRefused,
 ];
-const COMMON_IN_ARCHIVE: [&str; 4] = ["outage", "expiry", "conflict", "follower wrote"];
+const COMMON_IN_ARCHIVE: [&str; 5] = ["outage", "expiry", "conflict", "follower wrote", "loss found"];
 
 /// So many runs must have all kinds.
 const MANY_RUNS: u64 = 500;

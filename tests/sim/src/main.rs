@@ -1,6 +1,7 @@
 //! `cargo run -p sim -- --seeds N --from S` runs many seeds. `--seed S` runs one and prints a summary. `--soak
 //! [--steps N] [--seed S]` executes one long run of a million or the given number of steps, and prints its progress. With
-//! `--archive`, the members of `--seed` and `--seeds` keep a continuous archive. Seeds also fail if they lack events
+//! `--archive`, the members of `--seed` and `--seeds` keep a continuous archive; with `--tamper`, in a store that also
+//! loses objects. Seeds also fail if they lack events
 //! that so many of them should have ([`Coverage`]).
 
 use std::process::ExitCode;
@@ -20,7 +21,7 @@ fn check(args: &[String]) -> Result<(), String> {
     let mut rest = args.iter();
     while let Some(arg) = rest.next() {
         match arg.as_str() {
-            "--soak" | "--archive" => {}
+            "--soak" | "--archive" | "--tamper" => {}
             "--seed" | "--seeds" | "--from" | "--steps" => {
                 let value = rest.next().ok_or(format!("{arg} wants a number"))?;
                 value.parse::<u64>().map_err(|_| format!("{arg} wants a number, not {value}"))?;
@@ -35,14 +36,14 @@ fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     if let Err(reason) = check(&args) {
         eprintln!(
-            "{reason}; usage: sim [--archive] [--seeds N] [--from S] | [--archive] --seed S | --soak [--steps N] [--seed S]"
+            "{reason}; usage: sim [--archive | --tamper] ([--seeds N] [--from S] | --seed S) | --soak [--steps N] [--seed S]"
         );
         return ExitCode::from(2);
     }
     if args.iter().any(|arg| arg == "--soak") {
         return soak(number(&args, "--seed").unwrap_or(1), number(&args, "--steps").unwrap_or(SOAK_STEPS));
     }
-    let archive = args.iter().any(|arg| arg == "--archive");
+    let archive = ["--tamper", "--archive"].into_iter().find(|flag| args.iter().any(|arg| arg == flag));
     match number(&args, "--seed") {
         Some(seed) => seeds(seed, 1, archive),
         None => seeds(number(&args, "--from").unwrap_or(1), number(&args, "--seeds").unwrap_or(100), archive),
@@ -65,13 +66,13 @@ fn soak(seed: u64, steps: u64) -> ExitCode {
     }
 }
 
-fn seeds(from: u64, count: u64, archive: bool) -> ExitCode {
-    let flag = if archive { "--archive " } else { "" };
+fn seeds(from: u64, count: u64, archive: Option<&str>) -> ExitCode {
+    let flag = archive.map_or_else(String::new, |flag| format!("{flag} "));
     let mut failed = Vec::new();
     let mut coverage = Coverage::default();
     for seed in from..from + count {
-        let options = Options::of_seed(seed);
-        match try_run(if archive { options.with_archive() } else { options }) {
+        let options = Options { tampers: archive == Some("--tamper"), ..Options::of_seed(seed) };
+        match try_run(if archive.is_some() { options.with_archive() } else { options }) {
             Ok(report) => {
                 println!("seed {seed}: {}", report.summary);
                 coverage.add(&report);
@@ -83,7 +84,7 @@ fn seeds(from: u64, count: u64, archive: bool) -> ExitCode {
         }
     }
     println!("what happened in them:\n{}", coverage.counts);
-    if archive {
+    if archive.is_some() {
         println!("and to the archive: {:?}", coverage.archive_counts);
     }
     let missing = coverage.missing();

@@ -97,6 +97,8 @@ pub struct Options {
     pub refused_connections: bool,
     /// Whether members keep a continuous archive.
     pub archive: bool,
+    /// Whether its store also loses, hides and misplaces objects.
+    pub tampers: bool,
     pub injected_bug: Option<InjectedBug>,
 }
 
@@ -145,6 +147,7 @@ impl Options {
             clock_jumps: more.permille(500),
             refused_connections: more.permille(700),
             archive: false,
+            tampers: false,
             injected_bug: None,
         }
     }
@@ -206,6 +209,7 @@ impl Options {
             clock_jumps: false,
             refused_connections: false,
             archive: false,
+            tampers: false,
             injected_bug: None,
         }
     }

@@ -196,6 +196,9 @@ fn faults() -> Vec<Suite> {
         suite("sim-archive", "an archive restores to what a simulated cluster had, while its store fails too")
             .short(70, Background, "{debug}/sim --archive --from 10001 --seeds 30")
             .full(1200, Background, "{debug}/sim --archive --from 10001 --seeds 500"),
+        suite("sim-tamper", "what an archive calls restorable restores, although its store loses and hides objects")
+            .short(50, Background, "{debug}/sim --tamper --from 20001 --seeds 15")
+            .full(1500, Background, "{debug}/sim --tamper --from 20001 --seeds 500"),
         suite("sim-soak", "a simulated cluster keeps its promises for a long time").full(
             300,
             Background,
@@ -340,7 +343,7 @@ fn resources() -> Vec<Suite> {
         suite("clumsy", "clients that don't read, don't finish or leak harm nobody else, by any call and interface")
             .needs(&[Root])
             .short(60, Percent(170), "tests/clumsy/run --ours {release}")
-            .full(250, Percent(170), "tests/clumsy/run --ours {release} --full"),
+            .full(750, Percent(120), "tests/clumsy/run --ours {release} --full"),
         suite("fairness", "a user gets its share beside one that writes without pause").needs(&[Disk]).full(
             70,
             Alone,

@@ -79,6 +79,13 @@ impl Archive {
         Ok(last.map_or(newest.position.revision, |piece| piece.end.revision))
     }
 
+    /// Whether a writer has noted another member than itself.
+    pub fn had_other_members(&self) -> Result<bool> {
+        let newest = self.snapshots[self.snapshots.len() - 1].number;
+        let last = self.last_intact(&[&[(newest, 0)], self.pieces_between(newest, u64::MAX)].concat())?;
+        Ok(last.is_some_and(|piece| piece.had_other_members))
+    }
+
     /// Ignores the pieces after the newest state that can be restored. Returns whether there were any.
     pub fn end_at_gap(&mut self) -> Result<bool> {
         let span = self.span(self.snapshots.len() - 1)?;
@@ -113,7 +120,7 @@ impl Archive {
         })
     }
 
-    fn pieces_between(&self, after: u64, last: u64) -> &[(u64, u64)] {
+    pub(crate) fn pieces_between(&self, after: u64, last: u64) -> &[(u64, u64)] {
         let end_of = |limit: u64| self.pieces.partition_point(|(number, _)| *number <= limit);
         &self.pieces[end_of(after)..end_of(last)]
     }

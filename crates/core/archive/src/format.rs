@@ -13,6 +13,9 @@ pub(crate) const PIECES: &str = "log";
 pub(crate) const MANIFESTS: &str = "snapshots";
 pub(crate) const PARTS: &str = "parts";
 
+/// The highest number that the name of a part has room for.
+pub(crate) const PART_MAX: u64 = 99_999_999;
+
 pub(crate) fn piece_name(number: u64) -> String {
     format!("{PIECES}/{number:012}")
 }
@@ -109,6 +112,9 @@ pub(crate) struct PieceHeader {
     /// When a scheduled check last passed; 0 if none has.
     #[prost(uint64, tag = "9")]
     pub verified_us: u64,
+    /// Whether a writer has seen the cluster with more than one member. Releases up to 0.1.0 don't say.
+    #[prost(bool, tag = "10")]
+    pub had_other_members: bool,
 }
 
 /// A log entry in the body of a piece.

@@ -18,6 +18,7 @@ pub mod retention;
 pub mod store;
 mod time;
 mod times;
+mod typed_time;
 mod verify;
 mod writer;
 
@@ -30,5 +31,6 @@ pub use objects::check_key;
 pub use replay::{Progress, Replay, Target, Workspace};
 pub use time::Time;
 pub use times::{EarlierTimes, SAVE_INTERVAL, TIMES_FILE, TimesFile};
+pub use typed_time::{TypedTime, Zones};
 pub use verify::Verified;
 pub use writer::{CLOCK_LEAD_MAX, Member, Notice, Now, Status, Writer, WriterOptions};

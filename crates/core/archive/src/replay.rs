@@ -19,6 +19,7 @@ use crate::catalog::Archive;
 use crate::error::{Error, Result};
 use crate::format::{self, Change, Manifest, PieceHeader, Position};
 use crate::objects::intact;
+use crate::store::Listed;
 use crate::time::Time;
 
 /// Changes are written to the file once they take this much memory.
@@ -150,6 +151,9 @@ impl Archive {
         let mut done = 0;
         for part in 0..snapshot.parts {
             progress(Progress::Downloading { done, total: snapshot.database_bytes });
+            let size_bytes = snapshot.stored_bytes / snapshot.parts;
+            let listed = |part| Listed { name: format::part_name(snapshot.number, part), size_bytes };
+            self.objects.store.read_ahead(&mut (part..snapshot.parts).map(listed));
             let content = self.objects.read::<()>(&format::part_name(snapshot.number, part))?.body()?;
             file.write_all_at(done, &content).map_err(Error::io("write", path))?;
             done += content.len() as u64;
@@ -199,6 +203,12 @@ impl<'a> Replay<'a> {
 
     pub fn view(&self) -> StateView {
         self.state.reader().view()
+    }
+
+    /// Whether the snapshot has more than one member, or removed ones.
+    pub fn had_other_members(&self) -> Result<bool> {
+        let ids = [Bucket::Members, Bucket::MembersRemoved].map(|bucket| self.state.image().scan(bucket, b"", None));
+        Ok(ids.into_iter().flatten().collect::<mvcc::Result<Vec<_>>>()?.len() > 1)
     }
 
     /// Moves on to `target`, and reports each change of a key on the way.
@@ -286,6 +296,11 @@ impl<'a> Replay<'a> {
     /// Reads the next piece. Returns its header instead if it starts another chain.
     fn read_piece(&mut self) -> Result<Option<PieceHeader>> {
         let name = format::piece_name(self.number + 1);
+        let listed = |&(number, size_bytes): &(u64, u64)| Listed { name: format::piece_name(number), size_bytes };
+        self.archive
+            .objects
+            .store
+            .read_ahead(&mut self.archive.pieces_between(self.number, u64::MAX).iter().map(listed));
         let piece = self.archive.objects.piece(self.number + 1)?;
         if piece.header.chain != self.snapshot.chain {
             return Ok(Some(piece.header));

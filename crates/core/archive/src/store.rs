@@ -17,6 +17,9 @@ pub trait Store: Send + Sync {
 
     /// Succeeds also if the object is missing.
     fn delete(&self, name: &str) -> Result<(), StoreError>;
+
+    /// A hint: these objects will probably be read next, in this order. Their sizes may be estimates.
+    fn read_ahead(&self, _upcoming: &mut dyn Iterator<Item = Listed>) {}
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

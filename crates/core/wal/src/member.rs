@@ -91,6 +91,14 @@ impl MemberDir {
         self.snap().join(format!("tmp{n}"))
     }
 
+    /// Durably creates only the data directory, if it is missing.
+    pub fn create_data_dir(&self, disk: &dyn Disk) -> Result<(), WalError> {
+        if disk.exists(&self.data_dir).context("stat", &self.data_dir)? {
+            return Ok(());
+        }
+        create_dir_durably(disk, &self.data_dir, DIR_MODE)
+    }
+
     /// Durably creates the directories (0700), checks that they are writable, and removes incomplete files of an
     /// earlier process. Fails with `Locked` while another process uses the directory. The directory of the log is
     /// created together with the log.

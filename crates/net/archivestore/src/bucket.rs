@@ -13,7 +13,7 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use crate::failure::{Action, classify};
-use crate::location::BucketLocation;
+use crate::services::Clients;
 use crate::{check_name, check_size, is_name};
 
 /// How long a response, or its next part, may take.
@@ -26,7 +26,8 @@ const PROBE: &str = "conditional-write-check";
 const PROBE_CONTENT: &[u8] = b"Writers of this archive check that they cannot overwrite this object.\n";
 
 pub(crate) struct BucketStore {
-    objects: Objects,
+    clients: Clients,
+    prefix: Path,
     runtime: Handle,
     is_probed: AtomicBool,
     /// Dropping it ends the thread.
@@ -34,8 +35,8 @@ pub(crate) struct BucketStore {
 }
 
 impl BucketStore {
-    pub fn new(client: Arc<dyn ObjectStore>, location: &BucketLocation) -> Result<BucketStore, String> {
-        let prefix = Path::parse(&location.prefix)
+    pub fn new(clients: Clients, prefix: &str) -> Result<BucketStore, String> {
+        let prefix = Path::parse(prefix)
             .map_err(|_| "the prefix contains an empty part, \".\", \"..\" or a control character")?;
         let (stop, stopped) = oneshot::channel::<()>();
         let (started, start) = mpsc::sync_channel(1);
@@ -51,7 +52,7 @@ impl BucketStore {
         let thread = std::thread::Builder::new().name("archive-store".into()).spawn(run);
         let runtime = thread.and_then(|_| start.recv().map_err(std::io::Error::other)?);
         let runtime = runtime.map_err(|error| format!("cannot start a thread: {error}"))?;
-        Ok(BucketStore { objects: Objects { client, prefix }, runtime, is_probed: AtomicBool::new(false), _stop: stop })
+        Ok(BucketStore { clients, prefix, runtime, is_probed: AtomicBool::new(false), _stop: stop })
     }
 
     fn run<T: Send + 'static, F>(&self, name: &str, call: impl FnOnce(Objects, String) -> F) -> Result<T, StoreError>
@@ -60,17 +61,30 @@ impl BucketStore {
     {
         check_name(name)?;
         let (done, result) = mpsc::sync_channel(1);
-        let call = call(self.objects.clone(), name.to_owned());
+        let call = call(Objects { client: self.clients.current(), prefix: self.prefix.clone() }, name.to_owned());
         // The receiver waits below, so sending cannot fail.
         self.runtime.spawn(async move { drop(done.send(call.await)) });
         result.recv().unwrap_or_else(|_| Err(StoreError::Unavailable(format!("the request for {name} was aborted"))))
+    }
+
+    fn put(&self, name: &str, content: &Bytes) -> Result<(), StoreError> {
+        let put = || self.run(name, |objects, name| objects.create(name, content.clone()));
+        match put() {
+            Err(StoreError::Refused(why))
+                if ["checksum", "content-md5"].iter().any(|word| why.to_lowercase().contains(word)) =>
+            {
+                self.clients.use_checksums();
+                put()
+            }
+            outcome => outcome,
+        }
     }
 
     /// Some services that speak S3 ignore the condition and overwrite. A deposed writer would damage the archive there.
     fn probe(&self) -> Result<(), StoreError> {
         // the first attempt may be the one that creates the object
         for _ in 0..2 {
-            match self.run(PROBE, |objects, name| objects.create(name, Bytes::from_static(PROBE_CONTENT))) {
+            match self.put(PROBE, &Bytes::from_static(PROBE_CONTENT)) {
                 Ok(()) => {}
                 Err(StoreError::Exists(_)) => return Ok(()),
                 Err(error) => return Err(error),
@@ -86,11 +100,20 @@ impl Store for BucketStore {
             self.probe()?;
             self.is_probed.store(true, Ordering::Relaxed);
         }
-        self.run(name, |objects, name| objects.create(name, content))
+        self.put(name, &content)
     }
 
     fn get(&self, name: &str) -> Result<Bytes, StoreError> {
-        self.run(name, Objects::get)
+        match self.run(name, Objects::get) {
+            // S3 answers so for a missing object if the permission to list is restricted to a prefix.
+            Err(StoreError::Refused(why))
+                if why.contains("403 Forbidden: AccessDenied")
+                    && self.run(name, Objects::appears_in_list) == Ok(false) =>
+            {
+                Err(StoreError::Missing(name.into()))
+            }
+            outcome => outcome,
+        }
     }
 
     fn list(&self, folder: &str, after: Option<&str>) -> Result<Vec<Listed>, StoreError> {
@@ -130,6 +153,17 @@ impl Objects {
             content.extend_from_slice(&part);
         }
         Ok(content.into())
+    }
+
+    async fn appears_in_list(self, name: String) -> Result<bool, StoreError> {
+        let (path, before) = (self.path(&name), self.path(&name[..name.len() - 1]));
+        let mut objects = self.client.list_with_offset(Some(&self.prefix), &before);
+        while let Some(object) = within(RESPONSE_TIMEOUT, Action::List, &name, objects.try_next()).await? {
+            if object.location >= path {
+                return Ok(object.location == path);
+            }
+        }
+        Ok(false)
     }
 
     /// Filters and sorts by itself: not every service can start after a name, or lists in order.

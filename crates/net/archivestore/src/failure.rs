@@ -61,6 +61,13 @@ pub(crate) fn classify(action: Action, name: &str, error: &object_store::Error) 
         (object_store::Error::NotFound { .. }, _) if is_about_object && action != Action::Create => {
             StoreError::Missing(name.into())
         }
+        // Nothing else in such a request is optional.
+        (_, status)
+            if action == Action::Create
+                && (status == 501 || response.message.to_lowercase().contains("if-none-match")) =>
+        {
+            refused(&format!("the service has no conditional writes, which an archive needs: {cause}"))
+        }
         _ if PASSING_CODES.contains(&response.code.as_str()) => unavailable(&cause),
         (_, 408 | 409 | 429 | 499) => unavailable(&cause),
         (_, 300..=499 | 501) => refused(&cause),

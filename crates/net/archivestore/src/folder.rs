@@ -7,10 +7,12 @@ use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError, mpsc};
 use std::time::Duration;
 
 use archive::store::{Listed, Store, StoreError};
 use bytes::Bytes;
+use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
 
 use crate::failure::Action;
 use crate::{check_name, check_size, is_name};
@@ -20,21 +22,45 @@ const INCOMING: &str = ".incoming";
 /// The age at which a file in `INCOMING` counts as left by a crash. Removing one too early only fails its creation.
 const LEFTOVER_AGE: Duration = Duration::from_secs(3600);
 
+/// A share that hangs must not keep a member from starting.
+const FIRST_LOOK_TIMEOUT: Duration = Duration::from_secs(1);
+
 pub(crate) struct FolderStore {
     root: PathBuf,
+    /// The innermost mount point on the way to `root` that this process has seen.
+    mount: Mutex<PathBuf>,
 }
 
 impl FolderStore {
     pub fn new(path: &Path) -> Result<FolderStore, String> {
         let root = std::path::absolute(path).map_err(|error| error.to_string())?;
-        if root.exists() && !root.is_dir() {
+        let ((sender, is_file), looked_at) = (mpsc::channel(), root.clone());
+        // The receiver is gone after the timeout. Without a thread, the first call reports the mistake.
+        drop(std::thread::Builder::new().spawn(move || sender.send(looked_at.exists() && !looked_at.is_dir())));
+        if is_file.recv_timeout(FIRST_LOOK_TIMEOUT) == Ok(true) {
             return Err("it is a file, not a folder".into());
         }
-        Ok(FolderStore { root })
+        Ok(FolderStore { root, mount: Mutex::default() })
     }
 
     fn path(&self, name: &str) -> Result<PathBuf, StoreError> {
+        self.check_mount()?;
         check_name(name).map(|()| self.root.join(name))
+    }
+
+    /// While a share is unmounted, its objects would seem lost, and new ones would land on the disk below it.
+    fn check_mount(&self) -> Result<(), StoreError> {
+        let is_mount_point = |path: &&Path| {
+            let found = statx(CWD, *path, AtFlags::empty(), StatxFlags::TYPE);
+            found.is_ok_and(|found| found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
+        };
+        let now = self.root.ancestors().find(is_mount_point).unwrap_or(Path::new(""));
+        let mut known = self.mount.lock().unwrap_or_else(PoisonError::into_inner);
+        if !now.starts_with(&*known) {
+            return Err(StoreError::Unavailable(format!("nothing is mounted at {} any more", known.display())));
+        }
+        now.clone_into(&mut known);
+        Ok(())
     }
 
     /// Returns whether the file is new.

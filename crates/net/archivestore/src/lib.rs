@@ -4,11 +4,13 @@
 //! each service.
 
 mod bucket;
+mod credentials;
 mod failure;
 mod folder;
+mod http;
 mod key;
 mod location;
-mod retrying;
+mod reader;
 mod services;
 
 use std::collections::BTreeMap;
@@ -19,7 +21,7 @@ use archive::store::{Store, StoreError};
 pub use key::KeySource;
 use location::Location;
 pub use location::display_url;
-pub use retrying::retrying;
+pub use reader::for_reading;
 
 /// Environment variables by name.
 pub type Variables = BTreeMap<String, String>;
@@ -47,8 +49,9 @@ pub fn open_with(url: &str, variables: &Variables) -> Result<Arc<dyn Store>, Ope
     match Location::parse(url).map_err(refused)? {
         Location::Folder(path) => Ok(Arc::new(folder::FolderStore::new(&path).map_err(refused)?)),
         Location::Bucket(location) => {
-            let client = services::client(&location, variables).map_err(refused)?;
-            Ok(Arc::new(bucket::BucketStore::new(client, &location).map_err(refused)?))
+            let prefix = location.prefix.clone();
+            let clients = services::Clients::new(location, variables.clone()).map_err(refused)?;
+            Ok(Arc::new(bucket::BucketStore::new(clients, &prefix).map_err(refused)?))
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The URL of an archive.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use percent_encoding::percent_decode_str;
 
@@ -57,7 +57,14 @@ impl Location {
         if url.is_empty() {
             return Err("the URL is empty".into());
         }
-        let Some((scheme, rest)) = split_scheme(url) else { return Ok(Location::Folder(url.into())) };
+        if has_placeholder(url) {
+            return Err(
+                "it contains a variable that was not replaced; a path that really has one needs a file:// URL, \
+                        with %24 for \"$\" and %7B for \"{\""
+                    .into(),
+            );
+        }
+        let Some((scheme, rest)) = split_scheme(url) else { return plain_path(url).map(Location::Folder) };
         if scheme.eq_ignore_ascii_case("file") {
             return folder(rest).map(Location::Folder);
         }
@@ -119,6 +126,30 @@ fn decoded(text: &str) -> Result<String, String> {
     Ok(percent_decode_str(text).decode_utf8().map_err(|_| "the URL is not valid UTF-8")?.into_owned())
 }
 
+/// As shells, Kubernetes, systemd's environment files and templates write them.
+fn has_placeholder(url: &str) -> bool {
+    let begins_name = |rest: &str| rest.starts_with(|next: char| next.is_ascii_alphabetic() || "({_".contains(next));
+    url.split('$').skip(1).any(begins_name) || url.contains("{{") || (url.contains('<') && url.contains('>'))
+}
+
+/// A folder in the working directory is lost with the member, so nothing that may name another place becomes one.
+fn plain_path(path: &str) -> Result<PathBuf, String> {
+    let first = path.split('/').next().unwrap_or(path);
+    let is_host =
+        first.len() < path.len() && first.contains('.') && !first.starts_with('.') && !Path::new(first).is_dir();
+    let advice = if path.starts_with("arn:") {
+        "an ARN is not a URL; write s3://BUCKET/PREFIX"
+    } else if path.starts_with('~') {
+        "only a shell replaces \"~\"; write the whole path"
+    } else if first.contains([':', '\\', '@']) || path.starts_with("//") || is_host {
+        "it seems to name another machine; mount its share and write the path of the mount, or write \
+         s3://BUCKET/PREFIX?endpoint=https://HOST; for a folder of this name, begin with \"./\""
+    } else {
+        return Ok(path.into());
+    };
+    Err(advice.into())
+}
+
 fn folder(rest: &str) -> Result<PathBuf, String> {
     let path = rest.strip_prefix("//localhost").or_else(|| rest.strip_prefix("//")).unwrap_or(rest);
     if !path.starts_with('/') {
@@ -146,6 +177,9 @@ fn bucket(service: Service, rest: &str) -> Result<BucketLocation, String> {
         if has_secret(value) {
             return Err(format!("{name} contains \"@\" or \"?\"; options are joined by \"&\", and {NO_CREDENTIALS}"));
         }
+        if value.is_empty() || options.iter().any(|(known, _)| known == name) {
+            return Err(format!("the option {name} needs exactly one value"));
+        }
         options.push((name.to_owned(), decoded(value)?));
     }
     let prefix = decoded(prefix)?.trim_matches('/').to_owned();
@@ -161,7 +195,7 @@ mod tests {
         for url in ["/a b", "file:///a%20b", "file:/a b", "file://localhost/a b", " \"file:///a b\"\r\n"] {
             assert_eq!(Location::parse(url), Ok(Location::Folder("/a b".into())), "{url}");
         }
-        assert_eq!(Location::parse("backup-12:00"), Ok(Location::Folder("backup-12:00".into())));
+        assert_eq!(Location::parse("./backup-12:00"), Ok(Location::Folder("./backup-12:00".into())));
     }
 
     #[test]
@@ -181,6 +215,16 @@ mod tests {
             ("s3://host:9000/bucket", "?endpoint="),
             ("gs://bucket?region=r", "\"region\" is unknown (known: endpoint)"),
             ("s3://id:se/cret@bucket", "environment variables"),
+            ("s3://bucket?region=a&region=b", "exactly one value"),
+            ("nas.example.test:/export", "another machine"),
+            ("minio.example.test/backups", "another machine"),
+            ("//nas/share", "another machine"),
+            (r"\\nas\share", "another machine"),
+            ("arn:aws:s3:::backups", "an ARN"),
+            ("~/backups", "only a shell"),
+            ("$(BACKUP_URL)", "not replaced"),
+            ("/mnt/${CLUSTER}", "not replaced"),
+            ("s3://bucket/{{ .Release.Name }}", "not replaced"),
         ] {
             let error = Location::parse(url).unwrap_err();
             assert!(error.contains(reason), "{url}: {error}");

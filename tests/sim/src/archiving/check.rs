@@ -42,9 +42,26 @@ impl Simulation {
         Some(newest.position().revision)
     }
 
+    /// Earlier states may be gone, but what a member calls restorable must restore. Returns the newest revision.
+    fn check_tampered_archive(&mut self) -> Option<i64> {
+        let archiving = self.archiving.as_mut()?;
+        let statuses =
+            self.hosts.iter().filter_map(|host| Some(host.running.as_ref()?.archiver.as_ref()?.writer.status()));
+        let promised = statuses.filter(|status| status.is_restorable).map(|status| status.end.revision).max()?;
+        let archive = Archive::open(Arc::new(archiving.store.healthy_copy()), archiving.key.clone());
+        let archive = archive.expect("an archive that is called restorable opens");
+        let workspace = Workspace { disk: Arc::new(MemDisk::new(0)), file: "/db".into() };
+        let newest = archive.replay(Target::Newest, &workspace, &mut |_| {}).expect("the newest state restores");
+        assert!(newest.position().revision >= promised, "{:?} is restored, not revision {promised}", newest.position());
+        check_keys(&newest, &self.consensus.model);
+        archiving.count("restore", 1);
+        Some(newest.position().revision)
+    }
+
     /// The final check: the archive has caught up, if a member is left to write it.
     pub fn check_archive_at_end(&mut self) {
-        let newest = self.check_archive();
+        let is_tampered = self.archiving.as_ref().is_some_and(|archiving| archiving.is_tampered);
+        let newest = if is_tampered { self.check_tampered_archive() } else { self.check_archive() };
         let Some(archiving) = &self.archiving else { return };
         let before = self.schedule.now().saturating_sub(LAG_MAX);
         let due = archiving.revisions.iter().rfind(|(at, _)| *at <= before).map(|(_, revision)| *revision);

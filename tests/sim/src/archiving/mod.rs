@@ -18,6 +18,8 @@ use crate::member::{Host, Running, Task};
 use crate::rng::Rng;
 use crate::simulation::{SimEvent, Simulation};
 
+/// After so long without harm, the members must know what the store has.
+pub const LEFT_ALONE: Duration = Duration::from_secs(120);
 const TICK: Duration = Duration::from_millis(100);
 /// Few enough that a snapshot takes some ticks, in which its writer can be deposed.
 const STEPS_PER_TICK: usize = 2;
@@ -32,6 +34,8 @@ pub struct Archiving {
     fault_permille: u64,
     /// Whether only every other member archives.
     is_mixed: bool,
+    /// Whether the store loses, hides and misplaces objects.
+    pub is_tampered: bool,
     away_until: Duration,
     /// The cluster's revision at each tick.
     revisions: Vec<(Duration, i64)>,
@@ -53,6 +57,7 @@ struct View<'a> {
     status: node::Status,
     snapshot: Option<SnapshotSource>,
     lacks_snapshot: bool,
+    has_had_others: bool,
     rng: &'a mut Rng,
 }
 
@@ -63,6 +68,10 @@ impl archive::Member for View<'_> {
 
     fn is_leader(&self) -> bool {
         self.status.role == Role::Leader
+    }
+
+    fn has_had_others(&self) -> bool {
+        self.has_had_others
     }
 
     fn snapshot(&mut self) -> Option<SnapshotSource> {
@@ -77,7 +86,7 @@ impl archive::Member for View<'_> {
 
 impl Archiving {
     /// Has its own random numbers.
-    pub fn new(seed: u64) -> Archiving {
+    pub fn new(seed: u64, is_tampered: bool) -> Archiving {
         let mut rng = Rng::new(seed.rotate_left(32) ^ 0xa5c1);
         let mut seconds = |from, to| Duration::from_secs(rng.between(from, to));
         let policy = Policy { snapshot_interval: seconds(4, 40), retention: seconds(5, 60) };
@@ -88,15 +97,20 @@ impl Archiving {
             object_bytes: rng.between(1 << 10, 32 << 10) as usize,
             fault_permille: [0, 20, 100][rng.index(3)],
             is_mixed: rng.permille(300),
+            is_tampered,
             away_until: Duration::ZERO,
             revisions: Vec::new(),
-            counts: EVENTS.iter().map(|event| (*event, 0)).collect(),
+            counts: EVENTS
+                .iter()
+                .chain(TAMPERING_EVENTS.iter().filter(|_| is_tampered))
+                .map(|event| (*event, 0))
+                .collect(),
             rng,
         }
     }
 
     fn count(&mut self, event: &'static str, times: u64) {
-        *self.counts.get_mut(event).expect("the event is listed") += times;
+        *self.counts.get_mut(event).unwrap_or_else(|| panic!("{event:?} must not happen in this run")) += times;
     }
 
     fn runs_on(&self, member: usize) -> bool {
@@ -106,6 +120,7 @@ impl Archiving {
 
 const EVENTS: [&str; 9] =
     ["leader wrote", "follower wrote", "conflict", "late write", "outage", "gap", "snapshot", "expiry", "restore"];
+const TAMPERING_EVENTS: [&str; 5] = ["lost", "hidden", "misplaced", "unmounted", "loss found"];
 
 fn local_time(host: &Host, now: Duration) -> archive::Now {
     let local = host.member_time(now);
@@ -150,8 +165,13 @@ impl Simulation {
         let mut store = archiving.store.contents();
         store.is_away = has_faults && now < archiving.away_until;
         store.fault_permille = if has_faults { archiving.fault_permille } else { 0 };
+        if !has_faults {
+            store.leave_alone();
+        }
+        let harm = (has_faults && archiving.is_tampered && archiving.rng.permille(20)).then(|| store.tamper());
         drop(store);
-        let checks_now = has_faults && archiving.rng.permille(4);
+        harm.flatten().into_iter().for_each(|harm| archiving.count(harm, 1));
+        let checks_now = has_faults && !archiving.is_tampered && archiving.rng.permille(4);
         for member in (0..self.hosts.len()).flat_map(|member| [member; STEPS_PER_TICK]) {
             self.step_archiver(member);
         }
@@ -168,7 +188,8 @@ impl Simulation {
         let Some(archiver) = running.archiver.as_mut().filter(|it| it.next_step <= now && !is_paused) else { return };
         let (status, snapshot) = (running.booted.node.status(), archiver.snapshot.take());
         archiver.requested_at.take_if(|at| snapshot.is_some() || now > *at + Duration::from_secs(5));
-        let mut view = View { status, snapshot, lacks_snapshot: false, rng: &mut archiving.rng };
+        let has_had_others = running.booted.reader.view().members().has_had_several();
+        let mut view = View { status, snapshot, lacks_snapshot: false, has_had_others, rng: &mut archiving.rng };
         archiver.next_step = now + archiver.writer.step(&mut view, local);
         let must_request = view.lacks_snapshot && archiver.requested_at.is_none();
         drop(view);
@@ -177,6 +198,7 @@ impl Simulation {
                 Notice::Writing if status.role == Role::Leader => "leader wrote",
                 Notice::Writing => "follower wrote",
                 Notice::Gap(_) => "gap",
+                Notice::Lost(_) => "loss found",
                 Notice::SnapshotArchived(_) => "snapshot",
                 Notice::Expired { .. } => "expiry",
                 Notice::StandingBy | Notice::ExpiryFailed(_) | Notice::Failing(_) | Notice::Recovered => continue,

@@ -1,5 +1,5 @@
 //! Object storage in memory, with the faults of a real one: outages, lost requests, lost answers, and writes that
-//! arrive long after their sender has given up.
+//! arrive long after their sender has given up. It can also lose, hide and misplace objects without an error.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -13,6 +13,13 @@ pub struct FaultyStore(Mutex<Contents>);
 
 pub struct Contents {
     objects: BTreeMap<String, Bytes>,
+    /// Objects that exist, but that no read or listing shows.
+    hidden: BTreeMap<String, Bytes>,
+    /// The share while it is unmounted, or else the folder below its mount point.
+    elsewhere: BTreeMap<String, Bytes>,
+    is_unmounted: bool,
+    /// So many of the next writes succeed, but land in another place.
+    misplaced_writes: u64,
     /// Writes on their way.
     delayed: Vec<(String, Bytes)>,
     rng: Rng,
@@ -29,6 +36,10 @@ impl FaultyStore {
         let (objects, delayed) = (BTreeMap::new(), Vec::new());
         FaultyStore(Mutex::new(Contents {
             objects,
+            hidden: BTreeMap::new(),
+            elsewhere: BTreeMap::new(),
+            is_unmounted: false,
+            misplaced_writes: 0,
             delayed,
             rng,
             fault_permille: 0,
@@ -62,6 +73,46 @@ impl FaultyStore {
 }
 
 impl Contents {
+    /// Does harm without an error, or ends such harm. Returns its kind.
+    pub fn tamper(&mut self) -> Option<&'static str> {
+        match self.rng.below(5) {
+            0 => self.take_any().map(|_| "lost"),
+            1 => self.take_any().map(|object| self.hidden.extend([object])).map(|()| "hidden"),
+            2 => {
+                self.misplaced_writes = self.rng.between(1, 3);
+                Some("misplaced")
+            }
+            3 if !self.is_unmounted => {
+                self.leave_alone();
+                self.switch_mount();
+                Some("unmounted")
+            }
+            _ => {
+                self.leave_alone();
+                None
+            }
+        }
+    }
+
+    /// What is hidden or unmounted comes back.
+    pub fn leave_alone(&mut self) {
+        self.objects.append(&mut self.hidden);
+        self.misplaced_writes = 0;
+        if self.is_unmounted {
+            self.switch_mount();
+        }
+    }
+
+    fn switch_mount(&mut self) {
+        std::mem::swap(&mut self.objects, &mut self.elsewhere);
+        self.is_unmounted = !self.is_unmounted;
+    }
+
+    fn take_any(&mut self) -> Option<(String, Bytes)> {
+        let name = self.objects.keys().nth(self.rng.index(self.objects.len().max(1)))?.clone();
+        self.objects.remove_entry(&name)
+    }
+
     fn fails(&mut self) -> bool {
         self.rng.permille(self.fault_permille)
     }
@@ -74,11 +125,14 @@ impl Contents {
     }
 
     fn create(&mut self, name: &str, content: Bytes) -> Result<(), StoreError> {
-        if let Some(existing) = self.objects.get(name) {
+        if let Some(existing) = self.objects.get(name).or(self.hidden.get(name)) {
             self.conflicts += u64::from(name.starts_with("log/") && *existing != content);
             return Err(StoreError::Exists(name.to_owned()));
         }
-        self.objects.insert(name.to_owned(), content);
+        match self.misplaced_writes.checked_sub(1) {
+            Some(left) => self.misplaced_writes = left,
+            None => drop(self.objects.insert(name.to_owned(), content)),
+        }
         Ok(())
     }
 }
@@ -109,6 +163,7 @@ impl Store for FaultyStore {
     fn delete(&self, name: &str) -> Result<(), StoreError> {
         self.call(|contents| {
             contents.objects.remove(name);
+            contents.hidden.remove(name);
             Ok(())
         })
     }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::{END, SETTLE_AFTER_FAULTS, Simulation};
+use crate::archiving::LEFT_ALONE;
 use crate::event_counts::{EventCounts, EventKind};
 use crate::member::{Host, UNIX_MILLIS_AT_START};
 use crate::watcher::SimulatedWatcher;
@@ -99,10 +100,11 @@ impl Simulation {
         let calm_end = stalls.fold(begin, Duration::max) + SETTLE_AFTER_FAULTS;
         self.run_until(calm_end);
         self.closing = true;
-        self.run_until(calm_end + END);
+        let mut end = (calm_end + END).max(if self.options.tampers { begin + LEFT_ALONE } else { begin });
+        self.run_until(end);
         // leases still expire, so there may be an unapplied entry at any time
-        let mut end = calm_end + END;
-        while !self.is_settled() && end < calm_end + END * 12 {
+        let latest = end + END * 11;
+        while !self.is_settled() && end < latest {
             end += Duration::from_millis(100);
             self.run_until(end);
         }

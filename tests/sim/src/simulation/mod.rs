@@ -211,7 +211,7 @@ impl Simulation {
             consensus: Consensus::new(Model::new(ttl_min, options.learners_max)),
             history: History::default(),
             leases: LeaseCheck::new(options.drift_permille),
-            archiving: options.archive.then(|| Archiving::new(options.seed)),
+            archiving: options.archive.then(|| Archiving::new(options.seed, options.tampers)),
             scenario_results: BTreeMap::new(),
             faults_over: false,
             closing: false,

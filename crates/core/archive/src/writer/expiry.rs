@@ -20,7 +20,7 @@ pub(super) struct ExpirySchedule {
 impl Session {
     pub fn is_expiry_due(&self, context: &Context, now: Now) -> bool {
         let has_work = !self.expired.is_empty() || context.expiry.due_at.is_some_and(|at| at <= now.monotonic);
-        has_work && !context.expiry.is_suspended && !context.archive.needs_snapshot()
+        has_work && !context.expiry.is_suspended && !context.archive.needs_snapshot() && context.archive.is_proved()
     }
 
     /// Deletes an old object. A failure is retried much later, because it does not endanger any data.

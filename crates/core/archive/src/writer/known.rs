@@ -30,6 +30,12 @@ impl Head {
     }
 }
 
+/// The store lacks objects of a chain.
+pub(super) struct Loss {
+    pub chain: u64,
+    pub cause: String,
+}
+
 pub(super) struct KnownArchive {
     pub head: Head,
     /// The number of the newest piece, intact or not.
@@ -41,6 +47,14 @@ pub(super) struct KnownArchive {
     pub verified: Time,
     /// When this member last read the end of the archive; `None` if it has to do so at once.
     pub refreshed_at: Option<Duration>,
+    /// The chain that was last seen whole, and its last piece then.
+    pub proved: Option<(u64, u64)>,
+    /// When this member last looked for a whole chain; `None` if it has to do so at once.
+    pub proved_at: Option<Duration>,
+    /// Until a chain is seen whole again.
+    pub loss: Option<Loss>,
+    /// Since the start of the process.
+    pub losses: u64,
     /// When this member last saw a new piece.
     grown_at: Duration,
 }
@@ -54,6 +68,10 @@ impl KnownArchive {
             is_damaged: false,
             verified: Time::default(),
             refreshed_at: None,
+            proved: None,
+            proved_at: None,
+            loss: None,
+            losses: 0,
             grown_at: now.monotonic,
         }
     }
@@ -70,10 +88,23 @@ impl KnownArchive {
 
     /// Whether the next entries cannot be restored without a new snapshot.
     pub fn needs_snapshot(&self) -> bool {
-        match self.head {
-            Head::Missing | Head::Broken(_) => true,
-            Head::Open(head) => self.snapshot.is_none_or(|newest| newest.number < head.chain),
-        }
+        !self.head.is_open() || self.snapshot_of_chain().is_none() || self.is_lost()
+    }
+
+    /// The newest snapshot, if it leads to the newest piece.
+    pub fn snapshot_of_chain(&self) -> Option<Manifest> {
+        let head = self.head.piece()?;
+        self.snapshot.filter(|newest| newest.number >= head.chain)
+    }
+
+    /// Whether the present chain was seen whole.
+    pub fn is_proved(&self) -> bool {
+        self.head.piece().is_some_and(|head| self.proved.is_some_and(|(chain, _)| chain == head.chain))
+    }
+
+    /// Whether the store lacks objects of the present chain.
+    pub fn is_lost(&self) -> bool {
+        self.head.piece().is_some_and(|head| self.loss.as_ref().is_some_and(|loss| loss.chain == head.chain))
     }
 
     /// A clock that was set back by more than the interval counts too, so that it does not suspend snapshots.
@@ -88,8 +119,8 @@ impl KnownArchive {
         self.verified = self.verified.max(Time(head.map_or(0, |head| head.verified_us)));
     }
 
-    /// The store has no archive.
+    /// The store has no archive. The numbers go on, since its objects may come back.
     pub fn clear(&mut self) {
-        (self.head, self.snapshot, self.last_number) = (Head::Missing, None, 0);
+        (self.head, self.snapshot, self.proved) = (Head::Missing, None, None);
     }
 }

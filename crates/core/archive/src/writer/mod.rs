@@ -4,12 +4,14 @@
 //! the log no longer reaches back to the end of the archive, a full snapshot starts a new chain of pieces.
 //!
 //! A member stands by until `takeover` makes it the writer. Then its `session` sends `pieces` of the log and parts of
-//! a `snapshot`, and runs the `expiry`, until another writer displaces it.
+//! a `snapshot`, and runs the `expiry`, until another writer displaces it. Each member looks at the store
+//! for `proof` of what it reports.
 
 mod expiry;
 mod health;
 mod known;
 mod pieces;
+mod proof;
 mod session;
 mod snapshot;
 mod takeover;
@@ -37,6 +39,8 @@ use crate::time::Time;
 use crate::times::EarlierTimes;
 
 const IDLE_PAUSE: Duration = Duration::from_millis(250);
+/// So that a store that loses everything does not get one snapshot after the other.
+const LOSS_PAUSE: Duration = Duration::from_secs(2);
 /// An archive whose time is further ahead of a clock shows that one of two clocks is wrong.
 pub const CLOCK_LEAD_MAX: Duration = Duration::from_secs(300);
 
@@ -51,6 +55,8 @@ pub struct Now {
 pub trait Member {
     fn term(&self) -> u64;
     fn is_leader(&self) -> bool;
+    /// Whether the cluster has or had another member.
+    fn has_had_others(&self) -> bool;
     /// The database at a recent entry; `None` if the writer has to ask again.
     fn snapshot(&mut self) -> Option<SnapshotSource>;
     /// Bytes that nobody can predict.
@@ -78,7 +84,7 @@ pub struct Status {
     pub is_writing: bool,
     /// The end of the newest piece.
     pub end: Position,
-    /// Whether a full snapshot leads up to `end`.
+    /// Whether a full snapshot leads up to `end`, and this member has seen their chain whole in the store.
     pub is_restorable: bool,
     pub snapshot: Option<Manifest>,
     /// When a scheduled check last passed.
@@ -86,6 +92,10 @@ pub struct Status {
     /// By this process.
     pub written_bytes: u64,
     pub failures: u64,
+    /// How often the store was found to lack objects.
+    pub losses: u64,
+    /// When the last look for a whole chain began, by the monotonic clock.
+    pub proved_at: Option<Duration>,
     /// The present failure.
     pub error: Option<String>,
 }
@@ -97,6 +107,8 @@ pub enum Notice {
     StandingBy,
     /// The log no longer has the entries after this state, or they are damaged.
     Gap(Position),
+    /// The store lacks an object that the newest state needs.
+    Lost(String),
     SnapshotArchived(Manifest),
     Expired {
         objects: usize,
@@ -173,15 +185,19 @@ impl Writer {
         let Context { archive, health, written_bytes, .. } = &self.context;
         // A refused archive is not this cluster's, so its contents say nothing about this member.
         let own = Some(archive).filter(|_| !health.is_refused());
+        let loss =
+            archive.loss.as_ref().map(|loss| format!("the archive can't be restored to its end: {}", loss.cause));
         Status {
             is_writing: self.is_writing(),
             end: own.map(KnownArchive::end).unwrap_or_default(),
-            is_restorable: own.is_some_and(|archive| !archive.needs_snapshot()),
-            snapshot: own.and_then(|archive| archive.snapshot),
+            is_restorable: own.is_some_and(|archive| !archive.needs_snapshot() && archive.is_proved()),
+            snapshot: own.filter(|_| loss.is_none()).and_then(|archive| archive.snapshot),
             verified: Some(archive.verified).filter(|time| *time != Time::default()),
             written_bytes: *written_bytes,
             failures: health.failures,
-            error: health.error(),
+            losses: archive.losses,
+            proved_at: archive.proved_at,
+            error: health.error().or(loss),
         }
     }
 
@@ -204,6 +220,11 @@ impl Writer {
         }
     }
 
+    /// Looks for a whole chain in the next step.
+    pub fn request_proof(&mut self) {
+        self.context.archive.proved_at = None;
+    }
+
     /// Takes a full snapshot soon, because the archive was found to be damaged.
     pub fn request_snapshot(&mut self) {
         self.context.archive.is_damaged = true;
@@ -221,7 +242,9 @@ impl Writer {
         }
         let Some(applied) = self.context.marks.newest() else { return Ok(Step::Idle) };
         if self.is_refresh_due(member, now) {
-            self.refresh(now)?;
+            if self.refresh(now)? {
+                return Ok(Step::FoundLoss);
+            }
             self.take_over(member, applied, now)?;
             match &self.role {
                 // A member that has just taken over has yet to show that it can write.
@@ -240,6 +263,7 @@ impl Writer {
     fn conclude(&mut self, step: Step) -> Duration {
         match step {
             Step::Idle => return IDLE_PAUSE,
+            Step::FoundLoss => return LOSS_PAUSE,
             Step::Worked => {}
             Step::NumberTaken => {
                 self.stand_by();

@@ -33,6 +33,7 @@ pub(super) struct Session {
 pub(super) enum Step {
     Idle,
     Worked,
+    FoundLoss,
     /// Another writer has created the piece with the next number.
     NumberTaken,
     /// Another writer has marked the snapshot as abandoned.
@@ -76,6 +77,8 @@ impl Session {
 
     /// Creates or deletes the next object.
     pub fn write(&mut self, context: &mut Context, member: &mut dyn Member, applied: Mark, now: Now) -> Result<Step> {
+        // A snapshot that is being uploaded belongs to the old chain.
+        self.upload.take_if(|upload| upload.manifest.is_some() && !context.archive.head.is_open());
         // Expiry comes first, or snapshots that take longer than their interval would leave no time for it.
         if self.upload.is_none()
             && !self.is_expiry_due(context, now)
@@ -138,8 +141,6 @@ impl Session {
             None => {
                 context.notices.push(Notice::Gap(head.end));
                 context.archive.head = Head::Broken(head);
-                // A snapshot that is being uploaded belongs to the old chain.
-                self.upload.take_if(|upload| upload.manifest.is_some());
             }
         }
         Ok(())
@@ -211,6 +212,7 @@ impl Context {
             writer_term: if member.is_leader() { member.term() } else { settled_term },
             writer_leads: member.is_leader(),
             verified_us: self.archive.verified.0,
+            had_other_members: head.had_other_members || member.has_had_others(),
             ..head
         }
     }

@@ -140,6 +140,7 @@ impl Session {
             ObjectKind::Manifest => {
                 context.notices.push(Notice::SnapshotArchived(*manifest));
                 (context.archive.snapshot, context.archive.is_damaged) = (Some(*manifest), false);
+                context.archive.proved_at = None;
                 context.expiry.due_at = Some(now.monotonic);
                 self.upload = None;
             }

@@ -23,8 +23,9 @@ const LOOK_AFTER_UNDER_LEADER: Duration = Duration::from_secs(12);
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// It also takes over if a necessary snapshot is missing and the archive has not grown for this long.
 const SNAPSHOT_SILENCE_MAX: Duration = Duration::from_secs(60);
-/// Every member looks at the archive this often, whatever it does.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+/// A member proves the archive this often while it writes, and while it stands by.
+const PROOF_INTERVAL: Duration = Duration::from_secs(45);
+const STANDBY_PROOF_INTERVAL: Duration = Duration::from_secs(60);
 const REFRESH_PAUSE_MIN: Duration = Duration::from_secs(1);
 /// A leader may be behind the archive for a moment: if it is new, or deposed without knowing it.
 const BEHIND_MAX: Duration = Duration::from_secs(10);
@@ -35,20 +36,38 @@ impl Writer {
     pub(super) fn is_refresh_due(&self, member: &dyn Member, now: Now) -> bool {
         let Some(refreshed_at) = self.context.archive.refreshed_at else { return true };
         let is_curious = !self.is_writing() && (member.is_leader() || self.context.overdue(member, now).is_some());
-        now.monotonic.saturating_sub(refreshed_at) >= if is_curious { REFRESH_PAUSE_MIN } else { REFRESH_INTERVAL }
+        self.is_proof_due(now) || (is_curious && now.monotonic.saturating_sub(refreshed_at) >= REFRESH_PAUSE_MIN)
+    }
+
+    fn is_proof_due(&self, now: Now) -> bool {
+        let interval = if self.is_writing() { PROOF_INTERVAL } else { STANDBY_PROOF_INTERVAL };
+        self.context.archive.proved_at.is_none_or(|at| now.monotonic.saturating_sub(at) >= interval)
+    }
+
+    /// Reads the end of the archive, and proves it if that is due. Returns whether a new loss was found.
+    pub(super) fn refresh(&mut self, now: Now) -> Result<bool> {
+        let losses = self.context.archive.losses;
+        self.read_end(now)?;
+        let archive = &self.context.archive;
+        if self.is_proof_due(now) || !(archive.is_proved() || archive.is_lost()) {
+            self.context.prove(now)?;
+        }
+        self.context.archive.refreshed_at = Some(now.monotonic);
+        Ok(self.context.archive.losses > losses)
     }
 
     /// Learns the newest snapshot and the newest piece from the store.
-    pub(super) fn refresh(&mut self, now: Now) -> Result<()> {
-        match self.context.objects.descriptor()? {
-            Some(descriptor) => self.context.check_cluster(descriptor.cluster_id)?,
-            // The archive is new, or it was deleted.
-            None => {
-                self.stand_by();
+    fn read_end(&mut self, now: Now) -> Result<()> {
+        let descriptor = self.context.objects.descriptor()?;
+        descriptor.iter().try_for_each(|descriptor| self.context.check_cluster(descriptor.cluster_id))?;
+        let newest = self.context.refresh_snapshot()?;
+        // The archive is new, or it was deleted. A takeover creates the descriptor.
+        if descriptor.is_none() {
+            self.stand_by();
+            if newest.is_none() {
                 self.context.archive.clear();
             }
         }
-        let newest = self.context.refresh_snapshot()?;
         let Context { objects, archive, .. } = &self.context;
         let known = archive.last_number.max(newest.map_or(0, |number| number.saturating_sub(1)));
         let pieces = objects.pieces_after(known)?;
@@ -64,7 +83,6 @@ impl Writer {
             self.stand_by();
             self.context.grown(head, last_number, now);
         }
-        self.context.archive.refreshed_at = Some(now.monotonic);
         Ok(())
     }
 
@@ -81,7 +99,8 @@ impl Writer {
                 return wait_while_behind(member, &head, applied, now.monotonic.saturating_sub(since));
             }
             let is_open = context.continues_own_log(&head, applied)? && head.number == context.archive.last_number;
-            context.archive.head = if is_open { Head::Open(head) } else { Head::Broken(head) };
+            context.archive.head =
+                if is_open && !context.archive.is_lost() { Head::Open(head) } else { Head::Broken(head) };
         }
         context.claim_location(member)?;
         context.notices.push(Notice::Writing);
@@ -116,7 +135,11 @@ impl Context {
     /// Reads the newest manifest if it is not known yet. Returns its number, also if it is damaged.
     fn refresh_snapshot(&mut self) -> Result<Option<u64>> {
         let newest = self.objects.snapshots()?.last().copied();
-        if newest != self.archive.snapshot.map(|snapshot| snapshot.number) {
+        let known = self.archive.snapshot.map(|snapshot| snapshot.number);
+        if let Some(known) = known.filter(|known| newest < Some(*known) && !self.health.is_refused()) {
+            self.note_loss(StoreError::Missing(format::manifest_name(known)).to_string());
+        }
+        if newest != known {
             self.archive.snapshot = newest.map(|number| intact(self.objects.manifest(number))).transpose()?.flatten();
         }
         self.archive.snapshot.iter().try_for_each(|snapshot| self.check_cluster(snapshot.cluster_id))?;

@@ -23,7 +23,7 @@ const START: Time = Time(1_800_000_000_000_000);
 
 #[derive(Default)]
 pub struct MemStore {
-    objects: Mutex<BTreeMap<String, Bytes>>,
+    pub objects: Mutex<BTreeMap<String, Bytes>>,
     /// Makes creations fail.
     pub is_full: AtomicBool,
 }
@@ -92,6 +92,10 @@ impl Member for TestMember<'_> {
 
     fn is_leader(&self) -> bool {
         self.is_leader
+    }
+
+    fn has_had_others(&self) -> bool {
+        false
     }
 
     fn snapshot(&mut self) -> Option<SnapshotSource> {

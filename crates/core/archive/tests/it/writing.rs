@@ -107,3 +107,49 @@ fn a_clock_far_behind_the_archive_is_reported_once() {
     };
     assert_eq!([failures_at(limit), failures_at(limit - 1)], [0, 1]);
 }
+
+#[test]
+fn objects_that_vanish_are_noticed_within_a_minute_and_a_snapshot_mends_that() {
+    for lost in ["log/000000000002", "log/000000000003", "parts/", "snapshots/", ""] {
+        let (mut cluster, mut leader) = Cluster::archived();
+        for _ in 0..2 {
+            cluster.put(1);
+            cluster.run(&mut leader, 4);
+        }
+        cluster.store.delete_folder(lost);
+        let notices = (0..50).map(|_| cluster.run(&mut leader, 1)).find(|notices| !notices.is_empty());
+        assert!(matches!(notices.as_deref(), Some([Notice::Lost(_), ..])), "{lost}: {notices:?}");
+        let status = leader.writer.status();
+        assert!(!status.is_restorable && status.error.is_some_and(|error| error.ends_with("is missing")), "{lost}");
+        assert!(cluster.run(&mut leader, 2).contains(&Notice::Recovered), "{lost}");
+        let status = leader.writer.status();
+        assert_eq!((status.is_restorable, status.error, status.losses), (true, None, 1), "{lost}");
+        assert_eq!(cluster.restore(Target::Newest).unwrap(), 5, "{lost}");
+    }
+}
+
+#[test]
+fn a_store_that_comes_back_after_another_was_written_gets_a_whole_chain() {
+    let (mut cluster, mut leader) = Cluster::archived();
+    let share = std::mem::take(&mut *cluster.store.objects.lock().unwrap());
+    cluster.put(1);
+    cluster.run(&mut leader, 50);
+    *cluster.store.objects.lock().unwrap() = share;
+    cluster.put(1);
+    cluster.run(&mut leader, 50);
+    assert!(leader.writer.status().is_restorable);
+    assert_eq!(cluster.restore(Target::Newest).unwrap(), 5);
+}
+
+#[test]
+fn a_member_that_stands_by_does_not_call_a_broken_chain_restorable() {
+    let (mut cluster, _) = Cluster::archived();
+    let mut second = cluster.archiver(CLUSTER_ID);
+    cluster.put(1);
+    cluster.run(&mut second, 1);
+    assert!(second.writer.status().is_restorable);
+    cluster.store.delete_folder("parts/");
+    second.writer.request_proof();
+    cluster.run(&mut second, 1);
+    assert!(!second.writer.status().is_restorable);
+}

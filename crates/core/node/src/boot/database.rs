@@ -89,11 +89,19 @@ pub(super) fn open_without_log(options: &StateOptions) -> Result<State, BootErro
 /// If there is no log, fails if other files show that there was one. A member that started with a new log would skip
 /// its first entries as already applied, or lose the old ones.
 pub fn refuse_lost_log(disk: &Arc<dyn Disk>, data_dir: &Path, wal_dir: Option<&Path>) -> Result<(), BootError> {
+    refuse_unfinished(disk.as_ref(), data_dir)?;
     let dir = MemberDir::new(data_dir, wal_dir);
     let Some(leftover) = find_leftover(disk, &dir)? else { return Ok(()) };
     let usual = MemberDir::new(data_dir, None).wal().to_owned();
     let is_there = dir.wal() != usual && wal::exists(disk.as_ref(), &usual).unwrap_or(false);
     Err(BootError::LogMissing { remains: leftover, wal: dir.wal().to_owned(), elsewhere: is_there.then_some(usual) })
+}
+
+pub(super) fn refuse_unfinished(disk: &dyn Disk, data_dir: &Path) -> Result<(), BootError> {
+    match crate::restore::unfinished::is_marked(disk, data_dir) {
+        true => Err(BootError::UnfinishedRestore { data_dir: data_dir.to_owned() }),
+        false => Ok(()),
+    }
 }
 
 fn find_leftover(disk: &Arc<dyn Disk>, dir: &MemberDir) -> Result<Option<Leftover>, BootError> {

@@ -65,6 +65,13 @@ pub enum BootError {
     /// The data directory can no longer be used. The caller exits cleanly.
     #[error("the member has been permanently removed from the cluster")]
     Removed,
+    #[error(
+        "--force-new-cluster cannot use a member that was removed from its cluster; keep this directory, and make a new \
+         cluster from it with `etcdutl recover {}`", data_dir.display()
+    )]
+    ForcedAfterRemoval { data_dir: PathBuf },
+    #[error("a restore or backup into {} has not finished; wait for it, or run it again", data_dir.display())]
+    UnfinishedRestore { data_dir: PathBuf },
     #[error("{0}")]
     Log(String),
     #[error(transparent)]

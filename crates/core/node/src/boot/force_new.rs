@@ -43,6 +43,17 @@ pub(super) fn rewrite(contents: &mut Contents, wal: &mut Wal, state: &State, com
     Ok(dropped)
 }
 
+/// Whether a committed entry has removed this member. Its id can then never be used again.
+pub(super) fn is_removed(contents: &Contents, state: &State) -> bool {
+    let (own, commit) = (contents.identity.node_id, contents.hard_state.commit.max(state.consistent().index));
+    let removes_it = |entry: &Entry| {
+        let change = ConfChange::decode(entry.data.clone()).unwrap_or_default();
+        (change.change_type, change.node_id) == (ConfChangeType::ConfChangeRemoveNode as i32, own)
+    };
+    let changes = contents.entries.iter().filter(|entry| entry.entry_type == EntryType::EntryConfChange as i32);
+    state.members().is_removed(own) || changes.take_while(|entry| entry.index <= commit).any(removes_it)
+}
+
 /// All members, and the voters among them, after all committed entries are applied.
 fn members_at_commit(conf_state: &ConfState, entries: &[Entry]) -> Result<(BTreeSet<u64>, BTreeSet<u64>), BootError> {
     let mut voters: BTreeSet<u64> = conf_state.voters.iter().copied().collect();

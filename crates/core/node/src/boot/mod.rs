@@ -206,6 +206,7 @@ struct OpenedMember {
 /// Opens or creates the data directory and builds the member. Blocks on the disk.
 pub fn boot(options: BootOptions, now: Now) -> Result<BootedMember, BootError> {
     let dir = MemberDir::new(&options.data_dir, options.wal_dir.as_deref());
+    database::refuse_unfinished(options.disk.as_ref(), &options.data_dir)?;
     let prepared = dir.prepare(options.disk.as_ref())?;
     let modes = prepared.open_modes.into_iter().map(|(path, mode)| BootNote::OpenMode { path, mode });
     let mut notes: Vec<BootNote> =

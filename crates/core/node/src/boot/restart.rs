@@ -61,6 +61,9 @@ pub(super) fn restart(
     }
     let mut state = open_for_log(&state_options, dir, base.record.index, notes)?;
     log_backend(&state, base.record.index);
+    if options.force_new_cluster && force_new::is_removed(&contents, &state) {
+        return Err(BootError::ForcedAfterRemoval { data_dir: options.data_dir.clone() });
+    }
     if state.members().is_removed(identity.node_id) {
         return Err(BootError::Removed);
     }

@@ -140,7 +140,14 @@ impl RaftCore {
     fn handle_step_result(&mut self, taken: Result<(), raft::Error>) {
         match taken {
             Ok(()) => {}
-            Err(error @ raft::Error::CommitOutOfRange { .. }) => self.damage = Some(error.to_string()),
+            Err(error @ raft::Error::CommitOutOfRange { .. }) => {
+                self.damage = Some(format!(
+                    "{error} The leader knows that this member has had more entries, so its data directory is an older \
+                     copy or was emptied. Replace the member: `etcdctl member remove {:x}`, then `etcdctl member add`, \
+                     and start it with an empty directory",
+                    self.id
+                ));
+            }
             Err(error) => tracing::debug!("{:x} ignored a message: {error}", self.id),
         }
     }

@@ -17,6 +17,7 @@ use state::v2::CLUSTER_PREFIX;
 use wal::{InitialRecords, MemberDir, SnapFiles, Wal, WalError};
 
 use super::open::open_db;
+use super::unfinished::{self, Unfinished};
 use super::{ToolError, io_error};
 
 /// Buckets that the new cluster fills itself.
@@ -54,8 +55,9 @@ pub fn backup(options: &BackupOptions) -> Result<OmittedEntries, ToolError> {
     if !wal::exists(disk, from.wal()).map_err(io_error("cannot open", from.wal()))? {
         return Err(ToolError::NoFile { path: from.wal().to_owned() });
     }
-    if disk.exists(to.wal()).map_err(io_error("cannot stat", to.wal()))? && wal::exists(disk, to.wal()).unwrap_or(true)
-    {
+    let has_log = disk.exists(to.wal()).map_err(io_error("cannot stat", to.wal()))?
+        && wal::exists(disk, to.wal()).unwrap_or(true);
+    if has_log && !unfinished::owns_log(disk, &to) {
         return Err(ToolError::Wal(WalError::Exists { dir: to.wal().to_owned() }));
     }
     // locked until the end, so that no server can change the other files either
@@ -71,23 +73,31 @@ pub fn backup(options: &BackupOptions) -> Result<OmittedEntries, ToolError> {
     if let Some(last) = contents.entries.last() {
         contents.hard_state.commit = contents.hard_state.commit.max(last.index);
     }
-    to.prepare(disk)?;
-    match &database {
-        Some(database) => copy_database(options, database, &to.db())?,
-        None => empty_database(options, &to.db(), contents.hard_state.commit)?,
+    let write = || {
+        match &database {
+            Some(database) => copy_database(options, database, &to.db())?,
+            None => empty_database(options, &to.db(), contents.hard_state.commit)?,
+        }
+        let snapshot = record.map(|record| format!("{:016x}-{:016x}.snap", record.term, record.index));
+        let snapshot = snapshot.map(|name| snaps.read(&from.snap().join(name))).transpose()?;
+        if let Some(snapshot) = &snapshot {
+            SnapFiles::new(options.disk.clone(), &to.snap()).save(snapshot)?;
+        }
+        // not the record in the source's log, which contains no members up to 3.4
+        let record = snapshot.and_then(|snapshot| snapshot.metadata).map(|metadata| walpb::Snapshot {
+            index: metadata.index,
+            term: metadata.term,
+            conf_state: metadata.conf_state,
+        });
+        write_log(options, to.wal(), contents.hard_state, contents.entries, record)
+    };
+    // What others have put there is not ours to remove.
+    if disk.exists(&to.member()).unwrap_or(true) && !unfinished::is_marked(disk, to.data_dir()) {
+        to.prepare(disk)?;
+        write()?;
+    } else {
+        Unfinished::create(disk, &to, write)?;
     }
-    let snapshot = record.map(|record| format!("{:016x}-{:016x}.snap", record.term, record.index));
-    let snapshot = snapshot.map(|name| snaps.read(&from.snap().join(name))).transpose()?;
-    if let Some(snapshot) = &snapshot {
-        SnapFiles::new(options.disk.clone(), &to.snap()).save(snapshot)?;
-    }
-    // not the record in the source's log, which contains no members up to 3.4
-    let record = snapshot.and_then(|snapshot| snapshot.metadata).map(|metadata| walpb::Snapshot {
-        index: metadata.index,
-        term: metadata.term,
-        conf_state: metadata.conf_state,
-    });
-    write_log(options, to.wal(), contents.hard_state, contents.entries, record)?;
     Ok(left_out)
 }
 

@@ -75,6 +75,23 @@ pub fn migrate(disk: Arc<dyn Disk>, data_dir: &Path, target: Version, force: boo
     Ok(MigrateResult::Done { from, forced, cluster: cluster.filter(|version| *version > target) })
 }
 
+/// Makes a database without a log one that the release `target` can restore. Returns its length.
+pub fn convert_database(disk: &Arc<dyn Disk>, path: &Path, target: Version) -> Result<u64, ToolError> {
+    let mut store = open_store(disk, path, Options { write_term: target >= Version::V3_5, ..Options::default() })?;
+    store.migrate_storage((target >= Version::V3_6).then(|| target.minor_line().to_string()).as_deref());
+    let mut edit = store.offline();
+    // The new cluster decides its own version.
+    edit.clear(Bucket::Cluster)?;
+    if target < Version::V3_5 {
+        [MetaKey::Term, MetaKey::ConfState].into_iter().for_each(|key| edit.delete_raw(Bucket::Meta, key.bytes()));
+    }
+    if let Some(job) = store.seal(u64::MAX) {
+        let committed = job.run()?;
+        store.committed(committed);
+    }
+    Ok(store.stats().size)
+}
+
 fn cluster_version(store: &Store) -> Result<Option<Version>, ToolError> {
     let text = store.image().get(Bucket::Cluster, Bucket::CLUSTER_VERSION)?;
     // What is no version stops no server.

@@ -6,11 +6,12 @@ mod file;
 mod migrate;
 mod open;
 mod snapshot;
+pub(crate) mod unfinished;
 mod verify;
 
 pub use backup::{BackupOptions, OmittedEntries, backup};
 pub use file::{DbSize, FileStatus, defragment, hash_kv, status};
-pub use migrate::{MigrateResult, Obstacle, migrate};
+pub use migrate::{MigrateResult, Obstacle, convert_database, migrate};
 pub use snapshot::{RestoreOptions, Restored, check_restore, restore, restore_with};
 pub use verify::{Finding, Progress, Severity, VerifyOptions, verify};
 
@@ -31,6 +32,8 @@ pub enum ToolError {
     NoFile { path: PathBuf },
     #[error("data-dir \"{}\" not empty or could not be read", path.display())]
     DataDirNotEmpty { path: PathBuf },
+    #[error("another command is creating {}", path.display())]
+    BeingCreated { path: PathBuf },
     #[error("wal-dir \"{}\" exists", path.display())]
     WalDirExists { path: PathBuf },
     /// The file has no checksum at its end, so `snapshot save` did not create it.

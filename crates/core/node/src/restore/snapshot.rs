@@ -13,6 +13,7 @@ use state::{State, StateOptions, V2Snapshot};
 use wal::{InitialRecords, MemberDir, SnapFiles, Wal};
 
 use super::open::{open_db, open_store};
+use super::unfinished::{self, Unfinished};
 use super::{ToolError, io_error};
 use crate::boot::{InitialMember, bootstrap_entries, find_own_member, initial_members};
 use crate::ids::cluster_id;
@@ -47,16 +48,15 @@ pub struct Restored {
     pub members: Vec<Member>,
     /// The new revision, if it was raised.
     pub bumped_to: Option<i64>,
+    /// Whether the old cluster had several members, and the new one has the id of one of them again.
+    pub repeats_ids: bool,
 }
 
-/// Creates the directory. An incomplete database is refused in advance; a later failure leaves an unusable directory
-/// behind.
+/// Creates the directory, or none.
 pub fn restore(options: &RestoreOptions) -> Result<Restored, ToolError> {
-    let (dir, initial_members, own) = check(options)?;
+    check(options)?;
     refuse_damaged(&options.disk, &options.snapshot)?;
-    dir.prepare(options.disk.as_ref())?;
-    copy_checked(options.disk.as_ref(), &options.snapshot, &dir.db(), options.skip_hash_check)?;
-    complete(options, &dir, initial_members, own)
+    restore_with(options, |db| copy_checked(options.disk.as_ref(), &options.snapshot, db, options.skip_hash_check))
 }
 
 /// Like [`restore`], but `write_db` creates the database at the given path, after the options have been checked.
@@ -65,9 +65,10 @@ pub fn restore_with<E: From<ToolError>>(
     write_db: impl FnOnce(&Path) -> Result<(), E>,
 ) -> Result<Restored, E> {
     let (dir, initial_members, own) = check(options)?;
-    dir.prepare(options.disk.as_ref()).map_err(ToolError::from)?;
-    write_db(&dir.db())?;
-    Ok(complete(options, &dir, initial_members, own)?)
+    Unfinished::create(options.disk.as_ref(), &dir, || {
+        write_db(&dir.db())?;
+        Ok(complete(options, &dir, initial_members, own)?)
+    })
 }
 
 /// Fails like [`restore`] for wrong options, and changes nothing. Returns the id of the new cluster.
@@ -87,10 +88,11 @@ fn check(options: &RestoreOptions) -> Result<(MemberDir, Vec<Member>, u64), Tool
 /// Makes a member's directory of one that has only a database.
 fn complete(options: &RestoreOptions, dir: &MemberDir, members: Vec<Member>, own: u64) -> Result<Restored, ToolError> {
     let last = EntryId { term: TERM, index: members.len() as u64 };
-    let bumped_to = rewrite_db(options, &dir.db(), &members, last)?;
+    let (bumped_to, old_ids) = rewrite_db(options, &dir.db(), &members, last)?;
     write_log(&options.disk, dir, &members, own, last)?;
     let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
-    Ok(Restored { cluster_id: cluster_id(&ids), members, bumped_to })
+    let repeats_ids = old_ids.len() > 1 && ids.iter().any(|id| old_ids.contains(&id_text(*id).into()));
+    Ok(Restored { cluster_id: cluster_id(&ids), members, bumped_to, repeats_ids })
 }
 
 fn refuse_existing(options: &RestoreOptions, dir: &MemberDir) -> Result<(), ToolError> {
@@ -102,12 +104,13 @@ fn refuse_existing(options: &RestoreOptions, dir: &MemberDir) -> Result<(), Tool
         return Err(not_empty());
     }
     match disk.list(&options.data_dir) {
-        Ok(names) if names.is_empty() => {}
+        Ok(names) if names.is_empty() || unfinished::is_marked(disk.as_ref(), &options.data_dir) => {}
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
         Ok(_) | Err(_) => return Err(not_empty()),
     }
     match disk.exists(dir.wal()) {
         Ok(false) => Ok(()),
+        Ok(true) if unfinished::owns_log(disk.as_ref(), dir) => Ok(()),
         Ok(true) => Err(ToolError::WalDirExists { path: dir.wal().to_owned() }),
         Err(source) => Err(io_error("cannot stat", dir.wal())(source)),
     }
@@ -160,15 +163,17 @@ fn copy_checked(disk: &dyn Disk, from: &Path, to: &Path, skip_hash_check: bool) 
 }
 
 /// Replaces the membership, raises the revision if requested, and sets the applied entry to the last bootstrap entry.
-/// Keeps everything else. Returns the raised revision.
+/// Keeps everything else. Returns the raised revision, and the ids of the old members as text.
 fn rewrite_db(
     options: &RestoreOptions,
     db: &Path,
     initial_members: &[Member],
     last: EntryId,
-) -> Result<Option<i64>, ToolError> {
+) -> Result<(Option<i64>, Vec<bytes::Bytes>), ToolError> {
     let write_term = has_term_key(options, db)?;
     let mut store = open_store(&options.disk, db, Options { write_term, ..Options::default() })?;
+    let old = [Bucket::Members, Bucket::MembersRemoved].map(|bucket| store.image().scan(bucket, b"", None));
+    let old_ids = old.into_iter().flatten().map(|pair| pair.map(|(id, _)| id)).collect::<mvcc::Result<_>>()?;
     let mut edit = store.offline();
     edit.clear(Bucket::Members)?;
     edit.clear(Bucket::MembersRemoved)?;
@@ -186,7 +191,7 @@ fn rewrite_db(
         let committed = job.run()?;
         store.committed(committed);
     }
-    Ok(bumped_to)
+    Ok((bumped_to, old_ids))
 }
 
 /// Whether the database contains the key `term`, which identifies the schema of 3.5 and later. A database of 3.4 stays

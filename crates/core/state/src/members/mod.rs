@@ -83,6 +83,11 @@ impl Membership {
         self.removed.contains(&id)
     }
 
+    /// Whether there is more than one member, or has been.
+    pub fn has_had_several(&self) -> bool {
+        self.members.len() + self.removed.len() > 1
+    }
+
     /// The ids of removed members.
     pub fn removed(&self) -> impl Iterator<Item = u64> {
         self.removed.iter().copied()

@@ -1,47 +1,12 @@
 //! How the documented responses of each service are understood, against a server that follows a script.
 //! `tests/archive` tests with real servers.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpListener;
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 
 use archive::store::{Store, StoreError};
-use archivestore::Variables;
 use bytes::Bytes;
 
-struct Server {
-    endpoint: String,
-    /// The head of each request, in lower case.
-    requests: mpsc::Receiver<String>,
-}
-
-/// Sends these responses in order; the last one repeats.
-fn serve(script: &[(u16, &str)]) -> Server {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let endpoint = format!("http://{}", listener.local_addr().unwrap());
-    let script: Vec<(u16, String)> = script.iter().map(|(status, body)| (*status, body.to_string())).collect();
-    let (seen, requests) = mpsc::channel();
-    std::thread::spawn(move || {
-        for (turn, connection) in listener.incoming().enumerate() {
-            let mut connection = BufReader::new(connection.unwrap());
-            let mut head = String::new();
-            while connection.read_line(&mut head).unwrap() > 2 {}
-            let head = head.to_lowercase();
-            let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
-            connection.read_exact(&mut vec![0; length.unwrap_or(0)]).unwrap();
-            drop(seen.send(head));
-            let (status, body) = &script[turn.min(script.len() - 1)];
-            let headers = "connection: close\r\netag: \"1\"\r\nlast-modified: Mon, 01 Jan 2024 00:00:00 GMT";
-            let response = format!("HTTP/1.1 {status} X\r\n{headers}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-            connection.get_mut().write_all(response.as_bytes()).unwrap();
-        }
-    });
-    Server { endpoint, requests }
-}
-
-fn variables(pairs: &[(&str, &str)]) -> Variables {
-    pairs.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
-}
+use crate::scripted::{Server, serve, variables};
 
 fn open(scheme: &str, server: &Server) -> Arc<dyn Store> {
     let variables = variables(&[
@@ -131,6 +96,8 @@ fn missing_credentials_are_named() {
 fn wrong_settings_are_refused_at_once() {
     for (url, variable, reason) in [
         ("s3://b?endpoint=localhost:9000", ("A", ""), "the endpoint must have the form"),
+        ("s3://b?sse_kms_key_id=k&server_side_encryption=AES256", ("A", ""), "has no effect"),
+        ("s3://b", ("AWS_CA_BUNDLE", "/missing.pem"), "/missing.pem"),
         ("s3://b?region=a b", ("A", ""), "\"a b\" is not the name of a region"),
         ("s3://b", ("AWS_SESSION_TOKEN", "dum\nmy"), "AWS_SESSION_TOKEN contains a line break"),
         ("s3://b", ("AWS_ACCESS_KEY_ID", "id"), "Missing SecretAccessKey"),
@@ -146,4 +113,31 @@ fn wrong_settings_are_refused_at_once() {
 async fn a_store_can_be_opened_and_dropped_inside_a_runtime() {
     let server = serve(&[(200, "content")]);
     assert_eq!(open("gs", &server).get("a").unwrap(), "content");
+}
+
+#[test]
+fn a_service_without_conditional_writes_is_told_so() {
+    let refusal = open("s3", &serve(&[(501, &error("NotImplemented"))])).create("log/1", Bytes::new()).unwrap_err();
+    assert!(matches!(&refusal, StoreError::Refused(why) if why.contains("has no conditional writes")), "{refusal}");
+}
+
+#[test]
+fn a_bucket_with_object_lock_gets_checksums() {
+    let lock = "<Error><Code>InvalidRequest</Code><Message>Content-MD5 is required with Object Lock</Message></Error>";
+    let server = serve(&[(400, lock), (412, ""), (200, "")]);
+    assert_eq!(open("s3", &server).create("log/1", Bytes::from("x")), Ok(()));
+    let has_checksum = server.requests.try_iter().map(|request| request.contains("x-amz-checksum-sha256: "));
+    assert_eq!(Vec::from_iter(has_checksum), [false, true, true]);
+}
+
+#[test]
+fn a_forbidden_object_is_missing_only_if_a_listing_lacks_it() {
+    let get = |listed: &str| {
+        let object =
+            format!("<Key>pre/fix/{listed}</Key><Size>7</Size><LastModified>2024-01-01T00:00:00Z</LastModified>");
+        let listing = format!("<ListBucketResult><Contents>{object}</Contents></ListBucketResult>");
+        open("s3", &serve(&[(403, &error("AccessDenied")), (200, &listing)])).get("descriptor")
+    };
+    assert_eq!(get("log/1"), Err(StoreError::Missing("descriptor".into())));
+    assert!(matches!(get("descriptor"), Err(StoreError::Refused(_))));
 }

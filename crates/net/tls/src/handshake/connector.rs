@@ -95,6 +95,11 @@ impl Connector {
         })
     }
 
+    /// The same rules for a library that performs handshakes itself. It does not reload files.
+    pub fn client_config(&self) -> ClientConfig {
+        self.shared.connector.config().as_ref().clone()
+    }
+
     /// Performs the handshake with a host: a name or address, with or without a port. Errors contain a
     /// [`HandshakeError`].
     pub async fn connect<S>(&self, host: &str, io: S) -> io::Result<ClientStream<S>>

@@ -25,7 +25,7 @@ impl ArchiveService {
         let Some(shared_state) = &self.handle.shared.archive else {
             return Ok(Response::new(ArchiveStatusResponse { header, ..Default::default() }));
         };
-        let report = shared_state.report();
+        let report = shared_state.fresh_report().await;
         let check_failure = report.check_failure.as_ref().map(|failure| format!("the last check failed: {failure}"));
         Ok(Response::new(ArchiveStatusResponse {
             header,

@@ -102,7 +102,7 @@ fn check(destination: &Destination, file: &Path) -> Outcome {
     let workspace = Workspace { disk: Arc::new(disk::RealDisk), file: file.to_owned() };
     // The lines of the rebuilt state would look like those of the member's own.
     let verified = tracing::dispatcher::with_default(&tracing::Dispatch::none(), || {
-        let store = archivestore::retrying(destination.store.clone());
+        let store = archivestore::for_reading(destination.store.clone());
         Archive::open(store, destination.key.clone())?.verify(&workspace, &mut |_| {})
     });
     remove(file);

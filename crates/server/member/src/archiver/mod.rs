@@ -8,6 +8,7 @@ mod timekeeper;
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender, SyncSender};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -34,6 +35,8 @@ use telemetry::logging::lines::archive as lines;
 const OBJECT_BYTES: usize = 4 << 20;
 /// How long a start waits for the store to confirm the key.
 const KEY_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// After a proof that somebody has asked for, the next one waits for so many times its duration.
+const PROOF_PAUSE_FACTOR: u32 = 10;
 /// How long a stop waits for the last piece.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the writer waits for the applier's snapshot at a time, and in all before it asks again.
@@ -167,8 +170,19 @@ fn run(
     shared_state: &SharedArchiveState,
     stop: &Receiver<()>,
 ) {
+    let mut may_prove_at = Instant::now();
     loop {
+        let began = Instant::now();
+        let proves = began >= may_prove_at && shared_state.is_proof_wanted.swap(false, Relaxed);
+        if proves {
+            writer.request_proof();
+        }
+        shared_state.set_stepping(true);
         let pause = writer.step(&mut member, now(shared_state.clock));
+        shared_state.set_stepping(false);
+        if proves {
+            may_prove_at = began + began.elapsed() * PROOF_PAUSE_FACTOR;
+        }
         member.drop_unwanted_snapshot();
         checker.poll(&mut writer, shared_state, now(shared_state.clock));
         writer.take_notices().iter().for_each(|notice| lines::notice(notice, &shared_state.url));
@@ -214,6 +228,10 @@ impl archive::Member for Host {
 
     fn is_leader(&self) -> bool {
         self.shared.published.status.get().role == Role::Leader
+    }
+
+    fn has_had_others(&self) -> bool {
+        self.shared.published.reader.view().members().has_had_several()
     }
 
     fn snapshot(&mut self) -> Option<SnapshotSource> {

@@ -1,5 +1,6 @@
 //! The state of the archive, for the status call and the metrics.
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -8,6 +9,12 @@ use archive::{Marks, Status};
 use super::Destination;
 use runtime::clock::Clock;
 
+/// A step of the writer that takes longer is stuck, as on a share that hangs.
+const STEP_TIME_MAX: Duration = Duration::from_secs(25);
+/// How long a report waits for a new proof, and how often it looks for it.
+const PROOF_TIMEOUT: Duration = Duration::from_secs(2);
+const PROOF_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
 pub struct SharedArchiveState {
     /// Without secrets.
     pub url: String,
@@ -15,6 +22,9 @@ pub struct SharedArchiveState {
     pub(super) marks: Marks,
     pub(super) clock: Clock,
     status: Mutex<Status>,
+    /// When the writer's present step began.
+    step_began: Mutex<Option<Duration>>,
+    pub(super) is_proof_wanted: AtomicBool,
     check_failure: Mutex<Option<String>>,
     key_failure: Mutex<Option<String>>,
 }
@@ -36,9 +46,15 @@ impl SharedArchiveState {
             marks: Marks::default(),
             clock,
             status: Mutex::default(),
+            step_began: Mutex::default(),
+            is_proof_wanted: false.into(),
             check_failure: Mutex::default(),
             key_failure: Mutex::default(),
         }
+    }
+
+    pub(super) fn set_stepping(&self, is_stepping: bool) {
+        *self.step_began.lock().unwrap_or_else(PoisonError::into_inner) = is_stepping.then(|| self.clock.elapsed());
     }
 
     pub(super) fn set_status(&self, status: Status) {
@@ -58,10 +74,30 @@ impl SharedArchiveState {
         std::mem::replace(&mut self.key_failure.lock().unwrap_or_else(PoisonError::into_inner), failure)
     }
 
+    /// Like [`SharedArchiveState::report`], after the writer has looked at the store again if that is quick.
+    pub async fn fresh_report(&self) -> ArchiveReport {
+        let asked = self.clock.elapsed();
+        loop {
+            let report = self.report();
+            let Status { is_writing, is_restorable, proved_at, error, .. } = &report.status;
+            let is_awaited = *is_writing && *is_restorable && error.is_none() && *proved_at < Some(asked);
+            if !is_awaited || self.clock.elapsed() >= asked + PROOF_TIMEOUT {
+                return report;
+            }
+            self.is_proof_wanted.store(true, Relaxed);
+            tokio::time::sleep(PROOF_POLL_INTERVAL).await;
+        }
+    }
+
     /// The lag is computed here, so that it also grows while the archiver waits for the store.
     pub fn report(&self) -> ArchiveReport {
         let mut status = self.status.lock().unwrap_or_else(PoisonError::into_inner).clone();
         status.error = status.error.or_else(|| self.key_failure.lock().unwrap_or_else(PoisonError::into_inner).clone());
+        let began = *self.step_began.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(taken) = began.map(|began| self.clock.elapsed() - began).filter(|taken| *taken > STEP_TIME_MAX) {
+            status.error = Some(format!("the store has not answered for {} s", taken.as_secs()));
+            status.is_restorable = false;
+        }
         let lag = self.marks.age_after(status.end.index, super::now(self.clock)).unwrap_or_default();
         let check_failure = self.check_failure.lock().unwrap_or_else(PoisonError::into_inner).clone();
         ArchiveReport { status, lag, check_failure }

@@ -4,17 +4,19 @@ mod history;
 mod keygen;
 mod list;
 pub mod progress;
+pub mod raise;
 pub mod restore;
 pub mod scratch;
 mod verify;
 
-use std::path::PathBuf;
-use std::time::SystemTime;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
 
-use archive::{Archive, Error, Position, Target, Time};
+use archive::{Archive, Error, Position, Target, Time, TypedTime};
 use archivestore::KeySource;
 use cli::exit::Exit;
 use cli::{Command, Invocation, TypedFlag, Values};
+use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
 use crate::print::{Format, WRITE_OUT};
@@ -26,6 +28,9 @@ pub const AT_REVISION: TypedFlag<i64> = TypedFlag::new("at-revision", "0", "revi
 pub const AT_TIME: TypedFlag<String> =
     TypedFlag::new("at-time", "", "time to read the keys at, such as 2026-03-01T14:30:00Z or \"10m ago\"");
 pub const AT: TargetFlags = TargetFlags { revision: AT_REVISION, time: AT_TIME };
+
+/// The clocks of two machines may differ by this much.
+const FUTURE_MAX: Duration = Duration::from_secs(5);
 
 pub const COMMAND: Command = Command {
     name: "archive",
@@ -47,7 +52,7 @@ pub fn open(url: &str, flags: &Values) -> Result<Archive, Exit> {
     };
     let key = source.as_ref().map(KeySource::load).transpose().map_err(Exit::error)?;
     let store = archivestore::open(url.trim()).map_err(Exit::bad_args)?;
-    let archive = Archive::open(archivestore::retrying(store), key).map_err(|error| {
+    let archive = Archive::open(archivestore::for_reading(store), key).map_err(|error| {
         let advice = if matches!(error, Error::KeyMissing { .. }) { "; use --key-file or --key-command" } else { "" };
         Exit::error(format!("{}: {error}{advice}", archivestore::display_url(url)))
     })?;
@@ -75,11 +80,34 @@ impl TargetFlags {
                 Err(Exit::bad_args(format!("--{revision} must be at least 1")))
             }
             (true, false) => Ok(Some(Target::Revision(flags.get(self.revision)))),
-            (false, true) => Time::parse(flags.get(self.time), now())
-                .map(|time| Some(Target::Time(time)))
-                .map_err(|reason| Exit::bad_args(format!("--{time}: {reason}"))),
+            (false, true) => Ok(Some(Target::Time(self.typed_time(flags)?.time))),
         }
     }
+
+    pub fn typed_time(&self, flags: &Values) -> Result<TypedTime, Exit> {
+        let refused = |reason| Exit::bad_args(format!("--{}: {reason}", self.time.flag.name));
+        let typed = TypedTime::parse(flags.get(self.time), now(), &zone).map_err(refused)?;
+        if typed.time.since(now()) > FUTURE_MAX {
+            return Err(refused(format!(
+                "{} is in the future, since it is {} now; if you meant another time zone, add its offset, such as +09:00",
+                typed.time,
+                now()
+            )));
+        }
+        Ok(typed)
+    }
+}
+
+/// The zone of this name, or the machine's. Only a machine that names no zone at all counts as UTC.
+fn zone(name: Option<&str>) -> Result<TimeZone, String> {
+    let variable = std::env::var_os("TZ");
+    let found = match name {
+        Some(name) => TimeZone::get(name),
+        None if variable.is_none() && Path::new("/etc/localtime").symlink_metadata().is_err() => Ok(TimeZone::UTC),
+        None => TimeZone::try_system(),
+    };
+    let name = name.map(Into::into).or(variable).unwrap_or_else(|| "/etc/localtime".into());
+    found.map_err(|_| format!("the time zone {name:?} cannot be loaded; write an offset, such as +09:00"))
 }
 
 pub fn now() -> Time {

@@ -10,9 +10,11 @@ use cli::{Command, Invocation, PositionalArgs, Values, print};
 use node::restore::{self, RestoreOptions, ToolError};
 use serde_json::json;
 use sha2::{Digest, Sha256};
+use state::Version;
 
 use super::list::described;
 use super::progress::ProgressLine;
+use super::raise::{BUMP_REVISION, Raise};
 use super::{KEY_COMMAND, KEY_FILE, TargetFlags, counted};
 use crate::offline::{
     self, CLUSTER_FLAGS, DATA_DIR, INITIAL_ADVERTISE_PEER_URLS, INITIAL_CLUSTER, INITIAL_CLUSTER_TOKEN, NAME, WAL_DIR,
@@ -30,8 +32,8 @@ cli::flags! {
     TO_REVISION: i64 = "to-revision", "0", "revision to restore (default: the newest)";
     TO_TIME: String = "to-time", "",
         "time to restore, such as 2026-03-01T14:30:00Z or \"10m ago\" (default: the newest)";
-    BUMP_REVISION: u64 = "bump-revision", "1000000000",
-        "how far above the newest archived revision to go on; 0 keeps the revision and the history";
+    BUMP_REVISION;
+    FOR_VERSION: String = "for-version", "", "release of etcd that is to restore --snapshot-file: 3.4, 3.5, 3.6 or 3.7";
     MARK_COMPACTED: bool = "mark-compacted", "false",
         "accepted as by `snapshot restore`; a raised revision is always marked";
     KEY_FILE;
@@ -63,8 +65,8 @@ pub const COMMAND: Command = Command {
     ..Command::DEFAULT
 };
 
-/// Half of the revisions, which leaves enough for the new cluster.
-const BUMP_MAX: u64 = 1 << 61;
+pub const OLD_ID: &str = "the new cluster would have the id of the old one, so an old member could join it and undo the \
+                          restore; set a new --initial-cluster-token";
 
 /// What to restore.
 pub struct Job<'a> {
@@ -72,6 +74,10 @@ pub struct Job<'a> {
     pub target: Target,
     /// The revision to go on from, if it is raised.
     pub raise_to: Option<i64>,
+    /// The new cluster has the id of the old one, which is harmless only if that never had other members.
+    pub has_old_id: bool,
+    /// The release that is to read the database, if it is not the archived cluster's.
+    pub release: Option<Version>,
 }
 
 /// What was restored.
@@ -92,15 +98,27 @@ impl From<ToolError> for Failure {
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let (flags, is_json) = (&invocation.flags, super::prints_json(invocation)?);
     let target = TO.read(flags)?.unwrap_or(Target::Newest);
-    let bump = Some(flags.get(BUMP_REVISION)).filter(|bump| *bump <= BUMP_MAX);
-    let bump = bump.ok_or_else(|| Exit::bad_args("--bump-revision is too large"))? as i64;
     let (file, options) = (snapshot_file(flags)?, offline::cluster_options(flags)?);
-    if file.is_none() {
-        restore::check_restore(&options).map_err(offline::tool_error)?;
+    let has_several = options.initial_cluster.len() > 1;
+    let (raise, release) = (Raise::read(flags, file.is_none() && !has_several)?, release(flags)?);
+    if flags.is_given(MARK_COMPACTED) && flags.get(MARK_COMPACTED) != (raise.by > 0) {
+        return Err(Exit::bad_args("the history is marked as compacted exactly if --bump-revision is above 0"));
     }
+    if has_several && matches!(target, Target::Time(_)) && TO.typed_time(flags)?.is_relative {
+        return Err(Exit::bad_args(
+            "--to-time would name another moment for each member; give a fixed time or a revision",
+        ));
+    }
+    let cluster_id =
+        file.is_none().then(|| restore::check_restore(&options)).transpose().map_err(offline::tool_error)?;
     let archive = super::open(&invocation.text(0), flags)?;
-    let raise_to = Some(archive.highest_revision().map_err(Exit::error)? + bump).filter(|_| bump > 0);
-    let job = Job { archive: &archive, target, raise_to };
+    let has_old_id = cluster_id == Some(archive.cluster_id());
+    if has_old_id && (has_several || archive.had_other_members().map_err(Exit::error)?) {
+        return Err(Exit::bad_args(OLD_ID));
+    }
+    let raise = raise.counted_from(archive.oldest().time());
+    let raise_to = Some(archive.highest_revision().map_err(Exit::error)? + raise.by).filter(|_| raise.by > 0);
+    let job = Job { archive: &archive, target, raise_to, has_old_id, release };
     let (rebuilt, path) = match &file {
         Some(file) => (job.to_snapshot_file(file)?, file),
         None => (job.to_data_dir(&options)?, &options.data_dir),
@@ -108,8 +126,10 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let revision = raise_to.unwrap_or(rebuilt.position.revision);
     if is_json {
         let restored = super::position_json(rebuilt.position);
-        let document =
-            json!({"restored": restored, "keys": rebuilt.keys, "revision": revision, "path": path.to_string_lossy()});
+        let document = json!({
+            "restored": restored, "keys": rebuilt.keys, "revision": revision, "path": path.to_string_lossy(),
+            "next_bump_revision": raise.next(),
+        });
         return print(&format!("{document}\n"));
     }
     let (state, keys) = (described(rebuilt.position), counted(rebuilt.keys, "key"));
@@ -117,13 +137,26 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if raise_to.is_some() {
         text += &format!("The revision is now {revision}; earlier ones count as compacted.\n");
     }
-    if file.is_none() && options.initial_cluster.len() > 1 {
+    text += &raise.advice();
+    if has_several {
         text += "Start the cluster only if this command has shown the same revisions for every member.\n";
     }
     if file.is_none() {
         text += "The restored cluster needs a new location for --archive-to.\n";
     }
     print(&text)
+}
+
+fn release(flags: &Values) -> Result<Option<Version>, Exit> {
+    let Some(text) = flags.is_given(FOR_VERSION).then(|| flags.get(FOR_VERSION).trim().trim_start_matches('v')) else {
+        return Ok(None);
+    };
+    if !flags.is_given(SNAPSHOT_FILE) {
+        return Err(Exit::bad_args("--for-version needs --snapshot-file"));
+    }
+    let version = text.parse().or_else(|_| format!("{text}.0").parse()).ok().map(Version::minor_line);
+    let version = version.filter(|version| (Version::V3_4..=Version::V3_7).contains(version));
+    version.map(Some).ok_or_else(|| Exit::bad_args("--for-version must be 3.4, 3.5, 3.6 or 3.7"))
 }
 
 fn snapshot_file(flags: &Values) -> Result<Option<PathBuf>, Exit> {
@@ -143,17 +176,9 @@ fn snapshot_file(flags: &Values) -> Result<Option<PathBuf>, Exit> {
 impl Job<'_> {
     /// Creates a member's directory. A failure leaves nothing behind that would hinder another attempt.
     pub fn to_data_dir(&self, options: &RestoreOptions) -> Result<Rebuilt, Exit> {
-        let (existed, mut rebuilt) = (options.data_dir.exists(), None);
+        let mut rebuilt = None;
         restore::restore_with(options, |db| {
-            rebuilt = Some(self.write(db, |_, _| Ok(())).map_err(|exit| {
-                // The directory was empty before. The first error is the one to report.
-                let _left = fs::remove_dir_all(if existed {
-                    options.data_dir.join("member")
-                } else {
-                    options.data_dir.clone()
-                });
-                Failure(exit)
-            })?);
+            rebuilt = Some(self.write(db, |_, _| Ok(())).map_err(Failure)?);
             Ok(())
         })
         .map_err(|Failure(exit)| exit)?;
@@ -168,7 +193,7 @@ impl Job<'_> {
     /// The file gets its name only after `complete` has ended.
     fn write(&self, path: &Path, complete: fn(&File, u64) -> io::Result<()>) -> Result<Rebuilt, Exit> {
         let part = path.with_added_extension("part");
-        let written = self.rebuild(&part).map_err(Exit::error).and_then(|rebuilt| {
+        let written = self.rebuild(&part).and_then(|rebuilt| {
             let publish = || {
                 let file = File::options().read(true).write(true).open(&part)?;
                 complete(&file, rebuilt.database_bytes)?;
@@ -188,12 +213,21 @@ impl Job<'_> {
         written
     }
 
-    fn rebuild(&self, file: &Path) -> archive::Result<Rebuilt> {
+    fn rebuild(&self, file: &Path) -> Result<Rebuilt, Exit> {
         let (workspace, mut line) =
             (Workspace { disk: offline::disk(), file: file.to_owned() }, ProgressLine::default());
-        let replay = self.archive.replay(self.target, &workspace, &mut |progress| line.show(progress))?;
+        let replay =
+            self.archive.replay(self.target, &workspace, &mut |progress| line.show(progress)).map_err(Exit::error)?;
+        // Archives of earlier releases say this only in their databases.
+        if self.has_old_id && replay.had_other_members().map_err(Exit::error)? {
+            return Err(Exit::bad_args(OLD_ID));
+        }
         let (position, keys) = (replay.position(), replay.view().live_keys());
-        Ok(Rebuilt { position, keys, database_bytes: replay.finish(self.raise_to)? })
+        let mut database_bytes = replay.finish(self.raise_to).map_err(Exit::error)?;
+        if let Some(release) = self.release {
+            database_bytes = restore::convert_database(&workspace.disk, file, release).map_err(offline::tool_error)?;
+        }
+        Ok(Rebuilt { position, keys, database_bytes })
     }
 }
 

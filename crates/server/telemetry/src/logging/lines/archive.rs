@@ -31,6 +31,10 @@ pub fn notice(notice: &Notice, url: &str) {
             "the log is purged or damaged where the archive ends; continuing with a full snapshot",
             &[url, ("archived-revision", end.revision.into()), ("archived-time", end.time().to_string().into())],
         ),
+        Notice::Lost(cause) => error(
+            "the store has lost objects of the archive; a full snapshot will follow, but earlier states may be gone",
+            &[url, ("error", cause.into())],
+        ),
         Notice::SnapshotArchived(snapshot) => info(
             "archived a full snapshot",
             &[

@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use cli::exit::Exit;
 use cli::{Command, Invocation, PositionalArgs, print};
-use client::methods;
+use client::{Code, methods};
 use mvcc::RangeQuery;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
@@ -57,6 +57,7 @@ struct Undelete {
     missing: u64,
     existing: u64,
     leased: u64,
+    refused: u64,
 }
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
@@ -95,7 +96,11 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             batch.push(kv);
         }
         job.send(ctx, batch).await?;
-        job.summarize(position.revision)
+        job.summarize(position.revision)?;
+        if job.refused > 0 {
+            return Err(Exit::error(format!("the cluster has refused {}", counted(job.refused, "key"))));
+        }
+        Ok(())
     })
 }
 
@@ -105,7 +110,27 @@ impl Undelete {
             return Ok(());
         }
         let success = batch.iter().map(|kv| self.put_if_missing(kv)).collect();
-        let response = ctx.timed_client().call(&methods::TXN, TxnRequest { success, ..TxnRequest::default() }).await?;
+        let response = match ctx
+            .timed_client()
+            .call(&methods::TXN, TxnRequest { success, ..TxnRequest::default() })
+            .await
+        {
+            // Too large, not permitted or above a quota: the other keys may still fit.
+            Err(error)
+                if matches!(error.code(), Code::InvalidArgument | Code::PermissionDenied | Code::ResourceExhausted) =>
+            {
+                if let [only] = &batch[..] {
+                    self.refused += 1;
+                    eprintln!("Cannot put back {}: {error}", shown(&only.key));
+                    return Ok(());
+                }
+                for kv in batch {
+                    Box::pin(self.send(ctx, vec![kv])).await?;
+                }
+                return Ok(());
+            }
+            response => response?,
+        };
         let mut lines = String::new();
         for (kv, result) in batch.iter().zip(response.responses) {
             if !matches!(result.response, Some(Response::ResponseTxn(txn)) if txn.succeeded) {
@@ -137,9 +162,9 @@ impl Undelete {
     }
 
     fn summarize(&self, revision: i64) -> Result<(), Exit> {
-        let Undelete { writes, missing, existing, leased, .. } = *self;
+        let Undelete { writes, missing, existing, leased, refused, .. } = *self;
         if self.is_json {
-            let summary = json!({"revision": revision, "dry_run": !writes, "missing": missing, "existing": existing, "leased": leased});
+            let summary = json!({"revision": revision, "dry_run": !writes, "missing": missing, "existing": existing, "leased": leased, "refused": refused});
             return print(&format!("{summary}\n"));
         }
         let verb = if writes { "Put back" } else { "Dry run: would put back" };

@@ -57,6 +57,10 @@ async fn summary(client: &Client, endpoint: &str) -> Result<Summary, Failure> {
 
 /// A login needs a majority, so there are no flags for one.
 fn explained(error: client::Error) -> Failure {
+    if let client::Error::DeadlineExceeded { cause: Some(cause) } = &error {
+        let is_tls = ["tls:", "x509:", "handshake"].iter().any(|word| cause.contains(word));
+        return format!("{cause}{}", if is_tls { "; check --cacert, --cert and --key" } else { "" }).into();
+    }
     match error.code() {
         Code::PermissionDenied | Code::Unauthenticated | Code::InvalidArgument => {
             format!("{error}; use root's certificate, or stop the member and name its data directory").into()

@@ -17,6 +17,8 @@ use cli::exit::Exit;
 use cli::{Command, Invocation, Repeated, Values, print};
 use node::restore::{self, RestoreOptions};
 
+use crate::archive::raise::{BUMP_REVISION, Raise};
+use crate::archive::restore::OLD_ID;
 use crate::archive::{KEY_COMMAND, KEY_FILE};
 use crate::offline::{
     self, DATA_DIR, INITIAL_ADVERTISE_PEER_URLS, INITIAL_CLUSTER, INITIAL_CLUSTER_TOKEN, NAME, WAL_DIR,
@@ -43,8 +45,7 @@ cli::flags! {
     INITIAL_CLUSTER;
     INITIAL_CLUSTER_TOKEN;
     INITIAL_ADVERTISE_PEER_URLS;
-    BUMP_REVISION: u64 = "bump-revision", "1000000000",
-        "number to add to the revision, which is then marked as compacted; 0 keeps the revision and the history";
+    BUMP_REVISION;
     KEEP_SNAPSHOT: String = "keep-snapshot", "",
         "also write the chosen state to this new file, to restore the other members";
 }
@@ -67,8 +68,8 @@ pub const COMMAND: Command = Command {
     ..Command::DEFAULT
 };
 
-/// Leaves enough revisions for the new cluster.
-const BUMP_MAX: u64 = 1 << 61;
+/// The start of 2026. Data directories have no time of their own from which the raise of the revision could count.
+const RAISE_ORIGIN: archive::Time = archive::Time(1_767_225_600_000_000);
 
 const CORRUPT: &str = "a CORRUPT alarm names this member, so its data may be wrong";
 const HAS_ALARMS: &str = "has alarms, which a cluster made from it keeps until `etcdctl alarm disarm`";
@@ -98,7 +99,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if directories.is_empty() && flags.get(ENDPOINTS).is_empty() && flags.get(ARCHIVE).is_empty() {
         return Err(Exit::bad_args("name at least one source: a data directory, --endpoints or --archive"));
     }
-    let (target, kept) = (target(flags)?, kept_snapshot(flags)?);
+    let ((target, raise), kept) = (target(flags)?, kept_snapshot(flags)?);
     let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     if kept.as_deref().is_some_and(|kept| absolute(kept).starts_with(absolute(&target.data_dir))) {
         return Err(Exit::bad_args("--keep-snapshot must be outside --data-dir"));
@@ -119,10 +120,10 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if is_dry {
         return Ok(());
     }
-    if cluster_id == Some(sources.summaries[chosen].cluster_id) {
-        return Err(Exit::bad_args(
-            "the new cluster would have the id of the old one; set a new --initial-cluster-token",
-        ));
+    let source = &sources.summaries[chosen];
+    // An archive or a learner doesn't name the voters, and counts as a cluster of several.
+    if cluster_id == Some(source.cluster_id) && (source.voters.len() != 1 || target.initial_cluster.len() > 1) {
+        return Err(Exit::bad_args(OLD_ID));
     }
     // Members with different data at the same index would never find that out.
     if target.initial_cluster.len() > 1 && kept.is_none() && !matches!(sources.contents[chosen], Content::Directory(_))
@@ -136,7 +137,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         ask()?;
     }
     output::create(&sources.contents[chosen], &target, kept.as_deref())?;
-    if is_json { Ok(()) } else { print(&plan.next_steps(kept.as_deref())) }
+    if is_json { Ok(()) } else { print(&(plan.next_steps(kept.as_deref()) + &raise.advice())) }
 }
 
 /// The data directories among the sources, each with the directory of its log if that is elsewhere.
@@ -150,10 +151,10 @@ fn directories(invocation: &Invocation) -> Result<Vec<(PathBuf, Option<PathBuf>)
     Ok(directories)
 }
 
-fn target(flags: &Values) -> Result<RestoreOptions, Exit> {
-    let bump = Some(flags.get(BUMP_REVISION)).filter(|bump| *bump <= BUMP_MAX);
-    let bump_revision = bump.ok_or_else(|| Exit::bad_args("--bump-revision is too large"))? as i64;
-    Ok(RestoreOptions { bump_revision, mark_compacted: bump_revision > 0, ..offline::cluster_options(flags)? })
+fn target(flags: &Values) -> Result<(RestoreOptions, Raise), Exit> {
+    let options = offline::cluster_options(flags)?;
+    let raise = Raise::read(flags, options.initial_cluster.len() == 1)?.counted_from(RAISE_ORIGIN);
+    Ok((RestoreOptions { bump_revision: raise.by, mark_compacted: raise.by > 0, ..options }, raise))
 }
 
 fn kept_snapshot(flags: &Values) -> Result<Option<PathBuf>, Exit> {

@@ -13,7 +13,6 @@ use sha2::{Digest, Sha256};
 use super::{Content, Failure};
 use crate::archive::progress::Copying;
 use crate::archive::restore::Job;
-use crate::offline;
 
 const CHECKSUM_BYTES: u64 = 32;
 
@@ -23,20 +22,13 @@ pub fn create(content: &Content, target: &RestoreOptions, kept: Option<&Path>) -
         write_snapshot(content, path)
             .map_err(|error| Exit::error(format!("cannot create {}: {error}", path.display())))?;
     }
-    // The operator's answer and the snapshot may have taken long. What passes this check now is ours to remove.
-    restore::check_restore(target).map_err(offline::tool_error)?;
-    let own_dir = if target.data_dir.exists() { target.data_dir.join("member") } else { target.data_dir.clone() };
     let created = match kept {
         Some(path) => {
             restore::restore(&RestoreOptions { snapshot: path.to_owned(), ..target.clone() }).map_err(Failure::from)
         }
         None => restore::restore_with(target, |db| write_snapshot(content, db).and_then(|()| remove_checksum(db))),
     };
-    created.map(drop).map_err(|error| {
-        // They may not exist yet; the first error is the one to report.
-        target.wal_dir.iter().chain([&own_dir]).for_each(|dir| drop(fs::remove_dir_all(dir)));
-        Exit::error(format!("cannot create {}: {error}", target.data_dir.display()))
-    })
+    created.map(drop).map_err(|error| Exit::error(format!("cannot create {}: {error}", target.data_dir.display())))
 }
 
 /// Writes a file like that of `snapshot save`, or none.
@@ -45,7 +37,7 @@ fn write_snapshot(content: &Content, path: &Path) -> Result<(), Failure> {
         Content::Directory(replayed) => write_new(path, |file| replayed.write(&mut Copying::to(file))),
         Content::Member(member) => write_new(path, |file| member.write(&mut Copying::to(file))),
         Content::Archive(archive) => {
-            let job = Job { archive, target: Target::Newest, raise_to: None };
+            let job = Job { archive, target: Target::Newest, raise_to: None, has_old_id: false, release: None };
             Ok(job.to_snapshot_file(path).map(drop).map_err(|exit| exit.message.unwrap_or_default())?)
         }
     }

@@ -1,0 +1,100 @@
+//! Marks a data directory while a command creates it. No member starts on a marked directory, and the next such command
+//! removes what an interrupted one has left.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use disk::{Disk, File, Lock, Open};
+use wal::MemberDir;
+
+use super::{ToolError, io_error};
+
+const MARKER: &str = "unfinished-restore";
+
+/// The marker is locked while this exists. It holds the path of the log.
+pub(super) struct Unfinished<'a> {
+    disk: &'a dyn Disk,
+    dir: &'a MemberDir,
+    had_data_dir: bool,
+    _lock: Arc<dyn File>,
+}
+
+pub(crate) fn is_marked(disk: &dyn Disk, data_dir: &Path) -> bool {
+    // What is wrong with the directory shows in the next step.
+    disk.exists(&marker(data_dir)).unwrap_or(false)
+}
+
+/// Whether an interrupted command was creating this log.
+pub(super) fn owns_log(disk: &dyn Disk, dir: &MemberDir) -> bool {
+    let wanted = dir.wal().as_os_str().as_encoded_bytes();
+    let mut found = vec![0; wanted.len() + 1];
+    let read = disk.open(&marker(dir.data_dir()), Open::Read).and_then(|file| file.read_at(0, &mut found));
+    read.is_ok_and(|length| found[..length] == *wanted)
+}
+
+fn marker(data_dir: &Path) -> PathBuf {
+    data_dir.join(MARKER)
+}
+
+fn remove(disk: &dyn Disk, dir: &Path) -> Result<(), ToolError> {
+    match disk.remove_dir_all(dir) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(io_error("cannot remove", dir)(error)),
+        _ => Ok(()),
+    }
+}
+
+impl<'a> Unfinished<'a> {
+    /// Runs `create` on a marked directory, which must have no member unless it is marked already. A failure leaves
+    /// nothing behind.
+    pub fn create<T, E: From<ToolError>>(
+        disk: &'a dyn Disk,
+        dir: &'a MemberDir,
+        create: impl FnOnce() -> Result<T, E>,
+    ) -> Result<T, E> {
+        let unfinished = Unfinished::begin(disk, dir)?;
+        let created = dir.prepare(disk).map_err(|error| ToolError::from(error).into()).and_then(|_| create());
+        match &created {
+            Ok(_) => unfinished.unmark()?,
+            // The first error is the one to report, and what stays is marked.
+            Err(_) => drop(unfinished.undo()),
+        }
+        created
+    }
+
+    fn begin(disk: &'a dyn Disk, dir: &'a MemberDir) -> Result<Unfinished<'a>, ToolError> {
+        let (data_dir, path) = (dir.data_dir(), marker(dir.data_dir()));
+        let (had_data_dir, has_old_log) = (disk.exists(data_dir).unwrap_or(true), owns_log(disk, dir));
+        dir.create_data_dir(disk)?;
+        let file = disk.open(&path, Open::Create { mode: 0o600 }).map_err(io_error("cannot create", &path))?;
+        if !file.try_lock(Lock::FlockExclusive).map_err(io_error("cannot lock", &path))? {
+            return Err(ToolError::BeingCreated { path: data_dir.to_owned() });
+        }
+        remove(disk, &dir.member())?;
+        if has_old_log {
+            remove(disk, dir.wal())?;
+        }
+        let mark = || {
+            file.set_len(0)?;
+            file.write_all_at(0, dir.wal().as_os_str().as_encoded_bytes())?;
+            file.sync_all()?;
+            disk.sync_dir(data_dir)
+        };
+        mark().map_err(io_error("cannot write", &path))?;
+        Ok(Unfinished { disk, dir, had_data_dir, _lock: file })
+    }
+
+    fn unmark(&self) -> Result<(), ToolError> {
+        let path = marker(self.dir.data_dir());
+        self.disk
+            .remove_file(&path)
+            .and_then(|()| self.disk.sync_dir(self.dir.data_dir()))
+            .map_err(io_error("cannot remove", &path))
+    }
+
+    fn undo(&self) -> Result<(), ToolError> {
+        remove(self.disk, &self.dir.member())?;
+        self.unmark()?;
+        if self.had_data_dir { Ok(()) } else { remove(self.disk, self.dir.data_dir()) }
+    }
+}
