@@ -104,6 +104,10 @@ impl Schedule {
         if self.running.iter().any(|other| other.load == Load::Alone || (other.locks_cargo && job.locks_cargo)) {
             return false;
         }
+        // Cargo's lock can't be shared, and a suite in the background may hold it for long.
+        if job.locks_cargo && !job.is_build && self.waiting.iter().any(|other| other.is_build && other.locks_cargo) {
+            return false;
+        }
         match job.load {
             Load::Alone => self.running.is_empty(),
             // Others wait for a build, so it never waits for a place.
@@ -136,6 +140,17 @@ mod tests {
     fn starts_after(schedule: &mut Schedule, ended: &[&'static str]) -> Vec<&'static str> {
         ended.iter().for_each(|name| schedule.finish(name, true));
         std::iter::from_fn(|| if let Step::Start(name) = schedule.next_step() { Some(name) } else { None }).collect()
+    }
+
+    #[test]
+    fn no_suite_takes_the_lock_from_a_build_that_waits() {
+        let release = Job { is_build: true, ..job("release", 9, Percent(120)) };
+        let debug = Job { is_build: true, locks_cargo: true, ..job("debug", 7, Percent(200)) };
+        let mut schedule =
+            on_two_cores(vec![release, debug, Job { locks_cargo: true, ..job("clippy", 5, Background) }]);
+        assert_eq!(starts_after(&mut schedule, &[]), ["release"]);
+        assert_eq!(starts_after(&mut schedule, &["release"]), ["debug"]);
+        assert_eq!(starts_after(&mut schedule, &["debug"]), ["clippy"]);
     }
 
     #[test]
