@@ -40,6 +40,9 @@ impl TypedTime {
         let trimmed = text.trim_start_matches('\u{feff}').trim().trim_matches(['"', '\'']).trim();
         let refused = |why: &str| format!("{} is not a time; {why}", gotext::quote(text));
         if let Some(ago) = before_now(&trimmed.to_lowercase()) {
+            if trimmed.split(|next: char| !next.is_ascii_alphabetic()).any(|unit| unit == "M") {
+                return Err(refused("M may mean minutes or months; write min or months"));
+            }
             let micros = u64::try_from(ago.as_micros()).ok().and_then(|ago| now.0.checked_sub(ago));
             return Ok(TypedTime { time: Time(micros.ok_or_else(|| refused(EXAMPLES))?), is_relative: true });
         }
@@ -131,6 +134,11 @@ impl Fields {
         }
         if let Some(year) = number(word, 4..=4) {
             return set(&mut self.year, year);
+        }
+        // `20260301T143000Z`
+        if let Some((date, clock)) = word.split_once('t').filter(|(date, _)| number::<u32>(date, 8..=8).is_some()) {
+            let (hour, minute, rest) = (clock.get(..2)?, clock.get(2..4)?, clock.get(4..)?);
+            return self.add_digits(&format!("{}-{}-{}t{hour}:{minute}:{rest}", &date[..4], &date[4..6], &date[6..]));
         }
         if !word.get(4..)?.starts_with(['-', '/']) || word[..4].contains(':') {
             return self.add_clock(word);
@@ -260,6 +268,7 @@ mod tests {
             "Mar 01 15:30:00",
             "March 1st, 2026 at 3:30pm",
             "yesterday 15:30",
+            "20260301T143000Z",
             "1772375400",
             "@1772375400.0",
             "24h ago",
@@ -287,6 +296,7 @@ mod tests {
             assert!(parse(text).is_err_and(|error| error.ends_with(EXAMPLES)), "{text}");
         }
         for (text, why) in [
+            ("1M ago", "minutes or months"),
             ("1960-01-01T00:00:00Z", "before 1970"),
             ("Mon 2026-03-01 15:30", "2026-03-01 is a Sunday"),
             ("2026-03-01 15:30 CST", "CST is not this machine's zone"),

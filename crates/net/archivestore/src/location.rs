@@ -139,6 +139,12 @@ fn plain_path(path: &str) -> Result<PathBuf, String> {
         first.len() < path.len() && first.contains('.') && !first.starts_with('.') && !Path::new(first).is_dir();
     let advice = if path.starts_with("arn:") {
         "an ARN is not a URL; write s3://BUCKET/PREFIX"
+    } else if path[first.len()..].starts_with("//") && !first.is_empty() && !first.starts_with('.') {
+        "a URL has a colon before the two slashes; for a folder of this name, begin with \"./\""
+    } else if ["off", "none", "no", "false", "null", "on", "yes", "true"].contains(&path.to_lowercase().as_str()) {
+        "name a folder or a bucket; to have no archive, leave the flag out or empty"
+    } else if path.starts_with('%') {
+        "only systemd replaces a specifier; write the whole path"
     } else if path.starts_with('~') {
         "only a shell replaces \"~\"; write the whole path"
     } else if first.contains([':', '\\', '@']) || path.starts_with("//") || is_host {
@@ -221,6 +227,9 @@ mod tests {
             ("//nas/share", "another machine"),
             (r"\\nas\share", "another machine"),
             ("arn:aws:s3:::backups", "an ARN"),
+            ("s3//backups/x", "a colon"),
+            ("Off", "leave the flag out"),
+            ("%S/backups", "only systemd"),
             ("~/backups", "only a shell"),
             ("$(BACKUP_URL)", "not replaced"),
             ("/mnt/${CLUSTER}", "not replaced"),
