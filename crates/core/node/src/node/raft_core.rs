@@ -142,9 +142,9 @@ impl RaftCore {
             Ok(()) => {}
             Err(error @ raft::Error::CommitOutOfRange { .. }) => {
                 self.damage = Some(format!(
-                    "{error} The leader knows that this member has had more entries, so its data directory is an older \
-                     copy or was emptied. Replace the member: `etcdctl member remove {:x}`, then `etcdctl member add`, \
-                     and start it with an empty directory",
+                    "the leader knows that this member has had more entries, so its data directory is an older copy or \
+                     was emptied. Replace the member: `etcdctl member remove {:x}`, then `etcdctl member add`, and start \
+                     it with an empty directory ({error})",
                     self.id
                 ));
             }

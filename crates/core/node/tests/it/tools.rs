@@ -96,6 +96,37 @@ fn a_snapshot_restores_and_goes_on() {
 }
 
 #[test]
+fn an_interrupted_restore_starts_whole_or_not_at_all_and_can_be_repeated() {
+    let disk = MemDisk::new(3);
+    with_snapshot(&disk).stop();
+    let mut refusals = 0;
+    for operations in 0.. {
+        let cut = disk.fork(operations);
+        cut.cut_after(operations);
+        let has_finished = restore(&restoring(&cut, "/restored")).is_ok();
+        let left = cut.kill();
+        if left.exists(Path::new("/restored/member")).unwrap() {
+            match Member::start(node::BootOptions {
+                data_dir: "/restored".into(),
+                ..options(Arc::new(left.clone()), config())
+            }) {
+                Ok(member) => assert_eq!(member.get("k1").as_deref(), Some("29"), "after {operations}"),
+                Err(error) => {
+                    assert!(error.to_string().contains("has not finished"), "after {operations}: {error}");
+                    refusals += 1;
+                    restore(&restoring(&left, "/restored")).unwrap();
+                    assert_eq!(start_in(&left, "/restored").get("k1").as_deref(), Some("29"));
+                }
+            }
+        }
+        if has_finished {
+            break;
+        }
+    }
+    assert!(refusals > 10, "{refusals}");
+}
+
+#[test]
 fn the_revision_can_be_raised() {
     let disk = MemDisk::new(2);
     let revision = with_snapshot(&disk).revision();
