@@ -105,4 +105,10 @@ async fn the_chain_continues_after_a_torn_line_and_after_a_rotation_without_a_ne
     let report = verify(&text);
     assert_eq!((report.problems, report.notes, files.len()), (0, 2, 2), "{:?}", report.findings);
     assert_eq!(parse(&text).last().expect("a line")["event"], "stop");
+    // As logrotate leaves it after a day without lines.
+    std::fs::remove_file(&files[0]).expect("removed");
+    std::fs::rename(&log, setup.path("logs/audit.log.2")).expect("rotated");
+    std::fs::write(setup.path("logs/audit.log.1"), "").expect("empty");
+    run().await;
+    assert_eq!(verify(&[text, super::read(&log)].concat()).problems, 0);
 }

@@ -42,3 +42,25 @@ fn rotated_files_are_checked_with_the_current_one() {
     let report: serde_json::Value = serde_json::from_str(&first_line(&["audit.log", "-w", "json"]).1).expect("JSON");
     assert_eq!((report["problems"].as_u64(), report["findings"][0]["line"].as_u64()), (Some(1), Some(1)));
 }
+
+#[test]
+fn explain_names_the_rules_that_decide() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let policy = "rules: [{level: None, users: [probe]}, {level: Request, prefixes: [/config/]}, {level: Metadata, kinds: [write]}]";
+    std::fs::write(dir.path().join("p.yml"), policy).expect("written");
+    for (call, level, rules) in [
+        ("Put /config/a", "Request", &[2][..]),
+        ("--user=probe Put /config/a", "None", &[1]),
+        ("DeleteRange / --prefix", "Metadata", &[2, 3]),
+        ("read /other", "None", &[]),
+    ] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_etcdutl"));
+        let output = command
+            .args(["audit", "explain", "--policy=p.yml", "-w=json"])
+            .args(call.split(' '))
+            .current_dir(&dir)
+            .output();
+        let answer: serde_json::Value = serde_json::from_slice(&output.expect("it runs").stdout).expect(call);
+        assert_eq!((&answer["level"], &answer["rules"]), (&level.into(), &rules.into()), "{call}");
+    }
+}

@@ -99,9 +99,9 @@ impl Line<'_> {
     }
 }
 
-/// The line without what syslog has put before it.
-pub(crate) fn without_syslog_header(text: &[u8]) -> &[u8] {
-    text.windows(SEQ.len()).position(|window| window == SEQ).map_or(text, |begin| &text[begin..])
+/// The line without what syslog has put before it; `None` if it has no beginning.
+pub(crate) fn from_its_beginning(text: &[u8]) -> Option<&[u8]> {
+    text.windows(SEQ.len()).position(|window| window == SEQ).map(|begin| &text[begin..])
 }
 
 pub(crate) fn hash_of(bytes: &[u8]) -> Hash {

@@ -4,14 +4,16 @@
 mod chain;
 mod event;
 mod policy;
+pub mod rotation;
 mod verify;
 
 pub use chain::{Chain, Resumed};
 pub use event::{Event, KeyAccess, Kind, Notice, Outcome, Request};
-pub use policy::{Level, OnFailure, Policy};
+pub use policy::{Decision, Level, OnFailure, Policy};
 pub use verify::{Finding, Report, Verifier};
 
 /// No line is longer.
 pub const LINE_BYTES_MAX: usize = 4 << 20;
 /// The lowest limit of a line. It suits syslog: rsyslog cuts messages at 8 KiB by default.
 pub const SHORT_LINE_BYTES: usize = 8000;
+pub const SYSLOG_TAG: &str = "etcd-audit";

@@ -1,7 +1,9 @@
 //! The policy: which calls are logged, in how much detail, and what happens if the log can't be written.
 
 use crate::event::{KeyAccess, Kind, Outcome, Request};
-use serde::Deserialize;
+use bytes::Bytes;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
 use std::time::Duration;
 
 const WAIT_DEFAULT: Duration = Duration::from_millis(100);
@@ -23,7 +25,7 @@ pub enum Level {
 }
 
 impl Level {
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Level::None => "None",
             Level::Metadata => "Metadata",
@@ -51,19 +53,61 @@ pub struct Policy {
     rules: Vec<Rule>,
 }
 
-/// An empty list matches everything.
+/// What a policy does with a call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Decision {
+    pub level: Level,
+    /// The rules that apply to the call or to some of its keys, counted from 1.
+    pub rules: Vec<usize>,
+}
+
+/// A list is empty if the file lacks it, and then matches everything.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Rule {
     level: Level,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "users")]
     users: Vec<String>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "prefixes")]
     prefixes: Vec<String>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "filled")]
     kinds: Vec<Kind>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "filled")]
     outcomes: Vec<Outcome>,
+}
+
+/// Kubernetes reads an empty list as "all", and most people as "none".
+fn filled<'de, D: Deserializer<'de>, T: Deserialize<'de>>(input: D) -> Result<Vec<T>, D::Error> {
+    let list = Option::<Vec<T>>::deserialize(input)?.filter(|list| !list.is_empty());
+    list.ok_or_else(|| D::Error::custom("a list is empty; fill it, or remove its key or its rule"))
+}
+
+/// The name in a certificate may begin with `*.`.
+fn users<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Error> {
+    let advice = "users are compared as they are written; for all users, remove the list";
+    literal(filled(input)?, |name| name.trim_start_matches("*.").contains('*'), advice)
+}
+
+fn prefixes<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Error> {
+    let advice = "a prefix covers all keys that begin with exactly this text; for all keys, remove the list";
+    literal(filled(input)?, |prefix| prefix.is_empty() || prefix.contains('*'), advice)
+}
+
+/// Refuses what a template has left blank or has not replaced, and patterns.
+fn literal<E: serde::de::Error>(
+    list: Vec<Option<String>>,
+    is_pattern: fn(&str) -> bool,
+    advice: &str,
+) -> Result<Vec<String>, E> {
+    let is_special = |text: &str| text.starts_with('^') || ["${", "$(", "{{"].iter().any(|mark| text.contains(mark));
+    let check = |text: Option<String>| match text {
+        None => Err(E::custom("an item of a list is blank")),
+        Some(text) if is_pattern(&text) || is_special(&text) => {
+            Err(E::custom(format!("{} looks like a pattern or a variable, but {advice}", gotext::quote(&text))))
+        }
+        Some(text) => Ok(text),
+    };
+    list.into_iter().map(check).collect()
 }
 
 /// Unknown keys are errors: a misspelt condition would make a rule match more than its author meant.
@@ -73,7 +117,13 @@ struct File {
     #[serde(default)]
     on_failure: OnFailure,
     max_wait: Option<String>,
+    #[serde(default, deserialize_with = "present")]
     rules: Option<Vec<Rule>>,
+}
+
+/// A key without a value is an empty list.
+fn present<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Vec<Rule>>, D::Error> {
+    Ok(Some(Option::deserialize(input)?.unwrap_or_default()))
 }
 
 impl Default for Policy {
@@ -100,7 +150,30 @@ impl Policy {
         if rules.as_ref().is_some_and(Vec::is_empty) {
             return Err("rules: the list is empty, so nothing would be logged".to_owned());
         }
-        Ok(Policy { on_failure, wait_max, rules: rules.unwrap_or_else(|| Policy::default().rules) })
+        let policy = Policy { on_failure, wait_max, rules: rules.unwrap_or_else(|| Policy::default().rules) };
+        if !policy.rules.iter().any(|rule| rule.level > Level::None && policy.logs_some_of(rule)) {
+            return Err(
+                "rules: each one that a call can reach has the level None, so nothing would be logged".to_owned()
+            );
+        }
+        Ok(policy)
+    }
+
+    /// Whether any call that the rule matches is logged. No other rule names the user `\0`.
+    fn logs_some_of(&self, rule: &Rule) -> bool {
+        fn or<T: Clone>(list: &[T], all: &[T]) -> Vec<T> {
+            if list.is_empty() { all } else { list }.to_vec()
+        }
+        let key = |prefix: &String| vec![KeyAccess::new("", prefix.clone().into(), Bytes::new())];
+        let keys = or(&rule.prefixes.iter().map(key).collect::<Vec<_>>(), &[Vec::new()]);
+        let requests = or(&rule.kinds, &Kind::ALL)
+            .into_iter()
+            .flat_map(|kind| keys.iter().map(move |keys| Request { kind, keys: keys.clone(), login: None }));
+        let (users, outcomes) = (or(&rule.users, &["\0".to_owned()]), or(&rule.outcomes, &Outcome::ALL));
+        let is_logged = |request: Request| {
+            users.iter().any(|user| outcomes.iter().any(|outcome| self.level(user, &request, *outcome) > Level::None))
+        };
+        requests.into_iter().any(is_logged)
     }
 
     /// The level of a call. `user` is empty for a caller without a name.
@@ -108,15 +181,27 @@ impl Policy {
     /// For each key the first matching rule decides. A call is logged if any of its keys is, so that it can't hide
     /// behind a key that is not. Values appear only if they may for all keys, so that none leaks beside another.
     pub fn level(&self, user: &str, request: &Request, outcome: Outcome) -> Level {
-        let rules = || self.rules.iter().filter(|rule| rule.matches(user, request.kind, outcome));
+        self.apply(user, request, outcome, |_| ())
+    }
+
+    /// Like [`Policy::level`], with the reasons.
+    pub fn decide(&self, user: &str, request: &Request, outcome: Outcome) -> Decision {
+        let mut rules = Vec::new();
+        Decision { level: self.apply(user, request, outcome, |index| rules.push(index + 1)), rules }
+    }
+
+    fn apply(&self, user: &str, request: &Request, outcome: Outcome, mut note: impl FnMut(usize)) -> Level {
+        let rules = || self.rules.iter().enumerate().filter(|(_, rule)| rule.matches(user, request.kind, outcome));
         if request.keys.is_empty() {
-            return rules().find(|rule| rule.prefixes.is_empty()).map_or(Level::None, |rule| rule.level);
+            let first = rules().find(|(_, rule)| rule.prefixes.is_empty()).inspect(|(index, _)| note(*index));
+            return first.map_or(Level::None, |(_, rule)| rule.level);
         }
         let (mut lowest, mut highest) = (Level::RequestResponse, Level::None);
         'keys: for access in &request.keys {
-            for rule in rules() {
+            for (index, rule) in rules() {
                 let overlap = rule.overlap(access);
                 if overlap != Overlap::Nothing {
+                    note(index);
                     (lowest, highest) = (lowest.min(rule.level), highest.max(rule.level));
                 }
                 if overlap == Overlap::Whole {
@@ -235,6 +320,18 @@ rules:
             ("rules:\n- level: Metadata\n  user: [a]", "rules[0]: unknown field `user`"),
             ("rules:\n- level: All", "rules[0].level: unknown variant `All`"),
             ("rules:\n- kinds: [write]", "rules[0]: missing field `level`"),
+            ("rules:\n#- level: Metadata", "rules: the list is empty"),
+            ("rules:\n- level: None\n  users:\n  # - a\n- level: Metadata", "rules[0]: a list is empty"),
+            ("rules:\n- {level: Request, prefixes: []}", "rules[0]: a list is empty"),
+            ("rules:\n- {level: Request, kinds: }", "rules[0]: a list is empty"),
+            ("rules:\n- {level: Request, users: ['*.a.test', '*']}", "rules[0]: \"*\" looks like a pattern"),
+            ("rules:\n- {level: Request, prefixes: [/a/*]}", "rules[0]: \"/a/*\" looks like a pattern"),
+            ("rules:\n- level: None\n- level: Metadata", "rules: each one that a call can reach"),
+            ("rules: [{level: None, outcomes: [ok, denied, failed]}, {level: Metadata}]", "rules: each one"),
+            ("rules: [{level: None, prefixes: [/a]}, {level: Request, prefixes: [/a/b]}]", "rules: each one"),
+            ("rules:\n- level: None\n  users:\n  - \n- level: Metadata", "rules[0]: an item of a list is blank"),
+            ("rules: [{level: None, prefixes: ['']}, {level: Metadata}]", "rules[0]: \"\" looks like"),
+            ("rules: [{level: Metadata, users: ['${USER}']}]", "rules[0]: \"${USER}\" looks like"),
             ("maxWait: soon", "maxWait: "),
             ("maxWait: -1s", "maxWait: must not be negative"),
         ] {

@@ -1,5 +1,6 @@
 //! Checks the lines of a log, in their order, with constant memory.
 
+use crate::SYSLOG_TAG;
 use crate::chain::{self, Chain, Hash, Line};
 use serde::Deserialize;
 
@@ -52,6 +53,8 @@ pub struct Verifier {
     report: Report,
     /// Lines may have a header of syslog.
     is_syslog: bool,
+    /// A header with the member's tag was seen, so lines without it are those of other programs.
+    has_tags: bool,
     /// A hash that must occur; `None` once it has.
     expected: Option<String>,
     /// A line that is not one of a chain, with its hash. The next line may declare it as torn.
@@ -68,14 +71,14 @@ impl Verifier {
         Verifier { expected, ..Verifier::default() }
     }
 
-    /// Ignores text before the JSON object of each line.
+    /// Ignores text before the JSON object of each line, and the lines of other programs.
     pub fn with_syslog_headers(self) -> Verifier {
         Verifier { is_syslog: true, ..self }
     }
 
     /// Checks the next line, with its line break if it has one.
     pub fn line(&mut self, position: (usize, u64), text: &[u8]) {
-        let text = if self.is_syslog { chain::without_syslog_header(text) } else { text };
+        let Some(text) = (if self.is_syslog { self.own_message(text) } else { Some(text) }) else { return };
         let whole = text.strip_suffix(b"\r\n").or(text.strip_suffix(b"\n"));
         let Some(text) = whole.or_else(|| (!chain::is_torn(text)).then_some(text)) else {
             self.report_unreadable();
@@ -93,6 +96,16 @@ impl Verifier {
                 self.unreadable = Some((position, chain::hash_of(text)));
             }
         }
+    }
+
+    /// If a line of the member is passed over by mistake, the chain shows it as missing.
+    fn own_message<'a>(&mut self, line: &'a [u8]) -> Option<&'a [u8]> {
+        let message = chain::from_its_beginning(line);
+        let header = String::from_utf8_lossy(&line[..line.len() - message.map_or(0, <[u8]>::len)]);
+        // The tag stands before the message, in which another program may quote anything.
+        let is_tagged = header.split(": ").next().is_some_and(|header| header.contains(SYSLOG_TAG));
+        self.has_tags |= is_tagged && message.is_some();
+        message.filter(|_| is_tagged || header.is_empty() || !self.has_tags)
     }
 
     pub fn finish(mut self) -> Report {
@@ -268,11 +281,15 @@ mod tests {
     }
 
     #[test]
-    fn streams_begin_anew_and_syslog_adds_headers() {
+    fn streams_begin_anew_and_syslog_adds_headers_and_other_lines() {
+        const OTHERS: &[u8] = b"Jan 2 h CRON[8]: session opened\nJan 2 h systemd[1]: Started etcd-audit\n";
+        const QUOTING: &[u8] = b"Jan 2 h sudo: COMMAND=/bin/logger -t etcd-audit ";
         let mut log = Vec::new();
         (0..2).for_each(|_| run(&mut log, "syslog", 2));
-        let stored: Vec<u8> =
-            split(&log).iter().flat_map(|line| [b"Jan 2 h etcd-audit[7]: ", *line].concat()).collect();
+        let stored: Vec<u8> = split(&log)
+            .iter()
+            .flat_map(|line| [OTHERS, b"Jan 2 h etcd-audit[7]: ", *line, QUOTING, *line].concat())
+            .collect();
         let report = check(Verifier::default().with_syslog_headers(), &stored);
         assert_eq!((report.intact_lines, report.notes, report.problems), (6, 2, 0));
     }

@@ -1,7 +1,8 @@
 //! Where the lines go. Nothing here has a buffer: what `write` has taken is in the kernel.
 
-use audit::{Chain, LINE_BYTES_MAX, Resumed, SHORT_LINE_BYTES};
+use audit::{Chain, LINE_BYTES_MAX, Resumed, SHORT_LINE_BYTES, SYSLOG_TAG, rotation};
 use config::{AuditConfig, AuditOutput, Rotation};
+use flate2::read::MultiGzDecoder;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::fd::AsFd;
@@ -80,7 +81,7 @@ impl Destination {
             Destination::Stream(stream) => stream.write(lines),
             Destination::Syslog(socket, path) => {
                 let line = lines.split(|byte| *byte == b'\n').next().unwrap_or_default();
-                let header = format!("<{SYSLOG_PRIORITY}>etcd-audit[{}]: ", std::process::id());
+                let header = format!("<{SYSLOG_PRIORITY}>{SYSLOG_TAG}[{}]: ", std::process::id());
                 socket.send_to(&[header.as_bytes(), line].concat(), path).map(|_| line.len() + 1)
             }
         }
@@ -96,13 +97,33 @@ fn open_file(path: &Path, rotation: Rotation) -> io::Result<(Destination, Resume
         TryLockError::WouldBlock => io::Error::other("another process writes it"),
         TryLockError::Error(error) => error,
     })?;
-    let file = RotatingFile::open(path, rotation)?;
-    let mut resumed = Chain::resume(&tail_of_file(File::open(path)?)?);
+    let mut resumed = match File::open(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Resumed::default(),
+        file => Chain::resume(&tail_of_file(file?)?),
+    };
     if resumed.chain.is_none() {
-        // The last process ended right after a rotation.
-        resumed.chain = file.open_newest_old()?.map(tail).transpose()?.and_then(|tail| Chain::resume(&tail).chain);
+        // The file was rotated after the last line.
+        resumed.chain = end_of_rotated(path)?;
     }
-    Ok((Destination::File { file, _lock: lock }, resumed))
+    // Only now, since it begins to compress and delete old files.
+    Ok((Destination::File { file: RotatingFile::open(path, rotation)?, _lock: lock }, resumed))
+}
+
+/// Files that logrotate has made may be empty, or belong to another user. Without them, a new chain begins.
+fn end_of_rotated(path: &Path) -> io::Result<Option<Chain>> {
+    let folder = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let names = fs::read_dir(folder)?.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
+    let changed = |name: &str| fs::metadata(folder.join(name)).and_then(|file| file.modified()).ok();
+    for name in rotation::rotated(&path.file_name().unwrap_or_default().to_string_lossy(), names, changed).iter().rev()
+    {
+        let Ok(file) = File::open(folder.join(name)) else { break };
+        let end =
+            if name.ends_with(rotation::COMPRESSED) { tail(MultiGzDecoder::new(file)) } else { tail_of_file(file) }?;
+        if !end.is_empty() {
+            return Ok(Chain::resume(&end).chain);
+        }
+    }
+    Ok(None)
 }
 
 fn tail_of_file(mut file: File) -> io::Result<Vec<u8>> {

@@ -10,7 +10,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -34,6 +34,8 @@ struct Current {
     file: File,
     len: u64,
     inode: u64,
+    /// Why no file has the name any more. What is written to the old one would be lost.
+    loss: Option<String>,
 }
 
 /// The names and limits of the files. The thread that cleans up shares them.
@@ -47,9 +49,6 @@ struct Files {
 impl RotatingFile {
     /// Opens the file, or creates it and its directory. Appends to an existing file.
     pub fn open(path: &Path, settings: Rotation) -> io::Result<RotatingFile> {
-        if let Some(dir) = path.parent() {
-            fs::create_dir_all(dir)?;
-        }
         let current = Current::open(path, MODE)?;
         let files = Arc::new(Files { path: path.to_owned(), settings, cleanup: Mutex::default() });
         files.start_cleanup();
@@ -70,8 +69,11 @@ impl RotatingFile {
     pub fn make_room(&self, bytes: usize) -> io::Result<()> {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         match fs::metadata(&self.files.path) {
-            Ok(named) if named.ino() == current.inode => current.len = named.len(),
-            _ => *current = Current::open(&self.files.path, MODE)?,
+            Ok(named) if named.ino() == current.inode => (current.len, current.loss) = (named.len(), None),
+            _ => {
+                *current = Current::open(&self.files.path, MODE)
+                    .inspect_err(|error| current.loss = Some(gotext::io_error_text(error)))?
+            }
         }
         let is_full = current.len > 0 && current.len + bytes as u64 > self.files.settings.file_bytes_max;
         if is_full { self.files.rotate(&mut current, SystemTime::now()) } else { Ok(()) }
@@ -85,26 +87,20 @@ impl RotatingFile {
     /// Writes the beginning of `bytes` and returns its length, for a caller that continues after a failure. It must call
     /// [`RotatingFile::make_room`] itself.
     pub fn write_part(&self, bytes: &[u8]) -> io::Result<usize> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner).file.write(bytes)
-    }
-
-    /// The text of the file that was rotated last.
-    pub fn open_newest_old(&self) -> io::Result<Option<Box<dyn Read>>> {
-        let _guard = self.files.cleanup.lock().unwrap_or_else(PoisonError::into_inner);
-        // If a compression was interrupted, only the plain file is complete.
-        let old = self.files.old()?.into_iter();
-        let newest = old.max_by_key(|(time_text, compressed, _)| (time_text.clone(), !compressed));
-        let Some((_, compressed, path)) = newest else { return Ok(None) };
-        let file = File::open(path)?;
-        Ok(Some(if compressed { Box::new(flate2::read::GzDecoder::new(file)) } else { Box::new(file) }))
+        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        match &current.loss {
+            Some(why) => Err(io::Error::other(format!("the file is gone, and cannot be created again: {why}"))),
+            None => current.file.write(bytes),
+        }
     }
 }
 
 impl Current {
     fn open(path: &Path, mode: u32) -> io::Result<Current> {
+        path.parent().map(fs::create_dir_all).transpose()?;
         let file = OpenOptions::new().append(true).create(true).mode(mode).open(path)?;
         let metadata = file.metadata()?;
-        Ok(Current { file, len: metadata.len(), inode: metadata.ino() })
+        Ok(Current { file, len: metadata.len(), inode: metadata.ino(), loss: None })
     }
 }
 
@@ -229,6 +225,7 @@ fn warn_failure(path: &Path, failure: &io::Error) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::io::Read;
 
     struct Scratch(PathBuf);
 

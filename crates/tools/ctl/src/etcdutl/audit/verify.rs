@@ -4,49 +4,36 @@ use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
+use audit::rotation::{COMPRESSED, rotated};
 use audit::{Finding, LINE_BYTES_MAX, Report, Verifier};
 use cli::exit::Exit;
 use cli::{Command, Invocation, io_error_reason, print};
 use serde_json::{Value, json};
 
-use crate::print::{Format, WRITE_OUT};
-
 const STDIN: &str = "-";
-const COMPRESSED: &str = ".gz";
-/// The time in the name of a rotated file, with a zero for each digit.
-const TIME_SHAPE: &str = "0000-00-00T00-00-00.000";
 
 cli::flags! {
     VERIFY_FLAGS:
     EXPECT: String = "expect", "", "hash of a line that the log must contain";
-    SYSLOG: bool = "syslog", "false", "ignore the text that syslog has put before each line";
+    SYSLOG: bool = "syslog", "false", "ignore the text that syslog has put before each line, and the lines of other programs";
 }
 
 pub const COMMAND: Command = Command {
-    name: "audit",
-    short: "Checks audit logs",
-    is_strict: true,
-    subcommands: &[Command {
-        name: "verify",
-        args_usage: "<file>...",
-        short: "Finds missing and altered lines in an audit log",
-        long: "Finds missing and altered lines in the audit log of one member, which may be running.\n\nA single file is \
-               checked together with the files that were rotated from it. Several files are checked in the given\norder; - \
+    name: "verify",
+    args_usage: "<file>...",
+    short: "Finds missing and altered lines in an audit log",
+    long: "Finds missing and altered lines in the audit log of one member, which may be running.\n\nA single file is \
+               checked together with the files that were rotated from it. Unrelated files are checked in the given\norder; - \
                is the standard input. The exit code is 1 if there is a problem. Keep the last hash in another place, and \
                pass\nit to --expect the next time: only this shows that the log was not cut or written anew.",
-        example: "  @NAME@ audit verify /var/log/etcd/audit.log\n  journalctl -t etcd-audit -o cat | @NAME@ audit verify -",
-        flags: VERIFY_FLAGS,
-        run: Some(verify),
-        ..Command::DEFAULT
-    }],
+    example: "  @NAME@ audit verify /var/log/etcd/audit.log\n  journalctl -t etcd-audit -o cat | @NAME@ audit verify -",
+    flags: VERIFY_FLAGS,
+    run: Some(verify),
     ..Command::DEFAULT
 };
 
 fn verify(invocation: &Invocation) -> Result<(), Exit> {
-    let format = Format::parse(invocation.flags.get(WRITE_OUT))?;
-    if !matches!(format, Format::Simple | Format::Json) {
-        return Err(Exit::bad_feature("audit verify supports the output formats simple and json"));
-    }
+    let is_json = super::wants_json(invocation, "verify")?;
     let expected = invocation.flags.get(EXPECT).trim().to_ascii_lowercase();
     if !expected.is_empty() && (expected.len() != 64 || !expected.bytes().all(|digit| digit.is_ascii_hexdigit())) {
         return Err(Exit::bad_args("--expect must be a hash of 64 hexadecimal digits"));
@@ -57,7 +44,7 @@ fn verify(invocation: &Invocation) -> Result<(), Exit> {
     }
     let files = check_files((0..invocation.args.len()).map(|index| invocation.file(index)).collect(), &mut verifier)?;
     let report = verifier.finish();
-    print(&if format == Format::Json { format!("{}\n", as_json(&report, &files)) } else { as_text(&report, &files) })?;
+    print(&if is_json { format!("{}\n", as_json(&report, &files)) } else { as_text(&report, &files) })?;
     match report.problems {
         0 => Ok(()),
         problems => Err(Exit::error(format!("{} found", count(problems as u64, "problem")))),
@@ -68,6 +55,7 @@ fn verify(invocation: &Invocation) -> Result<(), Exit> {
 fn check_files(mut paths: Vec<PathBuf>, verifier: &mut Verifier) -> Result<Vec<PathBuf>, Exit> {
     let unreadable =
         |path: &Path, error| Exit::error(format!("cannot read {}: {}", path.display(), io_error_reason(&error)));
+    put_in_order(&mut paths);
     let last = paths.pop().ok_or_else(|| Exit::bad_args("audit verify needs the file of an audit log"))?;
     // Opened first, so that a rotation during the check leaves no gap.
     let newest = open(&last).map_err(|error| unreadable(&last, error))?;
@@ -109,26 +97,30 @@ fn check_file(index: usize, file: impl Read, verifier: &mut Verifier) -> io::Res
     Ok(())
 }
 
-/// The files that were rotated from this one, the oldest first: `audit-2026-01-02T15-04-05.123.log` for `audit.log`.
+fn name_of(path: &Path) -> String {
+    path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+/// Those of the names that were rotated from this file, the oldest first.
+fn rotated_among(path: &Path, names: impl IntoIterator<Item = String>) -> Vec<PathBuf> {
+    let changed = |name: &str| fs::metadata(path.with_file_name(name)).and_then(|file| file.modified()).ok();
+    rotated(&name_of(path), names, changed).into_iter().map(|name| path.with_file_name(name)).collect()
+}
+
 fn rotated_from(path: &Path) -> io::Result<Vec<PathBuf>> {
-    let before = format!("{}-", path.file_stem().unwrap_or_default().to_string_lossy());
-    let after = path.extension().map(|extension| format!(".{}", extension.to_string_lossy())).unwrap_or_default();
-    let is_rotated = |name: &str| {
-        let time = name
-            .strip_suffix(COMPRESSED)
-            .unwrap_or(name)
-            .strip_prefix(&before)
-            .and_then(|rest| rest.strip_suffix(&after));
-        time.is_some_and(|time| time.replace(|c: char| c.is_ascii_digit(), "0") == TIME_SHAPE)
-    };
-    let mut names = Vec::new();
-    for entry in fs::read_dir(path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new(".")))? {
-        names.extend(entry?.file_name().into_string().ok().filter(|name| is_rotated(name)));
+    let folder = fs::read_dir(path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new(".")))?;
+    let names: io::Result<Vec<_>> = folder.map(|entry| Ok(name_of(&entry?.path()))).collect();
+    Ok(rotated_among(path, names?))
+}
+
+/// A shell sorts `audit.log*` by name, which puts the newest file first.
+fn put_in_order(paths: &mut Vec<PathBuf>) {
+    let Some(log) = paths.iter().min_by_key(|path| path.as_os_str().len()) else { return };
+    let mut ordered = rotated_among(log, paths.iter().map(|path| name_of(path)));
+    ordered.push(log.clone());
+    if ordered.len() == paths.len() && ordered.iter().all(|path| paths.contains(path)) {
+        *paths = ordered;
     }
-    names.sort();
-    // While a file is compressed, it exists twice.
-    names.dedup_by(|compressed, plain| compressed.strip_suffix(COMPRESSED) == Some(plain));
-    Ok(names.into_iter().map(|name| path.with_file_name(name)).collect())
 }
 
 fn count(count: u64, noun: &str) -> String {
