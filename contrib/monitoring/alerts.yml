@@ -184,6 +184,22 @@ groups:
           summary: An alarm is active.
           description: 'Alarm {{ $labels.alarm_type }} of member {{ $labels.server_id }} is active in {{ $labels.job }}.'
 
+      - alert: quorateCriticalFinding
+        expr: max by (job) (quorate_findings{job=~".*etcd.*", level="critical"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The diagnosis has a critical finding.
+          description: 'Members of {{ $labels.job }} have up to {{ $value }} such findings; etcdctl doctor prints them with their remedies.'
+
+      - alert: quorateWarningFinding
+        expr: max by (job) (quorate_findings{job=~".*etcd.*", level="warning"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The diagnosis has a warning.
+          description: 'Members of {{ $labels.job }} have up to {{ $value }} such findings; etcdctl doctor prints them with their remedies.'
+
       - alert: quorateArchiveBehind
         expr: max without (instance) (quorate_archive_lag_seconds{job=~".*etcd.*"}) > 60
         for: 2m

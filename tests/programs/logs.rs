@@ -129,3 +129,14 @@ async fn a_log_pipe_that_nobody_reads_stops_neither_requests_nor_the_end() {
     server.stop();
     assert!(std::fs::read_to_string(file).expect("a log").contains("closed etcd server"), "the other output is whole");
 }
+
+#[tokio::test]
+async fn a_failed_comparison_of_the_v2_api_logs_no_value() {
+    let scratch = TempDir::new("v2-compare");
+    let server = Server::start(&scratch.path().join("m1.etcd"), &["--enable-v2", "--warning-apply-duration=1ns"]).await;
+    assert_eq!(http(server.port, "PUT", "/v2/keys/k?value=STORED").0, 201);
+    assert_eq!(http(server.port, "PUT", "/v2/keys/k?value=NEW&prevValue=GUESSED").0, 412);
+    server.writes("Compare failed").await;
+    assert!(["STORED", "NEW", "GUESSED"].iter().all(|value| !server.log().contains(value)));
+    server.stop();
+}

@@ -315,6 +315,24 @@ async fn a_member_removed_while_stopped_exits_and_is_replaced() {
 }
 
 #[tokio::test]
+async fn a_forced_cluster_outlives_what_its_former_members_say() {
+    let mut cluster = Cluster::form("forced-removed", &[]).await;
+    let id = cluster.id(2).await;
+    cluster.take(2).stop();
+    cluster.leader().await;
+    healthy(async || cluster.remove(0, id).await).await;
+    cluster.start_with(2, "new", &cluster.names(3), &["--force-new-cluster"]);
+    cluster.serves(2).await;
+    // A lease lasts longer than a member that takes itself for removed.
+    let mut leases = cluster.leases(2).await;
+    leases.lease_grant(LeaseGrantRequest { ttl: 3, id: 7 }).await.expect("granted");
+    let has_ended = async || {
+        leases.lease_leases(LeaseLeasesRequest {}).await.expect("it runs").into_inner().leases.is_empty().then_some(())
+    };
+    until("the end of the lease", has_ended).await;
+}
+
+#[tokio::test]
 async fn a_surviving_member_becomes_a_new_cluster() {
     let mut cluster = Cluster::form("forced", &[]).await;
     cluster.put(0, "a", "1").await.expect("put");

@@ -1,6 +1,8 @@
 //! The console's listener, without a browser. `tests/console` tests the pages.
 
+mod audit;
 mod cluster;
+mod diagnosis;
 mod guards;
 mod keys;
 mod users;

@@ -1,7 +1,7 @@
 //! Requests to other members outside of streams: for joining, for checks of versions and data, and for calls that only
 //! the leader can execute.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, InvalidHeaderValue};
@@ -15,7 +15,7 @@ use state::Version;
 
 use crate::config::Dialing;
 use crate::host::{HashKv, HashKvError, LeaseError, PromoteError};
-use crate::wire::{BatchClient, HttpClient, HttpError, HttpRequest, PeerUrl, headers, json};
+use crate::wire::{BatchClient, HttpClient, HttpError, HttpRequest, PeerUrl, headers, json, time};
 
 /// The largest accepted response. Member lists, and leases with their keys, are much smaller.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
@@ -97,6 +97,20 @@ impl PeerClient {
         let malformed = |reason| RequestError::Malformed { url: url.to_owned(), reason };
         let (server, cluster) = json::read_versions(response.body()).map_err(malformed)?;
         Ok(PeerVersions { server, cluster })
+    }
+
+    /// Returns the time by the clock of the member at `url`.
+    pub async fn time(&self, url: &str, timeout: Duration) -> Result<SystemTime, RequestError> {
+        let response = expect_ok(url, self.get(url, "/raft/probing", Bytes::new(), HeaderMap::new(), timeout).await?)?;
+        let health: serde_json::Value = serde_json::from_slice(response.body()).unwrap_or_default();
+        let malformed = || RequestError::Malformed { url: url.to_owned(), reason: quote(response.body()) };
+        health["Now"].as_str().and_then(time::parse).ok_or_else(malformed)
+    }
+
+    /// Returns the encoded `MemberFacts` of the member at `url`. Members of etcd answer with the status 404.
+    pub async fn facts(&self, url: &str, timeout: Duration) -> Result<Bytes, RequestError> {
+        let response = self.get(url, "/quorate/facts", Bytes::new(), HeaderMap::new(), timeout).await?;
+        Ok(expect_ok(url, response)?.into_body())
     }
 
     /// Returns whether a downgrade is in progress, according to the member at `url`. Always false for members of

@@ -72,6 +72,9 @@ pub trait Host: Send + Sync + 'static {
 
     /// Whether a downgrade is in progress. Uses a linearizable read.
     fn downgrade_enabled(&self) -> BoxFuture<Result<bool, String>>;
+
+    /// The encoded `MemberFacts`. `None` while the member starts or stops.
+    fn facts(&self) -> BoxFuture<Option<Bytes>>;
 }
 
 /// Receives a database. All methods may block. If the sink is dropped before [`SnapshotSink::finish`], it deletes what

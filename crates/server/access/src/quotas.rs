@@ -8,6 +8,7 @@ use member::handle::MemberHandle;
 use member::usage::reservations::Reservation;
 use member::usage::write::Write;
 use overload::rules::PrefixQuota;
+use overload::shortages::Cause;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
@@ -58,6 +59,7 @@ impl Credentials {
             Err(exceeded) => exceeded,
         };
         handle.shared.metrics.prefix_quota_refusals.inc();
+        handle.shared.sharing.overload.shortages.note(Cause::Quota, exceeded.prefix());
         let (key, range_end) = mvcc::prefix::range(exceeded.prefix());
         let may_read = self.range(handle, &handle.view(), key, &range_end).await.is_ok();
         let text = if may_read { exceeded.to_string() } else { exceeded.without_figures() };

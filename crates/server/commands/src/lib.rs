@@ -2,6 +2,7 @@
 
 mod packages;
 mod proxy;
+mod remedy;
 
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -101,7 +102,7 @@ fn run(config: &Config) {
     }
     if let Err(error) = config::check_start(config).map_err(|error| error.0).and_then(|()| TokenOptions::check(config))
     {
-        logging::fatal("discovery failed", &[("error", error.into())]);
+        logging::fatal("discovery failed", remedy::FLAGS, &[("error", error.into())]);
     }
     match server::serve::serve(config) {
         Err(ServeError::Discovery(full)) if full.is_full() && config.proxy.is_fallback => {
@@ -121,15 +122,17 @@ fn end(config: &Config, ended: Result<Ended, ServeError>) {
             discovery::log_refusal(config, &error);
             std::process::exit(exit::FAILURE);
         }
-        Err(ServeError::Audit(error)) => logging::fatal("failed to start the audit log", &[("error", error.into())]),
-        Err(ServeError::Security(SecurityError::Clients(error))) => {
-            logging::fatal("listener failed", &[("error", error.to_string().into())]);
-        }
         Err(error) => {
+            let fields = [("error", error.to_string().into())];
+            let message = match error {
+                ServeError::Audit(_) => "failed to start the audit log",
+                ServeError::Security(SecurityError::Clients(_)) => "listener failed",
+                _ => "discovery failed",
+            };
             if matches!(error, ServeError::Boot(_) | ServeError::Discovery(_) | ServeError::Config(_)) {
-                logging::error("bootstrap failed", &[("error", error.to_string().into())]);
+                logging::error("bootstrap failed", &fields);
             }
-            logging::fatal("discovery failed", &[("error", error.to_string().into())]);
+            logging::fatal(message, remedy::of(&error), &fields);
         }
     }
 }

@@ -3,7 +3,6 @@
 import { Code, explain, hasCode, logOut, session, start } from "./lib/api.js";
 import { clock, plural } from "./lib/format.js";
 import { cluster, readEarly, startMonitor } from "./lib/monitor.js";
-import { findProblems } from "./lib/problems.js";
 import { currentRoute } from "./lib/route.js";
 import { find, h, replace, update } from "./ui/dom.js";
 import { badge, button, failure, heading, muted, notice } from "./ui/parts.js";
@@ -76,12 +75,12 @@ async function show(name, params) {
 }
 
 function showFrame() {
-  const { overview, samples, failure: error } = cluster;
-  const problems = overview ? findProblems(overview, samples) : [];
+  const { overview, failure: error } = cluster;
+  const problems = overview?.diagnosis.findings ?? [];
   const health = error
     ? badge("bad", "No connection")
     : problems.length
-      ? badge(problems[0].level, plural(problems.length, "problem"))
+      ? badge(problems[0].level === "critical" ? "bad" : "warn", plural(problems.length, "problem"))
       : badge("ok", "Healthy");
   update(find("#health"), h("a", { href: "#/overview" }, health));
   const cause = hasCode(error, Code.NO_ANSWER) ? `Member ${session.member_name} does not answer.` : explain(error);

@@ -2,10 +2,9 @@
 //! gateway lacks.
 //!
 //! The console has no rights of its own. Every call carries the token of the person at the browser, also to other
-//! members. A browser sends cookies and client certificates by itself, even for a foreign page, so neither identifies
-//! a caller here.
+//! members. A browser sends cookies and client certificates by itself, even for a foreign page, so neither gives
+//! a right here. The name in a certificate only appears in logs and limits.
 
-mod certificates;
 mod files;
 mod guard;
 mod keys;
@@ -16,13 +15,14 @@ mod session;
 mod snapshot;
 
 use access::Credentials;
+use access::connection::{ConnInfo, GatewayName};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::{Extensions, HeaderMap, Method, Response, StatusCode, header};
 use config::Config;
+use doctor::Doctor;
 use grpc::Services;
-use httpserver::ConnectionState;
 use member::handle::MemberHandle;
 use net::security::ConsoleTls;
 use prost::Message;
@@ -31,7 +31,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::sync::Arc;
 use tonic::Status;
-use web::gateway::{Gateway, Responses, read_only};
+use web::gateway::{Gateway, Responses, Sender};
 use web::with_type;
 
 /// What the consoles of all client threads share.
@@ -39,7 +39,6 @@ pub struct Shared {
     write: bool,
     hosts: guard::Hosts,
     files: files::Files,
-    certificates: certificates::Certificates,
     members: members::Members,
     tickets: snapshot::Tickets,
 }
@@ -50,7 +49,6 @@ impl Shared {
             write: config.console.write,
             hosts: guard::Hosts::new(&config.console),
             files: files::Files::default(),
-            certificates: certificates::Certificates::new(tls.certificate_files),
             members: members::Members::new(tls.connector, config),
             tickets: snapshot::Tickets::default(),
         })
@@ -62,24 +60,34 @@ struct Console {
     shared: Arc<Shared>,
     handle: MemberHandle,
     gateway: Gateway,
+    doctor: Arc<Doctor>,
 }
 
 /// The sender of a request to `/api/`.
 struct Caller {
     /// Only `Authorization`, if it was sent.
     headers: HeaderMap,
-    peer: Arc<ConnectionState>,
+    sender: Sender,
 }
 
 /// The router for console URLs. Without `shared` there are none.
-pub fn router(shared: Option<&Arc<Shared>>, services: &Arc<Services>, handle: &MemberHandle) -> Router {
+pub fn router(
+    shared: Option<&Arc<Shared>>,
+    services: &Arc<Services>,
+    handle: &MemberHandle,
+    doctor: &Arc<Doctor>,
+) -> Router {
     let Some(shared) = shared.cloned() else { return Router::new() };
     let gateway = Gateway::new(services, handle);
     let gateway = if shared.write { gateway } else { gateway.read_only() };
-    Router::new().fallback(serve).with_state(Arc::new(Console { shared, handle: handle.clone(), gateway }))
+    let console = Console { shared, handle: handle.clone(), gateway, doctor: doctor.clone() };
+    Router::new().fallback(serve).with_state(Arc::new(console))
 }
 
-async fn serve(State(console): State<Arc<Console>>, request: Request) -> Response<Body> {
+async fn serve(State(console): State<Arc<Console>>, mut request: Request) -> Response<Body> {
+    if let Some(name) = request.extensions_mut().remove::<ConnInfo>().and_then(|conn| conn.common_name) {
+        request.extensions_mut().insert(GatewayName(name));
+    }
     let mut response = console.route(request).await;
     guard::mark(response.headers_mut());
     response
@@ -88,6 +96,7 @@ async fn serve(State(console): State<Arc<Console>>, request: Request) -> Respons
 impl Console {
     async fn route(&self, request: Request) -> Response<Body> {
         if let Some(refusal) = self.shared.hosts.refuse(&request) {
+            self.log_refusal(&request, "the console does not serve this host name").await;
             return refusal;
         }
         let path = request.uri().path();
@@ -98,6 +107,7 @@ impl Console {
         let response = if path == snapshot::PATH && request.method() == Method::GET {
             snapshot::download(self, request).await
         } else if let Some(refusal) = guard::refuse_call(&request) {
+            self.log_refusal(&request, "the request does not come from the console's own page").await;
             Ok(refusal)
         } else if is_api {
             self.api(request).await.map(|json| with_type(StatusCode::OK, "application/json", json.to_string()))
@@ -107,15 +117,40 @@ impl Console {
         response.unwrap_or_else(|status| self.gateway.error(&status))
     }
 
+    fn log_refusal(&self, request: &Request, why: &str) -> impl Future<Output = ()> + use<> {
+        let method = match request.uri().path() {
+            "/api/overview" => Some(GrpcMethod::Diagnose),
+            "/api/children" | "/api/history" => Some(GrpcMethod::Range),
+            "/api/move-leader" => Some(GrpcMethod::MoveLeader),
+            "/api/defragment" => Some(GrpcMethod::Defragment),
+            snapshot::PATH => Some(GrpcMethod::Snapshot),
+            _ => None,
+        };
+        self.gateway.log_refusal(request, method, why)
+    }
+
+    /// Logs the result of a call that has not passed this member's services.
+    async fn logged<T>(
+        &self,
+        caller: &Caller,
+        (method, request): (GrpcMethod, &impl Message),
+        result: Result<T, Status>,
+    ) -> Result<T, Status> {
+        let error = result.as_ref().err().cloned();
+        self.gateway.log((method, &request.encode_to_vec()), &caller.headers, &caller.sender, error.as_ref()).await;
+        result
+    }
+
     async fn api(&self, request: Request) -> Result<Value, Status> {
         let caller = Caller::of(&request);
         let (parts, body) = request.into_parts();
         match parts.uri.path() {
             "/api/session" => session::serve(self, &caller).await,
-            "/api/overview" => overview::serve(self, &caller).await,
+            "/api/overview" => {
+                self.logged(&caller, (GrpcMethod::Diagnose, &()), overview::serve(self, &caller).await).await
+            }
             "/api/children" => keys::children(self, &caller, self.parse(&caller, body).await?).await,
             "/api/history" => keys::history(self, &caller, self.parse(&caller, body).await?).await,
-            "/api/move-leader" | "/api/defragment" if !self.shared.write => Err(read_only::refusal()),
             "/api/move-leader" => maintenance::move_leader(self, &caller, self.parse(&caller, body).await?).await,
             "/api/defragment" => maintenance::defragment(self, &caller, self.parse(&caller, body).await?).await,
             snapshot::PATH => snapshot::issue_ticket(self, &caller).await,
@@ -125,14 +160,14 @@ impl Console {
 
     /// Reads a JSON object. An empty body stands for an empty object.
     async fn parse<T: DeserializeOwned>(&self, caller: &Caller, body: Body) -> Result<T, Status> {
-        let text = self.gateway.read_object(body, &caller.peer).await?;
+        let text = self.gateway.read_object(body, &caller.sender.peer).await?;
         let text = text.as_deref().unwrap_or(b"{}");
         serde_json::from_slice(text).map_err(|error| Status::invalid_argument(format!("invalid request: {error}")))
     }
 
     /// Starts a call of this member as if the caller had sent it, so that permissions, limits and logs apply.
     async fn open(&self, caller: &Caller, method: GrpcMethod, request: &impl Message) -> Result<Responses, Status> {
-        self.gateway.invoke(method.path(), &caller.headers, caller.peer.clone(), &request.encode_to_vec()).await
+        self.gateway.invoke(method.path(), &caller.headers, caller.sender.clone(), &request.encode_to_vec()).await
     }
 
     /// Like [`Console::open`], for a unary call.
@@ -150,7 +185,7 @@ impl Console {
 impl Caller {
     fn of(request: &Request) -> Caller {
         let token = request.headers().get(header::AUTHORIZATION).map(|token| (header::AUTHORIZATION, token.clone()));
-        Caller { headers: token.into_iter().collect(), peer: web::peer_of(request.extensions()) }
+        Caller { headers: token.into_iter().collect(), sender: Sender::of(request.extensions()) }
     }
 
     fn credentials(&self) -> Credentials {

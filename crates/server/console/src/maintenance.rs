@@ -9,6 +9,7 @@ use proto::etcdserverpb::{DefragmentRequest, DefragmentResponse, MoveLeaderReque
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tonic::Status;
+use web::gateway::read_only;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -25,32 +26,51 @@ impl MemberRequest {
 pub async fn move_leader(console: &Console, caller: &Caller, request: MemberRequest) -> Result<Value, Status> {
     let request = MoveLeaderRequest { target_id: request.id()? };
     let leader = console.handle.shared.published.status.get().leader;
-    if leader == 0 {
-        return Err(status(ClientError::NoLeader));
+    if is_local(console, leader) {
+        console.call::<MoveLeaderResponse>(caller, Method::MoveLeader, &request).await?;
+    } else {
+        let remote = async {
+            let mut other = other_member(console, caller, Method::MoveLeader, leader).await?;
+            other.maintenance.move_leader(members::request(caller, request)).await
+        };
+        console.logged(caller, (Method::MoveLeader, &request), remote.await).await?;
     }
-    match other_member(console, caller, Method::MoveLeader, leader).await? {
-        Some(mut other) => other.maintenance.move_leader(members::request(caller, request)).await?.into_inner(),
-        None => console.call::<MoveLeaderResponse>(caller, Method::MoveLeader, &request).await?,
-    };
     Ok(json!({}))
 }
 
 pub async fn defragment(console: &Console, caller: &Caller, request: MemberRequest) -> Result<Value, Status> {
     let (id, request) = (request.id()?, DefragmentRequest {});
-    match other_member(console, caller, Method::Defragment, id).await? {
-        Some(mut other) => other.maintenance.defragment(members::request(caller, request)).await?.into_inner(),
-        None => console.call::<DefragmentResponse>(caller, Method::Defragment, &request).await?,
-    };
+    if is_local(console, id) {
+        console.call::<DefragmentResponse>(caller, Method::Defragment, &request).await?;
+    } else {
+        let remote = async {
+            let mut other = other_member(console, caller, Method::Defragment, id).await?;
+            other.maintenance.defragment(members::request(caller, request)).await
+        };
+        console.logged(caller, (Method::Defragment, &request), remote.await).await?;
+    }
     Ok(json!({}))
 }
 
-/// Connects to a member if the caller may make the call. `None` stands for this member.
-async fn other_member(console: &Console, caller: &Caller, method: Method, id: u64) -> Result<Option<Reached>, Status> {
+/// Whether the call goes to this member's services.
+fn is_local(console: &Console, id: u64) -> bool {
+    console.shared.write && id == console.handle.shared.identity.member_id
+}
+
+/// Connects to a member if the caller may make the call. The ID 0 stands for a leader that is missing.
+async fn other_member(console: &Console, caller: &Caller, method: Method, id: u64) -> Result<Reached, Status> {
     let handle = &console.handle;
-    if id == handle.shared.identity.member_id {
-        return Ok(None);
+    if !console.shared.write {
+        return Err(read_only::refusal());
+    }
+    if id == 0 && method == Method::MoveLeader {
+        return Err(status(ClientError::NoLeader));
     }
     caller.credentials().require(handle, method.privilege()).await.map_err(status)?;
     let member = handle.view().members().get(id).cloned().ok_or_else(|| status(ClientError::MemberNotFound))?;
-    console.shared.members.reach(&member, caller, handle.shared.settings.limits.request_timeout).await.map(Some)
+    console
+        .shared
+        .members
+        .reach(handle.shared.identity.cluster_id, &member, caller, handle.shared.settings.limits.request_timeout)
+        .await
 }

@@ -42,7 +42,13 @@ impl Members {
     }
 
     /// Asks the member for its status at all its usable URLs. `timeout` includes connecting.
-    pub async fn reach(&self, member: &Member, caller: &Caller, timeout: Duration) -> Result<Reached, Status> {
+    pub async fn reach(
+        &self,
+        cluster_id: u64,
+        member: &Member,
+        caller: &Caller,
+        timeout: Duration,
+    ) -> Result<Reached, Status> {
         let mut urls = usable_urls(&member.client_urls);
         if urls.is_empty() {
             return Err(Status::unavailable("the member has not started yet"));
@@ -62,14 +68,14 @@ impl Members {
         }
         let attempts = urls.into_iter().map(|url| {
             Box::pin(async move {
-                let reached = tokio::time::timeout(timeout, self.reach_at(url, member.id, caller)).await;
+                let reached = tokio::time::timeout(timeout, self.reach_at(url, (cluster_id, member.id), caller)).await;
                 reached.unwrap_or_else(|_| Err(Status::unavailable(format!("{url} has not responded in {timeout:?}"))))
             })
         });
         futures_util::future::select_ok(attempts).await.map(|(reached, _others)| reached)
     }
 
-    async fn reach_at(&self, url: &str, id: u64, caller: &Caller) -> Result<Reached, Status> {
+    async fn reach_at(&self, url: &str, ids: (u64, u64), caller: &Caller) -> Result<Reached, Status> {
         let client = self.client(url)?;
         let failed = async {
             loop {
@@ -90,7 +96,7 @@ impl Members {
         let mut maintenance = MaintenanceClient::new(connection.channel);
         let status = maintenance.status(request(caller, StatusRequest {})).await?.into_inner();
         // A URL such as `http://localhost:2379` leads to another member on each machine.
-        if status.header.as_ref().is_none_or(|header| header.member_id != id) {
+        if status.header.as_ref().is_none_or(|header| (header.cluster_id, header.member_id) != ids) {
             return Err(Status::unavailable(format!("{url} leads to another member from here")));
         }
         Ok(Reached { status, maintenance })

@@ -1,49 +1,47 @@
-//! `/api/overview`: the state of all members, and this member's counters. Open pages ask every few seconds, so nothing
+//! `/api/overview`: the state of all members, the diagnosis, and this member's counters. Open pages ask every few seconds, so nothing
 //! here reads the database or needs a leader.
 
 use super::{Caller, Console};
 use futures_util::future::join_all;
+use grpc::doctor::facts_for;
 use member::failure::status;
 use proto::calls::Method;
 use proto::etcdserverpb::{AlarmMember, StatusResponse};
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{CertificateFacts, ClusterFacts};
 use serde_json::{Value, json};
 use state::members::Member;
 use std::time::Duration;
 use telemetry::metrics::{Histogram, Metrics, Op};
 use tonic::Status;
 
-/// For the status of another member, and then for its peer URLs.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
-const PEER_TIMEOUT: Duration = Duration::from_millis(500);
+/// Pages that are open at the same time share the facts.
+const FACTS_AGE_MAX: Duration = Duration::from_secs(1);
 
 const READS: &[Op] = &[Op::Range, Op::ReadonlyTxn];
 const WRITES: &[Op] = &[Op::Put, Op::DeleteRange, Op::Txn];
-
-/// What could be learned about a member.
-enum Probe {
-    Status(StatusResponse),
-    /// Only a peer URL has responded, with this version.
-    Peer {
-        version: String,
-        error: String,
-    },
-    Unreachable {
-        error: String,
-    },
-}
 
 pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> {
     let (handle, shared) = (&console.handle, &console.handle.shared);
     caller.credentials().require(handle, Method::Status.privilege()).await.map_err(status)?;
     let members: Vec<Member> = handle.view().members().iter().cloned().collect();
-    let probes = join_all(members.iter().map(|member| probe(console, caller, member))).await;
-    let certificates = console.shared.certificates.ends().await?;
+    let statuses = join_all(members.iter().map(|member| status_of(console, caller, member)));
+    let credentials = caller.credentials();
+    let (statuses, facts) = tokio::join!(statuses, facts_for(handle, &console.doctor, &credentials, FACTS_AGE_MAX));
+    let mut facts = facts?;
+    // A member that is cut off from its peers may still answer at its client URL.
+    for status in statuses.iter().flatten() {
+        let known = facts.facts.iter().find(|known| Some(known.id) == status.header.map(|header| header.member_id));
+        let why = known.map_or("its peer URL does not answer", |known| &known.error).to_owned();
+        diagnosis::facts::add(&mut facts, diagnosis::facts::of_status(status, &why));
+    }
     let (node, view, watching) = (shared.published.status.get(), handle.view(), shared.hubs.stats());
     // The statuses are of slightly different moments, so a busy cluster shows a small lag.
-    let committed = probes.iter().filter_map(Probe::status).map(|status| status.raft_index).max().unwrap_or(0);
-    let rows = members.iter().zip(&probes).map(|(member, probe)| {
-        member_row(member, probe, Cluster { own_id: shared.identity.member_id, leader: node.leader, committed })
-    });
+    let committed = statuses.iter().flatten().map(|status| status.raft_index).max().unwrap_or(0);
+    let cluster = Cluster { own_id: shared.identity.member_id, leader: node.leader, committed, facts: &facts };
+    let rows = members.iter().zip(&statuses).map(|(member, status)| member_row(member, status, &cluster));
+    let certificate = |file: &CertificateFacts| json!({ "flag": file.flag, "path": file.path, "subject": file.subject, "not_after_ms": file.not_after_ms });
     let alarm =
         |alarm: &AlarmMember| json!({ "member_id": alarm.member_id.to_string(), "alarm": alarm.alarm().as_str_name() });
     Ok(json!({
@@ -63,53 +61,37 @@ pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> 
         "proposals_pending": node.proposals_pending,
         "members": rows.collect::<Value>(),
         "alarms": view.alarms().all().iter().map(alarm).collect::<Value>(),
-        "certificates": certificates,
+        "certificates": doctor::certificates_of(&facts, cluster.own_id).iter().map(certificate).collect::<Value>(),
+        "diagnosis": diagnosis::to_json(&diagnosis::diagnose(&facts)),
         "counters": counters(&shared.metrics),
         "histograms": histograms(&shared.metrics),
     }))
 }
 
-async fn probe(console: &Console, caller: &Caller, member: &Member) -> Probe {
+/// Errs with the reason why the member's client URLs don't answer.
+async fn status_of(console: &Console, caller: &Caller, member: &Member) -> Result<StatusResponse, String> {
     if member.id == console.handle.shared.identity.member_id {
-        return Probe::Status(grpc::maintenance::status_of(&console.handle));
+        return Ok(grpc::maintenance::status_of(&console.handle));
     }
-    let error = match console.shared.members.reach(member, caller, STATUS_TIMEOUT).await {
-        Ok(reached) => return Probe::Status(reached.status),
-        Err(status) => status.message().to_owned(),
-    };
-    // A healthy member may advertise client URLs that can't be reached from here.
-    let peers = console.handle.peer_client();
-    let versions = join_all(member.peer_urls.iter().map(|url| peers.version(url, PEER_TIMEOUT))).await;
-    match versions.into_iter().flatten().next() {
-        Some(versions) => Probe::Peer { version: versions.server.to_string(), error },
-        None => Probe::Unreachable { error },
-    }
-}
-
-impl Probe {
-    fn status(&self) -> Option<&StatusResponse> {
-        match self {
-            Probe::Status(status) => Some(status),
-            Probe::Peer { .. } | Probe::Unreachable { .. } => None,
-        }
-    }
+    let reached =
+        console.shared.members.reach(console.handle.shared.identity.cluster_id, member, caller, STATUS_TIMEOUT).await;
+    reached.map(|reached| reached.status).map_err(|status| status.message().to_owned())
 }
 
 /// The cluster as this member sees it.
-struct Cluster {
+struct Cluster<'a> {
     own_id: u64,
     leader: u64,
     committed: u64,
+    facts: &'a ClusterFacts,
 }
 
-fn member_row(member: &Member, probe: &Probe, cluster: Cluster) -> Value {
-    let (version, error) = match probe {
-        Probe::Status(status) => (Some(&status.version), None),
-        Probe::Peer { version, error } => (Some(version), Some(error)),
-        Probe::Unreachable { error } => (None, Some(error)),
-    };
+fn member_row(member: &Member, status: &Result<StatusResponse, String>, cluster: &Cluster<'_>) -> Value {
+    // A healthy member may advertise client URLs that can't be reached from here.
+    let facts = cluster.facts.facts.iter().find(|facts| facts.id == member.id);
+    let (version, error) = (facts.map(|facts| &facts.version), status.as_ref().err());
     let voter = if member.id == cluster.leader { "leader" } else { "follower" };
-    let status = probe.status();
+    let status = status.as_ref().ok();
     json!({
         "id": member.id.to_string(),
         "name": member.name,
@@ -118,6 +100,7 @@ fn member_row(member: &Member, probe: &Probe, cluster: Cluster) -> Value {
         "is_self": member.id == cluster.own_id,
         "role": if member.is_learner { "learner" } else { voter },
         "reachable": version.is_some(),
+        "has_leader": facts.filter(|facts| facts.detail() >= Detail::Status).map(|facts| facts.leader != 0),
         "error": error,
         "version": version,
         "lag": status.map(|status| cluster.committed.saturating_sub(status.raft_applied_index)),

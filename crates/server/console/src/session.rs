@@ -21,6 +21,7 @@ pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> 
     Ok(json!({
         "write": console.shared.write,
         "auth_enabled": auth.is_enabled(),
+        "has_leader": shared.published.status.get().leader != 0,
         "user": name,
         "admin": known.as_ref().is_some_and(|caller| auth.check_admin(caller).is_ok()),
         "roles": roles,

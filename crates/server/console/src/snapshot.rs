@@ -55,7 +55,9 @@ impl Tickets {
 }
 
 pub async fn issue_ticket(console: &Console, caller: &Caller) -> Result<Value, Status> {
-    caller.credentials().require(&console.handle, Method::Snapshot.privilege()).await.map_err(status)?;
+    if let Err(refusal) = caller.credentials().require(&console.handle, Method::Snapshot.privilege()).await {
+        return console.logged(caller, (Method::Snapshot, &()), Err(status(refusal))).await;
+    }
     let mut secret = [0; 24];
     SystemRandom::new().fill(&mut secret).map_err(|_| Status::internal("the system gives no random numbers"))?;
     let query = format!("ticket={}", base64::engine::general_purpose::URL_SAFE.encode(secret));
@@ -67,7 +69,11 @@ pub async fn issue_ticket(console: &Console, caller: &Caller) -> Result<Value, S
 
 pub async fn download(console: &Console, request: Request) -> Result<Response<Body>, Status> {
     let ticket = console.shared.tickets.redeem(request.uri().query().unwrap_or_default(), Instant::now());
-    let ticket = ticket.ok_or_else(|| Status::permission_denied("the link to the snapshot is used up or too old"))?;
+    let Some(ticket) = ticket else {
+        let why = "the link to the snapshot is used up or too old";
+        console.log_refusal(&request, why).await;
+        return Err(Status::permission_denied(why));
+    };
     let caller = Caller { headers: ticket.headers, ..Caller::of(&request) };
     let mut responses = console.open(&caller, Method::Snapshot, &SnapshotRequest {}).await?;
     let first = next_part(&mut responses).await?.ok_or_else(|| Status::internal("the snapshot is empty"))?;

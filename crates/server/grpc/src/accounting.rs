@@ -28,8 +28,8 @@ impl AccountingService {
         handle.read_index().await.map_err(status)?;
         let (key, range_end) = mvcc::prefix::range(&prefix);
         credentials.range(handle, &handle.view(), key, &range_end).await.map_err(status)?;
-        let report =
-            handle.shared.clone().usage_report(ReportRequest { prefix: prefix.clone(), depth, rows_max }).await?;
+        let request = ReportRequest { prefix: prefix.clone(), depth, rows_max, counts_history: true };
+        let report = handle.shared.clone().usage_report(request).await?;
         // The report is of a newer view, in which the permission may be gone.
         let view = handle.view();
         credentials.range(handle, &view, key, &range_end).await.map_err(status)?;

@@ -7,6 +7,7 @@ mod auth;
 pub mod call;
 pub mod cluster;
 mod concurrency;
+pub mod doctor;
 pub mod framing;
 mod generated;
 mod handlers;
@@ -24,6 +25,7 @@ use self::call::deadline::{self, Deadline};
 use self::call::lifecycle::{Call, CallContext};
 use self::call::{RequestBody, ResponseFuture, admission, grpc_go, refuse, refused, response_body};
 use ::activity::Recorder;
+use ::doctor::Doctor;
 use httpserver::{ConnectionState, MessageDecoder, strip_gzip_encoding};
 use member::handle::MemberHandle;
 use proto::calls::{Flow, Method};
@@ -40,6 +42,7 @@ pub struct Services {
     auth: Arc<auth::AuthService>,
     accounting: Arc<accounting::AccountingService>,
     activity: Arc<activity::ActivityService>,
+    doctor: Arc<doctor::DoctorService>,
     lock: Arc<concurrency::lock::LockService>,
     election: Arc<concurrency::election::ElectionService>,
     health: Arc<health::HealthService>,
@@ -49,7 +52,12 @@ pub struct Services {
 
 impl Services {
     /// `tracer` is `None` if tracing is off.
-    pub fn new(handle: &MemberHandle, recorder: &Arc<Recorder>, tracer: Option<Arc<Tracer>>) -> Arc<Services> {
+    pub fn new(
+        handle: &MemberHandle,
+        recorder: &Arc<Recorder>,
+        doctor: &Arc<Doctor>,
+        tracer: Option<Arc<Tracer>>,
+    ) -> Arc<Services> {
         let metrics = handle.shared.metrics.clone();
         let context = CallContext {
             metrics,
@@ -66,6 +74,7 @@ impl Services {
             auth: Arc::new(auth::AuthService { handle: handle.clone() }),
             accounting: Arc::new(accounting::AccountingService { handle: handle.clone() }),
             activity: Arc::new(activity::ActivityService { recorder: recorder.clone() }),
+            doctor: Arc::new(doctor::DoctorService { handle: handle.clone(), doctor: doctor.clone() }),
             lock: Arc::new(concurrency::lock::LockService { handle: handle.clone() }),
             election: Arc::new(concurrency::election::ElectionService { handle: handle.clone() }),
             health: Arc::new(health::HealthService { handle: handle.clone() }),
@@ -77,6 +86,11 @@ impl Services {
     /// The largest message received.
     pub fn receive_bytes_max(&self) -> usize {
         self.handle.shared.settings.limits.receive_bytes_max()
+    }
+
+    /// For interfaces that log calls which reach no service.
+    pub fn recorder(&self) -> &Arc<Recorder> {
+        &self.activity.recorder
     }
 
     /// Answers one gRPC request.

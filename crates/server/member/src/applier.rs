@@ -127,7 +127,8 @@ impl ApplierTask {
     fn wake(&mut self, now: Now) {
         if self.applier.next_wakeup() <= now.monotonic && !self.stopping {
             let output = self.applier.wake(now);
-            let mut output = output.unwrap_or_else(|failure| fatal("failed to keep the backend", &failure));
+            let mut output =
+                output.unwrap_or_else(|failure| runtime::fatal_on_disk("failed to keep the backend", &failure));
             deliver_output(&mut output, &mut self.links, &mut self.pending_jobs);
         }
     }
@@ -169,7 +170,7 @@ fn handle(applier: &mut Applier, message: ApplierMessage, now: Now) -> ApplierOu
         // `take` has handled these.
         ApplierMessage::V2(_) => Ok(ApplierOutput::default()),
     };
-    output.unwrap_or_else(|failure| fatal("failed to apply", &failure))
+    output.unwrap_or_else(|failure| runtime::fatal_on_disk("failed to apply", &failure))
 }
 
 /// Distributes an output. Events go to the hubs before the replies leave, so that a client with a reply finds its write
@@ -180,7 +181,7 @@ fn deliver_output(output: &mut ApplierOutput, links: &mut ApplierLinks, pending_
         links
             .rules
             .load(links.reader.view().kv())
-            .unwrap_or_else(|failure| fatal("failed to read the limits", &failure));
+            .unwrap_or_else(|failure| runtime::fatal_on_disk("failed to read the limits", &failure));
         let view = links.reader.view();
         links.lease_owners.retain(|id| view.leases().get(id).is_some());
         members_changed(links);

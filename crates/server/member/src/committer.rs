@@ -3,7 +3,6 @@
 use super::applier::{ApplierMessage, Job};
 use mvcc::CommitPhase;
 use runtime::combiner::Combiner;
-use runtime::fatal;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
@@ -16,7 +15,8 @@ pub fn run(jobs: Receiver<Job>, applier: Arc<Combiner<ApplierMessage>>, metrics:
             Job::Commit(job) => {
                 let (mut parts, is_commit) = (CommitTimes::begin(), job.is_commit());
                 let done = job.run_with_phases(&mut |phase| parts.enter(phase));
-                let done = done.unwrap_or_else(|failure| fatal("failed to commit the backend", &failure));
+                let done =
+                    done.unwrap_or_else(|failure| runtime::fatal_on_disk("failed to commit the backend", &failure));
                 if is_commit {
                     parts.observe(&metrics);
                 }

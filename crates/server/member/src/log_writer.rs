@@ -11,7 +11,6 @@ use node::boot::Purger;
 use node::{Event, LogBatch, LogWriter};
 use proto::raftpb::EntryType;
 use runtime::combiner::{Combiner, Next, Runner, Worker};
-use runtime::fatal;
 use state::KeyRequest;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -96,7 +95,7 @@ impl LogTask {
                 LogMessage::Close => closes = true,
                 LogMessage::Batch(batch) => {
                     if let Err(failure) = writer.append(batch) {
-                        fatal("failed to save Raft hard state and entries", &failure);
+                        runtime::fatal_on_disk("failed to save Raft hard state and entries", &failure);
                     }
                 }
             }
@@ -108,7 +107,7 @@ impl LogTask {
                 self.applier.run_if(is_quickly_applied);
             }
             Ok(None) => {}
-            Err(failure) => fatal("failed to save Raft hard state and entries", &failure),
+            Err(failure) => runtime::fatal_on_disk("failed to save Raft hard state and entries", &failure),
         }
         closes
     }

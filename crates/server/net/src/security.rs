@@ -32,6 +32,7 @@ pub struct Security {
     pub peers: Option<Acceptor>,
     /// For outgoing peer connections.
     pub connector: Connector,
+    pub certificate_files: Vec<CertificateFile>,
 }
 
 /// Performs the handshakes of one kind of listener.
@@ -45,11 +46,10 @@ pub struct TlsListener {
 /// What the console needs of TLS.
 #[derive(Clone)]
 pub struct ConsoleTls {
-    /// Checks client certificates like the client listeners, but takes no caller from them.
+    /// Checks client certificates like the client listeners.
     pub listener: Option<TlsListener>,
     /// For connections to the client URLs of other members.
     pub connector: Connector,
-    pub certificate_files: Vec<CertificateFile>,
 }
 
 /// A file with certificates that the member uses, and the flag that is responsible for it.
@@ -86,32 +86,42 @@ impl Security {
             log_settings("starting with client TLS", &client);
             warn_without_client_certs(&client, "--client-cert-auth");
         }
-        let console = (!config.console.urls.is_empty()).then(|| ConsoleTls::open(config, &client, &peer));
+        let console = (!config.console.urls.is_empty()).then(|| ConsoleTls::open(config, &client));
         let console = console.transpose().map_err(SecurityError::Clients)?;
-        Ok(Security { clients, metrics, console, peers, connector })
+        Ok(Security {
+            clients,
+            metrics,
+            console,
+            peers,
+            connector,
+            certificate_files: certificate_files(&client, &peer),
+        })
     }
 }
 
 impl ConsoleTls {
-    fn open(config: &Config, client: &Settings, peer: &Settings) -> Result<ConsoleTls, SetupError> {
+    fn open(config: &Config, client: &Settings) -> Result<ConsoleTls, SetupError> {
         warn_plain(&config.console.urls, client, "console-url", "--client-cert-auth");
         let acceptor = config.console.urls.iter().any(Url::is_tls).then(|| Acceptor::new(client, None)).transpose()?;
-        let files = [
-            (if client.self_signed { "--auto-tls" } else { "--cert-file" }, &client.cert),
-            ("--client-cert-file", &client.client_cert),
-            ("--trusted-ca-file", &client.trusted_ca),
-            (if peer.self_signed { "--peer-auto-tls" } else { "--peer-cert-file" }, &peer.cert),
-            ("--peer-client-cert-file", &peer.client_cert),
-            ("--peer-trusted-ca-file", &peer.trusted_ca),
-        ];
-        let files = files.into_iter().filter(|(_, path)| !path.as_os_str().is_empty());
         Ok(ConsoleTls {
-            listener: acceptor.map(|acceptor| TlsListener { acceptor, names_callers: false }),
+            listener: acceptor.map(|acceptor| TlsListener { acceptor, names_callers: client.client_cert_auth }),
             // The allowed names are those of clients, not of members.
             connector: Connector::new(&Settings { allowed_hostnames: Vec::new(), ..client.clone() }, &[b"h2"])?,
-            certificate_files: files.map(|(flag, path)| CertificateFile { flag, path: path.clone() }).collect(),
         })
     }
+}
+
+fn certificate_files(client: &Settings, peer: &Settings) -> Vec<CertificateFile> {
+    let files = [
+        (if client.self_signed { "--auto-tls" } else { "--cert-file" }, &client.cert),
+        ("--client-cert-file", &client.client_cert),
+        ("--trusted-ca-file", &client.trusted_ca),
+        (if peer.self_signed { "--peer-auto-tls" } else { "--peer-cert-file" }, &peer.cert),
+        ("--peer-client-cert-file", &peer.client_cert),
+        ("--peer-trusted-ca-file", &peer.trusted_ca),
+    ];
+    let files = files.into_iter().filter(|(_, path)| !path.as_os_str().is_empty());
+    files.map(|(flag, path)| CertificateFile { flag, path: path.clone() }).collect()
 }
 
 /// For connections of a proxy to the client URLs of members. Without settings for client certificates it uses those for

@@ -11,12 +11,14 @@ pub mod readers;
 pub mod request;
 pub mod rules;
 pub mod semaphore;
+pub mod shortages;
 pub mod snapshot_pace;
 mod values;
 pub mod window;
 
 use self::holdings::LeaseOwners;
 use self::readers::BulkReaders;
+use self::shortages::Shortages;
 use self::snapshot_pace::SnapshotPace;
 use self::window::Window;
 use config::{OverloadAction, OverloadConfig, processors};
@@ -45,6 +47,7 @@ pub struct Overload {
     pub snapshot_pace: SnapshotPace,
     /// What happens to a request that exceeds the memory budget, or a limit that does not say otherwise.
     pub action: OverloadAction,
+    pub shortages: Arc<Shortages>,
     metrics: Arc<Metrics>,
 }
 
@@ -59,6 +62,7 @@ impl Overload {
             readers: BulkReaders::start(processors::used())?,
             snapshot_pace: SnapshotPace::new(config.snapshot_bytes_per_second),
             action: config.action,
+            shortages: Arc::default(),
             metrics,
         })
     }

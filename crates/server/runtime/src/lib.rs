@@ -7,7 +7,7 @@ pub mod panics;
 pub mod priority;
 pub mod service_manager;
 
-pub use panics::fatal;
+pub use panics::{fatal, fatal_on_disk};
 
 use std::io;
 use std::thread::{self, JoinHandle};

@@ -11,7 +11,17 @@ const MEMBER_THREADS: [&str; 6] = ["main", "driver", "log", "applier", "committe
 /// losing an acknowledged write.
 #[track_caller]
 pub fn fatal(message: &str, failure: &dyn Display) -> ! {
-    logging::fatal(message, &[("error", failure.to_string().into())])
+    let remedy = "Do what the error says. If it names nothing, start the member again, and report the log as a bug. If it \
+                  keeps failing while the others have a majority, replace it (docs/troubleshooting.md).";
+    logging::fatal(message, remedy, &[("error", failure.to_string().into())])
+}
+
+/// Like [`fatal`], for a failure to read or write the data directory.
+#[track_caller]
+pub fn fatal_on_disk(message: &str, failure: &dyn Display) -> ! {
+    let remedy = "Make room on the disk or repair it, check the data directory with `etcdutl verify`, and start the member \
+                  again. Delete nothing in it while the others have no majority.";
+    logging::fatal(message, remedy, &[("error", failure.to_string().into())])
 }
 
 /// Logs every panic. A panic in one of the member's threads ends the process, since other threads would wait for it

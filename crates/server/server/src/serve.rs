@@ -10,6 +10,7 @@ use auth::TokenOptions;
 use config::processors;
 use config::{Config, Url};
 use discovery::DiscoveryError;
+use doctor::Doctor;
 use member::archiver::Destination;
 use member::driver::Phase;
 use member::handle::MemberHandle;
@@ -144,6 +145,7 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     let queues = Queues::default();
     let prepared = peers::prepare(PeerSetup {
         booted: &booted,
+        is_forced_new: config.force_new_cluster,
         version: options::version(config.compat_version),
         peer_urls: config.initial_advertise_peer_urls.iter().map(ToString::to_string).collect(),
         dialing: dialing.clone(),
@@ -171,10 +173,12 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     let args = telemetry::logging::arguments().into();
     let tracer = spans.as_ref().map(|spans| spans.tracer.clone());
     let console = security.console.map(|tls| console::Shared::new(config, tls));
-    let http = HttpServices { console, activity, metrics, config: Arc::new(config.clone()), v2_stats, args, tracer };
+    let doctor = Doctor::new(config, &member.shared, &activity, security.certificate_files);
+    let http =
+        HttpServices { console, activity, doctor, metrics, config: Arc::new(config.clone()), v2_stats, args, tracer };
     let threads = ClientThreads::start(&member.shared, batches.into_iter().zip(feed_ends).collect(), &http, clock)?;
     let for_peers = threads.for_peers(&member.shared, clock);
-    let peering = prepared.start(for_peers.clone(), peer_batches)?;
+    let peering = prepared.start(for_peers.clone(), http.doctor.clone(), peer_batches)?;
     crate::jobs::start(config, &for_peers, peering.transport());
     lines::now_serving(config, member.shared.identity.member_id);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -300,7 +304,9 @@ fn log_console(config: &Config, url: &Url) {
 
 fn log_removed() {
     logging::warn("server error", &[("error", BootError::Removed.to_string().into())]);
-    logging::warn("data-dir used by this member must be removed", &[]);
+    let remedy = "Keep the directory until the cluster is healthy. To use this machine again, run `etcdctl member add`, and \
+                  start with an empty directory.";
+    logging::warn("data-dir used by this member must be removed", &[("remedy", remedy.into())]);
 }
 
 fn accept_all(

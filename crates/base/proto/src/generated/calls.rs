@@ -61,9 +61,10 @@ pub enum Method {
     AuditStatus,
     Disconnect,
     ArchiveStatus,
+    Diagnose,
 }
 
-pub(super) static ROWS: [Row; 57] = [
+pub(super) static ROWS: [Row; 58] = [
     Row {
         method: Method::Range,
         name: "Range",
@@ -1033,6 +1034,23 @@ pub(super) static ROWS: [Row; 57] = [
         for_learners: false,
         proxy: ProxyRoute::ArchiveStatus,
     },
+    Row {
+        method: Method::Diagnose,
+        name: "Diagnose",
+        path: "/quoratepb.Doctor/Diagnose",
+        service: "quoratepb.Doctor",
+        short_name: "Diagnose",
+        flow: Flow::Unary,
+        privilege: Privilege::AnyUser,
+        audit: AuditKind::Status,
+        changes: Changes::Nothing,
+        may_repeat: true,
+        names_keys: false,
+        may_delay: false,
+        may_block: false,
+        for_learners: true,
+        proxy: ProxyRoute::Forward,
+    },
 ];
 
 pub(super) fn by_path(path: &str) -> Option<Method> {
@@ -1094,6 +1112,7 @@ pub(super) fn by_path(path: &str) -> Option<Method> {
         "/quoratepb.Activity/AuditStatus" => Method::AuditStatus,
         "/quoratepb.Activity/Disconnect" => Method::Disconnect,
         "/quoratepb.Archive/ArchiveStatus" => Method::ArchiveStatus,
+        "/quoratepb.Doctor/Diagnose" => Method::Diagnose,
         _ => return None,
     })
 }

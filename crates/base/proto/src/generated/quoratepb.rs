@@ -32,6 +32,9 @@ pub struct PrefixUsage {
     pub quota_keys: i64,
     #[prost(int64, tag = "7")]
     pub quota_bytes: i64,
+    /// Of the keys and values of earlier revisions, which a compaction frees.
+    #[prost(int64, tag = "8")]
+    pub history_bytes: i64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UsageResponse {
@@ -214,4 +217,288 @@ pub struct ArchiveStatusResponse {
     /// Why the archive cannot be written or failed its check. Empty if all is well.
     #[prost(string, tag = "10")]
     pub error: ::prost::alloc::string::String,
+    /// The store was not seen to have a full snapshot and all changes after it.
+    #[prost(bool, tag = "11")]
+    pub incomplete: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiagnoseRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DiagnoseResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<super::etcdserverpb::ResponseHeader>,
+    #[prost(message, optional, tag = "2")]
+    pub diagnosis: ::core::option::Option<Diagnosis>,
+    /// What the diagnosis rests on.
+    #[prost(message, optional, tag = "3")]
+    pub facts: ::core::option::Option<ClusterFacts>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Diagnosis {
+    /// The critical ones first.
+    #[prost(message, repeated, tag = "1")]
+    pub findings: ::prost::alloc::vec::Vec<Finding>,
+    /// What could not be checked, in sentences.
+    #[prost(string, repeated, tag = "2")]
+    pub unchecked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// 0 if there is none.
+    #[prost(uint64, tag = "3")]
+    pub leader: u64,
+    #[prost(int64, tag = "4")]
+    pub voters: i64,
+    /// Those that run and are not cut off.
+    #[prost(int64, tag = "5")]
+    pub voters_up: i64,
+    /// How many more voters may fail before the cluster stops.
+    #[prost(int64, tag = "6")]
+    pub failures_tolerated: i64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Finding {
+    /// docs/doctor.md lists the kinds.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub critical: bool,
+    /// 0 if it concerns the whole cluster.
+    #[prost(uint64, tag = "3")]
+    pub member_id: u64,
+    #[prost(string, tag = "4")]
+    pub title: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub evidence: ::prost::alloc::string::String,
+    #[prost(string, tag = "6")]
+    pub consequence: ::prost::alloc::string::String,
+    #[prost(string, tag = "7")]
+    pub remedy: ::prost::alloc::string::String,
+    /// Shell commands, in order.
+    #[prost(string, repeated, tag = "8")]
+    pub commands: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClusterFacts {
+    #[prost(message, repeated, tag = "1")]
+    pub members: ::prost::alloc::vec::Vec<super::etcdserverpb::Member>,
+    /// The applied index at which these were the members.
+    #[prost(uint64, tag = "2")]
+    pub members_index: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub facts: ::prost::alloc::vec::Vec<MemberFacts>,
+    /// Endpoints that the person who asks has named, and that have not answered.
+    #[prost(message, repeated, tag = "4")]
+    pub failed_endpoints: ::prost::alloc::vec::Vec<FailedEndpoint>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FailedEndpoint {
+    #[prost(string, tag = "1")]
+    pub endpoint: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub error: ::prost::alloc::string::String,
+}
+/// What a member says of itself. Members also send this to each other.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MemberFacts {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(enumeration = "member_facts::Detail", tag = "2")]
+    pub detail: i32,
+    /// Why no more is known.
+    #[prost(string, tag = "3")]
+    pub error: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub version: ::prost::alloc::string::String,
+    /// Empty for a member of etcd.
+    #[prost(string, tag = "5")]
+    pub quorate_version: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "6")]
+    pub leader: u64,
+    #[prost(uint64, tag = "7")]
+    pub term: u64,
+    #[prost(uint64, tag = "8")]
+    pub applied_index: u64,
+    /// An index that was committed so long ago that every member should have applied it.
+    #[prost(uint64, tag = "9")]
+    pub overdue_index: u64,
+    #[prost(message, repeated, tag = "10")]
+    pub alarms: ::prost::alloc::vec::Vec<super::etcdserverpb::AlarmMember>,
+    #[prost(message, repeated, tag = "11")]
+    pub links: ::prost::alloc::vec::Vec<LinkFacts>,
+    #[prost(message, optional, tag = "12")]
+    pub store: ::core::option::Option<StoreFacts>,
+    #[prost(message, optional, tag = "13")]
+    pub disk: ::core::option::Option<DiskFacts>,
+    /// By the member's clock, since the Unix epoch.
+    #[prost(int64, tag = "14")]
+    pub time_ms: i64,
+    #[prost(message, repeated, tag = "15")]
+    pub certificates: ::prost::alloc::vec::Vec<CertificateFacts>,
+    #[prost(message, repeated, tag = "16")]
+    pub settings: ::prost::alloc::vec::Vec<Setting>,
+    #[prost(int64, tag = "17")]
+    pub election_timeout_ms: i64,
+    #[prost(message, optional, tag = "18")]
+    pub archive: ::core::option::Option<ArchiveStatusResponse>,
+    /// Whether objects of the archive were found missing in the last minute.
+    #[prost(bool, tag = "19")]
+    pub archive_lost_objects: bool,
+    #[prost(string, tag = "20")]
+    pub audit_error: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "21")]
+    pub shortages: ::prost::alloc::vec::Vec<Shortage>,
+    /// The least number of watchers that were behind at any time in the last ten seconds.
+    #[prost(int64, tag = "22")]
+    pub slow_watchers: i64,
+    #[prost(int64, tag = "23")]
+    pub invalid_limit_keys: i64,
+}
+/// Nested message and enum types in `MemberFacts`.
+pub mod member_facts {
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+    #[repr(i32)]
+    pub enum Detail {
+        Nothing = 0,
+        Version = 1,
+        /// What a member of etcd tells its clients.
+        Status = 2,
+        All = 3,
+    }
+    impl Detail {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Nothing => "NOTHING",
+                Self::Version => "VERSION",
+                Self::Status => "STATUS",
+                Self::All => "ALL",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "NOTHING" => Some(Self::Nothing),
+                "VERSION" => Some(Self::Version),
+                "STATUS" => Some(Self::Status),
+                "ALL" => Some(Self::All),
+                _ => None,
+            }
+        }
+    }
+}
+/// The result of an attempt to reach another member's peer URL.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LinkFacts {
+    #[prost(uint64, tag = "1")]
+    pub to: u64,
+    /// Empty if it has succeeded.
+    #[prost(string, tag = "2")]
+    pub error: ::prost::alloc::string::String,
+    /// 0 if time and clock were not measured.
+    #[prost(int64, tag = "3")]
+    pub round_trip_us: i64,
+    #[prost(int64, tag = "4")]
+    pub clock_ahead_ms: i64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoreFacts {
+    #[prost(int64, tag = "1")]
+    pub revision: i64,
+    #[prost(int64, tag = "2")]
+    pub compact_revision: i64,
+    #[prost(int64, tag = "3")]
+    pub file_bytes: i64,
+    #[prost(int64, tag = "4")]
+    pub used_bytes: i64,
+    /// 0 if it is off or unknown.
+    #[prost(int64, tag = "5")]
+    pub quota_bytes: i64,
+    /// Whether compaction is automatic, or has run in the last hour.
+    #[prost(bool, tag = "6")]
+    pub gets_compacted: bool,
+    /// Only of a store that is large. The first row is the total, and a second one the prefix with the most.
+    #[prost(message, repeated, tag = "7")]
+    pub history: ::prost::alloc::vec::Vec<PrefixUsage>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiskFacts {
+    /// Syncs of the log in the last ten seconds, and those that took more than 100 ms.
+    #[prost(int64, tag = "1")]
+    pub syncs: i64,
+    #[prost(int64, tag = "2")]
+    pub slow_syncs: i64,
+    /// For how long entries have waited without any sync ending.
+    #[prost(int64, tag = "3")]
+    pub stalled_ms: i64,
+    /// The folder of the log or of the database, whichever has less room; empty if that is unknown.
+    #[prost(string, tag = "4")]
+    pub path: ::prost::alloc::string::String,
+    #[prost(int64, tag = "5")]
+    pub free_bytes: i64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CertificateFacts {
+    #[prost(string, tag = "1")]
+    pub flag: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub path: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub subject: ::prost::alloc::string::String,
+    #[prost(int64, tag = "4")]
+    pub not_before_ms: i64,
+    #[prost(int64, tag = "5")]
+    pub not_after_ms: i64,
+}
+/// A flag that should be the same on all members.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Setting {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub value: ::prost::alloc::string::String,
+}
+/// Somebody has met a limit in the last ten seconds.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Shortage {
+    #[prost(enumeration = "shortage::Cause", tag = "1")]
+    pub cause: i32,
+    /// The caller; for a quota, the prefix.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub name: ::prost::bytes::Bytes,
+}
+/// Nested message and enum types in `Shortage`.
+pub mod shortage {
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+    #[repr(i32)]
+    pub enum Cause {
+        Limit = 0,
+        Memory = 1,
+        Connections = 2,
+        Quota = 3,
+    }
+    impl Cause {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Limit => "LIMIT",
+                Self::Memory => "MEMORY",
+                Self::Connections => "CONNECTIONS",
+                Self::Quota => "QUOTA",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "LIMIT" => Some(Self::Limit),
+                "MEMORY" => Some(Self::Memory),
+                "CONNECTIONS" => Some(Self::Connections),
+                "QUOTA" => Some(Self::Quota),
+                _ => None,
+            }
+        }
+    }
 }

@@ -55,12 +55,25 @@ impl Image {
         let mut sums = LevelSums { rows_max: query.rows_max, ..LevelSums::default() };
         let is_one_row = |common: &[u8]| depth == 0 || prefix::levels(common, from).nth(depth - 1).is_some();
         self.index.usage_in_parts(KeyRange::new(key, &range_end), query.writes_after, is_one_row, |key, usage| {
-            sums.close_levels_unless(|level| key.starts_with(level));
-            let known = sums.open.last().map_or(from, |(level, _)| level.len());
-            let new = prefix::levels(key, known).take(depth - sums.open.len());
-            sums.open.extend(new.map(|level| (level, Usage::default())));
-            *sums.innermost() += usage;
+            sums.add(key, usage, from, depth);
         });
+        sums.finish()
+    }
+
+    /// Like [`Image::usage_by_level`], with the bytes of the changes that a compaction at the present revision would
+    /// drop. Visits every key with the prefix.
+    pub fn history_by_level(&self, prefix: &[u8], depth: usize, rows_max: usize) -> UsageRows {
+        let mut sums = LevelSums { rows_max, ..LevelSums::default() };
+        for entry in self.index.from(prefix).take_while(|entry| entry.key().starts_with(prefix)) {
+            let (key, mut bytes, mut present) = (entry.key(), 0, 0);
+            for change in entry.changes() {
+                present = change.value_len().map_or(0, |len| key.len() + len);
+                bytes += present.max(key.len());
+            }
+            if bytes > present {
+                sums.add(key, Usage { bytes: (bytes - present) as i64, ..Usage::default() }, prefix.len(), depth);
+            }
+        }
         sums.finish()
     }
 }
@@ -77,7 +90,16 @@ struct LevelSums<'a> {
     more: bool,
 }
 
-impl LevelSums<'_> {
+impl<'a> LevelSums<'a> {
+    /// Levels begin at the byte `from`.
+    fn add(&mut self, key: &'a [u8], usage: Usage, from: usize, depth: usize) {
+        self.close_levels_unless(|level| key.starts_with(level));
+        let known = self.open.last().map_or(from, |(level, _)| level.len());
+        let new = prefix::levels(key, known).take(depth - self.open.len());
+        self.open.extend(new.map(|level| (level, Usage::default())));
+        *self.innermost() += usage;
+    }
+
     fn innermost(&mut self) -> &mut Usage {
         self.open.last_mut().map_or(&mut self.total, |(_, usage)| usage)
     }

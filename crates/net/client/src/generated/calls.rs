@@ -180,6 +180,9 @@ pub mod methods {
     /// `/quoratepb.Archive/ArchiveStatus`
     pub const ARCHIVE_STATUS: Method<proto::quoratepb::ArchiveStatusRequest, proto::quoratepb::ArchiveStatusResponse> =
         Method::new("/quoratepb.Archive/ArchiveStatus", true);
+    /// `/quoratepb.Doctor/Diagnose`
+    pub const DIAGNOSE: Method<proto::quoratepb::DiagnoseRequest, proto::quoratepb::DiagnoseResponse> =
+        Method::new("/quoratepb.Doctor/Diagnose", true);
 }
 
 /// The paths of the streaming methods.

@@ -41,6 +41,14 @@ pub(super) fn version(context: &RequestContext) -> Response {
     response::ok(JSON, json::versions(&context.shared.host.versions()))
 }
 
+/// `/quorate/facts`
+pub(super) async fn facts(context: &RequestContext) -> Response {
+    match context.shared.host.facts().await {
+        Some(facts) => response::ok(PROTOBUF, facts),
+        None => response::text(StatusCode::SERVICE_UNAVAILABLE, "the member is starting or stopping"),
+    }
+}
+
 /// Whether this member has `/downgrade/enabled`. A member that reports version 3.4 doesn't.
 pub(super) fn supports_downgrade(context: &RequestContext) -> bool {
     context.shared.config.identity.version >= Version::V3_5

@@ -130,6 +130,9 @@ impl Drop for TestSink {
 pub struct HostHandle(pub Arc<TestHost>);
 
 impl Host for HostHandle {
+    fn facts(&self) -> BoxFuture<Option<bytes::Bytes>> {
+        Box::pin(async { None })
+    }
     fn receive(&self, messages: Vec<Message>) -> usize {
         let refused = self.0.refused_messages.load(Ordering::Relaxed).min(messages.len());
         let taken = messages.len() - refused;

@@ -140,6 +140,11 @@ impl Certificate {
         &self.common_name
     }
 
+    /// The first second of the validity.
+    pub fn not_before(&self) -> time::UnixTime {
+        time::UnixTime(self.valid.0)
+    }
+
     /// The last second of the validity.
     pub fn not_after(&self) -> time::UnixTime {
         time::UnixTime(self.valid.1)

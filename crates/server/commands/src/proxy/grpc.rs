@@ -217,7 +217,11 @@ fn profiles(request: Request<Body>) -> Pin<Box<dyn Future<Output = Response<Body
 async fn listeners(flags: &Values, to_clients: Option<&Settings>) -> Result<Vec<Listener>, Exit> {
     let acceptor = match to_clients.map(|settings| Acceptor::new(settings, None)).transpose() {
         Ok(acceptor) => acceptor,
-        Err(error) => logging::fatal("failed to create TLS listener", &[("error", error.to_string().into())]),
+        Err(error) => logging::fatal(
+            "failed to create TLS listener",
+            crate::remedy::TLS_FILES,
+            &[("error", error.to_string().into())],
+        ),
     };
     let address = flags.get(LISTEN_ADDR);
     let mut listeners = vec![Listener { tcp: listen(address).await?, tls: acceptor.clone() }];

@@ -206,3 +206,10 @@ export async function mapCalls(items, each) {
   await Promise.all([work(), work(), work()]);
   return results;
 }
+
+/** Without an answer, the lack of a leader is not known to be the cause of anything. */
+export const hasLeader = () =>
+  post("api/session", {}).then(
+    async (response) => (await response.json()).has_leader !== false,
+    () => true,
+  );

@@ -5,6 +5,7 @@
  * @typedef {object} Session
  * @property {boolean} write
  * @property {boolean} auth_enabled
+ * @property {boolean} has_leader
  * @property {string | null} user
  * @property {boolean} admin
  * @property {string[]} roles
@@ -22,6 +23,7 @@
  * @property {boolean} is_self
  * @property {"leader" | "follower" | "learner"} role
  * @property {boolean} reachable
+ * @property {boolean | null} has_leader
  * @property {string | null} error
  * @property {string | null} version
  * @property {number | null} lag
@@ -31,6 +33,11 @@
  */
 
 /** @typedef {{bounds: number[], counts: number[]}} Histogram The last count has no upper bound. */
+
+/**
+ * @typedef {Record<"title" | "evidence" | "consequence" | "remedy", string> & {level: "critical" | "warning", commands:
+ *   string[]}} Finding
+ */
 
 /**
  * @typedef {object} Overview
@@ -47,6 +54,8 @@
  * @property {number} watchers
  * @property {number} slow_watchers
  * @property {Member[]} members
+ * @property {{findings: Finding[], unchecked: string[], voters: number, voters_up: number, failures_tolerated: number}}
+ *   diagnosis
  * @property {{member_id: string, alarm: string}[]} alarms
  * @property {{flag: string, path: string, subject: string, not_after_ms: number}[]} certificates
  * @property {Record<"reads" | "writes" | "failed" | "received_bytes" | "sent_bytes", number>} counters
@@ -85,8 +94,8 @@
  *   "sent_bytes" | "code", string>>} SlowRequest
  */
 /**
- * @typedef {Partial<Record<"prefix" | "keys" | "bytes" | "writes" | "watchers" | "quota_keys" | "quota_bytes",
- *   string>>} PrefixUsage
+ * @typedef {Partial<Record<"prefix" | "keys" | "bytes" | "history_bytes" | "writes" | "watchers" | "quota_keys" |
+ *   "quota_bytes", string>>} PrefixUsage
  */
 
 /**

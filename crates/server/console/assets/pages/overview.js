@@ -1,8 +1,8 @@
 // The first view: what is wrong, the members, and the load of this member.
 
-import { count, dateTime, figure, hexId, latency, size, span } from "../lib/format.js";
+import { count, dateTime, figure, hexId, latency, plural, size, span } from "../lib/format.js";
 import { cluster, observe } from "../lib/monitor.js";
-import { CERTIFICATE_WARNING_MS, findProblems, quorum } from "../lib/problems.js";
+import { CERTIFICATE_WARNING_MS } from "../lib/members.js";
 import { h, update } from "../ui/dom.js";
 import { COLUMNS } from "../ui/members.js";
 import { badge, card, command, figures, heading, mono, notice, table } from "../ui/parts.js";
@@ -92,28 +92,30 @@ export async function render({ root, signal }) {
 }
 
 /** @param {Overview} overview */
-function problems(overview) {
-  const found = findProblems(overview, cluster.samples);
-  if (!found.length)
-    return (
-      !cluster.failure &&
-      notice(
-        "ok",
-        h("strong", {}, "All is well."),
-        " The cluster has a leader, every member answers, and there is no alarm.",
-      )
-    );
-  const items = found.map(({ level, title, advice, command: text }) =>
-    h("li", { class: `notice ${level}` }, h("strong", {}, title), h("p", {}, advice), command(text)),
+function problems({ diagnosis: { findings, unchecked } }) {
+  const limits = unchecked.length > 0 && notice("info", h("strong", {}, "Not checked: "), unchecked.join("; "));
+  if (!findings.length) {
+    const words = " The cluster has a leader, every member answers, and there is no alarm.";
+    return !cluster.failure && [notice("ok", h("strong", {}, "All is well."), words), limits];
+  }
+  const items = findings.map(({ level, title, evidence, consequence, remedy, commands }) =>
+    h(
+      "li",
+      { class: `notice ${level === "critical" ? "bad" : "warn"}` },
+      h("strong", {}, title),
+      h("p", {}, evidence),
+      h("p", {}, `${consequence} ${remedy}`),
+      commands.length > 0 && command(commands.join("\n")),
+    ),
   );
-  return h("ul", { class: "problems", "aria-label": "Problems" }, items);
+  return [h("ul", { class: "problems", "aria-label": "Problems" }, items), limits];
 }
 
 /** @param {Overview} overview */
 function totals(overview) {
-  const { voters, needed, up } = quorum(overview.members);
+  const { voters, voters_up: up, failures_tolerated: margin } = overview.diagnosis;
   return figures([
-    ["Voting members", `${up} of ${voters} up`, `majority ${needed}, raft term ${count(overview.term)}`],
+    ["Voting members", `${up} of ${voters} up`, `survives ${plural(margin, "failure")}, raft term ${count(overview.term)}`],
     [
       "Revision",
       count(overview.revision),

@@ -3,7 +3,7 @@
 import { call } from "../lib/api.js";
 import { asPrefix, escaped, fromBase64, parseEscaped, toBase64 } from "../lib/bytes.js";
 import { count, figure, size } from "../lib/format.js";
-import { QUOTA_WARNING } from "../lib/problems.js";
+import { QUOTA_WARNING } from "../lib/members.js";
 import { go, href, prefixHref } from "../lib/route.js";
 import { etcdctl } from "../lib/shell.js";
 import { readableRanges } from "../lib/store.js";
@@ -51,6 +51,7 @@ function view({ total = {}, prefixes = [], more, window_ms }, depth) {
     ["Prefix", (row) => h("a", { class: "key", href: href("usage", { prefix: name(row), depth }) }, name(row)), "wide"],
     ["Share of size", (row) => h("span", { class: "metered" }, meter(share(row)), `${Math.round(100 * share(row))} %`)],
     ["Size", (row) => size(row.bytes), "number"],
+    ["History", (row) => size(row.history_bytes), "number"],
     ["Keys", (row) => count(row.keys), "number"],
     ["Writes/s", writes, "number"],
     ["Watchers", (row) => count(row.watchers), "number"],
@@ -61,6 +62,7 @@ function view({ total = {}, prefixes = [], more, window_ms }, depth) {
   return [
     figures([
       ["Size", size(total.bytes), sizeQuota ?? "without history"],
+      ["History", size(total.history_bytes), "until the next compaction"],
       ["Keys", count(total.keys), keyQuota],
       ["Writes a second", writes(total)],
       ["Watchers", count(total.watchers), "on this member"],

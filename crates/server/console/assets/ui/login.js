@@ -1,9 +1,11 @@
 // The login. It covers the page instead of replacing it, so that unsaved work survives the end of a token.
 
-import { logIn, session } from "../lib/api.js";
+import { hasLeader, logIn, session } from "../lib/api.js";
 import { h, replace } from "./dom.js";
 import { field, form, input } from "./forms.js";
 import { failure, notice } from "./parts.js";
+
+const NO_LEADER = "This member has no leader, so nobody can log in. The command etcdctl doctor says why.";
 
 /** @returns {Promise<void>} */
 export function askForLogin() {
@@ -19,12 +21,13 @@ export function askForLogin() {
       "div",
       { class: "stack" },
       session.user && notice("info", "Your session has ended. Log in again to go on where you were."),
+      !session.has_leader && notice("bad", NO_LEADER),
     );
     const submit = async () => {
       try {
         await logIn(user.value, password.value);
       } catch (error) {
-        replace(outcome, failure(error));
+        replace(outcome, (await hasLeader()) ? failure(error) : notice("bad", NO_LEADER));
         return password.select();
       }
       dialog.onclose = null;

@@ -1,7 +1,7 @@
 // The columns of tables of members.
 
 import { count, hexId, size } from "../lib/format.js";
-import { LAG_MAX, QUOTA_WARNING, memberName } from "../lib/problems.js";
+import { LAG_MAX, QUOTA_WARNING, memberName } from "../lib/members.js";
 import { h } from "./dom.js";
 import { badge, meter, mono, muted } from "./parts.js";
 
@@ -11,6 +11,7 @@ import { badge, meter, mono, muted } from "./parts.js";
 /** @param {Member} member */
 function state(member) {
   if (!member.name) return badge("warn", "Not started");
+  if (member.has_leader === false) return badge("bad", "No leader");
   return member.reachable ? badge("ok", "Up") : badge("bad", "Unreachable");
 }
 

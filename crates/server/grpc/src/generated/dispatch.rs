@@ -113,6 +113,7 @@ impl Services {
             Method::ArchiveStatus => {
                 self.unary(request, call, &self.archive, |it, request| Box::pin(it.archive_status(request)))
             }
+            Method::Diagnose => self.unary(request, call, &self.doctor, |it, request| Box::pin(it.diagnose(request))),
         }
     }
 }

@@ -5,6 +5,7 @@ use config::OverloadAction;
 use ledger::Charge;
 use member::failure::Failure;
 use mvcc::{Image, RangeQuery};
+use overload::shortages::Cause;
 
 /// The index entries of up to this many keys are visited on the client thread.
 pub const INLINE_KEYS_MAX: usize = 1000;
@@ -17,7 +18,7 @@ impl Origin<'_> {
         let (overload, account) = (&self.handle.shared.sharing.overload, &self.peer.account);
         match account.try_reserve(bytes) {
             Some(charge) => Ok(charge),
-            None if overload.action == OverloadAction::Refuse => Err(self.refuse()),
+            None if overload.action == OverloadAction::Refuse => Err(self.refuse(Cause::Memory)),
             None => self.handle.unless_stopped(async { Ok(overload.reserve(account, bytes).await) }).await,
         }
     }

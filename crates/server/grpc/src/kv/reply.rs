@@ -12,6 +12,7 @@ use bytes::Bytes;
 use config::OverloadAction;
 use member::failure::Failure;
 use member::monitor::request_text;
+use overload::shortages::Cause;
 use prost::Message;
 use proto::etcdserverpb::{DeleteRangeResponse, PutResponse, TxnResponse};
 use state::ApplyResponse;
@@ -134,7 +135,7 @@ fn encode_deferred(
     let mut batches = Box::new(Batches::new(parts, handle.shared.clone(), origin.caller(), &peer.account));
     if effect == Effect::None && handle.shared.sharing.overload.action == OverloadAction::Refuse {
         let memory = batches.missing_memory().and_then(|bytes| peer.account.try_reserve(bytes));
-        batches.set_memory(memory.ok_or_else(|| origin.refuse())?);
+        batches.set_memory(memory.ok_or_else(|| origin.refuse(Cause::Memory))?);
     }
     Ok((Encoded::in_pieces(handle, head, batches, len, admitted), len))
 }

@@ -10,6 +10,7 @@ use overload::limiter::Limiter;
 use overload::request::{Cost, KvRequest, kept_value_len};
 use overload::rules::{Rules, has_only_limit_keys};
 use overload::semaphore::Permit;
+use overload::shortages::Cause;
 use overload::window::{InProgress, Window};
 use proto::errors::ClientError;
 use proto::etcdserverpb::PutRequest;
@@ -75,14 +76,20 @@ impl<'a> Origin<'a> {
         caller
     }
 
+    fn note(self, cause: Cause) {
+        self.handle.shared.sharing.overload.shortages.note(cause, self.caller().to_string());
+    }
+
     /// Counts a refusal, and returns its error.
-    pub fn refuse(self) -> Failure {
+    pub fn refuse(self, cause: Cause) -> Failure {
+        self.note(cause);
         self.handle.shared.metrics.overload_refused.inc();
         ClientError::RequestTooManyRequests.into()
     }
 
     /// Like [`Origin::refuse`], for a caller that has reached its limit of these things.
     pub fn refuse_more(self, things: &str, max: usize) -> Failure {
+        self.note(Cause::Limit);
         self.handle.shared.metrics.overload_refused.inc();
         let text = format!("etcdserver: too many {things}: the limit of this caller on each member is {max}");
         Failure::Refused(Code::ResourceExhausted, text)
@@ -100,7 +107,7 @@ impl<'a> Origin<'a> {
         let max = self.handle.shared.sharing.rules.count_max(watchers.caller(), |limit| limit.watchers);
         watchers.try_add(bytes, max).map_err(|why| match why {
             TooManyWatchers::ForLimit => self.refuse_more("watchers", max),
-            TooManyWatchers::ForMemory => self.refuse(),
+            TooManyWatchers::ForMemory => self.refuse(Cause::Memory),
         })
     }
 
@@ -182,9 +189,10 @@ impl<'a> Origin<'a> {
         let mut wait = None;
         let mut begin_wait =
             |limiter: &Limiter| match limiter.limit.when_exceeded.unwrap_or(shared.sharing.overload.action) {
-                OverloadAction::Refuse => Err(self.refuse()),
+                OverloadAction::Refuse => Err(self.refuse(Cause::Limit)),
                 OverloadAction::Wait => {
                     wait.get_or_insert_with(|| {
+                        self.note(Cause::Limit);
                         shared.sharing.overload.begin_wait(&shared.metrics.overload_limit_waits, &self.peer.account)
                     });
                     Ok(())

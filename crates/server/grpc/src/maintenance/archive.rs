@@ -25,19 +25,7 @@ impl ArchiveService {
         let Some(shared_state) = &self.handle.shared.archive else {
             return Ok(Response::new(ArchiveStatusResponse { header, ..Default::default() }));
         };
-        let report = shared_state.fresh_report().await;
-        let check_failure = report.check_failure.as_ref().map(|failure| format!("the last check failed: {failure}"));
-        Ok(Response::new(ArchiveStatusResponse {
-            header,
-            enabled: true,
-            url: shared_state.url.clone(),
-            encrypted: shared_state.is_encrypted,
-            writing: report.status.is_writing,
-            revision: report.revision(),
-            lag_ms: i64::try_from(report.lag.as_nanos().div_ceil(1_000_000)).unwrap_or(i64::MAX),
-            snapshot_time_ms: report.status.snapshot.map_or(0, |snapshot| snapshot.position.time().unix_millis()),
-            verified_time_ms: report.status.verified.map_or(0, archive::Time::unix_millis),
-            error: report.status.error.or(check_failure).unwrap_or_default(),
-        }))
+        let response = shared_state.response(shared_state.fresh_report().await);
+        Ok(Response::new(ArchiveStatusResponse { header, ..response }))
     }
 }

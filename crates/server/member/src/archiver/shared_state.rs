@@ -5,6 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use archive::{Marks, Status};
+use proto::quoratepb::ArchiveStatusResponse;
 
 use super::Destination;
 use runtime::clock::Clock;
@@ -86,6 +87,24 @@ impl SharedArchiveState {
             }
             self.is_proof_wanted.store(true, Relaxed);
             tokio::time::sleep(PROOF_POLL_INTERVAL).await;
+        }
+    }
+
+    /// Without a header.
+    pub fn response(&self, report: ArchiveReport) -> ArchiveStatusResponse {
+        let check_failure = report.check_failure.as_ref().map(|failure| format!("the last check failed: {failure}"));
+        ArchiveStatusResponse {
+            header: None,
+            enabled: true,
+            url: self.url.clone(),
+            encrypted: self.is_encrypted,
+            writing: report.status.is_writing,
+            revision: report.revision(),
+            lag_ms: i64::try_from(report.lag.as_nanos().div_ceil(1_000_000)).unwrap_or(i64::MAX),
+            snapshot_time_ms: report.status.snapshot.map_or(0, |snapshot| snapshot.position.time().unix_millis()),
+            verified_time_ms: report.status.verified.map_or(0, archive::Time::unix_millis),
+            incomplete: !report.status.is_restorable,
+            error: report.status.error.or(check_failure).unwrap_or_default(),
         }
     }
 

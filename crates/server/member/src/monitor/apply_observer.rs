@@ -9,6 +9,7 @@ use proto::etcdserverpb::TxnResponse;
 use proto::etcdserverpb::response_op::Response;
 use proto::raftpb::{Entry, EntryType};
 use runtime::clock::Clock;
+use state::v2::{ErrorCode, V2Error};
 use state::{ApplyError, ApplyResponse, Effect, Version};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -59,11 +60,11 @@ impl node::Observer for ApplyObserver {
             self.count_operations(outcome.outline());
         }
         if let Some(error) = refused {
-            lines::failed_to_apply(took, &request_text::of_entry(&entry.data), &error.to_string());
+            lines::failed_to_apply(took, &request_text::of_entry(&entry.data), &without_values(error));
         }
         if took > self.slow {
             self.metrics.slow_apply.inc();
-            let error = outcome.as_ref().err().map(ToString::to_string);
+            let error = outcome.as_ref().err().map(without_values);
             lines::apply_took_too_long(&SlowApply {
                 took,
                 expected: self.slow,
@@ -112,6 +113,16 @@ impl node::Observer for ApplyObserver {
 /// A repeated compaction at the same revision counts as a success.
 fn is_success(error: &ApplyError) -> bool {
     matches!(error, ApplyError::Client(ClientError::Compacted))
+}
+
+/// The cause of a failed comparison has the stored value and the expected one.
+fn without_values(error: &ApplyError) -> String {
+    match error {
+        ApplyError::V2(error) if error.code == ErrorCode::CompareFailed => {
+            V2Error { cause: "values hidden".to_owned(), ..*error }.to_string()
+        }
+        other => other.to_string(),
+    }
 }
 
 impl ApplyObserver {

@@ -32,7 +32,11 @@ pub fn identify_data_dir(dir: &Path) -> DataDir {
         Err(e) => {
             let call = if e.kind() == io::ErrorKind::NotADirectory { "readdirent" } else { "open" };
             let why = format!("{call} {}: {}", dir.display(), go_io_text(&e));
-            logging::fatal("failed to list data directory", &[("dir", shown()), ("error", why.into())]);
+            logging::fatal(
+                "failed to list data directory",
+                "Check --data-dir, and that the member's user may read it.",
+                &[("dir", shown()), ("error", why.into())],
+            );
         }
     };
     match found {
@@ -40,7 +44,11 @@ pub fn identify_data_dir(dir: &Path) -> DataDir {
         DataDir::Member => lines::data_dir(dir, "member"),
         DataDir::Proxy => lines::data_dir(dir, "proxy"),
         DataDir::Both => {
-            logging::fatal("invalid datadir; both member and proxy directories exist", &[("data-dir", shown())]);
+            logging::fatal(
+                "invalid datadir; both member and proxy directories exist",
+                "Move the folder `proxy` away to run a member, or `member` to run a proxy.",
+                &[("data-dir", shown())],
+            );
         }
     }
     found

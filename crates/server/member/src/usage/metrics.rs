@@ -76,7 +76,7 @@ impl MemberContext {
 
     fn prefix_series(&self) -> Vec<PrefixSeries> {
         let depth = self.sharing.accounting.metrics.config.depth;
-        let request = ReportRequest { prefix: Bytes::new(), depth, rows_max: SERIES_MAX };
+        let request = ReportRequest { prefix: Bytes::new(), depth, rows_max: SERIES_MAX, counts_history: false };
         let report = report::make(self, &request, &BTreeMap::new());
         let seconds = report.window.as_secs_f64();
         let series = |row: PrefixUsage| PrefixSeries {

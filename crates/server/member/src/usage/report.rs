@@ -14,6 +14,8 @@ pub struct ReportRequest {
     pub prefix: Bytes,
     pub depth: usize,
     pub rows_max: usize,
+    /// That visits every key with the prefix.
+    pub counts_history: bool,
 }
 
 pub struct Report {
@@ -36,12 +38,23 @@ pub fn make(member: &MemberContext, request: &ReportRequest, quotas: &BTreeMap<B
     let (window, writes_after) =
         start.map_or((Duration::ZERO, view.revision()), |(time, revision)| (time.elapsed(), revision));
     let query = UsageQuery { prefix: &request.prefix, depth: request.depth, rows_max: request.rows_max, writes_after };
-    let (total, rows, more) = rows(view.kv(), &query, &watched, quotas.keys().map(|name| &name[..]));
+    let history = request.counts_history.then(|| view.kv().history_by_level(query.prefix, query.depth, query.rows_max));
+    let history = history.unwrap_or_default();
+    let by_level: BTreeMap<&[u8], i64> = history.rows.iter().map(|(name, usage)| (&name[..], usage.bytes)).collect();
+    let history_of = |prefix: &[u8]| match by_level.get(prefix) {
+        Some(bytes) => *bytes,
+        None if prefix == query.prefix => history.total.bytes,
+        None if history.total.bytes == 0 || (!history.more && prefix.ends_with(b"/")) => 0,
+        None => view.kv().history_by_level(prefix, 0, 0).total.bytes,
+    };
+    let further = quotas.keys().map(|name| &name[..]).chain(by_level.keys().copied());
+    let (total, rows, more) = rows(view.kv(), &query, &watched, further);
     let complete = |(prefix, usage): (Bytes, Usage)| {
         let quota = quotas.get(&prefix[..]);
         PrefixUsage {
             keys: usage.keys,
             bytes: usage.bytes,
+            history_bytes: history_of(&prefix),
             writes: usage.writes,
             watchers: count_with_prefix(&watched, &prefix),
             quota_keys: quota_on_the_wire(quota.and_then(|quota| quota.keys)),
@@ -53,13 +66,13 @@ pub fn make(member: &MemberContext, request: &ReportRequest, quotas: &BTreeMap<B
     Report { revision: view.revision(), total, rows: rows.into_iter().map(complete).collect(), more, window }
 }
 
-/// The total, the rows, and whether some were left out. Besides the levels that have keys or writes, the prefixes of
-/// quotas get rows, and the levels that only watchers use.
+/// The total, the rows, and whether some were left out. Besides the levels that have keys or writes, the `further`
+/// prefixes get rows, and the levels that only watchers use.
 fn rows<'a>(
     keys: &Image,
     query: &UsageQuery<'_>,
     watched: &'a [Bytes],
-    quotas: impl Iterator<Item = &'a [u8]>,
+    further: impl Iterator<Item = &'a [u8]>,
 ) -> (Usage, Vec<(Bytes, Usage)>, bool) {
     let found = keys.usage_by_level(query);
     let mut rows: BTreeMap<Bytes, Usage> = found.rows.into_iter().collect();
@@ -71,7 +84,7 @@ fn rows<'a>(
         }
         rows.len()
     };
-    for name in quotas.filter(|name| name.starts_with(query.prefix) && name.len() > query.prefix.len()) {
+    for name in further.filter(|name| name.starts_with(query.prefix) && name.len() > query.prefix.len()) {
         // A quota's prefix may end within a level, and then counts as that level.
         let is_within_depth = levels(&name[..name.len() - 1]).count() < query.depth && name.len() <= LEVEL_BYTES_MAX;
         for name in levels(name).chain(is_within_depth.then_some(name)) {

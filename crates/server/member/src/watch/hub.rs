@@ -226,7 +226,7 @@ impl WatchHub {
     /// Ends the process if the database can't be read: watchers would silently miss events.
     fn check(&self, outcome: mvcc::Result<()>) {
         if let Err(failure) = outcome {
-            runtime::fatal("failed to read events for watchers", &failure);
+            runtime::fatal_on_disk("failed to read events for watchers", &failure);
         }
         self.wake();
     }

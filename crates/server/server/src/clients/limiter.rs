@@ -6,6 +6,7 @@ use httpserver::ConnectionState;
 use ledger::CallerId;
 use net::sockets::ConnectionLimits;
 use overload::rules::SharedRules;
+use overload::shortages::{Cause, Shortages};
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -40,6 +41,7 @@ pub struct ConnectionLimiter {
     connections: Mutex<Connections>,
     has_closed: Notify,
     metrics: Arc<Metrics>,
+    shortages: Arc<Shortages>,
 }
 
 #[derive(Default)]
@@ -65,13 +67,27 @@ pub struct Slot {
 }
 
 impl ConnectionLimiter {
-    pub fn of_clients(limits: &ConnectionLimits, metrics: Arc<Metrics>) -> Arc<ConnectionLimiter> {
-        ConnectionLimiter::new(limits.clients, Some((limits.files, Box::new(net::sockets::open_files))), metrics)
+    pub fn of_clients(
+        limits: &ConnectionLimits,
+        metrics: Arc<Metrics>,
+        shortages: Arc<Shortages>,
+    ) -> Arc<ConnectionLimiter> {
+        ConnectionLimiter::new(
+            limits.clients,
+            Some((limits.files, Box::new(net::sockets::open_files))),
+            metrics,
+            shortages,
+        )
     }
 
-    pub fn new(share: usize, files: Option<(usize, CountFiles)>, metrics: Arc<Metrics>) -> Arc<ConnectionLimiter> {
+    pub fn new(
+        share: usize,
+        files: Option<(usize, CountFiles)>,
+        metrics: Arc<Metrics>,
+        shortages: Arc<Shortages>,
+    ) -> Arc<ConnectionLimiter> {
         let (connections, has_closed) = Default::default();
-        Arc::new(ConnectionLimiter { share, files, connections, has_closed, metrics })
+        Arc::new(ConnectionLimiter { share, files, connections, has_closed, metrics, shortages })
     }
 
     fn lock(&self) -> MutexGuard<'_, Connections> {
@@ -154,6 +170,7 @@ impl ConnectionLimiter {
         let (caller, held) = connections.busiest_caller();
         let closed = connections.close_some(&caller, excess + limit / AHEAD);
         self.metrics.overload_closed_connections.add(closed);
+        self.shortages.note(Cause::Connections, caller.to_string());
         if connections.logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
             connections.logged_at = Some(Instant::now());
             drop(connections);
@@ -270,7 +287,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_caller_with_the_most_connections_loses_and_its_idle_ones_first() {
-        let (limiter, open) = (ConnectionLimiter::new(5, None, Arc::new(Metrics::new(false))), Arc::default());
+        let (limiter, open) =
+            (ConnectionLimiter::new(5, None, Arc::new(Metrics::new(false)), Arc::default()), Arc::default());
         let mut tasks = Vec::new();
         for (host, is_busy) in [(1, false), (2, true), (2, true), (2, false), (2, true)] {
             tasks.push(connect(&limiter, host, is_busy, &open).await);
@@ -291,7 +309,7 @@ mod tests {
         let open = Arc::new(AtomicUsize::new(10));
         let counted = open.clone();
         let files = (RESERVE + 110, Box::new(move || Some(counted.load(SeqCst))) as CountFiles);
-        let limiter = ConnectionLimiter::new(20, Some(files), Arc::new(Metrics::new(false)));
+        let limiter = ConnectionLimiter::new(20, Some(files), Arc::new(Metrics::new(false)), Arc::default());
         for _ in 0..120 {
             connect(&limiter, 1, true, &open).await;
         }

@@ -139,9 +139,10 @@ impl Dispatcher {
         limits: &ConnectionLimits,
         shared: &MemberContext,
     ) -> Dispatcher {
-        let limiter = ConnectionLimiter::of_clients(limits, shared.metrics.clone());
+        let shortages = &shared.sharing.overload.shortages;
+        let limiter = ConnectionLimiter::of_clients(limits, shared.metrics.clone(), shortages.clone());
         let clients = Pool { limiter, ledger: shared.sharing.overload.ledger.clone() };
-        let limiter = ConnectionLimiter::new(limits.metrics, None, shared.metrics.clone());
+        let limiter = ConnectionLimiter::new(limits.metrics, None, shared.metrics.clone(), shortages.clone());
         let metrics = Pool { limiter, ledger: Ledger::new(Some(METRICS_BUDGET_BYTES)) };
         Dispatcher { threads, turn: Arc::default(), clients, metrics }
     }
@@ -151,7 +152,8 @@ impl Dispatcher {
         tokio::spawn(self.clients.limiter.clone().enforce(shared.sharing.rules.clone()));
         tokio::spawn(super::reclaim::release_free_memory(self.clients.ledger.clone()));
         for pool in [&self.clients, &self.metrics] {
-            tokio::spawn(super::reclaim::run(pool.ledger.clone(), shared.metrics.clone()));
+            let shortages = shared.sharing.overload.shortages.clone();
+            tokio::spawn(super::reclaim::run(pool.ledger.clone(), shared.metrics.clone(), shortages));
         }
     }
 

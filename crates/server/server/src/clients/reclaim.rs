@@ -1,6 +1,7 @@
 //! Takes memory back from stalled clients, says who has lost calls for lack of it, and returns it to the system.
 
 use ledger::{CallerId, Ledger};
+use overload::shortages::{Cause, Shortages};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -45,10 +46,11 @@ pub async fn release_free_memory(ledger: Arc<Ledger>) {
 }
 
 /// Never ends.
-pub async fn run(ledger: Arc<Ledger>, metrics: Arc<Metrics>) {
+pub async fn run(ledger: Arc<Ledger>, metrics: Arc<Metrics>, shortages: Arc<Shortages>) {
     let mut logged = HashMap::<CallerId, Instant>::new();
     let report = |caller: &CallerId, calls: u64| {
         metrics.overload_dropped_calls.add(calls);
+        shortages.note(Cause::Memory, caller.to_string());
         logged.retain(|_, at| at.elapsed() < LOG_INTERVAL);
         if logged.len() < LOGGED_CALLERS_MAX && !logged.contains_key(caller) {
             logged.insert(caller.clone(), Instant::now());

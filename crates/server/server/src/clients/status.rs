@@ -1,6 +1,7 @@
 //! The member's status for health checks and metrics.
 
 use activity::Activity;
+use doctor::Doctor;
 use member::handle::MemberHandle;
 use node::Role;
 use proto::errors::ClientError;
@@ -9,15 +10,21 @@ use state::Version;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Instant;
-use telemetry::metrics::{ArchiveScrape, CallerMetrics, MemberAlarm, Metrics, Op, Scrape, V2Store};
+use std::time::{Duration, Instant};
+use telemetry::metrics::{ArchiveScrape, CallerMetrics, DiagnosisScrape, MemberAlarm, Metrics, Op, Scrape, V2Store};
 use web::{Alarm, Read, Status, Versions};
+
+/// Everybody may request the page of metrics, so its findings may be this old.
+const FINDINGS_AGE_MAX: Duration = Duration::from_secs(2);
+/// Longer than it takes to give up on a member. Then the page has the previous findings.
+const FINDINGS_WAIT_MAX: Duration = Duration::from_millis(2500);
 
 /// The member as the HTTP handlers of one client thread see it.
 pub struct MemberStatus {
     pub handle: MemberHandle,
     pub metrics: Arc<Metrics>,
     pub activity: Arc<Activity>,
+    pub doctor: Arc<Doctor>,
 }
 
 impl Status for MemberStatus {
@@ -66,7 +73,10 @@ impl Status for MemberStatus {
     }
 
     fn refresh_metrics(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
-        Box::pin(self.handle.shared.clone().refresh_prefix_metrics())
+        Box::pin(async {
+            let findings = tokio::time::timeout(FINDINGS_WAIT_MAX, self.doctor.facts(FINDINGS_AGE_MAX));
+            let _late = tokio::join!(findings, self.handle.shared.clone().refresh_prefix_metrics());
+        })
     }
 
     fn metrics_page(&self) -> String {
@@ -134,6 +144,10 @@ impl MemberStatus {
             gates: Some(shared.settings.gates.clone()),
             prefixes: Some(shared.prefix_metrics()),
             callers: Some(CallerMetrics(if shared.shows_prefixes() { holdings } else { Vec::new() })),
+            diagnosis: self.doctor.last_facts().map(|facts| DiagnosisScrape {
+                diagnosis: diagnosis::diagnose(&facts),
+                certificates: doctor::certificates_of(&facts, shared.identity.member_id).to_vec(),
+            }),
             v2: Some(V2Store(view.v2().stats().clone())),
             archive: shared.archive.as_ref().map(|state| state.report()).map(|report| ArchiveScrape {
                 revision: report.revision(),

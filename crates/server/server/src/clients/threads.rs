@@ -5,6 +5,7 @@ use super::status::MemberStatus;
 use crate::clients::Routes;
 use activity::{Activity, Recorder};
 use config::Config;
+use doctor::Doctor;
 use grpc::Services;
 use member::context::MemberContext;
 use member::handle::MemberHandle;
@@ -41,6 +42,7 @@ pub struct HttpServices {
     pub metrics: Arc<Metrics>,
     pub config: Arc<Config>,
     pub activity: Arc<Activity>,
+    pub doctor: Arc<Doctor>,
     /// Only if the v2 API is served.
     pub v2_stats: Option<Arc<V2Stats>>,
     /// The command line without secrets.
@@ -145,17 +147,18 @@ impl HttpServices {
                 handle: handle.clone(),
                 metrics: self.metrics.clone(),
                 activity: self.activity.clone(),
+                doctor: self.doctor.clone(),
             })
         };
         let metrics = || self.metrics.clone();
         let recorder = Recorder::new(&self.activity, handle);
-        let services = Services::new(handle, &recorder, self.tracer.clone());
+        let services = Services::new(handle, &recorder, &self.doctor, self.tracer.clone());
         let gateway = self.config.grpc_gateway.then(|| Gateway::new(&services, handle));
         let v2 = self.v2_stats.as_ref().map(|v2_stats| V2::new(handle, v2_stats.clone()));
         let debug = Some(DebugPages::new(handle, self.args.clone(), self.config.has_profiles()));
         let apis = Apis { recorder: Some(recorder), gateway, v2, debug, log_level: Some(LogLevelPage::new(handle)) };
         ListenerRoutes {
-            console: Routes::without_grpc(console::router(self.console.as_ref(), &services, handle)),
+            console: Routes::without_grpc(console::router(self.console.as_ref(), &services, handle, &self.doctor)),
             client: Routes::new(services, web::client_router(status(), metrics(), &self.config, apis.clone())),
             http: Routes::without_grpc(web::client_router(status(), metrics(), &self.config, apis)),
             metrics: Routes::without_grpc(web::metrics_router(status(), metrics())),

@@ -3,6 +3,8 @@
 use super::snapshot_index;
 use ::peer::{BoxFuture, HashKv, HashKvError, LeaseError, PromoteError, SnapshotSink, Versions};
 use access::Credentials;
+use bytes::Bytes;
+use doctor::Doctor;
 use grpc::leader::{leases, promotion};
 use member::failure::Failure;
 use member::handle::{MemberHandle, on_reader_thread};
@@ -11,6 +13,7 @@ use member::monitor::v2_stats::V2Stats;
 use member::replies::Reply;
 use member::snapshots::SnapshotWriter;
 use node::{Event, NodeResponse, SnapshotReceiver, Ticket};
+use prost::Message as _;
 use proto::errors::ClientError;
 use proto::etcdserverpb::{LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, Member, ResponseHeader};
 use proto::raftpb::{Message, MessageType};
@@ -27,19 +30,21 @@ const REMOVED_GRACE_PERIOD: Duration = Duration::from_secs(1);
 /// This member, as the peer protocol uses it.
 pub struct Host {
     /// Set before the protocol's thread starts.
-    pub handle: Arc<OnceLock<MemberHandle>>,
+    pub running: Arc<OnceLock<(MemberHandle, Arc<Doctor>)>>,
     pub inbox: Inbox,
     pub reader: StateReader,
     pub version: Version,
     pub arrivals: SnapshotReceiver,
     pub removal_reported: AtomicBool,
+    /// With `--force-new-cluster`, the members of the old cluster. They have no say in the new one.
+    pub former_members: Option<Vec<u64>>,
     /// Only if the v2 API is served.
     pub v2_stats: Option<Arc<V2Stats>>,
 }
 
 impl Host {
     fn handle(&self) -> Result<MemberHandle, String> {
-        self.handle.get().cloned().ok_or_else(|| ClientError::Stopped.text().to_owned())
+        self.running.get().map(|(handle, _)| handle.clone()).ok_or_else(|| ClientError::Stopped.text().to_owned())
     }
 }
 
@@ -85,7 +90,10 @@ impl ::peer::Host for Host {
     }
 
     fn removed_self(&self) {
-        if !self.removal_reported.swap(true, Ordering::Relaxed) {
+        let knows_only =
+            |former: &Vec<u64>| self.reader.view().members().iter().all(|member| former.contains(&member.id));
+        if !self.former_members.as_ref().is_some_and(knows_only) && !self.removal_reported.swap(true, Ordering::Relaxed)
+        {
             let inbox = self.inbox.clone();
             tokio::spawn(async move {
                 tokio::time::sleep(REMOVED_GRACE_PERIOD).await;
@@ -194,6 +202,11 @@ impl ::peer::Host for Host {
             handle.read_index().await.map_err(|error| error.text().to_owned())?;
             Ok(handle.view().versions().downgrade.enabled())
         })
+    }
+
+    fn facts(&self) -> BoxFuture<Option<Bytes>> {
+        let doctor = self.running.get().map(|(_, doctor)| doctor.clone());
+        Box::pin(async move { Some(doctor?.own_facts().await?.encode_to_vec().into()) })
     }
 }
 

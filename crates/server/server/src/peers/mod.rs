@@ -7,6 +7,7 @@ mod host;
 
 use crate::clients::listen::Dispatcher;
 use ::peer::{Config, Dialing, Identity, Limits, Socket, Transport, TransportTask};
+use doctor::Doctor;
 use host::Host;
 use member::handle::MemberHandle;
 use member::inbox::Inbox;
@@ -31,6 +32,7 @@ const BLOCKING_MAX: usize = 32;
 pub struct PeerSetup<'a> {
     pub booted: &'a BootedMember,
     pub version: Version,
+    pub is_forced_new: bool,
     pub peer_urls: Vec<String>,
     pub dialing: Dialing,
     /// For listeners with `https` URLs.
@@ -45,7 +47,7 @@ pub struct PeerSetup<'a> {
 pub struct PreparedTransport {
     pub transport: Transport,
     task: TransportTask,
-    handle: Arc<OnceLock<MemberHandle>>,
+    running: Arc<OnceLock<(MemberHandle, Arc<Doctor>)>>,
 }
 
 /// The thread of the peer protocol.
@@ -59,14 +61,15 @@ pub fn prepare(setup: PeerSetup<'_>) -> PreparedTransport {
     let BootedMember { member_id, cluster_id, reader, remotes, snapshot_receiver: arrivals, .. } = setup.booted;
     let identity =
         Identity { member: *member_id, cluster: *cluster_id, version: setup.version, peer_urls: setup.peer_urls };
-    let handle = Arc::new(OnceLock::new());
+    let running = Arc::new(OnceLock::new());
     let host = Host {
-        handle: handle.clone(),
+        running: running.clone(),
         inbox: setup.inbox,
         reader: reader.clone(),
         version: setup.version,
         arrivals: arrivals.clone(),
         removal_reported: AtomicBool::new(false),
+        former_members: setup.is_forced_new.then(|| reader.view().members().iter().map(|member| member.id).collect()),
         v2_stats: setup.v2_stats,
     };
     let observer = setup.metrics.peers.observer(*member_id);
@@ -77,7 +80,7 @@ pub fn prepare(setup: PeerSetup<'_>) -> PreparedTransport {
     for member in remotes.iter().filter(|member| member.id != *member_id) {
         transport.add_remote(member.id, member.peer_urls.clone());
     }
-    PreparedTransport { transport, task, handle }
+    PreparedTransport { transport, task, running }
 }
 
 impl PreparedTransport {
@@ -85,11 +88,13 @@ impl PreparedTransport {
     pub fn start(
         self,
         handle: MemberHandle,
+        doctor: Arc<Doctor>,
         batches: Vec<mpsc::UnboundedReceiver<ReplyBatch>>,
     ) -> io::Result<PeerThread> {
-        let PreparedTransport { transport, task, handle: cell } = self;
+        let PreparedTransport { transport, task, running } = self;
         // The cell is empty, since only this function sets it and consumes `self`.
-        drop(cell.set(handle));
+        drop(running.set((handle, doctor.clone())));
+        transport.spawn(Box::pin(doctor.run()));
         let mut builder = tokio::runtime::Builder::new_current_thread();
         let runtime = builder.enable_all().max_blocking_threads(BLOCKING_MAX).thread_name("peer-disk").build()?;
         let thread = runtime::spawn("peers", move || {

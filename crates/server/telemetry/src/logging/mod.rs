@@ -63,9 +63,13 @@ pub fn init(sinks: Sinks, level: LogLevel, format: LogFormat) {
     extern "C" fn flush_at_exit() {
         flush();
     }
-    let outputs = sinks
-        .start(move |count| dropped_lines(format, count))
-        .unwrap_or_else(|error| fatal("failed to start the log", &[("error", error.to_string().into())]));
+    let outputs = sinks.start(move |count| dropped_lines(format, count)).unwrap_or_else(|error| {
+        fatal(
+            "failed to start the log",
+            "Raise the limit of threads or of memory.",
+            &[("error", error.to_string().into())],
+        )
+    });
     if LOGGER.set(Logger { outputs, order: Mutex::default(), format, sampler: sampler::Sampler::new() }).is_ok() {
         LEVEL.store(level as u8, Ordering::Relaxed);
         bridge::install();
@@ -152,10 +156,10 @@ pub fn error(message: &str, fields: &[Field<'_>]) {
     log(LogLevel::Error, message, fields);
 }
 
-/// Logs the message and exits with code 1.
+/// Logs the message with what the operator can do about it, and exits with code 1.
 #[track_caller]
-pub fn fatal(message: &str, fields: &[Field<'_>]) -> ! {
-    log(LogLevel::Fatal, message, fields);
+pub fn fatal(message: &str, remedy: &str, fields: &[Field<'_>]) -> ! {
+    log(LogLevel::Fatal, message, &[fields, &[("remedy", remedy.into())]].concat());
     std::process::exit(1)
 }
 

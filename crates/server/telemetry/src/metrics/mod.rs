@@ -6,6 +6,7 @@
 
 mod archive;
 mod callers;
+mod diagnosis;
 mod grpc;
 mod grpc_proxy;
 mod handles;
@@ -27,6 +28,7 @@ use primitives::{buckets, cells, text};
 pub use self::archive::ArchiveScrape;
 pub use callers::CallerMetrics;
 pub use cells::{Counter, Histogram};
+pub use diagnosis::DiagnosisScrape;
 pub use grpc::CODES;
 pub use grpc::Grpc;
 pub use handles::Handles;

@@ -1,6 +1,7 @@
 //! Tests of the whole page.
 
 use proto::calls::Method;
+use proto::quoratepb::{CertificateFacts, Diagnosis, Finding};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
@@ -30,6 +31,18 @@ fn scrape() -> Scrape {
     Scrape {
         has_leader: Some(1),
         memory: vec![("log", 4096)],
+        diagnosis: Some(DiagnosisScrape {
+            diagnosis: Diagnosis {
+                findings: vec![Finding { kind: "clock".into(), member_id: 0xb, ..Finding::default() }],
+                failures_tolerated: 1,
+                ..Diagnosis::default()
+            },
+            certificates: vec![CertificateFacts {
+                flag: "--cert-file".into(),
+                not_after_ms: 7000,
+                ..Default::default()
+            }],
+        }),
         quota_backend_bytes: Some(2_147_483_648),
         compact_revision: Some(-1),
         server_version: env!("CARGO_PKG_VERSION").into(),

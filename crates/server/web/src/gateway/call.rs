@@ -4,10 +4,13 @@ use super::metadata::Metadata;
 use super::read_only;
 use super::requests::{Requests, Source, text_bytes_max};
 use super::responses::{Piece, Responses};
+use super::sender::Sender;
 use access::connection::GatewayName;
 use axum::body::Body;
+use bytes::Bytes;
 use grpc::Services;
 use grpc::call::{RequestBody, may_wait};
+use grpc::framing::PREFIX_BYTES;
 use httpserver::ConnectionState;
 use ledger::Charge;
 use protojson::table::Method;
@@ -30,6 +33,14 @@ impl Call {
         Requests::new(self.method.request(), source, text_bytes_max, &self.peer.account)
     }
 
+    async fn refuse(self, services: &Services, request: Option<Bytes>, refusal: Status) -> Status {
+        if let Some(method) = proto::calls::Method::of_path(self.method.rpc) {
+            let sender = Sender { peer: self.peer, name: self.name };
+            sender.log(services, &self.metadata.headers, (method, request), Some(&refusal)).await;
+        }
+        refusal
+    }
+
     /// Runs a unary call up to the first piece of its response. `reserved` is for the request.
     pub async fn unary(
         self,
@@ -39,8 +50,10 @@ impl Call {
     ) -> Result<(Piece, Responses), Status> {
         let mut requests = self.requests(services, source);
         let request = requests.only().await?;
-        if self.is_read_only {
-            read_only::check_request(self.method.rpc, &request)?;
+        if self.is_read_only
+            && let Err(refusal) = read_only::check_request(self.method.rpc, &request)
+        {
+            return Err(self.refuse(services, Some(request.slice(PREFIX_BYTES..)), refusal).await);
         }
         let response = async move {
             let mut responses = self.begin(services, Body::from(request)).await;
@@ -55,8 +68,10 @@ impl Call {
 
     /// Starts a call that streams responses, and perhaps requests. Errs if the request can't be read.
     pub async fn open(self, services: &Services, source: Source) -> Result<Responses, Status> {
-        if self.is_read_only {
-            read_only::check_method(self.method.rpc)?;
+        if self.is_read_only
+            && let Err(refusal) = read_only::check_method(self.method.rpc)
+        {
+            return Err(self.refuse(services, None, refusal).await);
         }
         let mut requests = self.requests(services, source);
         let body = if self.method.client_streams {

@@ -12,6 +12,7 @@ mod path;
 pub mod read_only;
 mod requests;
 mod responses;
+mod sender;
 mod short_frames;
 mod websocket;
 
@@ -19,17 +20,20 @@ use self::call::Call;
 use self::dialect::Dialect;
 use self::requests::{Objects, Source};
 pub use self::responses::Responses;
+pub use self::sender::Sender;
 use super::{Finite, peer_of, plain_text, with_type};
 use access::Credentials;
 use access::connection::{ConnInfo, GatewayName, common_name};
 use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::future::OptionFuture;
+use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use grpc::Services;
 use httpserver::ConnectionState;
 use ledger::Charge;
 use member::handle::MemberHandle;
+use proto::calls::Method as GrpcMethod;
 use std::sync::Arc;
 use tonic::Status;
 
@@ -47,8 +51,7 @@ const JSON: &str = "application/json";
 /// Reports whether the call behind a path may block until another client acts.
 pub fn waits_for_others(path: &str) -> bool {
     let method = path.starts_with("/v3").then(|| protojson::table::Method::by_path(&path::of(path))).flatten();
-    let method =
-        method.filter(|method| !method.server_streams).and_then(|method| proto::calls::Method::of_path(method.rpc));
+    let method = method.filter(|method| !method.server_streams).and_then(|method| GrpcMethod::of_path(method.rpc));
     method.is_some_and(|method| method.row().may_block)
 }
 
@@ -78,13 +81,33 @@ impl Gateway {
         &self,
         rpc: &str,
         headers: &HeaderMap,
-        peer: Arc<ConnectionState>,
+        Sender { peer, name }: Sender,
         request: &[u8],
     ) -> Result<Responses, Status> {
         let method = protojson::table::Method::all().find(|method| method.rpc == rpc);
         let method = method.ok_or_else(|| Status::unimplemented(rpc))?;
-        let call = Call { method, metadata: metadata::of(headers)?, peer, name: None, is_read_only: false };
+        let call = Call { method, metadata: metadata::of(headers)?, peer, name, is_read_only: false };
         Ok(call.begin(&self.services, Body::from(requests::frame(request))).await)
+    }
+
+    /// Logs a call that another HTTP handler has answered, refused or passed to another member.
+    pub async fn log(&self, call: (GrpcMethod, &[u8]), headers: &HeaderMap, sender: &Sender, error: Option<&Status>) {
+        sender.log(&self.services, headers, (call.0, Some(call.1.to_vec().into())), error).await;
+    }
+
+    /// Logs a request that is refused unread. Without `method`, its path must name one.
+    pub fn log_refusal(
+        &self,
+        request: &Request,
+        method: Option<GrpcMethod>,
+        why: &str,
+    ) -> impl Future<Output = ()> + use<> {
+        let of_path = || GrpcMethod::of_path(protojson::table::Method::by_path(&path::of(request.uri().path()))?.rpc);
+        let (sender, refusal) = (Sender::of(request.extensions()), Status::permission_denied(why));
+        let logged = method
+            .or_else(of_path)
+            .map(|method| sender.log(&self.services, request.headers(), (method, None), Some(&refusal)));
+        OptionFuture::from(logged).map(drop)
     }
 
     /// Reads a JSON object for another HTTP handler, within the limits on requests. `None` if the body is empty.
@@ -111,6 +134,7 @@ impl Gateway {
             return self.dialect.redirect(&location);
         }
         if let Some(refusal) = self.refuse_name(&path, &request) {
+            self.log_refusal(&request, None, "the gateway takes no user from a certificate").await;
             return refusal;
         }
         if path == DOCUMENT && matches!(*request.method(), Method::GET | Method::HEAD) {
@@ -156,7 +180,7 @@ impl Gateway {
     /// Over HTTP/1 a large write waits for memory before it is read, since that holds up no other call.
     async fn reserve_write(&self, call: &Call, bytes: Option<u64>) -> Option<Charge> {
         let bytes = usize::try_from(bytes?).ok()?;
-        let is_write = proto::calls::Method::of_path(call.method.rpc)?.row().changes.is_write();
+        let is_write = GrpcMethod::of_path(call.method.rpc)?.row().changes.is_write();
         let may_wait =
             is_write && !call.peer.is_http2() && bytes <= requests::text_bytes_max(self.services.receive_bytes_max());
         Some(self.handle.shared.sharing.overload.reserve(&call.peer.account, Some(bytes).filter(|_| may_wait)?).await)

@@ -2,6 +2,7 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cli::exit::{BAD_CONNECTION, Exit};
 use cli::{Invocation, TypedFlag, Values};
@@ -203,6 +204,16 @@ impl Context {
         };
         let client = Client::new(config).map_err(|error| Exit::new(BAD_CONNECTION, error))?;
         Ok(client.until(Some(self.deadline())))
+    }
+
+    /// A client of a single endpoint that logs nothing and has no deadline. Unless it `logs_in`, it has no user.
+    pub fn quiet_client(&self, endpoint: &str, logs_in: bool) -> Result<Client, Error> {
+        let config = Config { endpoints: vec![endpoint.to_owned()], observer: None, ..self.config.clone() };
+        Client::new(Config { credentials: config.credentials.filter(|_| logs_in), ..config })
+    }
+
+    pub fn dial_timeout(&self) -> Duration {
+        self.config.dial_timeout
     }
 }
 

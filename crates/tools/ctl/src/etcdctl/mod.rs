@@ -6,6 +6,7 @@ mod check;
 mod concurrency;
 mod context;
 mod disconnect;
+mod doctor;
 mod env;
 mod global_flags;
 pub mod key_range;
@@ -66,6 +67,7 @@ static ROOT: Command = Command {
         limit::COMMAND,
         archive::COMMAND,
         disconnect::COMMAND,
+        doctor::COMMAND,
         OPTIONS,
         HELP,
     ],

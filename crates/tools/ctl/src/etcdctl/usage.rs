@@ -11,6 +11,7 @@ cli::flags! {
     FLAGS:
     DEPTH: i64 = "depth", "1", "levels below the prefix that get rows; 0 for the total alone";
     LIMIT: i64 = "limit", "100", "maximum number of rows, at most 10000";
+    HISTORY: bool = "history", "false", "add a column with the size of earlier revisions";
 }
 
 pub const COMMAND: Command = Command {
@@ -43,7 +44,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let request = UsageRequest { prefix: invocation.args.first().cloned().unwrap_or_default().into(), depth, limit };
     context::run_with_login(invocation, async |ctx| {
         let response = ctx.timed_client().call(&methods::USAGE, request).await.map_err(explain)?;
-        ctx.printer.print_usage(&response)
+        ctx.printer.print_usage(&response, invocation.flags.get(HISTORY))
     })
 }
 

@@ -105,6 +105,11 @@ pub fn snapshot_restore(invocation: &Invocation) -> Result<(), Exit> {
         other => tool_error(other),
     })?;
     log_restored(&restored, bump_revision);
+    if restored.bumped_to.is_none() {
+        let text = "revisions after the snapshot will be used again; if watchers or Kubernetes have seen any, restore with \
+                    --bump-revision 1000000000 --mark-compacted";
+        log::console("warn", CALLER, text, &[]);
+    }
     if restored.repeats_ids {
         let text = "the new cluster has the ids of the old one, so an old member could join it and undo the restore; \
                     keep the old data directories from starting, or restore with a new --initial-cluster-token";

@@ -14,10 +14,11 @@ use serde_json::{Value, json};
 use super::{Format, Printer, cell, table};
 
 const HEADER: [&str; 6] = ["PREFIX", "KEYS", "SIZE", "WRITES/S", "WATCHERS", "QUOTA"];
-const NUMBERS: [&str; 4] = ["KEYS", "SIZE", "WRITES/S", "WATCHERS"];
+const HISTORY_AT: usize = 3;
+const NUMBERS: [&str; 5] = ["KEYS", "SIZE", "HISTORY", "WRITES/S", "WATCHERS"];
 
 impl Printer {
-    pub fn print_usage(&self, response: &UsageResponse) -> Result<(), Exit> {
+    pub fn print_usage(&self, response: &UsageResponse, shows_history: bool) -> Result<(), Exit> {
         let draw = match self.format {
             Format::Json => return print(&format!("{}\n", to_json(response))),
             Format::Protobuf => return write_stdout(&response.encode_to_vec()),
@@ -27,9 +28,15 @@ impl Printer {
         };
         let rows: Vec<&PrefixUsage> = response.total.iter().chain(in_tree_order(&response.prefixes)).collect();
         let has_quotas = rows.iter().any(|row| row.quota_keys != 0 || row.quota_bytes != 0);
-        let header = &HEADER[..HEADER.len() - usize::from(!has_quotas)];
-        let cells = |row: &PrefixUsage| cells(row, response.window_ms, self.hex)[..header.len()].to_vec();
-        print(&draw(header, &rows.into_iter().map(cells).collect::<Vec<_>>()))?;
+        let columns = HEADER.len() - usize::from(!has_quotas);
+        let mut header = HEADER[..columns].to_vec();
+        header.splice(HISTORY_AT..HISTORY_AT, shows_history.then_some("HISTORY"));
+        let cells = |row: &PrefixUsage| {
+            let mut cells = cells(row, response.window_ms, self.hex)[..columns].to_vec();
+            cells.splice(HISTORY_AT..HISTORY_AT, shows_history.then(|| size(row.history_bytes)));
+            cells
+        };
+        print(&draw(&header, &rows.into_iter().map(cells).collect::<Vec<_>>()))?;
         if response.more {
             eprintln!("Smaller prefixes are left out. Name a longer prefix, or raise --limit.");
         }
@@ -124,6 +131,7 @@ fn to_json(response: &UsageResponse) -> Value {
             "prefix_base64": STANDARD.encode(&row.prefix),
             "keys": row.keys,
             "bytes": row.bytes,
+            "history_bytes": row.history_bytes,
             "writes": row.writes,
             "writes_per_second": writes_per_second(row, response.window_ms),
             "watchers": row.watchers,

@@ -2,7 +2,7 @@
 
 import { call, session } from "../../lib/api.js";
 import { count, parseRevision, size } from "../../lib/format.js";
-import { memberName } from "../../lib/problems.js";
+import { memberName } from "../../lib/members.js";
 import { endpoint } from "../../lib/shell.js";
 import { h, update } from "../../ui/dom.js";
 import { field, input } from "../../ui/forms.js";

@@ -3,7 +3,7 @@
 import { session } from "../../lib/api.js";
 import { count, size } from "../../lib/format.js";
 import { observe } from "../../lib/monitor.js";
-import { memberName, quorum } from "../../lib/problems.js";
+import { memberName, quorum } from "../../lib/members.js";
 import { h, update } from "../../ui/dom.js";
 import { COLUMNS } from "../../ui/members.js";
 import { button, card, heading, muted, notice, table } from "../../ui/parts.js";

@@ -3,7 +3,7 @@
 import { call } from "../../lib/api.js";
 import { count, hexId } from "../../lib/format.js";
 import { observe, refresh } from "../../lib/monitor.js";
-import { LAG_MAX, memberName } from "../../lib/problems.js";
+import { LAG_MAX, memberName } from "../../lib/members.js";
 import { quoteText } from "../../lib/shell.js";
 import { h, update } from "../../ui/dom.js";
 import { field, input, openDialog } from "../../ui/forms.js";

@@ -2,7 +2,7 @@
 
 import { call } from "../../lib/api.js";
 import { hexId } from "../../lib/format.js";
-import { memberName, quorum } from "../../lib/problems.js";
+import { memberName, quorum } from "../../lib/members.js";
 import { endpoint } from "../../lib/shell.js";
 import { h } from "../../ui/dom.js";
 import { field, input } from "../../ui/forms.js";

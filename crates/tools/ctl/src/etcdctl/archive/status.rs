@@ -26,7 +26,7 @@ pub const COMMAND: Command = Command {
     name: "status",
     short: "Shows how far the archive is behind",
     long: "Shows how far the archive is behind.\n\nAsks the member that writes the archive, wherever that is. The exit \
-           code is 1 if the archive is off, fails, or is more than a minute behind.",
+           code is 1 if the archive is off, fails, lacks a full snapshot, or is more than a minute behind.",
     example: "  @NAME@ archive status\n  # before risky work: make sure that the present state can be restored\n  @NAME@ \
               archive status --wait 1m",
     flags: FLAGS,
@@ -66,6 +66,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             status if !status.enabled => Err(Exit::error("the archive is off; start the members with --archive-to")),
             status if !status.error.is_empty() => Err(Exit::error(&status.error)),
             _ if is_behind(&found, waited) => Err(Exit::error("the archive has not caught up in time")),
+            status if status.incomplete => Err(Exit::error("the archive lacks a full snapshot; --wait waits for it")),
             status if status.lag_ms > LAG_MS_MAX => Err(Exit::error("the archive is more than a minute behind")),
             _ => Ok(()),
         }
@@ -75,7 +76,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 /// Whether the archive has all that the cluster had `waited` ago, at revision `wanted`. Changes of users and leases
 /// show only in the lag. An archive that is ahead of the member may be that of an earlier cluster.
 fn has_caught_up(status: &ArchiveStatusResponse, wanted: i64, waited: Duration) -> bool {
-    (wanted..=status.header.unwrap_or_default().revision).contains(&status.revision)
+    !status.incomplete
+        && (wanted..=status.header.unwrap_or_default().revision).contains(&status.revision)
         && u128::try_from(status.lag_ms).is_ok_and(|lag_ms| lag_ms <= waited.as_millis())
 }
 
@@ -158,6 +160,7 @@ fn as_json(Found { endpoint, status }: &Found) -> Value {
         "lag_ms": status.lag_ms,
         "snapshot_time": time(status.snapshot_time_ms),
         "verified_time": time(status.verified_time_ms),
+        "incomplete": status.incomplete,
         "error": status.error,
     })
 }

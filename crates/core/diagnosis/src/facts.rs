@@ -1,0 +1,81 @@
+//! Facts from several sources, made into one set.
+
+use proto::etcdserverpb::{AlarmMember, AlarmType, StatusResponse};
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{ClusterFacts, MemberFacts, StoreFacts};
+
+/// A status has no times. A member that is so many entries behind refuses requests.
+const OVERDUE_ENTRIES: u64 = 5000;
+const HIDDEN: &str = "only root may see the cause";
+
+/// Keeps the more detailed facts of a member. Of a member that tells nothing, the first reason is kept.
+pub fn add(cluster: &mut ClusterFacts, new: MemberFacts) {
+    match cluster.facts.iter_mut().find(|known| known.id == new.id) {
+        Some(known) if new.detail() > known.detail() => *known = new,
+        Some(_) => {}
+        None => cluster.facts.push(new),
+    }
+}
+
+/// Adds what another member has gathered. The newer list of members counts.
+pub fn merge(cluster: &mut ClusterFacts, other: ClusterFacts) {
+    if !other.members.is_empty() && (cluster.members.is_empty() || other.members_index > cluster.members_index) {
+        (cluster.members, cluster.members_index) = (other.members, other.members_index);
+    }
+    other.facts.into_iter().for_each(|facts| add(cluster, facts));
+}
+
+/// `why` says why no more than the status is known.
+pub fn of_status(status: &StatusResponse, why: &str) -> MemberFacts {
+    let header = status.header.unwrap_or_default();
+    MemberFacts {
+        id: header.member_id,
+        detail: Detail::Status as i32,
+        error: why.to_owned(),
+        version: status.version.clone(),
+        leader: status.leader,
+        term: status.raft_term,
+        applied_index: status.raft_applied_index,
+        overdue_index: status.raft_index.saturating_sub(OVERDUE_ENTRIES),
+        alarms: status.errors.iter().filter_map(|text| alarm_in(text)).collect(),
+        store: Some(StoreFacts {
+            revision: header.revision,
+            file_bytes: status.db_size,
+            used_bytes: status.db_size_in_use,
+            quota_bytes: status.db_size_quota.max(0),
+            ..StoreFacts::default()
+        }),
+        ..MemberFacts::default()
+    }
+}
+
+/// Reads `memberID:7 alarm:NOSPACE`.
+fn alarm_in(text: &str) -> Option<AlarmMember> {
+    let field = |name: &str| text.split_whitespace().find_map(|word| word.strip_prefix(name));
+    let member_id = field("memberID:").and_then(|id| id.parse().ok()).unwrap_or(0);
+    Some(AlarmMember { member_id, alarm: AlarmType::from_str_name(field("alarm:")?)? as i32 })
+}
+
+/// Removes the names of prefixes and callers.
+pub fn remove_names(cluster: &mut ClusterFacts) {
+    for facts in &mut cluster.facts {
+        facts.store.iter_mut().for_each(|store| store.history.truncate(1));
+        facts.shortages.iter_mut().for_each(|shortage| shortage.name.clear());
+    }
+}
+
+/// Removes all that other calls tell only to root.
+pub fn remove_private(cluster: &mut ClusterFacts) {
+    remove_names(cluster);
+    for facts in &mut cluster.facts {
+        facts.settings.retain(|setting| !setting.name.starts_with("archive"));
+        facts.archive.iter_mut().for_each(|archive| archive.url.clear());
+        let errors = facts.archive.iter_mut().map(|archive| &mut archive.error).chain([&mut facts.audit_error]);
+        errors.filter(|error| !error.is_empty()).for_each(|error| HIDDEN.clone_into(error));
+    }
+}
+
+/// Whether an endpoint, which may lack its scheme, is this URL.
+pub fn is_same(endpoint: &str, url: &str) -> bool {
+    endpoint == url || url.split_once("://").is_some_and(|(_, rest)| rest == endpoint)
+}

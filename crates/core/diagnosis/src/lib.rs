@@ -1,0 +1,80 @@
+//! What is wrong with a cluster: a pure function from the members' facts to findings. `etcdctl doctor`, the console and
+//! the metrics all use it; they differ only in whom they can ask. docs/doctor.md lists the findings.
+
+mod cluster;
+pub mod facts;
+mod finding;
+mod load;
+mod members;
+mod network;
+mod records;
+mod setup;
+mod space;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use cluster::Cluster;
+pub use finding::shell_word;
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{ClusterFacts, Diagnosis, Finding};
+use serde_json::{Value, json};
+
+/// Causes come before what follows from them.
+const RULES: [fn(&Cluster<'_>, &mut Vec<Finding>); 6] =
+    [members::check, network::check, space::check, records::check, setup::check, load::check];
+
+pub fn diagnose(facts: &ClusterFacts) -> Diagnosis {
+    let (cluster, mut findings) = (Cluster::of(facts), Vec::new());
+    RULES.iter().for_each(|rule| rule(&cluster, &mut findings));
+    findings.sort_by_key(|finding| !finding.critical);
+    Diagnosis {
+        findings,
+        unchecked: unchecked(&cluster),
+        leader: cluster.leader.unwrap_or(0),
+        voters: cluster.voters() as i64,
+        voters_up: cluster.voters_up() as i64,
+        failures_tolerated: cluster.failures_tolerated() as i64,
+    }
+}
+
+/// The form in which `etcdctl doctor` and the console's API show it. IDs are hexadecimal, as commands take them.
+pub fn to_json(diagnosis: &Diagnosis) -> Value {
+    let id = |id: u64| (id != 0).then(|| format!("{id:x}"));
+    let finding = |finding: &Finding| {
+        json!({
+            "kind": finding.kind,
+            "level": if finding.critical { "critical" } else { "warning" },
+            "member": id(finding.member_id),
+            "title": finding.title,
+            "evidence": finding.evidence,
+            "consequence": finding.consequence,
+            "remedy": finding.remedy,
+            "commands": finding.commands,
+        })
+    };
+    json!({
+        "leader": id(diagnosis.leader),
+        "voters": diagnosis.voters,
+        "voters_up": diagnosis.voters_up,
+        "failures_tolerated": diagnosis.failures_tolerated,
+        "findings": diagnosis.findings.iter().map(finding).collect::<Value>(),
+        "unchecked": diagnosis.unchecked,
+    })
+}
+
+fn unchecked(cluster: &Cluster<'_>) -> Vec<String> {
+    let mut gaps = BTreeMap::<String, Vec<u64>>::new();
+    for id in cluster.members.iter().map(|member| member.id).filter(|id| cluster.is_running(*id)) {
+        let facts = cluster.facts_of(id);
+        let what = match facts.map_or(Detail::Nothing, |facts| facts.detail()) {
+            Detail::All => continue,
+            Detail::Status => "disks, clocks, certificates, settings, history and limits",
+            Detail::Version | Detail::Nothing => "anything but that it runs",
+        };
+        let why = facts.map(|facts| finding::shown(facts.error.as_bytes())).filter(|why| !why.is_empty());
+        gaps.entry(format!("{what} ({})", why.as_deref().unwrap_or("no answer from here"))).or_default().push(id);
+    }
+    gaps.into_iter().map(|(gap, ids)| format!("on {}: {gap}", cluster.names(ids))).collect()
+}

@@ -1,0 +1,123 @@
+//! The leader, and the members that are missing, cut off or behind.
+
+use proto::etcdserverpb::Member;
+use proto::quoratepb::Finding;
+
+use crate::cluster::Cluster;
+use crate::finding::{Parts, count, critical, shown, warning};
+
+pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
+    findings.extend(cluster.leader.is_none().then(|| no_leader(cluster)));
+    findings.extend(cluster.members.iter().filter_map(|member| Some(of_member(cluster, member)?.of(member.id))));
+    findings.extend(even_voters(cluster));
+}
+
+fn no_leader(cluster: &Cluster<'_>) -> Finding {
+    let finding = critical("no-leader", "The cluster has no leader and accepts no writes")
+        .so("Writes, logins and linearizable reads fail, and leases can't be renewed.");
+    if cluster.members.is_empty() {
+        return finding.because("The members that answer say so.").remedy("Start the other members, and connect them.");
+    }
+    let (up, voters, majority) = (cluster.voters_up(), cluster.voters(), cluster.majority());
+    let remedy = if up < majority {
+        "Start the others, or connect them again. Delete no data directory. If they are lost for good, stop the rest, and \
+         make a new cluster from what is left with etcdutl recover (docs/recovery.md)."
+    } else {
+        "Enough members run, so an election should end within seconds. If it doesn't, mend the network between their peer \
+         URLs, and look for a disk that hangs."
+    };
+    finding.because(format!("Voting members that answer: {up} of {voters}. A leader needs {majority}.")).remedy(remedy)
+}
+
+fn of_member(cluster: &Cluster<'_>, member: &Member) -> Option<Finding> {
+    let (id, name) = (member.id, cluster.name(member.id));
+    if !cluster.is_running(id) {
+        return Some(missing(cluster, member));
+    }
+    if cluster.is_cut_off(id) {
+        let failed = cluster.links().filter(|(from, link)| *from == id && !link.error.is_empty());
+        let failed = Some(cluster.names(failed.map(|(_, link)| link.to))).filter(|names| !names.is_empty());
+        let leader = cluster.name(cluster.leader?);
+        let links = failed.map(|names| format!(" It cannot connect to {names}.")).unwrap_or_default();
+        return Some(
+            Finding {
+                critical: !member.is_learner,
+                ..warning("member-cut-off", format!("{name} is cut off from the leader"))
+            }
+            .because(format!("It runs and knows no leader, while {leader} leads.{links}"))
+            .so(format!("Its clients can't write, and may read old data. {}", margin(cluster)))
+            .remedy(format!("Open the way between its peer URL {} and the others, in both directions.", urls(member))),
+        );
+    }
+    let overdue = cluster.reporting().map(|facts| facts.overdue_index).max().unwrap_or(0);
+    if let Some(facts) = cluster.reporting().find(|facts| facts.id == id && facts.applied_index < overdue) {
+        return Some(
+            warning("member-behind", format!("{name} is behind"))
+                .because(format!(
+                    "It has applied the log up to {}; {overdue} was due seconds ago.",
+                    facts.applied_index
+                ))
+                .so("Its watchers and serializable reads see old data, and its other calls wait or fail.")
+                .remedy("If it doesn't catch up, check its disk, its processor and the network to it."),
+        );
+    }
+    member.is_learner.then(|| {
+        let finding = warning("learner", format!("{name} is a learner and has no vote"))
+            .because("It runs, and is not behind.")
+            .so("It doesn't help the cluster to survive a failure.");
+        change(cluster, finding, "", "Unless it is to stay a learner, promote it:", format!("member promote {id:x}"))
+    })
+}
+
+fn missing(cluster: &Cluster<'_>, member: &Member) -> Finding {
+    let (id, name) = (member.id, cluster.name(member.id));
+    let from_members = cluster.links_to(id).map(|(from, link)| (format!("From {}", cluster.name(from)), &link.error));
+    let from_here = cluster.facts_of(id).map(|facts| ("From here".to_owned(), &facts.error));
+    let attempt = from_members.chain(from_here).find(|(_, error)| !error.is_empty());
+    let evidence = attempt.map_or("It answers nobody.".to_owned(), |(from, error)| {
+        format!("It answers nobody. {from}: {}", shown(error.as_bytes()))
+    });
+    let (finding, first, second) = if member.name.is_empty() {
+        let first = format!("Start it on {} with the settings that member add has printed.", urls(member));
+        (warning("member-not-started", format!("{name} was added but has not started")), first, "Or remove it:")
+    } else {
+        let finding = warning("member-unreachable", format!("{name} cannot be reached"));
+        let first = format!("Start it again on its own data directory, or mend the network to {}.", urls(member));
+        let second = "Only if its data is lost for good, remove it, and then add a new member:";
+        (Finding { critical: !member.is_learner, ..finding }, first, second)
+    };
+    change(cluster, finding.because(evidence).so(margin(cluster)), &first, second, format!("member remove {id:x}"))
+}
+
+/// Offers a change of the members only if the cluster can make it.
+fn change(cluster: &Cluster<'_>, finding: Finding, first: &str, offer: &str, command: String) -> Finding {
+    match (cluster.takes_changes(), first) {
+        (true, _) => finding.remedy(format!("{first} {offer}").trim_start()).run(format!("etcdctl {command}")),
+        (false, "") => finding.remedy("That can be changed once the cluster has a leader."),
+        (false, _) => finding.remedy(first),
+    }
+}
+
+fn margin(cluster: &Cluster<'_>) -> String {
+    match cluster.failures_tolerated() {
+        _ if !cluster.takes_changes() => "The cluster lacks its vote.".to_owned(),
+        0 => "One more failure stops the cluster.".to_owned(),
+        more => format!("The cluster survives {}.", count(more as u64, "more failure")),
+    }
+}
+
+fn urls(member: &Member) -> String {
+    shown(member.peer_urls.join(", ").as_bytes())
+}
+
+fn even_voters(cluster: &Cluster<'_>) -> Option<Finding> {
+    let voters = cluster.voters();
+    // A member that is still joining has a finding of its own.
+    let is_settled = cluster.members.iter().all(|member| !member.is_learner && !member.name.is_empty());
+    (cluster.takes_changes() && is_settled && voters.is_multiple_of(2)).then(|| {
+        warning("even-voters", "The number of voting members is even")
+            .because(format!("There are {voters}, and a leader needs {}.", cluster.majority()))
+            .so(format!("They survive no more failures than {} would.", voters - 1))
+            .remedy("Add a member or remove one (docs/cluster.md).")
+    })
+}

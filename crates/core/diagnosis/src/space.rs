@@ -1,0 +1,212 @@
+//! Alarms, the size of the database, and the disks.
+
+use proto::etcdserverpb::AlarmType;
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{DiskFacts, Finding, MemberFacts, StoreFacts};
+
+use crate::cluster::Cluster;
+use crate::finding::{Parts, count, critical, shown, size, span, warning};
+
+const QUOTA_WARNING_PERCENT: i64 = 80;
+/// What counts as the quota of a store that has none.
+const QUOTA_BYTES_ASSUMED: i64 = 2 << 30;
+/// Less is not worth a defragmentation.
+const UNUSED_BYTES_MIN: i64 = 100 << 20;
+/// The log takes its space in files of 64 MB, one of them in advance.
+const FREE_BYTES_MIN: i64 = 256 << 20;
+const SLOW_SYNCS_MIN: i64 = 3;
+const STALLED_MS_MIN: i64 = 3000;
+const DISARM: &str = "etcdctl alarm disarm";
+
+pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
+    // The alarms of a member that lags may have been lifted.
+    let newest = cluster.reporting().max_by_key(|facts| facts.applied_index);
+    let alarms = |kind| newest.into_iter().flat_map(|facts| &facts.alarms).filter(move |alarm| alarm.alarm() == kind);
+    findings.extend(alarms(AlarmType::Corrupt).map(|alarm| corrupt(cluster, alarm.member_id)));
+    let stores = || {
+        cluster
+            .reporting()
+            .filter(|facts| cluster.is_up(facts.id))
+            .filter_map(|facts| Some((facts, facts.store.as_ref()?)))
+    };
+    if let Some((facts, store)) = stores().max_by_key(|(facts, store)| (percent(store), facts.detail())) {
+        let space = Space { cluster, facts, store };
+        let finding = if alarms(AlarmType::Nospace).next().is_some() { Some(space.full()) } else { space.low() };
+        findings.extend(
+            finding.or_else(|| space.uncompacted()).or_else(|| stores().find_map(|each| unused(cluster, each))),
+        );
+    }
+    for (id, disk) in cluster.reporting().filter_map(|facts| Some((facts.id, facts.disk.as_ref()?))) {
+        let name = cluster.name(id);
+        findings
+            .extend([slow_disk(&name, disk), full_disk(&name, disk)].into_iter().flatten().map(|found| found.of(id)));
+    }
+}
+
+fn percent(store: &StoreFacts) -> i64 {
+    store.file_bytes.saturating_mul(100).checked_div(store.quota_bytes).unwrap_or(0)
+}
+
+fn corrupt(cluster: &Cluster<'_>, id: u64) -> Finding {
+    let is_member = cluster.members.iter().any(|member| member.id == id);
+    let name = if id == 0 { "a member".to_owned() } else { cluster.name(id) };
+    let finding = critical("corrupt", format!("The data of {name} differs from the others (alarm CORRUPT)"))
+        .of(id)
+        .because("The members have compared the hashes of their keys.")
+        .so("The cluster refuses all requests for keys.");
+    let others_up = cluster.voters_up() - usize::from(cluster.is_up(id) && cluster.voters_up() > 0);
+    match id {
+        _ if !cluster.takes_changes() => finding.remedy("That can be mended once the cluster has a leader."),
+        0 => finding
+            .remedy("Find the member with another hash, replace it, and then lift the alarm. The hashes:")
+            .run("etcdctl endpoint hashkv --cluster"),
+        _ if !is_member => finding.remedy("That member has been removed, so lift the alarm:").run(DISARM),
+        _ if others_up <= (cluster.voters() - 1) / 2 => finding.remedy(
+            "The cluster can't do without this member now. Bring the others up, or restore a backup (docs/recovery.md).",
+        ),
+        _ => finding
+            .remedy("Remove the member and lift the alarm. Then add it again, with an empty data directory.")
+            .run(format!("etcdctl member remove {id:x}"))
+            .run(DISARM),
+    }
+}
+
+/// The store that is closest to its quota.
+struct Space<'a> {
+    cluster: &'a Cluster<'a>,
+    facts: &'a MemberFacts,
+    store: &'a StoreFacts,
+}
+
+impl Space<'_> {
+    fn history_bytes(&self) -> Option<i64> {
+        self.store.history.first().map(|total| total.history_bytes)
+    }
+
+    fn evidence(&self) -> String {
+        let StoreFacts { file_bytes, quota_bytes, history, .. } = self.store;
+        let mut text = format!("The database of {} has {}", self.cluster.name(self.facts.id), size(*file_bytes));
+        text += &if *quota_bytes > 0 { format!(", and its quota is {}.", size(*quota_bytes)) } else { ".".to_owned() };
+        text.extend(self.history_bytes().map(|bytes| format!(" Earlier revisions take {}", size(bytes))));
+        text.extend(
+            history.get(1).map(|row| format!(", {} of it under {}", size(row.history_bytes), shown(&row.prefix))),
+        );
+        text + if history.is_empty() { "" } else { "." }
+    }
+
+    /// Whether a compaction frees at least a tenth, or nobody can tell. Quorate counts the history of every large store.
+    fn has_history(&self) -> bool {
+        self.history_bytes().map_or(self.facts.detail() < Detail::All, |history| 10 * history >= self.store.file_bytes)
+    }
+
+    /// Whether the database would be small enough after a compaction and a defragmentation, or nobody can tell.
+    fn can_shrink(&self) -> bool {
+        let left = |history| StoreFacts { file_bytes: self.store.used_bytes - history, ..self.store.clone() };
+        self.history_bytes().is_none_or(|history| percent(&left(history)) <= QUOTA_WARNING_PERCENT)
+    }
+
+    fn is_whole(&self) -> bool {
+        self.cluster.members.iter().all(|member| !member.is_learner && self.cluster.is_up(member.id))
+    }
+
+    fn shrink(&self, mut finding: Finding) -> Finding {
+        // Each member refuses a revision that it doesn't have yet.
+        let up = self.cluster.reporting().filter(|facts| self.cluster.is_up(facts.id));
+        let revision = up.filter_map(|facts| facts.store.as_ref()).map(|store| store.revision).min().unwrap_or(0);
+        if self.has_history() && revision > self.store.compact_revision {
+            finding = finding.run(format!("etcdctl compaction --physical {revision}"));
+        }
+        finding.run(if self.is_whole() { "etcdctl defrag --cluster" } else { "etcdctl defrag" })
+    }
+
+    fn make_room(&self, finding: Finding) -> Finding {
+        let finding = finding.because(self.evidence());
+        if !self.cluster.takes_changes() {
+            return finding.remedy("Room can be made once the cluster has a leader.");
+        }
+        if !self.can_shrink() {
+            let remedy = "Present keys fill it. Raise --quota-backend-bytes on all members, or delete keys; then run this \
+                          check again. The largest prefixes:";
+            return finding.remedy(remedy).run("etcdctl usage --depth 2");
+        }
+        let again = if self.is_whole() { "" } else { "Not all members are reached, so check again afterwards. " };
+        let remedy = match self.has_history() {
+            true => "Drop the history; watchers that are behind must then read their keys again:",
+            false => "Free the unused part of the file:",
+        };
+        self.shrink(finding.remedy(format!("{again}{remedy}")))
+    }
+
+    fn full(&self) -> Finding {
+        let finding = critical("no-space", "The database is full (alarm NOSPACE)")
+            .so("The cluster accepts only reads and deletions.");
+        let has_room = percent(self.store) <= QUOTA_WARNING_PERCENT && !self.has_history();
+        match self.cluster.takes_changes() {
+            true if has_room => {
+                finding.because(self.evidence()).remedy("There is room again, so lift the alarm:").run(DISARM)
+            }
+            true if self.can_shrink() => self.make_room(finding).run(DISARM),
+            _ => self.make_room(finding),
+        }
+    }
+
+    fn low(&self) -> Option<Finding> {
+        let title = format!("The database takes {} % of its quota", percent(self.store));
+        let finding = warning("space-low", title).so("At the quota the cluster stops accepting writes.");
+        (percent(self.store) > QUOTA_WARNING_PERCENT).then(|| self.make_room(finding))
+    }
+
+    fn uncompacted(&self) -> Option<Finding> {
+        let quota = Some(self.store.quota_bytes).filter(|bytes| *bytes > 0).unwrap_or(QUOTA_BYTES_ASSUMED);
+        let is_cared_for =
+            self.cluster.reporting().filter_map(|facts| facts.store.as_ref()).any(|store| store.gets_compacted);
+        if is_cared_for || self.history_bytes()? < quota / 4 {
+            return None;
+        }
+        let finding = warning("no-compaction", "Nothing compacts the history")
+            .because(format!("No compaction was seen in the last hour, and none is automatic. {}", self.evidence()))
+            .so("The database grows until it is full.");
+        let remedy = "Start all members with --auto-compaction-retention=1h.";
+        Some(match self.cluster.takes_changes() {
+            true => self.shrink(finding.remedy(format!("{remedy} To drop the history now:"))),
+            false => finding.remedy(remedy),
+        })
+    }
+}
+
+fn unused(cluster: &Cluster<'_>, (facts, store): (&MemberFacts, &StoreFacts)) -> Option<Finding> {
+    let unused = store.file_bytes - store.used_bytes;
+    // Quorate gives free space back by itself.
+    (facts.quorate_version.is_empty() && unused > store.used_bytes.max(UNUSED_BYTES_MIN)).then(|| {
+        warning("space-unused", format!("Most of the database file of {} is unused", cluster.name(facts.id)))
+            .of(facts.id)
+            .because(format!("{} of {} are free.", size(unused), size(store.file_bytes)))
+            .so("They count for the quota, and make snapshots larger.")
+            .remedy("Defragment it. A member of etcd serves no requests meanwhile:")
+            .run("etcdctl defrag --cluster")
+    })
+}
+
+fn slow_disk(name: &str, disk: &DiskFacts) -> Option<Finding> {
+    let finding = if disk.stalled_ms >= STALLED_MS_MIN {
+        critical("disk-slow", format!("The disk of {name} hangs"))
+            .because(format!("No sync of its log has ended for {}, although entries wait.", span(disk.stalled_ms)))
+    } else if disk.slow_syncs >= SLOW_SYNCS_MIN && 4 * disk.slow_syncs >= disk.syncs {
+        let syncs = count(disk.syncs, "sync");
+        warning("disk-slow", format!("The disk of {name} is slow"))
+            .because(format!("{} of its log's {syncs} in the last ten seconds took more than 100 ms.", disk.slow_syncs))
+    } else {
+        return None;
+    };
+    let remedy = "Find what else uses that disk, or give the log a disk of its own with --wal-dir.";
+    Some(finding.so("Writes wait for the disks of a majority, and calls to this member for its own.").remedy(remedy))
+}
+
+fn full_disk(name: &str, disk: &DiskFacts) -> Option<Finding> {
+    (!disk.path.is_empty() && disk.free_bytes < FREE_BYTES_MIN).then(|| {
+        critical("disk-full", format!("The disk of {name} is nearly full"))
+            .because(format!("{} has {} free.", shown(disk.path.as_bytes()), size(disk.free_bytes)))
+            .so("The member stops when it can't write.")
+            .remedy("Enlarge the disk, or remove other files from it. Delete nothing in the data directory.")
+    })
+}

@@ -1,0 +1,78 @@
+//! Requests to the peer URLs of other members. Members of etcd answer all but the one for facts.
+
+use crate::Doctor;
+use futures_util::future::select_ok;
+use peer::RequestError;
+use prost::Message;
+use proto::etcdserverpb::Member;
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{LinkFacts, MemberFacts};
+use std::time::{Duration, Instant, SystemTime};
+
+/// The quickest round trip counts. One below [`QUICK`] ends the measurement.
+const ROUND_TRIPS: usize = 3;
+const QUICK: Duration = Duration::from_millis(5);
+
+impl Doctor {
+    /// For a first response, and again for all round trips.
+    fn timeout(&self) -> Duration {
+        self.member.settings.limits.election_timeout.clamp(Duration::from_secs(1), Duration::from_secs(2))
+    }
+
+    /// The first URL of a member at which this cluster answers.
+    async fn find<'a>(&self, member: &'a Member) -> Result<&'a str, String> {
+        let attempt = |url: &'a String| async move {
+            let list = self.peers.members(url, self.timeout()).await.map_err(|error| error.to_string())?;
+            match list.cluster {
+                cluster if cluster == self.member.identity.cluster_id => Ok(url.as_str()),
+                cluster => Err(format!("{url}: a member of another cluster answers, whose ID is {cluster:x}")),
+            }
+        };
+        if member.peer_urls.is_empty() {
+            return Err("it has no peer URL".to_owned());
+        }
+        select_ok(member.peer_urls.iter().map(|url| Box::pin(attempt(url)))).await.map(|(url, _others)| url)
+    }
+
+    pub(crate) async fn link_to(&self, member: &Member) -> LinkFacts {
+        let mut link = LinkFacts { to: member.id, ..LinkFacts::default() };
+        let url = match self.find(member).await {
+            Ok(url) => url,
+            Err(error) => return LinkFacts { error, ..link },
+        };
+        let (deadline, mut quickest) = (Instant::now() + self.timeout(), Duration::MAX);
+        for _ in 0..ROUND_TRIPS {
+            let (sent_at, began) = (SystemTime::now(), Instant::now());
+            let Ok(time) = self.peers.time(url, deadline.saturating_duration_since(began)).await else { break };
+            let took = began.elapsed();
+            if took < quickest {
+                let ahead = time.duration_since(sent_at + took / 2);
+                link.clock_ahead_ms = ahead.map_or_else(|behind| -millis(behind.duration()), millis);
+                (link.round_trip_us, quickest) = (took.as_micros().max(1) as i64, took);
+            }
+            if quickest < QUICK {
+                break;
+            }
+        }
+        link
+    }
+
+    /// `None` if the member can't be reached, which its link tells.
+    pub(crate) async fn facts_of(&self, member: &Member) -> Option<MemberFacts> {
+        let url = self.find(member).await.ok()?;
+        // The other member may wait for its own links that long.
+        let error = match self.peers.facts(url, self.timeout() * 5 / 2).await.map(MemberFacts::decode) {
+            Ok(Ok(facts)) if facts.id == member.id => return Some(facts),
+            Ok(Ok(facts)) => format!("{url} leads to the member {:x}", facts.id),
+            Ok(Err(error)) => error.to_string(),
+            Err(RequestError::Status { status: 404, .. }) => "it runs etcd, or an earlier Quorate".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        let version = self.peers.version(url, self.timeout()).await.ok()?.server.to_string();
+        Some(MemberFacts { id: member.id, detail: Detail::Version as i32, error, version, ..MemberFacts::default() })
+    }
+}
+
+pub(crate) fn millis(duration: Duration) -> i64 {
+    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
+}

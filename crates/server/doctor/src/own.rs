@@ -1,0 +1,73 @@
+//! The facts of this member.
+
+use crate::Doctor;
+use crate::links::millis;
+use crate::trend::Sample;
+use futures_util::future::join_all;
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{DiskFacts, MemberFacts, StoreFacts};
+use std::time::{Duration, UNIX_EPOCH};
+
+/// The history is counted in a store above a quarter of its quota, or above this.
+const LARGE_BYTES: i64 = 512 << 20;
+/// Members that ask at the same time share one measurement.
+const LINKS_AGE_MAX: Duration = Duration::from_millis(10);
+const COMPACTION_AGE_MS_MAX: i64 = 3_600_000;
+
+impl Doctor {
+    pub(crate) async fn gather_own(&self) -> MemberFacts {
+        let (member, id) = (&self.member, self.member.identity.member_id);
+        let others = member.published.reader.view().members().to_proto();
+        let links = join_all(others.iter().filter(|other| other.id != id).map(|other| self.link_to(other)));
+        let (links, files, store) = tokio::join!(self.links.get(LINKS_AGE_MAX, links), self.files.look(), self.store());
+        // The rest is read last, so that it is not older than it must be.
+        let (node, view) = (member.published.status.get(), member.published.reader.view());
+        let recent = self.trend.up_to(Sample::of(member));
+        let (free_bytes, path) = files.room.unwrap_or_default();
+        MemberFacts {
+            id,
+            detail: Detail::All as i32,
+            error: String::new(),
+            version: member.identity.version.to_string(),
+            quorate_version: buildinfo::VERSION.to_owned(),
+            leader: node.leader,
+            term: node.term,
+            applied_index: view.applied_entry().index,
+            overdue_index: recent.overdue_index,
+            alarms: view.alarms().all().to_vec(),
+            links,
+            store: Some(store),
+            disk: Some(DiskFacts { path, free_bytes: i64::try_from(free_bytes).unwrap_or(i64::MAX), ..recent.disk }),
+            time_ms: now_ms(),
+            certificates: files.certificates,
+            settings: self.settings.clone(),
+            election_timeout_ms: millis(member.settings.limits.election_timeout),
+            archive: member.archive.as_ref().map(|archive| archive.response(archive.report())),
+            archive_lost_objects: recent.has_archive_losses,
+            audit_error: self.activity.audit_log.as_ref().and_then(|log| log.failure()).unwrap_or_default(),
+            shortages: member.sharing.overload.shortages.recent(),
+            slow_watchers: recent.slow_watchers as i64,
+            invalid_limit_keys: member.sharing.rules.current().invalid_keys() as i64,
+        }
+    }
+
+    async fn store(&self) -> StoreFacts {
+        let (view, quota_bytes) = (self.member.published.reader.view(), self.member.settings.quota_bytes.max(0));
+        let (keys, compacted_ms) = (view.kv(), self.member.gauges.compaction_last().saturating_mul(1000));
+        let file_bytes = keys.size() as i64;
+        let is_large = file_bytes > LARGE_BYTES || (quota_bytes > 0 && file_bytes > quota_bytes / 4);
+        StoreFacts {
+            revision: keys.revision(),
+            compact_revision: keys.compact_revision().max(0),
+            file_bytes,
+            used_bytes: keys.size_in_use() as i64,
+            quota_bytes,
+            gets_compacted: self.compacts_by_itself || now_ms() - compacted_ms < COMPACTION_AGE_MS_MAX,
+            history: if is_large { self.history.of(keys).await } else { Vec::new() },
+        }
+    }
+}
+
+fn now_ms() -> i64 {
+    UNIX_EPOCH.elapsed().map_or(0, millis)
+}

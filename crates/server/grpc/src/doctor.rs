@@ -1,0 +1,45 @@
+//! The Doctor service.
+
+use super::call::admission::admit;
+use access::Credentials;
+use doctor::Doctor;
+use member::failure::status;
+use member::handle::MemberHandle;
+use proto::calls::{Method, Privilege};
+use proto::errors::ClientError;
+use proto::quoratepb::{ClusterFacts, DiagnoseRequest, DiagnoseResponse};
+use std::sync::Arc;
+use std::time::Duration;
+use tonic::{Request, Response, Status};
+
+pub struct DoctorService {
+    pub handle: MemberHandle,
+    pub doctor: Arc<Doctor>,
+}
+
+impl DoctorService {
+    pub async fn diagnose(&self, request: Request<DiagnoseRequest>) -> Result<Response<DiagnoseResponse>, Status> {
+        let credentials = admit(&self.handle, &request)?;
+        let facts = facts_for(&self.handle, &self.doctor, &credentials, Duration::ZERO).await?;
+        let view = self.handle.view();
+        let header = Some(self.handle.header(&view, view.revision()));
+        Ok(Response::new(DiagnoseResponse { header, diagnosis: Some(diagnosis::diagnose(&facts)), facts: Some(facts) }))
+    }
+}
+
+/// The facts that a caller may see. Without a leader nobody can log in, so then everybody may see those of a user.
+pub async fn facts_for(
+    handle: &MemberHandle,
+    doctor: &Arc<Doctor>,
+    credentials: &Credentials,
+    age_max: Duration,
+) -> Result<ClusterFacts, Status> {
+    if credentials.has_token() || handle.shared.published.status.get().leader != 0 {
+        credentials.require(handle, Method::Diagnose.privilege()).await.map_err(status)?;
+    }
+    let mut facts = doctor.facts(age_max).await.ok_or_else(|| status(ClientError::Stopped))?;
+    if credentials.require(handle, Privilege::Admin).await.is_err() {
+        diagnosis::facts::remove_private(&mut facts);
+    }
+    Ok(facts)
+}

@@ -1,0 +1,52 @@
+//! The facts that a member of etcd has only on its page of metrics.
+
+use proto::etcdserverpb::Member;
+use proto::quoratepb::{LinkFacts, MemberFacts};
+
+/// Empty if the page could not be read.
+pub struct Metrics<'a>(pub &'a str);
+
+impl Metrics<'_> {
+    /// Labels and value of each series.
+    fn series<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a str, i64)> {
+        let rests =
+            self.0.lines().filter_map(move |line| line.strip_prefix(name)).filter(|rest| rest.starts_with([' ', '{']));
+        rests
+            .filter_map(|rest| rest.rsplit_once(' '))
+            .filter_map(|(labels, value)| Some((labels, value.parse::<f64>().ok()? as i64)))
+    }
+
+    pub fn value(&self, name: &str) -> Option<i64> {
+        self.series(name).next().map(|(_, value)| value)
+    }
+
+    pub fn is_quorate(&self) -> bool {
+        self.0.contains("\nquorate_")
+    }
+
+    pub fn member_id(&self) -> Option<u64> {
+        u64::from_str_radix(self.series("etcd_server_id").next()?.0.split('"').nth(1)?, 16).ok()
+    }
+
+    /// Adds nothing if the page is that of a proxy or of another member.
+    pub fn complete(&self, facts: &mut MemberFacts, members: &[Member]) {
+        if self.member_id() != Some(facts.id) {
+            return;
+        }
+        if let Some(store) = &mut facts.store {
+            store.quota_bytes = self.value("etcd_server_quota_backend_bytes").unwrap_or(store.quota_bytes).max(0);
+            store.compact_revision = self.value("etcd_debugging_mvcc_compact_revision").unwrap_or(0).max(0);
+        }
+        let link = |to: u64| {
+            let remote = format!("Remote=\"{to:x}\"");
+            let is_active =
+                self.series("etcd_network_active_peers").any(|(labels, value)| labels.contains(&remote) && value > 0);
+            LinkFacts {
+                to,
+                error: if is_active { "" } else { "it has no connection" }.to_owned(),
+                ..LinkFacts::default()
+            }
+        };
+        facts.links = members.iter().map(|member| member.id).filter(|id| *id != facts.id).map(link).collect();
+    }
+}
