@@ -76,7 +76,8 @@ fn source() -> Vec<Suite> {
              types tests/harness.py tests/archive/{*.py,run,cost}
              types tests/released/{*.py,run}
              MYPYPATH=tests types tests/clumsy/{*.py,run}
-             ruff check --no-cache --ignore E402 tests/harness.py tests/{clumsy,released}/{*.py,run}",
+             MYPYPATH=tests types tests/drill/{*.py,run}
+             ruff check --no-cache --ignore E402 tests/harness.py tests/{clumsy,drill,released}/{*.py,run}",
         ),
         suite("shellcheck", "the scripts that run the tests have no warnings").needs(&[Program("shellcheck")]).short(
             5,
@@ -240,6 +241,10 @@ fn faults() -> Vec<Suite> {
                 "phases=network5,network3,disks3,full3,stall3,sizes,split
                  {debug}/e2e cluster-faults --ours {debug} --phases $phases --rounds 2 --hold-ms 8000",
             ),
+        suite("drill", "`etcdctl doctor` and the console name each fault of a real cluster, and their advice mends it")
+            .needs(&[Root, Program("nft"), Program("cc"), Program("curl"), Program("openssl")])
+            .short(150, Percent(100), "tests/drill/run --ours {debug} {3.6}")
+            .full(650, Percent(120), "tests/drill/run --ours {debug} {3.6} --full"),
         suite("archive", "archives in MinIO and Azurite restore after faults; a lost majority is recovered")
             .needs(&[Installed("stores"), Program("curl"), Program("openssl")])
             .short(150, Percent(60), "tests/archive/run --ours {debug} {3.7}")

@@ -1,0 +1,428 @@
+"""The faults. Each brings one about, expects its finding, and mends it; the caller then expects no finding."""
+
+import os
+import resource
+import shutil
+import signal
+import socket
+import subprocess
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+from pathlib import Path
+
+from cluster import Cluster, encoded
+from harness import Failed, eventually
+
+Fault = Callable[[Cluster], None]
+FAULTS: list[Fault] = []
+QUOTA = "--quota-backend-bytes=16000000"
+VALUE = "v" * 250_000
+
+
+def fault(function: Fault) -> Fault:
+    FAULTS.append(function)
+    return function
+
+
+@contextmanager
+def repeating(action: Callable[[], object], pause_secs: float = 0.05) -> Iterator[None]:
+    """Repeats an action in the background, whether it fails or not."""
+    ended = threading.Event()
+
+    def repeat() -> None:
+        while not ended.wait(pause_secs):
+            with suppress(OSError, Failed):
+                action()
+
+    thread = threading.Thread(target=repeat)
+    thread.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        thread.join()
+
+
+def put(c: Cluster, key: str = "k", value: str = "v") -> None:
+    c.call("kv/put", key=encoded(key), value=encoded(value))
+
+
+def file_bytes(c: Cluster) -> int:
+    return int(c.call("maintenance/status")["dbSize"])
+
+
+def fill(c: Cluster, key: Callable[[int], str], megabytes: int) -> None:
+    """Stops at the quota. Only what is in the file counts for that, so the values don't run far ahead of it."""
+    number = 0
+    with suppress(OSError):
+        while file_bytes(c) < megabytes * 1_000_000:
+            put(c, key(number), VALUE)
+            number += 1
+            eventually("the file grows", partial(lambda least: file_bytes(c) > least, (number - 4) * len(VALUE)))
+
+
+def await_changes(c: Cluster) -> None:
+    """A cluster refuses to remove a member that runs until all have been connected for five seconds."""
+    added = eventually("an addition", lambda: c.call("cluster/member/add", peerURLs=[c.peer_url(9)], isLearner=True), tolerated=(OSError,))
+    c.call("cluster/member/remove", ID=added["member"]["ID"])
+
+
+def with_shim(c: Cluster, variable: str) -> Path:
+    """Starts the cluster. The result is the file in which m3 finds the milliseconds for this variable."""
+    c.start(before={3: f"export LD_PRELOAD={c.folder.parent}/shim.so {variable}={c.folder}/millis"})
+    return c.folder / "millis"
+
+
+def certify(c: Cluster, name: str, days: int) -> Path:
+    key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", f"{c.folder}/{name}.key"]
+    words = ["openssl", "req", "-x509", *key, "-out", f"{c.folder}/{name}.crt", "-subj", f"/CN={name}", "-days", str(days)]
+    subprocess.run(words, check=True, capture_output=True)
+    return c.folder / f"{name}.crt"
+
+
+@fault
+def follower_killed(c: Cluster) -> None:
+    c.start()
+    c.kill(3)
+    c.expect("member-unreachable", "m3 cannot be reached")
+    c.revive(3)
+
+
+@fault
+def leader_killed(c: Cluster) -> None:
+    c.start()
+    c.kill(1)
+    c.expect("member-unreachable", "m1 cannot be reached", asked=2)
+    c.revive(1)
+
+
+@fault
+def member_frozen(c: Cluster) -> None:
+    c.start()
+    c.members[2].process.send_signal(signal.SIGSTOP)
+    c.without_console.add(2)
+    c.expect("member-unreachable", "m2 cannot be reached")
+    c.members[2].process.send_signal(signal.SIGCONT)
+    c.without_console.clear()
+
+
+@fault
+def member_lost_for_good(c: Cluster) -> None:
+    c.start()
+    c.kill(3)
+    shutil.rmtree(c.members[3].dir)
+    c.follow(c.expect("member-unreachable", "m3"))
+    c.expect("even-voters")
+    eventually("the addition", lambda: c.ctl("member", "add", "m3", "--learner", f"--peer-urls={c.peer_url(3)}"), tolerated=(Failed,))
+    c.expect("member-not-started")
+    c.launch(3, "--initial-cluster-state=existing").ready()
+    c.follow(c.expect("learner", "m3"))
+
+
+@fault
+def member_added_by_mistake(c: Cluster) -> None:
+    c.start()
+    eventually("the addition", lambda: c.ctl("member", "add", "m4", f"--peer-urls={c.peer_url(4)}"), tolerated=(Failed,))
+    c.follow(c.expect("member-not-started"))
+
+
+@fault
+def member_replaced_by_another_cluster(c: Cluster) -> None:
+    c.start()
+    c.kill(3)
+    c.launch(3, f"--data-dir={c.folder}/other", f"--initial-cluster=m3={c.peer_url(3)}").ready()
+    c.without_console.add(3)
+    c.expect("member-unreachable", "another cluster")
+    c.restart(3)
+
+
+@fault
+def majority_killed(c: Cluster) -> None:
+    c.start()
+    for member in (2, 3):
+        c.kill(member)
+    if "etcdutl recover" not in c.expect("no-leader", "1 of 3")["remedy"] or any(each["commands"] for each in c.doctor(1)):
+        raise Failed(f"the advice needs a majority: {c.doctor(1)}")
+    for member in (2, 3):
+        c.revive(member)
+
+
+@fault
+def majority_killed_with_users(c: Cluster) -> None:
+    c.start()
+    for words in ["user", "add", "root:pw"], ["user", "grant-role", "root", "root"], ["auth", "enable"]:
+        c.ctl(*words)
+    c.flags, c.without_console = ["--user=root:pw"], {1, 2, 3}
+    for member in (2, 3):
+        c.kill(member)
+    c.expect("no-leader", "1 of 3")
+    for member in (2, 3):
+        c.members[member].start()
+
+
+@fault
+def follower_cut_off(c: Cluster) -> None:
+    c.start()
+    c.block((2, 1), (2, 3), (1, 2), (3, 2))
+    c.expect("member-cut-off", "m2 is cut off", in_metric=False)
+    c.unblock()
+
+
+@fault
+def leader_cut_off(c: Cluster) -> None:
+    c.start()
+    c.block((1, 2), (1, 3), (2, 1), (3, 1))
+    c.expect("member-cut-off", "m1 is cut off", in_metric=False)
+    c.unblock()
+
+
+@fault
+def all_cut_off(c: Cluster) -> None:
+    c.start()
+    c.block(*((source, target) for source in c.members for target in c.members if source != target))
+    c.expect("no-leader", "3 of 3")
+    c.unblock()
+
+
+@fault
+def link_works_one_way(c: Cluster) -> None:
+    c.start()
+    c.block((3, 2))
+    c.expect("link-broken", "m3 cannot connect to m2")
+    c.unblock()
+
+
+@fault
+def link_slow(c: Cluster) -> None:
+    delay_secs, listener = [0.0], socket.create_server(("127.0.0.1", c.port(3, 5)))
+
+    def copy(source: socket.socket, target: socket.socket) -> None:
+        with suppress(OSError):
+            while data := source.recv(1 << 16):
+                time.sleep(delay_secs[0])
+                target.sendall(data)
+            target.shutdown(socket.SHUT_RDWR)
+
+    def accept() -> None:
+        while listener.fileno() >= 0:
+            with suppress(OSError):
+                ends = listener.accept()[0], socket.create_connection(("127.0.0.1", c.port(3, 1)))
+                for pair in ends, ends[::-1]:
+                    threading.Thread(target=copy, args=pair, daemon=True).start()
+
+    threading.Thread(target=accept, daemon=True).start()
+    c.cleanups.append(listener.close)
+    c.peer_urls[3] = f"http://127.0.0.1:{c.port(3, 5)}"
+    c.start()
+    delay_secs[0] = 0.075
+    c.expect("link-slow", "to m3 is slow")
+    delay_secs[0] = 0
+
+
+@fault
+def member_behind(c: Cluster) -> None:
+    c.start(before={3: f"export GOFAIL_HTTP=127.0.0.1:{c.port(3, 5)}"})
+    point = f"http://127.0.0.1:{c.port(3, 5)}/beforeWritebackBuf"
+    subprocess.run(["curl", "-fs", "-XPUT", point, "-d", 'sleep("100s")'], check=True)
+    put(c)
+    c.expect("member-behind", "m3")
+    c.kill(3)
+    c.revive(3)
+
+
+@fault
+def disk_slow(c: Cluster) -> None:
+    millis = with_shim(c, "DRILL_SYNC")
+    millis.write_text("200")
+    with repeating(lambda: put(c)):
+        c.expect("disk-slow", "m3 is slow")
+    millis.unlink()
+
+
+@fault
+def disk_hangs(c: Cluster) -> None:
+    millis = with_shim(c, "DRILL_SYNC")
+    millis.write_text("1000000")
+    put(c)
+    c.expect("disk-slow", "m3 hangs")
+    millis.unlink()
+
+
+@fault
+def disk_full(c: Cluster) -> None:
+    c.start(before={2: f"mkdir -p {c.folder}/m2; mount -t tmpfs -o size=512M,mode=700 none {c.folder}/m2"})
+    filler = Path(f"/proc/{c.members[2].process.pid}/root{c.folder}/m2/other")
+    with filler.open("w") as file:
+        os.posix_fallocate(file.fileno(), 0, 200 << 20)
+    c.expect("disk-full", "m2")
+    filler.unlink()
+
+
+@fault
+def clock_wrong(c: Cluster) -> None:
+    millis = with_shim(c, "DRILL_CLOCK")
+    millis.write_text("-30000")
+    c.expect("clock", "m3 differs It is 30 s behind")
+    millis.unlink()
+
+
+@fault
+def history_fills_the_database(c: Cluster) -> None:
+    c.start(QUOTA)
+    for number in range(4):
+        put(c, f"/innocent/{number}", VALUE)
+    fill(c, lambda _: "/hot/state", 32)
+    c.follow(c.expect("no-space", "under /hot/"))
+    put(c)
+
+
+@fault
+def keys_fill_the_database(c: Cluster) -> None:
+    c.start(QUOTA)
+    fill(c, lambda number: f"/many/{number}", 32)
+    c.follow(c.expect("no-space"))
+    c.ctl("del", "--prefix", "/many/")
+    c.follow(c.expect("no-space", "under /many/"))
+    put(c)
+
+
+@fault
+def database_nearly_full(c: Cluster) -> None:
+    c.start(QUOTA, "--auto-compaction-retention=1h")
+    fill(c, lambda _: "/hot/state", 14)
+    c.follow(c.expect("space-low", "under /hot/"))
+
+
+@fault
+def nobody_compacts(c: Cluster) -> None:
+    c.start(QUOTA)
+    fill(c, lambda _: "/hot/state", 7)
+    c.follow(c.expect("no-compaction", "under /hot/"))
+
+
+@fault
+def member_corrupt(c: Cluster) -> None:
+    c.start()
+    await_changes(c)
+    c.call("maintenance/alarm", action="ACTIVATE", memberID=int(c.id_of(3), 16), alarm="CORRUPT")
+    c.follow(c.expect("corrupt", "m3"))
+    c.kill(3)
+    shutil.rmtree(c.members[3].dir)
+    eventually("the addition", lambda: c.ctl("member", "add", "m3", f"--peer-urls={c.peer_url(3)}"), tolerated=(Failed,))
+    c.launch(3, "--initial-cluster-state=existing").ready()
+
+
+@fault
+def certificate_ends(c: Cluster) -> None:
+    c.start(f"--cert-file={certify(c, 'own', 400)}", f"--key-file={c.folder}/own.key")
+    certify(c, "own", 5)
+    c.expect("certificate", "own.crt ends in 5 days")
+    certify(c, "own", 400)
+
+
+@fault
+def authority_ends(c: Cluster) -> None:
+    own = [f"--peer-cert-file={certify(c, 'own', 400)}", f"--peer-key-file={c.folder}/own.key"]
+    bundle, lasting = c.folder / "bundle.crt", certify(c, "lasting", 400).read_text()
+    bundle.write_text(lasting)
+    c.start(*own, f"--peer-trusted-ca-file={bundle}")
+    bundle.write_text(lasting + certify(c, "ending", 20).read_text())
+    c.expect("certificate", '"ending"')
+    bundle.write_text(lasting)
+
+
+@fault
+def settings_differ(c: Cluster) -> None:
+    c.start()
+    c.restart(2, "--election-timeout=3000")
+    c.expect("settings-differ", "1000 ms on m1, m3; 3000 ms on m2")
+    c.restart(2)
+
+
+@fault
+def upgrade_unfinished(c: Cluster) -> None:
+    c.start(programs=c.reference)
+    c.restart(1)
+    c.expect("versions-differ", "3.6 on m2, m3")
+    for member in (2, 3):
+        c.restart(member)
+
+
+@fault
+def etcd_loses_its_majority(c: Cluster) -> None:
+    c.start(programs=c.reference)
+    for member, kind in (3, "member-unreachable"), (2, "no-leader"):
+        c.kill(member)
+        c.expect(kind, in_metric=False)
+    for member in (2, 3):
+        c.members[member].start()
+
+
+@fault
+def etcd_is_full(c: Cluster) -> None:
+    c.start(QUOTA, programs=c.reference)
+    fill(c, lambda _: "/hot/state", 32)
+    c.follow(c.expect("no-space", in_metric=False))
+    put(c)
+
+
+@fault
+def archive_unwritable(c: Cluster) -> None:
+    share = c.folder / "share"
+    c.start(f"--archive-to={share}/etcd")
+    share.rename(c.folder / "away")
+    share.write_text("no folder")
+    put(c)
+    c.expect("archive-failing", secs=75)
+    share.unlink()
+    (c.folder / "away").rename(share)
+
+
+@fault
+def archive_loses_objects(c: Cluster) -> None:
+    c.start(f"--archive-to={c.folder}/archive")
+    shutil.rmtree(c.folder / "archive/parts")
+    c.expect("archive-lost", secs=75)
+
+
+@fault
+def audit_log_unwritable(c: Cluster) -> None:
+    logs = c.folder / "logs"
+    c.start(before={member: f"export ETCD_AUDIT_LOG={logs if member == 1 else c.folder}/audit{member}.log" for member in (1, 2, 3)})
+    shutil.rmtree(logs)
+    logs.write_text("no folder")
+    put(c)
+    c.expect("audit-failing", "m1")
+    logs.unlink()
+    eventually("the line of the put", lambda: '"Put"' in (logs / "audit1.log").read_text(), tolerated=(OSError,))
+
+
+@fault
+def caller_at_its_limit(c: Cluster) -> None:
+    c.start()
+    put(c, "/quorate/limits/users/127.0.0.1", '{"writes_per_second": 1, "when_exceeded": "refuse"}')
+    with repeating(lambda: put(c)):
+        c.follow(c.expect("caller-limited", "127.0.0.1"))
+
+
+@fault
+def prefix_at_its_quota(c: Cluster) -> None:
+    c.start()
+    c.ctl("limit", "set", "quota", "/team/", "--keys=1")
+    put(c, "/team/1")
+    with repeating(lambda: put(c, "/team/2")):
+        c.follow(c.expect("quota-full", "/team/"))
+
+
+@fault
+def connections_leak(c: Cluster) -> None:
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    c.start(before={2: "ulimit -n 300"})
+    leaked: list[socket.socket] = []
+    with repeating(lambda: leaked.extend(socket.create_connection(("127.0.0.1", c.port(2)), 5, ("127.0.0.2", 0)) for _ in range(20)), 0.2):
+        c.follow(c.expect("connections-short", "127.0.0.2"))
+    for connection in leaked:
+        connection.close()
