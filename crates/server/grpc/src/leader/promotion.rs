@@ -13,14 +13,36 @@ use state::members::{self, ChangeContext};
 
 /// Promotes a learner to a voter, through the leader if this member does not lead. Returns all members afterwards.
 pub async fn promote(handle: &MemberHandle, credentials: &Credentials, id: u64) -> Result<Vec<Member>, Failure> {
+    let (was_learner, mut attempts) = (handle.view().members().is_learner(id), 0);
+    match promote_somewhere(handle, credentials, id, &mut attempts).await {
+        // An attempt that got no answer has succeeded.
+        Err(Failure::Client(ClientError::MemberNotLearner)) if was_learner && attempts > 1 => {
+            handle.read_index().await?;
+            Ok(handle.view().members().to_proto())
+        }
+        outcome => outcome,
+    }
+}
+
+/// Counts the attempts that may have reached a leader.
+async fn promote_somewhere(
+    handle: &MemberHandle,
+    credentials: &Credentials,
+    id: u64,
+    attempts: &mut u32,
+) -> Result<Vec<Member>, Failure> {
     let deadline = leader::deadline(handle);
     loop {
         match promote_here(handle, id).await {
             Err(Failure::Client(ClientError::NotLeader)) => {}
-            outcome => return outcome,
+            outcome => {
+                *attempts += 1;
+                return outcome;
+            }
         }
         let leader = leader::find(handle, deadline).await?;
         for url in &leader.urls {
+            *attempts += 1;
             let call = handle.peer_client().promote(url, id, credentials.token(), leader::time_until(deadline));
             let refused = match leader.while_leading(handle, call).await {
                 Some(Ok(members)) => return Ok(members),
