@@ -77,8 +77,9 @@ impl MixedCluster {
     pub(super) async fn leave(&mut self, index: usize) -> Result<(), BoxError> {
         self.announce_stop(index);
         let id = self.ids.remove(&index).unwrap_or_default();
-        until(|| self.any_member().member_remove(id)).await?;
+        // First, since the member that leaves may end before it answers.
         let mut member = self.members.remove(&index).ok_or("there is no such member")?;
+        until(|| self.any_member().member_remove(id)).await?;
         let deadline = Instant::now() + Duration::from_secs(30);
         while member.running()? {
             if Instant::now() > deadline {
