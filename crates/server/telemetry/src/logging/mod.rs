@@ -156,10 +156,11 @@ pub fn error(message: &str, fields: &[Field<'_>]) {
     log(LogLevel::Error, message, fields);
 }
 
-/// Logs the message with what the operator can do about it, and exits with code 1.
+/// Logs the message and exits with code 1. The remedy has a line of its own, so that the last one stays etcd's.
 #[track_caller]
 pub fn fatal(message: &str, remedy: &str, fields: &[Field<'_>]) -> ! {
-    log(LogLevel::Fatal, message, &[fields, &[("remedy", remedy.into())]].concat());
+    log(LogLevel::Error, "the program must end; the next line says why", &[("remedy", remedy.into())]);
+    log(LogLevel::Fatal, message, fields);
     std::process::exit(1)
 }
 
