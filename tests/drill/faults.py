@@ -319,7 +319,7 @@ def member_corrupt(c: Cluster) -> None:
 def certificate_ends(c: Cluster) -> None:
     c.start(f"--cert-file={certify(c, 'own', 400)}", f"--key-file={c.folder}/own.key")
     certify(c, "own", 5)
-    c.expect("certificate", "own.crt ends in 5 days")
+    c.expect("certificate", "own.crt ends in 4 days")
     certify(c, "own", 400)
 
 

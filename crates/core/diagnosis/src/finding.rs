@@ -76,7 +76,9 @@ pub(crate) fn span(millis: i64) -> String {
     let millis = millis.unsigned_abs();
     let units = [(86_400_000, "days"), (3_600_000, "hours"), (60_000, "minutes"), (1000, "s")];
     let (length, unit) = units.into_iter().find(|(length, _)| millis >= 2 * length).unwrap_or((1, "ms"));
-    format!("{} {unit}", (millis + length / 2) / length)
+    // What is left of a certificate must not seem longer than it is.
+    let rounding = if length <= 1000 { length / 2 } else { 0 };
+    format!("{} {unit}", (millis + rounding) / length)
 }
 
 pub(crate) fn count(count: impl Into<i128>, noun: &str) -> String {
