@@ -93,6 +93,7 @@ impl Machine {
     fn programs(&self, build: Build) -> PathBuf {
         self.target.join(match build {
             Build::Debug => "debug",
+            Build::Checked => "checked",
             // Not `release`: the static build replaces the programs there while suites use them.
             Build::Release => "suites/release",
             Build::Static => "one-piece",

@@ -5,7 +5,7 @@
 //!
 //! | placeholder | stands for |
 //! |---|---|
-//! | `{debug}`, `{release}`, `{static}` | the folder with the programs of that [`Build`] |
+//! | `{debug}`, `{checked}`, `{release}`, `{static}` | the folder with the programs of that [`Build`] |
 //! | `{3.4}`, `{3.5.1}`, `{3.5}`, `{3.6}`, `{3.7}` | `--reference VERSION=DIR` for that release of etcd |
 //! | `{cache}` | the folder that `tests/install` fills |
 //! | `{xtask}` | this program |
@@ -20,6 +20,7 @@ pub struct Suite {
     short: Option<Form>,
     /// If absent, a full run uses the short form.
     full: Option<Form>,
+    is_only_by_name: bool,
 }
 
 /// A command and what it may cost.
@@ -65,17 +66,20 @@ pub enum Need {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Build {
     Debug,
+    /// Optimised, with the assertions and overflow checks of the debug build. Only long forms repay its time.
+    Checked,
     Release,
     /// The programs as they are shipped.
     Static,
 }
 
 impl Build {
-    pub const ALL: [Build; 3] = [Build::Debug, Build::Release, Build::Static];
+    pub const ALL: [Build; 4] = [Build::Debug, Build::Checked, Build::Release, Build::Static];
 
     pub fn row(self) -> &'static str {
         match self {
             Build::Debug => "build-debug",
+            Build::Checked => "build-checked",
             Build::Release => "build-release",
             Build::Static => "build-static",
         }
@@ -84,6 +88,7 @@ impl Build {
     pub fn placeholder(self) -> &'static str {
         match self {
             Build::Debug => "{debug}",
+            Build::Checked => "{checked}",
             Build::Release => "{release}",
             Build::Static => "{static}",
         }
@@ -109,7 +114,7 @@ pub const REFERENCES: [Reference; 5] = [
 ];
 
 pub fn suite(name: &'static str, proves: &'static str) -> Suite {
-    Suite { name, proves, needs: &[], short: None, full: None }
+    Suite { name, proves, needs: &[], short: None, full: None, is_only_by_name: false }
 }
 
 impl Suite {
@@ -123,6 +128,11 @@ impl Suite {
 
     pub fn full(self, secs: u64, load: Load, command: &'static str) -> Suite {
         Suite { full: Some(Form { secs, load, command }), ..self }
+    }
+
+    /// Leaves it out of runs that don't name it.
+    pub fn only_by_name(self) -> Suite {
+        Suite { is_only_by_name: true, ..self }
     }
 
     /// The needs that the row names, and those that the placeholders of this form imply.
@@ -162,7 +172,7 @@ impl Form {
 /// The named suites, or all that have this form. A named suite without a short form runs its full one.
 pub fn select<'a>(table: &'a [Suite], names: &[&str], full: bool) -> Vec<(&'a Suite, &'a Form)> {
     let form = |suite: &'a Suite| match names {
-        [] => suite.form(full).filter(|_| !suite.is_build()),
+        [] => suite.form(full).filter(|_| !suite.is_build() && !suite.is_only_by_name),
         _ => suite.form(full).or(suite.full.as_ref()).filter(|_| names.contains(&suite.name)),
     };
     table.iter().filter_map(|suite| Some((suite, form(suite)?))).collect()
@@ -231,6 +241,7 @@ mod tests {
             suite("both", "").short(1, load, "{debug} short").full(1, load, "{static} full"),
             suite("short", "").short(1, load, "only short"),
             suite("full", "").full(1, load, "only full"),
+            suite("named", "").full(1, load, "only named").only_by_name(),
         ]
     }
 
@@ -250,7 +261,7 @@ mod tests {
 
     #[test]
     fn a_named_suite_runs_even_without_a_short_form() {
-        assert_eq!(commands(&["full"], false), ["only full"]);
+        assert_eq!(commands(&["full", "named"], false), ["only full", "only named"]);
         assert_eq!(commands(&["both", "build-debug"], false), ["fill {debug}", "{debug} short"]);
     }
 

@@ -25,10 +25,18 @@ fn builds() -> Vec<Suite> {
             .needs(&[Registry])
             .short(600, Background, RELEASE)
             .full(900, Percent(120), RELEASE),
-        suite("build-static", "the programs link statically; in full, as they are released")
+        suite("build-checked", "the programs of the long forms compile").needs(&[Registry]).full(
+            600,
+            Percent(120),
+            "cargo build --profile checked --locked -p quorate -p e2e -p sim",
+        ),
+        suite("build-static", "the programs link statically")
             .needs(&[Registry, Built(Build::Release), Program("readelf")])
-            .short(60, Percent(100), "packaging/binaries release {static}")
-            .full(2400, Background, "packaging/binaries dist {static}"),
+            .short(60, Percent(100), "packaging/binaries release {static}"),
+        suite("dist", "the programs of a release build, and fit the profile that optimises them; only by name")
+            .needs(&[Registry, Installed("llvm"), Program("readelf")])
+            .full(2400, Background, "packaging/binaries dist")
+            .only_by_name(),
     ]
 }
 
@@ -92,17 +100,17 @@ fn comparisons() -> Vec<Suite> {
     vec![
         suite("differential", "random requests of the v3 API get etcd's responses")
             .short(40, Percent(70), "{debug}/e2e differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 2000")
-            .full(400, Percent(80), "{debug}/e2e differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --seeds 1,2"),
+            .full(400, Percent(80), "{checked}/e2e differential --ours {checked} {3.4} {3.5} {3.6} {3.7} --seeds 1,2"),
         suite("auth-differential", "random users, roles and permissions have the same effect as in etcd")
             .short(30, Percent(60), "{debug}/e2e auth-differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 2000")
             .full(
                 300,
                 Percent(70),
-                "{debug}/e2e auth-differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 6000 --seeds 1,2,3",
+                "{checked}/e2e auth-differential --ours {checked} {3.4} {3.5} {3.6} {3.7} --count 6000 --seeds 1,2,3",
             ),
         suite("v2-differential", "random requests of the v2 API get etcd's responses")
             .short(15, Percent(30), "{debug}/e2e v2-differential --ours {debug} {3.4} --count 2000")
-            .full(200, Percent(50), "{debug}/e2e v2-differential --ours {debug} {3.4} --count 10000 --seeds 1,2"),
+            .full(200, Percent(50), "{checked}/e2e v2-differential --ours {checked} {3.4} --count 10000 --seeds 1,2"),
         suite("gateway", "many more random calls of the JSON gateway than in `cargo test` get etcd's responses")
             .needs(&[Built(Build::Debug), CargoLock, Installed("references")])
             .full(
@@ -164,11 +172,11 @@ fn mixed_clusters() -> Vec<Suite> {
                 "{debug}/e2e mixed --ours {debug} {3.4} {3.5.1} --pause-ms 100 \\
                  --scenarios return-3.5.1,in-place-3.4,found-3.4",
             )
-            .full(450, Percent(80), "{debug}/e2e mixed --ours {debug} {3.4} {3.5.1} --pause-ms 2000"),
+            .full(450, Percent(80), "{checked}/e2e mixed --ours {checked} {3.4} {3.5.1} --pause-ms 2000"),
         suite("mixed", "members of the newest etcd are replaced by Quorate and back, with logins, leases and learners")
             .needs(&[Program("curl"), Program("setpriv")])
             .short(60, Percent(80), "{debug}/e2e mixed --ours {debug} {3.7} --pause-ms 0")
-            .full(300, Percent(80), "{debug}/e2e mixed --ours {debug} {3.5} {3.6} {3.7}"),
+            .full(300, Percent(80), "{checked}/e2e mixed --ours {checked} {3.5} {3.6} {3.7}"),
         suite("mixed-auth", "users, roles and tokens work in clusters of Quorate and etcd")
             .needs(&[Program("curl"), Program("setpriv")])
             .short(
@@ -179,12 +187,12 @@ fn mixed_clusters() -> Vec<Suite> {
             .full(
                 300,
                 Percent(40),
-                "{debug}/e2e mixed-auth --ours {debug} {3.4} {3.5.1} {3.5} {3.6} {3.7} --stopped 2,0",
+                "{checked}/e2e mixed-auth --ours {checked} {3.4} {3.5.1} {3.5} {3.6} {3.7} --stopped 2,0",
             ),
         suite("mixed-random", "random log entries lead to the same database in members of Quorate and etcd")
             .needs(&[Program("setpriv")])
             .short(60, Percent(20), "{debug}/e2e mixed-random --ours {debug} {3.5} {3.6} {3.7} --rounds 5")
-            .full(250, Percent(50), "{debug}/e2e mixed-random --ours {debug} {3.5} {3.6} {3.7} --rounds 40"),
+            .full(250, Percent(50), "{checked}/e2e mixed-random --ours {checked} {3.5} {3.6} {3.7} --rounds 40"),
     ]
 }
 
@@ -193,17 +201,17 @@ fn faults() -> Vec<Suite> {
         // From 200 seeds on, the run fails if a kind of event has never occurred.
         suite("sim", "simulated clusters keep all promises while messages, disks and members fail")
             .short(200, Background, "{debug}/sim --seeds 100")
-            .full(1000, Background, "{debug}/sim --seeds 500"),
+            .full(1000, Background, "{checked}/sim --seeds 500"),
         suite("sim-archive", "an archive restores to what a simulated cluster had, while its store fails too")
             .short(70, Background, "{debug}/sim --archive --from 10001 --seeds 30")
-            .full(1200, Background, "{debug}/sim --archive --from 10001 --seeds 500"),
+            .full(1200, Background, "{checked}/sim --archive --from 10001 --seeds 500"),
         suite("sim-tamper", "what an archive calls restorable restores, although its store loses and hides objects")
             .short(50, Background, "{debug}/sim --tamper --from 20001 --seeds 15")
-            .full(1500, Background, "{debug}/sim --tamper --from 20001 --seeds 500"),
+            .full(1500, Background, "{checked}/sim --tamper --from 20001 --seeds 500"),
         suite("sim-soak", "a simulated cluster keeps its promises for a long time").full(
             300,
             Background,
-            "{debug}/sim --soak --steps 300000",
+            "{checked}/sim --soak --steps 300000",
         ),
         suite("usage", "the counted usage equals a full count after many more writes than in `cargo test`")
             .needs(&[Built(Build::Debug), CargoLock])
@@ -221,7 +229,7 @@ fn faults() -> Vec<Suite> {
         suite("crash", "no acknowledged write is lost when a server is killed")
             .needs(&[Disk])
             .short(5, Percent(100), "{debug}/e2e crash --ours {debug} --cycles 10")
-            .full(100, Percent(80), "{debug}/e2e crash --ours {debug} --cycles 60"),
+            .full(100, Percent(80), "{checked}/e2e crash --ours {checked} --cycles 60"),
         suite("failpoints", "no acknowledged write is lost when a member panics at any failpoint").short(
             75,
             Percent(20),
@@ -239,16 +247,16 @@ fn faults() -> Vec<Suite> {
                 800,
                 Percent(120),
                 "phases=network5,network3,disks3,full3,stall3,sizes,split
-                 {debug}/e2e cluster-faults --ours {debug} --phases $phases --rounds 2 --hold-ms 8000",
+                 {checked}/e2e cluster-faults --ours {checked} --phases $phases --rounds 2 --hold-ms 8000",
             ),
         suite("drill", "`etcdctl doctor` and the console name each fault of a real cluster, and their advice mends it")
             .needs(&[Root, Program("nft"), Program("cc"), Program("curl"), Program("openssl")])
             .short(150, Percent(100), "tests/drill/run --ours {debug} {3.6}")
-            .full(650, Percent(120), "tests/drill/run --ours {debug} {3.6} --full"),
+            .full(650, Percent(120), "tests/drill/run --ours {checked} {3.6} --full"),
         suite("archive", "archives in MinIO and Azurite restore after faults; a lost majority is recovered")
             .needs(&[Installed("stores"), Program("curl"), Program("openssl")])
             .short(150, Percent(60), "tests/archive/run --ours {debug} {3.7}")
-            .full(1100, Percent(60), "tests/archive/run --ours {debug} {3.7} --full"),
+            .full(1100, Percent(60), "tests/archive/run --ours {checked} {3.7} --full"),
     ]
 }
 
@@ -257,13 +265,13 @@ fn bad_input() -> Vec<Suite> {
         suite("hostile", "bad input from clients, damaged files and a full disk do no harm")
             .needs(&[Root])
             .short(10, Percent(60), "{debug}/e2e hostile --ours {debug} --rounds 40")
-            .full(150, Percent(60), "{debug}/e2e hostile --ours {debug} --rounds 400"),
+            .full(150, Percent(60), "{checked}/e2e hostile --ours {checked} --rounds 400"),
         suite("v2-hostile", "bad requests of the v2 API do no harm")
             .short(40, Percent(60), "{debug}/e2e v2-hostile --ours {debug} {3.4} --rounds 500")
-            .full(200, Percent(40), "{debug}/e2e v2-hostile --ours {debug} {3.4} --rounds 10000"),
+            .full(200, Percent(40), "{checked}/e2e v2-hostile --ours {checked} {3.4} --rounds 10000"),
         suite("hostile-peer", "bad input from peers does no harm, and gets etcd's responses")
             .short(25, Percent(30), "{debug}/e2e hostile-peer --ours {debug} {3.7} --rounds 20")
-            .full(250, Percent(40), "{debug}/e2e hostile-peer --ours {debug} {3.5} {3.6} {3.7} --rounds 200"),
+            .full(250, Percent(40), "{checked}/e2e hostile-peer --ours {checked} {3.5} {3.6} {3.7} --rounds 200"),
         suite("attacks", "clients without permission can't read or change data").short(
             85,
             Percent(40),
@@ -304,7 +312,7 @@ fn users() -> Vec<Suite> {
         suite("kubernetes", "a control plane is switched from etcd to Quorate and back, as docs/kubernetes.md says")
             .needs(&[Root, Installed("kubernetes")])
             .short(330, Percent(90), "tests/kubernetes/run --ours {debug} {3.5} {3.6}")
-            .full(500, Percent(100), "tests/kubernetes/run --ours {debug} {3.5} {3.6} {3.7} --full"),
+            .full(500, Percent(100), "tests/kubernetes/run --ours {checked} {3.5} {3.6} {3.7} --full"),
         suite("console", "the console works in a browser and passes axe; its modules have the right types")
             .needs(&[Installed("console"), Program("chromium")])
             .short(265, Percent(60), "tests/console/run --ours {debug}"),
