@@ -26,8 +26,9 @@ use web::gateway::Gateway;
 use web::v2::V2;
 use web::{Apis, DebugPages, LogLevelPage};
 
-/// Blocking threads per client thread, for reads that wait for the disk.
-const READERS_MAX: usize = 16;
+/// Blocking threads for reads that wait for the disk. The client threads divide them, and each gets two at least, so
+/// that one long read doesn't hold up the others.
+const READERS_MAX: usize = 32;
 
 /// The client threads.
 pub struct ClientThreads {
@@ -73,6 +74,7 @@ impl ClientThreads {
     ) -> io::Result<ClientThreads> {
         let (stop, stopping) = watch::channel(false);
         let mut threads = ClientThreads { threads: Vec::new(), connection_queues: Vec::new(), stop };
+        let readers = (READERS_MAX / receivers.len()).max(2);
         for (number, (batches, feed)) in receivers.into_iter().enumerate() {
             let (listeners, progress_every) = (feed.listeners(), http.config.watch_progress_notify_interval);
             let watch_hub = WatchHub::new(shared.clone(), clock, progress_every, listeners.clone());
@@ -80,7 +82,7 @@ impl ClientThreads {
             let handle = MemberHandle::new(shared.clone(), number, watch_hub, key_watchers, stopping.clone());
             let (sender, connections) = mpsc::unbounded_channel();
             let start = ThreadStart { handle, batches, feed, connections, http: http.clone(), stop: stopping.clone() };
-            threads.threads.push(runtime::spawn(&format!("client-{number}"), move || start.run())?);
+            threads.threads.push(runtime::spawn(&format!("client-{number}"), move || start.run(readers))?);
             threads.connection_queues.push(sender);
         }
         Ok(threads)
@@ -115,9 +117,9 @@ impl ClientThreads {
 }
 
 impl ThreadStart {
-    fn run(self) {
+    fn run(self, readers: usize) {
         let mut builder = tokio::runtime::Builder::new_current_thread();
-        let runtime = builder.enable_all().max_blocking_threads(READERS_MAX).thread_name("reader").build();
+        let runtime = builder.enable_all().max_blocking_threads(readers).thread_name("reader").build();
         let runtime = runtime.unwrap_or_else(|failure| fatal("failed to start a client thread", &failure));
         runtime.block_on(self.serve());
         // No client waits any more for reads in progress.
