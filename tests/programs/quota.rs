@@ -14,6 +14,20 @@ fn db_bytes(data: &Path) -> u64 {
 }
 
 #[tokio::test]
+async fn writes_count_before_they_reach_the_file() {
+    let scratch = TempDir::new("quota-unwritten");
+    let flags = ["--quota-backend-bytes", &QUOTA.to_string(), "--backend-batch-interval=1h"];
+    let server = Server::start(&scratch.path().join("m1.etcd"), &flags).await;
+    let mut kv = server.kv().await;
+    for _ in 0..16 {
+        put(&mut kv, "k", vec![b'x'; 1_000_000]).await.expect("it fits");
+    }
+    let refused = put(&mut kv, "k", vec![b'x'; 1_000_000]).await.expect_err("the quota is reached");
+    assert_eq!(refused.message(), "etcdserver: mvcc: database space exceeded");
+    server.stop();
+}
+
+#[tokio::test]
 async fn a_full_backend_refuses_until_it_is_emptied() {
     let scratch = TempDir::new("quota");
     let data = scratch.path().join("m1.etcd");

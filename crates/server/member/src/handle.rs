@@ -172,7 +172,7 @@ impl MemberHandle {
     /// alarm and fails only once that is applied, so that its client finds the alarm.
     pub async fn check_quota(&self, cost_bytes: u64) -> Result<(), Failure> {
         let view = self.view();
-        if self.shared.settings.quota.fits(view.kv().size(), cost_bytes) {
+        if self.shared.settings.quota.fits(view.kv().expected_size(), cost_bytes) {
             return Ok(());
         }
         let member_id = self.shared.identity.member_id;

@@ -44,6 +44,11 @@ impl Overlay {
         self.bytes
     }
 
+    /// Bytes of the keys and values that were written.
+    pub fn data_bytes(&self) -> usize {
+        self.bytes - self.changes * CHANGE_BYTES
+    }
+
     pub fn records(&self) -> &RecordLog {
         &self.records
     }

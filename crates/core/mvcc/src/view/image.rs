@@ -134,6 +134,17 @@ impl Image {
         self.layers.file.size()
     }
 
+    /// An estimate of [`Image::size`] once all changes are committed. They fill free pages first.
+    pub fn expected_size(&self) -> u64 {
+        let unwritten: usize = self.layers.overlays().map(|overlay| overlay.data_bytes()).sum();
+        self.size().max(self.size_in_use() + unwritten as u64)
+    }
+
+    /// Memory of the changes that are not in the file yet.
+    pub fn unwritten_bytes(&self) -> usize {
+        self.layers.overlay_bytes()
+    }
+
     /// Size without free pages (`dbSizeInUse`).
     pub fn size_in_use(&self) -> u64 {
         self.layers.file.size_in_use()
