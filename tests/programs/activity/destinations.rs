@@ -122,3 +122,12 @@ async fn an_invalid_policy_prevents_the_start() {
     assert!(server.log().contains("policy.yml: rules[0]: unknown field `user`"), "{}", server.log());
     assert!(!setup.path("m1.etcd").exists());
 }
+
+#[tokio::test]
+async fn a_rotated_file_that_is_cut_off_does_not_prevent_the_start() {
+    let setup = Setup::new(PATIENT, &[]);
+    std::fs::create_dir_all(setup.path("logs")).expect("a directory");
+    std::fs::write(setup.path("logs/audit.log.1.gz"), b"\x1f\x8b\x08").expect("written");
+    setup.start().await.stop();
+    assert_eq!(parse(&setup.text())[0]["seq"], 1);
+}

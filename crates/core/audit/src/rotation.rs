@@ -1,6 +1,7 @@
 //! Which files were rotated from a log, by the member itself or by logrotate, and in which order.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 pub const COMPRESSED: &str = ".gz";
 /// The member's own time in a name, with a zero for each digit.
@@ -17,6 +18,11 @@ enum Mark {
     Date(String),
     /// `audit.log.1`, `audit.1.log`
     Count(Reverse<u32>),
+}
+
+/// The file that the writer of a log locks. It is not the log itself, because rotation renames that.
+pub fn lock_of(log: &str) -> String {
+    format!(".{log}.lock")
 }
 
 fn mark_of(log: &str, name: &str) -> Option<Mark> {
@@ -39,7 +45,10 @@ fn mark_of(log: &str, name: &str) -> Option<Mark> {
 /// Those of `names` that were rotated from the file `log`, the oldest first. The time of the last change decides only
 /// between files that different programs have named.
 pub fn rotated<T: Ord>(log: &str, names: impl IntoIterator<Item = String>, changed: impl Fn(&str) -> T) -> Vec<String> {
-    let mut files: Vec<_> = names.into_iter().filter_map(|name| Some((mark_of(log, &name)?, name))).collect();
+    let names: BTreeSet<String> = names.into_iter().collect();
+    // A file with a lock of its own is the log of another member.
+    let unlocked = names.iter().filter(|name| !names.contains(&lock_of(name)));
+    let mut files: Vec<_> = unlocked.filter_map(|name| Some((mark_of(log, name)?, name.clone()))).collect();
     files.sort();
     // While a file is compressed, it exists twice.
     files.dedup_by(|(_, compressed), (_, plain)| compressed.strip_suffix(COMPRESSED) == Some(plain));
@@ -67,6 +76,7 @@ mod tests {
             let names = expected.iter().rev().chain(&others).map(ToString::to_string);
             assert_eq!(rotated("audit.log", names, |_| 0), expected);
         }
+        assert_eq!(rotated("a.log", ["a.1.log", ".a.1.log.lock"].map(String::from), |_| 0), [""; 0]);
         let mixed = ["a.log.2", "a-2026-01-01T00-00-00.000.log", "a.log.1"].map(String::from);
         assert_eq!(rotated("a.log", mixed.clone(), |name| mixed.iter().position(|each| each == name)), mixed);
     }

@@ -90,9 +90,8 @@ impl Destination {
 
 fn open_file(path: &Path, rotation: Rotation) -> io::Result<(Destination, Resumed)> {
     path.parent().map(fs::create_dir_all).transpose()?;
-    // A file of its own, because rotation renames the log.
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let lock = File::create(path.with_file_name(format!(".{name}.lock")))?;
+    let lock = File::create(path.with_file_name(rotation::lock_of(&name)))?;
     lock.try_lock().map_err(|error| match error {
         TryLockError::WouldBlock => io::Error::other("another process writes it"),
         TryLockError::Error(error) => error,
@@ -109,7 +108,7 @@ fn open_file(path: &Path, rotation: Rotation) -> io::Result<(Destination, Resume
     Ok((Destination::File { file: RotatingFile::open(path, rotation)?, _lock: lock }, resumed))
 }
 
-/// Files that logrotate has made may be empty, or belong to another user. Without them, a new chain begins.
+/// Files that logrotate has made may be empty, cut off, or belong to another user. Without them, a new chain begins.
 fn end_of_rotated(path: &Path) -> io::Result<Option<Chain>> {
     let folder = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let names = fs::read_dir(folder)?.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
@@ -118,7 +117,8 @@ fn end_of_rotated(path: &Path) -> io::Result<Option<Chain>> {
     {
         let Ok(file) = File::open(folder.join(name)) else { break };
         let end =
-            if name.ends_with(rotation::COMPRESSED) { tail(MultiGzDecoder::new(file)) } else { tail_of_file(file) }?;
+            if name.ends_with(rotation::COMPRESSED) { tail(MultiGzDecoder::new(file)) } else { tail_of_file(file) };
+        let Ok(end) = end else { break };
         if !end.is_empty() {
             return Ok(Chain::resume(&end).chain);
         }
