@@ -165,6 +165,9 @@ impl Fields {
         let is_utc = name.is_some_and(|name| ["Z", "UTC", "GMT"].contains(&name.to_uppercase().as_str()));
         // Go writes the name of the zone after its offset.
         let (zone, abbreviation) = match (self.offset, name) {
+            (Some(_), Some(word)) if !is_utc && !word.contains('/') && word != word.to_uppercase() => {
+                return Err(format!("{word} is not the name of a zone"));
+            }
             (Some(offset), _) => (TimeZone::fixed(offset), None),
             _ if is_utc => (TimeZone::UTC, None),
             (None, Some(name)) if name.contains('/') => (zones(Some(name))?, None),
@@ -296,6 +299,7 @@ mod tests {
             assert!(parse(text).is_err_and(|error| error.ends_with(EXAMPLES)), "{text}");
         }
         for (text, why) in [
+            ("15:30 +01:00 yesteday", "yesteday is not the name of a zone"),
             ("1M ago", "minutes or months"),
             ("1960-01-01T00:00:00Z", "before 1970"),
             ("Mon 2026-03-01 15:30", "2026-03-01 is a Sunday"),
