@@ -106,6 +106,7 @@ impl MemberStatus {
                 ("connections", connections as usize * net::sockets::CONNECTION_BYTES),
                 ("log", node.log_bytes),
                 ("page_cache", view.kv().cache_bytes()),
+                ("unwritten", view.kv().unwritten_bytes()),
             ],
             has_leader: Some(i64::from(node.leader != 0)),
             is_leader: Some(i64::from(node.role == Role::Leader)),
