@@ -46,6 +46,13 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
 }
 
 fn certificate(cluster: &Cluster<'_>, facts: &MemberFacts, file: &CertificateFacts) -> Option<Finding> {
+    if !file.error.is_empty() {
+        let (name, flag, error) = (cluster.name(facts.id), shown(file.flag.as_bytes()), shown(file.error.as_bytes()));
+        let finding = warning("certificate", format!("The certificate {} cannot be read", shown(file.path.as_bytes())))
+            .because(format!("{name} has it in {flag}: {error}"))
+            .so("The member uses the one that it read last, and will not start again.");
+        return Some(finding.remedy("Put the file back, and let the member's user read it.").of(facts.id));
+    }
     let (left_ms, life_ms) =
         (file.not_after_ms.saturating_sub(facts.time_ms), file.not_after_ms.saturating_sub(file.not_before_ms));
     // One that lives for a day or less is renewed by a program, which is late only in its last quarter.

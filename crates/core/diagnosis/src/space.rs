@@ -54,14 +54,15 @@ fn corrupt(cluster: &Cluster<'_>, id: u64) -> Finding {
         .of(id)
         .because("The members have compared the hashes of their keys.")
         .so("The cluster refuses all requests for keys.");
-    let others_up = cluster.voters_up() - usize::from(cluster.is_up(id) && cluster.voters_up() > 0);
+    let others = || cluster.members.iter().filter(|member| !member.is_learner && member.id != id);
+    let others_up = others().filter(|member| cluster.is_up(member.id)).count();
     match id {
         _ if !cluster.takes_changes() => finding.remedy("That can be mended once the cluster has a leader."),
         0 => finding
             .remedy("Find the member with another hash, replace it, and then lift the alarm. The hashes:")
             .run("etcdctl endpoint hashkv --cluster"),
         _ if !is_member => finding.remedy("That member has been removed, so lift the alarm:").run(DISARM),
-        _ if others_up <= (cluster.voters() - 1) / 2 => finding.remedy(
+        _ if others_up <= others().count() / 2 => finding.remedy(
             "The cluster can't do without this member now. Bring the others up, or restore a backup (docs/recovery.md).",
         ),
         _ => finding
@@ -94,9 +95,10 @@ impl Space<'_> {
         text + if history.is_empty() { "" } else { "." }
     }
 
-    /// Whether a compaction frees at least a tenth, or nobody can tell. Quorate counts the history of every large store.
+    /// Whether a compaction frees at least a tenth, or nobody can tell. Quorate doesn't count the history of a small store.
     fn has_history(&self) -> bool {
-        self.history_bytes().map_or(self.facts.detail() < Detail::All, |history| 10 * history >= self.store.file_bytes)
+        let may_have = self.facts.detail() < Detail::All || percent(self.store) > QUOTA_WARNING_PERCENT;
+        self.history_bytes().map_or(may_have, |history| 10 * history >= self.store.file_bytes)
     }
 
     /// Whether the database would be small enough after a compaction and a defragmentation, or nobody can tell.
@@ -131,6 +133,10 @@ impl Space<'_> {
         }
         let again = if self.is_whole() { "" } else { "Not all members are reached, so check again afterwards. " };
         let remedy = match self.has_history() {
+            true if self.history_bytes().is_none() => {
+                "It is not known how much is history. If dropping it frees too little, delete keys, or raise \
+                 --quota-backend-bytes on all members. Watchers that are behind must read their keys again after this:"
+            }
             true => "Drop the history; watchers that are behind must then read their keys again:",
             false => "Free the unused part of the file:",
         };

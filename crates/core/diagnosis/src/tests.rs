@@ -218,3 +218,28 @@ fn client_urls_must_answer_and_differ() {
     });
     assert_eq!(shared, ["Members advertise the same client URL"]);
 }
+
+#[test]
+fn what_is_not_known_is_not_taken_for_fine() {
+    let unreadable = CertificateFacts { path: "a.pem".into(), error: "gone".into(), ..CertificateFacts::default() };
+    assert_eq!(
+        after(|cluster| cluster.facts[0].certificates.push(unreadable)),
+        ["The certificate a.pem cannot be read"]
+    );
+    let mut cluster = healthy();
+    fill(&mut cluster, 990, 0);
+    cluster.facts.iter_mut().flat_map(|facts| &mut facts.store).for_each(|store| store.history.clear());
+    let finding = &diagnose(&cluster).findings[0];
+    assert_eq!(finding.commands, ["etcdctl compaction --physical 77", "etcdctl defrag --cluster"]);
+    assert!(finding.remedy.contains("raise --quota-backend-bytes"), "{finding:?}");
+}
+
+#[test]
+fn a_corrupt_learner_can_go_even_beside_a_single_voter() {
+    let advice = after(|cluster| {
+        cluster.members.truncate(2);
+        cluster.members[1].is_learner = true;
+        raise(cluster, AlarmType::Corrupt);
+    });
+    assert_eq!(advice[1..3], ["etcdctl member remove b", "etcdctl alarm disarm"]);
+}

@@ -39,14 +39,17 @@ impl Files {
 }
 
 fn first_to_end(file: &CertificateFile) -> Option<CertificateFacts> {
-    // The listeners report a file that has become unreadable.
-    let certificates = tls::read_certificates(&file.path).ok()?;
+    let named =
+        CertificateFacts { flag: file.flag.to_owned(), path: file.path.display().to_string(), ..Default::default() };
+    let certificates = match tls::read_certificates(&file.path) {
+        Ok(certificates) => certificates,
+        Err(error) => return Some(CertificateFacts { error: error.to_string(), ..named }),
+    };
     let first = certificates.iter().min_by_key(|certificate| certificate.not_after().0)?;
     Some(CertificateFacts {
-        flag: file.flag.to_owned(),
-        path: file.path.display().to_string(),
         subject: first.common_name().to_owned(),
         not_before_ms: first.not_before().0.saturating_mul(1000),
         not_after_ms: first.not_after().0.saturating_mul(1000),
+        ..named
     })
 }

@@ -449,6 +449,9 @@ pub struct CertificateFacts {
     pub not_before_ms: i64,
     #[prost(int64, tag = "5")]
     pub not_after_ms: i64,
+    /// Why the file can't be read; then subject and times are missing.
+    #[prost(string, tag = "6")]
+    pub error: ::prost::alloc::string::String,
 }
 /// A flag that should be the same on all members.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

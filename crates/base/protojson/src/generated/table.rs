@@ -2297,6 +2297,7 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
+            Field { number: 6, name: "error", camel: "error", kind: FieldType::String, repeated: false, oneof: None },
         ],
     },
     Message {

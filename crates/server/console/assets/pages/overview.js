@@ -96,7 +96,8 @@ function problems({ diagnosis: { findings, unchecked } }) {
   const limits = unchecked.length > 0 && notice("info", h("strong", {}, "Not checked: "), unchecked.join("; "));
   if (!findings.length) {
     const words = " The cluster has a leader, every member answers, and there is no alarm.";
-    return !cluster.failure && [notice("ok", h("strong", {}, "All is well."), words), limits];
+    const verdict = limits ? "No fault was found." : "All is well.";
+    return !cluster.failure && [notice("ok", h("strong", {}, verdict), words), limits];
   }
   const items = findings.map(({ level, title, evidence, consequence, remedy, commands }) =>
     h(

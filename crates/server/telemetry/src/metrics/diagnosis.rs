@@ -37,7 +37,8 @@ impl DiagnosisScrape {
         gauge("quorate_finding", "1 for each finding of the diagnosis.", present.into_iter().collect());
         let help = "Voting members that may still fail before the cluster stops.";
         gauge("quorate_failures_tolerated", help, vec![(String::new(), self.diagnosis.failures_tolerated)]);
-        let ends = self.certificates.iter().map(|file| (label("flag", &file.flag), file.not_after_ms / 1000));
+        let readable = self.certificates.iter().filter(|file| file.error.is_empty());
+        let ends = readable.map(|file| (label("flag", &file.flag), file.not_after_ms / 1000));
         let help = "When the first certificate in the file of a flag ends, in seconds since 1970.";
         gauge("quorate_certificate_expiry_timestamp_seconds", help, ends.collect());
     }
