@@ -291,7 +291,8 @@ pub(crate) fn lock_file(file: &dyn File, path: &Path) -> Result<(), WalError> {
 }
 
 pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_os_string();
+    // Without a final slash, or the new name would lie within the old one.
+    let mut name = path.components().as_path().as_os_str().to_os_string();
     name.push(suffix);
     PathBuf::from(name)
 }
