@@ -12,7 +12,7 @@ use super::{ToolError, io_error};
 
 const MARKER: &str = "unfinished-restore";
 
-/// The marker is locked while this exists. It holds the path of the log.
+/// The marker is locked while this exists.
 pub(super) struct Unfinished<'a> {
     disk: &'a dyn Disk,
     dir: &'a MemberDir,
@@ -25,12 +25,10 @@ pub(crate) fn is_marked(disk: &dyn Disk, data_dir: &Path) -> bool {
     disk.exists(&marker(data_dir)).unwrap_or(false)
 }
 
-/// Whether an interrupted command was creating this log.
+/// Whether an interrupted command was creating this log. One outside the marked directory may have become another
+/// member's since, so it never counts.
 pub(super) fn owns_log(disk: &dyn Disk, dir: &MemberDir) -> bool {
-    let wanted = dir.wal().as_os_str().as_encoded_bytes();
-    let mut found = vec![0; wanted.len() + 1];
-    let read = disk.open(&marker(dir.data_dir()), Open::Read).and_then(|file| file.read_at(0, &mut found));
-    read.is_ok_and(|length| found[..length] == *wanted)
+    dir.wal() == dir.member().join("wal") && is_marked(disk, dir.data_dir())
 }
 
 fn marker(data_dir: &Path) -> PathBuf {
@@ -64,23 +62,14 @@ impl<'a> Unfinished<'a> {
 
     fn begin(disk: &'a dyn Disk, dir: &'a MemberDir) -> Result<Unfinished<'a>, ToolError> {
         let (data_dir, path) = (dir.data_dir(), marker(dir.data_dir()));
-        let (had_data_dir, has_old_log) = (disk.exists(data_dir).unwrap_or(true), owns_log(disk, dir));
+        let had_data_dir = disk.exists(data_dir).unwrap_or(true);
         dir.create_data_dir(disk)?;
         let file = disk.open(&path, Open::Create { mode: 0o600 }).map_err(io_error("cannot create", &path))?;
         if !file.try_lock(Lock::FlockExclusive).map_err(io_error("cannot lock", &path))? {
             return Err(ToolError::BeingCreated { path: data_dir.to_owned() });
         }
         remove(disk, &dir.member())?;
-        if has_old_log {
-            remove(disk, dir.wal())?;
-        }
-        let mark = || {
-            file.set_len(0)?;
-            file.write_all_at(0, dir.wal().as_os_str().as_encoded_bytes())?;
-            file.sync_all()?;
-            disk.sync_dir(data_dir)
-        };
-        mark().map_err(io_error("cannot write", &path))?;
+        file.sync_all().and_then(|()| disk.sync_dir(data_dir)).map_err(io_error("cannot write", &path))?;
         Ok(Unfinished { disk, dir, had_data_dir, _lock: file })
     }
 

@@ -127,6 +127,22 @@ fn an_interrupted_restore_starts_whole_or_not_at_all_and_can_be_repeated() {
 }
 
 #[test]
+fn a_repeated_restore_leaves_the_log_of_another_member_alone() {
+    let disk = MemDisk::new(3);
+    with_snapshot(&disk).stop();
+    let with_log = |disk: &MemDisk, dir| RestoreOptions { wal_dir: Some("/log".into()), ..restoring(disk, dir) };
+    let interrupted = |operations| {
+        let cut = disk.fork(operations);
+        cut.cut_after(operations);
+        restore(&with_log(&cut, "/first")).expect_err("it is interrupted");
+        cut.kill()
+    };
+    let left = (0..).map(interrupted).find(|left| left.exists(Path::new("/first/member")).unwrap()).unwrap();
+    restore(&with_log(&left, "/second")).unwrap();
+    assert_eq!(restore(&with_log(&left, "/first")).unwrap_err().to_string(), r#"wal-dir "/log" exists"#);
+}
+
+#[test]
 fn the_revision_can_be_raised() {
     let disk = MemDisk::new(2);
     let revision = with_snapshot(&disk).revision();
