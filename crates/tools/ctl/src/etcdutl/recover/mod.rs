@@ -160,7 +160,9 @@ fn target(flags: &Values) -> Result<(RestoreOptions, Raise), Exit> {
 fn kept_snapshot(flags: &Values) -> Result<Option<PathBuf>, Exit> {
     match flags.get(KEEP_SNAPSHOT) {
         "" => Ok(None),
-        path if Path::new(path).exists() => Err(Exit::bad_args(format!("--keep-snapshot: {path} exists"))),
+        path if Path::new(path).exists() => Err(Exit::bad_args(format!(
+            "--keep-snapshot: {path} exists; choose another name, and restore all members from that file"
+        ))),
         path => Ok(Some(path.into())),
     }
 }

@@ -43,10 +43,13 @@ fn write_snapshot(content: &Content, path: &Path) -> Result<(), Failure> {
     }
 }
 
+/// The file gets its name only when it is complete.
 fn write_new(path: &Path, write: impl FnOnce(&mut File) -> Result<(), Failure>) -> Result<(), Failure> {
-    let created = File::options().write(true).create_new(true).mode(0o600).open(path);
+    let part = path.with_added_extension("part");
+    let created = File::options().write(true).create(true).truncate(true).mode(0o600).open(&part);
     let mut file = created.map_err(|error| format!("{}: {}", path.display(), cli::io_error_reason(&error)))?;
-    write(&mut file).and_then(|()| Ok(file.sync_all()?)).inspect_err(|_| drop(fs::remove_file(path)))
+    let written = write(&mut file).and_then(|()| Ok(file.sync_all().and_then(|()| fs::rename(&part, path))?));
+    written.inspect_err(|_| drop(fs::remove_file(&part)))
 }
 
 /// Turns a snapshot file into a database.
