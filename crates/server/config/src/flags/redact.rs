@@ -34,7 +34,8 @@ pub fn redacted_value(flag: &Row, value: &str) -> String {
 /// Redacts a variable that belongs to no flag.
 pub fn redacted_variable(name: &str, value: &str) -> String {
     // For example, those that container images read before they start the server.
-    let is_secret = name.contains("PASSWORD") && !value.is_empty();
+    let is_secret =
+        (name.contains("PASSWORD") || name.contains("SECRET") || name.ends_with("_KEY")) && !value.is_empty();
     format!("{name}={}", if is_secret { HIDDEN.to_owned() } else { without_users(value) })
 }
 
@@ -53,6 +54,11 @@ mod tests {
 
     fn shown<const N: usize>(args: [&str; N]) -> Vec<String> {
         redacted_args(args.map(str::to_owned))
+    }
+
+    #[test]
+    fn a_guessed_variable_for_a_key_is_not_shown() {
+        assert_eq!(redacted_variable("ETCD_ARCHIVE_KEY", "k"), "ETCD_ARCHIVE_KEY=(not shown)");
     }
 
     #[test]
