@@ -27,7 +27,7 @@ pub use error::{Error, Result};
 pub use format::{Manifest, Position, REVISION_LAG_MAX};
 pub use key::Key;
 pub use marks::{Mark, Marks};
-pub use objects::check_key;
+pub use objects::{check_key, has_data};
 pub use replay::{Progress, Replay, Target, Workspace};
 pub use time::Time;
 pub use times::{EarlierTimes, SAVE_INTERVAL, TIMES_FILE, TimesFile};

@@ -50,6 +50,11 @@ pub fn check_key(store: Arc<dyn Store>, key: Option<Key>) -> Result<()> {
     Objects { store, key }.descriptor().map(drop)
 }
 
+/// Whether the store has a snapshot or a piece, even a damaged one.
+pub fn has_data(store: &dyn Store) -> Result<bool> {
+    Ok(!store.list(format::MANIFESTS, None)?.is_empty() || !store.list(format::PIECES, None)?.is_empty())
+}
+
 impl Objects {
     /// Encodes an object. `salt` must be random.
     pub fn seal(&self, name: &str, header: &impl Message, body: &[u8], salt: [u8; SALT_BYTES]) -> Bytes {

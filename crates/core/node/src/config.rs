@@ -59,6 +59,7 @@ pub struct Config {
     pub unsynced_bytes_max: usize,
     /// Whether a starting member with peers may advance its first election timeout.
     pub initial_election_tick_advance: bool,
+    pub autopilot: autopilot::Options,
 }
 
 impl Default for Config {
@@ -87,6 +88,7 @@ impl Default for Config {
             // as in etcd, enough for a hundred of the largest requests at the same time
             unsynced_bytes_max: 160 << 20,
             initial_election_tick_advance: true,
+            autopilot: autopilot::Options::default(),
         }
     }
 }

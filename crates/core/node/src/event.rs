@@ -90,6 +90,8 @@ pub enum Event {
     PeerProcessEnded { peer: u64 },
     /// The versions that the members report, as requested by [`crate::Action::FetchVersions`].
     Versions(Vec<VersionReport>),
+    /// Runs one round of the autopilot.
+    Autopilot(Box<autopilot::Inputs>),
     /// Stops cleanly: transfers leadership if possible, and syncs all entries.
     Stop,
 }

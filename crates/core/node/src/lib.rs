@@ -17,6 +17,7 @@ mod config;
 pub mod corruption;
 mod event;
 mod ids;
+pub mod joining;
 mod lessor;
 mod log_writer;
 mod node;

@@ -94,16 +94,20 @@ pub(crate) fn lease_checkpoint(id: u64, leases: &[(i64, i64)]) -> Bytes {
 
 /// Raises the alarm that a member's database exceeds its quota.
 pub(crate) fn no_space(id: u64, member: u64) -> Bytes {
-    raise(id, member, AlarmType::Nospace)
+    alarm(id, member, AlarmAction::Activate, AlarmType::Nospace)
+}
+
+pub(crate) fn lift_no_space(id: u64, member: u64) -> Bytes {
+    alarm(id, member, AlarmAction::Deactivate, AlarmType::Nospace)
 }
 
 /// Raises the alarm that a member's data differ from the others'.
 pub(crate) fn corrupt(id: u64, member: u64) -> Bytes {
-    raise(id, member, AlarmType::Corrupt)
+    alarm(id, member, AlarmAction::Activate, AlarmType::Corrupt)
 }
 
-fn raise(id: u64, member: u64, alarm: AlarmType) -> Bytes {
-    let alarm = AlarmRequest { action: AlarmAction::Activate as i32, member_id: member, alarm: alarm as i32 };
+fn alarm(id: u64, member: u64, action: AlarmAction, alarm: AlarmType) -> Bytes {
+    let alarm = AlarmRequest { action: action as i32, member_id: member, alarm: alarm as i32 };
     encode(id, InternalRaftRequest { alarm: Some(alarm), ..InternalRaftRequest::default() })
 }
 

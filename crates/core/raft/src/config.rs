@@ -24,6 +24,8 @@ pub struct Config {
     /// Ticks without a leader after which a follower campaigns. The actual timeout is random for each term, from
     /// `election_ticks..2 * election_ticks`. Must be greater than `heartbeat_ticks`.
     pub election_ticks: usize,
+    /// Ticks by which this member campaigns later, so that others win if they can. It votes as early as ever.
+    pub campaign_delay_ticks: usize,
     /// Ticks between heartbeats.
     pub heartbeat_ticks: usize,
     /// The last index applied before the start. Entries up to it are not returned again. 0 means the storage's first
@@ -64,6 +66,7 @@ impl Default for Config {
         Self {
             id: NONE,
             election_ticks: 10,
+            campaign_delay_ticks: 0,
             heartbeat_ticks: 1,
             applied: 0,
             async_storage_writes: false,

@@ -11,6 +11,7 @@ use proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, Member,
 };
 use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
+use proto::quoratepb::MemberReport;
 use state::Version;
 
 use crate::config::Dialing;
@@ -111,6 +112,21 @@ impl PeerClient {
     pub async fn facts(&self, url: &str, timeout: Duration) -> Result<Bytes, RequestError> {
         let response = self.get(url, "/quorate/facts", Bytes::new(), HeaderMap::new(), timeout).await?;
         Ok(expect_ok(url, response)?.into_body())
+    }
+
+    /// Returns the report of the member at `url` ([`crate::Host::report`]); `None` if it runs etcd.
+    pub async fn report(
+        &self,
+        url: &str,
+        wants_rounds: bool,
+        timeout: Duration,
+    ) -> Result<Option<MemberReport>, RequestError> {
+        let path = if wants_rounds { "/quorate/report?rounds" } else { "/quorate/report" };
+        let response = self.get(url, path, Bytes::new(), HeaderMap::new(), timeout).await?;
+        if response.status() == StatusCode::NOT_FOUND {
+            return Ok(None);
+        }
+        decode(url, expect_ok(url, response)?).map(Some)
     }
 
     /// Returns whether a downgrade is in progress, according to the member at `url`. Always false for members of

@@ -75,6 +75,10 @@ pub trait Host: Send + Sync + 'static {
 
     /// The encoded `MemberFacts`. `None` while the member starts or stops.
     fn facts(&self) -> BoxFuture<Option<Bytes>>;
+
+    /// The encoded `MemberReport`, likewise. With `wants_rounds`, the asking member needs this one to run the autopilot's
+    /// rounds too.
+    fn report(&self, wants_rounds: bool) -> BoxFuture<Option<Bytes>>;
 }
 
 /// Receives a database. All methods may block. If the sink is dropped before [`SnapshotSink::finish`], it deletes what

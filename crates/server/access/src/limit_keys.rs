@@ -1,7 +1,8 @@
-//! Guards the keys under `/quorate/limits/`: their values must be valid, and with authentication on only root may
-//! change them. All of this is checked before the proposal, since members of etcd would apply the entry anyway.
+//! Guards the keys under `/quorate/limits/` and `/quorate/cluster/`: their values must be valid, and with authentication
+//! on only root may change them. This is checked before the proposal, since members of etcd would apply the entry anyway.
 
 use super::Credentials;
+use autopilot::stored::{self, Stored};
 use member::failure::Failure;
 use member::handle::MemberHandle;
 use mvcc::Image;
@@ -13,9 +14,10 @@ use tonic::Code;
 
 /// The applier copies the table of limits for each change.
 const LIMIT_KEYS_MAX: i64 = 10_000;
+const GUARDED: [(&[u8], &[u8]); 2] = [(PREFIX, PREFIX_END), (stored::PREFIX, stored::PREFIX_END)];
 
 impl Credentials {
-    /// Errs if a write must not be proposed because of what it does to limits.
+    /// Errs if a write must not be proposed because of what it does to limits, or to the settings of the cluster.
     pub async fn change_limits(&self, handle: &MemberHandle, request: KvRequest<'_>) -> Result<(), Failure> {
         let mut may_change = false;
         request.for_each(&mut |op| may_change |= writes_limits(op));
@@ -41,9 +43,13 @@ impl Credentials {
         let view = handle.view();
         for op in ops {
             let KvRequest::Put(put) = op else { continue };
-            check_put(view.kv(), put).map_err(|why| {
+            let (what, checked) = match rules::is_limit_key(&put.key) {
+                true => ("limit", check_put(view.kv(), put)),
+                false => ("setting", check_setting(put)),
+            };
+            checked.map_err(|why| {
                 let key = gotext::quote_bytes(&put.key[..put.key.len().min(200)]);
-                Failure::Refused(Code::InvalidArgument, format!("etcdserver: invalid limit {key}: {why}"))
+                Failure::Refused(Code::InvalidArgument, format!("etcdserver: invalid {what} {key}: {why}"))
             })?;
         }
         Ok(())
@@ -52,17 +58,26 @@ impl Credentials {
 
 fn writes_limits(op: KvRequest<'_>) -> bool {
     match op {
-        KvRequest::Put(put) => rules::is_limit_key(&put.key),
-        KvRequest::Delete(delete) => overlaps(PREFIX, &delete.key, &delete.range_end),
+        KvRequest::Put(put) => GUARDED.iter().any(|(prefix, _)| put.key.starts_with(prefix)),
+        KvRequest::Delete(delete) => GUARDED.iter().any(|(prefix, _)| overlaps(prefix, &delete.key, &delete.range_end)),
         KvRequest::Range(_) | KvRequest::Txn(_) => false,
     }
 }
 
-/// A wider range may be deleted by anyone with the permission, as in etcd, as long as it holds no limit.
+/// A wider range may be deleted by anyone with the permission, as in etcd, as long as it holds no guarded key.
 fn needs_root(keys: &Image, op: KvRequest<'_>) -> bool {
     let (key, range_end) = op.keys();
-    let end = if range_end == [0] { PREFIX_END } else { range_end.min(PREFIX_END) };
-    rules::has_only_limit_keys(key, range_end) || keys.count(key.max(PREFIX), end) > 0
+    GUARDED.into_iter().filter(|(prefix, _)| overlaps(prefix, key, range_end)).any(|(prefix, prefix_end)| {
+        let end = if range_end == [0] { prefix_end } else { range_end.min(prefix_end) };
+        (key.starts_with(prefix) && end == range_end) || keys.count(key.max(prefix), end) > 0
+    })
+}
+
+fn check_setting(put: &PutRequest) -> Result<(), String> {
+    if put.lease != 0 {
+        return Err("a setting can't have a lease".to_owned());
+    }
+    if put.ignore_value { Ok(()) } else { Stored::default().set(&put.key, &put.value) }
 }
 
 fn check_put(keys: &Image, put: &PutRequest) -> Result<(), String> {

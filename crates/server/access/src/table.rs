@@ -32,6 +32,7 @@ pub const PATHS: &[(&str, Audience)] = &[
     ("/livez/", Audience::ClientsAndMetrics),
     ("/readyz", Audience::ClientsAndMetrics),
     ("/readyz/", Audience::ClientsAndMetrics),
+    ("/can-stop", Audience::ClientsAndMetrics),
     ("/metrics", Audience::ClientsAndMetrics),
     ("/version", Audience::Clients),
     // `raft.status` and the command line, without its passwords.

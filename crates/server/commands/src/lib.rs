@@ -5,7 +5,8 @@ mod proxy;
 mod remedy;
 
 use std::io::{self, Write};
-use std::process::ExitCode;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitCode};
 
 use auth::TokenOptions;
 use config::{Config, Failure, Loaded, LogConfig, Notice, ProxyMode, Source};
@@ -117,7 +118,11 @@ fn run(config: &Config) {
 fn end(config: &Config, ended: Result<Ended, ServeError>) {
     match ended {
         Ok(Ended::By(signal)) => exit::end_by(signal),
-        Ok(Ended::Removed) => {}
+        Ok(Ended::Removed) if config.upkeep.join_urls.is_empty() => {}
+        Ok(Ended::Removed) => match server::join::record::note_removal(config) {
+            Ok(()) => start_anew(),
+            Err(error) => end(config, Err(error)),
+        },
         Err(ServeError::Discovery(error @ (DiscoveryError::Join(_) | DiscoveryError::ByUrl(_)))) => {
             discovery::log_refusal(config, &error);
             std::process::exit(exit::FAILURE);
@@ -125,6 +130,7 @@ fn end(config: &Config, ended: Result<Ended, ServeError>) {
         Err(error) => {
             let fields = [("error", error.to_string().into())];
             let message = match error {
+                ServeError::Join(_) => "failed to join",
                 ServeError::Audit(_) => "failed to start the audit log",
                 ServeError::Security(SecurityError::Clients(_)) => "listener failed",
                 _ => "discovery failed",
@@ -135,6 +141,16 @@ fn end(config: &Config, ended: Result<Ended, ServeError>) {
             logging::fatal(message, remedy::of(&error), &fields);
         }
     }
+}
+
+/// Replaces this process by a new one with the same arguments. No supervisor is needed, and none sees a failure.
+fn start_anew() -> ! {
+    let mut args = std::env::args_os();
+    // An upgrade may have replaced the file.
+    let program = std::env::current_exe().ok().filter(|path| path.exists()).unwrap_or_else(|| "/proc/self/exe".into());
+    logging::flush();
+    let error = Command::new(program).arg0(args.next().unwrap_or_default()).args(args).exec();
+    logging::fatal("failed to start anew", "Start the same command again.", &[("error", error.to_string().into())])
 }
 
 fn help() {

@@ -7,8 +7,8 @@ pub const FLAGS: &str = "Correct the flag, variable or file that the error names
 pub const TLS_FILES: &str =
     "Check that the files of certificate, key and authorities exist, are readable, and belong together (docs/tls.md).";
 const DAMAGED: &str = "Check --data-dir and --wal-dir, and the directory with `etcdutl verify`. If it is damaged and the others \
-    have a majority, remove this member and add it again with an empty directory. Without a majority, keep the directory \
-    and use `etcdutl recover`.";
+    have a majority, remove this member and add it again with an empty directory; with --join, just move both directories \
+    away. Without a majority, keep the directory and use `etcdutl recover`.";
 
 pub fn of(error: &ServeError) -> &'static str {
     match error {
@@ -18,6 +18,7 @@ pub fn of(error: &ServeError) -> &'static str {
             "Check --initial-cluster, or the records or the service for discovery (docs/discovery.md)."
         }
         ServeError::Config(_) | ServeError::Tracing(_) => FLAGS,
+        ServeError::Join(_) => "Correct what the error names (docs/autopilot.md).",
         ServeError::Security(_) => TLS_FILES,
         ServeError::Audit(_) => {
             "Make the destination writable, or correct the policy; `etcdutl audit explain` checks one."

@@ -23,6 +23,7 @@ mod proxy;
 mod rotation;
 mod size;
 mod sources;
+mod upkeep;
 mod validate;
 
 #[cfg(test)]
@@ -49,6 +50,7 @@ pub use prefix_metrics::{PrefixMetricsConfig, ShowPrefixes};
 pub use proxy::{ProxyConfig, ProxyMode};
 pub use rotation::Rotation;
 pub use size::parse_size;
+pub use upkeep::UpkeepConfig;
 
 /// The complete configuration. The server supports every value here; others were refused before.
 #[derive(Clone, Debug, PartialEq)]
@@ -193,6 +195,7 @@ pub struct Config {
     pub self_signed_cert_validity: u64,
 
     pub archive: Option<ArchiveConfig>,
+    pub upkeep: UpkeepConfig,
 
     /// The release that this member reports.
     pub compat_version: Compat,

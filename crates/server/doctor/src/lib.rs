@@ -13,7 +13,7 @@ mod trend;
 use activity::Activity;
 use config::Config;
 use futures_util::future::join_all;
-use latest::Latest;
+pub use latest::Latest;
 use member::context::MemberContext;
 use net::security::CertificateFile;
 use peer::PeerClient;

@@ -25,6 +25,9 @@ pub fn of(config: &Config, member: &MemberContext) -> Vec<Setting> {
         ("auth-token", tokens.to_owned()),
         ("client-cert-auth", switch(config.client_tls.client_cert_auth)),
         ("unsafe-no-fsync", switch(config.unsafe_no_fsync)),
+        ("autopilot", switch(config.upkeep.autopilot.is_enabled)),
+        ("autopilot-dead-after", duration(config.upkeep.autopilot.dead_after)),
+        ("permanent-learners", format!("[{}]", config.upkeep.autopilot.permanent_learners.join(","))),
         ("audit-log", switch(config.audit.is_some())),
         ("archive-to", member.archive.as_ref().map_or_else(|| switch(false), |archive| archive.url.clone())),
     ];

@@ -3,7 +3,8 @@
 
 mod accounting;
 mod activity;
-mod auth;
+pub mod auth;
+mod autopilot;
 pub mod call;
 pub mod cluster;
 mod concurrency;
@@ -42,6 +43,7 @@ pub struct Services {
     auth: Arc<auth::AuthService>,
     accounting: Arc<accounting::AccountingService>,
     activity: Arc<activity::ActivityService>,
+    autopilot: Arc<autopilot::AutopilotService>,
     doctor: Arc<doctor::DoctorService>,
     lock: Arc<concurrency::lock::LockService>,
     election: Arc<concurrency::election::ElectionService>,
@@ -56,6 +58,7 @@ impl Services {
         handle: &MemberHandle,
         recorder: &Arc<Recorder>,
         doctor: &Arc<Doctor>,
+        upkeep: &Arc<upkeep::Upkeep>,
         tracer: Option<Arc<Tracer>>,
     ) -> Arc<Services> {
         let metrics = handle.shared.metrics.clone();
@@ -74,6 +77,7 @@ impl Services {
             auth: Arc::new(auth::AuthService { handle: handle.clone() }),
             accounting: Arc::new(accounting::AccountingService { handle: handle.clone() }),
             activity: Arc::new(activity::ActivityService { recorder: recorder.clone() }),
+            autopilot: Arc::new(autopilot::AutopilotService { handle: handle.clone(), upkeep: upkeep.clone() }),
             doctor: Arc::new(doctor::DoctorService { handle: handle.clone(), doctor: doctor.clone() }),
             lock: Arc::new(concurrency::lock::LockService { handle: handle.clone() }),
             election: Arc::new(concurrency::election::ElectionService { handle: handle.clone() }),

@@ -103,10 +103,15 @@ impl ConsoleTls {
     fn open(config: &Config, client: &Settings) -> Result<ConsoleTls, SetupError> {
         warn_plain(&config.console.urls, client, "console-url", "--client-cert-auth");
         let acceptor = config.console.urls.iter().any(Url::is_tls).then(|| Acceptor::new(client, None)).transpose()?;
+        // With --trusted-ca-file, clients would need certificates. So the authorities may be only in the other flag.
+        let trusted_ca = config.upkeep.join_trusted_ca.as_ref().unwrap_or(&client.trusted_ca).clone();
         Ok(ConsoleTls {
             listener: acceptor.map(|acceptor| TlsListener { acceptor, names_callers: client.client_cert_auth }),
             // The allowed names are those of clients, not of members.
-            connector: Connector::new(&Settings { allowed_hostnames: Vec::new(), ..client.clone() }, &[b"h2"])?,
+            connector: Connector::new(
+                &Settings { allowed_hostnames: Vec::new(), trusted_ca, ..client.clone() },
+                &[b"h2"],
+            )?,
         })
     }
 }
@@ -130,6 +135,27 @@ pub fn towards_clients(config: &Config) -> Result<Connector, SecurityError> {
     let (client, peer) = (client_settings(config)?, peer_settings(config, false)?);
     let as_peer = client.has_no_cert() && (!peer.has_no_cert() || client.trusted_ca.as_os_str().is_empty());
     Connector::new(if as_peer { &peer } else { &client }, &[]).map_err(SecurityError::Clients)
+}
+
+/// For connections to the URLs of `--join`. By default they use the files of the client listeners.
+pub fn for_joining(config: &Config) -> Result<Settings, String> {
+    let (own, client) = (&config.upkeep, client_settings(config).map_err(|error| error.to_string())?);
+    // The allowed names are those of clients, not of members.
+    let mut settings = Settings { allowed_hostnames: Vec::new(), ..client };
+    match (own.join_cert.clone(), own.join_key.clone()) {
+        (Some(cert), Some(key)) => {
+            settings = Settings { cert, key, client_cert: PathBuf::new(), client_key: PathBuf::new(), ..settings };
+        }
+        (None, None) => {}
+        _ => return Err("--join-cert-file and --join-key-file need each other".to_owned()),
+    }
+    if let Some(trusted_ca) = own.join_trusted_ca.clone() {
+        settings = Settings { trusted_ca, self_signed: false, ..settings };
+    }
+    if own.join_urls.iter().any(Url::is_tls) {
+        Connector::new(&settings, &[]).map_err(|error| error.to_string())?;
+    }
+    Ok(settings)
 }
 
 fn check_own_client(client: &Settings) -> Result<(), SetupError> {

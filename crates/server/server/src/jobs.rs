@@ -1,5 +1,6 @@
 //! The list of the leader's jobs.
 
+use crate::join::setup::{EnableAuth, StoreSettings};
 use crate::peers::corruption::{CompactionCheck, HashCheck};
 use config::{Config, Gate};
 use member::handle::MemberHandle;
@@ -11,6 +12,13 @@ pub fn start(config: &Config, handle: &MemberHandle, transport: &Transport) {
     if let Some(interval) = config.corrupt_check_time {
         let job = HashCheck::new(handle.shared.identity.member_id, interval);
         transport.spawn(Box::pin(leader_jobs::run(job, handle.clone())));
+    }
+    if let Some(size) = config.upkeep.size {
+        let job = StoreSettings { size, token: config.initial_cluster_token.clone() };
+        transport.spawn(Box::pin(leader_jobs::run(job, handle.clone())));
+    }
+    if let Some(password_file) = config.upkeep.root_password_file.clone().filter(|_| config.upkeep.enables_auth) {
+        transport.spawn(Box::pin(leader_jobs::run(EnableAuth { password_file }, handle.clone())));
     }
     if config.gates.enabled(Gate::CompactHashCheck) {
         let job = CompactionCheck::new(config.compact_hash_check_time);

@@ -2,5 +2,6 @@
 
 pub mod clients;
 mod jobs;
+pub mod join;
 mod peers;
 pub mod serve;

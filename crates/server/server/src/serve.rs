@@ -2,8 +2,9 @@
 
 use crate::clients::listen::{Dispatcher, Listener, ListenerTls};
 use crate::clients::threads::{ClientThreads, HttpServices};
+use crate::join::{self, Join};
 use crate::peers::corruption;
-use crate::peers::{self, PeerSetup, PeerThread};
+use crate::peers::{self, PeerSetup, PeerThread, Running};
 use ::peer::Dialing;
 use activity::Activity;
 use auth::TokenOptions;
@@ -52,6 +53,8 @@ pub enum ServeError {
     Security(#[from] SecurityError),
     #[error("{0}")]
     Audit(String),
+    #[error("{0}")]
+    Join(String),
     #[error("failed to set up distributed tracing: {0}")]
     Tracing(std::io::Error),
     #[error("failed to start a thread: {0}")]
@@ -108,7 +111,8 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     let archive = config.archive.as_ref().map(Destination::open).transpose().map_err(ServeError::Config)?;
     let clock = Clock::start();
     let security = Security::open(config, !options::has_log(config))?;
-    let listeners = Listeners::bind(config, &security)?;
+    let join = Join::open(config)?;
+    let mut listeners = Listeners::bind(config, &security)?;
     let limits = ConnectionLimits::measure().map_err(ServeError::Config)?.within_memory(ledger::process_bytes());
     let dialing = Dialing { connector: Some(security.connector.clone()), ..dialing::dialing(config) };
     lines::starting(
@@ -121,17 +125,26 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     let metrics = Arc::new(Metrics::new(config.metrics_extensive));
     let activity = Activity::start(config, &metrics).map_err(ServeError::Audit)?;
     let spans = config.tracing.as_ref().map(Exporter::start).transpose().map_err(ServeError::Tracing)?;
-    let booted = match open::open(config, &dialing, &metrics, clock) {
+    let mut first_start = None;
+    if let Some(join) = join.as_ref().filter(|_| !options::has_log(config)) {
+        // Refused connections tell the others at once that the member which ran here is gone.
+        drop(listeners.peers);
+        listeners.clients.append(&mut listeners.metrics);
+        first_start = Some(join.enter(listeners.clients, &dialing, archive.clone())?);
+        listeners = Listeners::bind(config, &security)?;
+    }
+    let booted = match open::open(config, first_start, &dialing, &metrics, clock) {
         Err(StartError::Boot(BootError::Removed)) => {
             // As etcd does: systemd must not take this for a failed start.
             service_manager::ready();
-            log_removed();
+            log_removed(config);
             lines::closing(config, false);
             lines::closing(config, true);
             return Ok(Ended::Removed);
         }
         opened => opened?,
     };
+    join::record::remove(config)?;
     if !booted.fresh && config.gates.enabled(config::Gate::InitialCorruptCheck) {
         corruption::check_before_serving(&booted, &dialing)?;
     }
@@ -174,16 +187,51 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     let tracer = spans.as_ref().map(|spans| spans.tracer.clone());
     let console = security.console.map(|tls| console::Shared::new(config, tls));
     let doctor = Doctor::new(config, &member.shared, &activity, security.certificate_files);
-    let http =
-        HttpServices { console, activity, doctor, metrics, config: Arc::new(config.clone()), v2_stats, args, tracer };
+    let upkeep = upkeep::Upkeep::new(config, &member.shared);
+    let http = HttpServices {
+        console,
+        activity,
+        doctor,
+        upkeep,
+        metrics,
+        config: Arc::new(config.clone()),
+        v2_stats,
+        args,
+        tracer,
+    };
     let threads = ClientThreads::start(&member.shared, batches.into_iter().zip(feed_ends).collect(), &http, clock)?;
     let for_peers = threads.for_peers(&member.shared, clock);
-    let peering = prepared.start(for_peers.clone(), http.doctor.clone(), peer_batches)?;
+    let running = Running { handle: for_peers.clone(), doctor: http.doctor.clone(), upkeep: http.upkeep.clone() };
+    let peering = prepared.start(running, peer_batches)?;
+    if let Some(join) = join {
+        peering.transport().spawn(Box::pin(join.follow_up(for_peers.clone())));
+    }
     crate::jobs::start(config, &for_peers, peering.transport());
     lines::now_serving(config, member.shared.identity.member_id);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let dispatcher = Dispatcher::new(threads.connection_queues(), &limits, &member.shared);
     let ended = runtime.block_on(run(config, listeners, &member, dispatcher, &threads, &peering, &for_peers));
+    let joined = stop_listening(config, threads, runtime, &ended);
+    // A leader transfers its leadership over the peer connections, so they close last.
+    member.stop();
+    peering.stop();
+    http.activity.stop();
+    if let Some(spans) = spans {
+        spans.stop();
+    }
+    joined?;
+    let ended = ended?;
+    lines::closing(config, true);
+    Ok(ended)
+}
+
+/// Ends the client threads, and then the listeners for peers, which `runtime` has.
+fn stop_listening(
+    config: &Config,
+    threads: ClientThreads,
+    runtime: tokio::runtime::Runtime,
+    ended: &Result<Ended, ServeError>,
+) -> std::io::Result<()> {
     threads.stop();
     if let Ok(Ended::By(Signal::Interrupt)) = ended {
         // A second SIGINT means that the operator does not want to wait.
@@ -196,17 +244,7 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     log_peers_closed(false);
     runtime.shutdown_background();
     log_peers_closed(true);
-    // A leader transfers its leadership over the peer connections, so they close last.
-    member.stop();
-    peering.stop();
-    http.activity.stop();
-    if let Some(spans) = spans {
-        spans.stop();
-    }
-    joined?;
-    let ended = ended?;
-    lines::closing(config, true);
-    Ok(ended)
+    joined
 }
 
 /// Accepts peers at once and clients as soon as the member is ready; returns when the process is to end.
@@ -271,7 +309,7 @@ async fn run(
         _ = phase.wait_for(|phase| matches!(phase, Phase::Stopped { .. })) => Ended::Removed,
     };
     if ended == Ended::Removed {
-        log_removed();
+        log_removed(config);
     }
     lines::closing(config, false);
     Ok(ended)
@@ -302,8 +340,11 @@ fn log_console(config: &Config, url: &Url) {
     logging::info("serving the console", &[("url", url.to_string().into()), ("write", config.console.write.into())]);
 }
 
-fn log_removed() {
+fn log_removed(config: &Config) {
     logging::warn("server error", &[("error", BootError::Removed.to_string().into())]);
+    if !config.upkeep.join_urls.is_empty() {
+        return;
+    }
     let remedy = "Keep the directory until the cluster is healthy. To use this machine again, run `etcdctl member add`, and \
                   start with an empty directory.";
     logging::warn("data-dir used by this member must be removed", &[("remedy", remedy.into())]);

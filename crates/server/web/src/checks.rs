@@ -70,6 +70,12 @@ pub(super) async fn run(context: &Context, set: CheckSet, uri: &Uri) -> Response
             }
         }
     }
+    // Not a named check, so that the list stays etcd's.
+    if set.endpoint == "readyz" && !set.single && context.status.awaits_authentication() {
+        let failure = "[-]authentication failed: it is not on yet";
+        report.push_str(&format!("{failure}\n"));
+        failures.push(failure.to_owned());
+    }
     if failures.is_empty() {
         let verbose = !parameters(uri, "verbose").is_empty();
         let mut response = with_type(StatusCode::OK, TEXT, if verbose { report + "ok\n" } else { "ok\n".into() });

@@ -1,4 +1,4 @@
-//! `/health`: alarms, leader and a test read.
+//! `/health`: alarms, leader and a test read. `/can-stop`: whether the others can do without this member.
 
 use axum::body::Body;
 use axum::http::{Response, StatusCode, Uri};
@@ -21,6 +21,13 @@ pub(super) async fn health(context: &Context, uri: &Uri) -> Response<Body> {
             logging::warn("/health error", &[("output", (&body).into()), ("status-code", 503u32.into())]);
             plain_text(StatusCode::SERVICE_UNAVAILABLE, &body)
         }
+    }
+}
+
+pub(super) async fn can_stop(context: &Context) -> Response<Body> {
+    match context.status.can_stop().await {
+        Ok(reason) => plain_text(StatusCode::OK, &reason),
+        Err(reason) => plain_text(StatusCode::SERVICE_UNAVAILABLE, &reason),
     }
 }
 

@@ -48,6 +48,14 @@ pub trait Status: Send + Sync + 'static {
     fn check_forwarding(&self) -> Pin<Box<dyn Future<Output = Result<(), String>> + Send + '_>> {
         Box::pin(async { Ok(()) })
     }
+    /// Whether the others are a majority without this member, with the reason.
+    fn can_stop(&self) -> Pin<Box<dyn Future<Output = Result<String, String>> + Send + '_>> {
+        Box::pin(async { Err("this is not a member".to_owned()) })
+    }
+    /// Whether authentication was asked for, and is still off.
+    fn awaits_authentication(&self) -> bool {
+        false
+    }
     /// The response to `/version`.
     fn versions(&self) -> Versions;
     /// Computes those values of the metrics page that take too long for a client thread.
@@ -210,7 +218,8 @@ async fn route(context: &Context, method: &Method, uri: &Uri, headers: &HeaderMa
         "/version" if version => get_only(method, || versions(context)),
         "/metrics" if metrics => metrics_page(context, headers).await,
         "/health" if health && method == Method::GET => health::health(context, uri).await,
-        "/health" if health => method_not_allowed(),
+        "/can-stop" if health && method == Method::GET => health::can_stop(context).await,
+        "/health" | "/can-stop" if health => method_not_allowed(),
         _ if health => match checks::find(path) {
             Some(_) if method != Method::GET => method_not_allowed(),
             Some(set) => checks::run(context, set, uri).await,

@@ -62,9 +62,11 @@ pub enum Method {
     Disconnect,
     ArchiveStatus,
     Diagnose,
+    AutopilotStatus,
+    Readiness,
 }
 
-pub(super) static ROWS: [Row; 58] = [
+pub(super) static ROWS: [Row; 60] = [
     Row {
         method: Method::Range,
         name: "Range",
@@ -1051,6 +1053,40 @@ pub(super) static ROWS: [Row; 58] = [
         for_learners: true,
         proxy: ProxyRoute::Forward,
     },
+    Row {
+        method: Method::AutopilotStatus,
+        name: "AutopilotStatus",
+        path: "/quoratepb.Autopilot/AutopilotStatus",
+        service: "quoratepb.Autopilot",
+        short_name: "AutopilotStatus",
+        flow: Flow::Unary,
+        privilege: Privilege::AnyUser,
+        audit: AuditKind::Status,
+        changes: Changes::Nothing,
+        may_repeat: true,
+        names_keys: false,
+        may_delay: true,
+        may_block: false,
+        for_learners: true,
+        proxy: ProxyRoute::Forward,
+    },
+    Row {
+        method: Method::Readiness,
+        name: "Readiness",
+        path: "/quoratepb.Autopilot/Readiness",
+        service: "quoratepb.Autopilot",
+        short_name: "Readiness",
+        flow: Flow::Unary,
+        privilege: Privilege::AnyUser,
+        audit: AuditKind::Status,
+        changes: Changes::Nothing,
+        may_repeat: true,
+        names_keys: false,
+        may_delay: true,
+        may_block: false,
+        for_learners: true,
+        proxy: ProxyRoute::Forward,
+    },
 ];
 
 pub(super) fn by_path(path: &str) -> Option<Method> {
@@ -1113,6 +1149,8 @@ pub(super) fn by_path(path: &str) -> Option<Method> {
         "/quoratepb.Activity/Disconnect" => Method::Disconnect,
         "/quoratepb.Archive/ArchiveStatus" => Method::ArchiveStatus,
         "/quoratepb.Doctor/Diagnose" => Method::Diagnose,
+        "/quoratepb.Autopilot/AutopilotStatus" => Method::AutopilotStatus,
+        "/quoratepb.Autopilot/Readiness" => Method::Readiness,
         _ => return None,
     })
 }

@@ -505,3 +505,85 @@ pub mod shortage {
         }
     }
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AutopilotStatusRequest {}
+/// What the leader has seen and decided in its last round.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AutopilotStatusResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<super::etcdserverpb::ResponseHeader>,
+    /// Whether the leader runs with --autopilot.
+    #[prost(bool, tag = "2")]
+    pub enabled: bool,
+    #[prost(bool, tag = "3")]
+    pub paused: bool,
+    /// The wanted number of voters; 0 if none is set.
+    #[prost(int64, tag = "4")]
+    pub size: i64,
+    #[prost(message, repeated, tag = "5")]
+    pub members: ::prost::alloc::vec::Vec<MemberHealth>,
+    /// What it will do next, or why not.
+    #[prost(string, repeated, tag = "6")]
+    pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MemberHealth {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// leader, voter, learner or permanent learner
+    #[prost(string, tag = "3")]
+    pub role: ::prost::alloc::string::String,
+    /// healthy, behind, stopping, silent or dead
+    #[prost(string, tag = "4")]
+    pub state: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "5")]
+    pub priority: u64,
+    /// The usual duration of its log's syncs; 0 if it is unknown.
+    #[prost(uint64, tag = "6")]
+    pub sync_us: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadinessRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReadinessResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<super::etcdserverpb::ResponseHeader>,
+    #[prost(message, repeated, tag = "2")]
+    pub members: ::prost::alloc::vec::Vec<MemberReadiness>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MemberReadiness {
+    #[prost(message, optional, tag = "1")]
+    pub member: ::core::option::Option<super::etcdserverpb::Member>,
+    /// Empty if the member has just made a linearizable read, and is not stopping.
+    #[prost(string, tag = "2")]
+    pub error: ::prost::alloc::string::String,
+}
+/// What members tell each other for the autopilot.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MemberReport {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(uint64, tag = "2")]
+    pub priority: u64,
+    /// The syncs of its log since its start, and their total duration.
+    #[prost(uint64, tag = "3")]
+    pub syncs: u64,
+    #[prost(uint64, tag = "4")]
+    pub syncs_us: u64,
+    #[prost(bool, tag = "5")]
+    pub stopping: bool,
+    #[prost(bool, tag = "6")]
+    pub disk_hangs: bool,
+    /// Whether its database is well below the quota.
+    #[prost(bool, tag = "7")]
+    pub has_room: bool,
+    /// The time until the leadership may move again, after this member has moved it.
+    #[prost(uint64, tag = "8")]
+    pub handover_wait_ms: u64,
+    /// Only of a leader.
+    #[prost(message, optional, tag = "9")]
+    pub status: ::core::option::Option<AutopilotStatusResponse>,
+}

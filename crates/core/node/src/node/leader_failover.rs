@@ -29,7 +29,7 @@ impl Node {
         );
         self.core.forget_leader();
         let voters = || self.members.iter().filter(|member| !member.is_learner && member.id != peer);
-        if voters().any(|member| member.id == self.id) {
+        if voters().any(|member| member.id == self.id) && !self.config.autopilot.is_arbiter() {
             let before = voters().filter(|member| member.id < self.id).count();
             // gives the other members time to notice it too
             let delay = self.config.heartbeat / 4;

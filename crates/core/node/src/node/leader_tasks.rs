@@ -199,11 +199,12 @@ impl Node {
         let is_voter = self.members.iter().any(|member| member.id == target && !member.is_learner);
         if !self.is_leader() {
             self.fail(ticket, ClientError::NotLeader);
-        } else if !is_voter {
+        } else if !is_voter || self.autopilot.priority(target) == 0 {
             self.fail(ticket, ClientError::BadLeaderTransferee);
         } else if target == self.id {
             self.reply(ticket, NodeResponse::LeaderMoved);
         } else {
+            self.autopilot.note_handover(now);
             self.start_transfer(Some(ticket), target, now);
         }
     }
@@ -256,7 +257,8 @@ impl Node {
         tracing::warn!("local-member-id" = local_member_id, error = error.text(), "leadership transfer failed");
     }
 
-    /// Stops cleanly: transfers leadership to the voter with the longest connection, and syncs all entries.
+    /// Stops cleanly: transfers leadership to the voter with the highest priority and then the longest connection,
+    /// and syncs all entries.
     pub(super) fn stop(&mut self, now: Duration) {
         if self.stopping.is_some() {
             return;
@@ -264,10 +266,12 @@ impl Node {
         self.stopping = Some(Stopping::HandingOver);
         tracing::info!("server has stopped; stopping cluster version's monitor");
         let others = self.members.iter().filter(|m| m.id != self.id && !m.is_learner).map(|m| m.id);
+        let priority = |id: &u64| self.peers.is_active(*id).then(|| self.autopilot.priority(*id));
+        let highest = others.clone().filter_map(|id| priority(&id)).max();
         let skipped = match (self.is_leader(), others.clone().next()) {
             (false, _) => "skipped leadership transfer; local server is not leader",
             (true, None) => "skipped leadership transfer for single voting member cluster",
-            (true, Some(_)) => match self.peers.longest_connected(others) {
+            (true, Some(_)) => match self.peers.longest_connected(others.filter(|id| priority(id) == highest)) {
                 Some(target) => return self.start_transfer(None, target, now),
                 None => {
                     self.log_failed_transfer(ClientError::Unhealthy);

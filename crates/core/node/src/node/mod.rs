@@ -5,6 +5,7 @@
 //! compaction) and the publication of the member's name; `leases` handles lease requests; `leader_failover` reacts to
 //! the end of the leader's process.
 
+mod autopilot_steps;
 mod leader_failover;
 mod leader_tasks;
 mod leases;
@@ -19,7 +20,7 @@ mod snapshots;
 mod timers;
 mod versions;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -97,6 +98,9 @@ pub struct Node {
     transfers: Vec<Transfer>,
     /// When leadership was last transferred because of a slow disk.
     disk_handover: Option<Duration>,
+    autopilot: autopilot::Autopilot,
+    /// When each member has last answered a heartbeat. Only rounds of the autopilot add members.
+    heard_at: BTreeMap<u64, Option<Duration>>,
     /// Conf changes that wait for the applier.
     changes: Vec<PendingConfChange>,
     publication: Publication,
@@ -210,6 +214,8 @@ impl Node {
             peers: PeerConnections::default(),
             transfers: Vec::new(),
             disk_handover: None,
+            autopilot: autopilot::Autopilot::default(),
+            heard_at: BTreeMap::new(),
             changes: Vec::new(),
             publication: Publication::default(),
             version_discovery: VersionDiscovery::default(),
@@ -270,6 +276,7 @@ impl Node {
             Event::PeerProcessEnded { peer } => self.peer_process_ended(peer, at),
             Event::PeerActivity { peer, connected } => self.peer_activity(peer, connected, at),
             Event::Versions(reports) => self.versions_reported(&reports, at),
+            Event::Autopilot(inputs) => self.autopilot_round(&inputs, at),
             Event::Stop => self.stop(at),
         }
     }
@@ -355,6 +362,11 @@ impl Node {
         let Ok(kind) = MessageType::try_from(message.msg_type) else { return };
         if message.from == 0 || message.from == self.id || message.to != self.id {
             return;
+        }
+        if kind == MessageType::MsgHeartbeatResp
+            && let Some(heard_at) = self.heard_at.get_mut(&message.from)
+        {
+            *heard_at = Some(self.now);
         }
         let dropped = match kind {
             MessageType::MsgApp => self.must_drop_appends(),

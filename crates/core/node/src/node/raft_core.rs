@@ -88,6 +88,8 @@ impl RaftCore {
         let raft_config = raft::Config {
             id,
             election_ticks: config.election_ticks().max(2),
+            // Long enough for a second attempt of the others.
+            campaign_delay_ticks: if config.autopilot.is_arbiter() { 3 * config.election_ticks() } else { 0 },
             heartbeat_ticks: 1,
             applied,
             async_storage_writes: true,

@@ -25,6 +25,7 @@ impl Node {
         }
         let Some(target) = self.successor() else { return };
         self.disk_handover = Some(now);
+        self.autopilot.note_handover(now);
         tracing::warn!(
             "{:x} hands leadership to {target:x}: its own disk has not answered for {} ms",
             self.id,
@@ -34,9 +35,9 @@ impl Node {
         self.core.transfer_leader(target);
     }
 
-    /// The responding voter with the most complete log. It must have all committed entries and also those that this
-    /// member's disk has not written yet; otherwise its disk is no better. The other voters must form a quorum without
-    /// this member, because its vote also waits for its disk.
+    /// The responding voter with the highest priority, and then the most complete log. It must have all committed
+    /// entries and also those that this member's disk has not written yet; otherwise its disk is no better. The other
+    /// voters must form a quorum without this member, because its vote also waits for its disk.
     fn successor(&self) -> Option<u64> {
         let progress = self.core.progress();
         let voters = progress.values().filter(|progress| !progress.is_learner).count();
@@ -48,6 +49,7 @@ impl Node {
         let stuck = self.in_flight.front().map_or(0, InFlightBatch::last_index);
         let wanted = self.core.committed().max(stuck);
         let able = others().filter(|(_, progress)| progress.matched >= wanted);
-        able.max_by_key(|(id, progress)| (progress.matched, std::cmp::Reverse(**id))).map(|(id, _)| *id)
+        able.max_by_key(|(id, progress)| (self.autopilot.priority(**id), progress.matched, std::cmp::Reverse(**id)))
+            .map(|(id, _)| *id)
     }
 }

@@ -255,7 +255,8 @@ impl<S: Storage> Raft<S> {
     pub(crate) fn tick(&mut self) {
         self.election_elapsed += 1;
         if !self.role.is_leader() {
-            if self.is_promotable() && self.election_elapsed >= self.randomized_election_timeout {
+            let timeout = self.randomized_election_timeout + self.config.campaign_delay_ticks;
+            if self.is_promotable() && self.election_elapsed >= timeout {
                 self.election_elapsed = 0;
                 self.hup();
             }

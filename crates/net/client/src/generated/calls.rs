@@ -183,6 +183,14 @@ pub mod methods {
     /// `/quoratepb.Doctor/Diagnose`
     pub const DIAGNOSE: Method<proto::quoratepb::DiagnoseRequest, proto::quoratepb::DiagnoseResponse> =
         Method::new("/quoratepb.Doctor/Diagnose", true);
+    /// `/quoratepb.Autopilot/AutopilotStatus`
+    pub const AUTOPILOT_STATUS: Method<
+        proto::quoratepb::AutopilotStatusRequest,
+        proto::quoratepb::AutopilotStatusResponse,
+    > = Method::new("/quoratepb.Autopilot/AutopilotStatus", true);
+    /// `/quoratepb.Autopilot/Readiness`
+    pub const READINESS: Method<proto::quoratepb::ReadinessRequest, proto::quoratepb::ReadinessResponse> =
+        Method::new("/quoratepb.Autopilot/Readiness", true);
 }
 
 /// The paths of the streaming methods.

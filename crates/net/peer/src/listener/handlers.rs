@@ -41,10 +41,10 @@ pub(super) fn version(context: &RequestContext) -> Response {
     response::ok(JSON, json::versions(&context.shared.host.versions()))
 }
 
-/// `/quorate/facts`
-pub(super) async fn facts(context: &RequestContext) -> Response {
-    match context.shared.host.facts().await {
-        Some(facts) => response::ok(PROTOBUF, facts),
+/// `/quorate/facts` and `/quorate/report`
+pub(super) fn encoded(message: Option<Bytes>) -> Response {
+    match message {
+        Some(message) => response::ok(PROTOBUF, message),
         None => response::text(StatusCode::SERVICE_UNAVAILABLE, "the member is starting or stopping"),
     }
 }

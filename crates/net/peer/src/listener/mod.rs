@@ -96,7 +96,7 @@ async fn route(context: RequestContext, request: Request<Incoming>) -> Response 
         "/raft" | "/raft/snapshot" | "/leases" | "/leases/internal" => (post, "POST"),
         // etcd accepts any method here.
         "/raft/probing" => (true, ""),
-        "/members" | "/members/hashkv" | "/version" | "/quorate/facts" => (get, "GET"),
+        "/members" | "/members/hashkv" | "/version" | "/quorate/facts" | "/quorate/report" => (get, "GET"),
         "/downgrade/enabled" if handlers::supports_downgrade(&context) => (get, "GET"),
         _ => return response::text(StatusCode::NOT_FOUND, "404 page not found"),
     };
@@ -112,7 +112,10 @@ async fn route(context: RequestContext, request: Request<Incoming>) -> Response 
         "/members" => handlers::members(&context),
         "/members/hashkv" => handlers::hash_kv(&context, request).await,
         "/version" => handlers::version(&context),
-        "/quorate/facts" => handlers::facts(&context).await,
+        "/quorate/facts" => handlers::encoded(context.shared.host.facts().await),
+        "/quorate/report" => {
+            handlers::encoded(context.shared.host.report(request.uri().query() == Some("rounds")).await)
+        }
         _ => handlers::downgrade_enabled(&context).await,
     }
 }

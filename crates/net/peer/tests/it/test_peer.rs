@@ -130,6 +130,10 @@ impl Drop for TestSink {
 pub struct HostHandle(pub Arc<TestHost>);
 
 impl Host for HostHandle {
+    fn report(&self, _: bool) -> BoxFuture<Option<bytes::Bytes>> {
+        self.facts()
+    }
+
     fn facts(&self) -> BoxFuture<Option<bytes::Bytes>> {
         Box::pin(async { None })
     }

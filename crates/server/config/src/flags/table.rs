@@ -75,6 +75,7 @@ pub enum Status {
 pub enum Section {
     Member,
     Clustering,
+    Autopilot,
     Archive,
     Proxy,
     Security,
@@ -89,9 +90,10 @@ pub enum Section {
 }
 
 impl Section {
-    pub const ALL: [Section; 12] = [
+    pub const ALL: [Section; 13] = [
         Section::Member,
         Section::Clustering,
+        Section::Autopilot,
         Section::Archive,
         Section::Proxy,
         Section::Security,
@@ -108,6 +110,7 @@ impl Section {
         match self {
             Section::Member => "Member",
             Section::Clustering => "Clustering",
+            Section::Autopilot => "Joining and autopilot",
             Section::Archive => "Continuous archive",
             Section::Proxy => "v2 Proxy",
             Section::Security => "Security",

@@ -195,3 +195,17 @@ fn discovery_credentials_need_a_user_and_a_password() {
             .contains(&"the discovery service is used without a login: it needs both a user and a password")
     );
 }
+
+#[test]
+fn flags_of_joining_that_contradict_each_other_are_refused() {
+    for (args, error) in [
+        ("--join=", "--join is empty"),
+        ("--cluster-size=3 --autopilot", "--cluster-size needs --join"),
+        ("--join=http://a:1 --initial-cluster=default=http://a:2", "--join and --initial-cluster cannot be combined"),
+        ("--join=http://a:1 --force-new-cluster", "--join and --force-new-cluster cannot be combined"),
+        ("--autopilot --autopilot-dead-after=4s", "--autopilot-dead-after must be at least 5 election timeouts"),
+        ("--leader-priority=0 --pre-vote=false", "--leader-priority=0 needs --pre-vote"),
+    ] {
+        assert_eq!(verify_error(load_args(&args.split(' ').collect::<Vec<_>>(), &[])), error);
+    }
+}

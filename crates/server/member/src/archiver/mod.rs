@@ -68,6 +68,11 @@ impl Destination {
             _ => Ok(Destination { config: config.clone(), store, key }),
         }
     }
+
+    /// Whether a cluster has written to it. Blocks on the store.
+    pub fn has_data(&self) -> Result<bool, String> {
+        archive::has_data(self.store.as_ref()).map_err(|error| error.to_string())
+    }
 }
 
 /// The applier's end of the archiver.

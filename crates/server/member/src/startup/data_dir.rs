@@ -7,6 +7,11 @@ use std::path::Path;
 use config::go_io_text;
 use telemetry::logging::{self, Value, lines};
 
+/// What `--join` remembers while the member has no log.
+pub const JOIN_RECORD: &str = "join.json";
+/// How the folders begin in which `--join` keeps the data of a removed member.
+pub const SET_ASIDE: &str = "removed-";
+
 /// What a data directory holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataDir {
@@ -69,6 +74,7 @@ fn identify(dir: &Path) -> io::Result<(DataDir, Vec<String>)> {
             "proxy" => proxy = true,
             // Self-signed certificates.
             "fixtures" => {}
+            _ if name.starts_with(JOIN_RECORD) || name.starts_with(SET_ASIDE) => {}
             _ => unexpected.push(name),
         }
     }

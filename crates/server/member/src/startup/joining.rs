@@ -125,7 +125,7 @@ async fn resolve(options: &BootOptions, existing: &mut ExistingCluster, resolver
     existing.resolve_error = resolved.error;
 }
 
-fn from_proto(member: &proto::etcdserverpb::Member) -> state::members::Member {
+pub fn from_proto(member: &proto::etcdserverpb::Member) -> state::members::Member {
     state::members::Member {
         id: member.id,
         name: member.name.clone(),

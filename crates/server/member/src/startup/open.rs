@@ -6,6 +6,7 @@ use crate::startup::StartError;
 use ::peer::Dialing;
 use config::Config;
 use node::boot::{BootError, BootNote, BootOptions, BootedMember};
+use node::joining::FirstStart;
 use runtime::clock::Clock;
 use state::quota::Quota;
 use std::sync::Arc;
@@ -22,6 +23,7 @@ const LOCK_WARNING_DELAY: Duration = Duration::from_secs(10);
 /// Opens or creates the data directory. Waits while another process holds its lock.
 pub fn open(
     config: &Config,
+    first_start: Option<FirstStart>,
     dialing: &Dialing,
     metrics: &Arc<Metrics>,
     clock: Clock,
@@ -29,7 +31,10 @@ pub fn open(
     let db = config.data_dir.join("member").join("snap").join("db");
     let disk = MeteredDisk::new(metrics.clone(), config.wal_path(), db.clone(), config.memory_mlock);
     lines::bootstrapping_cluster();
-    let options = options::boot_options(config, dialing, disk.clone())?;
+    let options = match first_start {
+        Some(start) => options::joined(config, disk.clone(), start)?,
+        None => options::boot_options(config, dialing, disk.clone())?,
+    };
     lines::bootstrapping_storage();
     lines::backend_batches(config.backend_batch_limit, config.backend_batch_interval);
     let began = Instant::now();

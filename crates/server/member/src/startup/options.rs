@@ -6,6 +6,7 @@ use config::{Compat, Config, Discovery, InitialCluster};
 use discovery::{Bootstrap, StubResolver};
 use disk::Disk;
 use node::boot::{BootError, BootOptions, InitialMember};
+use node::joining::FirstStart;
 use state::Version;
 use std::hash::{BuildHasher, Hasher};
 use std::sync::Arc;
@@ -42,6 +43,12 @@ pub fn boot_options(config: &Config, dialing: &Dialing, disk: Arc<dyn Disk>) -> 
     let found = runtime.block_on(discovery::initial_cluster(config, &resolver))?;
     let options = options_in(config, disk, found)?;
     runtime.block_on(joining::consult_members(options, config.join_existing, dialing.clone(), &resolver))
+}
+
+/// The options of `node::boot` after `--join` has settled the first start.
+pub fn joined(config: &Config, disk: Arc<dyn Disk>, start: FirstStart) -> Result<BootOptions, StartError> {
+    let options = options_in(config, disk, Bootstrap { cluster: InitialCluster::new(), token: start.token })?;
+    Ok(BootOptions { initial_cluster: start.members, join: start.existing, ..options })
 }
 
 /// The options for the cluster that was found.
@@ -97,6 +104,7 @@ pub fn node_config(config: &Config) -> Result<node::Config, StartError> {
         learners_max: to_usize(config.max_learners),
         serves_v2: config.enable_v2,
         downgrade_check_interval: config.downgrade_check_time.unwrap_or(runtime::NEVER),
+        autopilot: config.upkeep.autopilot.clone(),
         ..defaults
     })
 }

@@ -25,6 +25,8 @@ pub struct MemberStatus {
     pub metrics: Arc<Metrics>,
     pub activity: Arc<Activity>,
     pub doctor: Arc<Doctor>,
+    pub upkeep: Arc<upkeep::Upkeep>,
+    pub enables_auth: bool,
 }
 
 impl Status for MemberStatus {
@@ -60,6 +62,17 @@ impl Status for MemberStatus {
 
     fn check_forwarding(&self) -> Pin<Box<dyn Future<Output = Result<(), String>> + Send + '_>> {
         Box::pin(grpc::leader::check_path(&self.handle))
+    }
+
+    fn can_stop(&self) -> Pin<Box<dyn Future<Output = Result<String, String>> + Send + '_>> {
+        Box::pin(async {
+            let members = self.upkeep.readiness().await.ok_or(ClientError::Stopped.text())?;
+            autopilot::readiness::can_stop(&members, self.handle.shared.identity.member_id)
+        })
+    }
+
+    fn awaits_authentication(&self) -> bool {
+        self.enables_auth && !self.handle.view().auth().is_enabled()
     }
 
     fn versions(&self) -> Versions {

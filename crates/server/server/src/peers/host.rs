@@ -27,10 +27,17 @@ use std::time::Duration;
 /// of this member may wait for it.
 const REMOVED_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
+/// The parts of the member that exist only after the transport.
+pub struct Running {
+    pub handle: MemberHandle,
+    pub doctor: Arc<Doctor>,
+    pub upkeep: Arc<upkeep::Upkeep>,
+}
+
 /// This member, as the peer protocol uses it.
 pub struct Host {
     /// Set before the protocol's thread starts.
-    pub running: Arc<OnceLock<(MemberHandle, Arc<Doctor>)>>,
+    pub running: Arc<OnceLock<Running>>,
     pub inbox: Inbox,
     pub reader: StateReader,
     pub version: Version,
@@ -44,7 +51,7 @@ pub struct Host {
 
 impl Host {
     fn handle(&self) -> Result<MemberHandle, String> {
-        self.running.get().map(|(handle, _)| handle.clone()).ok_or_else(|| ClientError::Stopped.text().to_owned())
+        self.running.get().map(|running| running.handle.clone()).ok_or_else(|| ClientError::Stopped.text().to_owned())
     }
 }
 
@@ -204,8 +211,13 @@ impl ::peer::Host for Host {
         })
     }
 
+    fn report(&self, wants_rounds: bool) -> BoxFuture<Option<Bytes>> {
+        let upkeep = self.running.get().map(|running| running.upkeep.clone());
+        Box::pin(async move { Some(upkeep?.own_report(wants_rounds).await?.encode_to_vec().into()) })
+    }
+
     fn facts(&self) -> BoxFuture<Option<Bytes>> {
-        let doctor = self.running.get().map(|(_, doctor)| doctor.clone());
+        let doctor = self.running.get().map(|running| running.doctor.clone());
         Box::pin(async move { Some(doctor?.own_facts().await?.encode_to_vec().into()) })
     }
 }

@@ -7,9 +7,8 @@ mod host;
 
 use crate::clients::listen::Dispatcher;
 use ::peer::{Config, Dialing, Identity, Limits, Socket, Transport, TransportTask};
-use doctor::Doctor;
 use host::Host;
-use member::handle::MemberHandle;
+pub use host::Running;
 use member::inbox::Inbox;
 use member::monitor::v2_stats::V2Stats;
 use member::replies::{ReplyBatch, deliver_batches};
@@ -47,7 +46,7 @@ pub struct PeerSetup<'a> {
 pub struct PreparedTransport {
     pub transport: Transport,
     task: TransportTask,
-    running: Arc<OnceLock<(MemberHandle, Arc<Doctor>)>>,
+    running: Arc<OnceLock<Running>>,
 }
 
 /// The thread of the peer protocol.
@@ -85,16 +84,12 @@ pub fn prepare(setup: PeerSetup<'_>) -> PreparedTransport {
 
 impl PreparedTransport {
     /// Starts the thread. `batches` deliver the replies to requests of peers.
-    pub fn start(
-        self,
-        handle: MemberHandle,
-        doctor: Arc<Doctor>,
-        batches: Vec<mpsc::UnboundedReceiver<ReplyBatch>>,
-    ) -> io::Result<PeerThread> {
+    pub fn start(self, parts: Running, batches: Vec<mpsc::UnboundedReceiver<ReplyBatch>>) -> io::Result<PeerThread> {
         let PreparedTransport { transport, task, running } = self;
+        transport.spawn(Box::pin(parts.doctor.clone().run()));
+        transport.spawn(Box::pin(parts.upkeep.clone().run(parts.handle.clone())));
         // The cell is empty, since only this function sets it and consumes `self`.
-        drop(running.set((handle, doctor.clone())));
-        transport.spawn(Box::pin(doctor.run()));
+        drop(running.set(parts));
         let mut builder = tokio::runtime::Builder::new_current_thread();
         let runtime = builder.enable_all().max_blocking_threads(BLOCKING_MAX).thread_name("peer-disk").build()?;
         let thread = runtime::spawn("peers", move || {

@@ -152,6 +152,7 @@ impl Node {
             peers: &self.peers,
             connected_by,
             strict: self.config.strict_reconfig,
+            takes_spares: self.config.autopilot.is_enabled,
             matched: matched.as_ref(),
         };
         match self.stopping {

@@ -56,6 +56,8 @@ pub(in crate::node) struct ReconfigRules<'a> {
     /// recently.
     pub connected_by: Option<Duration>,
     pub strict: bool,
+    /// Whether a learner may join while voters are down, in order to replace one.
+    pub takes_spares: bool,
     /// The last matching log index of each member; `None` if this member is not the leader.
     pub matched: Option<&'a BTreeMap<u64, u64>>,
 }
@@ -69,6 +71,7 @@ impl ReconfigRules<'_> {
             Ok(ConfChangeType::ConfChangeAddNode) => {
                 self.check_new_voter().and_then(|()| self.check_connected_to_add())
             }
+            Ok(ConfChangeType::ConfChangeAddLearnerNode) if self.takes_spares => Ok(()),
             Ok(ConfChangeType::ConfChangeAddLearnerNode) => self.check_connected_to_add(),
             Ok(ConfChangeType::ConfChangeRemoveNode) => self.check_removal(change.node_id),
             Ok(ConfChangeType::ConfChangeUpdateNode) | Err(_) => Ok(()),
@@ -215,6 +218,7 @@ mod tests {
             peers: &peers,
             connected_by: Some(Duration::from_secs(10)),
             strict: true,
+            takes_spares: false,
             matched: Some(&matched),
         };
         rules.check(change)

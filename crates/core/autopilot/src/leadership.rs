@@ -1,0 +1,75 @@
+//! Which voter should lead: no arbiter, then none with a slow disk, then the one with the highest priority.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use crate::{Decision, Options, Seen, Step, seconds};
+
+/// A leader hands over if its syncs take so many times as long as those of the others.
+const SLOW_FACTOR: u32 = 5;
+/// A member is passed over from here on. The gap between the factors keeps the leadership from swinging.
+const DOUBTFUL_FACTOR: u32 = 3;
+/// Quicker syncs count as this long, since their differences are noise.
+const SYNC_MIN: Duration = Duration::from_micros(200);
+
+pub(crate) struct Leadership<'a> {
+    pub options: &'a Options,
+    pub members: &'a [Seen],
+    /// The time until the next hand-over is allowed.
+    pub wait: Duration,
+}
+
+impl Leadership<'_> {
+    /// Adds to `notes` what is not due yet, or can't be done.
+    pub fn decide(&self, notes: &mut Vec<String>) -> Option<Decision> {
+        let leader = self.members.iter().find(|member| member.is_leader)?;
+        let healthy = || self.eligible().filter(|voter| !voter.is_leader && voter.healthy_for.is_some());
+        let quick = || healthy().filter(|voter| !self.is_slow(voter, DOUBTFUL_FACTOR));
+        if leader.priority == Some(0) {
+            let Some(target) = best(quick()).or_else(|| best(healthy())) else {
+                notes.push(format!("{} leads despite its priority 0, since no other voter is ready.", leader.name));
+                return None;
+            };
+            return Some(hand_over(target, &format!("{} has the priority 0", leader.name)));
+        }
+        let (target, why) = if self.is_slow(leader, SLOW_FACTOR) {
+            let target = best(quick().filter(|voter| is_slower(leader, voter, DOUBTFUL_FACTOR)))?;
+            (target, format!("its syncs take {:.1?}, and those of {} {:.1?}", target.sync?, leader.name, leader.sync?))
+        } else {
+            let is_preferred = |voter: &&Seen| voter.priority > leader.priority;
+            let slow = healthy().filter(is_preferred).filter(|voter| self.is_slow(voter, DOUBTFUL_FACTOR));
+            notes.extend(slow.map(|voter| format!("{} has a higher priority, but its disk is slow.", voter.name)));
+            let target = best(quick().filter(is_preferred))?;
+            (target, format!("its priority is {}, and that of {} {}", target.priority?, leader.name, leader.priority?))
+        };
+        let left = self.wait.max(self.options.stable_after.saturating_sub(target.healthy_for?));
+        if left.is_zero() {
+            return Some(hand_over(target, &why));
+        }
+        notes.push(format!("Will hand the leadership to {} in {}: {why}.", target.name, seconds(left)));
+        None
+    }
+
+    fn eligible(&self) -> impl Iterator<Item = &Seen> {
+        self.members.iter().filter(|member| !member.is_learner && member.priority > Some(0))
+    }
+
+    /// Whether it is slower than at least half of the others that could lead.
+    fn is_slow(&self, voter: &Seen, factor: u32) -> bool {
+        let others = || self.eligible().filter(|other| other.id != voter.id && other.sync.is_some());
+        let quicker = others().filter(|other| is_slower(voter, other, factor)).count();
+        quicker > 0 && 2 * quicker >= others().count()
+    }
+}
+
+fn is_slower(one: &Seen, other: &Seen, factor: u32) -> bool {
+    one.sync.zip(other.sync).is_some_and(|(one, other)| one > other.max(SYNC_MIN).saturating_mul(factor))
+}
+
+fn best<'a>(voters: impl Iterator<Item = &'a Seen>) -> Option<&'a Seen> {
+    voters.max_by_key(|voter| (voter.priority, voter.healthy_for, Reverse(voter.id)))
+}
+
+fn hand_over(target: &Seen, why: &str) -> Decision {
+    Decision { step: Step::MoveLeader(target.id), reason: format!("Hands the leadership to {}: {why}.", target.name) }
+}

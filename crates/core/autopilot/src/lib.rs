@@ -1,0 +1,115 @@
+//! The rules by which a cluster keeps its size and places its leader (docs/autopilot.md). No clock, no network: `node`
+//! passes in what it has seen, and carries out at most one [`Step`] of each round.
+//!
+//! [`Autopilot`] remembers for how long things have lasted. `membership` and `leadership` decide by that alone.
+
+mod leadership;
+mod membership;
+pub mod readiness;
+mod round;
+pub mod stored;
+mod syncs;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use proto::etcdserverpb::Member;
+pub use round::{Autopilot, Contact, Inputs, RaftView, dead_members};
+
+/// The time between two rounds.
+pub const INTERVAL: Duration = Duration::from_secs(1);
+/// Also that of members of etcd.
+pub const DEFAULT_PRIORITY: u64 = 1;
+
+/// The flags of one member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Options {
+    /// Whether it promotes and removes members while it leads.
+    pub is_enabled: bool,
+    /// A member must have been healthy for so long before it gets a vote or the leadership.
+    pub stable_after: Duration,
+    pub dead_after: Duration,
+    pub lifts_no_space: bool,
+    /// The names of members that stay learners.
+    pub permanent_learners: Vec<String>,
+    pub priority: Option<u64>,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            is_enabled: false,
+            stable_after: Duration::from_secs(10),
+            dead_after: Duration::from_secs(300),
+            lifts_no_space: false,
+            permanent_learners: Vec::new(),
+            priority: None,
+        }
+    }
+}
+
+impl Options {
+    /// One such member is enough for all to take part in rounds, since any of them may lead.
+    pub fn wants_rounds(&self) -> bool {
+        self.is_enabled || self.priority.is_some()
+    }
+
+    pub fn is_arbiter(&self) -> bool {
+        self.priority == Some(0)
+    }
+
+    pub fn stays_learner(&self, member: &Member) -> bool {
+        member.is_learner && self.permanent_learners.contains(&member.name)
+    }
+}
+
+/// Each names a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    Promote(u64),
+    Remove(u64),
+    MoveLeader(u64),
+    LiftNoSpace(u64),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Decision {
+    pub step: Step,
+    /// A sentence that says what is done, and why.
+    pub reason: String,
+}
+
+/// A member as a round sees it.
+#[derive(Clone, Debug)]
+struct Seen {
+    id: u64,
+    name: String,
+    is_leader: bool,
+    is_learner: bool,
+    stays_learner: bool,
+    /// `None` unless it answers, keeps up with the log, and is not stopping.
+    healthy_for: Option<Duration>,
+    silent_for: Duration,
+    /// `None` if it has not told in this round.
+    priority: Option<u64>,
+    sync: Option<Duration>,
+}
+
+pub fn majority(voters: usize) -> usize {
+    voters / 2 + 1
+}
+
+/// A member's name for sentences, without power over a terminal.
+pub fn name_of(member: &Member) -> String {
+    if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.escape_debug().to_string() }
+}
+
+/// Orders names by the numbers at their ends: `etcd-10` is higher than `etcd-9`.
+pub fn rank(name: &str) -> (&str, usize, &str) {
+    (name.trim_end_matches(|last: char| last.is_ascii_digit()), name.len(), name)
+}
+
+fn seconds(time: Duration) -> String {
+    gotext::format_duration(i128::from(time.as_secs().max(1)) * 1_000_000_000)
+}

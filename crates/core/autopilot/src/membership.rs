@@ -1,0 +1,123 @@
+//! Who gets a vote, and who is removed.
+//!
+//! A promotion adds a healthy voter, so it can't cost a majority. A voter is removed only above the size, and only if the
+//! healthy ones of the rest are a majority.
+
+use std::time::Duration;
+
+use crate::{Decision, Options, Seen, Step, majority, rank, seconds};
+
+pub(crate) struct Membership<'a> {
+    pub options: &'a Options,
+    pub members: &'a [Seen],
+    pub size: Option<usize>,
+    /// For how long there have been more voters than the size.
+    pub surplus_for: Duration,
+}
+
+impl Membership<'_> {
+    /// Adds to `notes` what is not due yet, or can't be done.
+    pub fn decide(&self, notes: &mut Vec<String>) -> Option<Decision> {
+        if !has_majority(self.voters()) {
+            notes.push("Changes no member while the healthy voters are no majority.".to_owned());
+            return None;
+        }
+        let of_voters = match self.size {
+            Some(size) if self.voters().count() > size => self.remove_voter(size, notes),
+            _ => self.promote(notes),
+        };
+        of_voters.or_else(|| self.remove_learner(notes))
+    }
+
+    fn voters(&self) -> impl Iterator<Item = &Seen> + Clone {
+        self.members.iter().filter(|member| !member.is_learner)
+    }
+
+    fn spares(&self) -> impl Iterator<Item = &Seen> {
+        self.members.iter().filter(|member| member.is_learner && !member.stays_learner)
+    }
+
+    fn is_dead(&self, member: &Seen) -> bool {
+        member.silent_for >= self.options.dead_after
+    }
+
+    fn until_dead(&self, member: &Seen) -> String {
+        seconds(self.options.dead_after.saturating_sub(member.silent_for))
+    }
+
+    fn remove_voter(&self, size: usize, notes: &mut Vec<String>) -> Option<Decision> {
+        let followers = self.voters().filter(|voter| !voter.is_leader);
+        let voter = followers.max_by_key(|voter| (voter.silent_for, voter.healthy_for.is_none(), rank(&voter.name)))?;
+        let (name, why) = (&voter.name, format!("there are {} voters, and the size is {size}", self.voters().count()));
+        let left = self.options.dead_after.saturating_sub(self.surplus_for.max(voter.silent_for));
+        if !left.is_zero() {
+            notes.push(format!("Will remove {name} in {}: {why}.", seconds(left)));
+            return None;
+        }
+        // Unhealthy voters go first, so this follows from the majority of all.
+        assert!(has_majority(self.voters().filter(|other| other.id != voter.id)), "{name} is needed for a majority");
+        let dead = if self.is_dead(voter) { "it is dead, " } else { "" };
+        Some(Decision { step: Step::Remove(voter.id), reason: format!("Removes {name}: {dead}{why}.") })
+    }
+
+    fn promote(&self, notes: &mut Vec<String>) -> Option<Decision> {
+        let living = self.voters().filter(|voter| !self.is_dead(voter)).count();
+        let healthy = self.spares().filter_map(|spare| Some((spare, spare.healthy_for?)));
+        let best = healthy.max_by_key(|(_, healthy_for)| *healthy_for);
+        let silent = self.voters().filter(|voter| !voter.silent_for.is_zero());
+        notes.extend(silent.map(|voter| self.prospect(voter, best.map(|(spare, _)| spare))));
+        let why = match self.size {
+            Some(size) if living >= size => {
+                notes.extend(best.map(|(spare, _)| format!("Keeps {} as a spare.", spare.name)));
+                return None;
+            }
+            Some(size) => format!("the size is {size}, and the living voters are {living}"),
+            None => "no size limits the voters".to_owned(),
+        };
+        match best {
+            Some((spare, healthy_for)) if healthy_for >= self.options.stable_after => {
+                let reason =
+                    format!("Promotes {}: it has been healthy for {}; {why}.", spare.name, seconds(healthy_for));
+                return Some(Decision { step: Step::Promote(spare.id), reason });
+            }
+            Some((spare, healthy_for)) => {
+                let left = seconds(self.options.stable_after - healthy_for);
+                notes.push(format!("Will promote {} if it stays healthy for {left} more: {why}.", spare.name));
+            }
+            None if self.size.is_some() || self.spares().next().is_some() => {
+                notes.push(format!("Waits for a healthy learner: {why}."));
+            }
+            None => {}
+        }
+        None
+    }
+
+    /// What becomes of a silent voter.
+    fn prospect(&self, voter: &Seen, spare: Option<&Seen>) -> String {
+        let state = format!("{} has been silent for {}.", voter.name, seconds(voter.silent_for));
+        match spare {
+            _ if self.size.is_none() => format!("{state} It stays, since no size is set (etcdctl autopilot set-size)."),
+            None => format!("{state} It stays, since no replacement is ready; start one with --join."),
+            Some(spare) if self.is_dead(voter) => format!("{state} {} will replace it.", spare.name),
+            Some(spare) => format!("{state} {} will replace it in {}.", spare.name, self.until_dead(voter)),
+        }
+    }
+
+    fn remove_learner(&self, notes: &mut Vec<String>) -> Option<Decision> {
+        let learner = self.spares().filter(|spare| !spare.silent_for.is_zero()).max_by_key(|spare| spare.silent_for)?;
+        let name = &learner.name;
+        if !self.is_dead(learner) {
+            notes.push(format!(
+                "Will remove the learner {name} if it stays silent for {} more.",
+                self.until_dead(learner)
+            ));
+            return None;
+        }
+        let reason = format!("Removes the learner {name}: it has been silent for {}.", seconds(learner.silent_for));
+        Some(Decision { step: Step::Remove(learner.id), reason })
+    }
+}
+
+fn has_majority<'a>(voters: impl Iterator<Item = &'a Seen> + Clone) -> bool {
+    voters.clone().filter(|voter| voter.healthy_for.is_some()).count() >= majority(voters.count())
+}

@@ -1,0 +1,279 @@
+//! One round: notes what raft and the members' reports say, and asks the rules.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use proto::etcdserverpb::Member;
+use proto::quoratepb::{AutopilotStatusResponse, MemberHealth, MemberReport};
+
+use crate::leadership::Leadership;
+use crate::membership::Membership;
+use crate::stored::Stored;
+use crate::syncs::Syncs;
+use crate::{DEFAULT_PRIORITY, Decision, Options, Seen, Step, name_of};
+
+const DEAD: &str = "dead";
+const HANDOVER_INTERVAL: Duration = Duration::from_secs(60);
+/// After a longer time without a round, this member may have been the silent one.
+const GAP_MAX: Duration = Duration::from_secs(5);
+
+/// What a round needs from outside the node.
+#[derive(Clone, Debug)]
+pub struct Inputs {
+    pub stored: Result<Stored, String>,
+    /// Of the members that have answered, this one included. `None` for one that runs etcd.
+    pub reports: BTreeMap<u64, Option<MemberReport>>,
+    /// The members that have raised NOSPACE.
+    pub no_space: Vec<u64>,
+}
+
+impl Inputs {
+    fn report(&self, id: u64) -> Option<&MemberReport> {
+        self.reports.get(&id)?.as_ref()
+    }
+}
+
+/// What a round needs from the node.
+pub struct RaftView<'a> {
+    pub now: Duration,
+    pub own: u64,
+    pub leader: u64,
+    pub term: u64,
+    pub committed: u64,
+    pub election_timeout: Duration,
+    pub members: &'a [Member],
+    /// Only on a leader.
+    pub contacts: BTreeMap<u64, Contact>,
+    /// Whether a change of members or of the leader is in progress.
+    pub is_changing: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Contact {
+    /// When the member has last answered a heartbeat.
+    pub heard_at: Option<Duration>,
+    /// The end of its durable log.
+    pub matched: u64,
+}
+
+/// What one member remembers between rounds.
+#[derive(Debug, Default)]
+pub struct Autopilot {
+    period: Option<Period>,
+    syncs: BTreeMap<u64, Syncs>,
+    priorities: BTreeMap<u64, u64>,
+    /// From when on the leadership may move again, after this member has moved it, and after any member.
+    after_own_handover: Duration,
+    after_any_handover: Duration,
+    status: AutopilotStatusResponse,
+}
+
+/// Rounds without a gap under one leader. Nothing has lasted for longer than its period.
+#[derive(Debug, Default)]
+struct Period {
+    term: u64,
+    leader: u64,
+    began: Duration,
+    last_round: Duration,
+    /// The commit index of the last round, which a healthy member has by now.
+    due_index: u64,
+    known_since: BTreeMap<u64, Duration>,
+    healthy_since: BTreeMap<u64, Duration>,
+    surplus_since: Option<Duration>,
+}
+
+impl Period {
+    fn lasts(&self, term: u64, leader: u64, now: Duration) -> bool {
+        (self.term, self.leader) == (term, leader) && now <= self.last_round + GAP_MAX
+    }
+}
+
+impl Autopilot {
+    pub fn round(&mut self, options: &Options, raft: &RaftView<'_>, inputs: &Inputs) -> Option<Decision> {
+        let RaftView { now, term, leader, committed, .. } = *raft;
+        self.note_reports(raft, inputs);
+        let period = self.period.take().filter(|period| period.lasts(term, leader, now));
+        let mut period =
+            period.unwrap_or_else(|| Period { term, leader, began: now, due_index: committed, ..Period::default() });
+        let decision = if leader == raft.own {
+            self.lead(options, raft, inputs, &mut period)
+        } else {
+            self.follow(options, raft, inputs).filter(|_| now >= period.began + options.stable_after)
+        };
+        self.period = Some(Period { last_round: now, due_index: committed, ..period });
+        if matches!(decision, Some(Decision { step: Step::MoveLeader(_), .. })) {
+            self.note_handover(now);
+        }
+        decision
+    }
+
+    /// `None` unless the leader has just had a round.
+    pub fn status(&self, term: u64, leader: u64, now: Duration) -> Option<&AutopilotStatusResponse> {
+        self.period.as_ref().filter(|period| period.lasts(term, leader, now)).map(|_| &self.status)
+    }
+
+    /// The priority that a member has reported last.
+    pub fn priority(&self, id: u64) -> u64 {
+        self.priorities.get(&id).copied().unwrap_or(DEFAULT_PRIORITY)
+    }
+
+    pub fn note_handover(&mut self, now: Duration) {
+        self.after_own_handover = now + HANDOVER_INTERVAL;
+        self.after_any_handover = self.after_own_handover;
+    }
+
+    /// For this member's report. What it has learnt from others stays out, or each echo would prolong the wait.
+    pub fn handover_wait(&self, now: Duration) -> Duration {
+        self.after_own_handover.saturating_sub(now)
+    }
+
+    fn note_reports(&mut self, raft: &RaftView<'_>, inputs: &Inputs) {
+        for (id, report) in &inputs.reports {
+            self.priorities.insert(*id, report.as_ref().map_or(DEFAULT_PRIORITY, |report| report.priority));
+            let Some(report) = report else { continue };
+            self.syncs.entry(*id).or_default().add(report, raft.now);
+            let wait = Duration::from_millis(report.handover_wait_ms).min(HANDOVER_INTERVAL);
+            self.after_any_handover = self.after_any_handover.max(raft.now + wait);
+        }
+        self.syncs.retain(|id, _| raft.has_member(*id));
+        self.priorities.retain(|id, _| raft.has_member(*id));
+    }
+
+    /// A leader that runs etcd follows none of these rules, so the best of the others asks it for the leadership.
+    fn follow(&self, options: &Options, raft: &RaftView<'_>, inputs: &Inputs) -> Option<Decision> {
+        let voters = raft.members.iter().filter(|member| !member.is_learner);
+        let reports = voters.filter_map(|voter| inputs.report(voter.id));
+        let able = reports.filter(|report| report.priority > 0 && !report.stopping && !report.disk_hangs);
+        let best = able.max_by_key(|report| (report.priority, Reverse(report.id)))?;
+        let is_wanted = best.id == raft.own && (options.is_enabled || best.priority > DEFAULT_PRIORITY);
+        let is_allowed = raft.now >= self.after_any_handover && !inputs.stored.as_ref().ok()?.is_paused;
+        (is_wanted && is_allowed && inputs.reports.get(&raft.leader)?.is_none()).then(|| Decision {
+            step: Step::MoveLeader(raft.own),
+            reason: "Asks for the leadership: the leader knows neither autopilot nor priorities.".to_owned(),
+        })
+    }
+
+    fn lead(
+        &mut self,
+        options: &Options,
+        raft: &RaftView<'_>,
+        inputs: &Inputs,
+        period: &mut Period,
+    ) -> Option<Decision> {
+        period.known_since.retain(|id, _| raft.has_member(*id));
+        period.healthy_since.retain(|id, _| raft.has_member(*id));
+        let members: Vec<Seen> =
+            raft.members.iter().map(|member| self.see(member, options, raft, inputs, period)).collect();
+        let Stored { size, is_paused, .. } = inputs.stored.clone().unwrap_or_default();
+        let has_surplus = size.is_some_and(|size| members.iter().filter(|member| !member.is_learner).count() > size);
+        period.surplus_since = has_surplus.then(|| period.surplus_since.unwrap_or(raft.now));
+        let surplus_for = raft.now - period.surplus_since.unwrap_or(raft.now);
+
+        let (mut notes, wait) = (Vec::new(), self.after_any_handover.saturating_sub(raft.now));
+        let mut decision = Leadership { options, members: &members, wait }.decide(&mut notes);
+        if decision.is_none() && options.is_enabled && inputs.stored.is_ok() {
+            decision = Membership { options, members: &members, size, surplus_for }.decide(&mut notes);
+            decision = decision.or_else(|| lift_no_space(options, raft, inputs, &mut notes));
+        }
+        let obstacle = match &inputs.stored {
+            Err(invalid) => Some(format!("Does nothing, because {invalid}.")),
+            Ok(_) if is_paused => Some("Does nothing until `etcdctl autopilot resume`.".to_owned()),
+            Ok(_) => raft.is_changing.then(|| "Waits for the change that is in progress.".to_owned()),
+        };
+        let delay = if obstacle.is_some() { "Afterwards: " } else { "" };
+        let next = decision.iter().map(|decision| format!("{delay}{}", decision.reason));
+        self.status = AutopilotStatusResponse {
+            header: None,
+            enabled: options.is_enabled,
+            paused: is_paused,
+            size: size.unwrap_or(0) as i64,
+            members: members.iter().map(|member| self.health(member, options, inputs)).collect(),
+            notes: obstacle.iter().cloned().chain(next).chain(notes).collect(),
+        };
+        decision.filter(|_| obstacle.is_none())
+    }
+
+    fn see(
+        &self,
+        member: &Member,
+        options: &Options,
+        raft: &RaftView<'_>,
+        inputs: &Inputs,
+        period: &mut Period,
+    ) -> Seen {
+        let (id, now, is_leader) = (member.id, raft.now, member.id == raft.own);
+        let Contact { heard_at, matched } = raft.contacts.get(&id).copied().unwrap_or_default();
+        let known_since = *period.known_since.entry(id).or_insert(now);
+        let answers = is_leader || heard_at.is_some_and(|at| now <= at + raft.election_timeout);
+        let is_fit = inputs.report(id).is_none_or(|report| !report.stopping && !report.disk_hangs);
+        // Until it has published its name, nobody knows whether it is to stay a learner.
+        let healthy_for = if is_leader || (answers && is_fit && matched >= period.due_index && !member.name.is_empty())
+        {
+            Some(now - *period.healthy_since.entry(id).or_insert(now))
+        } else {
+            period.healthy_since.remove(&id);
+            None
+        };
+        Seen {
+            id,
+            name: name_of(member),
+            is_leader,
+            is_learner: member.is_learner,
+            stays_learner: options.stays_learner(member),
+            healthy_for,
+            silent_for: if answers { Duration::ZERO } else { now - heard_at.unwrap_or_default().max(known_since) },
+            priority: inputs.reports.contains_key(&id).then(|| self.priority(id)),
+            sync: self.syncs.get(&id).and_then(|syncs| syncs.usual(now)),
+        }
+    }
+
+    fn health(&self, member: &Seen, options: &Options, inputs: &Inputs) -> MemberHealth {
+        let role = match member {
+            Seen { is_leader: true, .. } => "leader",
+            Seen { stays_learner: true, .. } => "permanent learner",
+            Seen { is_learner: true, .. } => "learner",
+            Seen { .. } => "voter",
+        };
+        let state = match member.healthy_for {
+            Some(_) => "healthy",
+            None if member.silent_for >= options.dead_after => DEAD,
+            None if inputs.report(member.id).is_some_and(|report| report.stopping) => "stopping",
+            None if member.silent_for.is_zero() && inputs.reports.contains_key(&member.id) => "behind",
+            None => "silent",
+        };
+        MemberHealth {
+            id: member.id,
+            name: member.name.clone(),
+            role: role.to_owned(),
+            state: state.to_owned(),
+            priority: self.priority(member.id),
+            sync_us: member.sync.map_or(0, |sync| sync.as_micros().max(1) as u64),
+        }
+    }
+}
+
+impl RaftView<'_> {
+    fn has_member(&self, id: u64) -> bool {
+        self.members.iter().any(|member| member.id == id)
+    }
+}
+
+/// The members that a leader with this status would replace.
+pub fn dead_members(status: &AutopilotStatusResponse) -> Vec<u64> {
+    status.members.iter().filter(|member| status.enabled && member.state == DEAD).map(|member| member.id).collect()
+}
+
+fn lift_no_space(options: &Options, raft: &RaftView<'_>, inputs: &Inputs, notes: &mut Vec<String>) -> Option<Decision> {
+    let raiser = *inputs.no_space.first().filter(|_| options.lifts_no_space)?;
+    let obstacle = |member: &Member| match inputs.report(member.id) {
+        Some(report) if !report.has_room => Some(format!("the database of {} is nearly full", name_of(member))),
+        None if inputs.no_space.contains(&member.id) => Some(format!("{} does not report its space", name_of(member))),
+        _ => None,
+    };
+    if let Some(why) = raft.members.iter().find_map(obstacle) {
+        notes.push(format!("Keeps the alarm NOSPACE: {why}."));
+        return None;
+    }
+    Some(Decision { step: Step::LiftNoSpace(raiser), reason: "Lifts the alarm NOSPACE: there is room again.".into() })
+}

@@ -1,0 +1,214 @@
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use proto::etcdserverpb::Member;
+use proto::quoratepb::{MemberReadiness, MemberReport};
+
+use crate::Step::{LiftNoSpace, MoveLeader, Promote, Remove};
+use crate::stored::{self, Stored};
+use crate::{Autopilot, Contact, Inputs, Options, RaftView, Step, readiness};
+
+/// Members m1, m2 and so on, each with an autopilot of its own. m1 leads, and the size is the number of voters.
+#[derive(Default)]
+struct Cluster {
+    options: Options,
+    stored: Stored,
+    members: Vec<Member>,
+    pilots: BTreeMap<u64, Autopilot>,
+    reports: BTreeMap<u64, MemberReport>,
+    contacts: BTreeMap<u64, Contact>,
+    sync_us: BTreeMap<u64, u64>,
+    down: Vec<u64>,
+    behind: Vec<u64>,
+    etcd: Vec<u64>,
+    no_space: Vec<u64>,
+    leader: u64,
+    secs: u64,
+}
+
+impl Cluster {
+    fn new(voters: u64, learners: u64) -> Cluster {
+        let ids = 1..=voters + learners;
+        let member = |id| Member { id, name: format!("m{id}"), is_learner: id > voters, ..Member::default() };
+        Cluster {
+            options: Options { is_enabled: true, dead_after: Duration::from_secs(30), ..Options::default() },
+            stored: Stored { size: Some(voters as usize), ..Stored::default() },
+            members: ids.clone().map(member).collect(),
+            reports: ids.map(|id| (id, MemberReport { id, priority: 1, ..MemberReport::default() })).collect(),
+            leader: 1,
+            ..Cluster::default()
+        }
+    }
+
+    fn report(&mut self, id: u64) -> &mut MemberReport {
+        self.reports.get_mut(&id).unwrap()
+    }
+
+    /// The steps of so many seconds, each with its second.
+    fn run(&mut self, secs: u64) -> Vec<(u64, Step)> {
+        (0..secs).filter_map(|second| Some((second, self.round()?))).collect()
+    }
+
+    fn round(&mut self) -> Option<Step> {
+        self.secs += 1;
+        let (now, mut reports) = (Duration::from_secs(self.secs), BTreeMap::new());
+        for (id, report) in self.reports.iter_mut().filter(|(id, _)| !self.down.contains(id)) {
+            report.syncs += 1;
+            report.syncs_us += self.sync_us.get(id).unwrap_or(&2000);
+            report.handover_wait_ms = self.pilots.entry(*id).or_default().handover_wait(now).as_millis() as u64;
+            reports.insert(*id, Some(report.clone()).filter(|_| !self.etcd.contains(id)));
+            let matched = if self.behind.contains(id) { 0 } else { self.secs };
+            self.contacts.insert(*id, Contact { heard_at: Some(now), matched });
+        }
+        let inputs = Inputs { stored: Ok(self.stored.clone()), reports, no_space: self.no_space.clone() };
+        let mut steps = Vec::new();
+        for (own, pilot) in self.pilots.iter_mut().filter(|(id, _)| !self.etcd.contains(id)) {
+            let raft = RaftView {
+                now,
+                own: *own,
+                leader: self.leader,
+                term: 1,
+                committed: self.secs,
+                election_timeout: Duration::from_millis(900),
+                members: &self.members,
+                contacts: self.contacts.clone(),
+                is_changing: false,
+            };
+            steps.extend(pilot.round(&self.options, &raft, &inputs).map(|decision| decision.step));
+        }
+        assert!(steps.len() <= 1, "{steps:?}");
+        match *steps.first()? {
+            Promote(id) => self.members.iter_mut().for_each(|member| member.is_learner &= member.id != id),
+            Remove(id) => self.members.retain(|member| member.id != id),
+            MoveLeader(id) => self.leader = id,
+            LiftNoSpace(_) => self.no_space.clear(),
+        }
+        steps.pop()
+    }
+
+    fn notes(&self) -> String {
+        self.pilots[&self.leader].status(1, self.leader, Duration::from_secs(self.secs)).unwrap().notes.join(" ")
+    }
+}
+
+#[test]
+fn a_spare_is_promoted_before_a_dead_voter_is_removed() {
+    let mut cluster = Cluster::new(3, 1);
+    assert_eq!(cluster.run(100), []);
+    cluster.down = vec![2];
+    assert_eq!(cluster.run(10), []);
+    assert_eq!(cluster.notes(), "m2 has been silent for 10s. m4 will replace it in 20s. Keeps m4 as a spare.");
+    assert_eq!(cluster.run(100), [(19, Promote(4)), (20, Remove(2))]);
+}
+
+#[test]
+fn a_dead_voter_stays_without_a_ready_spare_a_majority_or_permission() {
+    type Change = fn(&mut Cluster);
+    let cases: [(Change, &str); 6] = [
+        (|cluster| cluster.behind = vec![4], "no replacement is ready"),
+        (|cluster| cluster.report(4).stopping = true, "no replacement is ready"),
+        (|cluster| cluster.options.permanent_learners = vec!["m4".into()], "no replacement is ready"),
+        (|cluster| cluster.behind = vec![3], "no majority"),
+        (|cluster| cluster.stored.is_paused = true, "resume`. Afterwards: Promotes m4"),
+        (|cluster| cluster.options.is_enabled = false, ""),
+    ];
+    for (change, note) in cases {
+        let mut cluster = Cluster { down: vec![2], ..Cluster::new(3, 1) };
+        change(&mut cluster);
+        assert_eq!(cluster.run(100), [], "{note}");
+        assert!(cluster.notes().contains(note), "{}", cluster.notes());
+    }
+}
+
+#[test]
+fn without_a_size_only_learners_change() {
+    let mut cluster = Cluster { down: vec![2, 5], stored: Stored::default(), ..Cluster::new(3, 2) };
+    assert_eq!(cluster.run(100), [(10, Promote(4)), (30, Remove(5))]);
+}
+
+#[test]
+fn a_leader_that_was_paused_counts_anew() {
+    let mut cluster = Cluster::new(3, 1);
+    cluster.run(20);
+    (cluster.secs, cluster.down) = (1000, vec![4]);
+    assert_eq!(cluster.run(100), [(30, Remove(4))]);
+}
+
+#[test]
+fn surplus_voters_go_by_health_and_then_by_number() {
+    let mut cluster = Cluster { behind: vec![2], ..Cluster::new(10, 0) };
+    cluster.stored.size = Some(7);
+    assert_eq!(cluster.run(100), [(30, Remove(2)), (31, Remove(10)), (32, Remove(9))]);
+}
+
+#[test]
+fn a_slow_disk_outranks_priority_and_handovers_are_a_minute_apart() {
+    let mut cluster = Cluster::new(3, 0);
+    cluster.report(3).priority = 9;
+    assert_eq!(cluster.run(100), [(10, MoveLeader(3))]);
+    cluster.sync_us.insert(3, 20_000);
+    assert_eq!(cluster.run(20), [(7, MoveLeader(1))]);
+    assert_eq!(cluster.notes(), "m3 has a higher priority, but its disk is slow.");
+    cluster.sync_us.clear();
+    assert_eq!(cluster.run(200), [(47, MoveLeader(3))]);
+    // Neither a short stall nor disks that are all slow move it.
+    cluster.sync_us.insert(3, 900_000);
+    assert_eq!(cluster.run(5), []);
+    cluster.sync_us.clear();
+    assert_eq!(cluster.run(20), []);
+    cluster.sync_us.extend([1, 2, 3].map(|id| (id, 900_000)));
+    assert_eq!(cluster.run(100), []);
+}
+
+#[test]
+fn an_arbiter_leads_only_until_another_voter_has_caught_up() {
+    let mut cluster = Cluster { down: vec![2], behind: vec![3], ..Cluster::new(3, 0) };
+    cluster.report(1).priority = 0;
+    assert_eq!(cluster.run(3), []);
+    cluster.behind.clear();
+    cluster.sync_us.insert(3, 900_000);
+    assert_eq!(cluster.run(200), [(0, MoveLeader(3))]);
+}
+
+#[test]
+fn one_member_takes_the_leadership_from_etcd() {
+    assert_eq!(Cluster { etcd: vec![1], ..Cluster::new(3, 0) }.run(200), [(10, MoveLeader(2))]);
+    assert_eq!(Cluster { etcd: vec![1], options: Options::default(), ..Cluster::new(3, 0) }.run(200), []);
+}
+
+#[test]
+fn no_space_is_lifted_only_on_request_and_with_evidence() {
+    let mut cluster = Cluster { no_space: vec![2], ..Cluster::new(3, 0) };
+    (1..=3).for_each(|id| cluster.report(id).has_room = true);
+    assert_eq!(cluster.run(3), []);
+    (cluster.options.lifts_no_space, cluster.down) = (true, vec![2]);
+    assert_eq!(cluster.run(3), []);
+    (cluster.report(3).has_room, cluster.down) = (false, vec![]);
+    assert_eq!(cluster.run(3), []);
+    cluster.report(3).has_room = true;
+    assert_eq!(cluster.run(3), [(0, LiftNoSpace(2))]);
+}
+
+#[test]
+fn a_member_can_go_if_the_ready_others_are_a_majority() {
+    let verdicts = |voters, down: &[u64], id| {
+        let row = |member: Member| {
+            let error = if down.contains(&member.id) { "down" } else { "" }.to_owned();
+            MemberReadiness { member: Some(member), error }
+        };
+        let rows: Vec<_> = Cluster::new(voters, 1).members.into_iter().map(row).collect();
+        (readiness::can_stop(&rows, id).is_ok(), readiness::can_remove(&rows, id).is_ok())
+    };
+    assert_eq!(
+        [verdicts(3, &[], 1), verdicts(3, &[2], 2), verdicts(3, &[2], 4), verdicts(5, &[2], 1)],
+        [(true, true); 4]
+    );
+    assert_eq!([verdicts(3, &[2], 1), verdicts(1, &[], 1), verdicts(3, &[], 9)], [(false, false); 3]);
+    assert_eq!([verdicts(2, &[], 1), verdicts(4, &[2], 1)], [(false, true); 2]);
+}
+
+#[test]
+fn a_size_is_never_guessed() {
+    assert_eq!(stored::parse_size("5\r\n"), Ok(5));
+    assert!(["", "0", "+2", "-1", "3.0", "three", "100"].iter().all(|text| stored::parse_size(text).is_err()));
+}

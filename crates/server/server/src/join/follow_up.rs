@@ -1,0 +1,88 @@
+//! What `--join` does while the member serves: a learner asks for its vote, and a member that hears from no leader asks
+//! whether it was removed.
+
+use super::{Join, PAUSE, WaitLog};
+use client::methods;
+use config::Url;
+use member::handle::MemberHandle;
+use node::Event;
+use node::joining::ClusterView;
+use proto::etcdserverpb::MemberPromoteRequest;
+use telemetry::logging;
+
+/// The question of a removal costs a login, so only every so many turns have it.
+const TURNS_PER_QUESTION: usize = 10;
+
+impl Join {
+    /// Ends when the process is asked to.
+    pub(crate) async fn follow_up(self, handle: MemberHandle) {
+        let turns = async {
+            let mut log = WaitLog::default();
+            for turn in 1_usize.. {
+                tokio::time::sleep(PAUSE).await;
+                let (leader, is_due) =
+                    (handle.shared.published.status.get().leader, turn.is_multiple_of(TURNS_PER_QUESTION));
+                // A learner never campaigns, so it keeps the name of a leader that has long forgotten it.
+                let is_voter =
+                    handle.view().members().voters().any(|voter| voter.id == handle.shared.identity.member_id);
+                let is_current = leader != 0 && (is_voter || self.has_caught_up(&handle).await);
+                if !is_current && is_due {
+                    self.check_membership(&handle).await;
+                } else if is_current
+                    && !is_voter
+                    && let Err(reason) = self.ask_for_vote(&handle, leader, turn).await
+                {
+                    log.note("waiting to become a voter", &reason);
+                }
+            }
+        };
+        tokio::select! {
+            () = turns => {}
+            () = handle.stopped() => {}
+        }
+    }
+
+    async fn has_caught_up(&self, handle: &MemberHandle) -> bool {
+        matches!(tokio::time::timeout(self.config.election_timeout, handle.read_index()).await, Ok(Ok(())))
+    }
+
+    /// Peers tell a removed member too, but its log may name none of the present ones.
+    async fn check_membership(&self, handle: &MemberHandle) {
+        let (own, found) = (handle.shared.identity, self.survey(&self.config.upkeep.join_urls, 0).await);
+        let Some((cluster_id, view, _)) = found.cluster() else { return };
+        if cluster_id == own.cluster_id && view.members.iter().all(|member| member.id != own.member_id) {
+            handle.shared.notify(Event::RemovedFromCluster);
+        }
+    }
+
+    async fn ask_for_vote(&self, handle: &MemberHandle, leader: u64, turn: usize) -> Result<(), String> {
+        let id = handle.shared.identity.member_id;
+        let (members, stored) = (handle.view().members().to_proto(), upkeep::stored_in(&handle.shared)?);
+        let known = ClusterView { members, stored, dead: Vec::new() };
+        if !self.joiner.wants_vote(id, &known) {
+            return Ok(());
+        }
+        // The leader first: a follower can't pass on that a certificate has named root.
+        let of_leader =
+            known.members.iter().filter(|member| member.id == leader).flat_map(|member| &member.client_urls);
+        let of_leader: Vec<Url> = of_leader.filter_map(|url| Url::parse(url).ok()).collect();
+        let mut answers = Vec::new();
+        for urls in [&of_leader, &self.config.upkeep.join_urls] {
+            let found = self.survey(urls, turn).await;
+            if let Some((_, view, client)) =
+                found.cluster().filter(|(found, ..)| *found == handle.shared.identity.cluster_id)
+            {
+                if self.joiner.wants_vote(id, view) {
+                    let promoted = self.timed(client).call(&methods::MEMBER_PROMOTE, MemberPromoteRequest { id }).await;
+                    promoted.map_err(|error| error.to_string())?;
+                    logging::info("became a voter, since it has caught up and a place was free", &[]);
+                }
+                return Ok(());
+            }
+            answers.extend(found.survey.answers.iter().map(|(address, answer)| format!("{address}: {answer}")));
+        }
+        answers.sort();
+        answers.dedup();
+        Err(format!("no voter answers ({})", answers.join("; ")))
+    }
+}

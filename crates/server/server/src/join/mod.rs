@@ -1,0 +1,80 @@
+//! `--join`: the requests and files behind the steps of `node::joining`.
+//!
+//! `entry` runs before a member without a log starts, and `follow_up` while it serves. `survey` asks the addresses, and
+//! `waiting` answers such questions. `record` has the files, and `setup` the leader's jobs in a new cluster.
+
+mod entry;
+mod follow_up;
+pub mod record;
+pub(crate) mod setup;
+mod survey;
+mod waiting;
+
+use crate::serve::ServeError;
+use config::Config;
+use node::joining::Joiner;
+use std::path::Path;
+use std::time::{Duration, Instant};
+use telemetry::logging;
+
+/// The time between two attempts.
+const PAUSE: Duration = Duration::from_millis(500);
+/// The log repeats an unchanged reason after this time.
+const REPEAT_AFTER: Duration = Duration::from_secs(30);
+
+pub(crate) struct Join {
+    config: Config,
+    joiner: Joiner,
+    tls: tls::Settings,
+}
+
+impl Join {
+    /// `None` without `--join`. Checks the files at every start, so that a mistake shows before a disk is lost.
+    pub fn open(config: &Config) -> Result<Option<Join>, ServeError> {
+        let own = &config.upkeep;
+        own.root_password_file.as_deref().map(read_password).transpose().map_err(ServeError::Config)?;
+        if own.join_urls.is_empty() {
+            return Ok(None);
+        }
+        let tls = net::security::for_joining(config).map_err(|why| ServeError::Config(format!("--join: {why}")))?;
+        record::finish_setting_aside(config)?;
+        let mut peer_urls: Vec<String> = config.initial_advertise_peer_urls.iter().map(ToString::to_string).collect();
+        peer_urls.sort();
+        let joiner = Joiner {
+            name: config.name.clone(),
+            peer_urls,
+            size: own.size,
+            token: config.initial_cluster_token.clone(),
+            cluster_id: own.cluster_id,
+            learners_max: config.max_learners as usize,
+            autopilot: own.autopilot.clone(),
+        };
+        Ok(Some(Join { config: config.clone(), joiner, tls }))
+    }
+}
+
+/// Read for each use, so that the password can change while the member runs.
+fn read_password(path: &Path) -> Result<String, String> {
+    let failed = |why: &str| format!("--root-password-file {}: {why}", path.display());
+    let bytes = std::fs::read(path).map_err(|error| failed(&config::go_io_text(&error)))?;
+    let text = gotext::decode_text(bytes).map_err(|why| failed(&why.to_string()))?;
+    match text.trim_end_matches(['\r', '\n']) {
+        "" => Err(failed("the file is empty")),
+        password if password.contains('\n') => Err(failed("the file has several lines")),
+        password => Ok(password.to_owned()),
+    }
+}
+
+/// Logs why the member waits, but not at each attempt.
+#[derive(Default)]
+struct WaitLog(Vec<(String, Instant)>);
+
+impl WaitLog {
+    fn note(&mut self, message: &str, reason: &str) {
+        self.0.retain(|(_, at)| at.elapsed() < REPEAT_AFTER);
+        if self.0.iter().all(|(logged, _)| logged != reason) {
+            logging::warn(message, &[("reason", reason.into())]);
+            self.0.push((reason.to_owned(), Instant::now()));
+        }
+    }
+}

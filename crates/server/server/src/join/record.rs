@@ -1,0 +1,94 @@
+//! The files of `--join` in the data directory: its record, and the data of a removed member.
+
+use crate::serve::ServeError;
+use config::Config;
+use member::startup::data_dir::{JOIN_RECORD, SET_ASIDE};
+use node::boot::BootError;
+use node::joining::Record;
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
+use telemetry::logging;
+
+fn path_of(config: &Config) -> PathBuf {
+    config.data_dir.join(JOIN_RECORD)
+}
+
+fn failed(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ServeError {
+    move |source| BootError::Io { what, path: path.to_owned(), source }.into()
+}
+
+fn sync_parent(path: &Path) -> io::Result<()> {
+    File::open(path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
+}
+
+fn create_folder(path: &Path) -> io::Result<()> {
+    if path.is_dir() {
+        return Ok(());
+    }
+    DirBuilder::new().recursive(true).mode(0o700).create(path)?;
+    sync_parent(path)
+}
+
+pub(super) fn read(config: &Config) -> Result<Option<Record>, ServeError> {
+    let path = path_of(config);
+    match fs::read(&path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        read => read.and_then(|text| Ok(Some(serde_json::from_slice(&text)?))).map_err(failed("cannot read", &path)),
+    }
+}
+
+/// Replaces the record atomically and durably.
+pub(super) fn write(config: &Config, record: &Record) -> Result<(), ServeError> {
+    let path = path_of(config);
+    let new = path.with_extension("json.tmp");
+    let replace = || {
+        create_folder(&config.data_dir)?;
+        let mut file = File::create(&new)?;
+        file.write_all(&serde_json::to_vec(record)?)?;
+        file.sync_all()?;
+        fs::rename(&new, &path)?;
+        sync_parent(&path)
+    };
+    replace().map_err(failed("cannot write", &path))
+}
+
+/// Must precede the first message of a member. If its log were lost later, the record would let it use its ID again.
+pub(crate) fn remove(config: &Config) -> Result<(), ServeError> {
+    let path = path_of(config);
+    match fs::remove_file(&path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed.and_then(|()| sync_parent(&path)).map_err(failed("cannot remove", &path)),
+    }
+}
+
+/// Notes that this member was removed. Its next start moves the data, when no thread has it open any more.
+pub fn note_removal(config: &Config) -> Result<(), ServeError> {
+    let names = (UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()..).map(|secs| format!("{SET_ASIDE}{secs}"));
+    let set_aside = names.into_iter().find(|name| !config.data_dir.join(name).exists());
+    write(config, &Record { set_aside, ..Record::default() })
+}
+
+/// The new folder is a data directory itself. It lies within the old one, which may be a mount point.
+pub(super) fn finish_setting_aside(config: &Config) -> Result<(), ServeError> {
+    // The record gets a nonce when the member begins to join again. From then on, a log is that of the new member.
+    let Some(name) = read(config)?.filter(|record| record.nonce.is_empty()).and_then(|record| record.set_aside) else {
+        return Ok(());
+    };
+    let folder = config.data_dir.join(&name);
+    let log = config.wal_dir.iter().map(|dir| (dir.clone(), dir.with_added_extension(&name)));
+    for (from, to) in [(config.data_dir.join("member"), folder.join("member"))].into_iter().chain(log) {
+        if from.exists() {
+            let moved = create_folder(&folder).and_then(|()| fs::rename(&from, &to));
+            moved
+                .and_then(|()| sync_parent(&to))
+                .and_then(|()| sync_parent(&from))
+                .map_err(failed("cannot move", &from))?;
+            let fields = [("from", from.display().to_string().into()), ("to", to.display().to_string().into())];
+            logging::warn("set the data of the removed member aside; delete it once the cluster is healthy", &fields);
+        }
+    }
+    Ok(())
+}

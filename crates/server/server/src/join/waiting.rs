@@ -1,0 +1,36 @@
+//! What the client and metrics URLs answer while a member waits to join: its offer, and why it is not ready.
+
+use crate::clients::http1::Http1Service;
+use http::header::CONTENT_TYPE;
+use http::{HeaderValue, Request, Response, StatusCode};
+use http_body_util::{BodyExt, Full};
+use hyper::body::Incoming;
+use node::joining::Offer;
+use serde_json::json;
+use std::net::IpAddr;
+use tokio::sync::watch;
+use v2client::ResponseBody;
+
+pub const OFFER_PATH: &str = "/quorate/join";
+
+pub struct Waiting {
+    pub offer: watch::Sender<Offer>,
+    pub reason: watch::Sender<String>,
+}
+
+impl Http1Service for Waiting {
+    async fn handle(&self, request: Request<Incoming>, _: Option<IpAddr>) -> Response<ResponseBody> {
+        let reason = format!("waiting to join: {}", *self.reason.borrow());
+        let (status, text) = match request.uri().path() {
+            OFFER_PATH => (StatusCode::OK, json!(*self.offer.borrow()).to_string()),
+            "/livez" => (StatusCode::OK, "ok".to_owned()),
+            "/can-stop" => (StatusCode::OK, "it can stop: it is not a member yet".to_owned()),
+            "/health" => (StatusCode::SERVICE_UNAVAILABLE, json!({"health": "false", "reason": reason}).to_string()),
+            _ => (StatusCode::SERVICE_UNAVAILABLE, reason),
+        };
+        let mut response = Response::new(Full::from(text + "\n").map_err(|never| match never {}).boxed_unsync());
+        *response.status_mut() = status;
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
+        response
+    }
+}

@@ -1,0 +1,161 @@
+//! Gathers what the autopilot's rounds and `can-stop` need from the other members, through their peer URLs. It decides
+//! nothing. The work runs on the thread of the peer protocol, and never between a request and its answer.
+
+mod readiness;
+
+use autopilot::stored::{self, Stored};
+use autopilot::{Inputs, name_of};
+use config::Config;
+use doctor::Latest;
+use futures_util::future::{join_all, select_ok};
+use member::context::MemberContext;
+use member::handle::MemberHandle;
+use node::Event;
+use peer::PeerClient;
+use proto::etcdserverpb::{AlarmType, Member};
+use proto::quoratepb::{AutopilotStatusResponse, MemberReadiness, MemberReport};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
+use tokio::time::MissedTickBehavior;
+
+/// So many rounds follow the last request of a member that wants them.
+const ROUNDS_ON_REQUEST: u32 = 10;
+
+pub struct Upkeep {
+    member: Arc<MemberContext>,
+    /// Its own connections: forwarded calls must not make a member look silent.
+    peers: PeerClient,
+    options: autopilot::Options,
+    rounds_requested: AtomicU32,
+    /// Set as soon as the process is asked to end. The node learns it only after the clients have gone.
+    is_stopping: AtomicBool,
+    running: OnceLock<(Handle, MemberHandle)>,
+    readiness: Latest<Vec<MemberReadiness>>,
+    status: Latest<Option<Result<AutopilotStatusResponse, String>>>,
+}
+
+impl Upkeep {
+    pub fn new(config: &Config, member: &Arc<MemberContext>) -> Arc<Upkeep> {
+        Arc::new(Upkeep {
+            member: member.clone(),
+            peers: PeerClient::new(member.settings.dialing.clone()),
+            options: config.upkeep.autopilot.clone(),
+            rounds_requested: AtomicU32::new(0),
+            is_stopping: AtomicBool::new(false),
+            running: OnceLock::new(),
+            readiness: Latest::default(),
+            status: Latest::default(),
+        })
+    }
+
+    /// Must run on the thread of the peer protocol. Ends when the process is asked to.
+    pub async fn run(self: Arc<Self>, handle: MemberHandle) {
+        self.running.get_or_init(|| (Handle::current(), handle.clone()));
+        let mut ticks = tokio::time::interval(autopilot::INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let rounds = async {
+            loop {
+                ticks.tick().await;
+                let is_requested =
+                    self.rounds_requested.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok();
+                if is_requested || self.options.wants_rounds() {
+                    self.member.notify(Event::Autopilot(Box::new(self.inputs().await)));
+                }
+            }
+        };
+        tokio::select! {
+            () = rounds => {}
+            () = handle.stopped() => self.is_stopping.store(true, Relaxed),
+        }
+    }
+
+    /// What this member tells the others. `None` once its node has stopped.
+    pub async fn own_report(&self, wants_rounds: bool) -> Option<MemberReport> {
+        if wants_rounds {
+            self.rounds_requested.store(ROUNDS_ON_REQUEST, Relaxed);
+        }
+        let (sender, report) = oneshot::channel();
+        self.member.inspect_node(move |node| drop(sender.send(node.report())));
+        let (mut report, view) = (report.await.ok()?, self.member.published.reader.view());
+        let (syncs, bytes) = (&self.member.metrics.wal_fsync, view.kv().expected_size());
+        (report.syncs, report.syncs_us) = (syncs.counts().iter().sum(), (syncs.sum() * 1e6) as u64);
+        report.stopping |= self.is_stopping.load(Relaxed);
+        report.has_room = self.member.settings.quota.fits(bytes, bytes / 4);
+        if self.member.published.status.get().leader == report.id {
+            // An operator who has just changed a setting must see it, also before the next round.
+            let Stored { size, is_paused, .. } = stored_in(&self.member).unwrap_or_default();
+            let first = self
+                .options
+                .wants_rounds()
+                .then(|| "The leader or the members have just changed; ask again in a second.".to_owned());
+            let status = report
+                .status
+                .get_or_insert(AutopilotStatusResponse { notes: Vec::from_iter(first), ..Default::default() });
+            (status.enabled, status.paused, status.size) =
+                (self.options.is_enabled, is_paused, size.unwrap_or(0) as i64);
+        }
+        Some(report)
+    }
+
+    /// The leader's status, or why there is none. `None` while the member starts or stops.
+    pub async fn status(self: &Arc<Self>) -> Option<Result<AutopilotStatusResponse, String>> {
+        let upkeep = self.clone();
+        let ask = async move { upkeep.status.get(Duration::ZERO, async { Some(upkeep.ask_leader().await) }).await };
+        self.running.get()?.0.spawn(ask).await.ok()?
+    }
+
+    async fn ask_leader(&self) -> Result<AutopilotStatusResponse, String> {
+        let id = self.member.published.status.get().leader;
+        let leader = self.members().into_iter().find(|member| member.id == id).ok_or("there is no leader")?;
+        let name = name_of(&leader);
+        let (_, report) =
+            self.report_of(&leader).await.map_err(|why| format!("the leader {name} does not answer: {why}"))?;
+        let report = report.ok_or_else(|| format!("the leader {name} runs etcd, or an earlier Quorate"))?;
+        report.status.ok_or_else(|| "the leader has just changed".to_owned())
+    }
+
+    async fn inputs(&self) -> Inputs {
+        let members = self.members();
+        let reports = join_all(members.iter().map(|member| self.report_of(member))).await;
+        let reports = members.iter().zip(reports).filter_map(|(member, report)| Some((member.id, report.ok()?.1)));
+        let view = self.member.published.reader.view();
+        let no_space = view.alarms().of_type(AlarmType::Nospace as i32).iter().map(|alarm| alarm.member_id).collect();
+        Inputs { stored: stored_in(&self.member), reports: reports.collect(), no_space }
+    }
+
+    fn members(&self) -> Vec<Member> {
+        self.member.published.reader.view().members().to_proto()
+    }
+
+    fn timeout(&self) -> Duration {
+        self.member.settings.limits.election_timeout.clamp(Duration::from_secs(1), Duration::from_secs(2))
+    }
+
+    /// With the URL that has answered, unless it is this member. A member of etcd has no report.
+    async fn report_of<'a>(&self, member: &'a Member) -> Result<(Option<&'a str>, Option<MemberReport>), String> {
+        if member.id == self.member.identity.member_id {
+            return Ok((None, Some(self.own_report(false).await.ok_or("it has stopped")?)));
+        }
+        let attempt = |url: &'a String| async move {
+            match self.peers.report(url, self.options.wants_rounds(), self.timeout()).await {
+                Ok(Some(report)) if report.id != member.id => Err(format!("{url} leads to the member {:x}", report.id)),
+                Ok(report) => Ok((Some(url.as_str()), report)),
+                Err(error) => Err(error.to_string()),
+            }
+        };
+        if member.peer_urls.is_empty() {
+            return Err("it has no peer URL".to_owned());
+        }
+        select_ok(member.peer_urls.iter().map(|url| Box::pin(attempt(url)))).await.map(|(found, _others)| found)
+    }
+}
+
+pub fn stored_in(member: &MemberContext) -> Result<Stored, String> {
+    let view = member.published.reader.view();
+    let pairs: Result<Vec<_>, _> = stored::KEYS.iter().filter_map(|key| view.kv().get_kv(key, 0).transpose()).collect();
+    Stored::read(&pairs.map_err(|error| error.to_string())?, member.identity.cluster_id)
+}

@@ -1,0 +1,45 @@
+//! Which members count for a majority now. A linearizable read proves that one follows the leader and has caught up.
+
+use crate::Upkeep;
+use futures_util::future::join_all;
+use member::handle::MemberHandle;
+use proto::etcdserverpb::Member;
+use proto::quoratepb::MemberReadiness;
+use std::sync::Arc;
+use std::time::Duration;
+
+const NO_READ: &str = "it has no leader, or is behind";
+
+impl Upkeep {
+    /// All evidence is younger than this call. `None` while the member starts or stops.
+    pub async fn readiness(self: &Arc<Self>) -> Option<Vec<MemberReadiness>> {
+        let (upkeep, (runtime, handle)) = (self.clone(), self.running.get()?.clone());
+        runtime.spawn(async move { upkeep.readiness.get(Duration::ZERO, upkeep.check_all(&handle)).await }).await.ok()
+    }
+
+    async fn check_all(&self, handle: &MemberHandle) -> Vec<MemberReadiness> {
+        // First, so that the list of members is current.
+        let has_read = matches!(tokio::time::timeout(self.timeout(), handle.read_index()).await, Ok(Ok(())));
+        let row = |member: Member| async move {
+            let error = self.check(&member, has_read).await.err().unwrap_or_default();
+            MemberReadiness { member: Some(member), error }
+        };
+        join_all(self.members().into_iter().map(row)).await
+    }
+
+    async fn check(&self, member: &Member, has_read: bool) -> Result<(), String> {
+        match self.report_of(member).await? {
+            (_, Some(report)) if report.stopping => Err("it is stopping".to_owned()),
+            (_, Some(report)) if report.disk_hangs => Err("its disk hangs".to_owned()),
+            (None, _) => has_read.then_some(()).ok_or_else(|| NO_READ.to_owned()),
+            (Some(url), _) => {
+                let list = self.peers.members(url, self.timeout()).await.map_err(|error| error.to_string())?;
+                if list.cluster != self.member.identity.cluster_id {
+                    return Err(format!("{url} leads to another cluster"));
+                }
+                // The one request between members for which etcd too makes a linearizable read, since 3.5.
+                self.peers.downgrade_enabled(url, self.timeout()).await.map(drop).map_err(|_| NO_READ.to_owned())
+            }
+        }
+    }
+}
