@@ -15,6 +15,7 @@ mod limit;
 mod maintenance;
 mod mirror;
 mod top;
+mod upkeep;
 mod usage;
 mod words;
 
@@ -68,6 +69,7 @@ static ROOT: Command = Command {
         archive::COMMAND,
         disconnect::COMMAND,
         doctor::COMMAND,
+        upkeep::AUTOPILOT,
         OPTIONS,
         HELP,
     ],

@@ -7,7 +7,7 @@ use proto::etcdserverpb::{
     MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest,
 };
 
-use crate::etcdctl::context;
+use crate::etcdctl::{context, upkeep};
 use crate::print::Output;
 
 const PEER_URLS: TypedFlag<String> = TypedFlag::new("peer-urls", "", "peer URLs of the member, separated by commas");
@@ -72,6 +72,8 @@ pub const COMMAND: Command = Command {
             run: Some(promote),
             ..Command::DEFAULT
         },
+        upkeep::CAN_STOP,
+        upkeep::REPLACE,
     ],
     ..Command::DEFAULT
 };

@@ -1,0 +1,52 @@
+//! `member can-stop`
+
+use std::time::{Duration, Instant};
+
+use cli::exit::Exit;
+use cli::{Command, Invocation, PositionalArgs, print};
+use serde_json::json;
+
+use super::members::{Cluster, Halt, find, persist};
+use crate::archive::wants_json;
+use crate::etcdctl::context;
+
+cli::flags! {
+    FLAGS:
+    WAIT: Duration = "wait", "0s", "wait this long for a yes";
+}
+
+pub const COMMAND: Command = Command {
+    name: "can-stop",
+    args_usage: "<name or ID>",
+    short: "Says whether the others are a majority without a member",
+    long: "Says whether the others are a majority without a member.\n\nThe exit code is 0 only if they are. The answer \
+           reserves nothing, so stop one member at a time.",
+    example: "  @NAME@ member can-stop m2 --wait 5m && ssh m2 systemctl restart etcd",
+    flags: FLAGS,
+    args: PositionalArgs::Exactly(1),
+    run: Some(run),
+    ..Command::DEFAULT
+};
+
+fn run(invocation: &Invocation) -> Result<(), Exit> {
+    let deadline = Instant::now() + invocation.flags.get(WAIT);
+    context::run(invocation, async |ctx| {
+        let (is_json, cluster) = (wants_json(ctx.printer.format)?, Cluster::new(ctx)?);
+        let verdict = persist(deadline, async || {
+            let rows = cluster.readiness().await?;
+            let member = find(rows.iter().filter_map(|row| row.member.as_ref()), &invocation.text(0))?;
+            match autopilot::readiness::can_stop(&rows, member.id) {
+                Err(reason) if Instant::now() < deadline => Err(Halt::Wait(reason)),
+                verdict => Ok(verdict),
+            }
+        });
+        let verdict = verdict.await?;
+        let (Ok(reason) | Err(reason)) = &verdict;
+        if is_json {
+            print(&format!("{}\n", json!({"can_stop": verdict.is_ok(), "reason": reason})))?;
+        } else if verdict.is_ok() {
+            print(&format!("{reason}\n"))?;
+        }
+        verdict.map(drop).map_err(Exit::error)
+    })
+}

@@ -1,0 +1,20 @@
+//! The commands that keep a cluster whole: `autopilot`, `member can-stop` and `member replace`.
+
+mod can_stop;
+mod members;
+mod replace;
+mod settings;
+mod status;
+
+use cli::Command;
+
+pub use self::can_stop::COMMAND as CAN_STOP;
+pub use self::replace::COMMAND as REPLACE;
+
+pub const AUTOPILOT: Command = Command {
+    name: "autopilot",
+    short: "Shows and steers what the cluster does by itself",
+    is_strict: true,
+    subcommands: &[status::COMMAND, settings::PAUSE, settings::RESUME, settings::SET_SIZE],
+    ..Command::DEFAULT
+};
