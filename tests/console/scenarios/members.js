@@ -70,6 +70,17 @@ export default function () {
     await members[0].put("key", "accepted");
   });
 
+  test("the autopilot says what it waits for", async (t) => {
+    const member = new Member("with-autopilot");
+    t.after(() => member.kill());
+    await member.start([initialCluster([member]), "--autopilot"]).ready();
+    await member.put("/quorate/cluster/size", "3");
+    const tab = await Tab.open(t, member);
+    await tab.visit("cluster");
+    await tab.sees("Waits for a healthy learner: the size is 3");
+    await tab.inspect("autopilot");
+  });
+
   test("a certificate that ends soon is reported", async (t) => {
     const [certificate, key] = ["soon.crt", "soon.key"].map((name) => join(scratch, name));
     const request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 3 -subj /CN=ends-soon";

@@ -130,6 +130,8 @@
  *   "v3/quorate/archive/status": Headed & {enabled?: boolean, url?: string, encrypted?: boolean, writing?: boolean,
  *     revision?: string,
  *     lag_ms?: string, snapshot_time_ms?: string, verified_time_ms?: string, error?: string},
+ *   "v3/quorate/autopilot/status": {enabled?: boolean, paused?: boolean, size?: string, members?: object[],
+ *     notes?: string[]},
  * }} Responses
  */
 

@@ -5,8 +5,10 @@ import { count, size } from "../../lib/format.js";
 import { observe } from "../../lib/monitor.js";
 import { memberName, quorum } from "../../lib/members.js";
 import { h, update } from "../../ui/dom.js";
+import { live } from "../../ui/live.js";
 import { COLUMNS } from "../../ui/members.js";
 import { button, card, heading, muted, notice, table } from "../../ui/parts.js";
+import { autopilot } from "./autopilot.js";
 import { compact, defragment, disarm, downloadSnapshot } from "./database.js";
 import { addMember, finishJoining } from "./join.js";
 import { moveLeader, removeMember } from "./members.js";
@@ -95,13 +97,15 @@ function tasks(overview) {
 }
 
 /** @param {Page} page */
-export async function render({ root, signal }) {
+export async function render(page) {
+  const { root, signal } = page;
   const content = h("div", { class: "stack" });
   const add = button("Add member", addMember, { class: session.write && session.admin ? "primary" : undefined });
   root.append(
     heading("Cluster", "Each task shows its steps and its etcdctl command before anything happens.", add),
     content,
   );
+  live(page, 3000, autopilot, "a login");
   await observe(signal, (overview) =>
     update(content, whyNot() && notice("info", whyNot()), members(overview), tasks(overview)),
   );
