@@ -51,6 +51,8 @@ struct Connections {
     /// The other descriptors of the process, and when they were counted.
     others: Option<(usize, Instant)>,
     logged_at: Option<Instant>,
+    /// The address that had to give way last.
+    loser: Option<CallerId>,
 }
 
 struct Connection {
@@ -107,6 +109,15 @@ impl ConnectionLimiter {
         self.make_room(RESERVE).await;
         self.lock().open.entry(slot.number).and_modify(|connection| connection.admitted_at = Some(Instant::now()));
         slot
+    }
+
+    /// Whether a new connection would only wait for the place of another one from its address. It then counts as closed.
+    pub fn refuses(&self, peer: &ConnectionState) -> bool {
+        let is_loser = self.lock().loser.as_ref() == Some(peer.account.address());
+        let limit = self.limit(RESERVE);
+        let refuses = is_loser && self.lock().open.len() >= limit;
+        self.metrics.overload_closed_connections.add(u64::from(refuses));
+        refuses
     }
 
     /// Counts a connection that another listener has accepted. It may use half of the reserve, so it rarely waits.
@@ -225,6 +236,7 @@ impl Connections {
         });
         let mut closed = 0;
         for connection in candidates.into_iter().take(count) {
+            self.loser = Some(connection.peer.account.address().clone());
             // An idle client is told first, so that it loses no request.
             if connection.peer.is_evictable() && !connection.is_closing {
                 connection.peer.request_eviction();
@@ -302,6 +314,10 @@ mod tests {
         }
         assert!(!tasks[0].is_finished() && !tasks[5].is_finished(), "the idle connections of others stay");
         assert_eq!(open.load(SeqCst), 5);
+        let refuses = |host: u8| limiter.refuses(&ConnectionState::new(Some(([10, 0, 0, host], 1).into())));
+        assert_eq!([1, 2, 4].map(refuses), [false, true, false]);
+        tasks[0].abort();
+        assert!(tasks.swap_remove(0).await.is_err() && !refuses(2), "a free place is for anybody");
     }
 
     #[tokio::test(start_paused = true)]

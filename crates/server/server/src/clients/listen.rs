@@ -6,6 +6,7 @@ use super::limiter::{ConnectionLimiter, Slot};
 use crate::clients::Routes;
 use crate::clients::routes::Http2Service;
 use access::connection::ConnInfo;
+use futures_util::FutureExt;
 use httpserver::{ConnectionState, MonitoredStream, Protocol, Rewind};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -17,7 +18,7 @@ use net::sockets::{Accepted, ConnectionLimits, Listening, Stream};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use telemetry::logging::lines;
 use tls::Peek;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -27,6 +28,9 @@ type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Time in which an HTTP/1 connection must close if its slot is needed. A response in progress extends it.
 const HTTP1_CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
+/// If a listener's queue has not been empty for so long, connections come faster than others can be closed. Those of
+/// the address with the most are then refused, so that nobody else waits behind them.
+const QUEUED_MAX: Duration = Duration::from_secs(2);
 /// Time for the head of an HTTP/1 request.
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(300);
 /// The memory of all connections to the metrics listeners.
@@ -164,24 +168,45 @@ impl Dispatcher {
         socket
     }
 
-    async fn next(&self, kind: Listener, listener: &Listening) -> (Accepted, Arc<ConnectionState>, Slot) {
-        let (socket, pool) = match kind {
-            Listener::Client | Listener::Grpc | Listener::Http | Listener::Console => tokio::select! {
-                socket = listener.next() => (socket, &self.clients),
-                never = self.clients.limiter.keep_reserve() => match never {},
-            },
-            Listener::Metrics => (self.next_other(listener).await, &self.metrics),
-        };
-        let peer = ConnectionState::in_ledger(socket.remote(), &pool.ledger);
-        let slot = pool.limiter.admit(&peer).await;
-        (socket, peer, slot)
+    /// `drained_at` is when the listener's queue was last empty.
+    async fn next(
+        &self,
+        kind: Listener,
+        listener: &Listening,
+        drained_at: &mut Instant,
+    ) -> (Accepted, Arc<ConnectionState>, Slot) {
+        let pool = if kind == Listener::Metrics { &self.metrics } else { &self.clients };
+        loop {
+            // Unconstrained, or the runtime's wish for a turn would look like an empty queue.
+            let socket = match tokio::task::unconstrained(listener.next()).now_or_never() {
+                Some(socket) => socket,
+                None => {
+                    let socket = tokio::select! {
+                        socket = listener.next() => socket,
+                        never = pool.limiter.keep_reserve() => match never {},
+                    };
+                    *drained_at = Instant::now();
+                    socket
+                }
+            };
+            tokio::task::consume_budget().await;
+            if kind == Listener::Metrics {
+                self.clients.limiter.admit_other().await;
+            }
+            let peer = ConnectionState::in_ledger(socket.remote(), &pool.ledger);
+            if drained_at.elapsed() < QUEUED_MAX || !pool.limiter.refuses(&peer) {
+                let slot = pool.limiter.admit(&peer).await;
+                return (socket, peer, slot);
+            }
+        }
     }
 
     /// Accepts connections of one listener until `stop` is set.
     pub async fn accept(self, kind: Listener, tls: ListenerTls, listener: Listening, mut stop: watch::Receiver<bool>) {
+        let mut drained_at = Instant::now();
         loop {
             let (socket, peer, slot) = tokio::select! {
-                next = self.next(kind, &listener) => next,
+                next = self.next(kind, &listener, &mut drained_at) => next,
                 () = stopped(&mut stop) => return,
             };
             let handle = self.turn.fetch_add(1, Ordering::Relaxed) % self.threads.len();
