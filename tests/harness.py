@@ -89,14 +89,15 @@ class Server:
         peer_scheme: str = "http",
         variables: Mapping[str, str] | None = None,
     ) -> None:
-        """Starts it. If a flag is repeated, the last value applies."""
+        """Starts it. If a flag is repeated, the last value applies. With an empty `cluster` it has no `--initial-cluster`."""
         self.name, self.dir, self.log = name, Path(directory) / name, Path(directory) / f"{name}.log"
         self.client, self.peer = f"{client_scheme}://127.0.0.1:{client_port}", f"{peer_scheme}://127.0.0.1:{peer_port}"
         self.variables = variables or {key: value for key, value in os.environ.items() if not key.startswith("ETCD")}
         self.words = [str(program), "--name", name, "--data-dir", str(self.dir)]
         self.words += ["--listen-client-urls", self.client, "--advertise-client-urls", self.client]
         self.words += ["--listen-peer-urls", self.peer, "--initial-advertise-peer-urls", self.peer]
-        self.words += ["--initial-cluster", cluster or f"{name}={self.peer}", *map(str, flags)]
+        self.words += ["--initial-cluster", cluster or f"{name}={self.peer}"] if cluster != "" else []
+        self.words += map(str, flags)
         self.start()
 
     def start(self) -> None:

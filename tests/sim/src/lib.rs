@@ -22,6 +22,7 @@ mod rng;
 mod scenario;
 mod schedule;
 mod simulation;
+mod unattended;
 mod watcher;
 
 pub use check::WatchFilter;
@@ -31,6 +32,7 @@ pub use operator::Change;
 pub use options::{EntryKind, InjectedBug, Options};
 pub use scenario::{Call, CallResult, Scenario};
 use simulation::Simulation;
+pub use unattended::{UNATTENDED_EVENTS, run_unattended};
 
 /// The result of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -85,7 +85,8 @@ fn source() -> Vec<Suite> {
              types tests/released/{*.py,run}
              MYPYPATH=tests types tests/clumsy/{*.py,run}
              MYPYPATH=tests types tests/drill/{*.py,run}
-             ruff check --no-cache --ignore E402 tests/harness.py tests/{clumsy,drill,released}/{*.py,run}",
+             MYPYPATH=tests types tests/autopilot/{*.py,run}
+             ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,clumsy,drill,released}/{*.py,run}",
         ),
         suite("shellcheck", "the scripts that run the tests have no warnings").needs(&[Program("shellcheck")]).short(
             5,
@@ -208,6 +209,9 @@ fn faults() -> Vec<Suite> {
         suite("sim-tamper", "what an archive calls restorable restores, although its store loses and hides objects")
             .short(50, Background, "{debug}/sim --tamper --from 20001 --seeds 15")
             .full(1500, Background, "{checked}/sim --tamper --from 20001 --seeds 500"),
+        suite("sim-autopilot", "simulated machines found one cluster and keep it whole, while they lose their disks")
+            .short(40, Background, "{debug}/sim --autopilot --seeds 30")
+            .full(500, Background, "{checked}/sim --autopilot --seeds 2000"),
         suite("sim-soak", "a simulated cluster keeps its promises for a long time").full(
             300,
             Background,
@@ -253,6 +257,10 @@ fn faults() -> Vec<Suite> {
             .needs(&[Root, Program("nft"), Program("cc"), Program("curl"), Program("openssl")])
             .short(150, Percent(100), "tests/drill/run --ours {debug} {3.6}")
             .full(650, Percent(120), "tests/drill/run --ours {checked} {3.6} --full"),
+        suite("autopilot", "real members found, join and repair their cluster, also beside etcd, and place its leader")
+            .needs(&[Program("cc"), Program("openssl")])
+            .short(100, Percent(80), "tests/autopilot/run --ours {debug} {3.5} {3.7}")
+            .full(250, Alone, "tests/autopilot/run --ours {checked} {3.5} {3.7} --full"),
         suite("archive", "archives in MinIO and Azurite restore after faults; a lost majority is recovered")
             .needs(&[Installed("stores"), Program("curl"), Program("openssl")])
             .short(150, Percent(60), "tests/archive/run --ours {debug} {3.7}")

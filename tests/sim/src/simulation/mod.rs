@@ -81,6 +81,8 @@ pub enum SimEvent {
         member: usize,
     },
     Heal,
+    /// Only lets the time advance.
+    Idle,
     Flood {
         member: usize,
         left: u32,
@@ -235,7 +237,7 @@ impl Simulation {
         (0..self.hosts.len()).for_each(|member| self.start_member(member));
     }
 
-    fn begin(&mut self) {
+    pub fn begin(&mut self) {
         self.start_members();
         for client in 0..self.clients.len() {
             self.schedule.after(Duration::from_millis(self.rng.below(500)), SimEvent::Client { client });
@@ -289,6 +291,7 @@ impl Simulation {
                     self.start_member(member);
                 }
             }
+            SimEvent::Idle => {}
             SimEvent::Heal => self.network.heal(),
             SimEvent::Flood { member, left } => self.flood(member, left),
             SimEvent::DiskFreed { member } => self.free_disk(member),

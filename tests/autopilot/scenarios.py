@@ -1,0 +1,250 @@
+"""Each function gets an empty cluster. The longest come first."""
+
+import os
+import subprocess
+import time
+from collections.abc import Callable
+from functools import partial
+
+from cluster import Cluster, expect, fetch
+from harness import Failed, eventually
+
+Scenario = Callable[[Cluster], None]
+SCENARIOS: list[Scenario] = []
+AUTOPILOT = ["--autopilot", "--autopilot-dead-after=8s", "--autopilot-stable-after=1s"]
+
+
+def scenario(function: Scenario) -> Scenario:
+    SCENARIOS.append(function)
+    return function
+
+
+@scenario
+def slow_disk_outranks_priority(c: Cluster) -> None:
+    def delay(member: int, millis: int) -> None:
+        (c.folder / f"sync{member}").write_text(str(millis))
+
+    def await_leader(name: str, secs_max: float) -> None:
+        began = time.monotonic()
+        eventually(f"{name} leads", lambda: c.leader() == name, 300)
+        c.measured(f"{name} leads after", time.monotonic() - began, secs_max)
+
+    # m2 has no flag, and starts last, so that m1 needs no hand-over to lead.
+    for member, flags in [(1, ["--leader-priority=5"]), (3, ["--leader-priority=0"]), (2, [])]:
+        delay(member, 10)
+        shim, file = str(c.folder.parent / "shim.so"), str(c.folder / f"sync{member}")
+        server = c.launch(member, *flags, among=[1, 2, 3], LD_PRELOAD=shim, DRILL_SYNC=file)
+        if member != 1:
+            server.ready()
+    with c.writing():
+        eventually("all syncs are known", lambda: sum(bool(m["sync_us"]) for m in c.read("autopilot", "status")["members"]) == 3)
+        eventually("m1 leads", lambda: c.leader() == "m1")
+        expect("bad leader transferee" in c.ctl("move-leader", f"{c.members()['m3']:x}", status=1), True)
+        delay(1, 100)
+        await_leader("m2", 30)
+        c.await_note("m1 has a higher priority, but its disk is slow")
+        delay(1, 10)
+        await_leader("m1", 120)
+
+
+@scenario
+def disks_are_wiped_in_turn(c: Cluster) -> None:
+    c.found()
+    with c.writing(2):
+        for turn in range(20 if c.is_full else 3):
+            c.wipe_and_await(turn % 3 + 1)
+
+
+def beside_etcd(c: Cluster, release: str) -> None:
+    """Two joiners come at once. Then their disks are wiped, and the member of etcd leaves."""
+    c.launch(1, among=[1], release=release).ready()
+    for member in (2, 3):
+        c.join(member)
+    c.await_members("m1 m2 m3")
+    with c.writing(5):
+        for turn in range(20 if c.is_full else 1):
+            member = 2 + turn % 2
+            if turn % 4 == 3:
+                eventually("the next to be wiped leads", partial(c.ctl, "move-leader", f"{c.members()[f'm{member}']:x}"), tolerated=(Failed,))
+            c.wipe_and_await(member)
+        for asked in (1, 2):
+            expect("2 other voters are ready" in c.ctl("member", "can-stop", "m3", "--wait=1m", at=[asked]), True)
+        c.ctl("autopilot", "set-size", "2", "--keep=m2,m3", at=[1])
+        c.await_members("m2 m3")
+
+
+@scenario
+def beside_etcd_3_5(c: Cluster) -> None:
+    beside_etcd(c, "3.5")
+
+
+@scenario
+def beside_etcd_3_7(c: Cluster) -> None:
+    beside_etcd(c, "3.7")
+
+
+@scenario
+def a_dead_voter_is_replaced_and_finds_a_place_later(c: Cluster) -> None:
+    c.found(*AUTOPILOT)
+    with c.writing():
+        c.servers[3].stop()
+        c.await_note("dead")
+        c.await_note("no replacement is ready")
+        c.ctl("autopilot", "pause")
+        c.join(4, *AUTOPILOT).await_line("paused")
+        c.await_members("m1 m2 m3")
+        c.ctl("autopilot", "resume")
+        c.await_members("m1 m2 m4")
+        c.servers[3].start()
+        c.servers[3].await_line("no place is free")
+        [kept] = c.servers[3].dir.glob("removed-*")
+        expect(subprocess.run([c.ours / "etcdutl", "verify", "--data-dir", kept], capture_output=True, check=False).returncode, 0)
+        c.ctl("autopilot", "set-size", "4")
+        c.await_members("m1 m2 m3 m4")
+        c.ctl("autopilot", "set-size", "1", "--keep=m3")
+        c.await_members("m3")
+        c.servers[1].await_line("no place is free")
+
+
+@scenario
+def the_autopilot_works_among_members_of_etcd(c: Cluster) -> None:
+    c.launch(1, among=[1], release="3.7").ready()
+    c.join(2, *AUTOPILOT)
+    eventually("m2 leads", lambda: c.leader() == "m2")
+    c.ctl("member", "add", "m3", "--learner", f"--peer-urls={c.peer_url(3)}", at=[2])
+    eventually("m1 knows it", lambda: c.peer_url(3) in c.ctl("member", "list", at=[1]))
+    c.launch(3, "--initial-cluster-state=existing", among=[1, 2, 3], release="3.7")
+    c.await_members("m1 m2 m3")
+
+
+@scenario
+def a_rolling_restart_obeys_can_stop(c: Cluster) -> None:
+    everybody = range(1, 6)
+    for member in everybody:
+        c.launch(member, among=everybody)
+    c.await_members("m1 m2 m3 m4 m5")
+    with c.writing(2):
+        c.kill(5)
+        for member in range(1, 5):
+            c.ctl("member", "can-stop", f"m{member}", "--wait=2m")
+            c.servers[member].stop()
+            other = member % 4 + 1
+            expect("but a majority is 3" in c.ctl("member", "can-stop", f"m{other}", status=1), True)
+            expect(fetch(f"{c.urls(other)}/can-stop")[0], 503)
+            c.servers[member].start()
+        eventually("m1 can stop", lambda: fetch(f"{c.urls(1)}/can-stop")[0] == 200)
+
+
+@scenario
+def members_are_replaced_without_join(c: Cluster) -> None:
+    def replace(new: int, *words: str, is_interrupted: bool = False) -> None:
+        with subprocess.Popen(c.command("member", "replace", "--wait=2m", *words), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as run:
+            cluster = next(line for line in run.stdout or [] if line.startswith("ETCD_INITIAL_CLUSTER="))
+            if is_interrupted:
+                return run.kill()
+            c.launch(new, "--initial-cluster", cluster.split('"')[1], "--initial-cluster-state=existing")
+            expect(run.wait(), 0)
+
+    for member in (1, 2, 3):
+        c.launch(member, among=[1, 2, 3])
+    c.await_members("m1 m2 m3")
+    with c.writing():
+        c.wipe(2)
+        replace(2, "m2", is_interrupted=True)
+        replace(2, "m2", f"--peer-urls={c.peer_url(2)}")
+        expect("m2 is healthy" in c.ctl("member", "replace", "m2", status=1), True)
+        eventually("m1 leads", lambda: c.ctl("move-leader", f"{c.members()['m1']:x}"), tolerated=(Failed,))
+        replace(4, "m1", "--name=m4", f"--peer-urls={c.peer_url(4)}")
+        expect(sorted(c.members()), ["m2", "m3", "m4"])
+
+
+@scenario
+def nothing_is_founded_beside_a_survivor_or_over_an_archive(c: Cluster) -> None:
+    c.found(f"--archive-to={c.folder}/archive")
+    c.ctl("archive", "status", "--wait=1m")
+    for member in (2, 3):
+        c.wipe(member)
+    for member in (2, 3):
+        c.servers[member].start()
+    c.servers[2].await_line("no majority of the cluster answers.*etcdutl recover")
+    expect([fetch(f"{c.urls(2)}/{path}")[0] for path in ("livez", "readyz")], [200, 503])
+    c.wipe(1)
+    c.servers[1].start()
+    ended = eventually("a refusal", lambda: [server for server in c.servers.values() if server.process.poll() is not None])
+    c.expect_refusal(ended[0], "the archive has data")
+    expect(list(c.folder.glob("m?/member")), [])
+
+
+@scenario
+def wrong_joins_change_nothing(c: Cluster) -> None:
+    c.found("--initial-cluster-token=right")
+    before = c.members()
+    for flags, cause in [
+        (["--initial-cluster-token=wrong"], "has the token"),
+        (["--join-cluster-id=1f"], "--join-cluster-id names 1f"),
+        (["--name=m1"], "the same name"),
+        (["--name=m1", f"--initial-advertise-peer-urls={c.peer_url(1)}"], "a living member"),
+        (["--compat-version=3.5"], "incompatible"),
+    ]:
+        c.expect_refusal(c.join(4, "--initial-cluster-token=right", *flags), cause)
+    expect("from 1 to 99" in c.ctl("put", "/quorate/cluster/size", "three", status=1), True)
+    expect("not a member" in c.ctl("autopilot", "set-size", "2", "--keep=m1,m2,typo", "--wait=0s", status=1), True)
+    expect((c.members(), c.read("autopilot", "status")["size"]), (before, 3))
+
+
+@scenario
+def with_tls_and_users(c: Cluster) -> None:
+    def certificate(name: str, *words: str) -> None:
+        new = f"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN={name} -keyout {name}.key -out {name}.pem"
+        subprocess.run([*new.split(), *words], cwd=c.folder, capture_output=True, check=True)
+
+    certificate("ca")
+    for name in ("member", "root"):
+        certificate(name, "-CA", "ca.pem", "-CAkey", "ca.key", "-addext", "subjectAltName=IP:127.0.0.1")
+    (c.folder / "password").write_bytes(b"\xef\xbb\xbfse cret\r\n")
+    (c.folder / "wrong").write_text("other")
+    files = ["cert-file=member.pem", "key-file=member.key", "trusted-ca-file=ca.pem", "client-cert-auth"]
+    tls = [f"--{side}{flag}" for side in ("", "peer-") for flag in files]
+    c.scheme, c.ctl_flags = "https", [f"--cacert={c.folder}/ca.pem", f"--cert={c.folder}/root.pem", f"--key={c.folder}/root.key"]
+    c.found(*tls, "--root-password-file=password", "--enable-auth")
+    eventually("authentication is on", lambda: c.read("auth", "status").get("enabled"))
+    for words in ("user add ann:a", "role add all", "role grant-permission all readwrite / --prefix", "user grant-role ann all"):
+        c.ctl("--user=root:se cret", *words.split())
+    for words in ("autopilot set-size 1", "del --prefix /"):
+        expect("permission denied" in c.ctl("--user=ann:a", *words.split(), status=1), True)
+    c.wipe_and_await(2)
+    c.expect_refusal(c.join(4, *tls), "permission denied")
+    c.expect_refusal(c.join(4, *tls, "--root-password-file=wrong"), "authentication failed")
+    c.join(4, *tls, "--join-cert-file=root.pem", "--join-key-file=root.key")
+    c.await_members("m1 m2 m3 (m4)")
+    c.ctl("autopilot", "set-size", "4")
+    c.await_members("m1 m2 m3 m4")
+
+
+@scenario
+def no_space_is_lifted(c: Cluster) -> None:
+    c.launch(1, *AUTOPILOT, "--autopilot-lift-nospace", "--quota-backend-bytes=8000000", among=[1]).ready()
+    c.ctl("autopilot", "set-size", "1")
+    while fetch(f"{c.urls(1)}/v3/kv/put", {"key": "aw==", "value": os.urandom(100_000).hex()})[0] == 200:
+        pass
+    c.await_note("Keeps the alarm NOSPACE")
+    c.ctl("autopilot", "set-size", "1", "--keep=m1")
+    c.ctl("compaction", "--physical", str(c.read("get", "none")["header"]["revision"]))
+    c.ctl("defrag")
+    c.servers[1].await_line("Lifts the alarm NOSPACE")
+    eventually("a put", lambda: c.ctl("put", "k", "v"), tolerated=(Failed,))
+
+
+@scenario
+def a_restored_cluster_has_its_own_token(c: Cluster) -> None:
+    c.found()
+    c.ctl("snapshot", "save", f"{c.folder}/backup.db", at=[1])
+    for member in (1, 2, 3):
+        c.wipe(member)
+    token, urls = "--initial-cluster-token=new", [f"--initial-cluster=m1={c.peer_url(1)}", f"--initial-advertise-peer-urls={c.peer_url(1)}"]
+    restore = [str(c.ours / "etcdutl"), "snapshot", "restore", "backup.db", "--name=m1", "--data-dir=m1", token, *urls]
+    subprocess.run(restore, cwd=c.folder, capture_output=True, check=True)
+    c.join(1, "--cluster-size=3", token).await_line("a setting that the cluster lacked")
+    c.expect_refusal(c.join(3), "has the token")
+    c.join(2, token, "--wal-dir=log/")
+    c.await_members("m1 m2")
