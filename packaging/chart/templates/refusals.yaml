@@ -1,0 +1,54 @@
+{{- /* Values that contradict each other or the running release. values.schema.json checks each value alone. */}}
+{{- $name := include "quorate.name" . }}
+{{- if not (regexMatch "^[a-z]([-a-z0-9]{0,45}[a-z0-9])?$" $name) }}
+{{- fail "the name must begin with a letter, and have at most 47 letters, digits and hyphens: set fullnameOverride" }}
+{{- end }}
+
+{{- with .Values.tls }}
+{{- if and (or .client.requireCertificates .client.secret .client.extraNames) (not .client.enabled) }}
+{{- fail "the values under tls.client need tls.client.enabled" }}
+{{- end }}
+{{- if and .peer.secret (not .peer.enabled) }}
+{{- fail "tls.peer.secret needs tls.peer.enabled" }}
+{{- end }}
+{{- if and .issuerRef (not (or .client.enabled .peer.enabled)) }}
+{{- fail "tls.issuerRef needs tls.client.enabled or tls.peer.enabled" }}
+{{- end }}
+{{- end }}
+
+{{- if and .Values.console.write (not .Values.console.enabled) }}
+{{- fail "console.write needs console.enabled" }}
+{{- end }}
+
+{{- with .Values.restore }}
+{{- if and (or .toTime .toRevision) (not .url) }}
+{{- fail "restore.toTime and restore.toRevision need restore.url" }}
+{{- end }}
+{{- if and .toTime .toRevision }}
+{{- fail "set only one of restore.toTime and restore.toRevision" }}
+{{- end }}
+{{- if and .url (eq .url $.Values.archive.url) }}
+{{- fail "a restored cluster needs a new archive: archive.url must differ from restore.url" }}
+{{- end }}
+{{- end }}
+
+{{- range .Values.extraArgs }}
+{{- if regexMatch "^--(name|data-dir|join|cluster-size|config-file|initial-cluster.*|initial-advertise-peer-urls|discovery.*)(=|$)" . }}
+{{- fail (printf "extraArgs can't have %s: the chart decides how members find their cluster" .) }}
+{{- end }}
+{{- end }}
+
+{{- if .Release.IsUpgrade }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- range $argument := (first .spec.template.spec.containers).args }}
+{{- range $side, $tls := pick $.Values.tls "client" "peer" }}
+{{- if hasPrefix (printf "--listen-%s-urls=%s://" $side (ternary "http" "https" $tls.enabled)) $argument }}
+{{- fail (printf "tls.%s.enabled can't change in a running release (is --reuse-values or a file of values missing?)" $side) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if and .Values.restore.url (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-size")).data }}
+{{- fail "only `helm install` restores, and this release is running" }}
+{{- end }}
+{{- end }}

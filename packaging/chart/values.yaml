@@ -1,0 +1,127 @@
+# docs/helm.md is the manual. All Secrets that are named here must exist in the namespace of the release.
+
+# Required: an image built from Quorate's Dockerfile, with its tag or digest.
+image: ""
+imagePullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The number of voting members. Change it with `helm upgrade`, not with `kubectl scale`.
+replicas: 3
+
+# These three can't be changed later. The name of the StatefulSet and the Service; by default that of the release.
+fullnameOverride: ""
+# The label app.kubernetes.io/name; by default "quorate".
+nameOverride: ""
+clusterDomain: cluster.local
+
+# The volume of each member. Without a class, the default class applies.
+storage:
+  size: 8Gi
+  className: ""
+
+auth:
+  # A Secret with the password of root. It switches authentication on.
+  secret: ""
+  passwordKey: password
+  # A Secret with a private key, for signed tokens in place of simple ones.
+  jwt:
+    secret: ""
+    key: jwt-token.pem
+    options: sign-method=RS256,ttl=10m
+
+# A certificate comes from `secret` if that is set, else from cert-manager if `issuerRef` is set, else from the chart.
+tls:
+  # For example {name: my-ca, kind: ClusterIssuer}. The issuer must fill ca.crt.
+  issuerRef: {}
+  client:
+    enabled: false
+    # Clients need a certificate of the same authority.
+    requireCertificates: false
+    # Further DNS names under which clients reach the cluster.
+    extraNames: []
+    secret: ""
+    # The names of the entries in `secret`.
+    keys: {cert: tls.crt, key: tls.key, ca: ca.crt}
+  peer:
+    enabled: false
+    secret: ""
+    keys: {cert: tls.crt, key: tls.key, ca: ca.crt}
+
+archive:
+  # Continuous backup, for example s3://backups/etcd.
+  url: ""
+  retention: 168h
+  # A Secret whose entries become variables, such as AWS_ACCESS_KEY_ID. A restore uses it too.
+  credentialsSecret: ""
+  # A Secret whose entry `key` encrypts the archive. A restore uses it too.
+  keySecret: ""
+
+restore:
+  # `helm install` starts the cluster from this archive: from its newest state, or from a time or a revision.
+  url: ""
+  toTime: ""
+  toRevision: ""
+
+autopilot:
+  deadAfter: 5m
+  stableAfter: 10s
+  liftNospace: false
+
+hooks:
+  # Before an upgrade: refuse it if a member is down.
+  check: true
+  # Before an upgrade or a rollback: store the size, and remove the members beyond it.
+  resize: true
+
+# The console listens on port 2383 of each pod's loopback address, for `kubectl port-forward`.
+console:
+  enabled: false
+  write: false
+
+monitoring:
+  # A PodMonitor for the Prometheus operator.
+  podMonitor: false
+  # The text of contrib/monitoring/alerts.yml, for a PrometheusRule. Use --set-file.
+  rules: ""
+  # The text of contrib/monitoring/grafana/quorate.json, for a ConfigMap that Grafana's sidecar loads. Use --set-file.
+  dashboard: ""
+  # Labels of these three objects.
+  labels: {}
+
+networkPolicy:
+  enabled: false
+  # Who may reach the client port and the metrics port, as under `from` in a NetworkPolicy. An empty list allows nobody.
+  clients: [{podSelector: {}}]
+  metrics: [{namespaceSelector: {}}]
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+# Whether members on different nodes are `preferred` or `required`. Different zones are always preferred. `affinity` replaces both rules.
+antiAffinity: preferred
+affinity: {}
+topologySpreadConstraints: []
+resources:
+  requests: {cpu: 100m, memory: 256Mi}
+podAnnotations: {}
+# Further flags of the members, for example [--auto-compaction-retention=1h].
+extraArgs: []
+
+# The rest applies to the members and to the Jobs.
+podLabels: {}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+# An existing account, for example one with a role for the archive's bucket.
+serviceAccountName: ""
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1001
+  runAsGroup: 1001
+  fsGroup: 1001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
