@@ -86,6 +86,8 @@ fn source() -> Vec<Suite> {
              MYPYPATH=tests types tests/clumsy/{*.py,run}
              MYPYPATH=tests types tests/drill/{*.py,run}
              MYPYPATH=tests types tests/autopilot/{*.py,run}
+             MYPYPATH=tests:tests/kubernetes types tests/chart/{*.py,run,render}
+             ruff check --no-cache --ignore E402 tests/chart/{*.py,run,render}
              ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,clumsy,drill,released}/{*.py,run}",
         ),
         suite("shellcheck", "the scripts that run the tests have no warnings").needs(&[Program("shellcheck")]).short(
@@ -321,6 +323,12 @@ fn users() -> Vec<Suite> {
             .needs(&[Root, Installed("kubernetes")])
             .short(330, Percent(90), "tests/kubernetes/run --ours {debug} {3.5} {3.6}")
             .full(500, Percent(100), "tests/kubernetes/run --ours {checked} {3.5} {3.6} {3.7} --full"),
+        suite("chart-render", "the Helm chart refuses wrong values; its commands and the Compose file's form clusters")
+            .needs(&[Root, Installed("helm"), Installed("kubernetes"), Program("curl"), Program("openssl")])
+            .short(30, Percent(50), "tests/chart/render --ours {debug}"),
+        suite("chart", "on a real node, the Helm chart scales, upgrades, repairs and restores without losing a write")
+            .needs(&[Root, Installed("helm"), Installed("kubernetes"), Installed("containerd"), Installed("stores")])
+            .full(700, Percent(70), "tests/chart/run --ours {debug} {3.6}"),
         suite("console", "the console works in a browser and passes axe; its modules have the right types")
             .needs(&[Installed("console"), Program("chromium")])
             .short(265, Percent(60), "tests/console/run --ours {debug}"),
