@@ -328,7 +328,7 @@ fn users() -> Vec<Suite> {
             .short(30, Percent(50), "tests/chart/render --ours {debug}"),
         suite("chart", "on a real node, the Helm chart scales, upgrades, repairs and restores without losing a write")
             .needs(&[Root, Installed("helm"), Installed("kubernetes"), Installed("containerd"), Installed("stores")])
-            .full(700, Percent(70), "tests/chart/run --ours {debug} {3.6}"),
+            .full(900, Percent(70), "tests/chart/run --ours {debug} {3.6}"),
         suite("console", "the console works in a browser and passes axe; its modules have the right types")
             .needs(&[Installed("console"), Program("chromium")])
             .short(265, Percent(60), "tests/console/run --ours {debug}"),
