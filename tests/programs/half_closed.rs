@@ -53,6 +53,13 @@ async fn responses_arrive_and_watches_end() {
         let answer = rest(ask(&server, request));
         assert!(answer.starts_with("HTTP/1.1 400 ") && answer.ends_with(why), "{answer}");
     }
+    // These have no first response, and would keep their connections for ever.
+    for (path, body, length) in [("watch", "", 0), ("watch", "{", 9), ("election/observe", r#"{"name":"ZQ=="}"#, 15)] {
+        let silent =
+            ask(&server, &format!("POST /v3/{path} HTTP/1.1\r\nHost: x\r\nContent-Length: {length}\r\n\r\n{body}"));
+        silent.set_read_timeout(Some(testkit::PATIENCE)).expect("set");
+        assert!(!rest(silent).contains("result"));
+    }
     let watch = ask(&server, &line("GET /v2/keys/w?wait=true HTTP/1.1"));
     assert!(rest(watch).starts_with("HTTP/1.1 200 "));
     let watchers = async || http(server.port, "GET", "/v2/stats/store").1.contains("\"watchers\":0").then_some(());

@@ -48,11 +48,12 @@ const OLD_PREFIX: &str = "/v3beta/";
 const GRPC_CONTENT_TYPE: HeaderName = HeaderName::from_static("grpc-metadata-content-type");
 const JSON: &str = "application/json";
 
-/// Reports whether the call behind a path may block until another client acts.
+/// Reports whether the call behind a path may wait without end for its first response: until another client acts, or,
+/// in a watch, for a first watcher.
 pub fn waits_for_others(path: &str) -> bool {
     let method = path.starts_with("/v3").then(|| protojson::table::Method::by_path(&path::of(path))).flatten();
-    let method = method.filter(|method| !method.server_streams).and_then(|method| GrpcMethod::of_path(method.rpc));
-    method.is_some_and(|method| method.row().may_block)
+    let method = method.and_then(|method| GrpcMethod::of_path(method.rpc));
+    method.is_some_and(|method| method.row().may_block || method == GrpcMethod::Watch)
 }
 
 /// The gateway, as served by one client thread.
