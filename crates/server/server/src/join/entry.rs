@@ -200,7 +200,7 @@ impl Entry<'_> {
             ))
         };
         let (mut existing, mut failures) = (ExistingCluster { cluster_id, ..ExistingCluster::default() }, Vec::new());
-        for answer in join_all(urls.map(|url| ask(url))).await {
+        for answer in join_all(urls.map(&ask)).await {
             match answer {
                 Ok((id, version, downgrade_enabled)) => {
                     existing.cluster_versions.push((id, version));
