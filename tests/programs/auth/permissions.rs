@@ -184,6 +184,8 @@ fn walk_http(port: u16) {
         let (on_clients, _) = http(port, "GET", path);
         let (on_peers, _) = http(port + 1, "GET", path);
         match audience {
+            // The only voter can't stop.
+            _ if *path == "/can-stop" => assert_eq!(on_clients, 503),
             Audience::Clients | Audience::ClientsAndMetrics if !path.ends_with('/') => {
                 assert_eq!(on_clients, 200, "{path}")
             }
