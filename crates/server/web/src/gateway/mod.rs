@@ -27,7 +27,7 @@ use access::connection::{ConnInfo, GatewayName, common_name};
 use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
-use futures_util::future::OptionFuture;
+use futures_util::future::{AbortHandle, Abortable, OptionFuture};
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use grpc::Services;
 use httpserver::ConnectionState;
@@ -209,11 +209,15 @@ impl Gateway {
     /// Waits for the first message before the headers, so that an earlier error gets its own HTTP status.
     async fn stream(&self, call: Call, source: Source) -> Response<Body> {
         let peer = call.peer.clone();
+        // After a body that was cut off, nothing reads the connection, so nothing else notices that the client is gone.
+        let (cut_off, until_cut_off) = AbortHandle::new_pair();
+        let source = source.inspect_err(move |_| cut_off.abort()).boxed();
         let mut responses = match call.open(&self.services, source).await {
             Ok(responses) => responses,
             Err(status) => return self.dialect.error(&status),
         };
-        let first = match lines::next(&mut responses).await {
+        let first = Abortable::new(lines::next(&mut responses), until_cut_off).await;
+        let first = match first.unwrap_or_else(|_| Err(Status::cancelled("context canceled"))) {
             Ok(first) => first,
             Err(status) => return self.dialect.stream_failed(&status),
         };
