@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use cli::exit::Exit;
-use cli::{Command, Invocation, PositionalArgs, print};
+use cli::{Command, Invocation, print};
 use serde_json::json;
 
 use super::members::{Cluster, Halt, find, persist};
@@ -23,12 +23,14 @@ pub const COMMAND: Command = Command {
            reserves nothing, so stop one member at a time.",
     example: "  @NAME@ member can-stop m2 --wait 5m && ssh m2 systemctl restart etcd",
     flags: FLAGS,
-    args: PositionalArgs::Exactly(1),
     run: Some(run),
     ..Command::DEFAULT
 };
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
+    if invocation.args.len() != 1 {
+        return Err(Exit::bad_args("member can-stop needs the name or ID of one member"));
+    }
     let deadline = Instant::now() + invocation.flags.get(WAIT);
     context::run(invocation, async |ctx| {
         let (is_json, cluster) = (wants_json(ctx.printer.format)?, Cluster::new(ctx)?);

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use autopilot::name_of;
 use cli::exit::Exit;
-use cli::{Command, Invocation, PositionalArgs, print};
+use cli::{Command, Invocation, print};
 use client::methods;
 use gotext::{Url, quote};
 use proto::etcdserverpb::{Member, MemberAddRequest, MemberPromoteRequest};
@@ -29,7 +29,6 @@ pub const COMMAND: Command = Command {
     example: "  # after a lost disk\n  @NAME@ member replace m2\n  # move to another machine\n  @NAME@ member replace m2 --name \
               m4 --peer-urls http://10.0.0.4:2380",
     flags: FLAGS,
-    args: PositionalArgs::Exactly(1),
     run: Some(run),
     ..Command::DEFAULT
 };
@@ -46,6 +45,9 @@ struct Plan {
 }
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
+    if invocation.args.len() != 1 {
+        return Err(Exit::bad_args("member replace needs the name or ID of one member"));
+    }
     let deadline = Instant::now() + invocation.flags.get(WAIT);
     let urls = Some(invocation.flags.get(PEER_URLS)).filter(|list| !list.is_empty()).map(Url::parse_list);
     let urls = urls.transpose().map_err(Exit::bad_args)?.map(|urls| urls.iter().map(ToString::to_string).collect());

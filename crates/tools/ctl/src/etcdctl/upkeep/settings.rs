@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use autopilot::{name_of, rank, stored};
 use cli::exit::Exit;
-use cli::{Command, Invocation, PositionalArgs, print};
+use cli::{Command, Invocation, print};
 use client::{Client, methods};
 use proto::etcdserverpb::{DeleteRangeRequest, Member, PutRequest, RangeRequest};
 
@@ -21,18 +21,12 @@ cli::flags! {
 pub const PAUSE: Command = Command {
     name: "pause",
     short: "Stops all automatic changes of members and of the leader",
-    args: PositionalArgs::Exactly(0),
     run: Some(pause),
     ..Command::DEFAULT
 };
 
-pub const RESUME: Command = Command {
-    name: "resume",
-    short: "Allows automatic changes again",
-    args: PositionalArgs::Exactly(0),
-    run: Some(resume),
-    ..Command::DEFAULT
-};
+pub const RESUME: Command =
+    Command { name: "resume", short: "Allows automatic changes again", run: Some(resume), ..Command::DEFAULT };
 
 pub const SET_SIZE: Command = Command {
     name: "set-size",
@@ -43,7 +37,6 @@ pub const SET_SIZE: Command = Command {
            an interruption.",
     example: "  @NAME@ autopilot set-size 5\n  @NAME@ autopilot set-size 3 --keep m1,m2,m3",
     flags: SIZE_FLAGS,
-    args: PositionalArgs::Exactly(1),
     run: Some(set_size),
     ..Command::DEFAULT
 };
@@ -53,6 +46,9 @@ fn put(key: &'static [u8], value: impl ToString) -> PutRequest {
 }
 
 fn pause(invocation: &Invocation) -> Result<(), Exit> {
+    if !invocation.args.is_empty() {
+        return Err(Exit::bad_args("autopilot pause accepts no arguments"));
+    }
     context::run_with_login(invocation, async |ctx| {
         ctx.refuse_namespace(stored::PREFIX).await?;
         ctx.timed_client().call(&methods::PUT, put(stored::PAUSED, true)).await?;
@@ -62,6 +58,9 @@ fn pause(invocation: &Invocation) -> Result<(), Exit> {
 
 /// A deletion, because that works on a full database too.
 fn resume(invocation: &Invocation) -> Result<(), Exit> {
+    if !invocation.args.is_empty() {
+        return Err(Exit::bad_args("autopilot resume accepts no arguments"));
+    }
     context::run_with_login(invocation, async |ctx| {
         ctx.refuse_namespace(stored::PREFIX).await?;
         let request = DeleteRangeRequest { key: stored::PAUSED.into(), ..DeleteRangeRequest::default() };
@@ -71,6 +70,9 @@ fn resume(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn set_size(invocation: &Invocation) -> Result<(), Exit> {
+    if invocation.args.len() != 1 {
+        return Err(Exit::bad_args("autopilot set-size needs one number"));
+    }
     let size = stored::parse_size(&invocation.text(0)).map_err(Exit::bad_args)?;
     let list = invocation.flags.get(KEEP);
     let names: BTreeSet<&str> = list.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();

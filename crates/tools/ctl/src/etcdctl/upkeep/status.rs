@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cli::exit::Exit;
-use cli::{Command, Invocation, PositionalArgs, print};
+use cli::{Command, Invocation, print};
 use client::{Code, Error, methods};
 use proto::quoratepb::{AutopilotStatusRequest, AutopilotStatusResponse, MemberHealth};
 use serde_json::{Value, json};
@@ -16,12 +16,14 @@ use crate::print::draw_table;
 pub const COMMAND: Command = Command {
     name: "status",
     short: "Shows what the autopilot will do next, or why not",
-    args: PositionalArgs::Exactly(0),
     run: Some(run),
     ..Command::DEFAULT
 };
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
+    if !invocation.args.is_empty() {
+        return Err(Exit::bad_args("autopilot status accepts no arguments"));
+    }
     context::run(invocation, async |ctx| {
         let (is_json, cluster) = (wants_json(ctx.printer.format)?, Cluster::new(ctx)?);
         // Calls go to the endpoints in turn, of which some may run etcd.
