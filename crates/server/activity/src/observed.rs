@@ -56,7 +56,10 @@ impl Ending {
             _ if denials.iter().any(|denial| denial.text() == status.message()) => Outcome::Denied,
             _ => Outcome::Failed,
         };
-        Ending { error: status.message().to_owned(), ..Ending::new(outcome, CODES[status.code() as usize]) }
+        // The rest of this error quotes the value.
+        const INVALID_LIMIT: &str = "etcdserver: invalid limit";
+        let error = if status.message().starts_with(INVALID_LIMIT) { INVALID_LIMIT } else { status.message() };
+        Ending { error: error.to_owned(), ..Ending::new(outcome, CODES[status.code() as usize]) }
     }
 }
 
@@ -220,5 +223,16 @@ fn cost_of(description: &Description, is_error: bool, began: Option<Instant>) ->
         received_bytes: description.received_bytes as u64,
         duration: began.map(|began| began.elapsed()).unwrap_or_default(),
         ..Cost::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_value_of_an_invalid_limit_is_not_recorded() {
+        let text = r#"etcdserver: invalid limit "/quorate/limits/quotas/a": bytes: "lots" is not a size"#;
+        assert_eq!(Ending::of_status(&Status::invalid_argument(text)).error, "etcdserver: invalid limit");
     }
 }
