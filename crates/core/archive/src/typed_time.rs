@@ -165,7 +165,7 @@ impl Fields {
         let is_utc = name.is_some_and(|name| ["Z", "UTC", "GMT"].contains(&name.to_uppercase().as_str()));
         // Go writes the name of the zone after its offset.
         let (zone, abbreviation) = match (self.offset, name) {
-            (Some(_), Some(word)) if !is_utc && !word.contains('/') && word != word.to_uppercase() => {
+            (Some(_), Some(word)) if !is_utc && !word.contains('/') && word.ends_with(char::is_lowercase) => {
                 return Err(format!("{word} is not the name of a zone"));
             }
             (Some(offset), _) => (TimeZone::fixed(offset), None),
@@ -259,6 +259,7 @@ mod tests {
             "2026-03-01T15:30:00+0100",
             "2026-03-01 9:30-05",
             "2026-03-01 15:30:00 +0100 CET",
+            "2026-03-02 00:30:00 +1000 ChST",
             "2026-03-01 14:30:00 UTC",
             "2026-03-01T14:30:00,000000000+00:00",
             "2026-03-01 15:30",
