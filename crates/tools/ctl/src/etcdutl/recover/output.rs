@@ -46,7 +46,9 @@ fn write_snapshot(content: &Content, path: &Path) -> Result<(), Failure> {
 /// The file gets its name only when it is complete.
 fn write_new(path: &Path, write: impl FnOnce(&mut File) -> Result<(), Failure>) -> Result<(), Failure> {
     let part = path.with_added_extension("part");
-    let created = File::options().write(true).create(true).truncate(true).mode(0o600).open(&part);
+    // A leftover file would keep its mode. If it can't be removed, the next line reports that it exists.
+    drop(fs::remove_file(&part));
+    let created = File::options().write(true).create_new(true).mode(0o600).open(&part);
     let mut file = created.map_err(|error| format!("{}: {}", path.display(), cli::io_error_reason(&error)))?;
     let written = write(&mut file).and_then(|()| Ok(file.sync_all().and_then(|()| fs::rename(&part, path))?));
     written.inspect_err(|_| drop(fs::remove_file(&part)))
