@@ -432,12 +432,22 @@ impl<'a, S: Service> Driver<'a, S> {
         Poll::Ready(Ok(()))
     }
 
+    /// A connection that waits keeps no large buffer.
+    #[inline]
+    fn shrink_input(&mut self) {
+        if self.input.is_empty() && self.input.capacity().max(self.read_bytes) > READ_BYTES_MIN {
+            self.input = BytesMut::new();
+            self.read_bytes = READ_BYTES_MIN;
+        }
+    }
+
     fn poll_read<T: AsyncRead + Unpin>(&mut self, stream: &mut T, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         // The write that waits for the client wakes this task.
         let unwritten = self.connection.unwritten_bytes();
         let is_ahead =
             unwritten > UNWRITTEN_BYTES_OVERDRAWN && (unwritten > UNWRITTEN_BYTES_MAX || self.account().is_overdrawn());
         if is_ahead || self.connection.is_closing() {
+            self.shrink_input();
             return Poll::Pending;
         }
         self.input.reserve(self.read_bytes);
@@ -445,11 +455,7 @@ impl<'a, S: Service> Driver<'a, S> {
         let read = match pin!(stream.read_buf(&mut self.input)).poll(context) {
             Poll::Ready(read) => read?,
             Poll::Pending => {
-                if self.input.is_empty() && self.input.capacity() > READ_BYTES_MIN {
-                    // Idle connections keep no large buffers.
-                    self.input = BytesMut::new();
-                    self.read_bytes = READ_BYTES_MIN;
-                }
+                self.shrink_input();
                 return Poll::Pending;
             }
         };

@@ -32,7 +32,9 @@ impl HeldRequests {
         self.requests.is_empty()
     }
 
-    pub fn push(&mut self, request: Box<Request>) {
+    pub fn push(&mut self, mut request: Box<Request>) {
+        // The body is a part of a read buffer, all of which it would keep without being charged for it.
+        request.body = bytes::Bytes::copy_from_slice(&request.body);
         self.bytes += request.body.len();
         self.incomplete += usize::from(!request.is_complete);
         self.account.waiting().add(1);
