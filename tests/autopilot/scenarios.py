@@ -188,6 +188,7 @@ def wrong_joins_change_nothing(c: Cluster) -> None:
     ]:
         c.expect_refusal(c.join(4, "--initial-cluster-token=right", *flags), cause)
     expect("from 1 to 99" in c.ctl("put", "/quorate/cluster/size", "three", status=1), True)
+    expect(c.ctl("put", "/quorate/cluster/sizes", "an application's").strip(), "OK")
     expect("not a member" in c.ctl("autopilot", "set-size", "2", "--keep=m1,m2,typo", "--wait=0s", status=1), True)
     expect((c.members(), c.read("autopilot", "status")["size"]), (before, 3))
 

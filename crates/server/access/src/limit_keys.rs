@@ -1,4 +1,4 @@
-//! Guards the keys under `/quorate/limits/` and `/quorate/cluster/`: their values must be valid, and with authentication
+//! Guards the keys under `/quorate/limits/` and the cluster's settings: their values must be valid, and with authentication
 //! on only root may change them. This is checked before the proposal, since members of etcd would apply the entry anyway.
 
 use super::Credentials;
@@ -14,7 +14,6 @@ use tonic::Code;
 
 /// The applier copies the table of limits for each change.
 const LIMIT_KEYS_MAX: i64 = 10_000;
-const GUARDED: [(&[u8], &[u8]); 2] = [(PREFIX, PREFIX_END), (stored::PREFIX, stored::PREFIX_END)];
 
 impl Credentials {
     /// Errs if a write must not be proposed because of what it does to limits, or to the settings of the cluster.
@@ -58,8 +57,10 @@ impl Credentials {
 
 fn writes_limits(op: KvRequest<'_>) -> bool {
     match op {
-        KvRequest::Put(put) => GUARDED.iter().any(|(prefix, _)| put.key.starts_with(prefix)),
-        KvRequest::Delete(delete) => GUARDED.iter().any(|(prefix, _)| overlaps(prefix, &delete.key, &delete.range_end)),
+        KvRequest::Put(put) => rules::is_limit_key(&put.key) || stored::KEYS.contains(&&put.key[..]),
+        KvRequest::Delete(delete) => {
+            [PREFIX, stored::PREFIX].iter().any(|prefix| overlaps(prefix, &delete.key, &delete.range_end))
+        }
         KvRequest::Range(_) | KvRequest::Txn(_) => false,
     }
 }
@@ -67,10 +68,13 @@ fn writes_limits(op: KvRequest<'_>) -> bool {
 /// A wider range may be deleted by anyone with the permission, as in etcd, as long as it holds no guarded key.
 fn needs_root(keys: &Image, op: KvRequest<'_>) -> bool {
     let (key, range_end) = op.keys();
-    GUARDED.into_iter().filter(|(prefix, _)| overlaps(prefix, key, range_end)).any(|(prefix, prefix_end)| {
-        let end = if range_end == [0] { prefix_end } else { range_end.min(prefix_end) };
-        (key.starts_with(prefix) && end == range_end) || keys.count(key.max(prefix), end) > 0
-    })
+    if rules::has_only_limit_keys(key, range_end) || (range_end.is_empty() && stored::KEYS.contains(&key)) {
+        return true;
+    }
+    let is_before_end = |other: &[u8]| range_end == [0] || other < range_end;
+    let limits_end = if is_before_end(PREFIX_END) { PREFIX_END } else { range_end };
+    (overlaps(PREFIX, key, range_end) && keys.count(key.max(PREFIX), limits_end) > 0)
+        || stored::KEYS.into_iter().any(|name| key <= name && is_before_end(name) && keys.key_meta(name).is_some())
 }
 
 fn check_setting(put: &PutRequest) -> Result<(), String> {
