@@ -10,12 +10,12 @@ use crate::licences::metadata;
 
 /// What the released programs are built from.
 const ROOTS: [&str; 1] = ["quorate"];
-const TARGET: &str = "x86_64-unknown-linux-gnu";
+const TARGETS: [&str; 2] = ["x86_64-unknown-linux-gnu", "aarch64-unknown-linux-gnu"];
 const BEGINNINGS: [&str; 6] = ["LICENSE", "LICENCE", "COPYING", "COPYRIGHT", "NOTICE", "UNLICENSE"];
 
 /// Writes each text once, under the packages that come with it, to standard output.
 pub fn write() -> Result<(), BoxError> {
-    let metadata = metadata(&["--filter-platform", TARGET])?;
+    let metadata = metadata(TARGETS.map(|target| ["--filter-platform", target]).as_flattened())?;
     let linked = linked(&metadata)?;
     let mut texts: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for package in metadata["packages"].as_array().into_iter().flatten() {

@@ -97,6 +97,7 @@ impl Machine {
             // Not `release`: the static build replaces the programs there while suites use them.
             Build::Release => "suites/release",
             Build::Static => "one-piece",
+            Build::Arm64 => "arm64",
         })
     }
 }

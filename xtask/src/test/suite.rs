@@ -5,7 +5,7 @@
 //!
 //! | placeholder | stands for |
 //! |---|---|
-//! | `{debug}`, `{checked}`, `{release}`, `{static}` | the folder with the programs of that [`Build`] |
+//! | `{debug}`, `{checked}`, `{release}`, `{static}`, `{arm64}` | the folder with the programs of that [`Build`] |
 //! | `{3.4}`, `{3.5.1}`, `{3.5}`, `{3.6}`, `{3.7}` | `--reference VERSION=DIR` for that release of etcd |
 //! | `{cache}` | the folder that `tests/install` fills |
 //! | `{xtask}` | this program |
@@ -71,10 +71,12 @@ pub enum Build {
     Release,
     /// The programs as they are shipped.
     Static,
+    /// Static too, but not optimised.
+    Arm64,
 }
 
 impl Build {
-    pub const ALL: [Build; 4] = [Build::Debug, Build::Checked, Build::Release, Build::Static];
+    pub const ALL: [Build; 5] = [Build::Debug, Build::Checked, Build::Release, Build::Static, Build::Arm64];
 
     pub fn row(self) -> &'static str {
         match self {
@@ -82,6 +84,7 @@ impl Build {
             Build::Checked => "build-checked",
             Build::Release => "build-release",
             Build::Static => "build-static",
+            Build::Arm64 => "build-arm64",
         }
     }
 
@@ -91,6 +94,7 @@ impl Build {
             Build::Checked => "{checked}",
             Build::Release => "{release}",
             Build::Static => "{static}",
+            Build::Arm64 => "{arm64}",
         }
     }
 }

@@ -33,6 +33,12 @@ fn builds() -> Vec<Suite> {
         suite("build-static", "the programs link statically")
             .needs(&[Registry, Built(Build::Release), Program("readelf")])
             .short(60, Percent(100), "packaging/binaries release {static}"),
+        // In a target folder of its own, so that it doesn't hold Cargo's lock on the debug build.
+        suite("build-arm64", "the programs compile and link for arm64").needs(&[Registry, Installed("arm64")]).full(
+            400,
+            Background,
+            "QUORATE_ARCH=arm64 CARGO_TARGET_DIR={arm64} packaging/binaries dev {arm64}",
+        ),
         suite("dist", "the programs of a release build, and fit the profile that optimises them; only by name")
             .needs(&[Registry, Installed("llvm"), Program("readelf")])
             .full(2400, Background, "packaging/binaries dist")
@@ -94,7 +100,7 @@ fn source() -> Vec<Suite> {
             5,
             Percent(90),
             "shellcheck .ci/run xtask/src/test/*.sh tests/{environment,install,harness.sh,console/install} \\
-             tests/{fuzz,sanitizer}/run",
+             tests/{arm64,fuzz,sanitizer}/run packaging/architecture",
         ),
     ]
 }
@@ -335,6 +341,16 @@ fn users() -> Vec<Suite> {
         suite("packages", "the archive, the image and the packages install and run, also over Debian's etcd and back")
             .needs(&[Root, Disk, Installed("packages"), Installed("etcd-3.4"), Program("rpmbuild"), Program("buildah")])
             .short(55, Percent(80), "XTASK={xtask} tests/packages/run --ours {static}"),
+        suite("arm64", "packages and an image are made for arm64, whose server replaces members of etcd and back")
+            .needs(&[Root, Disk, Program("rpmbuild"), Program("buildah"), Program("setpriv")])
+            .full(300, Percent(150), "XTASK={xtask} tests/arm64/run --ours {arm64} {3.7} {debug}/e2e"),
+        suite("arm64-core", "the tests of the crates in crates/core pass on arm64").needs(&[Registry]).full(
+            900,
+            Background,
+            "QUORATE_ARCH=arm64 . packaging/architecture
+             cargo test --locked --no-fail-fast --target-dir {arm64} --target aarch64-unknown-linux-gnu \\
+               $(ls crates/core | sed 's/^/-p /')",
+        ),
     ]
 }
 
