@@ -176,6 +176,12 @@ impl Autopilot {
             decision = Membership { options, members: &members, size, surplus_for }.decide(&mut notes);
             decision = decision.or_else(|| lift_no_space(options, raft, inputs, &mut notes));
         }
+        let may_run = |(member, seen): &(&Member, &Seen)| seen.silent_for.is_zero() || member.name.is_empty();
+        for (member, seen) in raft.members.iter().zip(&members).filter(may_run) {
+            if !inputs.reports.contains_key(&member.id) {
+                notes.push(format!("{} does not answer at its peer URL {}.", seen.name, member.peer_urls.join(",")));
+            }
+        }
         let obstacle = match &inputs.stored {
             Err(invalid) => Some(format!("Does nothing, because {invalid}.")),
             Ok(_) if is_paused => Some("Does nothing until `etcdctl autopilot resume`.".to_owned()),
@@ -206,7 +212,9 @@ impl Autopilot {
         let Contact { heard_at, matched } = raft.contacts.get(&id).copied().unwrap_or_default();
         let known_since = *period.known_since.entry(id).or_insert(now);
         let answers = is_leader || heard_at.is_some_and(|at| now <= at + raft.election_timeout);
-        let is_fit = inputs.report(id).is_none_or(|report| !report.stopping && !report.disk_hangs);
+        // Heartbeats are not enough: the last may be a timeout old, and they also pass if only the member can connect.
+        let is_fit = inputs.reports.contains_key(&id)
+            && inputs.report(id).is_none_or(|report| !report.stopping && !report.disk_hangs);
         // Until it has published its name, nobody knows whether it is to stay a learner.
         let healthy_for = if is_leader || (answers && is_fit && matched >= period.due_index && !member.name.is_empty())
         {

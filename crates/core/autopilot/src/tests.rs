@@ -20,6 +20,8 @@ struct Cluster {
     sync_us: BTreeMap<u64, u64>,
     down: Vec<u64>,
     behind: Vec<u64>,
+    /// They answer heartbeats, but no request to their peer URLs.
+    unreachable: Vec<u64>,
     etcd: Vec<u64>,
     no_space: Vec<u64>,
     leader: u64,
@@ -60,6 +62,7 @@ impl Cluster {
             let matched = if self.behind.contains(id) { 0 } else { self.secs };
             self.contacts.insert(*id, Contact { heard_at: Some(now), matched });
         }
+        reports.retain(|id, _| !self.unreachable.contains(id));
         let inputs = Inputs { stored: Ok(self.stored.clone()), reports, no_space: self.no_space.clone() };
         let mut steps = Vec::new();
         for (own, pilot) in self.pilots.iter_mut().filter(|(id, _)| !self.etcd.contains(id)) {
@@ -104,7 +107,8 @@ fn a_spare_is_promoted_before_a_dead_voter_is_removed() {
 #[test]
 fn a_dead_voter_stays_without_a_ready_spare_a_majority_or_permission() {
     type Change = fn(&mut Cluster);
-    let cases: [(Change, &str); 6] = [
+    let cases: [(Change, &str); 7] = [
+        (|cluster| cluster.unreachable = vec![4], "m4 does not answer at its peer URL"),
         (|cluster| cluster.behind = vec![4], "no replacement is ready"),
         (|cluster| cluster.report(4).stopping = true, "no replacement is ready"),
         (|cluster| cluster.options.permanent_learners = vec!["m4".into()], "no replacement is ready"),
