@@ -158,6 +158,17 @@ fn a_closed_pipe_is_silent_and_a_full_disk_is_an_error() {
     assert_eq!(seen(&output), (Some(1), String::new(), text.into()));
 }
 
+#[test]
+fn a_message_that_cannot_be_written_keeps_the_exit_code() {
+    let (reader, closed) = std::io::pipe().unwrap();
+    drop(reader);
+    let full = std::fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
+    for stderr in [std::process::Stdio::from(closed), full.into()] {
+        let status = Command::new(env!("CARGO_BIN_EXE_etcdctl")).env_clear().arg("get").stderr(stderr).status();
+        assert_eq!(status.unwrap().code(), Some(128));
+    }
+}
+
 /// The prompt must come before the program reads input.
 #[test]
 fn an_interactive_transaction_prompts_first() {

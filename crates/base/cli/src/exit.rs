@@ -48,7 +48,7 @@ impl Exit {
 
     pub(crate) fn report(&self) {
         if let Some(message) = &self.message {
-            eprintln!("Error: {message}");
+            crate::errln!("Error: {message}");
         }
     }
 }

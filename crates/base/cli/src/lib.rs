@@ -115,7 +115,7 @@ pub fn dispatch(program: &'static Program, args: Vec<Vec<u8>>) -> Result<(), Exi
             if command.is_strict {
                 return Err(usage_error(program, &text, &usage(program, &path)));
             }
-            eprintln!("{text}");
+            crate::errln!("{text}");
         }
         return print(&help::help(program, &path));
     };
@@ -131,7 +131,7 @@ fn help_command(program: &'static Program, topics: Vec<Vec<u8>>) -> Result<(), E
         Ok((path, _)) => print(&help::help(program, &path)),
         Err(_) => {
             let topics = shown.join(" ");
-            eprintln!("Unknown help topic [{topics}]\n{}", usage(program, &[program.root]));
+            crate::errln!("Unknown help topic [{topics}]\n{}", usage(program, &[program.root]));
             Ok(())
         }
     }
@@ -155,6 +155,30 @@ pub fn write_stdout(bytes: &[u8]) -> Result<(), Exit> {
         std::io::ErrorKind::BrokenPipe => Exit::silent(BROKEN_PIPE),
         _ => Exit::error(format!("write /dev/stdout: {}", io_error_reason(&error))),
     })
+}
+
+/// A message that can't be written is lost, and the command goes on; `eprint!` would panic.
+pub fn write_stderr(text: &str) {
+    let _nobody_to_tell = std::io::stderr().write_all(text.as_bytes());
+}
+
+/// Like `eprintln!`, by [`write_stderr`].
+#[macro_export]
+macro_rules! errln {
+    ($($words:tt)+) => {
+        $crate::write_stderr(&(format!($($words)+) + "\n"))
+    };
+}
+
+/// The only line of the file that this flag names, without its end.
+pub fn read_password_file(flag: &str, path: &std::path::Path) -> Result<String, String> {
+    let failed = |why: &str| format!("--{flag} {}: {why}", path.display());
+    let bytes = std::fs::read(path).map_err(|error| failed(&io_error_reason(&error)))?;
+    match gotext::decode_text(bytes).map_err(|why| failed(&why))?.trim_end_matches(['\r', '\n']) {
+        "" => Err(failed("the file is empty")),
+        password if password.contains('\n') => Err(failed("the file has several lines")),
+        password => Ok(password.to_owned()),
+    }
 }
 
 /// Formats an operating-system error in lower case, as Go does.

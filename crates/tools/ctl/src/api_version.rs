@@ -16,7 +16,7 @@ pub fn run() -> ExitCode {
         "2" => v2::dispatch(args),
         "" | "3" => match v2::v2_only_command(&args, ETCDCTL.root) {
             Some(command) => {
-                eprintln!(
+                cli::errln!(
                     "note: {command} is a command of the v2 API, which servers provide with --enable-v2; get and watch \
                      read v2 keys only with {API_VERSION}=2"
                 );
@@ -25,7 +25,7 @@ pub fn run() -> ExitCode {
             None => cli::dispatch(&ETCDCTL, args),
         },
         other => {
-            eprintln!("unsupported API version {other}");
+            cli::errln!("unsupported API version {other}");
             Err(Exit::silent(ERROR))
         }
     };

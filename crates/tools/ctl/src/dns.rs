@@ -17,7 +17,7 @@ pub async fn discover_endpoints(resolver: &StubResolver, query: SrvQuery<'_>) ->
     let found = resolver.endpoints(query.domain, query.service).await?;
     let (good, plain): (Vec<_>, _) = found.into_iter().partition(|found| query.insecure || found.is_secured());
     for endpoint in plain {
-        eprintln!("ignoring discovered insecure endpoint {}", gotext::quote(&endpoint.url));
+        cli::errln!("ignoring discovered insecure endpoint {}", gotext::quote(&endpoint.url));
     }
     Ok(good.into_iter().map(|endpoint| endpoint.url).collect())
 }

@@ -4,6 +4,8 @@
 //! `etcdctl` calls a cluster through the `client` crate, or over HTTP with the v2 API. `etcdutl` and the offline
 //! commands of `etcdctl` work on files with the tools of `node`. Error messages and exit codes equal etcd's.
 
+#![deny(clippy::print_stderr, reason = "it panics on a full disk; `cli::errln` does not")]
+
 mod api_version;
 mod archive;
 mod completion;

@@ -73,7 +73,7 @@ impl Field {
 pub fn json(level: &str, logger: &str, caller: &str, message: &str, fields: &[(&str, Field)]) {
     let logger = if logger.is_empty() { String::new() } else { format!("\"logger\":{},", quoted(logger)) };
     let fields: String = fields.iter().map(|(name, field)| format!(",{}:{}", quoted(name), field.json())).collect();
-    eprintln!(
+    cli::errln!(
         "{{\"level\":\"{level}\",\"ts\":\"{}\",{logger}\"caller\":{},\"msg\":{}{fields}}}",
         timestamp(true),
         quoted(caller),
@@ -86,7 +86,7 @@ pub fn console(level: &str, caller: &str, message: &str, fields: &[(&str, Field)
     let fields: Vec<String> =
         fields.iter().map(|(name, field)| format!("{}: {}", quoted(name), field.json())).collect();
     let fields = if fields.is_empty() { String::new() } else { format!("\t{{{}}}", fields.join(", ")) };
-    eprintln!("{}\t{level}\t{caller}\t{message}{fields}", timestamp(false));
+    cli::errln!("{}\t{level}\t{caller}\t{message}{fields}", timestamp(false));
 }
 
 /// The current time in UTC: `2006-01-02T15:04:05.000000Z`, or without the fraction if `micros` is false.

@@ -129,7 +129,7 @@ fn changes(invocation: &Invocation) -> Result<(), Exit> {
     let from = match from {
         Some(from) if !matches!(archive.check_target(from), Err(archive::Error::TooEarly { .. })) => from,
         Some(_) => {
-            eprintln!("Warning: the archive starts with {}.", super::list::described(oldest));
+            cli::errln!("Warning: the archive starts with {}.", super::list::described(oldest));
             Target::Revision(oldest.revision)
         }
         None => Target::Revision(oldest.revision),

@@ -58,7 +58,9 @@ pub fn open(url: &str, flags: &Values) -> Result<Archive, Exit> {
     })?;
     let end = archive.newest().map_err(Exit::error)?.time();
     if end.since(now()) > archive::CLOCK_LEAD_MAX {
-        eprintln!("Warning: the archive ends in the future, at {end}; a clock is wrong, so prefer revisions to times.");
+        cli::errln!(
+            "Warning: the archive ends in the future, at {end}; a clock is wrong, so prefer revisions to times."
+        );
     }
     Ok(archive)
 }

@@ -15,7 +15,8 @@ use tokio::time::Instant;
 
 use super::env;
 use super::global_flags::{
-    self, AUTH_JWT_TOKEN, COMMAND_TIMEOUT, DEBUG, DIAL_TIMEOUT, HEX, KEEPALIVE_TIME, KEEPALIVE_TIMEOUT, PASSWORD, USER,
+    self, AUTH_JWT_TOKEN, COMMAND_TIMEOUT, DEBUG, DIAL_TIMEOUT, HEX, KEEPALIVE_TIME, KEEPALIVE_TIMEOUT, PASSWORD,
+    PASSWORD_FILE, USER,
 };
 use crate::log;
 use crate::print::{Format, Printer, WRITE_OUT};
@@ -230,7 +231,10 @@ fn credentials(flags: &Values) -> Result<Option<Credentials>, Exit> {
     }
     let (user, password) = match (password, user.split_once(':')) {
         ("", Some((user, password))) => (user, password.to_owned()),
-        ("", None) => (user, terminal::read_password("Password: ")?),
+        ("", None) => match flags.get(PASSWORD_FILE) {
+            "" => (user, terminal::read_password("Password: ")?),
+            file => (user, cli::read_password_file(PASSWORD_FILE.flag.name, file.as_ref()).map_err(Exit::bad_args)?),
+        },
         (password, _) => (user, password.to_owned()),
     };
     Ok(Some(Credentials { user: user.to_owned(), password }))
@@ -243,8 +247,10 @@ fn bytes_or_default(flag: i64, default: usize) -> usize {
 
 fn print_settings(flags: &Values) {
     for (name, value) in flags.to_texts() {
-        if global_flags::FLAGS.iter().any(|flag| flag.name == name) {
-            eprintln!("{}={}", flag_variable(name), redact(name, value));
+        // etcd's list lacks it.
+        let is_unused_extra = name == PASSWORD_FILE.flag.name && value.is_empty();
+        if !is_unused_extra && global_flags::FLAGS.iter().any(|flag| flag.name == name) {
+            cli::errln!("{}={}", flag_variable(name), redact(name, value));
         }
     }
 }

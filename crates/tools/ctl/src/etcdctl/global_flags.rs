@@ -30,6 +30,7 @@ cli::flags! {
     CACERT: String = "cacert", "", "CA bundle to verify server certificates";
     USER: String = "user", "", "username[:password]; prompts for the password if it is missing";
     PASSWORD: String = "password", "", "password; --user then contains only the username";
+    PASSWORD_FILE: String = "password-file", "", "file with the password of --user, in place of the prompt";
     AUTH_JWT_TOKEN: String = "auth-jwt-token", "", "JWT for authentication, instead of a login";
     DISCOVERY_SRV: String = "discovery-srv", "", "domain whose SRV records contain the endpoints", short('d');
     DISCOVERY_SRV_NAME: String = "discovery-srv-name", "", "suffix of the service names of the SRV records";

@@ -51,7 +51,7 @@ pub fn run(invocation: &Invocation) -> Result<(), Exit> {
     };
     let result = match retry_while_locked(Some(SILENT_WAIT), || restore::backup(&options)) {
         Err(error) if is_locked(&error) => {
-            eprintln!("waiting to acquire lock on {}", options.data_dir.join("member/snap/db").display());
+            cli::errln!("waiting to acquire lock on {}", options.data_dir.join("member/snap/db").display());
             retry_while_locked(None, || restore::backup(&options))
         }
         result => result,
@@ -65,7 +65,7 @@ fn report_omitted(omitted: OmittedEntries) {
     for (count, what) in [(conf_changes, "membership changes"), (attributes, "member attributes"), (v3, "v3 requests")]
     {
         if count > 0 {
-            eprintln!("omitted from the log: {count} {what}");
+            cli::errln!("omitted from the log: {count} {what}");
         }
     }
 }

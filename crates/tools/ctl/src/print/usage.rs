@@ -38,7 +38,7 @@ impl Printer {
         };
         print(&draw(&header, &rows.into_iter().map(cells).collect::<Vec<_>>()))?;
         if response.more {
-            eprintln!("Smaller prefixes are left out. Name a longer prefix, or raise --limit.");
+            cli::errln!("Smaller prefixes are left out. Name a longer prefix, or raise --limit.");
         }
         Ok(())
     }

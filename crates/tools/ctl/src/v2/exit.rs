@@ -39,7 +39,7 @@ pub fn with_cluster(
 
 /// Prints a line to stderr and ends with this code.
 pub fn fail(code: u8, text: impl Display) -> Exit {
-    eprintln!("{text}");
+    cli::errln!("{text}");
     Exit::silent(code)
 }
 

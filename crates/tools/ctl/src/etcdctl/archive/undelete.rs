@@ -121,7 +121,7 @@ impl Undelete {
             {
                 if let [only] = &batch[..] {
                     self.refused += 1;
-                    eprintln!("Cannot put back {}: {error}", shown(&only.key));
+                    cli::errln!("Cannot put back {}: {error}", shown(&only.key));
                     return Ok(());
                 }
                 for kv in batch {

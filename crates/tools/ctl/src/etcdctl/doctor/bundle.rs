@@ -29,7 +29,7 @@ pub async fn write(ctx: &Context, survey: Survey, path: &str) -> Result<(), Exit
     let written = std::fs::write(path, format!("{document:#}\n"));
     written
         .map_err(|error| Exit::error(format!("cannot write {}: {}", gotext::quote(path), io_error_reason(&error))))?;
-    eprintln!("Wrote {path}. It names members, addresses and files, but no keys, values or secrets.");
+    cli::errln!("Wrote {path}. It names members, addresses and files, but no keys, values or secrets.");
     Ok(())
 }
 

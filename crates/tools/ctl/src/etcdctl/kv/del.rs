@@ -37,7 +37,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if let [key, end] = invocation.args.as_slice()
         && !invocation.flags.get(RANGE)
     {
-        eprintln!(
+        cli::errln!(
             "Warning: Keys between {} and {} will be deleted. Please interrupt the command within next 2 seconds to \
              cancel. You can provide `--range` flag to avoid the delay.",
             quote_bytes(key),

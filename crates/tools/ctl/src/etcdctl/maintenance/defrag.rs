@@ -32,7 +32,7 @@ pub const COMMAND: Command = Command {
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let data_dir = invocation.flags.get(DATA_DIR);
     if !data_dir.is_empty() {
-        eprintln!("Deprecated: Use `etcdutl defrag` instead.\n");
+        cli::errln!("Deprecated: Use `etcdutl defrag` instead.\n");
         return offline::defragment(data_dir, Some(LOCK_TIMEOUT));
     }
     context::run(invocation, async |ctx| {
@@ -52,7 +52,7 @@ async fn defragment(ctx: &Context, endpoint: &str) -> Result<bool, Exit> {
     match response {
         Ok(_) => print(&format!("Finished defragmenting etcd member[{endpoint}]. took {took}\n"))?,
         Err(error) => {
-            eprintln!("Failed to defragment etcd member[{endpoint}]. took {took}. ({error})");
+            cli::errln!("Failed to defragment etcd member[{endpoint}]. took {took}. ({error})");
             return Ok(false);
         }
     }

@@ -67,7 +67,7 @@ fn health(invocation: &Invocation) -> Result<(), Exit> {
         if ctx.printer.format == Format::Simple {
             for health in &healths {
                 let line = health_line(health);
-                if health.error.is_none() { print(&format!("{line}\n"))? } else { eprintln!("{line}") }
+                if health.error.is_none() { print(&format!("{line}\n"))? } else { cli::errln!("{line}") }
             }
         } else {
             ctx.printer.print(&Output::Health(&healths))?;
@@ -110,7 +110,7 @@ fn status(invocation: &Invocation) -> Result<(), Exit> {
             match ctx.call_endpoint(&endpoint, &methods::STATUS, StatusRequest {}).await? {
                 Ok(response) => statuses.push((endpoint, response)),
                 Err(error) => {
-                    eprintln!("Failed to get the status of endpoint {endpoint} ({error})");
+                    cli::errln!("Failed to get the status of endpoint {endpoint} ({error})");
                     failed = true;
                 }
             }
@@ -128,7 +128,7 @@ fn hashkv(invocation: &Invocation) -> Result<(), Exit> {
             match ctx.call_endpoint(&endpoint, &methods::HASH_KV, HashKvRequest { revision }).await? {
                 Ok(response) => hashes.push((endpoint, response)),
                 Err(error) => {
-                    eprintln!("Failed to get the hash of endpoint {endpoint} ({error})");
+                    cli::errln!("Failed to get the hash of endpoint {endpoint} ({error})");
                     failure = Some(error);
                 }
             }

@@ -39,7 +39,7 @@ pub const COMMAND: Command = Command {
             short: "Shows the hash, revision and size of a snapshot file",
             deprecated: true,
             run: Some(|invocation| {
-                eprintln!("Deprecated: Use `etcdutl snapshot status` instead.\n");
+                cli::errln!("Deprecated: Use `etcdutl snapshot status` instead.\n");
                 offline::snapshot_status(invocation)
             }),
             ..Command::DEFAULT
@@ -51,7 +51,7 @@ pub const COMMAND: Command = Command {
             flags: offline::RESTORE_FLAGS,
             deprecated: true,
             run: Some(|invocation| {
-                eprintln!("Deprecated: Use `etcdutl snapshot restore` instead.\n");
+                cli::errln!("Deprecated: Use `etcdutl snapshot restore` instead.\n");
                 offline::snapshot_restore(invocation)
             }),
             ..Command::DEFAULT

@@ -51,7 +51,7 @@ pub async fn persist<T>(deadline: Instant, mut attempt: impl AsyncFnMut() -> Res
             Err(Halt::Wait(reason)) if Instant::now() >= deadline => return Err(Exit::error(reason)),
             Err(Halt::Wait(reason)) if reason == said => {}
             Err(Halt::Wait(reason)) => {
-                eprintln!("Waiting: {reason}");
+                cli::errln!("Waiting: {reason}");
                 said = reason;
             }
         }

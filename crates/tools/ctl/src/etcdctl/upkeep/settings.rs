@@ -85,7 +85,7 @@ fn set_size(invocation: &Invocation) -> Result<(), Exit> {
             store_size(&ctx.timed_client(), size).await?;
             let members = Cluster::new(ctx)?.members().await.unwrap_or_default();
             if members.iter().filter(|member| !member.is_learner).count() > size {
-                eprintln!("There are more voters. Only --keep, or a leader with --autopilot, removes them.");
+                cli::errln!("There are more voters. Only --keep, or a leader with --autopilot, removes them.");
             }
         } else {
             keep_only(ctx, size, &names, Instant::now() + invocation.flags.get(WAIT)).await?;

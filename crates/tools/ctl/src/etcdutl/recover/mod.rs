@@ -210,7 +210,7 @@ fn inspect(directories: &[(PathBuf, Option<PathBuf>)], flags: &Values) -> Result
 impl Sources {
     fn add<T>(&mut self, name: &str, read: impl FnOnce() -> Result<(Summary, T), Failure>, wrap: fn(T) -> Content) {
         if std::io::stderr().is_terminal() {
-            eprintln!("Reading {name}");
+            cli::errln!("Reading {name}");
         }
         match read() {
             Ok((summary, content)) => {
@@ -220,7 +220,7 @@ impl Sources {
             Err(error) => {
                 let error = error.to_string();
                 let reason = error.strip_prefix(&format!("{name}: ")).unwrap_or(&error);
-                eprintln!("Cannot read {name}: {reason}");
+                cli::errln!("Cannot read {name}: {reason}");
                 self.unreadable.push((name.to_owned(), reason.to_owned()));
             }
         }
@@ -260,7 +260,7 @@ fn ask() -> Result<(), Exit> {
     if !std::io::stdin().is_terminal() {
         return Err(Exit::error("nothing was changed; there is no terminal to ask on, so add --yes to agree"));
     }
-    eprint!("Go on? Type yes: ");
+    cli::write_stderr("Go on? Type yes: ");
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer).map_err(|error| Exit::error(format!("cannot read the answer: {error}")))?;
     if ["yes", "y"].contains(&answer.trim().to_lowercase().as_str()) {

@@ -120,7 +120,7 @@ impl Cluster {
 
     fn debug(&self, line: impl Fn(&[String]) -> String) {
         if self.transport.debug {
-            eprintln!("{}", line(&self.endpoint_urls()));
+            cli::errln!("{}", line(&self.endpoint_urls()));
         }
     }
 
@@ -139,8 +139,8 @@ impl Cluster {
         let urls: Vec<&String> = listed.iter().flat_map(|member| &member.client_urls).collect();
         if urls.is_empty() {
             let endpoints = self.endpoint_urls().join(",");
-            eprintln!("etcd cluster has no published client endpoints.");
-            eprintln!("Try '--no-sync' if you want to access non-published client endpoints({endpoints}).");
+            cli::errln!("etcd cluster has no published client endpoints.");
+            cli::errln!("Try '--no-sync' if you want to access non-published client endpoints({endpoints}).");
             return Err(server_error(SERVER_ERROR, &RequestError::NoEndpoints));
         }
         let Ok(urls) = urls.iter().map(|url| Url::parse_any(url)).collect::<Result<Vec<_>, _>>() else { return Ok(()) };

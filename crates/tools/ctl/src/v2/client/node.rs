@@ -131,7 +131,7 @@ impl KeyResponse {
                 print(&format!("{{\"action\":{action},\"node\":{node},\"prevNode\":{prev}}}\n"))
             }
             other => {
-                eprintln!("Unsupported output format: {other}");
+                cli::errln!("Unsupported output format: {other}");
                 Ok(())
             }
         }

@@ -88,9 +88,11 @@ impl Transport {
         if self.debug && !request.is_anonymous {
             let data =
                 if request.body.is_empty() { String::new() } else { format!(" -d {}", gotext::quote(&request.body)) };
-            eprintln!(
+            cli::errln!(
                 "cURL Command: curl -X {} {}://{}{target}{data}",
-                request.method, endpoint.scheme, endpoint.authority
+                request.method,
+                endpoint.scheme,
+                endpoint.authority
             );
         }
         let sending = self.send_once(endpoint, target, request);

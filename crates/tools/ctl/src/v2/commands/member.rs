@@ -89,7 +89,7 @@ fn remove(invocation: &Invocation) -> Result<(), Exit> {
         let all = members::list(cluster).await;
         let all = all.map_err(|f| fail(ERROR, format!("Error while verifying ID against known members: {f}")))?;
         for member in all.iter().filter(|member| member.name == id) {
-            eprintln!(
+            cli::errln!(
                 "Found a member named {id}; if this is correct, please use its ID, eg:\n\tetcdctl member remove \
                  {}\nFor more details, read the documentation at {DOCUMENTATION}\n",
                 member.id

@@ -136,7 +136,7 @@ fn exec_watch(invocation: &Invocation) -> Result<(), Exit> {
     with_cluster(invocation, async |cluster| {
         each_event(cluster, watcher, |response| {
             if response.node.dir {
-                eprintln!("Ignored dir {} change", response.node.key);
+                cli::errln!("Ignored dir {} change", response.node.key);
                 return Ok(false);
             }
             start(command, &response)?;

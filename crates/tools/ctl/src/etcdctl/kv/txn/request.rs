@@ -23,7 +23,7 @@ pub fn parse(line: &str) -> Result<RequestOp, Exit> {
     let command = matching.next().filter(|_| matching.next().is_none()).ok_or_else(invalid)?;
     let parsed = parse_flags(command.flags.iter(), words).map_err(|refused| {
         if refused != ParseError::HelpRequested {
-            eprintln!("{}", usage(&ETCDCTL, &[ETCDCTL.root, command]));
+            cli::errln!("{}", usage(&ETCDCTL, &[ETCDCTL.root, command]));
         }
         invalid()
     })?;

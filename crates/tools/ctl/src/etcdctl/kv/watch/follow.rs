@@ -32,7 +32,7 @@ pub async fn follow(
         match response {
             None => return Err(canceled()),
             Some(Err(error)) => {
-                eprintln!("watch was canceled ({error})");
+                cli::errln!("watch was canceled ({error})");
                 return Err(canceled());
             }
             Some(Ok(response)) => {
@@ -62,7 +62,7 @@ fn canceled() -> Exit {
 
 fn show(printer: Printer, response: &WatchResponse) -> Result<(), Exit> {
     if response.canceled {
-        eprintln!("watch was canceled ({})", end_reason(response));
+        cli::errln!("watch was canceled ({})", end_reason(response));
     } else if response.events.is_empty() {
         let revision = response.header.as_ref().map_or(0, |header| header.revision);
         print(&format!("progress notify: {revision}\n"))?;
@@ -76,7 +76,7 @@ async fn execute(command: &[Vec<u8>], response: &WatchResponse) -> Result<(), Ex
     for event in &response.events {
         if let Some(reason) = run(program, args, revision, event).await {
             let words: Vec<String> = command.iter().map(|word| quote_bytes(word)).collect();
-            eprintln!("command [{}] error ({reason})", words.join(" "));
+            cli::errln!("command [{}] error ({reason})", words.join(" "));
             return Err(Exit::silent(1));
         }
     }

@@ -29,7 +29,7 @@ pub async fn run(ctx: &Context) -> Result<(), Exit> {
             return Err(Exit::new(INVALID_INPUT, "error reading watch request line: EOF"));
         };
         let Ok(line) = String::from_utf8(line) else {
-            eprintln!("Invalid command (not UTF-8; write other bytes as \\xNN in double quotes)");
+            cli::errln!("Invalid command (not UTF-8; write other bytes as \\xNN in double quotes)");
             continue;
         };
         match read(&line, &FromEnv::read())? {
@@ -45,7 +45,7 @@ pub async fn run(ctx: &Context) -> Result<(), Exit> {
                     let _ended = sender.send(()).await;
                 }
             }
-            Line::Invalid(text) => eprintln!("{text}"),
+            Line::Invalid(text) => cli::errln!("{text}"),
         }
     }
 }
