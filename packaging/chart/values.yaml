@@ -37,7 +37,7 @@ tls:
     enabled: false
     # Clients need a certificate of the same authority.
     requireCertificates: false
-    # Further DNS names under which clients reach the cluster.
+    # Further DNS names or IP addresses under which clients reach the cluster.
     extraNames: []
     secret: ""
     # The names of the entries in `secret`.
@@ -63,6 +63,7 @@ restore:
   toRevision: ""
 
 autopilot:
+  # At least five election timeouts.
   deadAfter: 5m
   stableAfter: 10s
   liftNospace: false
@@ -107,6 +108,9 @@ resources:
 podAnnotations: {}
 # Further flags of the members, for example [--auto-compaction-retention=1h].
 extraArgs: []
+
+# Annotations of the pods of the Jobs, for example to keep a sidecar out of them.
+jobAnnotations: {}
 
 # The rest applies to the members and to the Jobs.
 podLabels: {}

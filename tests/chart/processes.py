@@ -46,9 +46,6 @@ def from_template(programs: Path, folder: Path, objects: dict[str, Object], owne
     def entry(secret: str, key: str) -> str:
         return base64.b64decode(objects[f"Secret/{secret}"]["data"][key]).decode()
 
-    def value(source: Object) -> str:
-        return name if "fieldRef" in source else entry(source["secretKeyRef"]["name"], source["secretKeyRef"]["key"])
-
     name = f"{objects[owner]['metadata']['name']}-{number}"
     pod = objects[owner]["spec"]["template"]["spec"]
     container = pod["containers"][0]
@@ -58,7 +55,8 @@ def from_template(programs: Path, folder: Path, objects: dict[str, Object], owne
     for volume in pod.get("volumes", []):
         for item in volume.get("secret", {}).get("items", []):
             (mounts[volume["name"]] / item["path"]).write_text(entry(volume["secret"]["secretName"], item["key"]))
-    variables = {each["name"]: each.get("value") or value(each["valueFrom"]) for each in container["env"]}
+    # The others come from the pod's name or UID.
+    variables = {each["name"]: each.get("value", name) for each in container["env"]}
     for source in container.get("envFrom", []):
         variables |= objects[f"ConfigMap/{source['configMapRef']['name']}"]["data"]
     return Container(programs, folder / name, number, container["command"] + container["args"], variables)

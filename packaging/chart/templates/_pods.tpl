@@ -97,11 +97,9 @@ archive: {secret: {{ quote . }}, files: {key: key}}
 - {name: ETCDCTL_CERT, value: /etc/quorate/client/tls.crt}
 - {name: ETCDCTL_KEY, value: /etc/quorate/client/tls.key}
 {{- end }}
-{{- with .Values.auth.secret }}
+{{- if .Values.auth.secret }}
 - {name: ETCDCTL_USER, value: root}
-- name: ETCDCTL_PASSWORD
-  valueFrom:
-    secretKeyRef: {name: {{ quote . }}, key: {{ quote $.Values.auth.passwordKey }}}
+- {name: ETCDCTL_PASSWORD_FILE, value: /etc/quorate/root/password}
 {{- end }}
 {{- range .Values.extraEnv }}
 - {{ toJson . }}
@@ -121,6 +119,7 @@ app.kubernetes.io/component: job
 {{- $ := first . -}}
 metadata:
   labels: {{- include "quorate.jobLabels" $ | nindent 4 }}
+  annotations: {{ toJson $.Values.jobAnnotations }}
 spec:
   {{- include "quorate.pod" $ | nindent 2 }}
   restartPolicy: {{ index . 1 }}
@@ -133,9 +132,9 @@ spec:
       env:
         - {name: ETCDCTL_ENDPOINTS, value: {{ include "quorate.endpoint" $ | quote }}}
         {{- include "quorate.etcdctlEnv" $ | trim | nindent 8 }}
-      volumeMounts: {{- include "quorate.mounts" (list $ "client") | nindent 8 }}
+      volumeMounts: {{- include "quorate.mounts" (list $ "client" "root") | nindent 8 }}
     {{- end }}
   volumes:
     - {name: data, emptyDir: {}}
-    {{- include "quorate.volumes" (list $ "client") | trim | nindent 4 }}
+    {{- include "quorate.volumes" (list $ "client" "root") | trim | nindent 4 }}
 {{- end }}

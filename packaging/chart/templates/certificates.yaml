@@ -9,6 +9,11 @@
 {{- $service := print $name "." $.Release.Namespace }}
 {{- $hosts = concat $hosts (list $name $service (print $service ".svc") (print $service ".svc." $.Values.clusterDomain) "localhost") $tls.extraNames }}
 {{- end }}
+{{- $names := list }}
+{{- $addresses := list }}
+{{- range $hosts }}
+{{- if regexMatch "^[0-9.]+$|:" . }}{{ $addresses = append $addresses . }}{{ else }}{{ $names = append $names . }}{{ end }}
+{{- end }}
 ---
 {{- if $.Values.tls.issuerRef }}
 apiVersion: cert-manager.io/v1
@@ -18,7 +23,10 @@ spec:
   secretName: {{ $name }}{{ $suffix }}
   issuerRef: {{ toJson $.Values.tls.issuerRef }}
   commonName: {{ $commonName }}
-  dnsNames: {{ toJson $hosts }}
+  dnsNames: {{ toJson $names }}
+  {{- with $addresses }}
+  ipAddresses: {{ toJson . }}
+  {{- end }}
   usages: [digital signature, server auth, client auth]
   privateKey: {algorithm: ECDSA, size: 256}
 {{- else }}
@@ -40,7 +48,7 @@ data: {{ toJson $old.data }}
 {{- else }}
 {{- $ca = genCAWithKey (printf "%s %s authority" $name $side) 3650 (genPrivateKey "ecdsa") }}
 {{- end }}
-{{- $signed := genSignedCertWithKey $commonName nil $hosts 3650 $ca (genPrivateKey "ecdsa") }}
+{{- $signed := genSignedCertWithKey $commonName $addresses $names 3650 $ca (genPrivateKey "ecdsa") }}
 data:
   ca.crt: {{ b64enc $ca.Cert }}
   ca.key: {{ b64enc $ca.Key }}

@@ -27,8 +27,14 @@
 {{- if and .toTime .toRevision }}
 {{- fail "set only one of restore.toTime and restore.toRevision" }}
 {{- end }}
-{{- if and .url (eq .url $.Values.archive.url) }}
+{{- if and .url (eq (trimSuffix "/" .url) (trimSuffix "/" $.Values.archive.url)) }}
 {{- fail "a restored cluster needs a new archive: archive.url must differ from restore.url" }}
+{{- end }}
+{{- end }}
+
+{{- range $label, $_ := include "quorate.memberSelector" . | fromYaml }}
+{{- if hasKey ($.Values.podLabels | default dict) $label }}
+{{- fail (printf "podLabels can't have %s: the chart finds its pods by it" $label) }}
 {{- end }}
 {{- end }}
 

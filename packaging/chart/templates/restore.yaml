@@ -32,10 +32,11 @@ spec:
   template:
     metadata:
       labels: {{- include "quorate.jobLabels" . | nindent 8 }}
+      annotations: {{ toJson .Values.jobAnnotations }}
     spec:
       {{- include "quorate.pod" . | nindent 6 }}
       {{- /* The volume may stay on the node of this pod. */}}
-      {{- with .Values.affinity.nodeAffinity }}
+      {{- with (.Values.affinity).nodeAffinity }}
       affinity: {nodeAffinity: {{ toJson . }}}
       {{- end }}
       restartPolicy: Never
