@@ -1,6 +1,7 @@
 """Each function gets an empty cluster. The longest come first."""
 
 import os
+import shutil
 import subprocess
 import time
 from collections.abc import Callable
@@ -99,6 +100,7 @@ def a_dead_voter_is_replaced_and_finds_a_place_later(c: Cluster) -> None:
         c.servers[3].await_line("no place is free")
         [kept] = c.servers[3].dir.glob("removed-*")
         expect(subprocess.run([c.ours / "etcdutl", "verify", "--data-dir", kept], capture_output=True, check=False).returncode, 0)
+        expect(sum(512 * file.stat().st_blocks for file in kept.glob("member/wal/*")) < 1 << 20, True)
         c.ctl("autopilot", "set-size", "4")
         c.await_members("m1 m2 m3 m4")
         c.ctl("autopilot", "set-size", "1", "--keep=m3")
@@ -176,15 +178,33 @@ def nothing_is_founded_beside_a_survivor_or_over_an_archive(c: Cluster) -> None:
 
 
 @scenario
+def wrong_addresses_and_copied_disks_are_named(c: Cluster) -> None:
+    c.found("--autopilot")
+    before = c.members()
+    c.servers[3].stop()
+    shutil.copytree(c.servers[3].dir, c.folder / "m4")
+    c.expect_refusal(c.join(4), "belongs to the member m3")
+    update = f"member update {before['m3']:x} --peer-urls={c.peer_url(4)}"
+    c.join(4, "--name=m3", "--autopilot").await_line(update)
+    c.await_note(f"m3 does not answer at its peer URL {c.peer_url(3)}")
+    c.ctl(*update.split())
+    c.ctl("member", "can-stop", "m1", "--wait=2m")
+    expect(c.members(), before)
+    c.join(5, f"--listen-peer-urls={c.peer_url(6)}").await_line(f"check that they can connect to {c.peer_url(5)}")
+
+
+@scenario
 def wrong_joins_change_nothing(c: Cluster) -> None:
     c.found("--initial-cluster-token=right")
     before = c.members()
+    (c.folder / "volume/lost+found").mkdir(parents=True)
     for flags, cause in [
         (["--initial-cluster-token=wrong"], "has the token"),
         (["--join-cluster-id=1f"], "--join-cluster-id names 1f"),
         (["--name=m1"], "the same name"),
         (["--name=m1", f"--initial-advertise-peer-urls={c.peer_url(1)}"], "a living member"),
         (["--compat-version=3.5"], "incompatible"),
+        ([f"--wal-dir={c.folder / 'volume'}"], "no mount point"),
     ]:
         c.expect_refusal(c.join(4, "--initial-cluster-token=right", *flags), cause)
     expect("from 1 to 99" in c.ctl("put", "/quorate/cluster/size", "three", status=1), True)

@@ -145,8 +145,9 @@ impl RaftCore {
             Err(error @ raft::Error::CommitOutOfRange { .. }) => {
                 self.damage = Some(format!(
                     "the leader knows that this member has had more entries, so its data directory is an older copy or \
-                     was emptied. Replace the member: `etcdctl member remove {:x}`, then `etcdctl member add`, and start \
-                     it with an empty directory ({error})",
+                     was emptied. Move the directory away and start again with --join. Or, unless this member also runs \
+                     elsewhere: `etcdctl member remove {:x}`, then `etcdctl member add`, and start it with an empty \
+                     directory ({error})",
                     self.id
                 ));
             }

@@ -171,6 +171,7 @@ impl Entry<'_> {
         }
         // This also shows that the directory is writable.
         self.save()?;
+        record::check_wal_dir(&self.join.config)?;
         let client = self.join.timed(client);
         if let Some(id) = earlier {
             client.call(&methods::MEMBER_REMOVE, MemberRemoveRequest { id }).await?;

@@ -1,5 +1,5 @@
 //! What `--join` does while the member serves: a learner asks for its vote, and a member that hears from no leader asks
-//! whether it was removed.
+//! whether it was removed. One whose address seems wrong says so.
 
 use super::{Join, PAUSE, WaitLog};
 use client::methods;
@@ -26,6 +26,9 @@ impl Join {
                 let is_voter =
                     handle.view().members().voters().any(|voter| voter.id == handle.shared.identity.member_id);
                 let is_current = leader != 0 && (is_voter || self.has_caught_up(&handle).await);
+                if is_due && let Some(reason) = self.why_unreachable(&handle) {
+                    log.note("the other members may not reach this one", &reason);
+                }
                 if !is_current && is_due {
                     self.check_membership(&handle).await;
                 } else if is_current
@@ -40,6 +43,16 @@ impl Join {
             () = turns => {}
             () = handle.stopped() => {}
         }
+    }
+
+    fn why_unreachable(&self, handle: &MemberHandle) -> Option<String> {
+        let (id, urls) = (handle.shared.identity.member_id, self.joiner.peer_urls.join(","));
+        let members = handle.view().members().to_proto();
+        if members.is_empty() {
+            return Some(format!("it has got no data yet; check that they can connect to {urls}"));
+        }
+        let known = members.iter().find(|member| member.id == id && self.has_moved(member))?.peer_urls.join(",");
+        Some(format!("they know it at {known}; if it has moved, run `etcdctl member update {id:x} --peer-urls={urls}`"))
     }
 
     async fn has_caught_up(&self, handle: &MemberHandle) -> bool {

@@ -12,7 +12,9 @@ mod waiting;
 
 use crate::serve::ServeError;
 use config::Config;
+use node::boot::BootedMember;
 use node::joining::Joiner;
+use proto::etcdserverpb::Member;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use telemetry::logging;
@@ -51,18 +53,30 @@ impl Join {
         };
         Ok(Some(Join { config: config.clone(), joiner, tls }))
     }
+
+    /// A cloned machine would take over the ID of its original. A new name or a new address alone is no sign of that.
+    pub fn refuse_copy(&self, booted: &BootedMember) -> Result<(), ServeError> {
+        let members = booted.reader.view().members().to_proto();
+        let is_other = |own: &&Member| !own.name.is_empty() && own.name != self.joiner.name && self.has_moved(own);
+        let Some(own) = members.iter().find(|member| member.id == booted.member_id).filter(is_other) else {
+            return Ok(());
+        };
+        Err(ServeError::Join(format!(
+            "the data directory belongs to the member {} at {}; a new member needs an empty one, and one that moves \
+             must keep its name",
+            own.name,
+            own.peer_urls.join(",")
+        )))
+    }
+
+    fn has_moved(&self, own: &Member) -> bool {
+        own.peer_urls.iter().all(|url| !self.joiner.peer_urls.contains(url))
+    }
 }
 
 /// Read for each use, so that the password can change while the member runs.
 fn read_password(path: &Path) -> Result<String, String> {
-    let failed = |why: &str| format!("--root-password-file {}: {why}", path.display());
-    let bytes = std::fs::read(path).map_err(|error| failed(&config::go_io_text(&error)))?;
-    let text = gotext::decode_text(bytes).map_err(|why| failed(&why.to_string()))?;
-    match text.trim_end_matches(['\r', '\n']) {
-        "" => Err(failed("the file is empty")),
-        password if password.contains('\n') => Err(failed("the file has several lines")),
-        password => Ok(password.to_owned()),
-    }
+    cli::read_password_file("root-password-file", path)
 }
 
 /// Logs why the member waits, but not at each attempt.

@@ -5,9 +5,10 @@ use config::Config;
 use member::startup::data_dir::{JOIN_RECORD, SET_ASIDE};
 use node::boot::BootError;
 use node::joining::Record;
+use rustix::fs::{FallocateFlags, fallocate};
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 use telemetry::logging;
@@ -55,6 +56,13 @@ pub(super) fn write(config: &Config, record: &Record) -> Result<(), ServeError> 
     replace().map_err(failed("cannot write", &path))
 }
 
+/// A new log is renamed into place, so `--wal-dir` must be replaceable: empty, and no mount point.
+pub(super) fn check_wal_dir(config: &Config) -> Result<(), ServeError> {
+    let Some(dir) = &config.wal_dir else { return Ok(()) };
+    let replaced = create_folder(dir).and_then(|()| fs::remove_dir(dir));
+    replaced.map_err(failed("--wal-dir must be a new or empty folder, and no mount point; cannot replace", dir))
+}
+
 /// Must precede the first message of a member. If its log were lost later, the record would let it use its ID again.
 pub(crate) fn remove(config: &Config) -> Result<(), ServeError> {
     let path = path_of(config);
@@ -78,6 +86,10 @@ pub(super) fn finish_setting_aside(config: &Config) -> Result<(), ServeError> {
         return Ok(());
     };
     let folder = config.data_dir.join(&name);
+    let log_dir = config.wal_dir.clone().unwrap_or_else(|| config.data_dir.join("member/wal"));
+    for file in fs::read_dir(log_dir).into_iter().flatten().flatten() {
+        let _not_every_file_system_can = free_final_zeros(&file.path());
+    }
     let log = config.wal_dir.iter().map(|dir| (dir.clone(), dir.with_added_extension(&name)));
     for (from, to) in [(config.data_dir.join("member"), folder.join("member"))].into_iter().chain(log) {
         if from.exists() {
@@ -91,4 +103,21 @@ pub(super) fn finish_setting_aside(config: &Config) -> Result<(), ServeError> {
         }
     }
     Ok(())
+}
+
+/// Frees the space that a file of the log has reserved, and leaves its contents as they are. Otherwise a member that is
+/// removed again and again would fill its disk.
+fn free_final_zeros(path: &Path) -> io::Result<()> {
+    const STEP: usize = 1 << 16;
+    let file = File::options().read(true).write(true).open(path)?;
+    let (size, mut bytes) = (file.metadata()?.len(), vec![0; STEP]);
+    let mut used = size;
+    while let Some(offset) = used.checked_sub(STEP as u64) {
+        file.read_exact_at(&mut bytes, offset)?;
+        if bytes != [0; STEP] {
+            break;
+        }
+        used = offset;
+    }
+    Ok(fallocate(&file, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, used, size - used)?)
 }
