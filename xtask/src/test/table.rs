@@ -109,7 +109,7 @@ fn comparisons() -> Vec<Suite> {
     vec![
         suite("differential", "random requests of the v3 API get etcd's responses")
             .short(40, Percent(70), "{debug}/e2e differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 2000")
-            .full(400, Percent(80), "{checked}/e2e differential --ours {checked} {3.4} {3.5} {3.6} {3.7} --seeds 1,2"),
+            .full(800, Percent(60), "{checked}/e2e differential --ours {checked} {3.4} {3.5} {3.6} {3.7} --seeds 1,2"),
         suite("auth-differential", "random users, roles and permissions have the same effect as in etcd")
             .short(30, Percent(60), "{debug}/e2e auth-differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 2000")
             .full(
@@ -334,7 +334,7 @@ fn users() -> Vec<Suite> {
             .short(30, Percent(50), "tests/chart/render --ours {debug}"),
         suite("chart", "on a real node, the Helm chart scales, upgrades, repairs and restores without losing a write")
             .needs(&[Root, Installed("helm"), Installed("kubernetes"), Installed("containerd"), Installed("stores")])
-            .full(900, Percent(70), "tests/chart/run --ours {debug} {3.6}"),
+            .full(500, Percent(70), "tests/chart/run --ours {debug} {3.6}"),
         suite("console", "the console works in a browser and passes axe; its modules have the right types")
             .needs(&[Installed("console"), Program("chromium")])
             .short(265, Percent(60), "tests/console/run --ours {debug}"),
@@ -343,13 +343,13 @@ fn users() -> Vec<Suite> {
             .short(55, Percent(80), "XTASK={xtask} tests/packages/run --ours {static}"),
         suite("arm64", "packages and an image are made for arm64, whose server replaces members of etcd and back")
             .needs(&[Root, Disk, Program("rpmbuild"), Program("buildah"), Program("setpriv")])
-            .full(300, Percent(150), "XTASK={xtask} tests/arm64/run --ours {arm64} {3.7} {debug}/e2e"),
+            .full(400, Percent(120), "XTASK={xtask} tests/arm64/run --ours {arm64} {3.7} {debug}/e2e"),
         suite("arm64-core", "the tests of the crates in crates/core pass on arm64").needs(&[Registry]).full(
             900,
             Background,
             "QUORATE_ARCH=arm64 . packaging/architecture
-             cargo test --locked --no-fail-fast --target-dir {arm64} --target aarch64-unknown-linux-gnu \\
-               $(ls crates/core | sed 's/^/-p /')",
+             cargo test --profile checked --locked --no-fail-fast --target-dir {arm64} \\
+               --target aarch64-unknown-linux-gnu $(ls crates/core | sed 's/^/-p /')",
         ),
     ]
 }
@@ -388,7 +388,7 @@ fn resources() -> Vec<Suite> {
         suite("clumsy", "clients that don't read, don't finish or leak harm nobody else, by any call and interface")
             .needs(&[Root])
             .short(60, Percent(170), "tests/clumsy/run --ours {release}")
-            .full(750, Percent(120), "tests/clumsy/run --ours {release} --full"),
+            .full(1150, Percent(170), "tests/clumsy/run --ours {release} --full"),
         suite("fairness", "a user gets its share beside one that writes without pause").needs(&[Disk]).full(
             70,
             Alone,
