@@ -345,7 +345,7 @@ fn users() -> Vec<Suite> {
             .needs(&[Root, Disk, Program("rpmbuild"), Program("buildah"), Program("setpriv")])
             .full(400, Percent(120), "XTASK={xtask} tests/arm64/run --ours {arm64} {3.7} {debug}/e2e"),
         suite("arm64-core", "the tests of the crates in crates/core pass on arm64").needs(&[Registry]).full(
-            900,
+            700,
             Background,
             "QUORATE_ARCH=arm64 . packaging/architecture
              cargo test --profile checked --locked --no-fail-fast --target-dir {arm64} \\
@@ -418,7 +418,7 @@ fn figures() -> Vec<Suite> {
         suite("bench", "figures: throughput, latency and memory, compared with etcd")
             .needs(&[Disk, Installed("references")])
             .full(
-                700,
+                1500,
                 Alone,
                 "servers=(--server ours={static}/etcd --server 3.7={cache}/references/3.7/etcd)
                  bench() { {release}/bench \"$@\" \"${servers[@]}\"; }
