@@ -45,5 +45,5 @@ fn suggestions_have_the_order_of_the_table() {
 #[test]
 fn every_global_flag_has_a_variable() {
     assert_eq!(crate::variables::flag_variable("insecure-skip-tls-verify"), "ETCDCTL_INSECURE_SKIP_TLS_VERIFY");
-    assert_eq!(global_flags::FLAGS.len(), 21);
+    assert_eq!(global_flags::FLAGS.len(), 22);
 }
