@@ -90,7 +90,12 @@ fn only_the_last_append_response_is_sent() {
 
 #[test]
 fn a_restarted_member_is_connected_again() {
-    let mut peers = TestPeer::cluster(&[1, 2, 3]);
+    let mut peers = TestPeer::cluster(&[1, 2]);
+    // An end is reported only after an incoming stream. Messages can take another way; link heartbeats, counted for 0, can't.
+    peers[0].host.wait("a link heartbeat", |recorded| recorded.received_bytes.contains_key(&0).then_some(()));
+    peers.push(TestPeer::start(3));
+    TestPeer::introduce(&peers);
+    peers[0].host.wait_connected(3, true);
     let ended = peers.remove(1);
     let (id, url) = (ended.id, ended.url.clone());
     drop(ended);
