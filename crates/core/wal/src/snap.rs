@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use disk::{Disk, Open};
+use disk::{Disk, File, Open};
 use prost::Message;
+use prost::encoding::{WireType, encode_key, encode_varint};
 use proto::raftpb::Snapshot;
 use proto::{snappb, walpb};
 
@@ -51,7 +52,7 @@ impl SnapFiles {
         let file = self.disk.open(&tmp, Open::Create { mode: 0o666 }).context("create", &tmp)?;
         let written = file
             .set_len(0)
-            .and_then(|()| file.write_all_at(0, &encode(snapshot)))
+            .and_then(|()| write(&*file, snapshot))
             .and_then(|()| file.sync_all())
             .and_then(|()| self.disk.rename(&tmp, &path))
             .context("write", &tmp);
@@ -157,11 +158,23 @@ fn is_known(name: &str) -> bool {
     name == "db" || name.starts_with("db.tmp") || name.starts_with("tmp") || name.ends_with(".snap.db")
 }
 
-/// The content of a `.snap` file.
-pub(crate) fn encode(snapshot: &Snapshot) -> Vec<u8> {
-    let data = Bytes::from(snapshot.encode_to_vec());
-    let crc = crc32c::crc32c(&data);
-    snappb::Snapshot { crc, data }.encode_to_vec()
+/// Writes the content of a `.snap` file. The data, which is the whole v2 tree, is not copied.
+fn write(file: &dyn File, snapshot: &Snapshot) -> std::io::Result<()> {
+    let field_head = |number: u32, len: usize| {
+        let mut head = Vec::new();
+        encode_key(number, WireType::LengthDelimited, &mut head);
+        encode_varint(len as u64, &mut head);
+        head
+    };
+    let before = if snapshot.data.is_empty() { Vec::new() } else { field_head(1, snapshot.data.len()) };
+    let after = Snapshot { data: Bytes::new(), ..snapshot.clone() }.encode_to_vec();
+    let parts = [&before[..], &snapshot.data, &after];
+    let crc = parts.iter().fold(0, |crc, part| crc32c::crc32c_append(crc, part));
+    let envelope = snappb::Snapshot { crc, data: Bytes::new() }.encode_to_vec();
+    let head = [envelope, field_head(2, parts.iter().map(|part| part.len()).sum()), before.clone()].concat();
+    file.write_all_at(0, &head)?;
+    file.write_all_at(head.len() as u64, &snapshot.data)?;
+    file.write_all_at((head.len() + snapshot.data.len()) as u64, &after)
 }
 
 /// Decodes a `.snap` file, or returns the reason why it is invalid.
