@@ -48,7 +48,7 @@ fn open(
     // Boxed, since `unfold` moves it with every response.
     let session = Box::new(Session {
         termination: Termination::of(&handle, request.metadata()),
-        stream: handle.watch_hub.open(&peer.account),
+        stream: handle.watch_hub.open(&caller, &peer.account),
         watchers: handle.shared.sharing.overload.watchers_of(&caller, &peer.account),
         peer,
         tap: request.get_ref().tap.clone(),

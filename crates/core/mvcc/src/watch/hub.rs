@@ -19,6 +19,10 @@ const FAILED_MOVES_MAX: u32 = 60;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId(pub u64);
 
+/// Streams with the same number share their turns to read history.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CallerNumber(pub u64);
+
 /// Limits of a hub, and the ids in response headers.
 #[derive(Clone, Debug)]
 pub struct HubConfig {
@@ -159,6 +163,13 @@ impl Hub {
         self.streams.insert(id, Stream::new(tick_at, tick_every));
         self.ticks.insert((tick_at, id));
         id
+    }
+
+    /// Call this before the stream has watchers. Without it, all streams have one caller.
+    pub fn set_caller(&mut self, id: StreamId, caller: CallerNumber) {
+        if let Some(stream) = self.streams.get_mut(&id) {
+            stream.caller = caller;
+        }
     }
 
     /// Without this, the queue of a stream gets all the memory that the configuration allows.

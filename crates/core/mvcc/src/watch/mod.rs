@@ -35,7 +35,7 @@ mod watcher_index;
 #[cfg(test)]
 mod tests;
 
-pub use hub::{Hub, HubConfig, HubStats, StreamId};
+pub use hub::{CallerNumber, Hub, HubConfig, HubStats, StreamId};
 pub use response::{Events, HeldEvents, ResponseKind, StreamResponse};
 pub use stored::StoredEvents;
 pub use stream::QueueMemory;

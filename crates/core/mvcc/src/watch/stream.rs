@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use super::hub::HubConfig;
+use super::hub::{CallerNumber, HubConfig};
 use super::response::{Events, ResponseKind, StreamResponse};
 use super::stored::StoredEvents;
 
@@ -27,6 +27,7 @@ pub(super) enum WatchEntry {
 /// A stream with its watchers.
 #[derive(Debug)]
 pub(super) struct Stream {
+    pub(super) caller: CallerNumber,
     pub(super) ids: BTreeMap<i64, WatchEntry>,
     /// How many of them are [`WatchEntry::Ended`].
     pub(super) ended: usize,
@@ -56,6 +57,7 @@ pub(super) struct Stream {
 impl Stream {
     pub(super) fn new(tick_at: Duration, tick_every: Duration) -> Stream {
         Stream {
+            caller: CallerNumber::default(),
             ids: BTreeMap::new(),
             ended: 0,
             next_id: 0,

@@ -1,13 +1,14 @@
 //! Unsynced watchers read history in slices.
 //!
 //! A slice starts at the next revision of the first watcher in the queue and covers a bounded number of revisions and
-//! bytes. All watchers whose next revision is inside share it. A served watcher is served again only after all others
-//! in the queue, so a watcher far behind does not delay one that is nearly synced.
+//! bytes. All watchers whose next revision is inside share it. Callers take turns, so one with many watchers does not
+//! delay another. A served watcher is served again only after all others of its caller, so a watcher far behind does
+//! not delay one that is nearly synced.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::encode::{EventEncoder, encoded_len};
-use super::hub::{Hub, StreamId};
+use super::hub::{CallerNumber, Hub, StreamId};
 use super::publish::{Hit, by_watcher};
 use super::response::{ResponseKind, StreamResponse};
 use super::stored::StoredPlan;
@@ -22,13 +23,24 @@ const SCARCE_SLICE_DIVISOR: usize = 16;
 /// A watcher whose stream had no space, and the first revision that it has not received.
 type LeftOut = (u32, i64);
 
-/// The unsynced watchers, ordered by next revision and in a queue.
+/// The unsynced watchers, ordered by next revision and in a queue for each caller.
 #[derive(Debug, Default)]
 pub(super) struct SyncQueue {
     by_next: BTreeSet<(i64, u32)>,
-    this_round: VecDeque<u32>,
-    next_round: VecDeque<u32>,
+    by_caller: BTreeMap<CallerNumber, Rounds>,
+    /// The callers that have a queue, in the order of their turns.
+    turns: VecDeque<CallerNumber>,
+    /// The number of rounds that have begun, in all queues.
     round: u64,
+}
+
+/// The queue of one caller.
+#[derive(Debug, Default)]
+struct Rounds {
+    this: VecDeque<u32>,
+    next: VecDeque<u32>,
+    /// [`SyncQueue::round`] when this one began.
+    began: u64,
 }
 
 impl SyncQueue {
@@ -122,7 +134,13 @@ impl Hub {
         self.sync_queue.by_next.insert((watcher.next, number));
         if !watcher.queued {
             watcher.queued = true;
-            self.sync_queue.this_round.push_back(number);
+            let caller = self.streams.get(&watcher.stream).map_or(CallerNumber::default(), |stream| stream.caller);
+            let SyncQueue { by_caller, turns, .. } = &mut self.sync_queue;
+            let new = || {
+                turns.push_back(caller);
+                Rounds::default()
+            };
+            by_caller.entry(caller).or_insert_with(new).this.push_back(number);
         }
     }
 
@@ -153,15 +171,28 @@ impl Hub {
             return None;
         }
         loop {
-            if self.sync_queue.this_round.is_empty() {
-                if self.sync_queue.next_round.is_empty() {
-                    return None;
-                }
-                std::mem::swap(&mut self.sync_queue.this_round, &mut self.sync_queue.next_round);
-                self.sync_queue.round += 1;
+            let caller = self.sync_queue.turns.pop_front()?;
+            let mut rounds = self.sync_queue.by_caller.remove(&caller).expect("invariant: a turn has a queue");
+            if let Some(next) = self.next_of(caller, &mut rounds) {
+                self.sync_queue.by_caller.insert(caller, rounds);
+                self.sync_queue.turns.push_back(caller);
+                return Some(next);
             }
-            let number = self.sync_queue.this_round.pop_front()?;
-            let Some(watcher) = self.watchers.get_mut(number).filter(|w| w.queued) else {
+        }
+    }
+
+    /// `None` if the queue is empty.
+    fn next_of(&mut self, caller: CallerNumber, rounds: &mut Rounds) -> Option<(i64, StreamId)> {
+        loop {
+            if rounds.this.is_empty() {
+                std::mem::swap(&mut rounds.this, &mut rounds.next);
+                self.sync_queue.round += 1;
+                rounds.began = self.sync_queue.round;
+            }
+            let number = rounds.this.pop_front()?;
+            // The number of a removed watcher may belong to another caller's now.
+            let is_own = |w: &Watcher| self.streams.get(&w.stream).is_some_and(|stream| stream.caller == caller);
+            let Some(watcher) = self.watchers.get_mut(number).filter(|w| w.queued && is_own(w)) else {
                 continue;
             };
             if watcher.phase != Phase::Unsynced {
@@ -173,8 +204,8 @@ impl Hub {
                 self.park(number);
                 continue;
             }
-            self.sync_queue.next_round.push_back(number);
-            if served < self.sync_queue.round {
+            rounds.next.push_back(number);
+            if served < rounds.began {
                 return Some((next, stream));
             }
         }

@@ -5,12 +5,13 @@ use super::feeds::{FeedEnd, Listener, Listeners};
 use super::key_watchers::KeyWatchers;
 use crate::context::MemberContext;
 use bytes::Bytes;
-use ledger::{Account, Charge};
-use mvcc::watch::{Hub, HubConfig, HubStats, QueueMemory, StreamId, StreamResponse};
+use ledger::{Account, CallerId, Charge};
+use mvcc::watch::{CallerNumber, Hub, HubConfig, HubStats, QueueMemory, StreamId, StreamResponse};
 use mvcc::{EventBatch, View};
 use proto::etcdserverpb::WatchRequest;
 use runtime::clock::Clock;
 use std::collections::HashMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
@@ -143,7 +144,7 @@ impl WatchHub {
     }
 
     /// Opens a stream, whose queue is charged to this account.
-    pub fn open(&self, account: &Account) -> WatchStream {
+    pub fn open(&self, caller: &CallerId, account: &Account) -> WatchStream {
         // Up to a tenth more, so that streams opened together do not send their progress notifications all at once.
         let jitter =
             self.progress_every.mul_f64(f64::from(self.clock.now().monotonic.subsec_nanos() % 1000) / 10_000.0);
@@ -156,6 +157,7 @@ impl WatchHub {
             inner.hub.reset(view.kv());
         }
         let id = inner.hub.open_stream(self.clock.now().monotonic, self.progress_every + jitter);
+        inner.hub.set_caller(id, CallerNumber(BuildHasherDefault::<DefaultHasher>::default().hash_one(caller)));
         inner.hub.set_memory(id, Box::new(QueueCharge(account.response())));
         inner.wakeups.insert(id, woken.clone());
         WatchStream { hub: self.clone(), id, _listener: listener, woken }

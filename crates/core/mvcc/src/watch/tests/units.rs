@@ -54,6 +54,28 @@ fn a_watcher_far_behind_does_not_delay_one_that_is_nearly_synced() {
 }
 
 #[test]
+fn a_caller_with_many_watchers_does_not_delay_another() {
+    let mut fixture = Fixture::new(HubConfig { slice_revisions: 5, ..HubConfig::default() });
+    for i in 0..1000 {
+        fixture.apply(&[put(if i < 950 { "a" } else { "b" }, "")]);
+    }
+    fixture.publish();
+    fixture.feed();
+    let (busy, modest) = (fixture.open(), fixture.open());
+    fixture.hub.set_caller(modest, crate::watch::CallerNumber(1));
+    for start in (2..900).step_by(20) {
+        fixture.hub.create(busy, &create("a", "", start), 1001);
+    }
+    fixture.hub.create(modest, &create("b", "", 952), 1001);
+    // Every other slice is the modest caller's.
+    for _ in 0..2 * 50 / 5 {
+        fixture.sync();
+    }
+    let responses = std::iter::from_fn(|| fixture.hub.next_response(modest));
+    assert_eq!(responses.map(|response| response.event_count()).sum::<usize>(), 50);
+}
+
+#[test]
 fn a_stream_is_named_once_until_it_is_emptied() {
     let mut fixture = Fixture::new(HubConfig::default());
     let stream = fixture.open();
