@@ -162,6 +162,23 @@ async fn a_range_is_concurrent_until_it_has_been_read() {
 }
 
 #[tokio::test]
+async fn an_unread_range_gives_up_its_place_under_a_prefix() {
+    let (server, _scratch) = start("prefix-place", &[]).await;
+    let user = User::of(&server, Caller::default()).await;
+    for key in ["p/1", "p/2", "p/3"] {
+        user.put(key, &"v".repeat(1 << 20)).await.expect("put");
+    }
+    user.limit("prefixes/p/", r#"{"concurrent_requests": 1}"#).await;
+    for method in ["Range", "RangeStream"] {
+        let _stalled = user.stall(&server, method, &range_request("p/", "p0"), 2);
+        metric_becomes(&server, "waiting_requests", |count| count == 1.0).await;
+        metric_becomes(&server, "waiting_requests", |count| count == 0.0).await;
+        user.put("p/small", "1").await.expect("no stalled range keeps the place");
+    }
+    server.stop();
+}
+
+#[tokio::test]
 async fn a_wide_range_costs_a_prefix_no_more_than_its_size() {
     let (server, _scratch) = start("wide", &["--overload-action=refuse"]).await;
     let user = User::of(&server, Caller::default()).await;

@@ -229,6 +229,7 @@ impl Progress {
         let (header, count) =
             *self.range_header.get_or_insert_with(|| (self.handle.header(&view, view.kv().revision()), chunk.count));
         self.admission.limits.count_read(|| chunk.kvs.len() - HEAD_ROOM);
+        self.admission.limits.note_progress();
         self.keys_left -= chunk.size.keys;
         self.ended = chunk.exhausted || self.keys_left <= 0 || self.query.count_only;
         if let Some(last) = &chunk.last {

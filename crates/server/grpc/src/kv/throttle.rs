@@ -3,6 +3,7 @@
 use access::{CallerId, Credentials};
 use config::OverloadAction;
 use httpserver::ConnectionState;
+use ledger::STALL_TIME;
 use member::failure::Failure;
 use member::handle::MemberHandle;
 use overload::holdings::{TooManyWatchers, Watchers};
@@ -17,7 +18,8 @@ use proto::etcdserverpb::PutRequest;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use tokio::time::Instant;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
 use tonic::Code;
 
 /// To delete, read or compare this many keys takes the applier about as long as a small put takes the member.
@@ -39,13 +41,19 @@ pub struct Admitted(Option<Box<Passed>>);
 
 struct Passed {
     charges: Vec<Charge>,
-    _concurrency: Vec<Permit>,
+    _own_place: Option<Permit>,
+    /// Under the limits of prefixes, where other callers may wait for them.
+    shared_places: Vec<Permit>,
+    /// To the task that holds these instead, while the response is sent.
+    progress: Option<watch::Sender<()>>,
 }
 
 /// What a request costs under one limit.
 struct Charge {
     limiter: Arc<Limiter>,
     cost: Cost,
+    /// The limit is that of a prefix.
+    is_shared: bool,
     /// How much more of the response may count. A range that reaches beyond a prefix pays only for the prefix's size.
     read_bytes_left: AtomicUsize,
 }
@@ -59,6 +67,22 @@ impl Admitted {
             let counted = bytes.min(charge.read_bytes_left.load(Relaxed));
             charge.read_bytes_left.fetch_sub(counted, Relaxed);
             charge.limiter.count_read(counted, now);
+        }
+    }
+
+    /// Call this for each piece of a response. If the next one is not due within [`STALL_TIME`], the request gives up
+    /// its places under the limits of prefixes, so that nobody waits for a stalled client.
+    pub fn note_progress(&mut self) {
+        let Some(passed) = &mut self.0 else { return };
+        if let Some(progress) = &passed.progress {
+            progress.send_replace(());
+        } else if !passed.shared_places.is_empty() {
+            let (places, (progress, mut pieces)) = (std::mem::take(&mut passed.shared_places), watch::channel(()));
+            passed.progress = Some(progress);
+            tokio::spawn(async move {
+                while let Ok(Ok(())) = timeout(STALL_TIME, pieces.changed()).await {}
+                drop(places);
+            });
         }
     }
 }
@@ -145,8 +169,12 @@ impl<'a> Origin<'a> {
             let cost = permitted.map_or(stated, |request| request.effect(self.handle.view().kv(), b"").or_one_read());
             let rules = changes.borrow_and_update().clone();
             let own = rules.of_caller(&caller, Instant::now());
-            let mut charges =
-                Vec::from_iter(own.map(|limiter| Charge { limiter, cost, read_bytes_left: usize::MAX.into() }));
+            let mut charges = Vec::from_iter(own.map(|limiter| Charge {
+                limiter,
+                cost,
+                is_shared: false,
+                read_bytes_left: usize::MAX.into(),
+            }));
             if let Some(request) = permitted {
                 charges.extend(self.prefix_charges(&rules, request));
             }
@@ -180,7 +208,7 @@ impl<'a> Origin<'a> {
             let bytes = usage.bytes as usize + RECORD_OVERHEAD_BYTES * usage.keys as usize;
             read_bytes_max = bytes.saturating_mul(cost.reads as usize);
         }
-        Charge { limiter, cost, read_bytes_left: read_bytes_max.into() }
+        Charge { limiter, cost, is_shared: true, read_bytes_left: read_bytes_max.into() }
     }
 
     /// Rates come first, so that a request that waits for one takes no place among the concurrent ones.
@@ -204,18 +232,19 @@ impl<'a> Origin<'a> {
                 limiter.pass(caller, *cost).await;
             }
         }
-        let mut permits = Vec::new();
-        for Charge { limiter, .. } in &charges {
+        let (mut own_place, mut shared_places) = (None, Vec::new());
+        for Charge { limiter, is_shared, .. } in &charges {
             let Some(concurrency) = &limiter.concurrency else { continue };
-            permits.push(match concurrency.try_acquire(caller, 1) {
+            let place = match concurrency.try_acquire(caller, 1) {
                 Some(permit) => permit,
                 None => {
                     begin_wait(limiter)?;
                     concurrency.acquire(caller, 1).await
                 }
-            });
+            };
+            if *is_shared { shared_places.push(place) } else { own_place = Some(place) }
         }
-        Ok(Admitted(Some(Box::new(Passed { charges, _concurrency: permits }))))
+        Ok(Admitted(Some(Box::new(Passed { charges, _own_place: own_place, shared_places, progress: None }))))
     }
 
     /// Waits until the caller may propose this request.
@@ -271,8 +300,7 @@ impl<'a> Origin<'a> {
         let shared = &self.handle.shared;
         let _wait = shared.sharing.overload.begin_wait(&shared.metrics.overload_share_waits, &self.peer.account);
         // Without a leader nothing moves, and the request must fail as it would have without the wait.
-        let acquiring =
-            tokio::time::timeout(shared.settings.limits.request_timeout, window.shares.acquire(&caller, units));
+        let acquiring = timeout(shared.settings.limits.request_timeout, window.shares.acquire(&caller, units));
         acquiring.await.map_err(|_| ClientError::Timeout.into())
     }
 }

@@ -90,7 +90,7 @@ pub struct InPieces {
     len: usize,
     rest: Pieces,
     kind: ResponseKind,
-    _admitted: Admitted,
+    admitted: Admitted,
 }
 
 impl Encoded {
@@ -112,7 +112,7 @@ impl Encoded {
     ) -> Encoded {
         let kind = if rest.is_reserved() { ResponseKind::Reserved } else { ResponseKind::Incremental };
         let (head, rest) = (Some(head.into()), pieces(handle, rest));
-        Encoded::InPieces(Box::new(InPieces { head, len, rest, kind, _admitted: admitted }))
+        Encoded::InPieces(Box::new(InPieces { head, len, rest, kind, admitted }))
     }
 
     pub fn respond(self, call: Call) -> http::Response<ResponseBody> {
@@ -142,11 +142,15 @@ impl Body for LargeBody {
         let this = self.get_mut();
         let Some(message) = &mut this.message else { return Poll::Ready(None) };
         if let Some(head) = message.head.take() {
+            message.admitted.note_progress();
             this.call.sent(1, message.len as u64);
             return Poll::Ready(Some(Ok(Frame::data(head))));
         }
         let end = match ready!(message.rest.poll_next_unpin(context)) {
-            Some(Ok(piece)) => return Poll::Ready(Some(Ok(Frame::data(piece)))),
+            Some(Ok(piece)) => {
+                message.admitted.note_progress();
+                return Poll::Ready(Some(Ok(Frame::data(piece))));
+            }
             Some(Err(failure)) => Err(Status::from(failure)),
             None => Ok(Frame::trailers(framing::success())),
         };
