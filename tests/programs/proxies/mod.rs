@@ -1,6 +1,7 @@
 //! The proxies: `etcd grpc-proxy` and `etcd gateway`.
 
 mod leasing;
+mod memory;
 mod refusals;
 mod sharing;
 mod views;

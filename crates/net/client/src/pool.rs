@@ -71,11 +71,12 @@ pub(crate) struct Pool {
 
 impl Pool {
     /// Parses the endpoints. The pool connects when the first call needs it.
-    pub fn new(config: &Config) -> Result<Pool, Error> {
+    pub fn new(config: &Config, stream_window: u32) -> Result<Pool, Error> {
         if config.endpoints.is_empty() {
             return Err(Error::NoEndpoints);
         }
-        let dialers = config.endpoints.iter().map(|name| dialer(name, config)).collect::<Result<_, _>>()?;
+        let dialers =
+            config.endpoints.iter().map(|name| dialer(name, config, stream_window)).collect::<Result<_, _>>()?;
         let endpoints = config.endpoints.iter().map(|name| EndpointState {
             name: name.clone(),
             state: Mutex::new(ConnectionState::Connecting),
@@ -195,11 +196,12 @@ async fn keep_connected(shared: Arc<PoolState>, index: usize, dialer: Dialer) {
     }
 }
 
-fn dialer(name: &str, config: &Config) -> Result<Dialer, Error> {
+fn dialer(name: &str, config: &Config, stream_window: u32) -> Result<Dialer, Error> {
     let bad = |error: &dyn std::fmt::Display| Error::BadEndpoint(format!("parse \"{name}\": {error}"));
     let target = target(name, config.tls.is_some())?;
     let endpoint = Endpoint::from_shared(target.uri.clone()).map_err(|error| bad(&error))?;
-    let mut endpoint = endpoint.initial_connection_window_size(CONNECTION_WINDOW);
+    let mut endpoint =
+        endpoint.initial_connection_window_size(CONNECTION_WINDOW).initial_stream_window_size(stream_window);
     if !config.keepalive_time.is_zero() {
         endpoint = endpoint
             .http2_keep_alive_interval(config.keepalive_time.max(KEEPALIVE_MIN))

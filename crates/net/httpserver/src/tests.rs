@@ -136,7 +136,7 @@ impl Fixture {
         let (client, server) = duplex(64 << 10);
         let ledger = ledger::Ledger::new(Some(BUDGET));
         let (peer, begun) = (ConnectionState::in_ledger(None, &ledger), Arc::new(AtomicUsize::new(0)));
-        spawn_local(async move { ledger.reclaim(|_, _| ()).await });
+        spawn_local(async move { ledger.reclaim(drop).await });
         let (state, service) = (peer.clone(), TestService { response_bytes, begun: begun.clone() });
         spawn_local(async move { serve(server, OPTIONS, &state, pending(), service).await });
         let (reading, mut writing) = split(client);

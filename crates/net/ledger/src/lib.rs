@@ -9,6 +9,7 @@ mod book;
 mod caller;
 mod incoming;
 mod process;
+mod release;
 mod stall;
 mod tally;
 
@@ -17,6 +18,7 @@ pub use book::Claim;
 pub use caller::CallerId;
 pub use incoming::{Exhausted, IncomingRequest};
 pub use process::process_bytes;
+pub use release::empty_thread_cache;
 pub use stall::Stall;
 pub use tally::{Count, Tally};
 
@@ -34,6 +36,9 @@ pub const SMALL_BYTES: usize = 32 << 10;
 pub const STALL_TIME: Duration = Duration::from_secs(2);
 /// The time that the owners of stalls have to release memory before more is claimed.
 const CLAIM_INTERVAL: Duration = Duration::from_millis(100);
+/// In this time a caller is named in the log once, and so many callers at most.
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
+const LOGGED_CALLERS_MAX: usize = 10;
 /// Stands for no limit, and leaves room for multiples.
 const UNLIMITED: usize = usize::MAX / 16;
 
@@ -54,6 +59,18 @@ pub struct Holding {
     pub connections: usize,
     pub calls: usize,
     pub waiting: usize,
+}
+
+/// Calls that were ended to free their memory.
+pub struct Loss {
+    pub caller: CallerId,
+    pub calls: u64,
+    /// Whether it is the caller's first for a while, so that it should be logged.
+    pub is_first: bool,
+}
+
+impl Loss {
+    pub const WARNING: &str = "memory is short; dropped calls of a caller that holds much or makes no progress";
 }
 
 impl Ledger {
@@ -117,14 +134,19 @@ impl Ledger {
         accounts.filter(|account| Some(account) != spared && is_named(account) && account.disconnect()).count()
     }
 
-    /// Takes memory back from stalled clients while others lack it. `report` gets each caller that has lost calls, and
-    /// their number. Never ends.
-    pub async fn reclaim(&self, mut report: impl FnMut(&CallerId, u64)) {
+    /// Takes memory back from stalled clients while others lack it. Never ends.
+    pub async fn reclaim(&self, mut report: impl FnMut(Loss)) {
+        let mut logged = HashMap::<CallerId, Instant>::new();
         loop {
             self.shortage.notified().await;
             self.change(|book| book.claim(Instant::now()));
             tokio::time::sleep(CLAIM_INTERVAL).await;
-            self.change(Book::take_losses).iter().for_each(|(caller, calls)| report(caller, *calls));
+            logged.retain(|_, at| at.elapsed() < LOG_INTERVAL);
+            for (caller, calls) in self.change(Book::take_losses) {
+                let is_first = logged.len() < LOGGED_CALLERS_MAX && !logged.contains_key(&caller);
+                logged.extend(is_first.then(|| (caller.clone(), Instant::now())));
+                report(Loss { caller, calls, is_first });
+            }
         }
     }
 }

@@ -136,7 +136,7 @@ async fn a_request_that_never_ends_is_dropped_for_another_and_reported() {
     };
     tokio::select! {
         charge = run => assert_eq!(ledger.used_bytes(), charge.bytes()),
-        () = ledger.reclaim(|caller, calls| losses.push((caller.clone(), calls))) => {}
+        () = ledger.reclaim(|loss| losses.push((loss.caller, loss.calls))) => {}
     }
     assert_eq!(losses, [(user("ann"), 1)]);
 }

@@ -44,10 +44,18 @@ pub struct Client {
     metadata: Vec<(AsciiMetadataKey, AsciiMetadataValue)>,
 }
 
+/// The default flow-control window of a response.
+const STREAM_WINDOW: u32 = 2 << 20;
+
 impl Client {
     /// Validates the configuration. The client connects when the first call needs it, on the runtime of that call.
     pub fn new(config: Config) -> Result<Client, Error> {
-        let (pool, auth) = (Arc::new(Pool::new(&config)?), Arc::new(Auth::new(&config)?));
+        Client::with_stream_window(config, STREAM_WINDOW)
+    }
+
+    /// Like [`Client::new`]. A member sends at most so many bytes of each response before the caller reads them.
+    pub fn with_stream_window(config: Config, bytes: u32) -> Result<Client, Error> {
+        let (pool, auth) = (Arc::new(Pool::new(&config, bytes)?), Arc::new(Auth::new(&config)?));
         Ok(Client { config: Arc::new(config), pool, auth, deadline: None, metadata: Vec::new() })
     }
 

@@ -1,24 +1,24 @@
 //! Incoming calls: method, caller, deadline and message.
 
-use std::future::poll_fn;
-use std::pin::Pin;
-use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use http::header::{HeaderMap, HeaderName, HeaderValue};
-use http_body::Body as _;
 use http_body_util::BodyExt;
-use ledger::{Account, IncomingRequest};
+use ledger::{Account, Charge, IncomingRequest};
+use prost::Message;
 use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
 
 use proto::calls::Method;
 use proto::errors::ClientError;
+use proto::etcdserverpb::PutRequest;
 
 /// The length of the prefix of each message, which has a compression flag and the length of the message.
 pub const PREFIX_BYTES: usize = 5;
+/// The flow-control window of each response of a member.
+pub const WINDOW_BYTES: u32 = 1 << 20;
 /// Headers that concern only the connection, so they are not forwarded.
 const CONNECTION_HEADERS: [&str; 6] =
     ["content-type", "te", "user-agent", "content-length", "connection", "grpc-accept-encoding"];
@@ -37,6 +37,8 @@ pub struct Call {
     /// The request without its prefix.
     pub message: Bytes,
     pub deadline: Option<Instant>,
+    /// Pays for the response.
+    pub account: Account,
 }
 
 /// The headers that responses depend on: the caller's credentials, and whether it requires the cluster to have a
@@ -68,7 +70,18 @@ impl Call {
         let (deadline, mut memory) = (deadline(&headers), IncomingRequest::new(account));
         let message = read_message(body, bytes_max, &mut memory).await?;
         memory.complete();
-        Ok((Call { method, metadata: forwarded_metadata(headers), message, deadline }, memory))
+        let (metadata, account) = (forwarded_metadata(headers), account.clone());
+        Ok((Call { method, metadata, message, deadline, account }, memory))
+    }
+
+    /// Waits for the memory that a response with values can take before the proxy reads it.
+    pub async fn reserve_window(&self) -> Result<Charge, Status> {
+        let has_values = match self.method {
+            Method::Put => PutRequest::decode(self.message.clone()).is_ok_and(|put| put.prev_kv),
+            Method::Range | Method::RangeStream | Method::DeleteRange | Method::Txn | Method::Snapshot => true,
+            _ => false,
+        };
+        with_deadline(self.deadline, self.account.reserve(if has_values { WINDOW_BYTES as usize } else { 0 })).await
     }
 
     pub fn caller(&self) -> Caller {
@@ -117,12 +130,7 @@ pub async fn with_deadline<T>(deadline: Option<Instant>, work: impl Future<Outpu
 async fn read_message(mut body: Body, bytes_max: usize, memory: &mut IncomingRequest) -> Result<Bytes, Status> {
     let (mut read, exhausted) =
         (BytesMut::new(), |_| Status::resource_exhausted(ClientError::RequestTooManyRequests.text()));
-    loop {
-        let next = poll_fn(|context| match Pin::new(&mut body).poll_frame(context) {
-            Poll::Pending => memory.poll_claimed(context).map(|why| Some(Err(exhausted(why)))),
-            frame => frame,
-        });
-        let Some(frame) = next.await else { break };
+    while let Some(frame) = memory.wait_for(body.frame()).await.map_err(exhausted)? {
         if let Ok(data) = frame?.into_data() {
             read.put(data);
             memory.set_bytes(read.len()).map_err(exhausted)?;
@@ -196,14 +204,16 @@ impl MessagePrefix {
     }
 }
 
+/// The prefix of this message.
+pub fn prefix_of(message: &[u8]) -> [u8; PREFIX_BYTES] {
+    // The length always fits, because messages were received with a `u32` as their length.
+    let [a, b, c, d] = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();
+    [0, a, b, c, d]
+}
+
 /// Adds the prefix to a message.
 pub fn length_prefixed(message: &[u8]) -> Bytes {
-    let mut bytes = BytesMut::with_capacity(PREFIX_BYTES + message.len());
-    bytes.put_u8(0);
-    // The length always fits, because messages were received with a `u32` as their length.
-    bytes.put_u32(u32::try_from(message.len()).unwrap_or(u32::MAX));
-    bytes.put(message);
-    bytes.freeze()
+    [&prefix_of(message), message].concat().into()
 }
 
 #[cfg(test)]

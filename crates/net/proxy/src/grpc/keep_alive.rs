@@ -102,7 +102,7 @@ async fn run_renewals(upstream: Arc<Upstream>, caller: Caller, mut renewals: mps
             }
         }
         let first = LeaseKeepAliveRequest { id: waiting[0].lease_id };
-        let status = match upstream.open(&caller, streams::LEASE_KEEP_ALIVE, first).await {
+        let status = match upstream.open(&caller, streams::LEASE_KEEP_ALIVE, first, |_| ()).await {
             Ok(stream) => match run_stream(stream, &mut renewals, &mut waiting).await {
                 Some(status) => status,
                 None => return,

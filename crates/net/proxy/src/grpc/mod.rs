@@ -21,6 +21,7 @@ mod reports;
 mod service;
 mod upstream;
 mod watch;
+mod whole_response;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -81,7 +82,7 @@ pub async fn serve(
     stop: tokio::sync::watch::Receiver<bool>,
 ) -> Result<(), client::Error> {
     let (send_bytes_max, recv_bytes_max) = (options.cluster.max_send_bytes, options.cluster.max_recv_bytes);
-    let upstream = Arc::new(Upstream::new(Client::new(options.cluster.clone())?, recv_bytes_max));
+    let upstream = Arc::new(Upstream::new(upstream::new_client(options.cluster.clone())?, recv_bytes_max));
     let self_config = client::Config {
         endpoints: vec![options.advertise_client_url.clone()],
         tls: options.self_connector,
@@ -114,8 +115,11 @@ pub async fn serve(
         send_bytes_max,
         ledger: ledger::Ledger::new(Some(options.budget_bytes.unwrap_or(u64::MAX).min(BUDGET_BYTES_MAX))),
     });
-    let report =
-        |caller: &ledger::CallerId, calls| tracing::debug!(%caller, calls, "dropped calls to free their memory");
+    let report = |loss: ledger::Loss| {
+        if loss.is_first {
+            tracing::warn!("caller-name" = %loss.caller, calls = loss.calls, "{}", ledger::Loss::WARNING);
+        }
+    };
     let accepting = listeners
         .into_iter()
         .map(|listener| listener::accept(listener, proxy.clone(), options.connections, stop.clone()));
@@ -129,6 +133,8 @@ pub async fn serve(
     tokio::select! {
         _ = all => {}
         () = proxy.ledger.reclaim(report) => {}
+        () = proxy.ledger.release_free_memory() => {}
+        () = ledger::empty_thread_cache() => {}
         () = sync_endpoints(&upstream, &options.cluster, options.endpoint_sync_interval) => {}
     }
     Ok(())
@@ -157,7 +163,7 @@ async fn sync_endpoints(upstream: &Upstream, config: &client::Config, interval: 
         if endpoints.is_empty() || endpoints == client.endpoints() {
             continue;
         }
-        match Client::new(client::Config { endpoints: endpoints.clone(), ..config.clone() }) {
+        match upstream::new_client(client::Config { endpoints: endpoints.clone(), ..config.clone() }) {
             Ok(client) => {
                 tracing::info!(?endpoints, "synced endpoints with the members of the cluster");
                 upstream.replace(client);

@@ -277,8 +277,9 @@ impl RangeCache {
         state.remove(&cache_key);
         state.bytes += bytes.len();
         state.ages.push_back((number, cache_key.clone()));
-        let response =
-            CachedRange { keys: pending.keys, bytes: bytes.clone(), revision, until: now + ENTRY_TTL, number };
+        // A copy, since the response is charged to its first caller.
+        let bytes = Bytes::copy_from_slice(bytes);
+        let response = CachedRange { keys: pending.keys, bytes, revision, until: now + ENTRY_TTL, number };
         state.responses.insert(cache_key, response);
         state.evict(now);
         self.metrics.set_cached_responses(state.responses.len());

@@ -1,6 +1,7 @@
 //! Handles each request: gRPC calls by the table of calls, others by the HTTP pages.
 
 use std::convert::Infallible;
+use std::iter;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,15 +11,14 @@ use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
 use ledger::{Account, Charge, Ledger};
 use prost::Message;
-use proto::etcdserverpb::{CompactionRequest, PutRequest, RangeRequest};
+use proto::etcdserverpb::{CompactionRequest, RangeRequest};
 use tokio::time::Instant;
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::body::Body;
 use tonic::codec::Codec;
 use tonic::{Code, Status, Streaming};
 use tonic_prost::ProstCodec;
 
-use super::call::{Call, Caller, deadline, length_prefixed, with_deadline};
+use super::call::{Call, Caller, deadline, length_prefixed, prefix_of, with_deadline};
 use super::compression::{compress_response, decompress_request};
 use super::http_pages::HttpPages;
 use super::keep_alive::KeepAliveStreams;
@@ -32,13 +32,10 @@ use super::relay::{MapMessage, MapStatus, RelayOptions, RelayedBody};
 use super::reports;
 use super::upstream::{Upstream, client_status};
 use super::watch::{self, WatchProxy};
-use proto::calls::{Changes, Method, ProxyRoute};
+use proto::calls::{Changes, Flow, Method, ProxyRoute};
 
-/// Reserved for each response that may hold values, whose size is unknown in advance. A member can send up to twice
-/// as much, the window of a stream, before the proxy reads it.
-const RESPONSE_BYTES: usize = 1 << 20;
-/// The same for a list that may be cached, and is therefore buffered as a whole.
-const CACHED_LIST_BYTES: usize = 8 << 20;
+/// A longer message is sent in such pieces, as its client reads it.
+const PIECE_BYTES: usize = 64 << 10;
 
 /// The proxy, which all connections share.
 pub struct Proxy {
@@ -76,32 +73,27 @@ impl Proxy {
     async fn handle_call(self: Arc<Self>, method: Method, request: Request<Body>, account: &Account) -> Response<Body> {
         let mut recorder = CallRecorder::begin(&self.metrics, method);
         match method.row().proxy {
-            ProxyRoute::Watch => self.watch(method, request, recorder),
+            ProxyRoute::Watch => self.watch(method, request, recorder, account),
             ProxyRoute::KeepAlive => self.keep_alive(method, request, recorder),
             _ => {
                 let (head, body) = request.into_parts();
-                let mut memory = None;
                 let response = match Call::read(method, head.headers, body, self.send_bytes_max, account).await {
                     Ok((call, _request)) => {
                         recorder.received();
-                        if let Some(bytes) = response_bytes(&call) {
-                            memory = Some(account.reserve(bytes).await);
-                        }
                         self.unary(call).await
                     }
                     Err(status) => Err(status),
                 };
                 match response {
                     Ok(ProxyResponse::Ready(message)) => {
-                        // Several callers may have shared this message. From here on, each has its own copy.
                         if method.row().changes == Changes::Nothing {
                             account.wait_to_respond().await;
                         }
                         recorder.sent();
                         recorder.set_code(Code::Ok);
-                        unary_response(&message)
+                        unary_response(message)
                     }
-                    Ok(ProxyResponse::Relayed(response, settings)) => relayed(response, settings, recorder, memory),
+                    Ok(ProxyResponse::Relayed(response, settings)) => relayed(response, settings, recorder),
                     Err(status) => {
                         recorder.set_code(status.code());
                         status.into_http()
@@ -158,42 +150,51 @@ impl Proxy {
     /// Returns the given response, or forwards the call if there is none.
     async fn ready_or_forward(&self, call: &Call, response: Option<Bytes>) -> Result<ProxyResponse, Status> {
         match response {
-            Some(response) => Ok(ProxyResponse::Ready(self.strip_namespace(call.method, response)?)),
+            Some(response) => self.strip_namespace(call, response),
             None => self.forward(call).await,
         }
     }
 
-    fn strip_namespace(&self, method: Method, response: Bytes) -> Result<Bytes, Status> {
-        if !self.namespace.maps_keys_of(method) {
-            return Ok(response);
+    fn strip_namespace(&self, call: &Call, response: Bytes) -> Result<ProxyResponse, Status> {
+        if !self.namespace.maps_keys_of(call.method) {
+            return Ok(ProxyResponse::Ready(response));
         }
-        let malformed = |error| Status::internal(format!("grpc: failed to unmarshal the received message: {error}"));
-        self.namespace.map_response(method, response).map_err(malformed)
+        // Charged before the original is released, so that no other call takes its memory.
+        let mut memory = call.account.response();
+        memory.set(response.len());
+        let stripped = self.namespace.map_response(call.method, response).map_err(malformed_response)?;
+        Ok(ProxyResponse::Ready(Arc::new(memory).attach(stripped)))
     }
 
     /// Forwards a call and relays its response.
     async fn forward(&self, call: &Call) -> Result<ProxyResponse, Status> {
+        if call.method.flow() == Flow::Unary && self.namespace.maps_keys_of(call.method) {
+            return self.strip_namespace(call, self.upstream.call(call).await?);
+        }
+        let memory = call.reserve_window().await?;
         let (response, client, connection) = self.upstream.send(call).await?;
         let (namespace, method) = (self.namespace.clone(), call.method);
         let map_message = namespace.maps_keys_of(method).then(|| -> MapMessage {
-            let malformed =
-                |error| Status::internal(format!("grpc: failed to unmarshal the received message: {error}"));
-            Arc::new(move |message| namespace.map_response(method, message).map_err(malformed))
+            Arc::new(move |message| namespace.map_response(method, message).map_err(malformed_response))
         });
         let map_status =
             Arc::new(move |status: &Status| client_status(&client.report_failure(&connection, status).1, status));
-        let latest_header = self.upstream.latest_header.clone();
-        Ok(ProxyResponse::Relayed(
-            response,
-            PendingRelay { map_message, map_status, latest_header, message_bytes_max: self.upstream.recv_bytes_max },
-        ))
+        let (latest_header, message_bytes_max) = (self.upstream.latest_header.clone(), self.upstream.recv_bytes_max);
+        let settings = PendingRelay { map_message, map_status, latest_header, message_bytes_max, memory };
+        Ok(ProxyResponse::Relayed(response, settings))
     }
 
-    fn watch(&self, method: Method, request: Request<Body>, recorder: CallRecorder) -> Response<Body> {
+    fn watch(
+        &self,
+        method: Method,
+        request: Request<Body>,
+        recorder: CallRecorder,
+        account: &Account,
+    ) -> Response<Body> {
         let (caller, deadline) = (Caller::from_metadata(request.headers()), deadline(request.headers()));
         let requests = requests(request, self.send_bytes_max);
-        let responses = watch::serve(self.watches.clone(), caller, requests, self.metrics.clone(), method);
-        stream_response(ReceiverStream::new(responses), recorder, deadline)
+        let responses = watch::serve(self.watches.clone(), caller, requests, self.metrics.clone(), method, account);
+        stream_response(responses, recorder, deadline)
     }
 
     fn keep_alive(&self, method: Method, request: Request<Body>, recorder: CallRecorder) -> Response<Body> {
@@ -204,19 +205,8 @@ impl Proxy {
     }
 }
 
-/// What to reserve for the response; `None` if it holds no values.
-fn response_bytes(call: &Call) -> Option<usize> {
-    let is_cached_list = |range: RangeRequest| range.serializable && !range.range_end.is_empty();
-    match call.method {
-        Method::Put => PutRequest::decode(call.message.clone()).is_ok_and(|put| put.prev_kv).then_some(RESPONSE_BYTES),
-        Method::Range if RangeRequest::decode(call.message.clone()).is_ok_and(is_cached_list) => {
-            Some(CACHED_LIST_BYTES)
-        }
-        Method::Range | Method::RangeStream | Method::DeleteRange | Method::Txn | Method::Snapshot => {
-            Some(RESPONSE_BYTES)
-        }
-        _ => None,
-    }
+fn malformed_response(error: prost::DecodeError) -> Status {
+    Status::internal(format!("grpc: failed to unmarshal the received message: {error}"))
 }
 
 /// The response to a call.
@@ -232,23 +222,19 @@ struct PendingRelay {
     map_status: MapStatus,
     latest_header: Arc<LatestHeader>,
     message_bytes_max: usize,
+    memory: Charge,
 }
 
-fn relayed(
-    mut response: Response<Body>,
-    settings: PendingRelay,
-    mut recorder: CallRecorder,
-    memory: Option<Charge>,
-) -> Response<Body> {
+fn relayed(mut response: Response<Body>, settings: PendingRelay, mut recorder: CallRecorder) -> Response<Body> {
     // If the call failed immediately, its status is in the headers.
     recorder.set_code_from(response.headers());
     // Mapped messages may have a different length.
     response.headers_mut().remove(http::header::CONTENT_LENGTH);
-    let PendingRelay { map_message, map_status, latest_header, message_bytes_max } = settings;
+    let PendingRelay { map_message, map_status, latest_header, message_bytes_max, memory } = settings;
     response.map(|body| {
         Body::new(RelayedBody::new(
             body,
-            RelayOptions { map_message, recorder, map_status, latest_header, message_bytes_max, _memory: memory },
+            RelayOptions { map_message, recorder, map_status, latest_header, message_bytes_max, _memory: Some(memory) },
         ))
     })
 }
@@ -270,9 +256,15 @@ fn grpc_response(body: Body) -> Response<Body> {
 }
 
 /// A successful response with one message.
-fn unary_response(message: &Bytes) -> Response<Body> {
-    let end = trailers(&Status::ok(""));
-    grpc_response(Body::new(Full::new(length_prefixed(message)).with_trailers(std::future::ready(Some(Ok(end))))))
+fn unary_response(mut message: Bytes) -> Response<Body> {
+    let end = std::future::ready(Some(Ok(trailers(&Status::ok("")))));
+    if message.len() <= PIECE_BYTES {
+        return grpc_response(Body::new(Full::new(length_prefixed(&message)).with_trailers(end)));
+    }
+    let prefix = Bytes::copy_from_slice(&prefix_of(&message));
+    let pieces = iter::from_fn(move || (!message.is_empty()).then(|| message.split_to(message.len().min(PIECE_BYTES))));
+    let frames = stream::iter(iter::once(prefix).chain(pieces).map(|piece| Ok::<_, Infallible>(Frame::data(piece))));
+    grpc_response(Body::new(StreamBody::new(frames).with_trailers(end)))
 }
 
 fn requests<Q: Message + Default + 'static>(request: Request<Body>, bytes_max: usize) -> Streaming<Q> {

@@ -6,11 +6,12 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use client::{Client, Connection, Error, Failure};
 use futures_util::future::join_all;
+use http::HeaderValue;
 use http::uri::PathAndQuery;
-use http::{HeaderMap, HeaderValue};
+use http_body::Frame;
 use http_body_util::{BodyExt, Full};
 use prost::Message;
 use tokio::sync::mpsc;
@@ -20,10 +21,11 @@ use tonic::body::Body;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Status, Streaming};
 use tonic_prost::ProstCodec;
-use tower::Service;
+use tower::{Service, ServiceExt};
 
-use super::call::{Call, Caller, MessagePrefix, PREFIX_BYTES, deadline_exceeded, length_prefixed, with_deadline};
+use super::call::{Call, Caller, WINDOW_BYTES, deadline_exceeded, length_prefixed, with_deadline};
 use super::latest_header::LatestHeader;
+use super::whole_response::WholeResponse;
 
 /// How long a call waits until a member can be reached.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
@@ -55,6 +57,11 @@ impl<Q, A> BidiStream<Q, A> {
     pub fn client_status(&self, status: &Status) -> Status {
         client_status(&self.client.report_failure(&self.connection, status).1, status)
     }
+}
+
+/// A client for [`Upstream`].
+pub fn new_client(config: client::Config) -> Result<Client, Error> {
+    Client::with_stream_window(config, WINDOW_BYTES)
 }
 
 impl Upstream {
@@ -112,10 +119,23 @@ impl Upstream {
         }
     }
 
-    /// Forwards a call and returns the complete encoded response.
+    /// Forwards a call and returns the complete encoded response, which is charged to the caller while it exists. A
+    /// read whose response finds no memory is repeated when there is some.
     pub async fn call(&self, call: &Call) -> Result<Bytes, Status> {
-        let (response, client, connection) = self.send(call).await?;
-        self.read_message(call, response, &client, &connection).await
+        let mut memory = call.reserve_window().await?;
+        loop {
+            let (response, client, connection) = self.send(call).await?;
+            let whole =
+                WholeResponse::begin(response, (client, connection), call.deadline, self.recv_bytes_max).await?;
+            let bytes = whole.len;
+            if memory.try_set(bytes) || !call.method.row().may_repeat {
+                memory.set(bytes);
+                return Ok(Arc::new(memory).attach(self.finish(whole).await?));
+            }
+            drop((whole, memory));
+            // The keys may grow meanwhile.
+            memory = with_deadline(call.deadline, call.account.reserve(bytes + bytes / 8)).await?;
+        }
     }
 
     /// Makes a call at each member that can be reached. Returns the encoded responses, of which there is at least one.
@@ -123,7 +143,8 @@ impl Upstream {
         let (client, _) = self.connection(call.deadline).await?;
         let ask = async |mut connection: Connection| {
             let response = with_deadline(call.deadline, send_on(&mut connection, call)).await??;
-            self.read_message(call, response, &client, &connection).await
+            let source = (client.clone(), connection);
+            self.finish(WholeResponse::begin(response, source, call.deadline, self.recv_bytes_max).await?).await
         };
         let ask_in_time = async |connection| {
             let answer = tokio::time::timeout(MEMBER_TIMEOUT, ask(connection)).await;
@@ -138,34 +159,20 @@ impl Upstream {
         Ok(responses)
     }
 
-    async fn read_message(
-        &self,
-        call: &Call,
-        response: http::Response<Body>,
-        client: &Client,
-        connection: &Connection,
-    ) -> Result<Bytes, Status> {
-        check_status(response.headers())?;
-        let broken = |status: Status| client_status(&client.report_failure(connection, &status).1, &status);
-        let (mut body, mut message) = (response.into_body(), BytesMut::new());
-        while let Some(frame) = with_deadline(call.deadline, body.frame()).await? {
-            match frame.map_err(broken)?.into_data() {
-                Ok(data) => message.put(data),
-                Err(frame) => frame.trailers_ref().map_or(Ok(()), check_status)?,
-            }
-            // Checked when the prefix arrives, so that a message that is too large is not buffered.
-            MessagePrefix::parse(&message).map_or(Ok(()), |prefix| prefix.check_received(self.recv_bytes_max))?;
-        }
-        if message.len() < PREFIX_BYTES {
-            return Err(Status::internal("the member sent no response"));
-        }
-        let message = message.split_off(PREFIX_BYTES).freeze();
+    async fn finish(&self, whole: WholeResponse) -> Result<Bytes, Status> {
+        let message = whole.finish().await?;
         self.latest_header.observe(&message);
         Ok(message)
     }
 
-    /// Opens a stream on behalf of a caller, and sends `first`.
-    pub async fn open<Q, A>(&self, caller: &Caller, path: &'static str, first: Q) -> Result<BidiStream<Q, A>, Status>
+    /// Opens a stream on behalf of a caller, and sends `first`. `on_data` gets the length of each piece that is read.
+    pub async fn open<Q, A>(
+        &self,
+        caller: &Caller,
+        path: &'static str,
+        first: Q,
+        on_data: impl Fn(usize) + Clone + Send + 'static,
+    ) -> Result<BidiStream<Q, A>, Status>
     where
         Q: Message + Send + Sync + 'static,
         A: Message + Default + Send + Sync + 'static,
@@ -176,8 +183,13 @@ impl Upstream {
         let _sent = requests.try_send(first);
         let mut request = tonic::Request::new(ReceiverStream::new(outbound));
         *request.metadata_mut() = MetadataMap::from_headers(caller.metadata());
-        let mut grpc =
-            tonic::client::Grpc::new(connection.channel.clone()).max_decoding_message_size(self.recv_bytes_max);
+        let count = move |frame: Frame<Bytes>| {
+            frame.data_ref().iter().for_each(|data| on_data(data.len()));
+            frame
+        };
+        let counted = |response: http::Response<Body>| response.map(|body| body.map_frame(count));
+        let mut grpc = tonic::client::Grpc::new(connection.channel.clone().map_response(counted))
+            .max_decoding_message_size(self.recv_bytes_max);
         let opened = async {
             grpc.ready().await.map_err(|error| Status::from_error(Box::new(error)))?;
             grpc.streaming(request, PathAndQuery::from_static(path), ProstCodec::default()).await
@@ -195,14 +207,6 @@ async fn send_on(connection: &mut Connection, call: &Call) -> Result<http::Respo
         connection.channel.call(http_request(call)).await
     };
     sending.await.map_err(|error| Status::from_error(Box::new(error)))
-}
-
-/// Errs if headers or trailers contain the status of a failure.
-fn check_status(headers: &HeaderMap) -> Result<(), Status> {
-    match Status::from_header_map(headers) {
-        Some(status) if status.code() != Code::Ok => Err(status),
-        _ => Ok(()),
-    }
 }
 
 fn path(call: &Call) -> PathAndQuery {

@@ -154,7 +154,8 @@ impl Dispatcher {
     /// Starts the tasks that take memory and connections back from clients.
     pub fn start_reclaiming(&self, shared: &MemberContext) {
         tokio::spawn(self.clients.limiter.clone().enforce(shared.sharing.rules.clone()));
-        tokio::spawn(super::reclaim::release_free_memory(self.clients.ledger.clone()));
+        let ledger = self.clients.ledger.clone();
+        tokio::spawn(async move { ledger.release_free_memory().await });
         for pool in [&self.clients, &self.metrics] {
             let shortages = shared.sharing.overload.shortages.clone();
             tokio::spawn(super::reclaim::run(pool.ledger.clone(), shared.metrics.clone(), shortages));

@@ -130,7 +130,7 @@ impl ThreadStart {
     async fn serve(self) {
         let ThreadStart { handle, batches, feed, connections, http, stop } = self;
         http.metrics.runtimes.add_own();
-        tokio::spawn(super::reclaim::empty_thread_cache());
+        tokio::spawn(ledger::empty_thread_cache());
         let delivering = tokio::spawn(deliver_batches(batches));
         let feeding = tokio::spawn(handle.watch_hub.clone().feed(feed, handle.key_watchers.clone()));
         let serving = listen::serve(connections, http.routes(&handle), connection_settings(&http.config), stop);

@@ -132,7 +132,8 @@ impl Leasing {
     async fn txn(&self, call: &Call, txn: &TxnRequest) -> Result<TxnResponse, Status> {
         let method = Method::Txn;
         let call = Call { method, message: txn.encode_to_vec().into(), ..call.clone() };
-        TxnResponse::decode(self.upstream.call(&call).await?).map_err(malformed)
+        // As a copy, so that cached values keep no charge of the caller.
+        TxnResponse::decode(&self.upstream.call(&call).await?[..]).map_err(malformed)
     }
 
     /// Sends a transaction of the proxy itself.

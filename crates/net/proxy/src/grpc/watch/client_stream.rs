@@ -5,14 +5,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use futures_util::Stream;
+use ledger::Account;
 use proto::errors::watch_reason;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
-use tokio::sync::{mpsc, oneshot};
-use tonic::{Status, Streaming};
+use tokio::sync::oneshot;
+use tonic::Streaming;
 
 use super::WatchProxy;
-use super::group::{CoalescedWatcher, PendingCreate, ResponseSender, WatchTarget, WatcherId, close};
+use super::group::{CoalescedWatcher, PendingCreate, WatchTarget, WatcherId};
+use super::queue::{self, ResponseSender, WatchResult};
 use crate::grpc::call::Caller;
 use crate::grpc::metrics::Metrics;
 use proto::calls::Method;
@@ -39,8 +42,9 @@ pub fn serve(
     mut requests: Streaming<WatchRequest>,
     metrics: Arc<Metrics>,
     method: Method,
-) -> mpsc::Receiver<Result<WatchResponse, Status>> {
-    let (responses, receiver) = mpsc::channel(RESPONSES_MAX);
+    account: &Account,
+) -> impl Stream<Item = WatchResult> + use<> {
+    let (responses, receiver) = queue::channel(RESPONSES_MAX, account);
     let stream = STREAMS.fetch_add(1, Ordering::Relaxed);
     let mut stream = ClientStream { watches, caller, stream, responses: responses.clone(), targets: BTreeMap::new() };
     tokio::spawn(async move {
@@ -54,7 +58,7 @@ pub fn serve(
                     // A client that sends no more requests can still receive events.
                     Ok(None) => return std::future::pending().await,
                     Err(status) => {
-                        close(&stream.responses, status);
+                        stream.responses.close(status);
                         return None;
                     }
                 }
@@ -117,10 +121,7 @@ impl ClientStream {
         let target = WatchTarget { caller: self.caller.clone(), key, range_end, prev_kv: create.prev_kv };
         let (accepted, acceptance) = oneshot::channel();
         let watcher = CoalescedWatcher {
-            pending_create: Some(PendingCreate {
-                permit: self.responses.clone().reserve_owned().await.ok()?,
-                accepted,
-            }),
+            pending_create: Some(PendingCreate { place: self.responses.reserve().await?, accepted }),
             responses: self.responses.clone(),
             start_revision: create.start_revision,
             filters: create.filters,
@@ -148,7 +149,7 @@ impl ClientStream {
     }
 
     async fn send(&self, response: WatchResponse) -> Option<()> {
-        self.responses.send(Ok(response)).await.ok()
+        self.responses.reserve().await.map(|place| place.send(Ok(response)))
     }
 }
 

@@ -14,13 +14,15 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use ledger::Account;
 use proto::etcdserverpb::{ResponseHeader, WatchResponse};
 use proto::mvccpb::Event;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tonic::Status;
 
-use super::group::{CoalescedWatcher, GroupId, ResponseSender, WatchGroup, WatchTarget, WatcherId, close};
+use super::group::{CoalescedWatcher, GroupId, WatchGroup, WatchTarget, WatcherId};
+use super::queue::ResponseSender;
 
 /// A watch that lags by at most this number of revisions counts as synced, because a member sends these events at once.
 const SYNCED_LAG_MAX: i64 = 1000;
@@ -121,6 +123,12 @@ impl Coalescer {
     pub fn next_request(&self, id: GroupId) -> Option<(WatchTarget, i64)> {
         let group = self.groups.get(&id)?;
         Some((group.target.clone(), group.progress_revision.max(group.delivered_revision).saturating_add(1)))
+    }
+
+    /// The account that pays for the group's responses while they arrive, and whether others wait for them too.
+    pub fn payer(&self, id: GroupId) -> Option<(&Account, bool)> {
+        let watchers = &self.groups.get(&id)?.watchers;
+        Some((watchers.values().next()?.responses.account(), watchers.len() > 1))
     }
 
     /// Handles the response to a create request, also after a broken watch was opened again.
@@ -227,7 +235,9 @@ impl Coalescer {
                 if watcher.progress_notify && watcher.start_revision <= header.revision + 1 {
                     let notification = WatchResponse { watch_id: watcher_id.watch, ..response.clone() };
                     // If the queue is full, the client doesn't need the notification, because it has events to read.
-                    let _sent = watcher.responses.try_send(Ok(notification));
+                    if let Some(place) = watcher.responses.try_reserve() {
+                        place.send(Ok(notification));
+                    }
                 }
             }
         }
@@ -258,7 +268,9 @@ impl Coalescer {
         let Some(pending) = self.pending.remove(&stream) else { return };
         let header = ResponseHeader { revision: pending.lowest_revision.min(header.revision), ..*header };
         let notification = WatchResponse { header: Some(header), watch_id: -1, ..WatchResponse::default() };
-        let _sent = pending.responses.try_send(Ok(notification));
+        if let Some(place) = pending.responses.try_reserve() {
+            place.send(Ok(notification));
+        }
     }
 
     /// Handles a client's request for the progress of its watches. As with a single member, there is no response until
@@ -312,10 +324,14 @@ impl Coalescer {
             group.watchers.remove(&watcher_id);
             self.watchers -= 1;
             remove_pending(&mut self.pending, watcher_id);
-            if responses.try_send(Ok(end)).is_err() {
+            match responses.try_reserve() {
+                Some(place) => place.send(Ok(end)),
                 // The client must learn of the end. If its queue is full, the whole stream ends, and the client opens
                 // its watches again.
-                close(&responses, Status::unavailable("the watch was canceled while the queue of its client was full"));
+                None => {
+                    responses
+                        .close(Status::unavailable("the watch was canceled while the queue of its client was full"));
+                }
             }
         }
         if group.watchers.is_empty() {
@@ -333,7 +349,7 @@ impl Coalescer {
         for watcher in group.watchers.into_values() {
             match watcher.pending_create {
                 Some(pending_create) => pending_create.respond(Err(status.clone())),
-                None => close(&watcher.responses, status.clone()),
+                None => watcher.responses.close(status.clone()),
             }
         }
     }

@@ -40,6 +40,11 @@ impl FragmentAssembler {
         response.fragment = false;
         (!response.events.is_empty()).then_some(response)
     }
+
+    /// The size of the events that wait for the rest of their revision.
+    pub fn buffered_bytes(&self) -> usize {
+        self.buffered.iter().map(Message::encoded_len).sum()
+    }
 }
 
 fn split_by_size(mut response: WatchResponse, bytes_max: usize) -> Vec<WatchResponse> {

@@ -13,9 +13,9 @@ use tokio::task::AbortHandle;
 use tonic::Status;
 
 use super::fragments::split_response;
+use super::queue::{Place, ResponseSender};
 use crate::grpc::call::Caller;
 
-pub type ResponseSender = mpsc::Sender<Result<WatchResponse, Status>>;
 pub type GroupId = u64;
 
 /// The watched keys and the caller. Watchers can share a watch if they have the same target.
@@ -49,14 +49,14 @@ pub struct CoalescedWatcher {
 /// A create request without a response: a reserved place in the queue, and a channel that reports whether the watch was
 /// created.
 pub struct PendingCreate {
-    pub permit: mpsc::OwnedPermit<Result<WatchResponse, Status>>,
+    pub place: Place,
     pub accepted: oneshot::Sender<bool>,
 }
 
 impl PendingCreate {
     pub fn respond(self, response: Result<WatchResponse, Status>) {
         let is_accepted = response.as_ref().is_ok_and(|response| !response.canceled);
-        drop(self.permit.send(response));
+        self.place.send(response);
         // An error means that the client is gone.
         let _reported = self.accepted.send(is_accepted);
     }
@@ -99,13 +99,9 @@ impl WatchGroup {
         let mut delivery = Delivery::default();
         for (watcher_id, watcher) in &self.watchers {
             let Some(part) = watcher.select_events(*watcher_id, response) else { continue };
-            let parts =
-                if watcher.fragment { split_response(part, watcher.responses.max_capacity()) } else { vec![part] };
-            match watcher.responses.try_reserve_many(parts.len()) {
-                Ok(permits) => {
-                    permits.zip(parts).for_each(|(permit, part)| permit.send(Ok(part)));
-                    delivery.reached += 1;
-                }
+            let parts = if watcher.fragment { split_response(part, watcher.responses.capacity()) } else { vec![part] };
+            match watcher.responses.try_send_events(parts, self.watchers.len()) {
+                Ok(()) => delivery.reached += 1,
                 Err(TrySendError::Full(())) if self.watchers.len() == 1 => return Err(watcher.responses.clone()),
                 Err(TrySendError::Full(())) => delivery.overflowed.push(*watcher_id),
                 // The client is gone, and the watcher will be removed.
@@ -122,8 +118,7 @@ impl WatchGroup {
 
     /// Whether the queue of a slow watcher is less than half full. Always true for groups that are not slow.
     pub fn can_merge(&self) -> bool {
-        !self.is_slow
-            || self.watchers.values().all(|watcher| watcher.responses.capacity() * 2 > watcher.responses.max_capacity())
+        !self.is_slow || self.watchers.values().all(|watcher| watcher.responses.is_half_empty())
     }
 }
 
@@ -146,14 +141,5 @@ impl CoalescedWatcher {
             ..WatchResponse::default()
         };
         (!events.is_empty()).then(|| WatchResponse { events, ..part() })
-    }
-}
-
-/// Ends a client's stream, even if its queue is full.
-pub fn close(responses: &ResponseSender, status: Status) {
-    if let Err(TrySendError::Full(last)) = responses.try_send(Err(status)) {
-        let responses = responses.clone();
-        // If the client never reads, the task ends with the connection.
-        drop(tokio::spawn(async move { responses.send(last).await }));
     }
 }

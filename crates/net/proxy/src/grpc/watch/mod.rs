@@ -4,10 +4,12 @@
 //! `client_stream` handles the requests of clients. A watch has the credentials of its client, so the cluster checks
 //! the permissions.
 
+mod arriving;
 mod client_stream;
 mod coalescer;
 mod fragments;
 mod group;
+mod queue;
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -20,9 +22,11 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tonic::Status;
 
+use self::arriving::Arriving;
 use self::coalescer::{Coalescer, EventsOutcome};
 use self::fragments::FragmentAssembler;
-use self::group::{GroupId, ResponseSender, WatchTarget};
+use self::group::{GroupId, WatchTarget};
+use self::queue::ResponseSender;
 use super::metrics::Metrics;
 use super::namespace::Namespace;
 use super::upstream::{BidiStream, Upstream, is_transient};
@@ -35,6 +39,8 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The delay before progress is requested again from a member that lags.
 const PROGRESS_RETRY_DELAY: Duration = Duration::from_millis(20);
+/// The usual size of a member's largest response or fragment.
+const RESPONSE_BYTES: usize = 2 << 20;
 
 /// All watches of clients.
 pub struct WatchProxy {
@@ -50,6 +56,8 @@ enum StreamEnd {
     Unwanted,
     /// It must be opened again. If there is a queue, that must have space first.
     Reopen(Option<ResponseSender>),
+    /// It must be opened again when its client can have so many bytes.
+    LacksMemory(usize),
     Failed(Status),
 }
 
@@ -78,20 +86,27 @@ impl WatchProxy {
 
     /// Keeps the watch of a group open while the group has watchers.
     async fn run_group(self: Arc<Self>, id: GroupId, mut progress_requests: mpsc::Receiver<()>) {
-        let mut broken_since = None;
-        while let Some((target, start)) = self.with_coalescer(|coalescer| coalescer.next_request(id)) {
-            let opened =
-                self.upstream.open(&target.caller, streams::WATCH, create_request(target.clone(), start)).await;
-            let end = match opened {
-                Ok(stream) => self.run_stream(id, stream, &mut progress_requests, &mut broken_since).await,
-                Err(status) => StreamEnd::Failed(status),
-            };
+        let (mut broken_since, mut needed_bytes) = (None, 0);
+        while let Some(account) = self.with_coalescer(|coalescer| coalescer.payer(id).map(|(payer, _)| payer.clone())) {
+            let arriving = Arc::new(Arriving::new(account.reserve(std::mem::take(&mut needed_bytes)).await));
+            let Some((target, start)) = self.with_coalescer(|coalescer| coalescer.next_request(id)) else { return };
+            let (request, counted) = (create_request(target.clone(), start), arriving.clone());
+            let end =
+                match self.upstream.open(&target.caller, streams::WATCH, request, move |len| counted.add(len)).await {
+                    Ok(stream) => {
+                        self.run_stream(id, (stream, arriving), &mut progress_requests, &mut broken_since).await
+                    }
+                    Err(status) => StreamEnd::Failed(status),
+                };
             let status = match end {
                 StreamEnd::Unwanted => return,
                 StreamEnd::Reopen(None) => continue,
                 StreamEnd::Reopen(Some(responses)) => {
-                    // An error means that the client is gone. Its watchers are then removed from the coalescer.
-                    drop(responses.reserve_many(responses.max_capacity() / 2).await);
+                    responses.half_empty().await;
+                    continue;
+                }
+                StreamEnd::LacksMemory(bytes) => {
+                    needed_bytes = bytes;
                     continue;
                 }
                 StreamEnd::Failed(status) => status,
@@ -108,7 +123,7 @@ impl WatchProxy {
     async fn run_stream(
         self: &Arc<Self>,
         id: GroupId,
-        mut stream: BidiStream<WatchRequest, WatchResponse>,
+        (mut stream, arriving): (BidiStream<WatchRequest, WatchResponse>, Arc<Arriving>),
         progress_requests: &mut mpsc::Receiver<()>,
         broken_since: &mut Option<Instant>,
     ) -> StreamEnd {
@@ -127,6 +142,13 @@ impl WatchProxy {
                     request_progress(&stream).await;
                     continue;
                 }
+                () = arriving.overdrawn.notified() => {
+                    // A shared watch goes on. Its slow watchers leave it when their queues are full.
+                    if self.with_coalescer(|coalescer| coalescer.payer(id).is_some_and(|(_, is_shared)| is_shared)) {
+                        continue;
+                    }
+                    return StreamEnd::LacksMemory((2 * arriving.bytes()).max(RESPONSE_BYTES));
+                }
                 () = progress_retry => {
                     retry_at = None;
                     request_progress(&stream).await;
@@ -144,7 +166,11 @@ impl WatchProxy {
             if response.created && !response.canceled {
                 *broken_since = None;
             }
-            match self.handle(id, &response) {
+            let handled = self.handle(id, &response);
+            if !response.created {
+                arriving.keep(assembler.buffered_bytes());
+            }
+            match handled {
                 Ok(true) => retry_at = Some(Instant::now() + PROGRESS_RETRY_DELAY),
                 Ok(false) => {}
                 Err(end) => return end,

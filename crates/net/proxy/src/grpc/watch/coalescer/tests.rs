@@ -4,12 +4,16 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use futures_util::stream::BoxStream;
+use futures_util::{FutureExt, StreamExt};
+use ledger::{CallerId, Ledger};
 use proto::mvccpb::KeyValue;
 use tokio::sync::oneshot;
 
 use super::*;
 use crate::grpc::call::Caller;
 use crate::grpc::watch::group::PendingCreate;
+use crate::grpc::watch::queue::{self, WatchResult};
 
 /// A random number generator, which returns the same numbers for the same seed.
 struct Random(u64);
@@ -30,7 +34,7 @@ impl Random {
 /// A client with one watch.
 struct Reader {
     watcher_id: WatcherId,
-    receiver: mpsc::Receiver<Result<WatchResponse, Status>>,
+    receiver: ResponseReceiver,
     responses: ResponseSender,
     wanted: i64,
     /// The first revision that it must receive; known after the watch was created.
@@ -95,7 +99,7 @@ impl Simulation {
     }
 
     fn open(&mut self) {
-        let (responses, receiver) = mpsc::channel(8);
+        let (responses, receiver) = channel();
         let wanted = match self.random.below(3) {
             0 => 0,
             1 => self.revision + 1,
@@ -103,14 +107,14 @@ impl Simulation {
         };
         let watcher_id = WatcherId { stream: self.streams, watch: 0 };
         self.streams += 1;
-        let permit = responses.clone().try_reserve_owned().expect("it is empty");
+        let place = responses.try_reserve().expect("it is empty");
         let watcher = CoalescedWatcher {
             responses: responses.clone(),
             start_revision: wanted,
             filters: vec![],
             progress_notify: false,
             fragment: self.random.one_in(2),
-            pending_create: Some(PendingCreate { permit, accepted: oneshot::channel().0 }),
+            pending_create: Some(PendingCreate { place, accepted: oneshot::channel().0 }),
         };
         self.coalescer.add_watcher(target(), watcher_id, watcher);
         let read_interval = if self.random.one_in(3) { 40 } else { 1 };
@@ -213,7 +217,7 @@ impl Simulation {
 
 impl Reader {
     fn read(&mut self) {
-        while let Ok(response) = self.receiver.try_recv() {
+        while let Some(Some(response)) = self.receiver.next().now_or_never() {
             let response = response.expect("nothing fails here");
             if response.created {
                 let revision = response.header.expect("it has one").revision;
@@ -245,7 +249,7 @@ fn every_watcher_receives_each_event_once() {
             let from = reader.from.unwrap_or_else(|| panic!("seed {seed}: {:?} has no response", reader.watcher_id));
             let wanted: Vec<i64> = simulation.events.iter().copied().filter(|at| *at >= from).collect();
             assert_eq!(reader.received, wanted, "seed {seed}: {:?} from {from}", reader.watcher_id);
-            assert!(!reader.responses.is_closed());
+            assert!(reader.responses.closed().now_or_never().is_none());
         }
     }
 }
@@ -267,7 +271,12 @@ fn many_watchers_share_one_watch() {
     assert_eq!((simulation.coalescer.groups.len(), simulation.coalescer.coalesced_watchers()), (1, 49));
 }
 
-type ResponseReceiver = mpsc::Receiver<Result<WatchResponse, Status>>;
+type ResponseReceiver = BoxStream<'static, WatchResult>;
+
+fn channel() -> (ResponseSender, ResponseReceiver) {
+    let (sender, receiver) = queue::channel(8, &Ledger::new(None).open(CallerId::Local));
+    (sender, receiver.boxed())
+}
 
 /// Adds a watch of a key to stream 1.
 fn open(
@@ -279,8 +288,8 @@ fn open(
 ) -> (GroupId, (WatcherId, WatchTarget)) {
     let target = WatchTarget { key: Bytes::from_static(key.as_bytes()), ..target() };
     let watcher_id = WatcherId { stream: 1, watch };
-    let permit = responses.clone().try_reserve_owned().expect("the queue is not full");
-    let pending_create = Some(PendingCreate { permit, accepted: oneshot::channel().0 });
+    let place = responses.try_reserve().expect("the queue is not full");
+    let pending_create = Some(PendingCreate { place, accepted: oneshot::channel().0 });
     let (responses, filters) = (responses.clone(), vec![]);
     let watcher =
         CoalescedWatcher { responses, start_revision, filters, progress_notify: true, fragment: false, pending_create };
@@ -289,7 +298,7 @@ fn open(
 
 /// The watch and the revision of the next response.
 fn next(receiver: &mut ResponseReceiver) -> Option<(i64, i64)> {
-    let response = receiver.try_recv().ok().and_then(Result::ok)?;
+    let response = receiver.next().now_or_never()??.ok()?;
     Some((response.watch_id, response.header.expect("there is one").revision))
 }
 
@@ -305,7 +314,7 @@ fn progress_response(revision: i64) -> WatchResponse {
 #[test]
 fn progress_is_reported_when_all_watches_of_a_stream_have_it() {
     let mut coalescer = Coalescer::default();
-    let (responses, mut receiver) = mpsc::channel(8);
+    let (responses, mut receiver) = channel();
     let mut watchers = Vec::new();
     for (watch, key) in [(0, "a"), (1, "b")] {
         let (id, watcher) = open(&mut coalescer, &responses, watch, key, 0);
@@ -328,7 +337,7 @@ fn progress_is_reported_when_all_watches_of_a_stream_have_it() {
 #[test]
 fn progress_includes_a_watch_that_is_added_after_the_request() {
     let mut coalescer = Coalescer::default();
-    let (responses, mut receiver) = mpsc::channel(8);
+    let (responses, mut receiver) = channel();
     let (first, watcher) = open(&mut coalescer, &responses, 0, "a", 0);
     coalescer.watch_created(first, &created(5));
     coalescer.request_progress(&responses, &[watcher], 5);
@@ -357,7 +366,7 @@ fn nothing_is_kept_for_watches_that_have_ended() {
     ];
     for end in ends {
         let mut coalescer = Coalescer::default();
-        let (responses, _receiver) = mpsc::channel(8);
+        let (responses, _receiver) = channel();
         let (id, watcher) = open(&mut coalescer, &responses, 0, "a", 0);
         coalescer.watch_created(id, &created(5));
         coalescer.request_progress(&responses, std::slice::from_ref(&watcher), 5);

@@ -1,0 +1,40 @@
+//! Returns to the system what the allocator keeps after clients have released it.
+
+use crate::Ledger;
+use std::time::Duration;
+use tokio::sync::Notify;
+
+/// After clients have held more than this, free memory is returned to the system.
+const RELEASED_BYTES_MIN: usize = 32 << 20;
+const RELEASE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Notified before free memory is returned. Like the allocator, it belongs to the process.
+static RELEASING: Notify = Notify::const_new();
+
+/// Each block in a thread's cache keeps its page from going back to the system. Never ends.
+pub async fn empty_thread_cache() {
+    loop {
+        RELEASING.notified().await;
+        allocator::empty_thread_cache();
+    }
+}
+
+impl Ledger {
+    /// The allocator keeps what each thread has freed. That is returned after a burst, and while the budget is tight, since
+    /// the threads together could keep a multiple of it. Never ends.
+    pub async fn release_free_memory(&self) {
+        let (mut peak, tight) = (0, self.budget_bytes().map_or(usize::MAX, |budget| budget / 2));
+        loop {
+            tokio::time::sleep(RELEASE_INTERVAL).await;
+            let used = self.used_bytes();
+            peak = used.max(peak);
+            if peak > RELEASED_BYTES_MIN && (used < peak / 4 || used > tight) {
+                RELEASING.notify_waiters();
+                tokio::time::sleep(RELEASE_INTERVAL / 10).await;
+                // It errs only if the process is ending.
+                let _ending = tokio::task::spawn_blocking(profile::heap::release_free_memory).await;
+                peak = used;
+            }
+        }
+    }
+}

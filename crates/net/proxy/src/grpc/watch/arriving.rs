@@ -1,0 +1,48 @@
+//! The memory of a member's watch response while it arrives. A revision is passed on only when it is complete.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use ledger::Charge;
+use tokio::sync::Notify;
+
+/// The charge follows in such steps.
+const STEP_BYTES: usize = 64 << 10;
+
+pub struct Arriving {
+    /// The bytes that were read and not passed on, and their charge.
+    held: Mutex<(usize, Charge)>,
+    /// Notified if they exceed what the client may have.
+    pub overdrawn: Notify,
+}
+
+impl Arriving {
+    /// What `memory` holds already is kept for the first events.
+    pub fn new(memory: Charge) -> Arriving {
+        Arriving { held: Mutex::new((0, memory)), overdrawn: Notify::new() }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, (usize, Charge)> {
+        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.lock().0
+    }
+
+    pub fn add(&self, len: usize) {
+        let (bytes, memory) = &mut *self.lock();
+        *bytes += len;
+        let charged = *bytes - *bytes % STEP_BYTES;
+        if charged > memory.bytes() && !memory.try_set(charged) {
+            memory.set(charged);
+            self.overdrawn.notify_one();
+        }
+    }
+
+    /// All was passed on but the beginning of a revision, which has so many bytes.
+    pub fn keep(&self, len: usize) {
+        let (bytes, memory) = &mut *self.lock();
+        *bytes = len;
+        memory.set(len - len % STEP_BYTES);
+    }
+}

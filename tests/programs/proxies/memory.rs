@@ -1,0 +1,103 @@
+//! Clients that read nothing keep the gRPC proxy within its budget, and the others get all that they ask for.
+
+use super::{Proxy, Stream};
+use crate::common::{Server, until};
+use crate::wire::{DATA, END_HEADERS, END_STREAM, HEADERS, NO_WINDOW, connect_with, frame, head_of, message};
+use futures_util::future::join_all;
+use proto::etcdserverpb::watch_request::RequestUnion;
+use proto::etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest, WatchRequest};
+use std::io::Write;
+use std::net::TcpStream;
+use testkit::TempDir;
+
+const KEYS: usize = 48;
+const VALUE_BYTES: usize = 256 << 10;
+/// Each asks for all 12 MiB.
+const STALLED: usize = 20;
+/// Twice the budget.
+const GROWTH_MAX: usize = 96 << 20;
+
+async fn start(name: &str, flags: &[&str]) -> (Server, Proxy, TempDir) {
+    let scratch = TempDir::new(name);
+    let server = Server::start(&scratch.path().join("m1.etcd"), &[]).await;
+    let endpoints = format!("--endpoints=127.0.0.1:{}", server.port);
+    let proxy = Proxy::start("grpc-proxy", &[&[&endpoints, "--response-memory-budget=48MiB"], flags].concat()).await;
+    let mut kv = proxy.kv().await;
+    for number in 0..KEYS {
+        let (key, value) = (format!("k/{number:02}").into(), vec![b'v'; VALUE_BYTES].into());
+        kv.put(PutRequest { key, value, ..Default::default() }).await.expect("put");
+    }
+    (server, proxy, scratch)
+}
+
+fn peak_bytes(proxy: &Proxy) -> usize {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", proxy.child.id())).expect("it runs");
+    let kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next());
+    1024 * kib.expect("a figure").parse::<usize>().expect("a number")
+}
+
+/// Makes a call on a connection that reads no response.
+fn stall(proxy: &Proxy, path: &str, request: &impl prost::Message) -> TcpStream {
+    let mut connection = connect_with(proxy.port, &NO_WINDOW);
+    connection.write_all(&frame(HEADERS, END_HEADERS, 1, &head_of(path, &[]))).expect("sent");
+    connection.write_all(&frame(DATA, END_STREAM, 1, &message(request))).expect("sent");
+    connection
+}
+
+/// Waits until the proxy has received so many requests of this method.
+async fn received(proxy: &Proxy, method: &str, count: usize) {
+    let name = format!("grpc_server_msg_received_total{{grpc_method=\"{method}\"");
+    until("the requests", async || {
+        let page = crate::common::http(proxy.port, "GET", "/proxy/metrics").1;
+        page.lines().any(|line| line.starts_with(&name) && line.ends_with(&format!(" {count}"))).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn lists_that_are_buffered_as_a_whole_stay_within_the_budget() {
+    let (server, proxy, _scratch) = start("proxy-lists", &["--namespace=team/"]).await;
+    let before = peak_bytes(&proxy);
+    // They differ, so that none shares the response of another.
+    let list = |number: usize| RangeRequest {
+        key: "k/".into(),
+        range_end: "k0".into(),
+        limit: (KEYS + number) as i64,
+        serializable: number.is_multiple_of(2),
+        ..Default::default()
+    };
+    let _stalled: Vec<_> = (0..STALLED).map(|number| stall(&proxy, "/etcdserverpb.KV/Range", &list(number))).collect();
+    received(&proxy, "Range", STALLED).await;
+    let read = async |number| proxy.kv().await.max_decoding_message_size(usize::MAX).range(list(number)).await;
+    for response in join_all([STALLED, STALLED + 1].map(read)).await {
+        let kvs = response.expect("a client that reads is served").into_inner().kvs;
+        assert_eq!((kvs.len(), &kvs[KEYS - 1].key[..], kvs[KEYS - 1].value.len()), (KEYS, &b"k/47"[..], VALUE_BYTES));
+    }
+    assert!(peak_bytes(&proxy) < before + GROWTH_MAX, "{} after {before}", peak_bytes(&proxy));
+    server.stop();
+}
+
+#[tokio::test]
+async fn watchers_far_behind_stay_within_the_budget() {
+    let (server, proxy, _scratch) = start("proxy-watchers", &[]).await;
+    let before = peak_bytes(&proxy);
+    let create = |number: usize| WatchCreateRequest {
+        key: "k/".into(),
+        range_end: format!("k{number}").into(),
+        start_revision: 1,
+        ..Default::default()
+    };
+    let request = |number| WatchRequest { request_union: Some(RequestUnion::CreateRequest(create(number))) };
+    let _stalled: Vec<_> =
+        (0..STALLED).map(|number| stall(&proxy, "/etcdserverpb.Watch/Watch", &request(number))).collect();
+    received(&proxy, "Watch", STALLED).await;
+    let mut reader = Stream::open(proxy.channel().await).await;
+    reader.create(create(STALLED)).await;
+    let mut revisions = Vec::new();
+    while revisions.len() < KEYS {
+        revisions.extend(reader.next().await.events.into_iter().map(|event| event.kv.expect("a key").mod_revision));
+    }
+    assert_eq!(revisions, Vec::from_iter(2..2 + KEYS as i64));
+    assert!(peak_bytes(&proxy) < before + GROWTH_MAX, "{} after {before}", peak_bytes(&proxy));
+    server.stop();
+}
