@@ -102,3 +102,19 @@ async fn a_watcher_that_a_compaction_ends_no_longer_counts() {
     }
     server.stop();
 }
+
+#[tokio::test]
+async fn the_copy_that_top_needs_of_an_incomplete_request_is_charged() {
+    const SENT: usize = 512 << 10;
+    let (server, _scratch) = start("observed", &[]).await;
+    etcdctl(server.port, &["top", "--interval=100ms"]).expect("calls are observed for a minute");
+    let mut connection = connect_with(server.port, &[]);
+    connection.write_all(&frame(HEADERS, END_HEADERS, 1, &head_of("/etcdserverpb.KV/Put", &[]))).expect("sent");
+    for piece in message(&put_request("k", &"v".repeat(2 * SENT)))[..SENT].chunks(16 << 10) {
+        connection.write_all(&frame(DATA, 0, 1, piece)).expect("sent");
+    }
+    metric_becomes(&server, "memory_reserved_bytes", |bytes| bytes > 1.9 * SENT as f64).await;
+    drop(connection);
+    metric_becomes(&server, "memory_reserved_bytes", |bytes| bytes < 0.1 * SENT as f64).await;
+    server.stop();
+}

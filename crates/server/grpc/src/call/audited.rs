@@ -37,6 +37,11 @@ impl RequestTap {
         Some(Box::new(RequestTap { observed, rpc: Rpc::of(call.method()), bytes_max, begun: Vec::new() }))
     }
 
+    /// The size of its copy of an incomplete message.
+    pub fn held_bytes(&self) -> usize {
+        self.begun.len()
+    }
+
     /// Takes the next bytes, and returns the tap if it needs more. Errs if the service must not get the message.
     pub fn take(mut self: Box<Self>, data: &Bytes) -> Result<Option<Box<RequestTap>>, Status> {
         let message = match first_message(data).filter(|_| self.begun.is_empty()) {
