@@ -41,6 +41,11 @@ class Cgroup:
         return script
 
 
+def peak_memory(pid: int) -> int:
+    """The most bytes that a process has ever had, with the files that it has mapped."""
+    return 1024 * int(Path(f"/proc/{pid}/status").read_text().split("VmHWM:")[1].split()[0])
+
+
 def own_memory(server: Server) -> int:
     """The bytes of a process without the files that it has mapped."""
     if server.process.poll() is not None:
