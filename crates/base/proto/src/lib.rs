@@ -10,6 +10,7 @@
 pub mod calls;
 pub mod errors;
 mod holdings;
+mod search;
 mod secrets;
 
 macro_rules! packages {

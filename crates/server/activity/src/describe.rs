@@ -10,6 +10,7 @@ use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::request_op::Request as Op;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::*;
+use proto::quoratepb::SearchRequest;
 use proto::{v3electionpb as election, v3lockpb as lock};
 use std::sync::LazyLock;
 
@@ -145,6 +146,10 @@ fn read_request(method: Method, wire: Bytes, request: &mut Request) -> Option<By
     let below = |op, name: Bytes| range(op, [&name[..], b"/"].concat().into(), [&name[..], b"0"].concat().into());
     request.keys = match method {
         Method::Range | Method::RangeStream => decode(&wire).map(|r: RangeRequest| range("get", r.key, r.range_end))?,
+        Method::Search => {
+            let (key, range_end) = decode::<SearchRequest>(&wire)?.range();
+            range("get", key, range_end)
+        }
         Method::Put => one("put", decode::<PutRequest>(&wire)?.key),
         Method::DeleteRange => decode(&wire).map(|r: DeleteRangeRequest| range("delete", r.key, r.range_end))?,
         Method::Txn => {

@@ -18,6 +18,7 @@ mod large;
 pub mod leader;
 mod lease;
 pub mod maintenance;
+mod search;
 mod watch;
 
 use self::call::audited::Unlogged;
@@ -42,6 +43,7 @@ pub struct Services {
     cluster: Arc<cluster::ClusterService>,
     auth: Arc<auth::AuthService>,
     accounting: Arc<accounting::AccountingService>,
+    search: Arc<search::SearchService>,
     activity: Arc<activity::ActivityService>,
     autopilot: Arc<autopilot::AutopilotService>,
     doctor: Arc<doctor::DoctorService>,
@@ -76,6 +78,7 @@ impl Services {
             cluster: Arc::new(cluster::ClusterService { handle: handle.clone() }),
             auth: Arc::new(auth::AuthService { handle: handle.clone() }),
             accounting: Arc::new(accounting::AccountingService { handle: handle.clone() }),
+            search: Arc::new(search::SearchService { handle: handle.clone() }),
             activity: Arc::new(activity::ActivityService { recorder: recorder.clone() }),
             autopilot: Arc::new(autopilot::AutopilotService { handle: handle.clone(), upkeep: upkeep.clone() }),
             doctor: Arc::new(doctor::DoctorService { handle: handle.clone(), doctor: doctor.clone() }),

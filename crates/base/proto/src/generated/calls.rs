@@ -57,6 +57,7 @@ pub enum Method {
     HealthList,
     HealthWatch,
     Usage,
+    Search,
     Top,
     AuditStatus,
     Disconnect,
@@ -66,7 +67,7 @@ pub enum Method {
     Readiness,
 }
 
-pub(super) static ROWS: [Row; 60] = [
+pub(super) static ROWS: [Row; 61] = [
     Row {
         method: Method::Range,
         name: "Range",
@@ -969,6 +970,23 @@ pub(super) static ROWS: [Row; 60] = [
         proxy: ProxyRoute::Forward,
     },
     Row {
+        method: Method::Search,
+        name: "Search",
+        path: "/quoratepb.Search/Search",
+        service: "quoratepb.Search",
+        short_name: "Search",
+        flow: Flow::Unary,
+        privilege: Privilege::Keys,
+        audit: AuditKind::Read,
+        changes: Changes::Nothing,
+        may_repeat: true,
+        names_keys: true,
+        may_delay: true,
+        may_block: false,
+        for_learners: false,
+        proxy: ProxyRoute::Forward,
+    },
+    Row {
         method: Method::Top,
         name: "Top",
         path: "/quoratepb.Activity/Top",
@@ -1144,6 +1162,7 @@ pub(super) fn by_path(path: &str) -> Option<Method> {
         "/grpc.health.v1.Health/List" => Method::HealthList,
         "/grpc.health.v1.Health/Watch" => Method::HealthWatch,
         "/quoratepb.Accounting/Usage" => Method::Usage,
+        "/quoratepb.Search/Search" => Method::Search,
         "/quoratepb.Activity/Top" => Method::Top,
         "/quoratepb.Activity/AuditStatus" => Method::AuditStatus,
         "/quoratepb.Activity/Disconnect" => Method::Disconnect,

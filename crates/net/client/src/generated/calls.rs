@@ -168,6 +168,9 @@ pub mod methods {
     /// `/quoratepb.Accounting/Usage`
     pub const USAGE: Method<proto::quoratepb::UsageRequest, proto::quoratepb::UsageResponse> =
         Method::new("/quoratepb.Accounting/Usage", true);
+    /// `/quoratepb.Search/Search`
+    pub const SEARCH: Method<proto::quoratepb::SearchRequest, proto::quoratepb::SearchResponse> =
+        Method::new("/quoratepb.Search/Search", true);
     /// `/quoratepb.Activity/Top`
     pub const TOP: Method<proto::quoratepb::TopRequest, proto::quoratepb::TopResponse> =
         Method::new("/quoratepb.Activity/Top", true);

@@ -9,7 +9,7 @@ use proto::etcdserverpb::{
     RangeResponse, RangeStreamResponse, RequestOp, ResponseOp, TxnRequest, TxnResponse,
 };
 use proto::mvccpb::{Event, KeyValue};
-use proto::quoratepb::{UsageRequest, UsageResponse};
+use proto::quoratepb::{SearchRequest, SearchResponse, UsageRequest, UsageResponse};
 use proto::v3electionpb::{
     CampaignRequest, CampaignResponse, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest, ResignRequest,
 };
@@ -64,6 +64,7 @@ impl Namespace {
             Method::Proclaim => map_message(message, |m: &mut ProclaimRequest| self.add_to_leader(&mut m.leader)),
             Method::Resign => map_message(message, |m: &mut ResignRequest| self.add_to_leader(&mut m.leader)),
             Method::Usage => map_message(message, |m: &mut UsageRequest| self.add_to_name(&mut m.prefix)),
+            Method::Search => map_message(message, |m: &mut SearchRequest| self.add_to_search(m)),
             // Only its response names keys.
             Method::LeaseTimeToLive => Ok(message),
             _ => return None,
@@ -106,6 +107,10 @@ impl Namespace {
                 m.in_namespace = true;
                 m.total.iter_mut().chain(&mut m.prefixes).for_each(|usage| self.strip_from_key(&mut usage.prefix));
             }),
+            Method::Search => map_message(message, |m: &mut SearchResponse| {
+                self.strip_from_key(&mut m.next_key);
+                m.hits.iter_mut().for_each(|hit| self.strip_from_key(&mut hit.key));
+            }),
             _ => Ok(message),
         }
     }
@@ -145,6 +150,12 @@ impl Namespace {
         } else {
             self.add_to_key(end);
         }
+    }
+
+    fn add_to_search(&self, search: &mut SearchRequest) {
+        (search.key, search.range_end) = search.range();
+        self.add_to_range(&mut search.key, &mut search.range_end);
+        search.key_offset = search.key_offset.saturating_add(self.0.len() as u64);
     }
 
     fn add_to_txn(&self, txn: &mut TxnRequest) {

@@ -103,6 +103,7 @@ impl Services {
             Method::HealthList => self.unary(request, call, &self.health, |it, request| Box::pin(it.list(request))),
             Method::HealthWatch => self.stream(request, call, &self.health, |it, request| Box::pin(it.watch(request))),
             Method::Usage => self.unary(request, call, &self.accounting, |it, request| Box::pin(it.usage(request))),
+            Method::Search => self.unary(request, call, &self.search, |it, request| Box::pin(it.search(request))),
             Method::Top => self.unary(request, call, &self.activity, |it, request| Box::pin(it.top(request))),
             Method::AuditStatus => {
                 self.unary(request, call, &self.activity, |it, request| Box::pin(it.audit_status(request)))

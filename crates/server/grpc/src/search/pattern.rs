@@ -1,0 +1,123 @@
+//! The pattern of a search, as an automaton whose states are built when they are first needed.
+//!
+//! The crate `regex` falls back to a slower method if that takes too many states, and can then spend minutes on one
+//! value. Here such a search fails instead, because other callers wait for the thread.
+
+use proto::quoratepb::SearchRequest;
+use regex_automata::hybrid::dfa::DFA;
+use regex_automata::hybrid::regex::{Cache, Regex};
+use regex_automata::nfa::thompson::{self, WhichCaptures};
+use regex_automata::{Input, MatchKind};
+use regex_syntax::ParserBuilder;
+use regex_syntax::hir::{Hir, HirKind, Look, Repetition};
+use std::ops::Range;
+
+/// One automaton finds the end of a match, and a second one its start.
+pub const MEMORY_BYTES: usize = 2 * (PROGRAM_BYTES_MAX + STATES_BYTES_MAX);
+
+const PATTERN_BYTES_MAX: usize = 4096;
+const NESTING_MAX: u32 = 50;
+const PROGRAM_BYTES_MAX: usize = 1 << 20;
+const STATES_BYTES_MAX: usize = 1 << 20;
+/// How often the states may fill their memory for one value.
+const REFILLS_MAX: usize = 64;
+
+const TOO_COMPLEX: &str = "the pattern is too complex; use smaller counts in {}";
+
+pub struct Pattern {
+    regex: Regex,
+    states: Cache,
+}
+
+impl Pattern {
+    /// The error is a text for the caller.
+    pub fn new(request: &SearchRequest) -> Result<Pattern, String> {
+        if request.pattern.len() > PATTERN_BYTES_MAX {
+            return Err(format!("the pattern is longer than {PATTERN_BYTES_MAX} bytes"));
+        }
+        let text = if request.regex { request.pattern.clone() } else { regex_syntax::escape(&request.pattern) };
+        let mut parser = ParserBuilder::new();
+        parser.utf8(false).multi_line(true).crlf(true).case_insensitive(request.ignore_case).nest_limit(NESTING_MAX);
+        let tree = with_ascii_words(parser.build().parse(&text).map_err(syntax_error)?);
+        let forward = automaton(&tree, thompson::Config::new(), MatchKind::LeftmostFirst);
+        let reverse = automaton(&tree, thompson::Config::new().reverse(true), MatchKind::All);
+        let (forward, reverse) = forward.zip(reverse).ok_or(TOO_COMPLEX)?;
+        let regex = Regex::builder().build_from_dfas(forward, reverse);
+        Ok(Pattern { states: regex.create_cache(), regex })
+    }
+
+    /// The first match.
+    pub fn find(&mut self, bytes: &[u8]) -> Result<Option<Range<usize>>, &'static str> {
+        let (forward, reverse) = self.states.as_parts();
+        if forward.clear_count() + reverse.clear_count() > 0 {
+            self.states.reset(&self.regex);
+        }
+        let found = self.regex.try_search(&mut self.states, &Input::new(bytes)).map_err(|_| TOO_COMPLEX)?;
+        Ok(found.map(|found| found.range()))
+    }
+}
+
+/// `None` if it is too large, which is the only way to fail.
+fn automaton(tree: &Hir, direction: thompson::Config, kind: MatchKind) -> Option<DFA> {
+    let config = direction.utf8(false).which_captures(WhichCaptures::None).nfa_size_limit(Some(PROGRAM_BYTES_MAX));
+    let program = thompson::Compiler::new().configure(config).build_from_hir(tree).ok()?;
+    let config = DFA::config().match_kind(kind).cache_capacity(STATES_BYTES_MAX);
+    DFA::builder().configure(config.minimum_cache_clear_count(Some(REFILLS_MAX))).build_from_nfa(program).ok()
+}
+
+fn syntax_error(error: regex_syntax::Error) -> String {
+    let reason = match &error {
+        regex_syntax::Error::Parse(error) => error.kind().to_string(),
+        regex_syntax::Error::Translate(error) => error.kind().to_string(),
+        other => other.to_string(),
+    };
+    format!("invalid regular expression: {reason}")
+}
+
+/// The automaton knows only the boundaries of ASCII words, as Go's regular expressions do.
+fn with_ascii_words(tree: Hir) -> Hir {
+    match tree.into_kind() {
+        HirKind::Look(look) => Hir::look(match look {
+            Look::WordUnicode => Look::WordAscii,
+            Look::WordUnicodeNegate => Look::WordAsciiNegate,
+            Look::WordStartUnicode => Look::WordStartAscii,
+            Look::WordEndUnicode => Look::WordEndAscii,
+            Look::WordStartHalfUnicode => Look::WordStartHalfAscii,
+            Look::WordEndHalfUnicode => Look::WordEndHalfAscii,
+            other => other,
+        }),
+        HirKind::Empty => Hir::empty(),
+        HirKind::Literal(literal) => Hir::literal(literal.0),
+        HirKind::Class(class) => Hir::class(class),
+        HirKind::Capture(group) => with_ascii_words(*group.sub),
+        HirKind::Repetition(it) => Hir::repetition(Repetition { sub: Box::new(with_ascii_words(*it.sub)), ..it }),
+        HirKind::Concat(parts) => Hir::concat(parts.into_iter().map(with_ascii_words).collect()),
+        HirKind::Alternation(parts) => Hir::alternation(parts.into_iter().map(with_ascii_words).collect()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn find(pattern: &str, bytes: impl AsRef<[u8]>) -> Result<Option<Range<usize>>, String> {
+        let request = SearchRequest { pattern: pattern.into(), regex: true, ..Default::default() };
+        Ok(Pattern::new(&request)?.find(bytes.as_ref())?)
+    }
+
+    #[test]
+    fn expressions_match_lines_words_and_bytes() {
+        assert_eq!(find(r"^port: \d+$", "a: 1\r\nport: 80\r\n"), Ok(Some(6..14)));
+        assert_eq!(find(r"\b(db|pg)\b", "größe adb db"), Ok(Some(12..14)));
+        assert_eq!(find(r"(?-u:\xff)+", b"a\xff\xffb"), Ok(Some(1..3)));
+        assert_eq!(find(r"\w{1,8}@\w+", b"\xff me@here"), Ok(Some(2..9)));
+        assert_eq!(find("x", "abc"), Ok(None));
+    }
+
+    #[test]
+    fn costly_and_invalid_patterns_are_refused() {
+        assert_eq!(find("(a", ""), Err("invalid regular expression: unclosed group".into()));
+        assert_eq!(find("(a{1000}){1000}", ""), Err(TOO_COMPLEX.into()));
+        assert_eq!(find(&"a".repeat(5000), ""), Err("the pattern is longer than 4096 bytes".into()));
+    }
+}
