@@ -19,6 +19,7 @@ mod overload;
 mod proxies;
 mod queues;
 mod quota;
+mod search;
 mod serve;
 mod snapshot_timeout;
 mod snapshots;

@@ -4,6 +4,7 @@ mod archive;
 mod audit;
 mod auth;
 mod commands;
+mod files;
 mod refusals;
 mod waiting;
 mod wrong_use;

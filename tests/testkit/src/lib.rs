@@ -1,5 +1,6 @@
 //! What tests of several crates share: scripts with expected output, programs as child processes, and recorded sessions.
 
+mod awkward;
 pub mod datadriven;
 pub mod events;
 mod eventually;
@@ -14,6 +15,7 @@ mod skip;
 mod temp_dir;
 pub mod transcripts;
 
+pub use awkward::awkward_pairs;
 pub use eventually::{PATIENCE, eventually};
 pub use golden::golden;
 pub use rng::Rng;

@@ -312,12 +312,12 @@ fn users() -> Vec<Suite> {
             .needs(&[Installed("h2spec"), Program("curl")])
             .short(5, Percent(60), "tests/http2/run --ours {debug}"),
         suite("pages", "the commands of the documentation work as a reader copies them")
-            .needs(&[Program("curl"), Program("openssl"), Program("cfssl")])
+            .needs(&[Program("curl"), Program("openssl"), Program("cfssl"), Program("git")])
             .short(
                 75,
                 Percent(20),
                 "tests/pages/run --ours {debug} README.md \\
-                 docs/{cluster,operating,tls,backup,backup-recipes,recovery,console}.md",
+                 docs/{cluster,operating,tls,backup,backup-recipes,recovery,console,configuration}.md",
             ),
         suite("tutorials", "public tutorials for etcd work, command by command")
             .needs(&[Root, Program("curl"), Program("wget"), Program("dig"), Program("dnsmasq"), Program("cfssl")])
@@ -364,6 +364,14 @@ fn resources() -> Vec<Suite> {
             .needs(&[Disk])
             .short(10, Percent(50), "{debug}/e2e transfer --ours {release} --mib 256")
             .full(200, Percent(100), "{debug}/e2e transfer --ours {release} --mib 2048"),
+        suite("million-keys", "a million keys are imported, exported and searched by an `etcdctl` with 100 MiB")
+            .needs(&[Built(Build::Debug), CargoLock])
+            .full(
+                600,
+                Percent(100),
+                "cargo test --test programs a_million_keys -- --ignored | tee $TMPDIR/out
+                 grep -q 'result: ok. 1' $TMPDIR/out",
+            ),
         suite("archive-cost", "a large database is archived and restored in bounded memory")
             .needs(&[Disk])
             .short(15, Percent(40), "tests/archive/cost --ours {release} --rounds 0 --mib 512")

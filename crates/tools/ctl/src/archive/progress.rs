@@ -45,7 +45,7 @@ impl ProgressLine {
         self.show_text(&text, is_single);
     }
 
-    fn show_text(&mut self, text: &str, is_single: bool) {
+    pub fn show_text(&mut self, text: &str, is_single: bool) {
         if self.is_terminal && (is_single || self.shown_at.elapsed() >= TERMINAL_INTERVAL) {
             write(&format!("{ERASE_LINE}{text}"));
         } else if self.shown_at.elapsed() >= LOG_INTERVAL {
@@ -56,7 +56,7 @@ impl ProgressLine {
         self.shown_at = Instant::now();
     }
 
-    fn erase(&self) {
+    pub fn erase(&self) {
         if self.is_terminal {
             write(ERASE_LINE);
         }

@@ -44,6 +44,7 @@ pub fn argument_values(path: &[&'static Command], index: usize) -> Hint {
     let names: Vec<&str> = path.iter().skip(1).map(|command| command.name).collect();
     match (names.as_slice(), index) {
         (["snapshot", _] | ["hashkv"], 0) => Hint::File,
+        (["export" | "import"], 1) => Hint::File,
         (["recover"], _) => Hint::Directory,
         (["role", "grant-permission"], 1) => one_of(&[("read", ""), ("write", ""), ("readwrite", "")]),
         (["completion"], 0) => Hint::OneOf(SHELLS.iter().map(|shell| ((*shell).to_owned(), String::new())).collect()),

@@ -213,6 +213,12 @@ impl Context {
         Client::new(Config { credentials: config.credentials.filter(|_| logs_in), ..config })
     }
 
+    /// A client that refuses larger responses, logs nothing, has no deadline, and logs in with its first call.
+    pub fn client_receiving_at_most(&self, bytes: usize) -> Result<Client, Error> {
+        let max_recv_bytes = self.config.max_recv_bytes.min(bytes);
+        Client::new(Config { max_recv_bytes, observer: None, ..self.config.clone() })
+    }
+
     pub fn dial_timeout(&self) -> Duration {
         self.config.dial_timeout
     }

@@ -8,12 +8,14 @@ mod context;
 mod disconnect;
 mod doctor;
 mod env;
+mod files;
 mod global_flags;
 pub mod key_range;
 mod kv;
 mod limit;
 mod maintenance;
 mod mirror;
+mod search;
 mod top;
 mod upkeep;
 mod usage;
@@ -64,6 +66,10 @@ static ROOT: Command = Command {
         top::COMMAND,
         COMPLETION,
         maintenance::downgrade::COMMAND,
+        files::export::COMMAND,
+        files::import::COMMAND,
+        files::edit::COMMAND,
+        search::COMMAND,
         usage::COMMAND,
         limit::COMMAND,
         archive::COMMAND,

@@ -37,7 +37,7 @@ fn every_command_runs_or_has_subcommands() {
 
 #[test]
 fn suggestions_have_the_order_of_the_table() {
-    assert_eq!(suggestions(ETCDCTL.root, "e"), ["get", "del", "endpoint", "elect"]);
+    assert_eq!(suggestions(ETCDCTL.root, "e"), ["get", "del", "endpoint", "elect", "export", "edit"]);
     assert_eq!(suggestions(ETCDCTL.root, "gte"), ["get"]);
     assert_eq!(suggestions(ETCDCTL.root, "ls"), Vec::<&str>::new());
 }

@@ -8,9 +8,28 @@ const WIDTH_MAX: usize = 80;
 
 /// The text as it is if a terminal shows it so, and otherwise in quotes, with escapes.
 pub fn text(bytes: &[u8]) -> String {
+    cut(&whole(bytes), WIDTH_MAX)
+}
+
+/// Like [`text`], however long it is.
+pub fn whole(bytes: &[u8]) -> String {
     let quoted: String = quote_bytes(bytes).chars().map(escape_right_to_left).collect();
     let inner = &quoted[1..quoted.len() - 1];
-    cut(if inner.as_bytes() == bytes { inner } else { &quoted }, WIDTH_MAX)
+    if inner.as_bytes() == bytes { inner.to_owned() } else { quoted }
+}
+
+/// A part of a value, to be read: quotes, backslashes and tabs stay, and what a terminal would not show is escaped.
+pub fn escaped(bytes: &[u8]) -> String {
+    let part = |part: &[u8]| {
+        let (text, kept) = part.split_at(part.len() - usize::from(part.last().is_some_and(is_kept)));
+        let quoted = quote_bytes(text);
+        format!("{}{}", &quoted[1..quoted.len() - 1], String::from_utf8_lossy(kept))
+    };
+    bytes.split_inclusive(is_kept).map(part).collect()
+}
+
+fn is_kept(byte: &u8) -> bool {
+    matches!(byte, b'"' | b'\\' | b'\t')
 }
 
 /// Letters that are written from right to left take the figures beside them along.
@@ -54,6 +73,7 @@ mod tests {
         assert_eq!(text("größe/日本".as_bytes()), "größe/日本");
         assert_eq!(text("a\u{202e}b\x1b".as_bytes()), r#""a\u202eb\x1b""#);
         assert_eq!(text("/\u{5d0}/".as_bytes()), r#""/\u05d0/""#);
+        assert_eq!(escaped(b"\"a\\\"\t\x1b\xff"), "\"a\\\"\t\\x1b\\xff");
         assert_eq!(padding("日本", 5), " ");
         assert_eq!(cut("日本語", 5), "日本…");
         assert_eq!(width(&text(&[b'x'; 1000])), WIDTH_MAX);

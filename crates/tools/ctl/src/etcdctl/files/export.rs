@@ -1,0 +1,170 @@
+//! `export`
+
+use std::fs::{File, Permissions};
+use std::io::{self, BufWriter, IsTerminal, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use cli::exit::{BROKEN_PIPE, Exit};
+use cli::{Command, Invocation};
+use keyfiles::{FileWriter, FolderWriter, Format};
+use tempfile::TempPath;
+
+use super::pages::Pages;
+use super::{Arguments, FORMAT, counted, names};
+use crate::archive::progress::ProgressLine;
+use crate::etcdctl::context::{self, Context};
+use crate::print;
+use crate::signals::Signals;
+
+cli::flags! {
+    FLAGS:
+    FORMAT.with_help("yaml, json, jsonl or folder (default: by the name of the file, else yaml)");
+    REV: i64 = "rev", "0", "revision to export; 0 for the newest";
+    REPLACE: bool = "replace", "false", "replace the files of a folder that is not empty; hidden files stay";
+}
+
+pub const COMMAND: Command = Command {
+    name: "export",
+    args_usage: "[options] <prefix> [file or folder]",
+    short: "Writes the keys with a prefix to a file or folder",
+    long: "Writes the keys with a prefix to a file, a folder or standard output, all as of one revision.\n\n\
+           The prefix itself is left out of the keys. 'import' restores every key and value byte for byte, under any\n\
+           prefix. Leases and history are not exported.",
+    example: concat!(
+        "  @NAME@ export /app/\n",
+        "  @NAME@ export /app/ app.json\n",
+        "  @NAME@ export /app/ config/ --replace      # a file for each key\n",
+        "  @NAME@ export '' --format jsonl | gzip > all.jsonl.gz"
+    ),
+    flags: FLAGS,
+    run: Some(run),
+    ..Command::DEFAULT
+};
+
+const BUFFER_BYTES: usize = 64 << 10;
+
+fn run(invocation: &Invocation) -> Result<(), Exit> {
+    if !(1..=2).contains(&invocation.args.len()) {
+        return Err(Exit::bad_args("export command needs a prefix ('' for all keys), and accepts a file or folder"));
+    }
+    let arguments = Arguments::parse(invocation, &Format::WRITTEN)?;
+    context::run_with_login(invocation, async |ctx| {
+        let format = format(ctx, &arguments)?;
+        let path = arguments.path.as_deref();
+        if format == Format::Folder && !invocation.flags.get(REPLACE) && path.is_some_and(FolderWriter::has_keys) {
+            return Err(Exit::error("the folder is not empty; --replace removes all its files but the hidden ones"));
+        }
+        let pages = Pages::open(ctx, &arguments.prefix, invocation.flags.get(REV)).await?;
+        let output = Output::open(path, format).map_err(|error| failed(path, error))?;
+        if matches!(output, Output::File(_, None)) {
+            // A pipe can block the thread, which then could not handle a signal.
+            return export(pages, output, &arguments).await;
+        }
+        Signals::listen()?.run_until_signal(export(pages, output, &arguments)).await
+    })
+}
+
+fn format(ctx: &Context, arguments: &Arguments) -> Result<Format, Exit> {
+    let format = match (arguments.format.or(arguments.path.as_deref().and_then(Format::of_path)), ctx.printer.format) {
+        (Some(format), _) => format,
+        (None, print::Format::Simple) => Format::Yaml,
+        (None, print::Format::Json) => Format::Json,
+        (None, other) => return Err(Exit::bad_feature(format!("{} not supported as output format", other.name()))),
+    };
+    if !Format::WRITTEN.contains(&format) {
+        let (name, others) = (format.name(), names(&Format::WRITTEN));
+        return Err(Exit::bad_args(format!("the format {name} can't hold every key; export writes {others}")));
+    }
+    if format == Format::Folder && arguments.path.is_none() {
+        return Err(Exit::bad_args("--format folder needs the name of a folder"));
+    }
+    Ok(format)
+}
+
+async fn export(mut pages: Pages<'_>, mut output: Output, arguments: &Arguments) -> Result<(), Exit> {
+    let path = arguments.path.as_deref();
+    let is_shown = path.is_none() && io::stdout().is_terminal();
+    let mut progress = if is_shown { ProgressLine::plain() } else { ProgressLine::default() };
+    let (mut keys, mut leased) = (0, 0);
+    while let Some(pair) = pages.next().await? {
+        let key = pair.key.strip_prefix(&arguments.prefix[..]);
+        let key = key.ok_or_else(|| Exit::error("the endpoint has sent a key without the prefix"))?;
+        output.write(key, &pair.value).map_err(|error| failed(path, error))?;
+        keys += 1;
+        leased += u64::from(pair.lease != 0);
+        if keys % 100 == 0 {
+            progress.show_text(&format!("exporting: {keys} of {} keys", pages.total), false);
+        }
+    }
+    output.finish().map_err(|error| failed(path, error))?;
+    drop(progress);
+    let leases = if leased == 0 { String::new() } else { format!(", {leased} of them without the lease") };
+    cli::errln!("Exported {} at revision {}{leases}.", counted(keys, "key"), pages.revision());
+    Ok(())
+}
+
+fn failed(path: Option<&Path>, error: keyfiles::Error) -> Exit {
+    match error {
+        keyfiles::Error::Io(error) if error.kind() == io::ErrorKind::BrokenPipe => Exit::silent(BROKEN_PIPE),
+        error => Exit::error(format!("write {}: {error}", path.unwrap_or(Path::new("/dev/stdout")).display())),
+    }
+}
+
+/// A file or folder keeps its old content until the new one is complete: half of an export would look like a whole one.
+enum Output {
+    File(FileWriter<BufWriter<Box<dyn Write>>>, Option<Replacement>),
+    Folder(FolderWriter),
+}
+
+struct Replacement {
+    file: File,
+    temporary: TempPath,
+    target: PathBuf,
+}
+
+impl Output {
+    fn open(path: Option<&Path>, format: Format) -> keyfiles::Result<Output> {
+        let (stream, replacement): (Box<dyn Write>, _) = match path {
+            None => (Box::new(io::stdout()), None),
+            Some(path) if format == Format::Folder => return Ok(Output::Folder(FolderWriter::create(path)?)),
+            Some(path) if path.exists() && !path.is_file() => (Box::new(File::create(path)?), None),
+            Some(path) => {
+                let replacement = Replacement::of(path)?;
+                (Box::new(replacement.file.try_clone()?), Some(replacement))
+            }
+        };
+        Ok(Output::File(FileWriter::new(BufWriter::with_capacity(BUFFER_BYTES, stream), format), replacement))
+    }
+
+    fn write(&mut self, key: &[u8], value: &[u8]) -> keyfiles::Result<()> {
+        match self {
+            Output::File(writer, _) => Ok(writer.write(key, value)?),
+            Output::Folder(writer) => writer.write(key, value),
+        }
+    }
+
+    fn finish(self) -> keyfiles::Result<()> {
+        match self {
+            Output::File(writer, replacement) => {
+                writer.finish()?;
+                let Some(Replacement { file, temporary, target }) = replacement else { return Ok(()) };
+                file.sync_all()?;
+                Ok(temporary.persist(target).map_err(|failure| failure.error)?)
+            }
+            Output::Folder(writer) => writer.finish(),
+        }
+    }
+}
+
+impl Replacement {
+    /// The new file gets the permissions of the old one, and a link keeps leading to it.
+    fn of(path: &Path) -> io::Result<Replacement> {
+        let target = path.canonicalize().or_else(|_| std::path::absolute(path))?;
+        let permissions = target.metadata().map_or(Permissions::from_mode(0o666), |old| old.permissions());
+        let folder = target.parent().unwrap_or(Path::new("/")).canonicalize()?;
+        let created = tempfile::Builder::new().prefix(".export-").permissions(permissions).tempfile_in(folder)?;
+        let (file, temporary) = created.into_parts();
+        Ok(Replacement { file, temporary, target })
+    }
+}

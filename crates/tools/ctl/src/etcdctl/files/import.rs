@@ -1,0 +1,185 @@
+//! `import`. It reads the whole file, then compares it with one revision, and only then writes.
+
+use std::io;
+
+use cli::exit::Exit;
+use cli::{Command, Invocation, Values};
+use gotext::quote_bytes;
+use keyfiles::{Entry, Error, Format, Sorted, Sorter, Source};
+
+use super::diff::{Detail, Diff};
+use super::pages::Pages;
+use super::plan::{Change, Plan};
+use super::{Arguments, FORMAT, apply, counted};
+use crate::archive::progress::ProgressLine;
+use crate::etcdctl::context::{self, Context};
+use crate::print;
+
+cli::flags! {
+    FLAGS:
+    FORMAT.with_help("yaml, json, jsonl, folder, toml, env, etcd or consul (default: by the name and content)");
+    DRY_RUN: bool = "dry-run", "false", "only show the differences; exit with 10 if there are any";
+    PRUNE: bool = "prune", "false", "delete the keys with the prefix that the file lacks";
+    FROM_PREFIX: String = "from-prefix", "", "prefix of the keys in the file, which <prefix> replaces";
+    TRIM: bool = "trim", "false", "remove line ends from the end of each value";
+    DIFF: String = "diff", "values", "how much of the differences to show: values, keys or none";
+    REV: i64 = "rev", "0", "revision to compare with, such as that of an export; 0 for the newest";
+    MAX_TXN_OPS: u64 = "max-txn-ops", "128", "maximum number of keys in a transaction, as set on the members";
+    FORCE: bool = "force", "false", "allow a prefix that ends in a letter or digit, and --prune with an empty prefix or file";
+}
+
+pub const COMMAND: Command = Command {
+    name: "import",
+    args_usage: "[options] <prefix> <file, folder, or - for standard input>",
+    short: "Writes the keys of a file or folder under a prefix",
+    long: "Writes the keys of a file or folder under a prefix. Shows the differences first, and writes only those, in\n\
+           one transaction if they fit. Fails rather than overwrite a key that has changed since the comparison.\n\n\
+           Reads what 'export' writes; nested YAML, JSON and TOML; .env files; and the output of 'get -w json' and\n\
+           'consul kv export'. Values stay the text that was typed.",
+    example: concat!(
+        "  @NAME@ import /app/ app.yaml --dry-run\n",
+        "  @NAME@ import /app/ config/ --prune\n",
+        "  consul kv export app/ | @NAME@ import /app/ - --from-prefix app/"
+    ),
+    flags: FLAGS,
+    run: Some(run),
+    ..Command::DEFAULT
+};
+
+/// The exit code of `--dry-run` if there are differences. No failure has it.
+const DIFFERS: u8 = 10;
+
+fn run(invocation: &Invocation) -> Result<(), Exit> {
+    if invocation.args.len() != 2 {
+        return Err(Exit::bad_args("import command needs a prefix ('' for none), and a file, a folder or -"));
+    }
+    let (flags, arguments) = (&invocation.flags, Arguments::parse(invocation, &Format::READ)?);
+    let detail = Detail::parse(flags.get(DIFF))?;
+    if flags.get(MAX_TXN_OPS) == 0 {
+        return Err(Exit::bad_args("--max-txn-ops must be at least 1"));
+    }
+    check_prefix(&arguments.prefix, flags)?;
+    let entries = read(&arguments, flags).map_err(|error| arguments.invalid(error))?;
+    context::run_with_login(invocation, async |ctx| {
+        if !matches!(ctx.printer.format, print::Format::Simple) {
+            return Err(Exit::bad_feature(format!("{} not supported as output format", ctx.printer.format.name())));
+        }
+        let pages = Pages::open(ctx, &arguments.prefix, flags.get(REV)).await?;
+        let plan = compare(entries, pages, &arguments, flags.get(PRUNE), Diff::new(detail)).await?;
+        conclude(ctx, plan, flags).await
+    })
+}
+
+/// Refuses what is nearly always a slip: a missing slash, or a variable of the shell that is not set.
+fn check_prefix(prefix: &[u8], flags: &Values) -> Result<(), Exit> {
+    let reason = match prefix.last() {
+        _ if flags.get(FORCE) => return Ok(()),
+        None if flags.get(PRUNE) => {
+            "--prune with an empty prefix may delete any key of the cluster; add --force".into()
+        }
+        Some(last) if last.is_ascii_alphanumeric() => format!(
+            "the keys would follow {} without a separator; write {}, or add --force",
+            quote_bytes(prefix),
+            quote_bytes(&[prefix, b"/"].concat())
+        ),
+        _ => return Ok(()),
+    };
+    Err(Exit::bad_args(reason))
+}
+
+/// The entries of the file, without the prefix.
+fn read(arguments: &Arguments, flags: &Values) -> keyfiles::Result<Sorted> {
+    let source = match &arguments.path {
+        Some(path) => Source::open(path, arguments.format)?,
+        None => Source::of_stream(Box::new(io::stdin()), arguments.format)?,
+    };
+    let is_stated = flags.is_given(FROM_PREFIX) || !source.format().has_whole_keys();
+    let from = if is_stated { flags.get(FROM_PREFIX).as_bytes() } else { &arguments.prefix };
+    let (mut sorter, mut keys, mut progress) = (Sorter::default(), 0u64, ProgressLine::default());
+    let trims = flags.get(TRIM);
+    source.read(&mut |Entry { mut key, line, mut value }| {
+        if !key.starts_with(from) {
+            let (key, from) = (quote_bytes(&key), quote_bytes(from));
+            return Err(Error::at(line, format!("the key {key} does not begin with {from}; see --from-prefix")));
+        }
+        key.drain(..from.len());
+        if key.is_empty() && arguments.prefix.is_empty() {
+            return Err(Error::at(line, "a key is empty, and so is the prefix"));
+        }
+        while trims && value.pop_if(|last| matches!(last, b'\n' | b'\r')).is_some() {}
+        keys += 1;
+        if keys % 100 == 0 {
+            progress.show_text(&format!("reading: {keys} keys"), false);
+        }
+        sorter.push(Entry { key, line, value })
+    })?;
+    if keys == 0 && flags.get(PRUNE) && !flags.get(FORCE) {
+        return Err(Error::Whole("it has no keys, so --prune would delete all with the prefix; add --force".into()));
+    }
+    sorter.finish()
+}
+
+/// Walks file and cluster side by side, and shows each difference.
+async fn compare(
+    mut entries: Sorted,
+    mut pages: Pages<'_>,
+    arguments: &Arguments,
+    prunes: bool,
+    mut diff: Diff,
+) -> Result<Plan, Exit> {
+    let mut plan = Plan::new(pages.revision());
+    let mut note = |change: Change| {
+        diff.show(&change)?;
+        plan.add(change).map_err(Exit::from)
+    };
+    while let Some(entry) = entries.next_entry().map_err(|error| arguments.invalid(error))? {
+        let key = [&arguments.prefix[..], &entry.key].concat();
+        if !prunes {
+            pages.skip_to(&key);
+        }
+        let mut old = None;
+        while let Some(pair) = pages.next_up_to(&key).await? {
+            if pair.key == key {
+                old = Some(pair);
+                break;
+            }
+            note(Change::Delete(pair))?;
+        }
+        note(match old {
+            None => Change::Add { key: key.into(), value: entry.value.into() },
+            Some(old) if old.value == entry.value => Change::None,
+            Some(old) => Change::Replace { old, value: entry.value.into() },
+        })?;
+    }
+    while prunes && let Some(pair) = pages.next().await? {
+        note(Change::Delete(pair))?;
+    }
+    diff.flush()?;
+    Ok(plan)
+}
+
+async fn conclude(ctx: &Context, plan: Plan, flags: &Values) -> Result<(), Exit> {
+    let Plan { added, replaced, deleted, unchanged, revision, .. } = plan;
+    if plan.changes() == 0 {
+        return cli::print(&format!(
+            "No differences: {} compared with revision {revision}.\n",
+            counted(unchanged, "key")
+        ));
+    }
+    cli::print(&format!(
+        "{added} to add, {replaced} to change, {deleted} to delete, {unchanged} unchanged at revision {revision}.\n"
+    ))?;
+    let ops_max = flags.get(MAX_TXN_OPS) as usize;
+    if !apply::fits_one_transaction(&plan, ops_max) {
+        cli::print(
+            "This is too much for one transaction, so clients can see a part of the changes.\n\
+             If the import is interrupted, run it again.\n",
+        )?;
+    }
+    if flags.get(DRY_RUN) {
+        return Err(Exit::silent(DIFFERS));
+    }
+    let done = apply::apply(ctx, plan, ops_max).await?;
+    let (changes, transactions) = (counted(done.changes, "change"), counted(done.transactions, "transaction"));
+    cli::print(&format!("Wrote {changes} in {transactions}; the revision is {}.\n", done.revision))
+}

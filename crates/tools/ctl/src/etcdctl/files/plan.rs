@@ -1,0 +1,98 @@
+//! The changes that an import will write, each with the condition that its key is still as it was compared.
+
+use bytes::Bytes;
+use keyfiles::Spool;
+use prost::Message;
+use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
+use proto::mvccpb::KeyValue;
+
+/// The default of the members' `--max-request-bytes`, less the header of a log entry and the namespace of a proxy.
+pub const TXN_BYTES_MAX: usize = (1536 - 16) << 10;
+
+/// What happens to one key.
+pub enum Change {
+    None,
+    Add { key: Bytes, value: Bytes },
+    Replace { old: KeyValue, value: Bytes },
+    Delete(KeyValue),
+}
+
+impl Change {
+    /// A transaction that fails if the key has changed. A key keeps its lease.
+    pub fn into_txn(self) -> TxnRequest {
+        let put = |key: &Bytes, value, ignore_lease| {
+            Request::RequestPut(PutRequest { key: key.clone(), value, ignore_lease, ..PutRequest::default() })
+        };
+        let (request, mod_revision, key) = match self {
+            Change::None => return TxnRequest::default(),
+            Change::Add { key, value } => (put(&key, value, false), 0, key),
+            Change::Replace { old, value } => (put(&old.key, value, old.lease != 0), old.mod_revision, old.key),
+            Change::Delete(KeyValue { key, mod_revision, .. }) => {
+                let delete = DeleteRangeRequest { key: key.clone(), ..DeleteRangeRequest::default() };
+                (Request::RequestDeleteRange(delete), mod_revision, key)
+            }
+        };
+        let unchanged = Compare {
+            result: CompareResult::Equal.into(),
+            target: CompareTarget::Mod.into(),
+            key,
+            target_union: Some(TargetUnion::ModRevision(mod_revision)),
+            ..Compare::default()
+        };
+        TxnRequest {
+            compare: vec![unchanged],
+            success: vec![RequestOp { request: Some(request) }],
+            failure: Vec::new(),
+        }
+    }
+}
+
+#[derive(Default)]
+pub struct Plan {
+    /// The revision of the comparison.
+    pub revision: i64,
+    pub added: u64,
+    pub replaced: u64,
+    pub deleted: u64,
+    pub unchanged: u64,
+    /// The size of all changes as one transaction.
+    pub bytes: usize,
+    /// Changes that the members may refuse for their size come first, so that nothing else is written then.
+    oversized: Spool,
+    puts: Spool,
+    /// Deletions come last, so that a key that is renamed always has one of its names.
+    deletions: Spool,
+}
+
+impl Plan {
+    pub fn new(revision: i64) -> Plan {
+        Plan { revision, ..Plan::default() }
+    }
+
+    pub fn changes(&self) -> u64 {
+        self.added + self.replaced + self.deleted
+    }
+
+    pub fn add(&mut self, change: Change) -> keyfiles::Result<()> {
+        let (count, spool) = match change {
+            Change::None => {
+                self.unchanged += 1;
+                return Ok(());
+            }
+            Change::Add { .. } => (&mut self.added, &mut self.puts),
+            Change::Replace { .. } => (&mut self.replaced, &mut self.puts),
+            Change::Delete(_) => (&mut self.deleted, &mut self.deletions),
+        };
+        let encoded = change.into_txn().encode_to_vec();
+        *count += 1;
+        self.bytes += encoded.len();
+        if encoded.len() > TXN_BYTES_MAX { self.oversized.push(&encoded) } else { spool.push(&encoded) }
+    }
+
+    /// An encoded transaction for each change. Several of them in a row are the encoding of one that does it all.
+    pub fn into_encoded(self) -> keyfiles::Result<impl Iterator<Item = keyfiles::Result<Vec<u8>>>> {
+        Ok(self.oversized.finish()?.chain(self.puts.finish()?).chain(self.deletions.finish()?))
+    }
+}

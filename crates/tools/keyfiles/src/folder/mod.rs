@@ -1,0 +1,65 @@
+//! A folder with a file for each key.
+
+mod names;
+mod write;
+
+pub use write::FolderWriter;
+
+use std::path::Path;
+
+use gotext::io_error_text;
+use walkdir::{DirEntry, WalkDir};
+
+use crate::{Entry, Error, Result, Sink};
+
+/// The folder in which an export gathers its files. While it exists, the others may be incomplete.
+const STAGING: &str = ".etcdctl-export";
+/// Far more than any cluster accepts. A larger file is there by mistake, and must not be read into memory.
+const FILE_BYTES_MAX: u64 = 64 << 20;
+
+pub fn read(root: &Path, sink: Sink<'_>) -> Result<()> {
+    let root = &root.canonicalize()?;
+    if !root.is_dir() {
+        return Err(Error::Whole("it is not a folder".into()));
+    }
+    if root.join(STAGING).exists() {
+        return Err(Error::Whole(format!("an export has not finished; run it again, or remove {STAGING}")));
+    }
+    for entry in entries(WalkDir::new(root).follow_links(true)) {
+        let entry = entry.map_err(|error| walk_error(root, &error))?;
+        let path = entry.path().strip_prefix(root).expect("invariant: the walk stays below its root");
+        let failed = |error| Error::of_path(path, io_error_text(&error));
+        // Otherwise a link in a repository could copy any file of the machine into the cluster.
+        if entry.path_is_symlink() && !entry.path().canonicalize().map_err(failed)?.starts_with(root) {
+            return Err(Error::of_path(path, "the link leads out of the folder"));
+        }
+        if entry.file_type().is_dir() {
+            continue;
+        }
+        if !entry.file_type().is_file() {
+            return Err(Error::of_path(path, "it is not a regular file"));
+        }
+        if entry.path().metadata().map_err(failed)?.len() > FILE_BYTES_MAX {
+            return Err(Error::of_path(path, "it is too large for a value"));
+        }
+        sink(Entry { key: names::key_of(path), line: 0, value: std::fs::read(entry.path()).map_err(failed)? })?;
+    }
+    Ok(())
+}
+
+/// All below the root that belongs to keys, each folder before its content.
+fn entries(walk: WalkDir) -> impl Iterator<Item = walkdir::Result<DirEntry>> {
+    walk.min_depth(1).into_iter().filter_entry(|entry| !names::is_ignored(entry.file_name())).filter(|entry| {
+        // An editor's lock is a link that leads nowhere, which fails before the filter sees it.
+        let name = entry.as_ref().err().filter(|error| error.depth() > 0).and_then(|error| error.path()?.file_name());
+        !name.is_some_and(names::is_ignored)
+    })
+}
+
+fn walk_error(root: &Path, error: &walkdir::Error) -> Error {
+    let reason = error.io_error().map_or("the link leads to a folder that contains it".to_owned(), io_error_text);
+    match error.path().and_then(|path| path.strip_prefix(root).ok()).filter(|_| error.depth() > 0) {
+        Some(path) => Error::of_path(path, reason),
+        None => Error::Whole(reason),
+    }
+}

@@ -1,0 +1,64 @@
+//! The formats, and their names in flags and files.
+
+use std::path::Path;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    Yaml,
+    Json,
+    JsonLines,
+    Folder,
+    Toml,
+    Env,
+    /// The output of `etcdctl get -w json`.
+    Etcd,
+    /// The output of `consul kv export`.
+    Consul,
+}
+
+impl Format {
+    pub const WRITTEN: [Format; 4] = [Format::Yaml, Format::Json, Format::JsonLines, Format::Folder];
+    pub const READ: [Format; 8] = {
+        use Format::*;
+        [Yaml, Json, JsonLines, Folder, Toml, Env, Etcd, Consul]
+    };
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Format::Yaml => "yaml",
+            Format::Json => "json",
+            Format::JsonLines => "jsonl",
+            Format::Folder => "folder",
+            Format::Toml => "toml",
+            Format::Env => "env",
+            Format::Etcd => "etcd",
+            Format::Consul => "consul",
+        }
+    }
+
+    /// The format that a path stands for, if any.
+    pub fn of_path(path: &Path) -> Option<Format> {
+        if path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/") {
+            return Some(Format::Folder);
+        }
+        let name = path.file_name()?.to_string_lossy().to_lowercase();
+        // The last known extension counts: `app.yaml.tmpl`, `.env.production`.
+        name.split('.').skip(1).filter_map(Format::of_extension).last()
+    }
+
+    fn of_extension(extension: &str) -> Option<Format> {
+        match extension {
+            "yaml" | "yml" => Some(Format::Yaml),
+            "json" => Some(Format::Json),
+            "jsonl" | "ndjson" => Some(Format::JsonLines),
+            "toml" => Some(Format::Toml),
+            "env" => Some(Format::Env),
+            _ => None,
+        }
+    }
+
+    /// Whether the keys include the prefix under which they were stored.
+    pub fn has_whole_keys(self) -> bool {
+        matches!(self, Format::Etcd | Format::Consul)
+    }
+}

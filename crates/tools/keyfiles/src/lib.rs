@@ -1,0 +1,73 @@
+//! Keys and values in files, for `etcdctl export` and `import` (docs/configuration.md). The crate knows no cluster.
+//!
+//! What a writer writes is read back byte for byte. Values are never interpreted: `no`, `010` and `1e3` are text.
+//! Memory does not grow with the number of keys, except for TOML and UTF-16, which are read whole.
+
+mod folder;
+mod format;
+mod read;
+mod sorted;
+mod spool;
+mod write;
+
+pub use folder::FolderWriter;
+pub use format::Format;
+pub use read::Source;
+pub use sorted::{Sorted, Sorter};
+pub use spool::{Spool, SpoolReader};
+pub use write::FileWriter;
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use gotext::{io_error_text, quote_bytes};
+
+/// A key with its value.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Entry {
+    pub key: Vec<u8>,
+    /// Where the file names the key. 0 in a folder.
+    pub line: u64,
+    pub value: Vec<u8>,
+}
+
+/// The texts don't name the file or folder that the caller has given.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("line {line}: {reason}")]
+    Line { line: u64, reason: String },
+    /// About the file or folder as a whole.
+    #[error("{0}")]
+    Whole(String),
+    /// About a path within the folder.
+    #[error("{}: {reason}", quote_bytes(.path.as_os_str().as_encoded_bytes()))]
+    Path { path: PathBuf, reason: String },
+    #[error("{}", io_error_text(.0))]
+    Io(#[from] io::Error),
+    #[error("cannot use a temporary file in {}: {}; set TMPDIR", spool::directory().display(), io_error_text(.0))]
+    Scratch(io::Error),
+}
+
+pub type Result<T> = std::result::Result<T, Error>;
+
+/// Takes the entries of a file, in the file's order.
+pub type Sink<'a> = &'a mut dyn FnMut(Entry) -> Result<()>;
+
+impl Error {
+    /// An error in a line, or in a folder if the line is 0.
+    pub fn at(line: u64, reason: impl Into<String>) -> Error {
+        if line == 0 { Error::Whole(reason.into()) } else { Error::Line { line, reason: reason.into() } }
+    }
+
+    fn duplicate(key: &[u8], line: u64, first_line: u64) -> Error {
+        let first = if first_line == 0 { "another file".to_owned() } else { format!("line {first_line}") };
+        Error::at(line, format!("duplicate key {}; {first} has it too", quote_bytes(key)))
+    }
+
+    fn of_path(path: &Path, reason: impl Into<String>) -> Error {
+        Error::Path { path: path.to_owned(), reason: reason.into() }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,114 @@
+//! Reads the keys of a file or folder.
+
+mod env;
+mod json;
+mod records;
+mod text;
+mod toml;
+mod tree;
+mod yaml;
+
+use std::fs::File;
+use std::io::{Cursor, Read};
+use std::path::{Path, PathBuf};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+
+use self::json::JsonTokens;
+use self::text::Text;
+use self::tree::{Token, Tokens};
+use crate::{Error, Format, Result, Sink, folder};
+
+/// So much of a file is enough to tell its format.
+const HEAD_BYTES: u64 = 4096;
+
+/// An open file or folder whose format is known.
+pub struct Source {
+    format: Format,
+    content: Content,
+}
+
+enum Content {
+    Text(Text),
+    Folder(PathBuf),
+}
+
+impl Source {
+    /// Without a format, the name and the beginning of the file decide.
+    pub fn open(path: &Path, format: Option<Format>) -> Result<Source> {
+        let named = Format::of_path(path);
+        if format.or(named) == Some(Format::Folder) {
+            return Ok(Source { format: Format::Folder, content: Content::Folder(path.to_owned()) });
+        }
+        // Several formats are JSON.
+        let format = format.or(named.filter(|named| *named != Format::Json));
+        Source::new(Box::new(File::open(path)?), format, named.unwrap_or(Format::Yaml))
+    }
+
+    /// Without a format, the beginning decides between the formats of JSON and YAML.
+    pub fn of_stream(stream: Box<dyn Read>, format: Option<Format>) -> Result<Source> {
+        if format == Some(Format::Folder) {
+            return Err(Error::Whole("it is not a folder".into()));
+        }
+        Source::new(stream, format, Format::Yaml)
+    }
+
+    fn new(mut stream: Box<dyn Read>, format: Option<Format>, fallback: Format) -> Result<Source> {
+        let mut head = Vec::new();
+        stream.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
+        if gotext::is_utf16(&head) {
+            stream.read_to_end(&mut head)?;
+            head = gotext::decode_text(head).map_err(Error::Whole)?.into_bytes();
+        }
+        let format = format.or_else(|| json_format(&head)).unwrap_or(fallback);
+        Ok(Source { format, content: Content::Text(Text::new(Box::new(Cursor::new(head).chain(stream)))) })
+    }
+
+    pub fn format(&self) -> Format {
+        self.format
+    }
+
+    /// After an error, the entries so far mean nothing. [`crate::Sorter`] finds the duplicate keys that this does not.
+    pub fn read(self, sink: Sink<'_>) -> Result<()> {
+        let text = match self.content {
+            Content::Folder(path) => return folder::read(&path, sink),
+            Content::Text(text) => text,
+        };
+        match self.format {
+            Format::Yaml => tree::read(&mut yaml::tokens(text), sink),
+            Format::Json => tree::read(&mut JsonTokens::new(text), sink),
+            Format::JsonLines => records::read_lines(&mut JsonTokens::new(text), sink),
+            Format::Etcd => records::read_etcd(&mut JsonTokens::new(text), sink),
+            Format::Consul => records::read_consul(&mut JsonTokens::new(text), sink),
+            Format::Toml => toml::read(&text.into_string()?, sink),
+            Format::Env => env::read(text, sink),
+            Format::Folder => unreachable!("a folder has no text"),
+        }
+    }
+}
+
+/// The format of a file that begins like JSON. An exported tree begins with a line `{`, and has no object but those of
+/// binary values, so it is never taken for another format.
+fn json_format(head: &[u8]) -> Option<Format> {
+    let head = head[..head.len().min(HEAD_BYTES as usize)].utf8_chunks().next()?.valid().to_owned();
+    let mut tokens = JsonTokens::new(Text::new(Box::new(Cursor::new(head))));
+    // The reader of the format reports any error.
+    let first: Vec<(u64, Token)> = std::iter::from_fn(|| tokens.next().ok().flatten()).take(5).collect();
+    let is = |at: usize, names: &[&str]| matches!(first.get(at), Some((_, Token::Text(text))) if names.iter().any(|name| name.as_bytes() == text));
+    let opens = |at: usize, kind: Token| first.get(at).is_some_and(|(_, token)| *token == kind);
+    let fields = ["key", "key_base64", "value", "value_base64"];
+    let is_header = |at| is(at, &["header"]) && opens(at + 1, Token::Map);
+    Some(match first.first()? {
+        (_, Token::List) => Format::Consul,
+        (_, Token::Map) if is_header(1) && is(3, &["cluster_id"]) || is(1, &["count"]) && is_header(3) => Format::Etcd,
+        (line, Token::Map) if is(1, &fields) && is(3, &fields) && first[1].0 == *line => Format::JsonLines,
+        (_, Token::Map) => Format::Json,
+        _ => return None,
+    })
+}
+
+fn from_base64(text: &[u8], line: u64) -> Result<Vec<u8>> {
+    let text: Vec<u8> = text.iter().copied().filter(|byte| !byte.is_ascii_whitespace()).collect();
+    STANDARD.decode(text).map_err(|_| Error::at(line, "invalid base64"))
+}

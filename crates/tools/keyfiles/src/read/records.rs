@@ -1,0 +1,127 @@
+//! The formats that have a JSON object for each key: JSON Lines, `etcdctl get -w json` and `consul kv export`.
+
+use gotext::quote_bytes;
+
+use super::from_base64;
+use super::tree::{Token, Tokens};
+use crate::{Entry, Error, Result, Sink};
+
+/// What a field of an object means.
+enum Field {
+    Key,
+    Value,
+    EncodedKey,
+    EncodedValue,
+    Ignored,
+}
+
+/// The meaning of each name; `None` for an unknown one.
+type Fields = fn(&[u8]) -> Option<Field>;
+
+pub fn read_lines(tokens: &mut dyn Tokens, sink: Sink<'_>) -> Result<()> {
+    let fields: Fields = |name| match name {
+        b"key" => Some(Field::Key),
+        b"value" => Some(Field::Value),
+        b"key_base64" => Some(Field::EncodedKey),
+        b"value_base64" => Some(Field::EncodedValue),
+        _ => None,
+    };
+    while let Some(first) = tokens.next()? {
+        let line = first.0;
+        let (key, value) = record(tokens, first, fields)?;
+        sink(Entry { key, line, value: value.ok_or_else(|| Error::at(line, "\"value\" is missing"))? })?;
+    }
+    Ok(())
+}
+
+pub fn read_consul(tokens: &mut dyn Tokens, sink: Sink<'_>) -> Result<()> {
+    let fields: Fields = |name| match name {
+        b"key" => Some(Field::Key),
+        b"value" => Some(Field::EncodedValue),
+        b"flags" | b"namespace" | b"partition" => Some(Field::Ignored),
+        _ => None,
+    };
+    while let Some(first) = tokens.next()? {
+        list(tokens, first, fields, sink).map_err(|error| match error {
+            Error::Line { line, reason } => {
+                Error::at(line, format!("{reason} (read as the output of consul kv export)"))
+            }
+            other => other,
+        })?;
+    }
+    Ok(())
+}
+
+pub fn read_etcd(tokens: &mut dyn Tokens, sink: Sink<'_>) -> Result<()> {
+    let fields: Fields = |name| match name {
+        b"key" => Some(Field::EncodedKey),
+        b"value" => Some(Field::EncodedValue),
+        b"create_revision" | b"mod_revision" | b"version" | b"lease" => Some(Field::Ignored),
+        _ => None,
+    };
+    while let Some((line, first)) = tokens.next()? {
+        if first != Token::Map {
+            return Err(Error::at(line, "expected the output of etcdctl get -w json"));
+        }
+        while let (line, Token::Text(name)) = tokens.inner()? {
+            match &name[..] {
+                b"kvs" => tokens.inner().and_then(|first| list(tokens, first, fields, sink))?,
+                b"more" if tokens.inner()?.1 == Token::Text(b"true".to_vec()) => {
+                    return Err(Error::at(line, "keys are missing, because get had a --limit"));
+                }
+                b"more" => {}
+                b"header" | b"count" => tokens.take_value(&mut drop)?,
+                _ => return Err(unknown(&name, line)),
+            }
+        }
+    }
+    Ok(())
+}
+
+fn list(tokens: &mut dyn Tokens, (line, first): (u64, Token), fields: Fields, sink: Sink<'_>) -> Result<()> {
+    if first != Token::List {
+        return Err(Error::at(line, "expected a list"));
+    }
+    loop {
+        let (line, first) = tokens.inner()?;
+        if first == Token::End {
+            return Ok(());
+        }
+        // Both tools leave out an empty value, or write `null`.
+        let (key, value) = record(tokens, (line, first), fields)?;
+        sink(Entry { key, line, value: value.unwrap_or_default() })?;
+    }
+}
+
+fn record(tokens: &mut dyn Tokens, (line, first): (u64, Token), fields: Fields) -> Result<(Vec<u8>, Option<Vec<u8>>)> {
+    if first != Token::Map {
+        return Err(Error::at(line, "expected an object with \"key\" and \"value\""));
+    }
+    let (mut key, mut value) = (None, None);
+    while let (line, Token::Text(name)) = tokens.inner()? {
+        let (slot, is_encoded) = match fields(&name).ok_or_else(|| unknown(&name, line))? {
+            Field::Key => (&mut key, false),
+            Field::EncodedKey => (&mut key, true),
+            Field::Value => (&mut value, false),
+            Field::EncodedValue => (&mut value, true),
+            Field::Ignored => {
+                tokens.take_value(&mut drop)?;
+                continue;
+            }
+        };
+        let bytes = match tokens.inner()?.1 {
+            Token::Text(text) if is_encoded => from_base64(&text, line)?,
+            Token::Text(text) => text,
+            Token::Null => continue,
+            _ => return Err(Error::at(line, format!("{} must be a string", quote_bytes(&name)))),
+        };
+        if slot.replace(bytes).is_some() {
+            return Err(Error::at(line, format!("{} is given twice", quote_bytes(&name))));
+        }
+    }
+    Ok((key.ok_or_else(|| Error::at(line, "\"key\" is missing"))?, value))
+}
+
+fn unknown(name: &[u8], line: u64) -> Error {
+    Error::at(line, format!("unknown field {}", quote_bytes(name)))
+}

@@ -1,0 +1,46 @@
+//! TOML as a tree of keys. Numbers and dates stay the text that was typed.
+
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use crate::{Entry, Error, Result, Sink};
+
+pub fn read(text: &str, sink: Sink<'_>) -> Result<()> {
+    let file = File { text, line_ends: text.match_indices('\n').map(|(at, _)| at).collect() };
+    let root = DeTable::parse(text).map_err(|error| {
+        let line = error.span().map_or(0, |span| file.line(span.start));
+        Error::at(line, format!("invalid TOML: {}", error.message()))
+    })?;
+    file.table("", root.get_ref(), sink)
+}
+
+struct File<'a> {
+    text: &'a str,
+    line_ends: Vec<usize>,
+}
+
+impl File<'_> {
+    fn line(&self, offset: usize) -> u64 {
+        1 + self.line_ends.partition_point(|end| *end < offset) as u64
+    }
+
+    fn table(&self, path: &str, table: &DeTable<'_>, sink: Sink<'_>) -> Result<()> {
+        table.iter().try_for_each(|(name, value)| self.value(format!("{path}{}", name.get_ref()), value, sink))
+    }
+
+    /// The parser limits the depth.
+    fn value(&self, key: String, value: &Spanned<DeValue<'_>>, sink: Sink<'_>) -> Result<()> {
+        let text: &str = match value.get_ref() {
+            DeValue::Table(table) => return self.table(&format!("{key}/"), table, sink),
+            DeValue::Array(items) => {
+                return items
+                    .iter()
+                    .enumerate()
+                    .try_for_each(|(at, item)| self.value(format!("{key}/{at}"), item, sink));
+            }
+            DeValue::String(text) => text,
+            _ => &self.text[value.span()],
+        };
+        sink(Entry { key: key.into_bytes(), line: self.line(value.span().start), value: text.into() })
+    }
+}

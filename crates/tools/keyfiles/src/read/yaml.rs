@@ -1,0 +1,125 @@
+//! The tokens of YAML, with each alias replaced by the tokens of its anchor.
+
+use std::cell::Cell;
+use std::collections::HashMap;
+use std::ops::Range;
+use std::rc::Rc;
+
+use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, Span, Tag};
+
+use super::from_base64;
+use super::text::Text;
+use super::tree::{Token, Tokens};
+use crate::{Error, Result};
+
+/// Aliases of aliases let a few lines stand for any amount of data.
+const ALIAS_BYTES_MAX: usize = 64 << 20;
+const TOKEN_OVERHEAD_BYTES: usize = 64;
+
+pub fn tokens(mut text: Text) -> impl Tokens {
+    // The parser's input can't fail, so it ends at an error, and the error waits here.
+    let failure = Rc::new(Cell::new(None));
+    let seen = failure.clone();
+    let pieces = std::iter::from_fn(move || text.next_piece().map_err(|error| seen.set(Some(error))).ok().flatten());
+    let chars = pieces.fuse().flat_map(|piece| piece.chars().collect::<Vec<_>>());
+    YamlTokens { events: Parser::new_from_iter(chars), failure, anchors: Anchors::default() }
+}
+
+struct YamlTokens<P> {
+    events: P,
+    failure: Rc<Cell<Option<Error>>>,
+    anchors: Anchors,
+}
+
+#[derive(Default)]
+struct Anchors {
+    /// All tokens that are part of an anchor.
+    recorded: Vec<Token>,
+    complete: HashMap<usize, Range<usize>>,
+    /// The anchors whose end has not come, innermost last: ID, depth before it, start in `recorded`.
+    open: Vec<(usize, isize, usize)>,
+    depth: isize,
+    /// What is left of the current alias, and its line.
+    replayed: (Range<usize>, u64),
+    bytes: usize,
+}
+
+impl<P: Iterator<Item = std::result::Result<(Event<'static>, Span), ScanError>>> Tokens for YamlTokens<P> {
+    fn next(&mut self) -> Result<Option<(u64, Token)>> {
+        loop {
+            if let Some(index) = self.anchors.replayed.0.next() {
+                let (line, token) = (self.anchors.replayed.1, self.anchors.recorded[index].clone());
+                self.anchors.count(line, &token)?;
+                return self.anchors.pass(line, token, 0).map(Some);
+            }
+            let event = self.events.next();
+            if let Some(error) = self.failure.take() {
+                return Err(error);
+            }
+            let Some(event) = event else { return Ok(None) };
+            let (event, span) = event.map_err(|error| Error::at(error.marker().line() as u64, error.info()))?;
+            let line = span.start.line() as u64;
+            let (token, anchor) = match event {
+                Event::Scalar(text, style, anchor, tag) => {
+                    (scalar(text.into_owned(), style, tag.as_deref(), line)?, anchor)
+                }
+                Event::MappingStart(anchor, tag) => (check_tag(tag.as_deref(), line).map(|()| Token::Map)?, anchor),
+                Event::SequenceStart(anchor, tag) => (check_tag(tag.as_deref(), line).map(|()| Token::List)?, anchor),
+                Event::MappingEnd | Event::SequenceEnd => (Token::End, 0),
+                Event::Alias(id) => {
+                    let tokens =
+                        self.anchors.complete.get(&id).ok_or_else(|| Error::at(line, "an alias contains itself"))?;
+                    self.anchors.replayed = (tokens.clone(), line);
+                    continue;
+                }
+                _ => continue,
+            };
+            return self.anchors.pass(line, token, anchor).map(Some);
+        }
+    }
+}
+
+impl Anchors {
+    /// Records a token if it is part of an anchor. `anchor` is the one that it begins, or 0.
+    fn pass(&mut self, line: u64, token: Token, anchor: usize) -> Result<(u64, Token)> {
+        if anchor != 0 {
+            self.open.push((anchor, self.depth, self.recorded.len()));
+        }
+        self.depth += token.depth_change();
+        if !self.open.is_empty() {
+            self.count(line, &token)?;
+            self.recorded.push(token.clone());
+        }
+        if let Some((id, _, start)) = self.open.pop_if(|(_, depth, _)| *depth == self.depth) {
+            self.complete.insert(id, start..self.recorded.len());
+        }
+        Ok((line, token))
+    }
+
+    fn count(&mut self, line: u64, token: &Token) -> Result<()> {
+        self.bytes += TOKEN_OVERHEAD_BYTES + if let Token::Text(text) = token { text.len() } else { 0 };
+        if self.bytes > ALIAS_BYTES_MAX {
+            return Err(Error::at(line, format!("anchors and aliases make more than {} MiB", ALIAS_BYTES_MAX >> 20)));
+        }
+        Ok(())
+    }
+}
+
+fn scalar(text: String, style: ScalarStyle, tag: Option<&Tag>, line: u64) -> Result<Token> {
+    check_tag(tag, line)?;
+    Ok(match tag {
+        Some(tag) if tag.suffix == "binary" => Token::Text(from_base64(text.as_bytes(), line)?),
+        None if style == ScalarStyle::Plain && text == "<<" => Token::Merge,
+        _ => Token::Text(text.into_bytes()),
+    })
+}
+
+/// A tag such as `!include` or `!vault` says that the text is not the value.
+fn check_tag(tag: Option<&Tag>, line: u64) -> Result<()> {
+    match tag {
+        Some(tag) if !tag.is_yaml_core_schema() => {
+            Err(Error::at(line, format!("unknown tag {tag}; put a value that begins with ! in quotes")))
+        }
+        _ => Ok(()),
+    }
+}

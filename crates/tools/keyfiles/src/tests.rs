@@ -1,0 +1,219 @@
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::Cursor;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+
+use testkit::{TempDir, awkward_pairs};
+
+use super::*;
+
+type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
+
+fn pairs_of(source: Result<Source>) -> std::result::Result<Pairs, String> {
+    let read = || -> Result<Pairs> {
+        let mut sorter = Sorter::default();
+        source?.read(&mut |entry| sorter.push(entry))?;
+        let mut sorted = sorter.finish()?;
+        std::iter::from_fn(|| sorted.next_entry().transpose()).map(|entry| entry.map(|it| (it.key, it.value))).collect()
+    };
+    read().map_err(|error| error.to_string())
+}
+
+/// `key=value` for each key, or the error.
+fn shown(source: Result<Source>) -> String {
+    let show = |(key, value): (Vec<u8>, Vec<u8>)| [&key[..], b"=", &value].concat();
+    let text = |pairs: Pairs| pairs.into_iter().map(show).collect::<Vec<_>>().join(&b"|"[..]);
+    pairs_of(source).map_or_else(|error| error, |pairs| String::from_utf8_lossy(&text(pairs)).into_owned())
+}
+
+fn read(format: Option<Format>, bytes: impl Into<Vec<u8>>) -> String {
+    shown(Source::of_stream(Box::new(Cursor::new(bytes.into())), format))
+}
+
+fn written<'a>(format: Format, pairs: impl IntoIterator<Item = (&'a [u8], &'a [u8])>) -> Vec<u8> {
+    let mut writer = FileWriter::new(Vec::new(), format);
+    pairs.into_iter().for_each(|(key, value)| writer.write(key, value).unwrap());
+    writer.finish().unwrap()
+}
+
+fn write_folder(root: &Path, pairs: &Pairs) {
+    let mut writer = FolderWriter::create(root).unwrap();
+    pairs.iter().for_each(|(key, value)| writer.write(key, value).unwrap());
+    writer.finish().unwrap();
+}
+
+fn files(root: &Path) -> Vec<String> {
+    let entries = walkdir::WalkDir::new(root).sort_by_file_name().into_iter().map(|entry| entry.unwrap());
+    let files = entries.filter(|entry| !entry.file_type().is_dir());
+    files.map(|entry| entry.path().strip_prefix(root).unwrap().display().to_string()).collect()
+}
+
+#[test]
+fn files_come_back_byte_for_byte_also_with_the_line_ends_of_windows() {
+    for seed in 0..300 {
+        let pairs = awkward_pairs(seed, seed as usize % 30);
+        for format in [Format::Yaml, Format::Json, Format::JsonLines] {
+            let text = String::from_utf8(written(format, pairs.iter().map(|(k, v)| (&k[..], &v[..])))).unwrap();
+            assert!(!text.lines().any(|line| line.ends_with([' ', '\t'])), "seed {seed}: {text}");
+            for text in [text.replace('\n', "\r\n"), text] {
+                let back = pairs_of(Source::of_stream(Box::new(Cursor::new(text.clone())), None));
+                assert!(back.as_ref() == Ok(&pairs), "seed {seed}: {:?}\n{text}", back.err());
+            }
+        }
+    }
+}
+
+#[test]
+fn folders_come_back_byte_for_byte_and_nothing_lands_outside() {
+    let scratch = TempDir::new("folder");
+    let root = scratch.path().join("a/b/c/keys");
+    for seed in 0..40 {
+        let pairs = awkward_pairs(seed, 30);
+        write_folder(&root, &pairs);
+        assert!(pairs_of(Source::open(&root, None)) == Ok(pairs), "seed {seed}");
+        assert_eq!(files(scratch.path()).iter().filter(|path| path.starts_with("a/b/c/keys/")).count(), 30);
+        assert_eq!(files(scratch.path()).len(), 30, "seed {seed}");
+    }
+}
+
+#[test]
+fn written_files_are_easy_to_read() {
+    let pairs: [(&[u8], &[u8]); 6] = [
+        (b"db/port", b"5432"),
+        (b"db/url", b"postgres://db:5432/app"),
+        (b"json", br#"{"a": 1}"#),
+        (b"motd", b"Hello,\n\nworld\n"),
+        (b"no", b"010"),
+        (b"\xff", b"\xfe"),
+    ];
+    let text = |format, from: usize| String::from_utf8(written(format, pairs[from..].iter().copied())).unwrap();
+    let yaml = "db/port: 5432\ndb/url: postgres://db:5432/app\njson: '{\"a\": 1}'\nmotd: |\n  Hello,\n\n  world\n\
+                \"no\": \"010\"\n!!binary /w==: !!binary /g==\n";
+    assert_eq!(text(Format::Yaml, 0), yaml);
+    assert_eq!(text(Format::Json, 4), "{\n  \"no\": \"010\",\n  \"$base64:/w==\": {\"$base64\": \"/g==\"}\n}\n");
+    let lines = "{\"key\":\"no\",\"value\":\"010\"}\n{\"key_base64\":\"/w==\",\"value_base64\":\"/g==\"}\n";
+    assert_eq!(text(Format::JsonLines, 4), lines);
+}
+
+#[test]
+fn trees_become_keys_and_values_stay_as_typed() {
+    use Format::{Env, Json, Toml, Yaml};
+    for (format, text, expected) in [
+        (Yaml, "a: no\nb: 010\nc: 1e3\nd:\ne: ~\n1.0: 0x1F", "1.0=0x1F|a=no|b=010|c=1e3|d=|e=~"),
+        (Yaml, "db:\n  hosts: [a, {b: c}]\n  none: {}\n---\nx: |\n  y\n---\n", "db/hosts/0=a|db/hosts/1/b=c|x=y\n"),
+        (Yaml, "d: &d {a: 1, m: {x: 1}}\np:\n  <<: *d\n  m: {y: 2}\n", "d/a=1|d/m/x=1|p/a=1|p/m/y=2"),
+        (Yaml, "a: &a {k: &v 1}\nb: {<<: [*a, {k: 2, l: *v}]}\n", "a/k=1|b/k=1|b/l=1"),
+        (Yaml, "# nothing\n", ""),
+        (
+            Json,
+            r#"{"a": {"b": [1e3, 1.10, true, null]}, "c": "\ud83d\ude00"}"#,
+            "a/b/0=1e3|a/b/1=1.10|a/b/2=true|a/b/3=null|c=😀",
+        ),
+        (
+            Toml,
+            "a = 1e3\nb = 1_000\nc = +0.50\n[[t.u]]\nd = 1979-05-27 07:32:00Z\n'e f' = 'x'",
+            "a=1e3|b=1_000|c=+0.50|t/u/0/d=1979-05-27 07:32:00Z|t/u/0/e f=x",
+        ),
+        (
+            Env,
+            "# c\nexport A = 010 # c\nB=a#b=$C\nC=\"x\\n\\\"\ny\" # c\nD='\\n'\nE=\nF=é",
+            "A=010|B=a#b=$C|C=x\n\"\ny|D=\\n|E=|F=é",
+        ),
+    ] {
+        let utf16: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        for bytes in [text.into(), windows.into(), text.replace('\n', "\r").into(), utf16] {
+            assert_eq!(read(Some(format), bytes), expected, "{text}");
+        }
+    }
+}
+
+#[test]
+fn the_output_of_other_tools_is_recognised() {
+    let etcd =
+        r#"{"header":{"cluster_id":1},"kvs":[{"key":"YQ==","version":1,"value":"Yg=="},{"key":"Yw=="}],"count":2}"#;
+    assert_eq!(read(None, etcd), "a=b|c=");
+    let consul = "[\n\t{\n\t\t\"key\": \"a/\",\n\t\t\"flags\": 0,\n\t\t\"value\": null\n\t},{\"key\":\"a/b\",\"value\":\"Yg==\"}\n]";
+    assert_eq!(read(None, consul), "a/=|a/b=b");
+    assert_eq!(read(None, r#"{"key": "a", "other": "b"}"#), "key=a|other=b");
+    assert_eq!(read(None, "{\n  \"key\": \"a\",\n  \"value\": \"b\"\n}"), "key=a|value=b");
+    assert_eq!(read(None, "{a: b}"), "a=b");
+}
+
+#[test]
+fn a_character_may_lie_across_two_buffers() {
+    for padding in 0..3 {
+        let value = " ".repeat(padding) + &"日".repeat(50_000);
+        assert!(read(None, format!("{{\"a\": \"{value}\"}}")) == format!("a={value}"), "{padding}");
+    }
+}
+
+#[test]
+fn a_broken_file_is_refused_with_its_line() {
+    use Format::{Consul, Env, Etcd, Json, JsonLines, Toml, Yaml};
+    let laughs: String = (1..10).map(|n| format!("a{n}: &a{n} [{}]\n", format!("*a{}, ", n - 1).repeat(9))).collect();
+    let (laughs, deep) = (format!("a0: &a0 {}\n{laughs}", "x".repeat(100_000)), "{\"a\":".repeat(200));
+    for (format, text, expected) in [
+        (Yaml, &b"a: {b: 1}\nc: 2\na: {d: 3}"[..], "line 3: duplicate key \"a\"; line 1 has it too"),
+        (Yaml, b"a/b: 1\na:\n  b: 2", "line 3: duplicate key \"a/b\"; line 1 has it too"),
+        (Yaml, b"a: 1\nb: {{ name }}", "line 2: a key must be text"),
+        (Yaml, b"a: 1\nb: !vault x", "line 2: unknown tag !vault"),
+        (Yaml, b"a: 1\nb: c: d", "line 2: mapping values are not allowed"),
+        (Yaml, b"a: 1\nb: \xe9\nc: 2", "line 2: byte 0xe9 is not UTF-8"),
+        (Yaml, b"a: 1\n\0b: 2", "line 2: a zero byte"),
+        (Yaml, b"A=1", "line 1: expected a map of keys and values"),
+        (Yaml, b"a: &a [*a]", "line 1: an alias contains itself"),
+        (Yaml, laughs.as_bytes(), "line 4: anchors and aliases make more than 64 MiB"),
+        (Json, deep.as_bytes(), "line 1: more than 100 levels are nested"),
+        (Json, b"{\n\"a\": 1,\n\"a\": 2}", "line 3: duplicate key \"a\"; line 2 has it too"),
+        (Json, b"{\n\"a\": 1\n\"b\": 2}", "line 3: invalid JSON"),
+        (Json, b"{\n\"a\": 1,\n", "line 2: invalid JSON: Unexpected end of file"),
+        (JsonLines, b"{\"key\":\"a\",\"value\":1}\n\n{\"key\":\"b\",\"vaule\":1}", "line 3: unknown field \"vaule\""),
+        (JsonLines, b"{\"key\":\"a\"}", "line 1: \"value\" is missing"),
+        (Etcd, b"{\"kvs\":[],\"more\":true}", "line 1: keys are missing"),
+        (Consul, b"[\n{\"key\":\"a\",\"value\":\"plain text\"}]", "line 2: invalid base64"),
+        (Toml, b"a = 1\n\na = 2", "line 3: invalid TOML: duplicate key"),
+        (Env, b"A=1\nA=2", "line 2: duplicate key \"A\"; line 1 has it too"),
+        (Env, b"A=1\nB=\"x\nC=2", "line 2: the quote is never closed"),
+        (Env, b"A=1\nB", "line 2: expected NAME=value"),
+    ] {
+        let error = read(Some(format), text);
+        assert!(error.starts_with(expected), "{expected}: {error}");
+    }
+}
+
+#[test]
+fn runs_are_merged_and_their_duplicates_found() {
+    let mut sorter = Sorter::default();
+    for (line, key) in (1..).zip(["c", "a", "d", "b", "d"]) {
+        sorter.push(Entry { key: key.into(), line, value: Vec::new() }).unwrap();
+        if line % 2 == 1 {
+            sorter.end_run().unwrap();
+        }
+    }
+    let mut sorted = sorter.finish().unwrap();
+    assert_eq!([(); 3].map(|()| sorted.next_entry().unwrap().unwrap().line), [2, 4, 1]);
+    assert_eq!(sorted.next_entry().unwrap_err().to_string(), "line 5: duplicate key \"d\"; line 3 has it too");
+}
+
+#[test]
+fn a_folder_keeps_what_is_no_key_and_follows_no_link_outside() {
+    let scratch = TempDir::new("folder");
+    let (root, outside) = (scratch.path().join("keys"), scratch.path().join("outside"));
+    for path in ["keys/.git/HEAD", "keys/db/.gitkeep", "keys/old/100%", "keys/old/100%~", "outside/secret"] {
+        let path = scratch.path().join(path);
+        fs::create_dir_all(path.parent().unwrap()).and_then(|()| fs::write(path, "x")).unwrap();
+    }
+    symlink("old/100%", root.join("same")).and_then(|()| symlink("nobody@nowhere", root.join(".#lock"))).unwrap();
+    assert_eq!(shown(Source::open(&root, None)), "old/100%=x|same=x");
+    symlink(&outside, root.join("link")).unwrap();
+    assert_eq!(shown(Source::open(&root, None)), "\"link\": the link leads out of the folder");
+    let keys = ["", "../x", "a", "a/b", "db", "link/secret"];
+    write_folder(&root, &keys.map(|key| (key.into(), b"y".to_vec())).into());
+    let expected = "% %2E%2E/x .#lock .git/HEAD a/b a%value db/.gitkeep db%value link/secret old/100%~";
+    assert_eq!(files(&root).join(" "), expected);
+    assert_eq!(fs::read(outside.join("secret")).unwrap(), b"x");
+    std::mem::forget(FolderWriter::create(&root).unwrap());
+    assert!(shown(Source::open(&root, None)).starts_with("an export has not finished"));
+}

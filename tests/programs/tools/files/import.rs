@@ -1,0 +1,127 @@
+//! What an import shows, writes and refuses, and what a failed export leaves.
+
+use std::io::{BufRead, BufReader, Read};
+use std::process::Stdio;
+
+use super::{Setup, outcome};
+
+#[test]
+fn only_differences_are_shown_and_written() {
+    let setup = Setup::new(&[]);
+    setup.write("old.yaml", "db: {host: a, port: 5432}\nmotd: |\n  one\n  two\nold: x\n");
+    setup.write("new.yaml", "db: {host: a, port: 5433}\nmotd: |\n  one\n  2\nnew: \"\\e\"\n");
+    setup.ok("put /app0 beside");
+    setup.ok("import /app/ old.yaml");
+    let lease = setup.ok("lease grant 600").split(' ').nth(1).unwrap().to_owned();
+    setup.ok(&format!("put /app/db/port 5432 --lease {lease}"));
+    let diff = "~ /app/db/port: \"5432\" -> \"5433\"\n~ /app/motd:\n    @@ line 1\n      one\n    - two\n    + 2\n\
+                + /app/new: \"\\x1b\"\n- /app/old\n1 to add, 2 to change, 1 to delete, 1 unchanged at revision 4.\n";
+    assert_eq!(setup.run("import /app/ new.yaml --prune --dry-run"), (10, diff.to_owned()));
+    let keys =
+        "~ /app/db/port\n~ /app/motd\n+ /app/new\n1 to add, 2 to change, 0 to delete, 1 unchanged at revision 4.\n";
+    assert_eq!(setup.run("import /app/ new.yaml --dry-run --diff keys"), (10, keys.to_owned()));
+    assert_eq!(
+        setup.ok("import /app/ new.yaml --prune"),
+        format!("{diff}Wrote 4 changes in 1 transaction; the revision is 5.\n")
+    );
+    let from_pipe =
+        outcome(setup.command("import /app/ - --dry-run").stdin(std::fs::File::open(setup.path("new.yaml")).unwrap()));
+    assert_eq!(from_pipe, (0, "No differences: 4 keys compared with revision 5.\n".to_owned()));
+    assert!(setup.ok(&format!("lease timetolive {lease} --keys")).contains("/app/db/port"));
+    assert!(setup.ok("get /app/db/host -w json").contains("\"mod_revision\":3,"));
+    assert_eq!((setup.value("/app/old"), setup.value("/app0")), (None, Some("beside".into())));
+    let old = "db/host: a\ndb/port: 5432\nmotd: |\n  one\n  two\nold: x\n";
+    assert_eq!(
+        setup.ok("export /app/ --rev 4"),
+        format!("{old}Exported 4 keys at revision 4, 1 of them without the lease.\n")
+    );
+}
+
+#[test]
+fn a_change_since_the_comparison_is_kept_and_a_second_run_finishes() {
+    let setup = Setup::new(&[]);
+    setup.write("many.env", (0..2000).map(|number| format!("K{number:04}={number:090}\n")).collect::<String>());
+    let mut import = setup.command("import a/ many.env").stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    // The differences are more than a pipe holds, so the import waits between its comparison and its first write.
+    let (mut out, mut said) = (BufReader::new(import.stdout.take().unwrap()), String::new());
+    out.read_line(&mut said).unwrap();
+    setup.ok("put a/K0300 theirs");
+    out.read_to_string(&mut said).unwrap();
+    let failed = import.wait_with_output().unwrap();
+    assert!(said.contains("This is too much for one transaction"), "{said}");
+    let error = "Error: the key \"a/K0300\" has changed since revision 1\n\
+                 256 of 2000 changes were written. Another import compares again, and writes the rest.\n";
+    assert_eq!((failed.status.code(), &*String::from_utf8_lossy(&failed.stderr)), (Some(1), error));
+    assert_eq!((setup.value("a/K0300"), setup.pairs("a/").len()), (Some("theirs".into()), 257));
+    assert!(
+        setup.ok("import a/ many.env --diff none").starts_with("1743 to add, 1 to change, 0 to delete, 256 unchanged")
+    );
+    assert_eq!(setup.pairs("a/").len(), 2000);
+}
+
+#[test]
+fn changes_since_an_export_are_kept() {
+    let setup = Setup::new(&[]);
+    setup.write("a.yaml", "a: 1\nb: 1\nc: 1\n");
+    for words in ["import p/ a.yaml", "put p/b theirs", "put p/new theirs"] {
+        setup.ok(words);
+    }
+    for (text, key) in [("a: 2\nb: 2\nc: 1", "b"), ("a: 2\nc: 1", "b"), ("a: 2\nb: 1\nc: 1\nnew: 1", "new")] {
+        setup.write("a.yaml", text);
+        setup.fails(
+            "import p/ a.yaml --prune --rev 2",
+            1,
+            &format!("\"p/{key}\" has changed since revision 2\nNothing was written."),
+        );
+    }
+    setup.write("a.yaml", "a: 2\nb: 1\n");
+    setup.ok("import p/ a.yaml --prune --rev 2");
+    assert!(setup.ok("export p/").starts_with("a: 2\nb: theirs\nnew: theirs\n"));
+}
+
+#[test]
+fn a_refused_import_writes_nothing() {
+    let setup = Setup::new(&["--max-txn-ops=2"]);
+    setup.write("twice.yaml", "a: 1\nb: 2\na: 3\n");
+    setup.write("good.toml", "a = 1\nb = 2\nc = \"3\\r\\n\"\n");
+    setup.write("empty.yaml", "");
+    setup.write("consul.json", r#"[{"key": "app/a", "flags": 0, "value": "MQ=="}]"#);
+    std::fs::create_dir(setup.path("large")).unwrap();
+    setup.write("large/a", "1");
+    setup.write("large/z", vec![0; 1_600_000]);
+    for (words, code, reason) in [
+        ("p/ twice.yaml", 3, "Error: twice.yaml: line 3: duplicate key \"a\"; line 1 has it too"),
+        ("p/ missing.yaml", 3, "Error: missing.yaml: no such file or directory"),
+        ("p/ missing/", 3, "Error: missing/: no such file or directory"),
+        ("p/ consul.json", 3, "line 1: the key \"app/a\" does not begin with \"p/\"; see --from-prefix"),
+        ("p/ empty.yaml --prune", 3, "it has no keys"),
+        ("'' good.toml --prune", 128, "--prune with an empty prefix"),
+        ("p good.toml", 128, "write \"p/\", or add --force"),
+        ("p/ good.toml --format xml", 128, "--format must be one of"),
+        ("p/ good.toml", 1, "too many operations in txn request; lower --max-txn-ops\nNothing was written."),
+        ("p/ large", 1, "the key \"p/z\" needs a request of 1.6 MB: etcdserver: request is too large\nNothing was"),
+    ] {
+        setup.fails(&format!("import {words}"), code, reason);
+    }
+    assert_eq!(setup.ok("export ''"), "{}\nExported 0 keys at revision 1.\n");
+    assert!(
+        setup.ok("import p good.toml --force --trim --max-txn-ops 2").contains("Wrote 3 changes in 2 transactions")
+    );
+    assert_eq!(setup.value("pc").as_deref(), Some("3"));
+}
+
+#[test]
+fn a_failed_export_leaves_the_old_files() {
+    let setup = Setup::new(&[]);
+    setup.ok("put p/a old");
+    setup.ok("export p/ keys/");
+    setup.ok("put p/a new");
+    setup.fails("export p/ keys", 1, "the folder is not empty; --replace");
+    setup.ok(&format!("put p/{} v", "x".repeat(5000)));
+    setup.fails("export p/ keys --replace", 1, "the key is too long for a path; use another format");
+    assert_eq!(std::fs::read_dir(setup.path("keys")).unwrap().count(), 1);
+    setup.fails("export p/ keys/a --rev 9", 1, "required revision is a future revision");
+    assert_eq!(std::fs::read(setup.path("keys/a")).unwrap(), b"old");
+    setup.fails("export p/ /dev/full", 1, "Error: write /dev/full: no space left on device");
+    setup.fails("export p/ keys.toml", 128, "export writes yaml, json, jsonl, folder");
+}
