@@ -105,6 +105,7 @@ fn trees_become_keys_and_values_stay_as_typed() {
         (Yaml, "d: &d {a: 1, m: {x: 1}}\np:\n  <<: *d\n  m: {y: 2}\n", "d/a=1|d/m/x=1|p/a=1|p/m/y=2"),
         (Yaml, "a: &a {k: &v 1}\nb: {<<: [*a, {k: 2, l: *v}]}\n", "a/k=1|b/k=1|b/l=1"),
         (Yaml, "# nothing\n", ""),
+        (Json, "// c\n{\"a\": /* \"\n**/ [1,], \"b\": \"\\\"//x\", // c\n}", "a/0=1|b=\"//x"),
         (
             Json,
             r#"{"a": {"b": [1e3, 1.10, true, null]}, "c": "\ud83d\ude00"}"#,
@@ -139,6 +140,9 @@ fn the_output_of_other_tools_is_recognised() {
     assert_eq!(read(None, r#"{"key": "a", "other": "b"}"#), "key=a|other=b");
     assert_eq!(read(None, "{\n  \"key\": \"a\",\n  \"value\": \"b\"\n}"), "key=a|value=b");
     assert_eq!(read(None, "{a: b}"), "a=b");
+    assert_eq!(read(None, r#"{"count":1,"kvs":[{"value":"Yg==","key":"YQ=="}],"header":{}}"#), "a=b");
+    assert_eq!(read(None, r#"{"header":{"revision":1,"cluster_id":1}}"#), "");
+    assert_eq!(read(None, r#"{"header":{"revision":1}}"#), "header/revision=1");
 }
 
 #[test]
@@ -162,6 +166,11 @@ fn a_broken_file_is_refused_with_its_line() {
         (Yaml, b"a: 1\nb: c: d", "line 2: mapping values are not allowed"),
         (Yaml, b"a: 1\nb: \xe9\nc: 2", "line 2: byte 0xe9 is not UTF-8"),
         (Yaml, b"a: 1\n\0b: 2", "line 2: a zero byte"),
+        (Yaml, b"a:\n  b:\xc2\xa01", "line 2: a no-break space"),
+        (Json, b" \n", "the file is empty"),
+        (Json, b"{\"a\": 1 / 2}", "line 1: invalid JSON"),
+        (Json, b"{\"a\": [,]}", "line 1: invalid JSON"),
+        (JsonLines, b"/*\n{}", "line 2: invalid JSON: the file ends in a comment"),
         (Yaml, b"A=1", "line 1: expected a map of keys and values"),
         (Yaml, b"a: &a [*a]", "line 1: an alias contains itself"),
         (Yaml, laughs.as_bytes(), "line 4: anchors and aliases make more than 64 MiB"),

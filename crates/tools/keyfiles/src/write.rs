@@ -103,6 +103,8 @@ fn is_number_or_bool(text: &str) -> bool {
 fn is_plain(text: &str) -> bool {
     text.starts_with(|first: char| first.is_alphabetic() || first == '/')
         && text.chars().all(|char| char.is_alphanumeric() || "/.-_:@+=,?&() ".contains(char))
+        // An import from standard input would take this for a comment of JSON.
+        && !text.starts_with("//")
         && !text.ends_with([' ', ':'])
         && !text.contains(": ")
         && !YAML_WORDS.iter().any(|word| word.eq_ignore_ascii_case(text))

@@ -1,7 +1,9 @@
-//! The tokens of one or more JSON documents. Numbers stay the text that was typed.
+//! The tokens of one or more JSON documents. Numbers stay the text that was typed. Comments are allowed, and so is the
+//! comma that a template leaves after the last item.
 
 use json_event_parser::{JsonEvent, LowLevelJsonParser};
 
+use super::comments::Comments;
 use super::from_base64;
 use super::text::Text;
 use super::tree::{Token, Tokens};
@@ -10,9 +12,10 @@ use crate::{Error, Result};
 
 pub struct JsonTokens {
     text: Text,
+    comments: Comments,
     parser: LowLevelJsonParser,
     /// Never reaches beyond one line, which is therefore the line of the token.
-    buffer: String,
+    buffer: Vec<u8>,
     consumed: usize,
     is_at_end: bool,
     depth: isize,
@@ -41,8 +44,15 @@ impl Tokens for JsonTokens {
 
 impl JsonTokens {
     pub fn new(text: Text) -> JsonTokens {
-        let parser = LowLevelJsonParser::new();
-        JsonTokens { text, parser, buffer: String::new(), consumed: 0, is_at_end: false, depth: 0, peeked: None }
+        let (comments, parser) = (Comments::default(), LowLevelJsonParser::new());
+        JsonTokens { text, comments, parser, buffer: Vec::new(), consumed: 0, is_at_end: false, depth: 0, peeked: None }
+    }
+
+    /// A file of JSON has at least one document. An empty one is what a failed command leaves.
+    pub fn not_empty(text: Text) -> Result<JsonTokens> {
+        let mut tokens = JsonTokens::new(text);
+        tokens.peeked = Some(tokens.event()?.ok_or_else(|| Error::Whole("the file is empty".into()))?);
+        Ok(tokens)
     }
 
     fn map_or_binary(&mut self, line: u64) -> Result<Token> {
@@ -68,9 +78,13 @@ impl JsonTokens {
             return Ok(None);
         }
         loop {
-            let parsed = self.parser.parse_next(&self.buffer.as_bytes()[self.consumed..], self.is_at_end);
+            let parsed = self.parser.parse_next(&self.buffer[self.consumed..], self.is_at_end);
             self.consumed += parsed.consumed_bytes;
             let line = self.text.line();
+            // After this error, the parser goes on with the end of the object or list.
+            if matches!(&parsed.event, Some(Err(error)) if error.message().starts_with("Trailing comma")) {
+                continue;
+            }
             let token = match parsed.event.transpose().map_err(|error| Error::at(line, reason(error.message())))? {
                 None if self.is_at_end => return Err(Error::at(line, "unexpected end of file")),
                 None => {
@@ -93,7 +107,7 @@ impl JsonTokens {
     /// False if only blanks are left.
     fn begin_document(&mut self) -> Result<bool> {
         self.parser = LowLevelJsonParser::new();
-        while self.buffer.as_bytes()[self.consumed..].trim_ascii_start().is_empty() {
+        while self.buffer[self.consumed..].trim_ascii_start().is_empty() {
             if self.is_at_end {
                 return Ok(false);
             }
@@ -108,10 +122,13 @@ impl JsonTokens {
         self.buffer.drain(..std::mem::take(&mut self.consumed));
         let wanted = 2 * self.buffer.len();
         while let Some(piece) = self.text.next_piece()? {
-            self.buffer += &piece;
+            self.comments.strip(piece.as_bytes(), &mut self.buffer);
             if piece.ends_with('\n') || self.buffer.len() > wanted {
                 return Ok(());
             }
+        }
+        if self.comments.is_open() {
+            return Err(Error::at(self.text.line(), "invalid JSON: the file ends in a comment"));
         }
         self.is_at_end = true;
         Ok(())

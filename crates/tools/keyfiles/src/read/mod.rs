@@ -1,5 +1,6 @@
 //! Reads the keys of a file or folder.
 
+mod comments;
 mod env;
 mod json;
 mod records;
@@ -22,6 +23,7 @@ use crate::{Error, Format, Result, Sink, folder};
 
 /// So much of a file is enough to tell its format.
 const HEAD_BYTES: u64 = 4096;
+const HEAD_TOKENS: usize = 16;
 
 /// An open file or folder whose format is known.
 pub struct Source {
@@ -77,10 +79,10 @@ impl Source {
         };
         match self.format {
             Format::Yaml => tree::read(&mut yaml::tokens(text), sink),
-            Format::Json => tree::read(&mut JsonTokens::new(text), sink),
+            Format::Json => tree::read(&mut JsonTokens::not_empty(text)?, sink),
             Format::JsonLines => records::read_lines(&mut JsonTokens::new(text), sink),
-            Format::Etcd => records::read_etcd(&mut JsonTokens::new(text), sink),
-            Format::Consul => records::read_consul(&mut JsonTokens::new(text), sink),
+            Format::Etcd => records::read_etcd(&mut JsonTokens::not_empty(text)?, sink),
+            Format::Consul => records::read_consul(&mut JsonTokens::not_empty(text)?, sink),
             Format::Toml => toml::read(&text.into_string()?, sink),
             Format::Env => env::read(text, sink),
             Format::Folder => unreachable!("a folder has no text"),
@@ -94,14 +96,19 @@ fn json_format(head: &[u8]) -> Option<Format> {
     let head = head[..head.len().min(HEAD_BYTES as usize)].utf8_chunks().next()?.valid().to_owned();
     let mut tokens = JsonTokens::new(Text::new(Box::new(Cursor::new(head))));
     // The reader of the format reports any error.
-    let first: Vec<(u64, Token)> = std::iter::from_fn(|| tokens.next().ok().flatten()).take(5).collect();
+    let first: Vec<(u64, Token)> = std::iter::from_fn(|| tokens.next().ok().flatten()).take(HEAD_TOKENS).collect();
     let is = |at: usize, names: &[&str]| matches!(first.get(at), Some((_, Token::Text(text))) if names.iter().any(|name| name.as_bytes() == text));
     let opens = |at: usize, kind: Token| first.get(at).is_some_and(|(_, token)| *token == kind);
     let fields = ["key", "key_base64", "value", "value_base64"];
-    let is_header = |at| is(at, &["header"]) && opens(at + 1, Token::Map);
+    // Tools such as jq may have changed the order of the fields.
+    let is_header =
+        |at| is(at, &["header"]) && opens(at + 1, Token::Map) && (at..at + 10).any(|at| is(at, &["cluster_id"]));
+    let is_kvs = |at| is(at, &["kvs"]) && opens(at + 1, Token::List) && opens(at + 2, Token::Map);
+    let is_etcd =
+        is(1, &["header", "kvs", "count", "more"]) && [1, 3, 5].into_iter().any(|at| is_header(at) || is_kvs(at));
     Some(match first.first()? {
         (_, Token::List) => Format::Consul,
-        (_, Token::Map) if is_header(1) && is(3, &["cluster_id"]) || is(1, &["count"]) && is_header(3) => Format::Etcd,
+        (_, Token::Map) if is_etcd => Format::Etcd,
         (line, Token::Map) if is(1, &fields) && is(3, &fields) && first[1].0 == *line => Format::JsonLines,
         (_, Token::Map) => Format::Json,
         _ => return None,

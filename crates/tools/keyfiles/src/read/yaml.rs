@@ -110,6 +110,10 @@ fn scalar(text: String, style: ScalarStyle, tag: Option<&Tag>, line: u64) -> Res
     Ok(match tag {
         Some(tag) if tag.suffix == "binary" => Token::Text(from_base64(text.as_bytes(), line)?),
         None if style == ScalarStyle::Plain && text == "<<" => Token::Merge,
+        // Text that is copied from a web page has these in place of blanks, and YAML takes them for letters.
+        _ if style == ScalarStyle::Plain && (text.starts_with('\u{a0}') || text.contains(":\u{a0}")) => {
+            return Err(Error::at(line, "a no-break space (U+00A0) stands where a blank should be"));
+        }
         _ => Token::Text(text.into_bytes()),
     })
 }

@@ -116,6 +116,9 @@ fn read(arguments: &Arguments, flags: &Values) -> keyfiles::Result<Sorted> {
     if keys == 0 && flags.get(PRUNE) && !flags.get(FORCE) {
         return Err(Error::Whole("it has no keys, so --prune would delete all with the prefix; add --force".into()));
     }
+    if keys == 0 {
+        cli::errln!("Warning: the input has no keys.");
+    }
     sorter.finish()
 }
 
