@@ -9,7 +9,8 @@ use regex_automata::hybrid::regex::{Cache, Regex};
 use regex_automata::nfa::thompson::{self, WhichCaptures};
 use regex_automata::{Input, MatchKind};
 use regex_syntax::ParserBuilder;
-use regex_syntax::hir::{Hir, HirKind, Look, Repetition};
+use regex_syntax::ast::{self, Ast, ClassPerl, ClassPerlKind, ClassSetItem, Span, Visitor};
+use regex_syntax::hir::Hir;
 use std::ops::Range;
 
 /// One automaton finds the end of a match, and a second one its start.
@@ -35,10 +36,7 @@ impl Pattern {
         if request.pattern.len() > PATTERN_BYTES_MAX {
             return Err(format!("the pattern is longer than {PATTERN_BYTES_MAX} bytes"));
         }
-        let text = if request.regex { request.pattern.clone() } else { regex_syntax::escape(&request.pattern) };
-        let mut parser = ParserBuilder::new();
-        parser.utf8(false).multi_line(true).crlf(true).case_insensitive(request.ignore_case).nest_limit(NESTING_MAX);
-        let tree = with_ascii_words(parser.build().parse(&text).map_err(syntax_error)?);
+        let tree = parse(request).map_err(|error| syntax_error(&error))?;
         let forward = automaton(&tree, thompson::Config::new(), MatchKind::LeftmostFirst);
         let reverse = automaton(&tree, thompson::Config::new().reverse(true), MatchKind::All);
         let (forward, reverse) = forward.zip(reverse).ok_or(TOO_COMPLEX)?;
@@ -57,6 +55,15 @@ impl Pattern {
     }
 }
 
+fn parse(request: &SearchRequest) -> Result<Hir, Box<regex_syntax::Error>> {
+    let pattern = if request.regex { &request.pattern } else { &regex_syntax::escape(&request.pattern) };
+    let syntax = ast::parse::Parser::new().parse(pattern).map_err(regex_syntax::Error::from)?;
+    let text = ast::visit(&syntax, AsciiWords { pattern, text: String::new(), copied: 0 })?;
+    let mut parser = ParserBuilder::new();
+    parser.utf8(false).multi_line(true).crlf(true).case_insensitive(request.ignore_case).nest_limit(NESTING_MAX);
+    Ok(parser.build().parse(&text)?)
+}
+
 /// `None` if it is too large, which is the only way to fail.
 fn automaton(tree: &Hir, direction: thompson::Config, kind: MatchKind) -> Option<DFA> {
     let config = direction.utf8(false).which_captures(WhichCaptures::None).nfa_size_limit(Some(PROGRAM_BYTES_MAX));
@@ -65,8 +72,8 @@ fn automaton(tree: &Hir, direction: thompson::Config, kind: MatchKind) -> Option
     DFA::builder().configure(config.minimum_cache_clear_count(Some(REFILLS_MAX))).build_from_nfa(program).ok()
 }
 
-fn syntax_error(error: regex_syntax::Error) -> String {
-    let reason = match &error {
+fn syntax_error(error: &regex_syntax::Error) -> String {
+    let reason = match error {
         regex_syntax::Error::Parse(error) => error.kind().to_string(),
         regex_syntax::Error::Translate(error) => error.kind().to_string(),
         other => other.to_string(),
@@ -74,25 +81,53 @@ fn syntax_error(error: regex_syntax::Error) -> String {
     format!("invalid regular expression: {reason}")
 }
 
-/// The automaton knows only the boundaries of ASCII words, as Go's regular expressions do.
-fn with_ascii_words(tree: Hir) -> Hir {
-    match tree.into_kind() {
-        HirKind::Look(look) => Hir::look(match look {
-            Look::WordUnicode => Look::WordAscii,
-            Look::WordUnicodeNegate => Look::WordAsciiNegate,
-            Look::WordStartUnicode => Look::WordStartAscii,
-            Look::WordEndUnicode => Look::WordEndAscii,
-            Look::WordStartHalfUnicode => Look::WordStartHalfAscii,
-            Look::WordEndHalfUnicode => Look::WordEndHalfAscii,
-            other => other,
-        }),
-        HirKind::Empty => Hir::empty(),
-        HirKind::Literal(literal) => Hir::literal(literal.0),
-        HirKind::Class(class) => Hir::class(class),
-        HirKind::Capture(group) => with_ascii_words(*group.sub),
-        HirKind::Repetition(it) => Hir::repetition(Repetition { sub: Box::new(with_ascii_words(*it.sub)), ..it }),
-        HirKind::Concat(parts) => Hir::concat(parts.into_iter().map(with_ascii_words).collect()),
-        HirKind::Alternation(parts) => Hir::alternation(parts.into_iter().map(with_ascii_words).collect()),
+/// Rewrites a pattern so that `\w` and `\b` know only ASCII words, as in Go. The automaton can't find the boundaries of
+/// other words, and their letters would make `\w{32}` too large.
+struct AsciiWords<'a> {
+    pattern: &'a str,
+    /// The pattern up to `copied`, rewritten.
+    text: String,
+    copied: usize,
+}
+
+impl AsciiWords<'_> {
+    fn replace(&mut self, span: &Span, with: &str) {
+        self.text += &self.pattern[self.copied..span.start.offset];
+        self.text += with;
+        self.copied = span.end.offset;
+    }
+
+    fn replace_class(&mut self, class: &ClassPerl) {
+        if class.kind == ClassPerlKind::Word {
+            self.replace(&class.span, if class.negated { "[[:^word:]]" } else { "[[:word:]]" });
+        }
+    }
+}
+
+impl Visitor for AsciiWords<'_> {
+    type Output = String;
+    type Err = regex_syntax::Error;
+
+    fn visit_pre(&mut self, node: &Ast) -> Result<(), Self::Err> {
+        match node {
+            Ast::ClassPerl(class) => self.replace_class(class),
+            Ast::Assertion(it) => {
+                self.replace(&it.span, &format!("(?-u:{})", &self.pattern[it.span.start.offset..it.span.end.offset]));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn visit_class_set_item_pre(&mut self, item: &ClassSetItem) -> Result<(), Self::Err> {
+        if let ClassSetItem::Perl(class) = item {
+            self.replace_class(class);
+        }
+        Ok(())
+    }
+
+    fn finish(self) -> Result<String, Self::Err> {
+        Ok(self.text + &self.pattern[self.copied..])
     }
 }
 
@@ -110,7 +145,8 @@ mod tests {
         assert_eq!(find(r"^port: \d+$", "a: 1\r\nport: 80\r\n"), Ok(Some(6..14)));
         assert_eq!(find(r"\b(db|pg)\b", "größe adb db"), Ok(Some(12..14)));
         assert_eq!(find(r"(?-u:\xff)+", b"a\xff\xffb"), Ok(Some(1..3)));
-        assert_eq!(find(r"\w{1,8}@\w+", b"\xff me@here"), Ok(Some(2..9)));
+        assert_eq!(find(r"[\w.]{1,64}@\w{2,64}\W", b"\xff m.e@here!"), Ok(Some(2..11)));
+        assert_eq!(find(r"\<a[^\w]\\w\b{end}", r"é a \w"), Ok(Some(3..7)));
         assert_eq!(find("x", "abc"), Ok(None));
     }
 
