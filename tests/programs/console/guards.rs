@@ -138,3 +138,29 @@ async fn files_are_compressed_and_revalidated() {
     assert_eq!((cached.status().as_u16(), cached.body().len()), (304, 0));
     assert_eq!(console.browser.send("GET /main.js", &[("if-none-match", etag)], "").await.status(), 200);
 }
+
+#[tokio::test]
+async fn a_proxy_may_drop_the_port_replace_the_host_and_have_a_password() {
+    let console = start("proxy", &["--console-allowed-hosts", "a.example"]).await;
+    let own = console.browser.url.authority.as_str();
+    for (host, origin, status) in [
+        ("localhost", "http://localhost:8080", 200),
+        ("[::1]", "http://[::1]:8080", 200),
+        (own, "http://a.example:8080", 200),
+        ("localhost:8081", "http://localhost:8080", 403),
+        ("localhost", "http://c.example:8080", 403),
+        (own, "http://a.example.c.example", 403),
+    ] {
+        let response = console.browser.send("POST /api/session", &[MARK, ("host", host), ("origin", origin)], "").await;
+        assert_eq!(response.status(), status, "{origin} at {host}");
+    }
+    let token = crate::auth::enable(&console.server).await.0.expect("a token");
+    for (authorization, token, status) in
+        [("Basic YTpi", &*token, 200), ("Bearer a", &token, 200), (&token, "old.1", 403)]
+    {
+        let headers = [MARK, ("authorization", authorization), ("x-quorate-token", token)];
+        let response = console.browser.send("POST /v3/auth/user/list", &headers, "").await;
+        assert_eq!(response.status(), status, "{headers:?}");
+        assert!(!response.headers().contains_key("www-authenticate"));
+    }
+}

@@ -92,3 +92,22 @@ async fn the_history_crosses_deletions_and_ends_at_the_compaction() {
         assert_eq!(history(None, 9).await, (changes[..left].to_vec(), false), "compacted at {revision}");
     }
 }
+
+#[tokio::test]
+async fn deleted_keys_are_listed_in_pages_until_they_are_compacted_or_written_again() {
+    let console = start("deleted", &["--console-write", "--max-txn-ops", "2000"]).await;
+    let (browser, name) = (&console.browser, |number: usize| base64(format!("a/{number:04}")));
+    let puts: Value = (0..1003).map(|number| json!({ "request_put": { "key": name(number) } })).collect();
+    browser.ok("/v3/kv/txn", json!({ "success": puts })).await;
+    browser.ok("/v3/kv/deleterange", json!({ "key": name(0) })).await;
+    let all = json!({ "key": base64("a/"), "range_end": base64("a0") });
+    browser.ok("/v3/kv/deleterange", &all).await;
+    browser.ok("/v3/kv/put", json!({ "key": name(1) })).await;
+    let row = |number, revision: i64| json!({ "key": name(number), "revision": revision, "leased": false });
+    let first = browser.ok("/api/deleted", &all).await;
+    assert_eq!(rows(&first["keys"])[..2], [row(0, 3), row(2, 4)]);
+    let last = browser.ok("/api/deleted", json!({ "key": first["next"], "range_end": base64("a0") })).await;
+    assert_eq!((&last["keys"], &last["next"]), (&json!([row(1001, 4), row(1002, 4)]), &Value::Null));
+    browser.ok("/v3/kv/compaction", json!({ "revision": 3 })).await;
+    assert_eq!(browser.ok("/api/deleted", &all).await["keys"][0], row(2, 4));
+}

@@ -26,6 +26,10 @@ async fn the_endpoints_require_what_the_calls_of_clients_require() {
         ("/api/children", json!({}), false),
         ("/api/history", json!({ "key": base64("app/a") }), true),
         ("/api/history", json!({ "key": base64("b") }), false),
+        ("/api/deleted", json!({ "key": base64("app/"), "range_end": base64("app0") }), true),
+        ("/api/deleted", json!({ "key": base64("app/"), "range_end": base64("b") }), false),
+        ("/api/check-yaml", json!({ "text": "a: 1" }), true),
+        ("/api/common-flags", json!({}), false),
         ("/api/snapshot", json!({}), false),
         ("/api/defragment", member.clone(), false),
         ("/api/move-leader", member.clone(), false),
@@ -61,4 +65,17 @@ async fn a_link_to_a_snapshot_works_once_and_only_while_the_token_does() {
     }
     root.ok("/v3/auth/user/changepw", json!({ "name": "root", "password": "new" })).await;
     assert_eq!(console.browser.send(&second, &[], "").await.status(), 401);
+}
+
+#[tokio::test]
+async fn the_flags_for_a_new_member_leave_out_identity_and_secrets() {
+    let flags = ["--max-txn-ops=77", "--experimental-compaction-sleep-interval=20ms", "--discovery-password=secret"];
+    let console = start("common-flags", &flags).await;
+    let common = console.browser.ok("/api/common-flags", "").await["flags"].to_string();
+    for flag in ["--max-txn-ops=77", "--compaction-sleep-interval=20ms", "--bcrypt-cost=4"] {
+        assert!(common.contains(flag), "{flag} in {common}");
+    }
+    for text in ["secret", "experimental", "--name", "--data-dir", "-urls", "--max-learners"] {
+        assert!(!common.contains(text), "{text} in {common}");
+    }
 }

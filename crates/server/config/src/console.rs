@@ -1,7 +1,9 @@
 //! The flags of the console.
 
 use super::flags;
+use super::flags::redact::redacted_value;
 use super::flags::settings::Settings;
+use super::flags::table::{FLAGS, Section};
 use super::{ProxyMode, Url};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -11,6 +13,19 @@ pub struct ConsoleConfig {
     pub write: bool,
     /// Host names and addresses, in the form of [`host_name`].
     pub allowed_hosts: Vec<String>,
+    /// The flags of this member that a new member should get too, as `--name=value` and without secrets.
+    pub common_flags: Vec<String>,
+}
+
+/// The starts of the names of flags that say who or where one member is, or how it first came into the cluster.
+const OWN_FLAGS: &str = "name data-dir wal-dir listen- advertise- initial-advertise- initial-cluster discovery join \
+    cluster-size root-password-file enable-auth leader-priority console- distributed-tracing-instance-id force-new-cluster";
+
+fn common_flags(s: &Settings) -> Vec<String> {
+    let is_own = |name: &str| OWN_FLAGS.split(' ').any(|start| name.starts_with(start));
+    let rows = FLAGS.iter().enumerate().filter(|(_, row)| row.section != Section::None && !is_own(row.name));
+    let flags = rows.filter_map(|(index, row)| Some((row, s.text_at(index)?)));
+    flags.map(|(row, value)| format!("--{}={}", row.name, redacted_value(row, &value))).collect()
 }
 
 pub(super) fn config(s: &Settings) -> ConsoleConfig {
@@ -19,11 +34,12 @@ pub(super) fn config(s: &Settings) -> ConsoleConfig {
         urls: s.get(flags::LISTEN_CONSOLE_URLS).to_vec(),
         write: s.get(flags::CONSOLE_WRITE),
         allowed_hosts: hosts.map(|word| host_name(authority(word))).collect(),
+        common_flags: if s.get(flags::LISTEN_CONSOLE_URLS).is_empty() { Vec::new() } else { common_flags(s) },
     }
 }
 
 pub(super) fn check(config: &super::Config) -> Result<(), String> {
-    let ConsoleConfig { urls, write, allowed_hosts } = &config.console;
+    let ConsoleConfig { urls, write, allowed_hosts, .. } = &config.console;
     urls.iter().try_for_each(Url::check_bind)?;
     if urls.is_empty() && (*write || !allowed_hosts.is_empty()) {
         let flag = if *write { "--console-write" } else { "--console-allowed-hosts" };

@@ -18,11 +18,13 @@ const CONTENT_POLICY: &str = "default-src 'none'; script-src 'self'; style-src '
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'; trusted-types 'none'";
 
-const HEADERS: [(&str, &str); 6] = [
+const HEADERS: [(&str, &str); 7] = [
     ("content-security-policy", CONTENT_POLICY),
     ("cross-origin-opener-policy", "same-origin"),
     ("cross-origin-resource-policy", "same-origin"),
     ("referrer-policy", "no-referrer"),
+    // Without this, nginx holds the events of a watch back until its buffer is full.
+    ("x-accel-buffering", "no"),
     ("x-content-type-options", "nosniff"),
     ("x-frame-options", "DENY"),
 ];
@@ -42,6 +44,8 @@ pub struct Hosts {
     addresses: Vec<IpAddr>,
     /// A listener is bound to all addresses. An address can't be rebound, so each is accepted.
     any_address: bool,
+    /// Those of `--console-allowed-hosts`.
+    configured: Vec<String>,
 }
 
 impl Hosts {
@@ -58,7 +62,7 @@ impl Hosts {
             names.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
         }
         names.extend_from_slice(&config.allowed_hosts);
-        Hosts { addresses: parsed(&names), names, any_address }
+        Hosts { addresses: parsed(&names), names, any_address, configured: config.allowed_hosts.clone() }
     }
 
     fn allows(&self, name: &str) -> bool {
@@ -88,13 +92,13 @@ fn authority(request: &Request) -> &str {
 }
 
 /// Refuses a call that a page of the console would not send.
-pub fn refuse_call(request: &Request) -> Option<Response<Body>> {
+pub fn refuse_call(request: &Request, hosts: &Hosts) -> Option<Response<Body>> {
     let why = if request.headers().contains_key(header::UPGRADE) {
         "the console has no WebSockets"
     } else if request.method() != Method::POST {
         return Some(method_not_allowed_but("POST"));
-    } else if is_foreign(request) {
-        "the console refuses requests from pages of other origins"
+    } else if is_foreign(request, hosts) {
+        "the console refuses requests from pages of other origins; behind a proxy, allow the name with --console-allowed-hosts"
     } else if !request.headers().contains_key(CONSOLE_HEADER) {
         "requests to the console need the header X-Quorate-Console"
     } else {
@@ -105,14 +109,22 @@ pub fn refuse_call(request: &Request) -> Option<Response<Body>> {
 }
 
 /// `Sec-Fetch-Site` stays right behind a proxy that changes `Host`, but browsers send it only to `https` URLs and to
-/// their own machine.
-fn is_foreign(request: &Request) -> bool {
+/// their own machine. Elsewhere `Origin` must name the `Host`, or a configured host if a proxy has replaced that or
+/// dropped its port. A page at another port of such a host still can't send [`CONSOLE_HEADER`].
+fn is_foreign(request: &Request, hosts: &Hosts) -> bool {
     if let Some(site) = request.headers().get("sec-fetch-site") {
         return site != "same-origin";
     }
+    let host = authority(request);
+    let is_own = |page: &str| {
+        let name = host_name(page);
+        let without_port = page.rsplit_once(':').map(|(before, _)| before);
+        [Some(page), without_port].into_iter().flatten().any(|named| named.eq_ignore_ascii_case(host))
+            || hosts.configured.contains(&name)
+    };
     request.headers().get(header::ORIGIN).is_some_and(|origin| {
         let origin = origin.to_str().ok().and_then(|origin| origin.split_once("://"));
-        origin.is_none_or(|(_, page)| !page.eq_ignore_ascii_case(authority(request)))
+        origin.is_none_or(|(_, page)| !is_own(page))
     })
 }
 
@@ -134,7 +146,8 @@ mod tests {
             ("http://0.0.0.0:2383", "localhost:1 127.0.0.1 [::1]:2 10.0.0.1:3 [fd00::1] DB.example.:4"),
         ] {
             let urls = vec![Url::parse(url).expect("a URL")];
-            let hosts = Hosts::new(&ConsoleConfig { urls, write: false, allowed_hosts: vec!["db.example".into()] });
+            let allowed_hosts = vec!["db.example".into()];
+            let hosts = Hosts::new(&ConsoleConfig { urls, write: false, allowed_hosts, common_flags: Vec::new() });
             let passed: Vec<&str> = asked.into_iter().filter(|host| hosts.allows(&host_name(host))).collect();
             assert_eq!(passed.join(" "), allowed, "{url}");
         }

@@ -1,5 +1,5 @@
-//! `/api/children` and `/api/history`: one level of the tree of keys, and the changes of one key. Both read this
-//! member's key index, like a serializable range.
+//! `/api/children`, `/api/history` and `/api/deleted`: one level of the tree of keys, the changes of one key, and the
+//! deleted keys of a range. All read this member's key index, like a serializable range.
 
 use super::{Caller, Console, base64};
 use base64::Engine;
@@ -20,6 +20,8 @@ const LIMIT_MAX: usize = 1000;
 const SEPARATOR_BYTES_MAX: usize = 64;
 /// A page ends early once its keys are this long in all.
 const PAGE_KEY_BYTES_MAX: usize = 1 << 20;
+/// The most entries of the index that one page of deleted keys looks at.
+const VISITS_MAX: usize = 50_000;
 /// As a key, the first possible one. As the end of a range, no end.
 const ZERO: &[u8] = b"\0";
 
@@ -39,6 +41,13 @@ pub struct HistoryRequest {
     key: Base64,
     before: Option<i64>,
     limit: Option<usize>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DeletedRequest {
+    key: Base64,
+    range_end: Base64,
 }
 
 #[derive(Deserialize)]
@@ -90,6 +99,27 @@ pub async fn history(console: &Console, caller: &Caller, request: HistoryRequest
         "more": changes.next().is_some(),
         "changes": rows,
     }))
+}
+
+/// A page may be empty although `next` names a key.
+pub async fn deleted(console: &Console, caller: &Caller, request: DeletedRequest) -> Result<Value, Status> {
+    let DeletedRequest { key: Base64(key), range_end: Base64(end) } = request;
+    let view = readable(console, caller, &key, &end).await?;
+    let page = move || {
+        let (mut rows, mut key_bytes, mut next) = (Vec::new(), 0, None);
+        for (visits, (key, deletion)) in view.kv().deletions(&key, &end).enumerate() {
+            if visits == VISITS_MAX || rows.len() == LIMIT_MAX || key_bytes >= PAGE_KEY_BYTES_MAX {
+                next = Some(base64(key));
+                break;
+            }
+            if let Some((revision, last)) = deletion {
+                key_bytes += key.len();
+                rows.push(json!({ "key": base64(key), "revision": revision, "leased": last.has_lease() }));
+            }
+        }
+        json!({ "compact_revision": view.kv().compact_revision().max(0), "next": next, "keys": rows })
+    };
+    Ok(on_reader_thread(page).await?)
 }
 
 fn limit(asked: Option<usize>) -> usize {

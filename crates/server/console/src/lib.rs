@@ -13,6 +13,8 @@ mod members;
 mod overview;
 mod session;
 mod snapshot;
+mod token;
+mod yaml;
 
 use access::Credentials;
 use access::connection::{ConnInfo, GatewayName};
@@ -37,6 +39,9 @@ use web::with_type;
 /// What the consoles of all client threads share.
 pub struct Shared {
     write: bool,
+    max_txn_ops: u64,
+    max_request_bytes: u64,
+    common_flags: Vec<String>,
     hosts: guard::Hosts,
     files: files::Files,
     members: members::Members,
@@ -47,6 +52,9 @@ impl Shared {
     pub fn new(config: &Config, tls: ConsoleTls) -> Arc<Shared> {
         Arc::new(Shared {
             write: config.console.write,
+            max_txn_ops: config.max_txn_ops,
+            max_request_bytes: config.max_request_bytes,
+            common_flags: config.console.common_flags.clone(),
             hosts: guard::Hosts::new(&config.console),
             files: files::Files::default(),
             members: members::Members::new(tls.connector, config),
@@ -88,7 +96,11 @@ async fn serve(State(console): State<Arc<Console>>, mut request: Request) -> Res
     if let Some(name) = request.extensions_mut().remove::<ConnInfo>().and_then(|conn| conn.common_name) {
         request.extensions_mut().insert(GatewayName(name));
     }
+    let has_token_header = token::move_to_authorization(request.headers_mut());
     let mut response = console.route(request).await;
+    if has_token_header {
+        token::avoid_challenge(&mut response);
+    }
     guard::mark(response.headers_mut());
     response
 }
@@ -106,7 +118,7 @@ impl Console {
         }
         let response = if path == snapshot::PATH && request.method() == Method::GET {
             snapshot::download(self, request).await
-        } else if let Some(refusal) = guard::refuse_call(&request) {
+        } else if let Some(refusal) = guard::refuse_call(&request, &self.shared.hosts) {
             self.log_refusal(&request, "the request does not come from the console's own page").await;
             Ok(refusal)
         } else if is_api {
@@ -120,7 +132,7 @@ impl Console {
     fn log_refusal(&self, request: &Request, why: &str) -> impl Future<Output = ()> + use<> {
         let method = match request.uri().path() {
             "/api/overview" => Some(GrpcMethod::Diagnose),
-            "/api/children" | "/api/history" => Some(GrpcMethod::Range),
+            "/api/children" | "/api/history" | "/api/deleted" => Some(GrpcMethod::Range),
             "/api/move-leader" => Some(GrpcMethod::MoveLeader),
             "/api/defragment" => Some(GrpcMethod::Defragment),
             snapshot::PATH => Some(GrpcMethod::Snapshot),
@@ -151,6 +163,9 @@ impl Console {
             }
             "/api/children" => keys::children(self, &caller, self.parse(&caller, body).await?).await,
             "/api/history" => keys::history(self, &caller, self.parse(&caller, body).await?).await,
+            "/api/deleted" => keys::deleted(self, &caller, self.parse(&caller, body).await?).await,
+            "/api/check-yaml" => yaml::check(self, &caller, self.parse(&caller, body).await?).await,
+            "/api/common-flags" => session::common_flags(self, &caller).await,
             "/api/move-leader" => maintenance::move_leader(self, &caller, self.parse(&caller, body).await?).await,
             "/api/defragment" => maintenance::defragment(self, &caller, self.parse(&caller, body).await?).await,
             snapshot::PATH => snapshot::issue_ticket(self, &caller).await,

@@ -1,6 +1,7 @@
-//! `/api/session`: who the caller is, and what the console permits.
+//! `/api/session`: who the caller is, and what the console permits. `/api/common-flags`: how this member was started.
 
 use super::{Caller, Console, base64};
+use member::failure::status;
 use proto::authpb::Permission;
 use proto::authpb::permission::Type;
 use proto::calls::Method;
@@ -31,7 +32,15 @@ pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> 
         "cluster_id": shared.identity.cluster_id.to_string(),
         "version": shared.identity.version.to_string(),
         "client_urls": member.map_or(&[][..], |member| &member.client_urls),
+        "max_txn_ops": known.as_ref().map(|_| console.shared.max_txn_ops),
+        "max_request_bytes": known.as_ref().map(|_| console.shared.max_request_bytes),
     }))
+}
+
+/// For those who may add a member, which should get the same flags.
+pub async fn common_flags(console: &Console, caller: &Caller) -> Result<Value, Status> {
+    caller.credentials().require(&console.handle, Method::MemberAdd.privilege()).await.map_err(status)?;
+    Ok(json!({ "flags": console.shared.common_flags }))
 }
 
 fn permission(permission: &Permission) -> Value {

@@ -1,6 +1,6 @@
-//! Look-ups in the key index alone, for browsing: the next key, and the changes of a key.
+//! Look-ups in the key index alone, for browsing: the next key, deleted keys, and the changes of a key.
 
-use crate::index::{KeyMeta, KeyRange};
+use crate::index::{Direction, KeyMeta, KeyRange};
 use crate::view::Image;
 
 /// A put or a deletion of a key.
@@ -15,6 +15,21 @@ impl Image {
     /// The current keys of a range in key order, by etcd's rules for `range_end`.
     pub fn keys<'a>(&'a self, key: &'a [u8], range_end: &'a [u8]) -> impl Iterator<Item = (&'a [u8], KeyMeta)> {
         self.index.alive(KeyRange::new(key, range_end), self.revision).map(|(entry, meta)| (entry.key(), meta))
+    }
+
+    /// Every key of a range that the index knows. One that is deleted, and whose last value can still be read, comes
+    /// with the revision of the deletion and its state before.
+    pub fn deletions<'a>(
+        &'a self,
+        key: &'a [u8],
+        range_end: &'a [u8],
+    ) -> impl Iterator<Item = (&'a [u8], Option<(i64, KeyMeta)>)> {
+        self.index.within(KeyRange::new(key, range_end).bounds(), Direction::Forward).map(|entry| {
+            let last = entry.last();
+            let revision = last.revision.main;
+            let before = (last.is_tombstone() && revision > self.compact_revision).then(|| entry.meta_at(revision - 1));
+            (entry.key(), before.flatten().map(|before| (revision, before)))
+        })
     }
 
     /// The changes of a key up to revision `at` that no compaction has removed, newest first. The oldest may be older

@@ -66,6 +66,22 @@ impl Settings {
         self.given[index].as_deref()
     }
 
+    /// The value of a flag that was set, wherever it came from, as a command line would have it.
+    pub fn text_at(&self, index: usize) -> Option<String> {
+        self.given_at(index)?;
+        Some(match &self.values[index] {
+            Value::Bool(value) => value.to_string(),
+            Value::Uint(value) => value.to_string(),
+            Value::Int(value) => value.to_string(),
+            Value::Duration(nanos) => crate::format_duration((*nanos).into()),
+            Value::Text(text) => text.clone(),
+            Value::Urls(urls) => urls.iter().map(Url::to_string).collect::<Vec<_>>().join(","),
+            Value::Words(words) => words.join(","),
+            Value::Gates(gates) => gates.to_string(),
+            Value::Ignored => return None,
+        })
+    }
+
     /// Reports whether this string would give the flag its current value. An invalid one would not.
     pub fn agrees(&self, index: usize, word: &str) -> bool {
         let mut other = Settings::defaults();
