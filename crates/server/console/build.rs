@@ -9,7 +9,7 @@ const FOLDER: &str = "assets";
 /// Files for tools, not for browsers.
 const LEFT_OUT: [&str; 3] = ["node_modules", "package.json", "tsconfig.json"];
 /// In the order of the cascade.
-const STYLE_SHEETS: [&str; 5] = ["base", "layout", "parts", "tables", "keys"];
+const STYLE_SHEETS: [&str; 6] = ["base", "layout", "parts", "tables", "keys", "editor"];
 const TYPES: [(&str, &str); 4] = [
     ("html", "text/html; charset=utf-8"),
     ("js", "text/javascript; charset=utf-8"),

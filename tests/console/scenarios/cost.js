@@ -137,7 +137,7 @@ export default function () {
     assert((await tab.role("treeitem").count()) < 110);
     await tab.fill("Prefix", "/flat/");
     await tab.fill("From key", keyOf(half - 2));
-    await tab.press("Search");
+    await tab.press("Show");
     await tab.role("treeitem", new RegExp(`^${number(half - 1)}`)).waitFor();
     assert.equal(await tab.role("treeitem").count(), 2);
     await tab.visit("keys", { key: keyOf(options.keys - 1) });

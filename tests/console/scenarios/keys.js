@@ -57,7 +57,7 @@ export default function () {
     await member.putAll([["tree/a/1", "one"], ["tree/a/2", "two"], ["tree/b", "other"]]);
     const tab = await Tab.open(t, member);
     await tab.visit("keys", { prefix: "tree/" });
-    await tab.role("button", "Search").focus();
+    await tab.role("button", "Show").focus();
     for (const key of ["Tab", "ArrowRight"]) await tab.page.keyboard.press(key);
     await tab.role("treeitem", /^2 /).waitFor();
     for (const key of ["ArrowDown", "ArrowDown", "Enter"]) await tab.page.keyboard.press(key);
@@ -70,7 +70,7 @@ export default function () {
     await tab.visit("keys");
     await tab.fill("Prefix", "zone::");
     await tab.fill("Separator", "::");
-    await tab.press("Search");
+    await tab.press("Show");
     await tab.role("treeitem", /^100:: /).click();
     assert(await tab.page.evaluate(() => document.documentElement.scrollHeight <= innerHeight));
     await tab.role("treeitem", /^name /).click();
@@ -129,6 +129,7 @@ export default function () {
     await tab.press("Edit");
     assert.equal(await member.get("edited"), "first");
     await tab.fill("Value", "mine");
+    await tab.press("Review changes");
     await member.put("edited", "theirs");
     await tab.press("Save");
     await tab.sees("Somebody has changed this key");
@@ -150,6 +151,7 @@ export default function () {
     const values = () => Promise.all(["gone/a", "gone/c", "gone0"].map((key) => member.get(key)));
     const tab = await Tab.open(t, member);
     await tab.visit("keys", { prefix: "gone/" });
+    await tab.press("More");
     await tab.press("Delete all");
     await tab.sees("This deletes 2 keys");
     await member.put("gone/c", "3");
@@ -160,7 +162,7 @@ export default function () {
     await tab.sees("Deleted 3 keys");
     assert.deepEqual(await values(), [undefined, undefined, "stays"]);
     await tab.press("Undo");
-    await tab.press("Restore");
+    await tab.press("Restore 3 keys");
     await tab.sees("Restored 3 keys");
     assert.deepEqual(await values(), ["1", "3", "stays"]);
   });

@@ -4,10 +4,11 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { after, before, test } from "node:test";
 import { Tab } from "../support/browser.js";
-import { Member, TIMING, base64, eventually, initialCluster, scratch, startCluster, stopAll } from "../support/cluster.js";
+import { Member, TIMING, base64, eventually, initialCluster, scratch, spawnChild, startCluster, stopAll } from "../support/cluster.js";
+import { options } from "../support/options.js";
 
 /** Presses a dialog's button until the cluster accepts: it refuses changes of members for some seconds after the last one. */
 function confirm(tab, name, title) {
@@ -106,7 +107,9 @@ export default function () {
     await confirm(tab, "Add as learner", "Add a member");
     await tab.sees(`${joining.name}=${joining.peerUrl}`);
     await tab.inspect("add-member");
-    await joining.start([initialCluster([...members, joining]), "--initial-cluster-state=existing", ...TIMING]).ready();
+    const shown = await tab.page.locator("dialog pre").first().innerText();
+    for (const flag of [...TIMING, `--advertise-client-urls ${joining.url}`]) assert(shown.includes(flag), `${flag} in ${shown}`);
+    joining.child = spawnChild("bash", ["-c", `exec ${resolve(options.ours)}/${shown}`], { cwd: scratch, stdio: "ignore" });
     await confirm(tab, "Promote", "Bring the new member in");
     assert.equal(await voters(), 4);
     await tab.press("Remove etcd-4");

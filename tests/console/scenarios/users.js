@@ -3,45 +3,26 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { PAGES, Tab } from "../support/browser.js";
-import { startCluster } from "../support/cluster.js";
+import { base64, startWithUsers } from "../support/cluster.js";
 
 const TOKEN_TTL_SECS = 1;
 
-async function logIn(tab, name, password = `${name}-pw`) {
-  await tab.fill("User", name);
-  await tab.fill("Password", password);
-  await tab.press("Log in");
-}
-
-async function openAs(t, member, name) {
-  const tab = await Tab.open(t, member);
-  await tab.page.goto(member.console);
-  await logIn(tab, name);
-  await tab.loaded();
-  return tab;
-}
-
 export default function () {
   let member;
-  const becomeRoot = async () => (member.token = (await member.call("auth/authenticate", { name: "root", password: "root-pw" })).token);
   before(async () => {
-    [member] = await startCluster(1, ["--console-write"]);
+    member = await startWithUsers();
     await member.putAll([["app/mode", "visible"], ["private/secret", "secret"]]);
-    await member.addUser("root");
-    await member.addUser("app", { type: "READWRITE", key: "app/", end: "app0" });
     await member.addUser("nobody");
-    await member.call("auth/enable");
-    await becomeRoot();
   });
   after(() => member.kill());
 
   test("a user without rights sees no key on any page, and is told why", async (t) => {
     const tab = await Tab.open(t, member);
     await tab.page.goto(member.console);
-    await logIn(tab, "nobody", "wrong");
+    await tab.logIn("nobody", "wrong");
     await tab.sees("invalid user ID or password");
     await tab.inspect("login");
-    await logIn(tab, "nobody");
+    await tab.logIn("nobody");
     await tab.loaded();
     for (const [route] of PAGES) {
       await tab.visit(route, route === "watch" ? { key: "", rev: 1 } : {});
@@ -55,26 +36,79 @@ export default function () {
   });
 
   test("a user starts at the keys that it may read, and keeps an edit when its token is revoked", async (t) => {
-    const tab = await openAs(t, member, "app");
+    const tab = await Tab.openAs(t, member, "app");
     await tab.visit("keys");
     await tab.role("treeitem", /^mode/).click();
     await tab.press("Edit");
     await tab.fill("Value", "typed before the end");
     await member.call("auth/user/changepw", { name: "app", password: "new" });
     await tab.sees("Your session has ended");
-    await logIn(tab, "app", "new");
+    await tab.logIn("app", "new");
+    await tab.press("Review changes");
     await tab.press("Save");
     await tab.sees("Saved at revision");
     assert.equal(await member.get("app/mode"), "typed before the end");
+    await tab.visit("users");
+    assert.equal(await tab.role("button", /^(New|Edit|Delete)/).count(), 0);
+  });
+
+  test("root adds, changes and deletes a role and a user", async (t) => {
+    const tab = await Tab.openAs(t, member, "root");
+    const permissions = async () => (await member.call("auth/role/get", { role: "shop" })).perm;
+    const logsIn = (password) => member.call("auth/authenticate", { name: "ann", password });
+    await tab.visit("users");
+    for (const name of ["New role", "Add a permission"]) await tab.press(name);
+    await tab.fill("Name", "shop");
+    await tab.role("textbox", "Key or prefix").first().fill("shop/");
+    await tab.press("Save");
+    await tab.sees("Each permission needs a key");
+    await tab.role("combobox", "To").last().selectOption("One key");
+    await tab.role("textbox", "Key or prefix").last().fill("flag\\xff");
+    await tab.inspect("role");
+    await tab.press("Save");
+    await tab.sees("Saved the role shop");
+    const prefix = { key: base64("shop/"), range_end: base64("shop0") };
+    assert.deepEqual(await permissions(), [{ key: btoa("flag\xff") }, prefix]);
+    await tab.press("Edit the role shop");
+    await tab.role("button", "Remove this permission").first().click();
+    await tab.role("combobox", "Access").selectOption("Read and write");
+    await tab.press("Save");
+    await tab.sees("Saved the role shop");
+    assert.deepEqual(await permissions(), [{ permType: "READWRITE", ...prefix }]);
+
+    await tab.press("New user");
+    await tab.fill("Name", "ann");
+    for (const name of ["Password", "Password again"]) await tab.fill(name, "first ");
+    await tab.role("checkbox", "app").check();
+    await tab.inspect("user");
+    await tab.press("Save");
+    await tab.press("Edit the user ann");
+    await logsIn("first ");
+    for (const name of ["New password", "Password again"]) await tab.fill(name, "second");
+    for (const name of ["app", "shop"]) await tab.role("checkbox", name).click();
+    await tab.press("Save");
+    await tab.sees("Saved the user ann");
+    await logsIn("second");
+    assert.deepEqual((await member.call("auth/user/get", { name: "ann" })).roles, ["shop"]);
+    for (const what of ["role shop", "user ann"]) {
+      for (const name of [`Delete the ${what}`, "Delete"]) await tab.press(name);
+      await tab.sees(`Deleted the ${what}`);
+    }
+    await assert.rejects(permissions(), /role name not found/);
+    await assert.rejects(logsIn("second"), /authentication failed/);
   });
 
   test("a read-only console offers no change", async (t) => {
     await member.kill();
     await member.start(member.flags.filter((flag) => flag !== "--console-write")).ready();
-    const tab = await openAs(t, member, "root");
+    const tab = await Tab.openAs(t, member, "root");
     await tab.visit("keys", { key: "private/secret" });
     await tab.role("group", "Value").waitFor();
     assert.equal(await tab.role("button", /New key|Edit|Delete/).count(), 0);
+    await tab.press("More");
+    assert.deepEqual(await tab.page.locator(".menu button").allInnerTexts(), ["Download the value", "Export"]);
+    await tab.visit("users");
+    assert.equal(await tab.role("button", /^(New|Edit|Delete)/).count(), 0);
     await tab.visit("cluster");
     await tab.press("Compact");
     await tab.sees("etcdctl compaction");
@@ -86,7 +120,7 @@ export default function () {
     await member.start([...member.flags, `--auth-token-ttl=${TOKEN_TTL_SECS}`]).ready();
     const tab = await Tab.open(t, member);
     await tab.page.goto(member.console);
-    await logIn(tab, "root");
+    await tab.logIn("root");
     // Each call renews a token, but the page pauses for longer than this one lives.
     await tab.sees("Your session has ended");
   });

@@ -6,6 +6,7 @@ import { createRequire } from "node:module";
 import { delimiter, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { TIMEOUT_MS, eventually } from "./cluster.js";
+import { PROXY_HOST } from "./nginx.js";
 import { options } from "./options.js";
 
 // The packages are outside the checkout, where `install` has put them.
@@ -19,6 +20,7 @@ export const PAGES = Object.entries({
   cluster: "Cluster",
   users: "Users and roles",
   keys: "Keys",
+  search: "Search",
   watch: "Watch",
   leases: "Leases",
   locks: "Locks and elections",
@@ -34,7 +36,7 @@ export const PHONE = { width: 375, height: 740 };
 const executablePath = process.env.CHROMIUM ?? process.env.PATH.split(delimiter).map((folder) => join(folder, "chromium")).find(existsSync);
 assert(executablePath, "chromium is not in PATH; install it, or set CHROMIUM");
 const args = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"];
-export const browser = await chromium.launch({ executablePath, args });
+export const browser = await chromium.launch({ executablePath, args: [...args, "--no-proxy-server", `--host-resolver-rules=MAP ${PROXY_HOST} 127.0.0.1`] });
 
 /** Waits until Chromium's processes together use less than a tenth of a processor. */
 export async function browserRests() {
@@ -60,15 +62,30 @@ export class Tab {
     context.setDefaultTimeout(TIMEOUT_MS);
     const page = await context.newPage();
     page.on("pageerror", (error) => tab.#faults.push(error.stack));
-    // Chromium logs each refused call too, and some are expected.
-    page.on("console", (message) => message.type() === "error" && !message.text().startsWith("Failed to load resource") && tab.#faults.push(message.text()));
-    page.on("request", (request) => new URL(request.url()).origin !== member.console && tab.#faults.push(`request to ${request.url()}`));
+    // Chromium logs each refused call too, and some are expected. So is its note on a header that needs TLS.
+    const expected = /^(Failed to load resource|The Cross-Origin-Opener-Policy header has been ignored)/;
+    page.on("console", (message) => message.type() === "error" && !expected.test(message.text()) && tab.#faults.push(message.text()));
+    page.on("request", (request) => new URL(request.url()).origin !== new URL(member.console).origin && tab.#faults.push(`request to ${request.url()}`));
     page.on("response", (response) => response.status() === 404 && tab.#faults.push(`not found: ${response.url()}`));
     t.after(async () => {
       await context.close();
       assert.deepEqual(tab.#faults, []);
     });
     return Object.assign(tab, { page, member });
+  }
+
+  static async openAs(t, member, name) {
+    const tab = await Tab.open(t, member);
+    await tab.page.goto(member.console);
+    await tab.logIn(name);
+    await tab.loaded();
+    return tab;
+  }
+
+  async logIn(name, password = `${name}-pw`) {
+    await this.fill("User", name);
+    await this.fill("Password", password);
+    await this.press("Log in");
   }
 
   /** Goes to a route, and waits until the page has its data. */
@@ -108,10 +125,15 @@ export class Tab {
     });
   }
 
+  /** Saves what is on the screen, if pictures are wanted. */
+  async picture(name, fullPage = false) {
+    if (options.screenshots) await this.page.screenshot({ path: join(options.screenshots, `${name}.png`), fullPage });
+  }
+
   /** Checks the present state with axe in both colour schemes, and that it fits a phone. Saves pictures under `name`. */
   async inspect(name) {
     const { page } = this;
-    const save = (kind) => options.screenshots && page.screenshot({ path: join(options.screenshots, `${name}-${kind}.png`), fullPage: true });
+    const save = async (kind) => this.picture(`${name}-${kind}`, !(await page.locator("dialog[open]").count()));
     if (await page.evaluate("!window.axe")) await page.evaluate(`${axe.source}; null`);
     const found = [];
     // Only the rule for contrast depends on the colours.
@@ -123,7 +145,7 @@ export class Tab {
     }
     await page.setViewportSize(PHONE);
     await save("phone");
-    const width = await page.evaluate(() => document.documentElement.scrollWidth);
+    const width = await page.evaluate(() => Math.max(...[...document.querySelectorAll("html, .dialog-body")].map((box) => box.scrollWidth)));
     if (width > PHONE.width) found.push(`${width} pixels wide on a phone`);
     await page.setViewportSize(DESKTOP);
     this.#faults.push(...found.map((fault) => `${name}: ${fault}`));

@@ -21,6 +21,15 @@ process.on("exit", () => {
 });
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
+export const freePort = () => nextPort++;
+
+/** A process that ends with this one at the latest. */
+export function spawnChild(...args) {
+  const child = spawn(...args);
+  children.add(child);
+  return child;
+}
+
 /** Repeats `attempt` until it does not throw. */
 export async function eventually(attempt, timeoutMs = TIMEOUT_MS) {
   for (const deadline = Date.now() + timeoutMs; ; await sleep(100)) {
@@ -47,8 +56,7 @@ export class Member {
     this.flags = flags;
     const urls = { "listen-client": this.url, "advertise-client": this.url, "listen-peer": this.peerUrl, "initial-advertise-peer": this.peerUrl, "listen-console": this.console };
     const own = [`--name=${this.name}`, `--data-dir=${this.data}`, "--bcrypt-cost=4", ...Object.entries(urls).map(([flag, url]) => `--${flag}-urls=${url}`)];
-    this.child = spawn(join(options.ours, "etcd"), [...own, ...flags], { stdio: ["ignore", "ignore", openSync(`${this.data}.log`, "a")] });
-    children.add(this.child);
+    this.child = spawnChild(join(options.ours, "etcd"), [...own, ...flags], { stdio: ["ignore", "ignore", openSync(`${this.data}.log`, "a")] });
     return this;
   }
 
@@ -91,8 +99,16 @@ export class Member {
 
   /** The value as text, or `undefined`. */
   async get(key) {
+    return (await this.bytes(key))?.toString();
+  }
+
+  async bytes(key) {
     const { kvs } = await this.call("kv/range", { key: base64(key) });
-    return kvs && Buffer.from(kvs[0].value ?? "", "base64").toString();
+    return kvs && Buffer.from(kvs[0].value ?? "", "base64");
+  }
+
+  async becomeRoot() {
+    this.token = (await this.call("auth/authenticate", { name: "root", password: "root-pw" })).token;
   }
 
   /** The password is the name and `-pw`. The role has the name of the user. */
@@ -114,6 +130,16 @@ export async function startCluster(size, flags = []) {
   for (const member of members) member.start([initialCluster(members), ...(size > 1 ? TIMING : []), ...flags]);
   await Promise.all(members.map((member) => member.ready()));
   return members;
+}
+
+/** One member whose console may write, with the users `root` and `app`, who may read and write under `app/`. */
+export async function startWithUsers() {
+  const [member] = await startCluster(1, ["--console-write"]);
+  await member.addUser("root");
+  await member.addUser("app", { type: "READWRITE", key: "app/", end: "app0" });
+  await member.call("auth/enable");
+  await member.becomeRoot();
+  return member;
 }
 
 export const stopAll = (members) => Promise.all(members.map((member) => member.kill()));

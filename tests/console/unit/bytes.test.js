@@ -44,6 +44,6 @@ test("64-bit numbers stay exact", () => {
 });
 
 test("sizes and time spans", () => {
-  assert.deepEqual([0, 1023, 1536, "2147483648"].map(size), ["0 B", "1,023 B", "1.5 KiB", "2 GiB"]);
+  assert.deepEqual([0, 1023, 1536, "2147483648"].map(size), ["0 B", "1 KiB", "1.5 KiB", "2 GiB"]);
   assert.deepEqual([-1, 59, 3600, 90061].map(span), ["0 s", "59 s", "1 h", "1 d 1 h"]);
 });

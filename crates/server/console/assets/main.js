@@ -14,8 +14,9 @@ const PAGES = new Map(
   Object.entries({
     overview: () => import("./pages/overview.js"),
     cluster: () => import("./pages/cluster/index.js"),
-    users: () => import("./pages/users.js"),
+    users: () => import("./pages/users/index.js"),
     keys: () => import("./pages/keys/index.js"),
+    search: () => import("./pages/search.js"),
     watch: () => import("./pages/watch.js"),
     leases: () => import("./pages/leases.js"),
     locks: () => import("./pages/locks.js"),
@@ -48,7 +49,9 @@ async function show(name, params) {
   shown = { name, page, lifetime };
   for (const link of document.querySelectorAll("#pages a"))
     link.ariaCurrent = link.getAttribute("href") === `#/${name}` ? "page" : null;
-  for (const dialog of document.querySelectorAll("dialog")) if (!dialog.matches(".login")) dialog.close();
+  // A dialog with unsaved work asks first.
+  for (const dialog of document.querySelectorAll("dialog:not(.login)"))
+    dialog.dispatchEvent(new Event("cancel", { cancelable: true }));
   if (previous?.name !== name) replace(find("#result"));
   /** @type {Promise<unknown> | undefined} */
   let loading;

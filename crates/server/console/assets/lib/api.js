@@ -84,12 +84,17 @@ async function post(path, body, signal) {
   const headers = {
     "Content-Type": "application/json",
     "X-Quorate-Console": "1",
-    ...(token ? { Authorization: token } : {}),
+    // `Authorization` is left to a proxy that asks for a password of its own.
+    "X-Quorate-Token": token ?? "",
   };
-  const response = await fetch(path, { method: "POST", headers, body: JSON.stringify(body), signal }).catch((error) => {
+  // A relative address would inherit a password in the page's, which `fetch` refuses.
+  const url = new URL(path, location.origin + location.pathname);
+  const response = await fetch(url, { method: "POST", headers, body: JSON.stringify(body), signal }).catch((error) => {
     throw noAnswer(error, signal);
   });
   if (response.ok) return response;
+  if (response.status === 413)
+    throw new ApiError(Code.INVALID, "a proxy refuses a request of this size; in nginx, raise client_max_body_size");
   // A proxy in between answers in a form of its own.
   const failure = await response.json().catch(() => ({}));
   const { code, message } = typeof failure.error === "object" ? failure.error : failure;

@@ -8,23 +8,26 @@ export const count = (value) => String(BigInt(value ?? 0)).replace(/\B(?=(\d{3})
 /** @param {Integer} value @param {string} noun */
 export const plural = (value, noun) => `${count(value)} ${noun}${Number(value) === 1 ? "" : "s"}`;
 
-/** A measured figure, with three digits. @param {number} value */
-export const figure = (value) =>
-  value >= 999.5 && Number.isFinite(value) ? count(Math.round(value)) : String(Number(value.toPrecision(3)));
+/** A measured figure: whole from 10 on, and below that with two digits at most. @param {number} value */
+export function figure(value) {
+  if (!Number.isFinite(value)) return String(value);
+  if (value > 0 && value < 0.005) return "< 0.01";
+  return value >= 9.95 ? count(Math.round(value)) : String(Number(value.toFixed(value < 1 ? 2 : 1)));
+}
 
 /** @param {Integer} bytes */
 export function size(bytes) {
   const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
-  let value = Number(bytes ?? 0);
+  let value = Math.round(Number(bytes ?? 0));
   let unit = 0;
-  for (; value >= 1024; unit++) value /= 1024;
-  return `${figure(value)} ${units[unit]}`;
+  for (; value >= 999.5 && unit < units.length - 1; unit++) value /= 1024;
+  return `${figure(unit ? Math.max(1, value) : value)} ${units[unit]}`;
 }
 
 /** The time that a call took. @param {number} seconds */
 export function latency(seconds) {
   if (seconds === 0) return "0 ms";
-  return seconds >= 1 ? `${figure(seconds)} s` : `${figure(seconds * 1000)} ms`;
+  return seconds >= 0.9995 ? `${figure(seconds)} s` : `${figure(seconds * 1000)} ms`;
 }
 
 /** A time span in its two largest units. @param {number} seconds */
@@ -38,6 +41,20 @@ export function span(seconds) {
     .slice(first, first + 2)
     .join(" ")
     .trim();
+}
+
+/** The seconds of a time such as `90`, `15m` or `1 h 30 min`. @param {string} text */
+export function parseSpan(text) {
+  /** @type {Record<string, number>} */
+  const units = { s: 1, m: 60, min: 60, h: 3600, d: 86400 };
+  const words = text.trim().replace(/^\d+$/, "$&s");
+  let seconds = 0;
+  const rest = words.replace(
+    /(\d+(?:\.\d)?)\s*(min|[smhd])\s*/g,
+    (_, amount, unit) => ((seconds += amount * units[unit]), ""),
+  );
+  if (rest || seconds < 1) throw new Error(`“${text}” is not a time to live. Write it as 90s, 15m, 1h30m or 7d.`);
+  return Math.round(seconds);
 }
 
 /** @param {number} value */

@@ -12,6 +12,8 @@
  * @property {{key: string, range_end: string, read: boolean, write: boolean}[]} permissions
  * @property {string} member_name
  * @property {string[]} client_urls
+ * @property {number} max_txn_ops
+ * @property {number} max_request_bytes
  */
 
 /**
@@ -99,20 +101,31 @@
  */
 
 /**
+ * @typedef {{key: string, value_size?: string, in_key?: boolean, excerpt?: string, match_start?: string, match_end?:
+ *   string}} SearchHit
+ */
+
+/**
  * The response of each path that the console reads.
  * @typedef {{
  *   "api/session": Session,
  *   "api/overview": Overview,
  *   "api/children": Children,
  *   "api/history": History,
+ *   "api/deleted": {compact_revision: number, next: string | null, keys: {key: string, revision: number,
+ *     leased: boolean}[]},
+ *   "api/check-yaml": {problem: import("./json.js").Problem | null},
+ *   "api/common-flags": {flags: string[]},
  *   "api/move-leader": {},
  *   "api/defragment": {},
  *   "api/snapshot": {url: string, file_name: string},
  *   "v3/kv/range": RangeResponse,
- *   "v3/kv/txn": Headed & {succeeded?: boolean, responses?: {response_delete_range?: {deleted?: string}}[]},
+ *   "v3/kv/txn": Headed & {succeeded?: boolean, responses?: {response_delete_range?: {deleted?: string},
+ *     response_range?: RangeResponse}[]},
  *   "v3/kv/compaction": {},
  *   "v3/lease/leases": {leases?: {ID: string}[]},
  *   "v3/lease/timetolive": {TTL?: string, grantedTTL?: string, keys?: string[]},
+ *   "v3/lease/grant": {ID: string},
  *   "v3/lease/revoke": {},
  *   "v3/cluster/member/add": {member: {ID: string}},
  *   "v3/cluster/member/promote": {},
@@ -120,8 +133,18 @@
  *   "v3/maintenance/alarm": {},
  *   "v3/auth/user/list": {users?: string[]},
  *   "v3/auth/user/get": {roles?: string[]},
+ *   "v3/auth/user/add": {},
+ *   "v3/auth/user/changepw": {},
+ *   "v3/auth/user/grant": {},
+ *   "v3/auth/user/revoke": {},
+ *   "v3/auth/user/delete": {},
+ *   "v3/auth/role/add": {},
+ *   "v3/auth/role/grant": {},
+ *   "v3/auth/role/revoke": {},
+ *   "v3/auth/role/delete": {},
  *   "v3/auth/role/list": {roles?: string[]},
  *   "v3/auth/role/get": {perm?: {permType?: "READ" | "WRITE" | "READWRITE", key?: string, range_end?: string}[]},
+ *   "v3/quorate/search": {hits?: SearchHit[], next_key?: string, revision?: string, scanned?: string},
  *   "v3/quorate/usage": {total?: PrefixUsage, prefixes?: PrefixUsage[], more?: boolean, window_ms?: string},
  *   "v3/quorate/top": {window_ms?: string, total?: Load, callers?: Load[], prefixes?: Load[], methods?: Load[],
  *     holdings?: Holding[], slow_requests?: SlowRequest[]},

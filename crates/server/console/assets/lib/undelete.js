@@ -1,49 +1,66 @@
-// Brings deleted keys back from the history.
+// Finds deleted keys in the history, and brings them back.
 
-import { Code, hasCode } from "./api.js";
-import { leaseExists, putIfUnchanged, readRange } from "./store.js";
+import { call } from "./api.js";
+import { fromBase64 } from "./bytes.js";
+import { KEYS_MAX, commit, transactions } from "./plan.js";
+import { leaseExists, readRange, wireRange } from "./store.js";
 
-/** @import { KeyRange } from "./bytes.js" */
-/** @import { Entry } from "./store.js" */
+/** @import { Bytes, KeyRange } from "./bytes.js" */
+/** @import { Change } from "./plan.js" */
+/**
+ * @typedef {{revision: number, keys: Bytes[], leased: boolean}} Deletion The keys, in their order, that one revision
+ *   has deleted and that don't exist again. `leased` says that all of them had a lease.
+ */
 
 const PAGE = 100;
 
-/**
- * Puts back the keys that `range` had at `revision`. It skips keys that exist again, and keys whose lease has ended,
- * which would be gone anyway. This takes many transactions; if one fails, a second run finishes the work.
- * @param {KeyRange} range
- * @param {bigint} revision
- * @param {AbortSignal} signal
- * @param {(restored: number) => void} progress
- */
-export async function undelete(range, revision, signal, progress) {
-  let [restored, seen] = [0, 0];
-  for (let key = range.key, more = true; more;) {
-    const page = await readRange({ key, end: range.end }, { revision: String(revision), limit: PAGE }, signal);
-    const alive = new Set(["0"]);
-    for (const lease of new Set(page.entries.map((entry) => entry.lease)))
-      if (lease !== "0" && (await leaseExists(lease))) alive.add(lease);
-    restored += await putAbsent(page.entries.filter((entry) => alive.has(entry.lease)));
-    seen += page.entries.length;
-    progress(restored);
-    [key, more] = [`${page.entries.at(-1)?.key}\0`, page.more];
+/** The newest first. With `more`, only the first keys of the range were looked at. @param {KeyRange} range */
+export async function findDeletions(range) {
+  /** @type {Map<number, Deletion>} */
+  const found = new Map();
+  for (let [from, total] = [range.key, 0]; ;) {
+    const { keys, next, compact_revision } = await call("api/deleted", wireRange({ key: from, end: range.end }));
+    for (const { key, revision, leased } of keys) {
+      const deletion = found.get(revision) ?? { revision, keys: [], leased };
+      deletion.keys.push(fromBase64(key));
+      deletion.leased &&= leased;
+      found.set(revision, deletion);
+    }
+    if (next === null || (total += keys.length) >= KEYS_MAX) {
+      const deletions = [...found.values()].sort((a, b) => b.revision - a.revision);
+      return { deletions, more: next !== null, compacted: compact_revision };
+    }
+    from = fromBase64(next);
   }
-  return { restored, skipped: seen - restored };
 }
 
 /**
- * Halves a batch until its parts are small enough for the server and free of keys that exist.
- * @param {Entry[]} entries
- * @returns {Promise<number>}
+ * Puts the keys of a deletion back. It skips keys that exist again, and keys whose lease has ended, which would be gone
+ * anyway. This may take many transactions; if one fails, a second run finishes the work.
+ * @param {Deletion} deletion
+ * @param {AbortSignal} signal
+ * @param {(restored: number) => void} progress Is told of each further part.
  */
-async function putAbsent(entries) {
-  if (!entries.length) return 0;
-  try {
-    if (await putIfUnchanged(entries.map((entry) => ({ ...entry, expected: 0n })))) return entries.length;
-  } catch (error) {
-    const tooLarge = hasCode(error, Code.INVALID) || hasCode(error, Code.EXHAUSTED);
-    if (!tooLarge || entries.length === 1) throw error;
+export async function undelete({ revision, keys }, signal, progress) {
+  const [wanted, end] = [new Set(keys), `${keys.at(-1)}\0`];
+  for (let next = 0; next < keys.length;) {
+    // A user may have the right to read one key, but no range.
+    const range = { key: keys[next], end: next === keys.length - 1 ? "" : end };
+    const page = await readRange(range, { revision: String(revision - 1), limit: PAGE }, signal);
+    const entries = page.entries.filter(({ key }) => wanted.has(key));
+    const alive = new Set(["0"]);
+    for (const lease of new Set(entries.map((entry) => entry.lease)))
+      if (lease !== "0" && (await leaseExists(lease))) alive.add(lease);
+    const changes = entries.filter(({ lease }) => alive.has(lease)).map((entry) => [{ ...entry, stored: null }]);
+    for (const group of transactions(changes)) progress(await putAbsent(group));
+    // The first key of each page is one of those wanted.
+    next += Math.max(1, entries.length);
   }
-  const half = entries.length >> 1;
-  return half ? (await putAbsent(entries.slice(0, half))) + (await putAbsent(entries.slice(half))) : 0;
+}
+
+/** Halves a batch until its parts are free of keys that exist. @param {Change[]} changes @returns {Promise<number>} */
+async function putAbsent(changes) {
+  if (await commit(changes)) return changes.length;
+  const half = changes.length >> 1;
+  return half ? (await putAbsent(changes.slice(0, half))) + (await putAbsent(changes.slice(half))) : 0;
 }

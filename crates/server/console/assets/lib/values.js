@@ -25,7 +25,9 @@ let schema;
 /** @param {Bytes} bytes */
 async function kubernetesObject(bytes) {
   const { decodeObject } = await import("../kubernetes/object.js");
-  schema ??= /** @type {Schema} */ (await (await fetch(new URL("../kubernetes/schema.json", import.meta.url))).json());
+  schema ??= /** @type {Schema} */ (
+    await (await fetch(new URL("kubernetes/schema.json", location.origin + location.pathname))).json()
+  );
   return decodeObject(bytes, schema);
 }
 

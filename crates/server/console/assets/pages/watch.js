@@ -39,7 +39,7 @@ const RETRY_MS = 2000;
 
 /** @type {Column<Row>[]} */
 const COLUMNS = [
-  ["Received", (row) => muted(clock(row.time))],
+  ["Received", (row) => h("time", { class: "muted" }, clock(row.time))],
   ["Revision", (row) => count(row.revision), "number"],
   ["Change", ({ kind }) => badge(kind === "Deleted" ? "bad" : kind === "Created" ? "ok" : "plain", kind)],
   ["Key", ({ key }) => h("a", { class: "key", href: href("keys", { key, tab: "history" }) }, key), "wide"],

@@ -6,7 +6,7 @@ import { button, failure, notice, reportFailure } from "./parts.js";
 
 /** @import { Attributes, Child } from "./dom.js" */
 
-/** After a failure the main button may mean something else, which the second half of a double click must not do. */
+/** After a failure or a step the main button may mean something else, which the second half of a double click must not do. */
 const DOUBLE_CLICK_MS = 500;
 
 let lastId = 0;
@@ -20,13 +20,24 @@ export const ESCAPES_HINT = "Write other bytes as \\n, \\t or \\xff, and a backs
 /** @param {string} value @param {Attributes} [attributes] */
 export const input = (value, attributes) => h("input", { type: "text", value, ...VERBATIM, ...attributes });
 
+/** @param {Record<string, string>} options The label of each value. @param {string} chosen */
+export const select = (options, chosen) =>
+  h(
+    "select",
+    {},
+    Object.entries(options).map(([value, label]) => h("option", { value, selected: value === chosen }, label)),
+  );
+
+/** @param {Child} label @param {HTMLInputElement} box */
+export const checkbox = (label, box) => h("label", { class: "check" }, box, h("span", {}, label));
+
 /**
  * The key in a field. Blanks around it come from pasting; those that belong to a key are written `\x20`.
  * @param {HTMLInputElement} control
  */
 export const keyIn = (control) => parseEscaped(control.value.trim());
 
-/** @param {string} label @param {HTMLElement} control @param {{hint?: string, style?: "grow" | "short"}} [options] */
+/** @param {string} label @param {HTMLElement} control @param {{hint?: string, style?: "grow" | "medium" | "short"}} [options] */
 export function field(label, control, { hint, style = "grow" } = {}) {
   control.id = newId();
   if (hint) control.setAttribute("aria-describedby", `${control.id}-hint`);
@@ -77,63 +88,116 @@ export function choice(label, options, chosen, choose) {
 }
 
 /**
- * @typedef {object} DialogOptions
- * @property {string} title
+ * What a dialog shows and does at one time.
+ * @typedef {object} Step
  * @property {Child} body
  * @property {string} [confirm] The label of the main button, if there is one.
- * @property {() => Promise<unknown>} [run] If it throws, the dialog stays open and shows the error.
+ * @property {() => Promise<Step | void>} [run] If it throws, the dialog stays open and shows the error. If it gives a
+ *   step, the dialog goes on to that, and offers the way back to the first.
  * @property {boolean} [danger]
- * @property {string | null} [blocked] Why the action is not allowed.
- * @property {string} [cancel]
  */
 
-/** A modal dialog that runs one action. Its `signal` aborts when it closes. @param {DialogOptions} options */
-export function openDialog({ title, body, confirm, run, danger, blocked, cancel = "Cancel" }) {
+/**
+ * @typedef {object} Frame
+ * @property {string} title
+ * @property {string | null} [blocked] Why the action is not allowed.
+ * @property {string} [cancel]
+ * @property {() => boolean} [unsaved] While this holds, the user is asked before the dialog or the page is closed.
+ * @property {boolean} [wide]
+ */
+
+/** @typedef {Step & Frame} DialogOptions */
+/** @typedef {{signal: AbortSignal, main: HTMLButtonElement, close: () => void, say: (text: string) => void}} Dialog */
+
+/**
+ * Makes every way out of a dialog ask first. Returns what its own button calls.
+ * @param {HTMLDialogElement} dialog
+ * @param {() => boolean} unsaved
+ * @param {AbortSignal} signal
+ */
+function guard(dialog, unsaved, signal) {
+  const body = h("p", {}, "What you have entered is not saved.");
+  /** @param {Event} event */
+  function leave(event) {
+    event.preventDefault();
+    if (!unsaved()) return dialog.close();
+    const run = async () => dialog.close();
+    openDialog({ title: "Discard your changes?", body, confirm: "Discard", cancel: "Keep editing", danger: true, run });
+  }
+  // Browsers don't let a page refuse the event `cancel` twice in a row.
+  dialog.onkeydown = (event) => void (event.key === "Escape" && !event.isComposing && leave(event));
+  dialog.oncancel = (event) => void (event.target === dialog && event.cancelable && leave(event));
+  addEventListener("beforeunload", (event) => void (unsaved() && event.preventDefault()), { signal });
+  return leave;
+}
+
+/**
+ * A modal dialog that runs one action. Its `signal` aborts when it closes.
+ * @param {DialogOptions} options
+ * @returns {Dialog}
+ */
+export function openDialog({ title, blocked, cancel = "Cancel", unsaved = () => false, wide, ...first }) {
   const [id, opener, lifetime] = [newId(), document.activeElement, new AbortController()];
-  const outcome = h("div", { class: "dialog-outcome stack" }, blocked && notice("info", blocked));
-  const main = h(
-    "button",
-    { type: "submit", class: danger ? "danger" : "primary", disabled: Boolean(blocked) },
-    confirm,
-  );
-  const submit = async () => {
+  const outcome = h("div", { class: "dialog-outcome stack" });
+  const [firstBody, laterBody] = [first.body, null].map((body) => h("div", { class: "dialog-body stack" }, body));
+  const main = h("button", { type: "submit", disabled: Boolean(blocked) });
+  const back = button("Back", () => show(first), { class: "back" });
+  const head = h("h2", { id, tabindex: -1 }, title);
+  const say = (/** @type {string} */ text) => replace(outcome, h("p", { class: "muted", role: "status" }, text));
+  /** @type {Step} */
+  let step = first;
+  /** @param {Step} next */
+  function show(next) {
+    const isFirst = (step = next) === first;
+    [firstBody.hidden, back.hidden] = [!isFirst, isFirst];
+    replace(laterBody, !isFirst && step.body);
+    replace(outcome, blocked && notice("info", blocked));
+    Object.assign(main, {
+      textContent: step.confirm,
+      hidden: !step.confirm,
+      className: step.danger ? "danger" : "primary",
+    });
+    // Not on a button, so that a second Enter confirms nothing.
+    /** @type {HTMLElement} */ ((isFirst && firstBody.querySelector("[autofocus]")) || head).focus();
+  }
+  async function submit() {
     if (main.ariaDisabled) return;
-    main.ariaDisabled = "true";
-    replace(outcome, h("p", { class: "muted", role: "status" }, "Working…"));
+    [main.ariaDisabled, back.disabled] = ["true", true];
+    say("Working…");
     try {
-      await run?.();
-      dialog.close();
+      const next = await step.run?.();
+      if (!next) return dialog.close();
+      show(next);
     } catch (error) {
       // If the dialog was closed meanwhile, the failure must still be seen.
-      if (!dialog.open) reportFailure(error);
+      if (!dialog.open && !(error instanceof DOMException && error.name === "AbortError")) reportFailure(error);
       replace(outcome, failure(error));
-      await new Promise((resolve) => setTimeout(resolve, DOUBLE_CLICK_MS));
     }
-    main.ariaDisabled = null;
-  };
+    back.disabled = false;
+    setTimeout(() => (main.ariaDisabled = null), DOUBLE_CLICK_MS);
+  }
   const onclose = () => {
     lifetime.abort();
     dialog.remove();
     if (!opener?.isConnected && !document.querySelector("dialog[open]")) find("h1").focus();
   };
-  const head = h("h2", { id, tabindex: -1 }, title);
-  const foot = h(
-    "div",
-    { class: "dialog-foot" },
-    button(cancel, () => dialog.close()),
-    confirm && main,
-  );
-  /** @type {HTMLDialogElement} */
-  const dialog = h(
-    "dialog",
-    { "aria-labelledby": id, onclose },
-    form(submit, {}, head, h("div", { class: "dialog-body stack" }, body), outcome, foot),
+  const dialog = h("dialog", { "aria-labelledby": id, class: wide && "wide", onclose });
+  const foot = h("div", { class: "dialog-foot" }, back, button(cancel, guard(dialog, unsaved, lifetime.signal)), main);
+  dialog.append(
+    form(
+      submit,
+      { oninput: () => outcome.querySelector("[role=alert]")?.remove() },
+      head,
+      firstBody,
+      laterBody,
+      outcome,
+      foot,
+    ),
   );
   // An earlier result would be taken for this dialog's. One that offers an action stays.
   document.querySelector(".toast:not(:has(button + button))")?.remove();
   document.body.append(dialog);
   dialog.showModal();
-  // Not on a button, so that a second Enter confirms nothing.
-  (dialog.querySelector("[autofocus]") ? null : head)?.focus();
-  return { signal: lifetime.signal, main, close: () => dialog.close() };
+  show(first);
+  return { signal: lifetime.signal, main, close: () => dialog.close(), say };
 }

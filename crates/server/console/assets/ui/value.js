@@ -2,20 +2,19 @@
 
 import { aroundChanges, diffLines } from "../lib/diff.js";
 import { plural } from "../lib/format.js";
+import { highlighter } from "../lib/syntax.js";
 import { FORMATS, viewsOf } from "../lib/values.js";
 import { h, replace } from "./dom.js";
 import { choice } from "./forms.js";
 import { button, muted } from "./parts.js";
 
 /** @import { Bytes } from "../lib/bytes.js" */
+/** @import { Part } from "../lib/syntax.js" */
 /** @import { Format } from "../lib/values.js" */
 /** @import { Child } from "./dom.js" */
 
 /** Longer listings make the browser slow, so their rest is shown on request. */
 const LINES_AT_ONCE = 2000;
-
-/** The name of a field at the start of a line of JSON or YAML. */
-const NAME = /^( *(?:- )*)("(?:[^"\\]|\\.){0,200}"|[\w./-]{1,200})(:(?:\s.*)?)$/s;
 
 /**
  * @template Line
@@ -40,11 +39,9 @@ export function listing(label, style, lines, draw) {
   return pre;
 }
 
-/** @param {string} line @returns {Child} */
-function highlighted(line) {
-  const match = NAME.exec(line);
-  return match ? [match[1], h("span", { class: "name" }, match[2]), match[3]] : line;
-}
+/** @param {Part[]} parts @returns {Child} */
+export const coloured = (parts) =>
+  parts.map(([text, style]) => (style && text ? h("span", { class: style }, text) : text));
 
 /** @param {Format[]} formats @param {Format} first @param {Child} aside @param {(format: Format) => Child} draw */
 function switchable(formats, first, aside, draw) {
@@ -63,12 +60,8 @@ export async function valueView(bytes) {
     muted(`Detected: ${kind}`),
     (format) => {
       const lines = (formats.get(format)?.() ?? "").split(/(?<=\n)/);
-      return listing(
-        "Value",
-        format.toLowerCase(),
-        lines,
-        format === "JSON" || format === "YAML" ? highlighted : String,
-      );
+      const partsOf = highlighter(format);
+      return listing("Value", format.toLowerCase(), lines, (line) => coloured(partsOf(line)));
     },
   );
 }
@@ -83,13 +76,20 @@ export async function diffView(before, after, caption) {
   if (before === after) return h("p", { class: "muted" }, `${caption}: the values are equal.`);
   const sides = await Promise.all([before, after].map((bytes) => (bytes ? viewsOf(bytes) : null)));
   const formats = FORMATS.filter((format) => sides.every((side) => side?.formats.has(format) ?? true));
-  const first = sides.map((side) => side?.best).findLast((best) => best && formats.includes(best)) ?? "Text";
-  return switchable(formats, first, muted(caption), (format) => {
-    const [old, now] = sides.map((side) => side?.formats.get(format)?.() ?? "");
+  const best = sides.map((side) => side?.best).findLast((best) => best && formats.includes(best)) ?? "Text";
+  const texts = (/** @type {Format} */ format) => sides.map((side) => side?.formats.get(format)?.() ?? "");
+  // JSON that has lines of its own is compared as it is stored, and so is a change of its layout alone.
+  const asStored =
+    best === "JSON" && (texts("Text").every((text) => /\n./.test(text)) || new Set(texts(best)).size === 1);
+  return switchable(formats, asStored ? "Text" : best, muted(caption), (format) => {
+    const [old, now] = texts(format);
     if (old === now) return h("p", { class: "muted" }, `The bytes differ, but not in a way that ${format} shows.`);
     return listing("Difference", `diff ${format.toLowerCase()}`, aroundChanges(diffLines(old, now), 3), (row) => {
       if (row.kind === "skipped") return muted(plural(row.count, "unchanged line"));
-      return h(row.kind === "same" ? "span" : row.kind === "added" ? "ins" : "del", {}, row.text);
+      if (row.kind === "same") return h("span", {}, row.text);
+      // Otherwise a line whose end has changed would look the same on both sides.
+      const parts = row.text.split("\r").map((part, i) => [i > 0 && h("span", { class: "comment" }, "\\r"), part]);
+      return h(row.kind === "added" ? "ins" : "del", {}, parts);
     });
   });
 }

@@ -1,21 +1,18 @@
 // Adds a member in three steps: announce it as a learner, start it, promote it.
 
-import { call } from "../../lib/api.js";
+import { call, explain, session } from "../../lib/api.js";
 import { count, hexId } from "../../lib/format.js";
 import { observe, refresh } from "../../lib/monitor.js";
 import { LAG_MAX, memberName } from "../../lib/members.js";
 import { quoteText } from "../../lib/shell.js";
 import { h, update } from "../../ui/dom.js";
 import { field, input, openDialog } from "../../ui/forms.js";
-import { command } from "../../ui/parts.js";
+import { command, notice } from "../../ui/parts.js";
 import { openTask, steps, whyNot } from "./work.js";
 
 /** @import { Member, Overview } from "../../lib/types.js" */
 
 const TITLES = ["Announce it as a learner", "Start it", "Promote it"];
-
-/** @param {string} name */
-const flag = (name) => h("span", { class: "id" }, name);
 
 /** The cluster learns a name only when the member starts. @type {Map<string, string>} */
 const plannedNames = new Map();
@@ -36,7 +33,7 @@ function parsePeerUrls(text) {
 
 export function addMember() {
   const name = input("", { required: true, autofocus: true });
-  const urls = input("", { required: true, placeholder: "https://10.0.0.4:2380" });
+  const urls = input("", { required: true });
   const equivalent = h("div");
   /** @type {Overview | undefined} */
   let latest;
@@ -57,7 +54,7 @@ export function addMember() {
     plannedNames.set(member.ID, planned);
     await refresh();
     dialog.close();
-    finishJoining({ id: member.ID });
+    await finishJoining({ id: member.ID });
   }
   const purpose = h(
     "p",
@@ -67,7 +64,7 @@ export function addMember() {
   const fields = [
     purpose,
     field("Name", name),
-    field("Peer URL", urls, { hint: "Where the other members will reach it." }),
+    field("Peer URL", urls, { hint: "Where the other members will reach it, such as https://10.0.0.4:2380." }),
     equivalent,
   ];
   const body = h(
@@ -80,8 +77,34 @@ export function addMember() {
   void observe(dialog.signal, (overview) => (latest = overview));
 }
 
-/** @param {Member} joining @param {Overview} overview */
-function startCommand(joining, { members }) {
+/** A member listens on addresses, not on names. @param {string} url */
+const listenUrl = (url) =>
+  url.replace(/^(https?:\/\/)(?!localhost:|[\d.]+:|\[)[^:]+/, (_, scheme) => `${scheme}0.0.0.0`);
+
+/** @param {string | undefined} url */
+function partsOf(url) {
+  const [, scheme, host, port] = /^(https?):\/\/(.+):(\d+)$/.exec(url ?? "") ?? [];
+  return host ? { scheme, host, port: Number(port) } : null;
+}
+
+/**
+ * A client URL like this member's. On a machine that has a member already, the port moves as the peer port does.
+ * @param {Member} joining
+ * @param {Member[]} members
+ */
+function clientUrl(joining, members) {
+  const own = members.find((member) => member.is_self);
+  const [peer, ownPeer, ownClient] = [joining.peer_urls, own?.peer_urls, own?.client_urls].map((urls) =>
+    partsOf(urls?.[0]),
+  );
+  if (!peer || !ownPeer || !ownClient) return null;
+  const isShared = members.some((other) => other !== joining && partsOf(other.peer_urls[0])?.host === peer.host);
+  return `${ownClient.scheme}://${peer.host}:${ownClient.port + (isShared ? peer.port - ownPeer.port : 0)}`;
+}
+
+/** @param {Member} joining @param {Overview} overview @param {string[]} common This member's other flags. */
+function startCommand(joining, { members }, common) {
+  const client = clientUrl(joining, members);
   const nameOf = (/** @type {Member} */ member) => member.name || (plannedNames.get(member.id) ?? hexId(member.id));
   const initialCluster = members.flatMap((member) => member.peer_urls.map((url) => `${nameOf(member)}=${url}`));
   const peers = quoteText(joining.peer_urls.join(","));
@@ -89,14 +112,18 @@ function startCommand(joining, { members }) {
     `etcd --name ${quoteText(nameOf(joining))} --initial-cluster-state existing`,
     `--initial-cluster ${quoteText(initialCluster.join(","))}`,
     `--initial-advertise-peer-urls ${peers}`,
-    // A member listens on addresses, not on names.
-    `--listen-peer-urls ${quoteText(joining.peer_urls.map((url) => url.replace(/^(https?:\/\/)(?!localhost:|[\d.]+:|\[)[^:]+/, (_, scheme) => `${scheme}0.0.0.0`)).join(","))}`,
+    `--listen-peer-urls ${quoteText(joining.peer_urls.map(listenUrl).join(","))}`,
+    ...(client
+      ? [`--advertise-client-urls ${quoteText(client)}`, `--listen-client-urls ${quoteText(listenUrl(client))}`]
+      : []),
+    ...common.map((flag) => flag.replace(/=(.*)/s, (_, value) => `=${quoteText(value)}`)),
   ].join(" \\\n  ");
 }
 
 /** Steps two and three, which follow the member's progress. @param {{id: string}} learner */
-export function finishJoining({ id }) {
+export async function finishJoining({ id }) {
   const body = h("div");
+  const common = await call("api/common-flags").catch((error) => ({ flags: [], error }));
   const run = async () => {
     await call("v3/cluster/member/promote", { ID: id });
     return "The member has a vote now.";
@@ -110,13 +137,10 @@ export function finishJoining({ id }) {
       h(
         "p",
         {},
-        "Run this on its machine, with an empty data directory. Add ",
-        flag("--listen-client-urls"),
-        ", ",
-        flag("--advertise-client-urls"),
-        " and the TLS flags as on the other members.",
+        `Run this on its machine, with an empty data directory. It has the settings of ${session.member_name}, so any files that it names must be there too.`,
       ),
-      command(startCommand(member, overview)),
+      "error" in common && notice("warn", `The settings of the others are missing. ${explain(common.error)}`),
+      command(startCommand(member, overview, common.flags)),
     ];
     const behind =
       (member.lag ?? 0) > LAG_MAX

@@ -1,20 +1,33 @@
-// Deletes a key or a prefix after showing what goes, and undoes that.
+// Deletes a key or a prefix after showing what goes.
 
 import { escaped } from "../../lib/bytes.js";
-import { count, parseRevision, plural } from "../../lib/format.js";
+import { count, plural } from "../../lib/format.js";
 import { onRange } from "../../lib/shell.js";
 import { deleteIfUnchanged, readRange } from "../../lib/store.js";
-import { undelete } from "../../lib/undelete.js";
 import { h, replace } from "../../ui/dom.js";
-import { field, input, openDialog } from "../../ui/forms.js";
+import { field, input, keyIn, openDialog } from "../../ui/forms.js";
 import { button, command, muted, report, reportFailure } from "../../ui/parts.js";
-import { describeRange } from "../../ui/ranges.js";
 import { listing } from "../../ui/value.js";
+import { deleted } from "./actions.js";
 
-/** @import { KeyRange } from "../../lib/bytes.js" */
+/** @import { Bytes, KeyRange } from "../../lib/bytes.js" */
 /** @import { Context } from "./index.js" */
 
 const PAGE = 1000;
+/** More keys than this are not taken in at a glance, so their prefix must be typed. */
+const FEW_KEYS = 10;
+
+/** A field that is shown and checked only if many keys go. @param {Bytes} prefix @param {number} total */
+export function prefixConfirmation(prefix, total) {
+  const [typed, request] = [input(""), `Type ${escaped(prefix)} to confirm`];
+  const element = Object.assign(field(request, typed), { hidden: total <= FEW_KEYS });
+  function check() {
+    if (element.hidden || keyIn(typed) === prefix) return;
+    typed.focus();
+    throw new Error(`${request}.`);
+  }
+  return { element, check };
+}
 
 /** The keys of a range at one revision, in pages. @param {KeyRange} range */
 async function doomedKeys(range) {
@@ -40,7 +53,7 @@ async function doomedKeys(range) {
     replace(element, h("p", {}, h("strong", {}, `This deletes ${plural(first.count, "key")}:`)), keys, paging);
   }
   draw(first, 0);
-  return { element, revision: first.revision };
+  return { element, revision: first.revision, total: first.count };
 }
 
 /**
@@ -52,7 +65,9 @@ export async function deleteRange(range, context, shown) {
   const found = await doomedKeys(range).catch(reportFailure);
   if (!found) return;
   let listed = found;
+  const confirmation = prefixConfirmation(range.key, listed.total);
   async function run() {
+    confirmation.check();
     const done = await deleteIfUnchanged(range, shown ?? listed.revision);
     if (!done && shown !== undefined) {
       context.changed();
@@ -64,22 +79,22 @@ export async function deleteRange(range, context, shown) {
       const previous = listed.element;
       listed = await doomedKeys(range);
       previous.replaceWith(listed.element);
+      confirmation.element.hidden = listed.total <= FEW_KEYS;
       throw new Error(
         "Somebody has changed or added a key meanwhile. Nothing was deleted. The list is now up to date.",
       );
     }
     context.changed();
-    // The revision that was listed would also bring back keys that somebody else has deleted since.
-    const before = done.revision - 1n;
     report(
       `Deleted ${plural(done.deleted, "key")}.`,
-      done.deleted > 0 && button("Undo", () => restoreRange(range, before, context), { class: "small" }),
+      done.deleted > 0 && button("Undo", () => deleted(range, context, done.revision), { class: "small" }),
     );
   }
   const body = [
     listed.element,
     h("p", { class: "muted" }, "You can undo this until the history is compacted."),
     command(onRange("del", range)),
+    confirmation.element,
   ];
   openDialog({
     title: range.end ? "Delete all keys under a prefix" : "Delete key",
@@ -88,29 +103,4 @@ export async function deleteRange(range, context, shown) {
     danger: true,
     run,
   });
-}
-
-/**
- * @param {KeyRange} range
- * @param {bigint | null} revision The last one at which the keys existed, if it is known.
- * @param {Context} context
- */
-export function restoreRange(range, revision, context) {
-  const at = input(String(revision ?? ""), { required: true, inputmode: "numeric", autofocus: revision === null });
-  const progress = h("p", { class: "muted" });
-  const body = [
-    h("p", {}, "This brings back ", describeRange(range), " from the history. Keys that exist now stay as they are."),
-    field("As at revision", at, {
-      hint: "One less than the revision of the deletion, which the history of a key shows.",
-    }),
-    progress,
-  ];
-  const show = (/** @type {number} */ done) => replace(progress, `${plural(done, "key")} restored.`);
-  async function run() {
-    const chosen = parseRevision(at.value);
-    const { restored, skipped } = await undelete(range, chosen, dialog.signal, show).finally(() => context.changed());
-    const rest = skipped ? ` Skipped ${count(skipped)} that exist now or whose lease has ended.` : "";
-    report(`Restored ${plural(restored, "key")}.${rest}`);
-  }
-  const dialog = openDialog({ title: "Undo the deletion", body, confirm: "Restore", run });
 }

@@ -1,18 +1,20 @@
 // The details of a key or of a folder. Failures are part of what is shown.
 
-import { Code, hasCode } from "../../lib/api.js";
+import { Code, call, hasCode } from "../../lib/api.js";
 import { escaped, prefixRange, singleKey, toArray } from "../../lib/bytes.js";
-import { count, parseRevision, plural, size } from "../../lib/format.js";
+import { count, parseRevision, plural, size, span } from "../../lib/format.js";
 import { href, prefixHref } from "../../lib/route.js";
 import { etcdctl, onRange } from "../../lib/shell.js";
 import { mayWrite, readKey, readRange } from "../../lib/store.js";
 import { preview } from "../../lib/values.js";
 import { h } from "../../ui/dom.js";
+import { download } from "../../ui/download.js";
+import { moreMenu } from "../../ui/menu.js";
 import { button, command, compact, empty, failure, leaseLink, muted, notice, table } from "../../ui/parts.js";
 import { keyText } from "../../ui/ranges.js";
 import { valueView } from "../../ui/value.js";
-import { editKey } from "./change.js";
-import { deleteRange, restoreRange } from "./delete.js";
+import { copy, deleted, edit, exportFile, importFile } from "./actions.js";
+import { deleteRange } from "./delete.js";
 import { historyView } from "./history.js";
 
 /** @import { Bytes } from "../../lib/bytes.js" */
@@ -34,27 +36,38 @@ const body = (...content) => h("div", { class: "card-body stack" }, content);
 /** @param {string} label @param {string} address */
 const linkButton = (label, address) => h("a", { class: "button small", href: address }, label);
 
+/** @param {Bytes} prefix @param {boolean} hasKeys @param {Context} context */
+function folderActions(prefix, hasKeys, context) {
+  const [range, name] = [prefixRange(prefix), escaped(prefix)];
+  const [isPart, writable] = [hasKeys && prefix !== "", mayWrite(range.key)];
+  return [
+    linkButton("Search", href("search", { prefix: name })),
+    linkButton("Watch", href("watch", { key: name })),
+    button("Deleted keys", () => deleted(range, context), { class: "small" }),
+    moreMenu(
+      isPart && h("a", { class: "button", href: prefixHref(prefix) }, "Show only these"),
+      h("a", { class: "button", href: href("usage", { prefix: name }) }, "Usage"),
+      hasKeys && button("Export", () => exportFile(range, prefix)),
+      mayWrite() && button("Import", () => importFile(prefix, context)),
+      isPart && mayWrite() && button("Copy", () => copy("Copy", range, context)),
+      isPart && writable && button("Rename", () => copy("Rename", range, context)),
+      isPart && writable && button("Delete all", () => deleteRange(range, context), { class: "risky" }),
+    ),
+  ];
+}
+
 /** @param {Bytes} prefix @param {Context} context @param {AbortSignal} signal @returns {Promise<Child>} */
 export async function folderDetails(prefix, context, signal) {
   const [range, title] = [prefixRange(prefix), prefix ? keyText(prefix) : "All keys"];
   const hint = h("p", {}, "Choose a key in the tree to see its value and its history.");
-  const [watch, usage] = [
-    linkButton("Watch", href("watch", { key: escaped(prefix) })),
-    linkButton("Usage", href("usage", { prefix: escaped(prefix) })),
-  ];
-  if (!prefix) return [head(title), empty("No key is selected", hint)];
   try {
-    const { entries, count: total } = await readRange(range, { limit: FIRST_KEYS }, signal);
-    const undo =
-      mayWrite(prefix) &&
-      button("Bring back", () => restoreRange(range, null, context), {
-        class: "small",
-        "aria-label": "Bring back deleted keys",
-      });
-    const remove =
-      total > 0 &&
-      mayWrite(prefix) &&
-      button("Delete all", () => deleteRange(range, context), { class: "small risky" });
+    const { entries, count: total } = await readRange(
+      range,
+      prefix ? { limit: FIRST_KEYS } : { count_only: true },
+      signal,
+    );
+    const top = head(title, folderActions(prefix, total > 0, context));
+    if (!prefix) return [top, empty("No key is selected", hint)];
     /** @type {Column<Entry>[]} */
     const columns = [
       [
@@ -72,7 +85,7 @@ export async function folderDetails(prefix, context, signal) {
         : `${plural(total, "key")} under this prefix.`,
     );
     return [
-      head(title, linkButton("Show only these", prefixHref(prefix)), watch, usage, undo, remove),
+      top,
       total > 0 && compact(table("First keys", columns, entries)),
       body(summary, command(onRange("get --keys-only", range))),
     ];
@@ -106,10 +119,16 @@ export async function keyDetails(key, params, context, signal) {
       head(
         keyText(key),
         linkButton("Watch", href("watch", { key: name, match: "key" })),
-        entry && button("Download", () => download(entry), { class: "small" }),
-        writable && button("Edit", () => editKey(key, entry, context), { class: "small" }),
+        writable && button("Edit", () => edit(key, entry, context), { class: "small" }),
         writable &&
           button("Delete", () => deleteRange(singleKey(key), context, entry.modified), { class: "small risky" }),
+        entry &&
+          moreMenu(
+            button("Download the value", () => download(key, "", toArray(entry.value))),
+            button("Export", () => exportFile(singleKey(key), key.slice(0, key.lastIndexOf("/") + 1))),
+            mayWrite() && button("Copy", () => copy("Copy", singleKey(key), context)),
+            writable && button("Rename", () => copy("Rename", singleKey(key), context)),
+          ),
       ),
       body(
         back,
@@ -129,7 +148,11 @@ async function presentValue(entry) {
       "This key does not exist",
       h("p", {}, "If it was deleted, its history shows what it held and can bring it back."),
     );
-  return [facts(entry), await valueView(entry.value), command(etcdctl("get", entry.key))];
+  // Only the leader knows the time, and the value must be shown without one too.
+  const lease =
+    entry.lease !== "0" && (await call("v3/lease/timetolive", { ID: entry.lease }, undefined, 500).catch(() => null));
+  const left = lease ? Number(lease.TTL ?? 0) : undefined;
+  return [facts(entry, left), await valueView(entry.value), command(etcdctl("get", entry.key))];
 }
 
 /** @param {Bytes} key @param {string} text @param {AbortSignal} signal @returns {Promise<Child>} */
@@ -141,8 +164,8 @@ async function oldValue(key, text, signal) {
   return [past, facts(entry), await valueView(entry.value), command(etcdctl(`get --rev=${revision}`, key))];
 }
 
-/** @param {Entry} entry */
-function facts({ value, version, created, modified, lease }) {
+/** @param {Entry} entry @param {number} [secondsLeft] Of its lease. */
+function facts({ value, version, created, modified, lease }, secondsLeft) {
   /** @type {[string, Child][]} */
   const items = [
     ["Size", size(value.length)],
@@ -151,23 +174,10 @@ function facts({ value, version, created, modified, lease }) {
     ["Created at revision", count(created)],
     ["Lease", lease === "0" ? "None" : leaseLink(lease)],
   ];
+  if (secondsLeft !== undefined) items.push(["Expires in", span(secondsLeft)]);
   return h(
     "dl",
     { class: "facts" },
     items.map(([label, content]) => h("div", {}, h("dt", {}, label), h("dd", {}, content))),
   );
-}
-
-/** @param {Entry} entry */
-function download({ key, value }) {
-  const url = URL.createObjectURL(new Blob([toArray(value)], { type: "application/octet-stream" }));
-  h("a", {
-    href: url,
-    download:
-      key
-        .replace(/[^\w.-]+/g, "_")
-        .replace(/^[_.]+/, "")
-        .slice(-100) || "value",
-  }).click();
-  setTimeout(() => URL.revokeObjectURL(url), 10_000);
 }

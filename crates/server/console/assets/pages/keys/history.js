@@ -8,7 +8,7 @@ import { mayWrite, readKey } from "../../lib/store.js";
 import { h, replace, update } from "../../ui/dom.js";
 import { badge, button, compact, empty, failure, muted, table } from "../../ui/parts.js";
 import { diffView } from "../../ui/value.js";
-import { restoreKey } from "./change.js";
+import { restoreKey } from "./restore.js";
 import { deleteRange } from "./delete.js";
 
 /** @import { Bytes } from "../../lib/bytes.js" */

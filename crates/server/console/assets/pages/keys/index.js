@@ -10,7 +10,7 @@ import { h, replace } from "../../ui/dom.js";
 import { field, input, keyIn, toolbar } from "../../ui/forms.js";
 import { button, empty, failure, heading, muted } from "../../ui/parts.js";
 import { rangeHref, rangeLink } from "../../ui/ranges.js";
-import { editKey } from "./change.js";
+import { deleted, edit } from "./actions.js";
 import { folderDetails, keyDetails } from "./details.js";
 import { KeyTree } from "./tree.js";
 
@@ -23,7 +23,7 @@ import { KeyTree } from "./tree.js";
  * @typedef {object} Context
  * @property {(params: Record<string, string | undefined>) => string} link The address of another selection in the same
  *   search.
- * @property {(key?: Bytes) => void} changed Reads everything again, and shows `key` if there is one.
+ * @property {(key?: Bytes, isFolder?: boolean) => void} changed Reads everything again, and shows `key` if there is one.
  */
 
 const SCOPE_PARAMS = ["prefix", "from", "end", "sep"];
@@ -37,7 +37,7 @@ const bytesParam = (params, name) => (params.has(name) ? parseEscaped(params.get
  * @returns {Scope}
  */
 function scopeOf(params) {
-  const key = bytesParam(params, "key") ?? "";
+  const key = bytesParam(params, "key") ?? bytesParam(params, "folder") ?? "";
   const ranges = readableRanges().filter(({ end }) => end !== "");
   const home = ranges.findLast((range) => range.key <= key) ?? ranges.at(0) ?? prefixRange("");
   const source = SCOPE_PARAMS.some((name) => params.has(name))
@@ -70,7 +70,7 @@ function searchForm() {
   const search = () =>
     go(href("keys", scopeParams({ prefix: keyIn(prefix), from: keyIn(from), end: null, separator: keyIn(separator) })));
   const element = toolbar(
-    "Search",
+    "Show",
     search,
     field("Prefix", prefix),
     field("From key", from),
@@ -99,17 +99,15 @@ function rights() {
  * @param {Scope} scope
  * @param {Context} context
  */
-function withoutRows({ root }, { prefix, from }, { link }) {
+function withoutRows({ root }, { prefix, from }, context) {
   if (hasCode(root?.error, Code.DENIED))
     return empty("Permission denied", h("p", {}, "None of your roles may read all keys under this prefix."));
   if (root?.error) return h("div", { class: "card-body" }, failure(root.error));
   if (root?.items.length) return null;
   if (!prefix || from)
     return empty("No keys", h("p", {}, from ? "Nothing comes at or after this key." : "The store is empty."));
-  return empty(
-    "No keys",
-    h("p", {}, h("a", { href: link({ key: escaped(prefix), tab: "history" }) }, "Look for a deleted key of this name")),
-  );
+  const look = button("Look for deleted keys", () => deleted(prefixRange(prefix), context), { class: "link" });
+  return empty("No keys", h("p", {}, look));
 }
 
 /** The key up to and including its last separator. @param {string} key @param {string} separator */
@@ -131,10 +129,12 @@ export async function render(page) {
   /** @type {Context} */
   const context = {
     link: (params) => href("keys", { ...scopeParams(scope), ...params }),
-    changed(key) {
+    changed(key, isFolder) {
       if (page.signal.aborted || !shown) return;
       shown.ready = shown.tree.reload();
-      go(key === undefined ? location.hash : context.link({ key: escaped(key) }));
+      if (key === undefined) return go(location.hash);
+      const selection = { [isFolder ? "folder" : "key"]: escaped(key) };
+      go(key.startsWith(scope.prefix) ? context.link(selection) : href("keys", selection));
     },
   };
 
@@ -171,7 +171,7 @@ export async function render(page) {
   function create() {
     const selection = selectionOf(currentRoute().params);
     const beside = selection && !selection.folder && scope.separator ? folderOf(selection.key, scope.separator) : null;
-    editKey(beside ?? selection?.key ?? scope.prefix, null, context);
+    return edit(beside ?? selection?.key ?? scope.prefix, null, context);
   }
 
   const actions = [

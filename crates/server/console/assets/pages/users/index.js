@@ -1,17 +1,32 @@
 // Users, roles, and the keys that each role may reach.
 
-import { call, mapCalls, session } from "../lib/api.js";
-import { contains, fromBase64, parseEscaped, prefixRange } from "../lib/bytes.js";
-import { plural } from "../lib/format.js";
-import { go, href } from "../lib/route.js";
-import { h, replace, update } from "../ui/dom.js";
-import { field, input, toolbar } from "../ui/forms.js";
-import { badge, card, command, compact, empty, heading, muted, notice, pager, table } from "../ui/parts.js";
-import { keyText, rangeLink } from "../ui/ranges.js";
+import { call, mapCalls, session } from "../../lib/api.js";
+import { contains, fromBase64, parseEscaped, prefixRange } from "../../lib/bytes.js";
+import { plural } from "../../lib/format.js";
+import { latestOnly } from "../../lib/poll.js";
+import { go, href } from "../../lib/route.js";
+import { h, replace, update } from "../../ui/dom.js";
+import { field, input, toolbar } from "../../ui/forms.js";
+import {
+  badge,
+  button,
+  card,
+  command,
+  compact,
+  empty,
+  failure,
+  heading,
+  muted,
+  notice,
+  pager,
+  table,
+} from "../../ui/parts.js";
+import { keyText, rangeLink } from "../../ui/ranges.js";
+import { editRole, editUser, remove } from "./change.js";
 
-/** @import { Bytes, KeyRange } from "../lib/bytes.js" */
-/** @import { Page } from "../lib/route.js" */
-/** @import { Column } from "../ui/parts.js" */
+/** @import { Bytes, KeyRange } from "../../lib/bytes.js" */
+/** @import { Page } from "../../lib/route.js" */
+/** @import { Column } from "../../ui/parts.js" */
 /** @typedef {{range: KeyRange, read: boolean, write: boolean}} Permission */
 /** @typedef {{name: string, permissions: Permission[]}} Role */
 /** @typedef {{name: string, roles: string[]}} User */
@@ -71,7 +86,8 @@ function reach({ name, permissions }) {
 /** @template Row @param {string} title @param {string} noun @param {Column<Row>[]} columns @param {Row[]} rows */
 function pagedCard(title, noun, columns, rows) {
   const place = h("div");
-  const fit = (/** @type {HTMLTableElement} */ element) => (columns.length > 2 ? element : compact(element));
+  const fit = (/** @type {HTMLTableElement} */ element) =>
+    columns.filter(([, , style]) => style !== "buttons").length > 2 ? element : compact(element);
   /** @param {number} start */
   function draw(start) {
     const list = rows.length ? fit(table(title, columns, rows.slice(start, start + PAGE))) : empty(`No ${noun}s`);
@@ -80,6 +96,23 @@ function pagedCard(title, noun, columns, rows) {
   draw(0);
   return place;
 }
+
+const mayChange = () => session.write && session.admin;
+
+/** The role root comes first, and can be granted although nobody has added it. @param {Role[]} roles */
+const roleNames = (roles) => [...new Set(["root", ...roles.map(({ name }) => name)])];
+
+/** @param {"user" | "role"} noun @param {string} name @param {() => void} edit @param {string[]} holders */
+const buttons = (noun, name, edit, holders) =>
+  h(
+    "div",
+    { class: "actions" },
+    button("Edit", edit, { class: "small", "aria-label": `Edit the ${noun} ${name}` }),
+    button("Delete", () => remove(noun, name, holders), {
+      class: "small risky",
+      "aria-label": `Delete the ${noun} ${name}`,
+    }),
+  );
 
 /** @param {User[]} users @param {Role[]} roles @param {Bytes} key Keeps only those that may reach it; empty for all. */
 function tables(users, roles, key) {
@@ -103,6 +136,20 @@ function tables(users, roles, key) {
     ["May reach", reach, "wide"],
     ["Users", (role) => holders(role).join(", ") || muted("None"), "wide"],
   ];
+  if (mayChange()) {
+    // A row has only the permissions that reach the key.
+    const whole = (/** @type {string} */ name) => roles.find((role) => role.name === name) ?? null;
+    userColumns.push([
+      "Actions",
+      (user) => buttons("user", user.name, () => editUser(user, roleNames(roles)), []),
+      "buttons",
+    ]);
+    roleColumns.push([
+      "Actions",
+      (role) => role.name !== "root" && buttons("role", role.name, () => editRole(whole(role.name)), holders(role)),
+      "buttons",
+    ]);
+  }
   return [
     key && notice("info", "Only users and roles that may reach ", keyText(key), " are shown."),
     pagedCard(
@@ -121,7 +168,10 @@ function tables(users, roles, key) {
 }
 
 /** @param {Page} page */
-export async function render({ root, params, signal }) {
+export async function render(page) {
+  const { root, params, signal } = page;
+  /** @type {Role[]} */
+  let known = [];
   const [key, content] = [input(params.get("key") ?? "", { placeholder: "any key" }), h("div", { class: "stack" })];
   const enable = command("etcdctl user add root\netcdctl user grant-role root root\netcdctl auth enable");
   replace(
@@ -129,6 +179,10 @@ export async function render({ root, params, signal }) {
     heading(
       "Users and roles",
       session.admin ? "Who may read and write which keys." : "Your own roles. Only the role root sees those of others.",
+      mayChange() && [
+        button("New role", () => editRole(null)),
+        button("New user", () => editUser(null, roleNames(known)), { class: "primary" }),
+      ],
     ),
     !session.auth_enabled &&
       notice(
@@ -144,6 +198,17 @@ export async function render({ root, params, signal }) {
     ),
     content,
   );
-  const { users, roles } = await readAll(signal);
-  replace(content, tables(users, roles, parseEscaped(params.get("key") ?? "")));
+  const nextSignal = latestOnly(signal);
+  page.onParams = async (now) => {
+    const own = nextSignal();
+    key.value = now.get("key") ?? "";
+    try {
+      const { users, roles } = await readAll(own);
+      known = roles;
+      replace(content, tables(users, roles, parseEscaped(now.get("key") ?? "")));
+    } catch (error) {
+      if (!own.aborted) replace(content, failure(error));
+    }
+  };
+  await page.onParams(params);
 }

@@ -1,0 +1,87 @@
+// Exports keys to a file, and imports one after showing what differs.
+
+import { escaped, prefixRange } from "../../lib/bytes.js";
+import { count, plural } from "../../lib/format.js";
+import { readKeys, writeKeys } from "../../lib/keyfile.js";
+import { BYTES_MAX, KEYS_MAX, readAll, readEach, tooMuch } from "../../lib/plan.js";
+import { etcdctl } from "../../lib/shell.js";
+import { h } from "../../ui/dom.js";
+import { download } from "../../ui/download.js";
+import { checkbox, field, input, keyIn, openDialog } from "../../ui/forms.js";
+import { command, report } from "../../ui/parts.js";
+import { describeRange, keyText } from "../../ui/ranges.js";
+import { prefixConfirmation } from "./delete.js";
+import { reviewStep } from "./review.js";
+
+/** @import { Bytes, KeyRange } from "../../lib/bytes.js" */
+/** @import { Change } from "../../lib/plan.js" */
+/** @import { Context } from "./index.js" */
+
+/** @param {KeyRange} range A key or a prefix. @param {Bytes} prefix Is left out of the names in the file. */
+export function exportKeys(range, prefix) {
+  async function run() {
+    const { entries, revision } = await readAll(range, dialog.signal);
+    download(range.key, ".json", writeKeys(entries.map(({ key, value }) => [key.slice(prefix.length), value])));
+    report(`Exported ${plural(entries.length, "key")} of revision ${count(revision)}.`);
+  }
+  const body = [
+    h("p", {}, "This saves ", describeRange(range), " as a file of JSON, without leases and history."),
+    prefix && h("p", {}, "The names in it leave out ", keyText(prefix), ", so it can be imported under any prefix."),
+    range.end && command(etcdctl("export", prefix, "keys.json")),
+  ];
+  const dialog = openDialog({ title: "Export", body, confirm: "Export", run });
+}
+
+/**
+ * A key that exists keeps its lease. Deletions come last.
+ * @param {Map<Bytes, Bytes>} wanted
+ * @param {KeyRange | null} pruned Where the keys that are not wanted are deleted.
+ * @param {AbortSignal} signal
+ */
+async function plan(wanted, pruned, signal) {
+  const entries = pruned ? (await readAll(pruned, signal)).entries : await readEach([...wanted.keys()], signal);
+  const present = new Map(entries.map((entry) => [entry.key, entry]));
+  /** @type {Change[]} */
+  const puts = [...wanted].flatMap(([key, value]) => {
+    const stored = present.get(key) ?? null;
+    return stored?.value === value ? [] : [[{ key, value, lease: stored?.lease ?? "0", stored }]];
+  });
+  const deletions = entries.filter(({ key }) => !wanted.has(key)).map((stored) => [{ ...stored, value: null, stored }]);
+  return { changes: puts.concat(deletions), deleted: deletions.length, equal: wanted.size - puts.length };
+}
+
+/** @param {Bytes} start The prefix to offer. @param {Context} context */
+export function importKeys(start, context) {
+  const picker = h("input", { type: "file", required: true, accept: ".json,application/json" });
+  const [name, prune] = [input(escaped(start), { placeholder: "none" }), h("input", { type: "checkbox" })];
+  async function run() {
+    const [prefix, file] = [keyIn(name), picker.files?.[0]];
+    if (!file) throw new Error("Choose a file.");
+    if (file.size > 2 * BYTES_MAX) throw tooMuch();
+    const content = await file.arrayBuffer().catch(() => {
+      throw new Error("The file can't be read, or has changed. Choose it again.");
+    });
+    const wanted = new Map([...readKeys(new Uint8Array(content))].map(([key, value]) => [prefix + key, value]));
+    if (wanted.size > KEYS_MAX) throw tooMuch();
+    if (!wanted.size) throw new Error("The file has no keys.");
+    if (wanted.has("")) throw new Error("The file has an empty name, which needs a prefix.");
+    if (prune.checked && !prefix) throw new Error("Deleting the other keys needs a prefix.");
+    const { changes, deleted, equal } = await plan(wanted, prune.checked ? prefixRange(prefix) : null, dialog.signal);
+    /** @param {boolean} isComplete */
+    function finish(isComplete) {
+      context.changed(isComplete ? prefix : undefined, true);
+      if (isComplete) report(`Imported ${file?.name}: ${plural(changes.length, "key")} changed.`);
+    }
+    const [step, confirmation] = [
+      reviewStep(changes, { verb: "Change", equal, dialog, finish }),
+      prefixConfirmation(prefix, deleted),
+    ];
+    return { ...step, body: [step.body, confirmation.element], run: async () => (confirmation.check(), step.run?.()) };
+  }
+  const body = [
+    field("File", picker, { hint: "JSON, as an export writes it. Nested objects become folders." }),
+    field("Under the prefix", name),
+    checkbox("Delete the keys under the prefix that the file lacks", prune),
+  ];
+  const dialog = openDialog({ title: "Import", body, confirm: "Review changes", run });
+}

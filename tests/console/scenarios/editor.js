@@ -1,0 +1,150 @@
+// The editor: it changes only what is typed, checks it, and loses nothing. All as a user who may write under `app/`.
+
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { Tab } from "../support/browser.js";
+import { base64, startWithUsers } from "../support/cluster.js";
+
+const JSON_VALUE = '{"currency":"\\u20ac","id":9007199254740993,"rate":1.50,"features":["search","basket"],"limits":{"items":100,"guests":true}}';
+const YAML_VALUE = "# The shop\r\nreplicas: 2\r\nimage: \"shop:1.4\"\r\nregions:\r\n  - name: eu\r\n    weight: 010 # as typed\r\nbanner: |\r\n  Closed: on Sundays\r\n";
+
+export default function () {
+  let member;
+  before(async () => (member = await startWithUsers()));
+  after(() => member.kill());
+
+  async function edit(tab, key, value) {
+    await member.put(key, value);
+    await tab.visit("keys", { key });
+    await tab.press("Edit");
+    await tab.role("textbox", "Value").waitFor();
+  }
+
+  async function save(tab, label = "Save") {
+    await tab.press("Review changes");
+    await tab.press(label);
+    await tab.sees("Saved at revision");
+  }
+
+  test("a typed character is the only byte that changes", async (t) => {
+    const tab = await Tab.openAs(t, member, "app");
+    const modules = () => tab.page.evaluate(() => performance.getEntriesByType("resource").filter(({ name }) => name.includes("/editor/")).length);
+    await tab.visit("keys");
+    assert.equal(await modules(), 0, "the editor is loaded on demand");
+    for (const [i, value] of [JSON_VALUE, "\ufeffa\r\nb\nc\rd \t\r\n\n\u00a0e\u0301 \u2028 😀", "\n\nends\r\n"].entries()) {
+      await edit(tab, `app/exact/${i}`, value);
+      await tab.page.keyboard.type(" ");
+      await save(tab);
+      assert.deepEqual(await member.bytes(`app/exact/${i}`), Buffer.from(` ${value}`));
+    }
+    assert((await modules()) > 0);
+    await edit(tab, "app/binary", [0, 0xff, 0x0d]);
+    await tab.role("radio", "Text").click({ force: true });
+    await tab.sees("can only be edited as hex");
+    await tab.fill("Value", `${await tab.role("textbox", "Value").inputValue()} 80`);
+    await save(tab);
+    assert.deepEqual(await member.bytes("app/binary"), Buffer.from([0, 0xff, 0x0d, 0x80]));
+  });
+
+  test("JSON is indented on request, checked, and compared before it is saved", async (t) => {
+    const tab = await Tab.openAs(t, member, "app");
+    await edit(tab, "app/shop.json", JSON_VALUE);
+    const area = tab.role("textbox", "Value");
+    await tab.sees("Valid JSON");
+    await tab.press("Indent");
+    const indented = await area.inputValue();
+    assert.match(indented, /^{\n {2}"currency": "\\u20ac",\n {2}"id": 9007199254740993,\n {2}"rate": 1\.50,/);
+    await tab.page.keyboard.press("Control+z");
+    assert.equal(await area.inputValue(), JSON_VALUE);
+    await tab.fill("Value", indented.replace("1.50,", "1.75"));
+    await tab.sees("Line 5: Expected “,” or “}”");
+    assert.equal(await tab.page.locator(".code .name").first().innerText(), '"currency"');
+    await tab.inspect("editor-json");
+    await tab.press("Review changes");
+    await tab.role("button", "Save anyway").waitFor();
+    await tab.press("Back");
+    await tab.fill("Value", indented.replace("1.50", "1.75"));
+    await tab.press("One line");
+    await tab.press("Review changes");
+    assert.equal(await tab.page.locator("dialog ins").innerText(), '  "rate": 1.75,');
+    assert.equal(await member.get("app/shop.json"), JSON_VALUE);
+    await tab.inspect("editor-review");
+    await tab.press("Save");
+    await tab.sees("Saved at revision");
+    assert.equal(await member.get("app/shop.json"), JSON_VALUE.replace("1.50", "1.75"));
+  });
+
+  test("YAML is checked, and a new line gets the indentation and the line end of the others", async (t) => {
+    const tab = await Tab.openAs(t, member, "app");
+    await edit(tab, "app/shop", YAML_VALUE);
+    await tab.sees("Valid YAML");
+    for (const key of [...Array(5).fill("ArrowDown"), "End", "Enter"]) await tab.page.keyboard.press(key);
+    await tab.page.keyboard.type("name");
+    await tab.page.keyboard.type(": us");
+    await tab.sees("Line 7: The key “name” appears twice");
+    await tab.inspect("editor-yaml");
+    await tab.press("Line 7");
+    await tab.page.keyboard.type("sur");
+    await tab.sees("Valid YAML");
+    await save(tab);
+    assert.equal(await member.get("app/shop"), YAML_VALUE.replace("banner", "    surname: us\r\nbanner"));
+  });
+
+  test("the colours lie exactly under the text, however it wraps", async (t) => {
+    const tab = await Tab.openAs(t, member, "app");
+    await edit(tab, "app/wrapped.json", `[${Array.from({ length: 60 }, (_, i) => `\t"${"wörd-鍵 ".repeat(i)}${"x".repeat(3 * i)}"`).join(",\n")}]\n`);
+    for (const width of [1280, 700, 375]) {
+      await tab.page.setViewportSize({ width, height: 800 });
+      const [text, copy] = await tab.role("textbox", "Value").evaluate((area) => {
+        area.style.height = "0";
+        return [area.scrollHeight, area.previousElementSibling.offsetHeight];
+      });
+      assert.equal(text, copy, `at ${width} pixels`);
+    }
+  });
+
+  test("Esc, Cancel, Back and a reload ask before an edit is lost", async (t) => {
+    const tab = await Tab.openAs(t, member, "app");
+    await edit(tab, "app/kept", "stored");
+    await tab.page.keyboard.press("Escape");
+    await tab.press("Edit");
+    await tab.fill("Value", "typed");
+    const question = tab.page.getByRole("dialog", { name: "Discard your changes?" });
+    for (let round = 0; round < 3; round++)
+      for (const state of ["visible", "detached"]) await tab.page.keyboard.press("Escape").then(() => question.waitFor({ state }));
+    const prompt = tab.page.waitForEvent("dialog").then((dialog) => dialog.dismiss().then(() => dialog.type()));
+    await tab.page.evaluate(() => void setTimeout(() => location.reload()));
+    assert.equal(await prompt, "beforeunload");
+    await tab.page.evaluate(() => history.back());
+    await question.waitFor();
+    await tab.inspect("discard");
+    await tab.press("Keep editing");
+    assert.equal(await tab.role("textbox", "Value").inputValue(), "typed");
+    await tab.press("Cancel");
+    await tab.press("Discard");
+    await tab.page.locator("dialog").first().waitFor({ state: "detached" });
+    assert.equal(await member.get("app/kept"), "stored");
+  });
+
+  test("a key gets a time to live, and keeps its lease in an edit", async (t) => {
+    const tab = await Tab.openAs(t, member, "app");
+    const lease = async () => (await member.call("kv/range", { key: base64("app/maintenance") })).kvs[0].lease;
+    await tab.visit("keys");
+    await tab.press("New key");
+    await tab.fill("Key", "app/maintenance");
+    await tab.role("combobox", "Expires").selectOption("After a time");
+    await tab.fill("Time to live", "soon");
+    await tab.press("Save");
+    await tab.sees("is not a time to live");
+    await tab.fill("Time to live", "1h30m");
+    await tab.inspect("time-to-live");
+    await tab.press("Save");
+    await tab.sees("Expires in");
+    const ID = await lease();
+    assert.equal((await member.call("lease/timetolive", { ID })).grantedTTL, "5400");
+    await tab.press("Edit");
+    await tab.fill("Value", "on");
+    await save(tab);
+    assert.equal(await lease(), ID);
+  });
+}
