@@ -10,7 +10,7 @@ import { readableRanges, wireRange } from "../lib/store.js";
 import { preview } from "../lib/values.js";
 import { h, update } from "../ui/dom.js";
 import { field, input, toolbar } from "../ui/forms.js";
-import { badge, button, card, command, empty, failure, heading, muted, notice, table } from "../ui/parts.js";
+import { badge, button, card, command, empty, failure, heading, notice, table } from "../ui/parts.js";
 import { describeRange } from "../ui/ranges.js";
 
 /** @import { KeyRange } from "../lib/bytes.js" */

@@ -111,7 +111,7 @@ export async function keyDetails(key, params, context, signal) {
       ? historyView(key, entry, context, signal)
       : revision
         ? oldValue(key, revision, signal)
-        : presentValue(entry);
+        : presentValue(entry, signal);
     /** @param {string} label @param {string | undefined} tab @param {boolean} current */
     const tabLink = (label, tab, current) =>
       h("a", { href: context.link({ key: name, tab }), "aria-current": current && "true" }, label);
@@ -141,18 +141,21 @@ export async function keyDetails(key, params, context, signal) {
   }
 }
 
-/** @param {Entry | null} entry @returns {Promise<Child>} */
-async function presentValue(entry) {
+/** @param {Entry | null} entry @param {AbortSignal} signal @returns {Promise<Child>} */
+async function presentValue(entry, signal) {
   if (!entry)
     return empty(
       "This key does not exist",
       h("p", {}, "If it was deleted, its history shows what it held and can bring it back."),
     );
-  // Only the leader knows the time, and the value must be shown without one too.
-  const lease =
-    entry.lease !== "0" && (await call("v3/lease/timetolive", { ID: entry.lease }, undefined, 500).catch(() => null));
-  const left = lease ? Number(lease.TTL ?? 0) : undefined;
-  return [facts(entry, left), await valueView(entry.value), command(etcdctl("get", entry.key))];
+  const list = facts(entry);
+  // Only the leader knows the time. The value does not wait for it, and is shown without it if there is no leader.
+  if (entry.lease !== "0")
+    call("v3/lease/timetolive", { ID: entry.lease }, signal).then(
+      ({ TTL }) => list.append(fact("Expires in", span(Number(TTL ?? 0)))),
+      () => {},
+    );
+  return [list, await valueView(entry.value), command(etcdctl("get", entry.key))];
 }
 
 /** @param {Bytes} key @param {string} text @param {AbortSignal} signal @returns {Promise<Child>} */
@@ -164,8 +167,11 @@ async function oldValue(key, text, signal) {
   return [past, facts(entry), await valueView(entry.value), command(etcdctl(`get --rev=${revision}`, key))];
 }
 
-/** @param {Entry} entry @param {number} [secondsLeft] Of its lease. */
-function facts({ value, version, created, modified, lease }, secondsLeft) {
+/** @param {string} label @param {Child} content */
+const fact = (label, content) => h("div", {}, h("dt", {}, label), h("dd", {}, content));
+
+/** @param {Entry} entry */
+function facts({ value, version, created, modified, lease }) {
   /** @type {[string, Child][]} */
   const items = [
     ["Size", size(value.length)],
@@ -174,10 +180,9 @@ function facts({ value, version, created, modified, lease }, secondsLeft) {
     ["Created at revision", count(created)],
     ["Lease", lease === "0" ? "None" : leaseLink(lease)],
   ];
-  if (secondsLeft !== undefined) items.push(["Expires in", span(secondsLeft)]);
   return h(
     "dl",
     { class: "facts" },
-    items.map(([label, content]) => h("div", {}, h("dt", {}, label), h("dd", {}, content))),
+    items.map(([label, content]) => fact(label, content)),
   );
 }
