@@ -1,7 +1,7 @@
 // The editor: it changes only what is typed, checks it, and loses nothing. All as a user who may write under `app/`.
 
 import assert from "node:assert/strict";
-import { after, before, test } from "node:test";
+import { after, afterEach, before, test } from "node:test";
 import { Tab } from "../support/browser.js";
 import { base64, startWithUsers } from "../support/cluster.js";
 
@@ -9,46 +9,48 @@ const JSON_VALUE = '{"currency":"\\u20ac","id":9007199254740993,"rate":1.50,"fea
 const YAML_VALUE = "# The shop\r\nreplicas: 2\r\nimage: \"shop:1.4\"\r\nregions:\r\n  - name: eu\r\n    weight: 010 # as typed\r\nbanner: |\r\n  Closed: on Sundays\r\n";
 
 export default function () {
-  let member;
-  before(async () => (member = await startWithUsers()));
-  after(() => member.kill());
+  let member, tab;
+  before(async () => {
+    member = await startWithUsers();
+    tab = await (await Tab.create(member)).enterAs("app");
+  });
+  afterEach(() => tab.assertNoFaults());
+  after(() => Promise.all([member.kill(), tab.close()]));
 
-  async function edit(tab, key, value) {
+  async function edit(key, value) {
     await member.put(key, value);
     await tab.visit("keys", { key });
     await tab.press("Edit");
     await tab.role("textbox", "Value").waitFor();
   }
 
-  async function save(tab, label = "Save") {
+  async function save() {
     await tab.press("Review changes");
-    await tab.press(label);
+    await tab.press("Save");
     await tab.sees("Saved at revision");
   }
 
-  test("a typed character is the only byte that changes", async (t) => {
-    const tab = await Tab.openAs(t, member, "app");
+  test("a typed character is the only byte that changes", async () => {
     const modules = () => tab.page.evaluate(() => performance.getEntriesByType("resource").filter(({ name }) => name.includes("/editor/")).length);
     await tab.visit("keys");
     assert.equal(await modules(), 0, "the editor is loaded on demand");
     for (const [i, value] of [JSON_VALUE, "\ufeffa\r\nb\nc\rd \t\r\n\n\u00a0e\u0301 \u2028 😀", "\n\nends\r\n"].entries()) {
-      await edit(tab, `app/exact/${i}`, value);
+      await edit(`app/exact/${i}`, value);
       await tab.page.keyboard.type(" ");
-      await save(tab);
+      await save();
       assert.deepEqual(await member.bytes(`app/exact/${i}`), Buffer.from(` ${value}`));
     }
     assert((await modules()) > 0);
-    await edit(tab, "app/binary", [0, 0xff, 0x0d]);
+    await edit("app/binary", [0, 0xff, 0x0d]);
     await tab.role("radio", "Text").click({ force: true });
     await tab.sees("can only be edited as hex");
     await tab.fill("Value", `${await tab.role("textbox", "Value").inputValue()} 80`);
-    await save(tab);
+    await save();
     assert.deepEqual(await member.bytes("app/binary"), Buffer.from([0, 0xff, 0x0d, 0x80]));
   });
 
-  test("JSON is indented on request, checked, and compared before it is saved", async (t) => {
-    const tab = await Tab.openAs(t, member, "app");
-    await edit(tab, "app/shop.json", JSON_VALUE);
+  test("JSON is indented on request, checked, and compared before it is saved", async () => {
+    await edit("app/shop.json", JSON_VALUE);
     const area = tab.role("textbox", "Value");
     await tab.sees("Valid JSON");
     await tab.press("Indent");
@@ -74,9 +76,8 @@ export default function () {
     assert.equal(await member.get("app/shop.json"), JSON_VALUE.replace("1.50", "1.75"));
   });
 
-  test("YAML is checked, and a new line gets the indentation and the line end of the others", async (t) => {
-    const tab = await Tab.openAs(t, member, "app");
-    await edit(tab, "app/shop", YAML_VALUE);
+  test("YAML is checked, and a new line gets the indentation and the line end of the others", async () => {
+    await edit("app/shop", YAML_VALUE);
     await tab.sees("Valid YAML");
     for (const key of [...Array(5).fill("ArrowDown"), "End", "Enter"]) await tab.page.keyboard.press(key);
     await tab.page.keyboard.type("name");
@@ -86,14 +87,13 @@ export default function () {
     await tab.press("Line 7");
     await tab.page.keyboard.type("sur");
     await tab.sees("Valid YAML");
-    await save(tab);
+    await save();
     assert.equal(await member.get("app/shop"), YAML_VALUE.replace("banner", "    surname: us\r\nbanner"));
   });
 
-  test("the colours lie exactly under the text, however it wraps", async (t) => {
-    const tab = await Tab.openAs(t, member, "app");
-    await edit(tab, "app/wrapped.json", `[${Array.from({ length: 60 }, (_, i) => `\t"${"wörd-鍵 ".repeat(i)}${"x".repeat(3 * i)}"`).join(",\n")}]\n`);
-    for (const width of [1280, 700, 375]) {
+  test("the colours lie exactly under the text, however it wraps", async () => {
+    await edit("app/wrapped.json", `[${Array.from({ length: 60 }, (_, i) => `\t"${"wörd-鍵 ".repeat(i)}${"x".repeat(3 * i)}"`).join(",\n")}]\n`);
+    for (const width of [375, 700, 1280]) {
       await tab.page.setViewportSize({ width, height: 800 });
       const [text, copy] = await tab.role("textbox", "Value").evaluate((area) => {
         area.style.height = "0";
@@ -101,11 +101,12 @@ export default function () {
       });
       assert.equal(text, copy, `at ${width} pixels`);
     }
+    await tab.press("Cancel");
   });
 
-  test("Esc, Cancel, Back and a reload ask before an edit is lost", async (t) => {
-    const tab = await Tab.openAs(t, member, "app");
-    await edit(tab, "app/kept", "stored");
+  test("Esc, Cancel, Back and a reload ask before an edit is lost", async () => {
+    await tab.visit("overview");
+    await edit("app/kept", "stored");
     await tab.page.keyboard.press("Escape");
     await tab.press("Edit");
     await tab.fill("Value", "typed");
@@ -126,8 +127,7 @@ export default function () {
     assert.equal(await member.get("app/kept"), "stored");
   });
 
-  test("a key gets a time to live, and keeps its lease in an edit", async (t) => {
-    const tab = await Tab.openAs(t, member, "app");
+  test("a key gets a time to live, and keeps its lease in an edit", async () => {
     const lease = async () => (await member.call("kv/range", { key: base64("app/maintenance") })).kvs[0].lease;
     await tab.visit("keys");
     await tab.press("New key");
@@ -144,7 +144,7 @@ export default function () {
     assert.equal((await member.call("lease/timetolive", { ID })).grantedTTL, "5400");
     await tab.press("Edit");
     await tab.fill("Value", "on");
-    await save(tab);
+    await save();
     assert.equal(await lease(), ID);
   });
 }

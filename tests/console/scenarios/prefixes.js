@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, before, test } from "node:test";
+import { after, afterEach, before, test } from "node:test";
 import { PHONE, Tab } from "../support/browser.js";
 import { base64, startWithUsers } from "../support/cluster.js";
 import { options } from "../support/options.js";
@@ -21,9 +21,13 @@ const under = (prefix, pairs) => pairs.map(([name, value]) => [Buffer.concat([Bu
 const numbered = (length) => Array.from({ length }, (_, i) => [String(1000 + i), `value ${i}`]);
 
 export default function () {
-  let member;
-  before(async () => (member = await startWithUsers()));
-  after(() => member.kill());
+  let member, tab;
+  before(async () => {
+    member = await startWithUsers();
+    tab = await (await Tab.create(member)).enterAs("app");
+  });
+  afterEach(() => tab.assertNoFaults());
+  after(() => Promise.all([member.kill(), tab.close()]));
 
   /** The names after the prefix, with their values. */
   async function stored(prefix) {
@@ -31,16 +35,15 @@ export default function () {
     return kvs.map(({ key, value = "" }) => [atob(key).slice(prefix.length), atob(value)]);
   }
 
-  async function more(tab, params, item) {
+  async function more(params, item) {
     await tab.visit("keys", params);
     await tab.press("More");
     await tab.press(item);
   }
 
-  test("a search finds text and patterns in pages of one revision, within the user's rights", async (t) => {
+  test("a search finds text and patterns in pages of one revision, within the user's rights", async () => {
     await member.putAll([["app/shop/db", '{"host":"DB-7.example",\n"pool":20}'], ["app/db-7/port", "5432"], ["app/mail", "<b>db-8</b>"], ["private/db", "db-7"]]);
     await member.putAll(under("app/many/", numbered(120)));
-    const tab = await Tab.openAs(t, member, "app");
     const marks = () => tab.page.locator(".hits mark").allInnerTexts();
     await tab.visit("search");
     await tab.fill("Text", "db-7");
@@ -67,10 +70,10 @@ export default function () {
     await tab.sees("Permission denied");
   });
 
-  test("a prefix is copied and renamed byte for byte, and nobody's change is overwritten", async (t) => {
+  test("a prefix is copied and renamed byte for byte, and nobody's change is overwritten", async () => {
     await member.putAll([...under("app/a/", ODD), ["app/b/crlf", "old"]]);
-    const [tab, original] = [await Tab.openAs(t, member, "app"), await stored("app/a/")];
-    await more(tab, { prefix: "app/a/" }, "Copy");
+    const original = await stored("app/a/");
+    await more({ prefix: "app/a/" }, "Copy");
     await tab.fill("New prefix", "private/");
     await tab.press("Review changes");
     await tab.sees("Permission denied");
@@ -88,24 +91,24 @@ export default function () {
 
     await member.putAll(under("app/b/", numbered(100)));
     const all = await stored("app/b/");
-    await more(tab, { prefix: "app/b/" }, "Rename");
+    await more({ prefix: "app/b/" }, "Rename");
     await tab.fill("New prefix", "app/c/");
     await tab.press("Review changes");
     await tab.sees("This takes 2 transactions");
     await tab.press("Rename 105 keys");
     await tab.sees("Renamed 105 keys");
     assert.deepEqual([await stored("app/b/"), await stored("app/c/")], [[], all]);
-    await more(tab, { key: "app/c/crlf" }, "Rename");
+    await more({ key: "app/c/crlf" }, "Rename");
     await tab.fill("New key", "app/renamed");
     for (const name of ["Review changes", "Rename 1 key"]) await tab.press(name);
     await tab.role("heading", "app/renamed").waitFor();
     assert.deepEqual([await member.get("app/c/crlf"), await member.get("app/renamed")], [undefined, "a\r\nb\n"]);
   });
 
-  test("an export is the file of etcdctl, and an import shows what differs and writes only that", async (t) => {
+  test("an export is the file of etcdctl, and an import shows what differs and writes only that", async () => {
     await member.putAll(under("app/out/", [...ODD, ["$base64", "\b\x7f\""], ["", "the prefix itself"]]));
-    const [tab, original] = [await Tab.openAs(t, member, "app"), await stored("app/out/")];
-    await more(tab, { prefix: "app/out/" }, "Export");
+    const original = await stored("app/out/");
+    await more({ prefix: "app/out/" }, "Export");
     await tab.inspect("export");
     const [download] = await Promise.all([tab.page.waitForEvent("download"), tab.press("Export")]);
     const file = readFileSync(await download.path());
@@ -115,7 +118,7 @@ export default function () {
       await tab.page.getByLabel("File", { exact: true }).setInputFiles({ name: "keys.json", mimeType: "application/json", buffer });
       await tab.press("Review changes");
     }
-    await more(tab, { prefix: "app/in/" }, "Import");
+    await more({ prefix: "app/in/" }, "Import");
     await tab.role("checkbox", /^Delete the keys/).check();
     await review(Buffer.from('{"a": 1,\n"a": 2}'));
     await tab.sees("Line 2 of the file");
@@ -131,13 +134,13 @@ export default function () {
     assert.deepEqual(await stored("app/in/"), original);
     assert.equal((await member.call("kv/range", { key: base64("app/in/empty") })).kvs[0].version, "1");
     const flags = [`--endpoints=${member.url}`, "--user=app:app-pw", "--format=json"];
-    assert.deepEqual(file, execFileSync(join(options.ours, "etcdctl"), ["export", "app/out/", ...flags]));
+    assert.deepEqual(file, execFileSync(join(options.ours, "etcdctl"), ["export", "app/out/", ...flags], { stdio: "pipe" }));
   });
 
-  test("many keys go only after their prefix is typed, and are found again without a revision", async (t) => {
+  test("many keys go only after their prefix is typed, and are found again without a revision", async () => {
     await member.putAll(under("app/gone/", [...ODD, ...numbered(110)]));
     await member.call("kv/deleterange", { key: base64("app/gone/1050") });
-    const [tab, original] = [await Tab.openAs(t, member, "app"), await stored("app/gone/")];
+    const original = await stored("app/gone/");
     await tab.visit("keys", { prefix: "app/gone/" });
     await tab.press("More");
     await tab.inspect("menu");
@@ -157,9 +160,8 @@ export default function () {
     assert.deepEqual(await stored("app/gone/"), original);
   });
 
-  test("a phone shows more than three rows without scrolling", async (t) => {
+  test("a phone shows more than three rows without scrolling", async () => {
     await member.putAll(numbered(8).map(([name, value]) => [`app/phone/${name}/key`, value]));
-    const tab = await Tab.openAs(t, member, "app");
     await tab.page.setViewportSize(PHONE);
     for (const [route, params, row] of [
       ["keys", { prefix: "app/phone/" }, ".tree li"],

@@ -57,6 +57,16 @@ export class Tab {
 
   /** Opens an empty page with an empty cache, until the test `t` ends. The test fails if the page has had a fault. */
   static async open(t, member) {
+    const tab = await Tab.create(member);
+    t.after(async () => {
+      await tab.close();
+      tab.assertNoFaults();
+    });
+    return tab;
+  }
+
+  /** For tests that share a page, which saves its start and the login. */
+  static async create(member) {
     const tab = new Tab();
     const context = await browser.newContext({ viewport: DESKTOP, locale: "en-GB", timezoneId: "UTC", reducedMotion: "reduce" });
     context.setDefaultTimeout(TIMEOUT_MS);
@@ -67,19 +77,26 @@ export class Tab {
     page.on("console", (message) => message.type() === "error" && !expected.test(message.text()) && tab.#faults.push(message.text()));
     page.on("request", (request) => new URL(request.url()).origin !== new URL(member.console).origin && tab.#faults.push(`request to ${request.url()}`));
     page.on("response", (response) => response.status() === 404 && tab.#faults.push(`not found: ${response.url()}`));
-    t.after(async () => {
-      await context.close();
-      assert.deepEqual(tab.#faults, []);
-    });
     return Object.assign(tab, { page, member });
   }
 
   static async openAs(t, member, name) {
-    const tab = await Tab.open(t, member);
-    await tab.page.goto(member.console);
-    await tab.logIn(name);
-    await tab.loaded();
-    return tab;
+    return (await Tab.open(t, member)).enterAs(name);
+  }
+
+  close() {
+    return this.page.context().close();
+  }
+
+  assertNoFaults() {
+    assert.deepEqual(this.#faults.splice(0), []);
+  }
+
+  async enterAs(name) {
+    await this.page.goto(this.member.console);
+    await this.logIn(name);
+    await this.loaded();
+    return this;
   }
 
   async logIn(name, password = `${name}-pw`) {
