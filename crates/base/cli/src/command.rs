@@ -68,6 +68,8 @@ pub struct Command {
     pub deprecated: bool,
     /// For a group of commands: an unknown subcommand is an error. etcd's groups print their help and succeed.
     pub is_strict: bool,
+    /// A new command has a higher generation than its released siblings, so that it takes no abbreviation from them.
+    pub generation: u8,
     /// `None` for a group of commands, which prints its help.
     pub run: Option<Run>,
 }
@@ -86,6 +88,7 @@ impl Command {
         args: PositionalArgs::Any,
         deprecated: false,
         is_strict: false,
+        generation: 0,
         run: None,
     };
 }

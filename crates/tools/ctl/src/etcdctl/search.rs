@@ -36,6 +36,7 @@ pub const COMMAND: Command = Command {
         "  @NAME@ search -E '^port: 80\\d\\d$' /app/ -w json"
     ),
     flags: FLAGS,
+    generation: 1,
     run: Some(run),
     ..Command::DEFAULT
 };

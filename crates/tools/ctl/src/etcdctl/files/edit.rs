@@ -30,6 +30,7 @@ pub const COMMAND: Command = Command {
            Most editors end a file with a line end. It is removed if the value had none.",
     example: concat!("  @NAME@ edit /app/nginx.conf\n", "  EDITOR='code --wait' @NAME@ edit /app/settings.json"),
     flags: FLAGS,
+    generation: 1,
     run: Some(run),
     ..Command::DEFAULT
 };

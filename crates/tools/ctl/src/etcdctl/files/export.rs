@@ -38,6 +38,7 @@ pub const COMMAND: Command = Command {
         "  @NAME@ export '' --format jsonl | gzip > all.jsonl.gz"
     ),
     flags: FLAGS,
+    generation: 1,
     run: Some(run),
     ..Command::DEFAULT
 };
