@@ -90,10 +90,11 @@ fn source() -> Vec<Suite> {
              types tests/harness.py tests/archive/{*.py,run,cost}
              types tests/released/{*.py,run}
              MYPYPATH=tests types tests/clumsy/{*.py,run}
+             MYPYPATH=tests types tests/million-keys/run
              MYPYPATH=tests types tests/drill/{*.py,run}
              MYPYPATH=tests types tests/autopilot/{*.py,run}
              MYPYPATH=tests:tests/kubernetes types tests/chart/{*.py,run,render}
-             ruff check --no-cache --ignore E402 tests/chart/{*.py,run,render}
+             ruff check --no-cache --ignore E402 tests/chart/{*.py,run,render} tests/million-keys/run
              ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,clumsy,drill,released}/{*.py,run}",
         ),
         suite("shellcheck", "the scripts that run the tests have no warnings").needs(&[Program("shellcheck")]).short(
@@ -364,14 +365,9 @@ fn resources() -> Vec<Suite> {
             .needs(&[Disk])
             .short(10, Percent(50), "{debug}/e2e transfer --ours {release} --mib 256")
             .full(200, Percent(100), "{debug}/e2e transfer --ours {release} --mib 2048"),
-        suite("million-keys", "a million keys are imported, exported and searched by an `etcdctl` with 100 MiB")
-            .needs(&[Built(Build::Debug), CargoLock])
-            .full(
-                600,
-                Percent(100),
-                "cargo test --test programs a_million_keys -- --ignored | tee $TMPDIR/out
-                 grep -q 'result: ok. 1' $TMPDIR/out",
-            ),
+        suite("million-keys", "a million keys are imported, exported and searched quickly and in bounded memory")
+            .needs(&[Disk])
+            .full(240, Alone, "tests/million-keys/run --ours {release}"),
         suite("archive-cost", "a large database is archived and restored in bounded memory")
             .needs(&[Disk])
             .short(15, Percent(40), "tests/archive/cost --ours {release} --rounds 0 --mib 512")

@@ -1,7 +1,6 @@
 //! What is exported is imported byte for byte, in bounded memory. `QUORATE_ETCD_3_5` and `QUORATE_ETCD_3_7` are the paths
 //! of etcd servers that are tested too.
 
-use std::io::{BufWriter, Write};
 use std::path::Path;
 
 use client::{Client, Config, methods};
@@ -80,19 +79,4 @@ fn memory_does_not_follow_the_size_of_the_values() {
     assert!(within_100_mib(&setup, "import big/ in --diff none").contains("Wrote 320 changes"));
     within_100_mib(&setup, "export big/ out/");
     assert!(within_100_mib(&setup, "import big/ out --prune").starts_with("No differences: 320 keys"));
-}
-
-#[test]
-#[ignore = "takes minutes; the suite `million-keys` runs it"]
-fn a_million_keys_go_in_and_out_within_100_mib() {
-    const KEYS: u64 = 1_000_000;
-    let setup = Setup::new(&[]);
-    let mut file = BufWriter::new(std::fs::File::create(setup.path("in.yaml")).unwrap());
-    // The factor has no divisor in common with the count, so this is every key, out of order.
-    (0..KEYS).for_each(|number| writeln!(file, "key/{:07}: v{number:0255}", number * 7919 % KEYS).unwrap());
-    file.flush().unwrap();
-    assert!(within_100_mib(&setup, "import big/ in.yaml --diff none").contains("Wrote 1000000 changes"));
-    within_100_mib(&setup, "export big/ out.json");
-    assert!(within_100_mib(&setup, "import big/ out.json --prune").contains("No differences: 1000000 keys"));
-    assert!(within_100_mib(&setup, "search 00999999 big/").contains("big/key/0992081: 0000"));
 }
