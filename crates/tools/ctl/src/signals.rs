@@ -54,6 +54,26 @@ pub async fn clean_up<T>(work: impl Future<Output = T>) -> Result<(), Exit> {
     Ok(())
 }
 
+/// For a command that handles [`Signals`] on a thread that a full pipe can block. It gets a second to end by itself.
+pub fn exit_soon_after_signal() -> Result<(), Exit> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let mut signals = {
+        let _entered = runtime.enter();
+        Signals::listen()?
+    };
+    std::thread::spawn(move || {
+        runtime.block_on(signals.wait());
+        std::thread::sleep(Duration::from_secs(1));
+        std::process::exit(1)
+    });
+    Ok(())
+}
+
+/// Leaves Ctrl-C and Ctrl-\ to the child processes, for the rest of the program.
+pub fn ignore_keyboard() -> Result<(), Exit> {
+    [SignalKind::interrupt(), SignalKind::quit()].into_iter().try_for_each(|kind| listen(kind).map(drop))
+}
+
 /// Waits for SIGINT. SIGTERM still terminates the program.
 pub async fn wait_for_interrupt() -> Result<(), Exit> {
     listen(SignalKind::interrupt())?.recv().await;

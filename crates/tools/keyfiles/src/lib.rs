@@ -10,7 +10,7 @@ mod sorted;
 mod spool;
 mod write;
 
-pub use folder::FolderWriter;
+pub use folder::{FolderWriter, inherit_access};
 pub use format::Format;
 pub use read::Source;
 pub use sorted::{Sorted, Sorter};

@@ -40,6 +40,12 @@ impl<W: Write> FileWriter<W> {
         self.out.write_all(text.as_bytes())
     }
 
+    /// Ends an incomplete output with a line that is invalid in each format. Half of a list would look like a whole one.
+    pub fn break_off(mut self) -> io::Result<()> {
+        self.out.write_all(b"[the export has failed here\n")?;
+        self.out.flush()
+    }
+
     pub fn finish(mut self) -> io::Result<W> {
         let end = match (self.format, self.is_empty) {
             (Format::Json | Format::Yaml, true) => "{}\n",

@@ -1,5 +1,7 @@
 //! `edit`, with scripts as editors.
 
+use std::os::unix::process::CommandExt;
+
 use super::{Setup, outcome};
 use crate::programs;
 
@@ -28,6 +30,17 @@ fn an_edit_is_written_as_it_was_meant() {
         assert_eq!(setup.value(key).as_deref(), value, "{script}");
     }
     assert_eq!(std::fs::read_dir(setup.folder.path()).unwrap().count(), 1, "only the editor is left");
+}
+
+#[test]
+fn the_keyboard_interrupts_only_the_editor() {
+    let setup = Setup::new(&[]);
+    setup.write("editor", "trap : INT QUIT; kill -INT 0; kill -QUIT 0; printf mine > \"$1\"");
+    let mut edit = setup.command("edit k");
+    // A terminal sends its signals to a process group.
+    edit.env_remove("VISUAL").env("EDITOR", "sh editor").process_group(0);
+    assert_eq!(outcome(&mut edit), (0, "OK\n".to_owned()));
+    assert_eq!(setup.value("k").as_deref(), Some("mine"));
 }
 
 #[test]

@@ -77,6 +77,13 @@ fn changes_since_an_export_are_kept() {
     setup.write("a.yaml", "a: 2\nb: 1\n");
     setup.ok("import p/ a.yaml --prune --rev 2");
     assert!(setup.ok("export p/").starts_with("a: 2\nb: theirs\nnew: theirs\n"));
+    // A second run does not take the writes of the first for those of somebody else.
+    setup.write("a.yaml", "a: 2\nb: 1\nd: 1\n");
+    assert!(
+        setup.ok("import p/ a.yaml --prune --rev 2").starts_with("+ p/d: \"1\"\n1 to add, 0 to change, 0 to delete")
+    );
+    setup.write("a.yaml", "b: 3\n");
+    setup.fails("import p/ a.yaml --rev 2 --dry-run", 1, "\"p/b\" has changed since revision 2");
 }
 
 #[test]
@@ -86,6 +93,7 @@ fn a_refused_import_writes_nothing() {
     setup.write("good.toml", "a = 1\nb = 2\nc = \"3\\r\\n\"\n");
     setup.write("empty.yaml", "");
     setup.write("consul.json", r#"[{"key": "app/a", "flags": 0, "value": "MQ=="}]"#);
+    setup.write("keys-only.json", r#"{"header":{"cluster_id":1},"kvs":[{"key":"cC9h"}],"count":1}"#);
     std::fs::create_dir(setup.path("large")).unwrap();
     setup.write("large/a", "1");
     setup.write("large/z", vec![0; 1_600_000]);
@@ -94,6 +102,8 @@ fn a_refused_import_writes_nothing() {
         ("p/ missing.yaml", 3, "Error: missing.yaml: no such file or directory"),
         ("p/ missing/", 3, "Error: missing/: no such file or directory"),
         ("p/ consul.json", 3, "line 1: the key \"app/a\" does not begin with \"p/\"; see --from-prefix"),
+        ("p/ consul.json --from-prefix app", 128, "the prefix ends with /, but --from-prefix does not"),
+        ("p/ keys-only.json", 3, "all values are empty, as after get --keys-only"),
         ("p/ empty.yaml --prune", 3, "it has no keys"),
         ("'' good.toml --prune", 128, "--prune with an empty prefix"),
         ("p good.toml", 128, "write \"p/\", or add --force"),

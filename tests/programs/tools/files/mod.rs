@@ -1,6 +1,7 @@
 //! `etcdctl export`, `import` and `edit`.
 
 mod edit;
+mod export;
 mod import;
 mod round_trip;
 

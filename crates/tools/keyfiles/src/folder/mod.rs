@@ -3,7 +3,7 @@
 mod names;
 mod write;
 
-pub use write::FolderWriter;
+pub use write::{FolderWriter, inherit_access};
 
 use std::path::Path;
 

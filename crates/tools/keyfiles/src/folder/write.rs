@@ -1,7 +1,8 @@
 //! Writes a folder. The new files are gathered apart, and replace the old ones only when all are there.
 
-use std::fs::{self, File};
+use std::fs::{self, DirBuilder, File, Metadata, Permissions};
 use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
 use gotext::io_error_text;
@@ -31,7 +32,7 @@ impl FolderWriter {
         if is_damaged {
             fs::remove_dir_all(&staging)?;
         }
-        fs::create_dir(&staging)?;
+        DirBuilder::new().mode(0o700).create(&staging)?;
         Ok(FolderWriter { root: root.to_owned(), staging, is_damaged })
     }
 
@@ -52,18 +53,33 @@ impl FolderWriter {
     }
 
     /// Replaces the files that an import would read, and leaves the others, such as those of git. Follows no link.
-    pub fn finish(mut self) -> Result<()> {
+    /// Returns the number of old files that have no successor.
+    pub fn finish(mut self) -> Result<u64> {
         self.is_damaged = true;
-        let mut folders = Vec::new();
+        let (mut folders, mut removed) = (Vec::new(), 0);
         for entry in entries(WalkDir::new(&self.root)) {
             let entry = entry.map_err(|error| walk_error(&self.root, &error))?;
+            let old = entry.metadata().map_err(|error| walk_error(&self.root, &error))?;
+            let new = self.staging.join(entry.path().strip_prefix(&self.root).expect("a walk stays below its root"));
+            match new.metadata() {
+                Ok(found) if found.file_type() == old.file_type() => inherit_access(&new, &old)?,
+                Ok(_) => {}
+                Err(_) => removed += u64::from(!old.is_dir()),
+            }
             // A walk is done with a folder when it comes to an entry that is no deeper.
             folders.drain((entry.depth() - 1).min(folders.len())..).rev().try_for_each(remove_if_empty)?;
             if entry.file_type().is_dir() { folders.push(entry.into_path()) } else { fs::remove_file(entry.path())? }
         }
         folders.into_iter().rev().try_for_each(remove_if_empty)?;
-        Ok(move_content(&self.staging, &self.root)?)
+        move_content(&self.staging, &self.root)?;
+        Ok(removed)
     }
+}
+
+/// Gives a new file or folder the permissions of the one that it replaces, and its owner and group where that is allowed.
+pub fn inherit_access(new: &Path, old: &Metadata) -> io::Result<()> {
+    let _only_root_may = chown(new, Some(old.uid()), Some(old.gid())).or_else(|_| chown(new, None, Some(old.gid())));
+    fs::set_permissions(new, Permissions::from_mode(old.mode() & 0o777))
 }
 
 impl Drop for FolderWriter {

@@ -14,7 +14,7 @@ use proto::mvccpb::KeyValue;
 use super::apply::is_undecided;
 use super::plan::Change;
 use crate::etcdctl::context::{self, Context};
-use crate::signals::exit_error;
+use crate::signals::{exit_error, ignore_keyboard};
 
 cli::flags! {
     FLAGS:
@@ -26,7 +26,8 @@ pub const COMMAND: Command = Command {
     args_usage: "[options] <key>",
     short: "Changes a value in an editor",
     long: "Opens the value of a key in $VISUAL, $EDITOR or vi, and writes it back unless somebody else has changed the\n\
-           key meanwhile. If it can't be written, your text stays in a file. The key keeps its lease.\n\n\
+           key meanwhile. If it can't be written, your text stays in a file. The key keeps its lease.\n\
+           A key that does not exist is created.\n\n\
            Most editors end a file with a line end. It is removed if the value had none.",
     example: concat!("  @NAME@ edit /app/nginx.conf\n", "  EDITOR='code --wait' @NAME@ edit /app/settings.json"),
     flags: FLAGS,
@@ -48,6 +49,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             tempfile::Builder::new().prefix("etcdctl-edit-").permissions(Permissions::from_mode(0o700)).tempdir()?;
         let path = folder.path().join(file_name(&key));
         std::fs::write(&path, &before).map_err(|error| file_error(&path, &error))?;
+        ignore_keyboard()?;
         let edited = run_editor(&path).await;
         let mut value = std::fs::read(&path).map_err(|error| file_error(&path, &error))?;
         if !invocation.flags.get(EXACT) && !before.ends_with(b"\n") && value.pop_if(|last| *last == b'\n').is_some() {
@@ -77,7 +79,7 @@ async fn run_editor(path: &Path) -> Result<(), String> {
     let set = |name| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
     let editor = set("VISUAL").or_else(|| set("EDITOR")).unwrap_or_else(|| "vi".to_owned());
     let mut shell = tokio::process::Command::new("/bin/sh");
-    let status = shell.arg("-c").arg(format!("{editor} \"$@\"")).arg("sh").arg(path).status().await;
+    let status = shell.arg("-c").arg(format!("trap : INT QUIT; {editor} \"$@\"")).arg("sh").arg(path).status().await;
     let failure = status.map_or_else(|error| Some(format!("/bin/sh: {}", cli::io_error_reason(&error))), exit_error);
     failure
         .map_or(Ok(()), |why| Err(format!("the editor {} failed ({why}); nothing was written", gotext::quote(&editor))))

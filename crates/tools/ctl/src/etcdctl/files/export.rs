@@ -1,12 +1,13 @@
 //! `export`
 
-use std::fs::{File, Permissions};
+use std::fs::{File, Metadata, Permissions};
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use cli::exit::{BROKEN_PIPE, Exit};
 use cli::{Command, Invocation};
+use gotext::quote_bytes;
 use keyfiles::{FileWriter, FolderWriter, Format};
 use tempfile::TempPath;
 
@@ -15,13 +16,14 @@ use super::{Arguments, FORMAT, counted, names};
 use crate::archive::progress::ProgressLine;
 use crate::etcdctl::context::{self, Context};
 use crate::print;
-use crate::signals::Signals;
+use crate::signals::{Signals, exit_soon_after_signal};
 
 cli::flags! {
     FLAGS:
     FORMAT.with_help("yaml, json, jsonl or folder (default: by the name of the file, else yaml)");
     REV: i64 = "rev", "0", "revision to export; 0 for the newest";
     REPLACE: bool = "replace", "false", "replace the files of a folder that is not empty; hidden files stay";
+    FORCE: bool = "force", "false", "replace a file or folder even if no key has the prefix";
 }
 
 pub const COMMAND: Command = Command {
@@ -57,13 +59,39 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             return Err(Exit::error("the folder is not empty; --replace removes all its files but the hidden ones"));
         }
         let pages = Pages::open(ctx, &arguments.prefix, invocation.flags.get(REV)).await?;
-        let output = Output::open(path, format).map_err(|error| failed(path, error))?;
-        if matches!(output, Output::File(_, None)) {
-            // A pipe can block the thread, which then could not handle a signal.
-            return export(pages, output, &arguments).await;
+        if pages.total == 0 && !invocation.flags.get(FORCE) && path.is_some_and(has_content) {
+            let prefix = quote_bytes(&arguments.prefix);
+            return Err(Exit::error(format!("no key begins with {prefix}; to empty the file or folder, add --force")));
         }
-        Signals::listen()?.run_until_signal(export(pages, output, &arguments)).await
+        let mut output = Output::open(path, format).map_err(|error| failed(path, error))?;
+        let mut signals = Signals::listen()?;
+        if matches!(output, Output::File(_, None)) {
+            exit_soon_after_signal()?;
+        }
+        match signals.run_until_signal(export(pages, &mut output, &arguments)).await {
+            Ok(summary) => {
+                let removed = output.finish().map_err(|error| failed(path, error))?;
+                let removal = (removed > 0).then(|| format!(" Removed {} without a key.", counted(removed, "file")));
+                cli::errln!("{summary}{}", removal.unwrap_or_default());
+                Ok(())
+            }
+            Err(exit) => {
+                output.break_off();
+                Err(exit)
+            }
+        }
     })
+}
+
+fn has_content(path: &Path) -> bool {
+    let is_filled = |file: Metadata| file.is_file() && file.len() > "{}\n".len() as u64;
+    !is_stream(path) && (FolderWriter::has_keys(path) || path.metadata().is_ok_and(is_filled))
+}
+
+/// Whether a path is written as it is. The name of a descriptor may lead to a file that others write too.
+fn is_stream(path: &Path) -> bool {
+    ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc/self/fd"].iter().any(|name| path.starts_with(name))
+        || path.exists() && !path.is_file() && !path.is_dir()
 }
 
 fn format(ctx: &Context, arguments: &Arguments) -> Result<Format, Exit> {
@@ -83,7 +111,8 @@ fn format(ctx: &Context, arguments: &Arguments) -> Result<Format, Exit> {
     Ok(format)
 }
 
-async fn export(mut pages: Pages<'_>, mut output: Output, arguments: &Arguments) -> Result<(), Exit> {
+/// Returns the sentence that says what is exported.
+async fn export(mut pages: Pages<'_>, output: &mut Output, arguments: &Arguments) -> Result<String, Exit> {
     let path = arguments.path.as_deref();
     let is_shown = path.is_none() && io::stdout().is_terminal();
     let mut progress = if is_shown { ProgressLine::plain() } else { ProgressLine::default() };
@@ -98,11 +127,8 @@ async fn export(mut pages: Pages<'_>, mut output: Output, arguments: &Arguments)
             progress.show_text(&format!("exporting: {keys} of {} keys", pages.total), false);
         }
     }
-    output.finish().map_err(|error| failed(path, error))?;
-    drop(progress);
     let leases = if leased == 0 { String::new() } else { format!(", {leased} of them without the lease") };
-    cli::errln!("Exported {} at revision {}{leases}.", counted(keys, "key"), pages.revision());
-    Ok(())
+    Ok(format!("Exported {} at revision {}{leases}.", counted(keys, "key"), pages.revision()))
 }
 
 fn failed(path: Option<&Path>, error: keyfiles::Error) -> Exit {
@@ -129,7 +155,11 @@ impl Output {
         let (stream, replacement): (Box<dyn Write>, _) = match path {
             None => (Box::new(io::stdout()), None),
             Some(path) if format == Format::Folder => return Ok(Output::Folder(FolderWriter::create(path)?)),
-            Some(path) if path.exists() && !path.is_file() => (Box::new(File::create(path)?), None),
+            Some(path) if path == Path::new("/dev/stdout") => (Box::new(io::stdout()), None),
+            Some(path) if path == Path::new("/dev/stderr") => (Box::new(io::stderr()), None),
+            Some(path) if is_stream(path) || path.is_dir() => {
+                (Box::new(File::options().append(true).open(path)?), None)
+            }
             Some(path) => {
                 let replacement = Replacement::of(path)?;
                 (Box::new(replacement.file.try_clone()?), Some(replacement))
@@ -145,13 +175,24 @@ impl Output {
         }
     }
 
-    fn finish(self) -> keyfiles::Result<()> {
+    fn break_off(self) {
+        if let Output::File(writer, None) = self {
+            let _the_first_error_is_reported = writer.break_off();
+        }
+    }
+
+    /// Returns the number of files that are gone.
+    fn finish(self) -> keyfiles::Result<u64> {
         match self {
             Output::File(writer, replacement) => {
                 writer.finish()?;
-                let Some(Replacement { file, temporary, target }) = replacement else { return Ok(()) };
+                let Some(Replacement { file, temporary, target }) = replacement else { return Ok(0) };
                 file.sync_all()?;
-                Ok(temporary.persist(target).map_err(|failure| failure.error)?)
+                if let Ok(old) = target.metadata() {
+                    keyfiles::inherit_access(&temporary, &old)?;
+                }
+                temporary.persist(target).map_err(|failure| failure.error)?;
+                Ok(0)
             }
             Output::Folder(writer) => writer.finish(),
         }

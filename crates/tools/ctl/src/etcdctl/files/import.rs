@@ -25,7 +25,7 @@ cli::flags! {
     DIFF: String = "diff", "values", "how much of the differences to show: values, keys or none";
     REV: i64 = "rev", "0", "revision to compare with, such as that of an export; 0 for the newest";
     MAX_TXN_OPS: u64 = "max-txn-ops", "128", "maximum number of keys in a transaction, as set on the members";
-    FORCE: bool = "force", "false", "allow a prefix that ends in a letter or digit, and --prune with an empty prefix or file";
+    FORCE: bool = "force", "false", "allow what is usually a slip, such as a prefix without a separator, or --prune with an empty file";
 }
 
 pub const COMMAND: Command = Command {
@@ -66,7 +66,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             return Err(Exit::bad_feature(format!("{} not supported as output format", ctx.printer.format.name())));
         }
         let pages = Pages::open(ctx, &arguments.prefix, flags.get(REV)).await?;
-        let plan = compare(entries, pages, &arguments, flags.get(PRUNE), Diff::new(detail)).await?;
+        let newest = if flags.get(REV) > 0 { Some(Pages::open(ctx, &arguments.prefix, 0).await?) } else { None };
+        let plan = compare(entries, (pages, newest), &arguments, flags.get(PRUNE), Diff::new(detail)).await?;
         conclude(ctx, plan, flags).await
     })
 }
@@ -75,6 +76,9 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 fn check_prefix(prefix: &[u8], flags: &Values) -> Result<(), Exit> {
     let reason = match prefix.last() {
         _ if flags.get(FORCE) => return Ok(()),
+        Some(b'/') if flags.get(FROM_PREFIX).ends_with(|last: char| last.is_ascii_alphanumeric()) => {
+            "the prefix ends with /, but --from-prefix does not; add the /, or --force".into()
+        }
         None if flags.get(PRUNE) => {
             "--prune with an empty prefix may delete any key of the cluster; add --force".into()
         }
@@ -97,7 +101,7 @@ fn read(arguments: &Arguments, flags: &Values) -> keyfiles::Result<Sorted> {
     let is_stated = flags.is_given(FROM_PREFIX) || !source.format().has_whole_keys();
     let from = if is_stated { flags.get(FROM_PREFIX).as_bytes() } else { &arguments.prefix };
     let (mut sorter, mut keys, mut progress) = (Sorter::default(), 0u64, ProgressLine::default());
-    let trims = flags.get(TRIM);
+    let (trims, mut lacks_values) = (flags.get(TRIM), source.format() == Format::Etcd);
     source.read(&mut |Entry { mut key, line, mut value }| {
         if !key.starts_with(from) {
             let (key, from) = (quote_bytes(&key), quote_bytes(from));
@@ -109,6 +113,7 @@ fn read(arguments: &Arguments, flags: &Values) -> keyfiles::Result<Sorted> {
         }
         while trims && value.pop_if(|last| matches!(last, b'\n' | b'\r')).is_some() {}
         keys += 1;
+        lacks_values &= value.is_empty();
         if keys % 100 == 0 {
             progress.show_text(&format!("reading: {keys} keys"), false);
         }
@@ -116,6 +121,9 @@ fn read(arguments: &Arguments, flags: &Values) -> keyfiles::Result<Sorted> {
     })?;
     if keys == 0 && flags.get(PRUNE) && !flags.get(FORCE) {
         return Err(Error::Whole("it has no keys, so --prune would delete all with the prefix; add --force".into()));
+    }
+    if keys > 0 && lacks_values && !flags.get(FORCE) {
+        return Err(Error::Whole("all values are empty, as after get --keys-only; to write them, add --force".into()));
     }
     if keys == 0 {
         cli::errln!("Warning: the input has no keys.");
@@ -126,13 +134,16 @@ fn read(arguments: &Arguments, flags: &Values) -> keyfiles::Result<Sorted> {
 /// Walks file and cluster side by side, and shows each difference.
 async fn compare(
     mut entries: Sorted,
-    mut pages: Pages<'_>,
+    (mut pages, mut newest): (Pages<'_>, Option<Pages<'_>>),
     arguments: &Arguments,
     prunes: bool,
     mut diff: Diff,
 ) -> Result<Plan, Exit> {
     let mut plan = Plan::new(pages.revision());
-    let mut note = |change: Change| {
+    let mut note = async |mut change: Change| {
+        if let Some(newest) = &mut newest {
+            change = unless_done(change, newest, plan.revision).await?;
+        }
         diff.show(&change)?;
         plan.add(change).map_err(Exit::from)
     };
@@ -147,19 +158,40 @@ async fn compare(
                 old = Some(pair);
                 break;
             }
-            note(Change::Delete(pair))?;
+            note(Change::Delete(pair)).await?;
         }
         note(match old {
             None => Change::Add { key: key.into(), value: entry.value.into() },
             Some(old) if old.value == entry.value => Change::None,
             Some(old) => Change::Replace { old, value: entry.value.into() },
-        })?;
+        })
+        .await?;
     }
     while prunes && let Some(pair) = pages.next().await? {
-        note(Change::Delete(pair))?;
+        note(Change::Delete(pair)).await?;
     }
     diff.flush()?;
     Ok(plan)
+}
+
+/// Checks a change against the newest keys. What an earlier run has written counts as done; any other write is a conflict.
+async fn unless_done(change: Change, newest: &mut Pages<'_>, revision: i64) -> Result<Change, Exit> {
+    let (key, compared, wanted) = match &change {
+        Change::None => return Ok(change),
+        Change::Add { key, value } => (key, 0, Some(value)),
+        Change::Replace { old, value } => (&old.key, old.mod_revision, Some(value)),
+        Change::Delete(old) => (&old.key, old.mod_revision, None),
+    };
+    newest.skip_to(key);
+    let now = newest.next_up_to(key).await?;
+    if now.as_ref().map(|pair| &pair.value) == wanted {
+        return Ok(Change::None);
+    }
+    if now.map_or(0, |pair| pair.mod_revision) != compared {
+        let key = quote_bytes(key);
+        return Err(Exit::error(format!("the key {key} has changed since revision {revision}\nNothing was written.")));
+    }
+    Ok(change)
 }
 
 async fn conclude(ctx: &Context, plan: Plan, flags: &Values) -> Result<(), Exit> {
