@@ -49,6 +49,16 @@ export default function () {
     assert.deepEqual(await member.bytes("app/binary"), Buffer.from([0, 0xff, 0x0d, 0x80]));
   });
 
+  test("Ctrl+Enter presses the main button of each step", async () => {
+    await edit("app/keyboard", "b");
+    await tab.page.keyboard.type("a");
+    await tab.page.keyboard.press("Control+Enter");
+    await tab.page.getByRole("button", { name: "Save", exact: true, disabled: false }).waitFor();
+    await tab.page.keyboard.press("Control+Enter");
+    await tab.page.locator("dialog").waitFor({ state: "detached" });
+    assert.deepEqual(await member.bytes("app/keyboard"), Buffer.from("ab"));
+  });
+
   test("JSON is indented on request, checked, and compared before it is saved", async () => {
     await edit("app/shop.json", JSON_VALUE);
     const area = tab.role("textbox", "Value");

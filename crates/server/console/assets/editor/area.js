@@ -80,8 +80,7 @@ export class CodeArea {
     const [isCommand, isEnter] = [event.ctrlKey || event.metaKey, event.key === "Enter" && !event.isComposing];
     if (isCommand && event.key === "z" && this.#replaced.at(-1)?.after === this.control.value)
       this.#set(this.#replaced.pop()?.before ?? "");
-    else if (isCommand && isEnter) this.control.form?.requestSubmit();
-    else if (!isEnter || !this.#breakLine()) return;
+    else if (isCommand || !isEnter || !this.#breakLine()) return;
     event.preventDefault();
   }
 

@@ -50,7 +50,8 @@ export async function viewsOf(bytes) {
     return { formats, best: "Hex", kind: bytes.startsWith("k8s:enc:") ? "Encrypted by Kubernetes" : "Binary data" };
   if (value !== null && /^\s*[[{]/.test(text)) return { formats, best: "JSON", kind: "JSON" };
   if (value === null && /^\s*(#.*\s+)?(---|- |[\w."/-]+:\s)/.test(text.slice(0, 1000))) {
-    return { formats: formats.set("YAML", () => text), best: text.includes("\n") ? "YAML" : "Text", kind: "Text" };
+    const best = text.includes("\n") ? "YAML" : "Text";
+    return { formats: formats.set("YAML", () => text), best, kind: best };
   }
   return { formats, best: "Text", kind: "Text" };
 }

@@ -65,8 +65,7 @@ function searchForm(query) {
     field("Text", pattern),
     field("Prefix", prefix),
     field("In", target, { style: "medium" }),
-    checkbox("Match case", matchCase),
-    checkbox("Regular expression", regex),
+    h("div", { class: "checks" }, checkbox("Match case", matchCase), checkbox("Regular expression", regex)),
     h("button", { type: "submit", class: "primary" }, "Search"),
   );
 }

@@ -176,6 +176,12 @@ export function openDialog({ title, blocked, cancel = "Cancel", unsaved = () => 
     back.disabled = false;
     setTimeout(() => (main.ariaDisabled = null), DOUBLE_CLICK_MS);
   }
+  /** @param {Event} event */
+  function onkeydown(event) {
+    if (!(event instanceof KeyboardEvent) || event.key !== "Enter" || !(event.ctrlKey || event.metaKey)) return;
+    event.preventDefault();
+    if (!main.hidden && !event.repeat) main.click();
+  }
   const onclose = () => {
     lifetime.abort();
     dialog.remove();
@@ -186,7 +192,7 @@ export function openDialog({ title, blocked, cancel = "Cancel", unsaved = () => 
   dialog.append(
     form(
       submit,
-      { oninput: () => outcome.querySelector("[role=alert]")?.remove() },
+      { onkeydown, oninput: () => outcome.querySelector("[role=alert]")?.remove() },
       head,
       firstBody,
       laterBody,

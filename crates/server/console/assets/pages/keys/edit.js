@@ -42,7 +42,8 @@ async function save(draft, seen, context) {
       : "This key exists already.";
   const warning = `${cause} Nothing was saved.${theirs ? " The difference shows what you would overwrite." : ""}`;
   const step = await review(draft, theirs, context);
-  return { ...step, body: [notice("bad", warning), step.body], confirm: theirs ? "Overwrite" : "Create again" };
+  const confirm = theirs ? "Overwrite" : "Create again";
+  return { ...step, body: [notice("bad", warning), step.body], confirm, danger: theirs !== null };
 }
 
 /** @param {Draft} draft @param {Entry | null} stored @param {Context} context @returns {Promise<Step>} */
