@@ -446,6 +446,8 @@ pub struct MemberFacts {
     pub slow_watchers: i64,
     #[prost(int64, tag = "23")]
     pub invalid_limit_keys: i64,
+    #[prost(message, optional, tag = "24")]
+    pub services: ::core::option::Option<ServiceFacts>,
 }
 /// Nested message and enum types in `MemberFacts`.
 pub mod member_facts {
@@ -600,6 +602,133 @@ pub mod shortage {
             }
         }
     }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ServiceInstance {
+    #[prost(string, tag = "1")]
+    pub service: ::prost::alloc::string::String,
+    /// If a registration has none, address and port make one.
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+    /// An IP address or a host name.
+    #[prost(string, tag = "3")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "4")]
+    pub port: u32,
+    #[prost(string, repeated, tag = "5")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Each is NAME=VALUE.
+    #[prost(string, repeated, tag = "6")]
+    pub meta: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// 0 means 1.
+    #[prost(uint32, tag = "7")]
+    pub weight: u32,
+    #[prost(message, optional, tag = "8")]
+    pub check: ::core::option::Option<ServiceCheck>,
+    #[prost(int64, tag = "9")]
+    pub lease: i64,
+    /// passing, pending, critical, maintenance or removed. A registration ignores this field and those after it.
+    #[prost(string, tag = "10")]
+    pub status: ::prost::alloc::string::String,
+    #[prost(string, tag = "11")]
+    pub maintenance_reason: ::prost::alloc::string::String,
+    /// The last changes of the check's state, the newest first.
+    #[prost(message, repeated, tag = "12")]
+    pub changes: ::prost::alloc::vec::Vec<ServiceChange>,
+}
+/// docs/services.md has the forms and the defaults. Durations are texts such as 10s.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ServiceCheck {
+    #[prost(string, tag = "1")]
+    pub target: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub interval: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub timeout: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "4")]
+    pub failures: u32,
+    #[prost(uint32, tag = "5")]
+    pub successes: u32,
+    #[prost(string, tag = "6")]
+    pub deregister_after: ::prost::alloc::string::String,
+    #[prost(bool, tag = "7")]
+    pub tls_skip_verify: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ServiceChange {
+    /// passing or critical
+    #[prost(string, tag = "1")]
+    pub status: ::prost::alloc::string::String,
+    /// Since the Unix epoch.
+    #[prost(int64, tag = "2")]
+    pub time_ms: i64,
+    #[prost(string, tag = "3")]
+    pub output: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ServiceRegisterRequest {
+    #[prost(message, optional, tag = "1")]
+    pub instance: ::core::option::Option<ServiceInstance>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ServiceInstanceRequest {
+    #[prost(string, tag = "1")]
+    pub service: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ServiceMaintenanceRequest {
+    #[prost(string, tag = "1")]
+    pub service: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+    /// Ends the maintenance.
+    #[prost(bool, tag = "3")]
+    pub end: bool,
+    #[prost(string, tag = "4")]
+    pub reason: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ServiceListRequest {
+    /// If it is empty, all instances that the caller may read.
+    #[prost(string, tag = "1")]
+    pub service: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+    /// The `next` of the previous response.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub after: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ServiceResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<super::etcdserverpb::ResponseHeader>,
+    #[prost(message, repeated, tag = "2")]
+    pub instances: ::prost::alloc::vec::Vec<ServiceInstance>,
+    #[prost(message, repeated, tag = "3")]
+    pub invalid_keys: ::prost::alloc::vec::Vec<InvalidServiceKey>,
+    /// Not empty if a list goes on.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub next: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InvalidServiceKey {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(string, tag = "2")]
+    pub error: ::prost::alloc::string::String,
+}
+/// Only of a member that runs checks, DNS or exports.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ServiceFacts {
+    /// Services with a critical instance and no healthy one, and the first of their names.
+    #[prost(int64, tag = "1")]
+    pub down: i64,
+    #[prost(string, repeated, tag = "2")]
+    pub down_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(int64, tag = "3")]
+    pub invalid_keys: i64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AutopilotStatusRequest {}

@@ -165,6 +165,23 @@ pub mod methods {
     /// `/grpc.health.v1.Health/List`
     pub const HEALTH_LIST: Method<proto::health::HealthListRequest, proto::health::HealthListResponse> =
         Method::new("/grpc.health.v1.Health/List", true);
+    /// `/quoratepb.Registry/ServiceRegister`
+    pub const SERVICE_REGISTER: Method<proto::quoratepb::ServiceRegisterRequest, proto::quoratepb::ServiceResponse> =
+        Method::new("/quoratepb.Registry/ServiceRegister", false);
+    /// `/quoratepb.Registry/ServiceDeregister`
+    pub const SERVICE_DEREGISTER: Method<proto::quoratepb::ServiceInstanceRequest, proto::quoratepb::ServiceResponse> =
+        Method::new("/quoratepb.Registry/ServiceDeregister", false);
+    /// `/quoratepb.Registry/ServiceMaintenance`
+    pub const SERVICE_MAINTENANCE: Method<
+        proto::quoratepb::ServiceMaintenanceRequest,
+        proto::quoratepb::ServiceResponse,
+    > = Method::new("/quoratepb.Registry/ServiceMaintenance", false);
+    /// `/quoratepb.Registry/ServiceHeartbeat`
+    pub const SERVICE_HEARTBEAT: Method<proto::quoratepb::ServiceInstanceRequest, proto::quoratepb::ServiceResponse> =
+        Method::new("/quoratepb.Registry/ServiceHeartbeat", false);
+    /// `/quoratepb.Registry/ServiceList`
+    pub const SERVICE_LIST: Method<proto::quoratepb::ServiceListRequest, proto::quoratepb::ServiceResponse> =
+        Method::new("/quoratepb.Registry/ServiceList", true);
     /// `/quoratepb.Accounting/Usage`
     pub const USAGE: Method<proto::quoratepb::UsageRequest, proto::quoratepb::UsageResponse> =
         Method::new("/quoratepb.Accounting/Usage", true);

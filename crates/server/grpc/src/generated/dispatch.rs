@@ -102,6 +102,19 @@ impl Services {
             Method::HealthCheck => self.unary(request, call, &self.health, |it, request| Box::pin(it.check(request))),
             Method::HealthList => self.unary(request, call, &self.health, |it, request| Box::pin(it.list(request))),
             Method::HealthWatch => self.stream(request, call, &self.health, |it, request| Box::pin(it.watch(request))),
+            Method::ServiceRegister => {
+                self.unary(request, call, &self.registry, |it, request| Box::pin(it.register(request)))
+            }
+            Method::ServiceDeregister => {
+                self.unary(request, call, &self.registry, |it, request| Box::pin(it.deregister(request)))
+            }
+            Method::ServiceMaintenance => {
+                self.unary(request, call, &self.registry, |it, request| Box::pin(it.maintenance(request)))
+            }
+            Method::ServiceHeartbeat => {
+                self.unary(request, call, &self.registry, |it, request| Box::pin(it.heartbeat(request)))
+            }
+            Method::ServiceList => self.unary(request, call, &self.registry, |it, request| Box::pin(it.list(request))),
             Method::Usage => self.unary(request, call, &self.accounting, |it, request| Box::pin(it.usage(request))),
             Method::Search => self.unary(request, call, &self.search, |it, request| Box::pin(it.search(request))),
             Method::Top => self.unary(request, call, &self.activity, |it, request| Box::pin(it.top(request))),

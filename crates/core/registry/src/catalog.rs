@@ -1,0 +1,96 @@
+//! All keys of the registry, in memory.
+
+use crate::instance::{Instance, Status};
+use crate::names::{InstanceId, Key};
+use proto::mvccpb::KeyValue;
+use proto::quoratepb::ServiceFacts;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+const NAMES_MAX: usize = 5;
+
+#[derive(Debug, Default)]
+pub struct Catalog {
+    instances: BTreeMap<InstanceId, Arc<Instance>>,
+    heartbeats: BTreeSet<InstanceId>,
+    invalid: BTreeSet<Vec<u8>>,
+}
+
+impl Catalog {
+    /// Takes the new state of a key, which is `None` after a deletion. Returns the instance that it belongs to, and
+    /// why the key is ignored, if it is.
+    pub fn apply(&mut self, key: &[u8], pair: Option<&KeyValue>) -> (Option<InstanceId>, Option<String>) {
+        let (id, outcome) = match Key::parse(key) {
+            Ok(Key::Instance(id)) => (Some(id.clone()), self.apply_instance(id, pair)),
+            Ok(Key::Heartbeat(id)) => {
+                match pair {
+                    Some(_) => self.heartbeats.insert(id.clone()),
+                    None => self.heartbeats.remove(&id),
+                };
+                (Some(id), Ok(()))
+            }
+            Err(why) => (None, Err(why)),
+        };
+        let error = outcome.err().filter(|_| pair.is_some());
+        match error {
+            Some(_) => self.invalid.insert(key.to_vec()),
+            None => self.invalid.remove(key),
+        };
+        (id, error)
+    }
+
+    fn apply_instance(&mut self, id: InstanceId, pair: Option<&KeyValue>) -> Result<(), String> {
+        self.instances.remove(&id);
+        let Some(pair) = pair else { return Ok(()) };
+        let instance = Instance::read(&id, &pair.value, pair.mod_revision, pair.lease)?;
+        self.instances.insert(instance.id.clone(), Arc::new(instance));
+        Ok(())
+    }
+
+    pub fn get(&self, id: &InstanceId) -> Option<&Arc<Instance>> {
+        self.instances.get(id)
+    }
+
+    pub fn has_heartbeat(&self, id: &InstanceId) -> bool {
+        self.heartbeats.contains(id)
+    }
+
+    /// For the doctor. A service whose instances are all new or in maintenance has not failed.
+    pub fn facts(&self) -> ServiceFacts {
+        let mut services = BTreeMap::<&str, (bool, bool)>::new();
+        for instance in self.instances.values() {
+            let (has_healthy, has_failed) = services.entry(instance.id.service()).or_default();
+            *has_healthy |= instance.is_healthy();
+            *has_failed |= instance.status() == Status::Critical;
+        }
+        let down = || services.iter().filter(|(_, state)| **state == (false, true)).map(|(name, _)| (*name).to_owned());
+        ServiceFacts {
+            down: down().count() as i64,
+            down_names: down().take(NAMES_MAX).collect(),
+            invalid_keys: self.invalid.len() as i64,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bad_key_hides_only_itself() {
+        let mut catalog = Catalog::default();
+        let mut put = |path: &str, value: Option<&'static str>| {
+            let pair = value.map(|value| KeyValue { value: value.into(), ..KeyValue::default() });
+            let is_refused = catalog.apply(format!("/quorate/services/{path}").as_bytes(), pair.as_ref()).1.is_some();
+            let facts = catalog.facts();
+            (is_refused, facts.invalid_keys, facts.down_names.join(","))
+        };
+        let failed = r#"{"address":"a","port":1,"check":{"target":"tcp"},"changes":[{"passing":false,"time_ms":1,"output":""}]}"#;
+        assert_eq!(put("web/a", Some(failed)), (false, 0, "web".into()));
+        assert_eq!(put("web/b", Some(r#"{"address":"b","port":1}"#)), (false, 0, String::new()));
+        assert_eq!(put("web", Some("{}")), (true, 1, String::new()));
+        assert_eq!(put("web/b", Some("{")), (true, 2, "web".into()));
+        assert_eq!(put("web", None), (false, 1, "web".into()));
+        assert_eq!(put("web/a", None), (false, 1, String::new()));
+    }
+}

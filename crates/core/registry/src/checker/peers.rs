@@ -1,0 +1,84 @@
+//! The members that run checks, and what they tell each other.
+
+use crate::InstanceId;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// In one request or response.
+pub(super) const ITEMS_MAX: usize = 500;
+
+/// What each member sends each other one at short intervals. It names instances and never addresses: a member calls
+/// only what its own copy of the registry says.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Request {
+    pub from: u64,
+    pub questions: Vec<Question>,
+}
+
+/// Asks for a second opinion on a failure.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Question {
+    pub(super) instance: String,
+    pub(super) fingerprint: u64,
+    pub(super) round: u64,
+    /// In a row, with this one. The member that is asked goes on from there if the asking one ends.
+    pub(super) failures: u32,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Response {
+    pub from: u64,
+    pub is_active: bool,
+    /// To earlier questions.
+    pub answers: Vec<Answer>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Answer {
+    pub(super) instance: String,
+    pub(super) round: u64,
+    /// `None` if the member does not know this check yet.
+    pub(super) outcome: Option<Outcome>,
+}
+
+/// The result of one call.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outcome {
+    pub is_passing: bool,
+    pub output: String,
+}
+
+/// How a request has ended.
+#[derive(Clone, Debug)]
+pub enum Reply {
+    Response(Response),
+    /// The member runs etcd, or has no checks.
+    NoChecks,
+    Failed,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum PeerState {
+    /// Also assumed at the start, so that a member that starts does not take all checks.
+    #[default]
+    Active,
+    Absent,
+    NoChecks,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Peer {
+    pub state: PeerState,
+    pub questions: BTreeMap<InstanceId, Question>,
+    pub answers: BTreeMap<InstanceId, Answer>,
+}
+
+/// The active member with the highest rank checks an instance, and the next one confirms failures. So if a member
+/// leaves, only its own checks move, each to the member that has seen its failures.
+pub(super) fn rank(member: u64, id: &InstanceId) -> (u64, u64) {
+    (crate::hash(&[&member.to_be_bytes(), id.path().as_bytes()]), member)
+}
+
+pub(super) fn take<T>(items: &mut BTreeMap<InstanceId, T>) -> Vec<T> {
+    std::iter::from_fn(|| items.pop_first()).take(ITEMS_MAX).map(|(_, item)| item).collect()
+}

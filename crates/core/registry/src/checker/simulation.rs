@@ -1,0 +1,245 @@
+//! Members with checkers around one store, with a seeded clock, delays and faults.
+
+use super::*;
+use crate::{Instance, Status};
+use proto::mvccpb::KeyValue;
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+
+const STEP_MS: u64 = 50;
+const INTERVAL_MS: u64 = 2000;
+const FAILURES: u64 = 3;
+const INSTANCES: usize = 12;
+const CHECK: &str = r#"{"target":"tcp","interval":"2s","failures":3,"successes":2}"#;
+
+struct Member {
+    id: u64,
+    checker: Checker,
+    catalog: Catalog,
+    applied: usize,
+    calls: Vec<(u64, Call)>,
+    is_running: bool,
+    has_checks: bool,
+    reaches_services: bool,
+}
+
+struct World {
+    random: SmallRng,
+    now_ms: u64,
+    members: Vec<Member>,
+    store: BTreeMap<String, KeyValue>,
+    log: Vec<(String, Option<KeyValue>)>,
+    down: BTreeSet<InstanceId>,
+    /// Writes are lost until then.
+    elected_ms: u64,
+    calls: usize,
+}
+
+fn id(number: usize) -> InstanceId {
+    InstanceId::new("web", &format!("i{number}")).unwrap()
+}
+
+impl World {
+    fn new(seed: u64, size: usize, check: &str) -> World {
+        let mut random = SmallRng::seed_from_u64(seed);
+        let now_ms = random.random_range(1 << 40..1 << 41);
+        let member = |id| Member {
+            id,
+            checker: Checker::new(id, now_ms),
+            catalog: Catalog::default(),
+            applied: 0,
+            calls: Vec::new(),
+            is_running: true,
+            has_checks: true,
+            reaches_services: true,
+        };
+        let members = (0..size).map(|_| member(random.random())).collect();
+        let (store, log, down) = Default::default();
+        let mut world = World { random, now_ms, members, store, log, down, elected_ms: 0, calls: 0 };
+        for number in 0..INSTANCES {
+            world.set(id(number).key(), Some(format!(r#"{{"address":"a","port":1,"check":{check}}}"#).into()));
+        }
+        world.run(1000);
+        world
+    }
+
+    fn set(&mut self, key: String, value: Option<Vec<u8>>) {
+        let mod_revision = self.log.len() as i64 + 1;
+        let pair = value.map(|value| KeyValue { value: value.into(), mod_revision, ..KeyValue::default() });
+        match &pair {
+            Some(pair) => self.store.insert(key.clone(), pair.clone()),
+            None => self.store.remove(&key),
+        };
+        self.log.push((key, pair));
+    }
+
+    fn status(&self, number: usize) -> Option<Status> {
+        let pair = self.store.get(&id(number).key())?;
+        Some(Instance::read(&id(number), &pair.value, 0, 0).unwrap().status())
+    }
+
+    fn count(&self, status: Status) -> usize {
+        (0..INSTANCES).filter(|number| self.status(*number) == Some(status)).count()
+    }
+
+    fn run(&mut self, duration_ms: u64) {
+        for _ in 0..duration_ms / STEP_MS {
+            self.now_ms += STEP_MS;
+            for index in 0..self.members.len() {
+                if self.members[index].is_running && self.members[index].has_checks {
+                    self.step(index);
+                    self.exchange(index);
+                }
+            }
+        }
+    }
+
+    fn step(&mut self, index: usize) {
+        let voters: Vec<u64> = self.members.iter().map(|member| member.id).collect();
+        let member = &mut self.members[index];
+        member.checker.set_members(&voters, true);
+        // A member's copy lags at times.
+        if member.applied == 0 || self.random.random_ratio(3, 4) {
+            for (key, pair) in &self.log[std::mem::replace(&mut member.applied, self.log.len())..] {
+                let id = member.catalog.apply(key.as_bytes(), pair.as_ref()).0.unwrap();
+                member.checker.update(&id, &member.catalog);
+            }
+        }
+        member.checker.advance(self.now_ms, &member.catalog);
+        while let Some(call) = member.checker.next_call() {
+            let took_ms = if member.reaches_services { self.random.random_range(0..60) } else { call.check.timeout_ms };
+            member.calls.push((self.now_ms + took_ms, call));
+            self.calls += 1;
+        }
+        for (_, call) in member.calls.extract_if(.., |(end_ms, _)| *end_ms <= self.now_ms) {
+            let is_passing = member.reaches_services && !self.down.contains(&call.id);
+            member.checker.finish(call, Outcome { is_passing, output: "é".repeat(200) });
+        }
+        let writes: Vec<Write> = member.checker.writes().map(|(.., write)| write).collect();
+        for write in writes {
+            let holds =
+                |(key, revision): &(String, i64)| self.store.get(key).map_or(0, |pair| pair.mod_revision) == *revision;
+            if self.now_ms >= self.elected_ms && write.unchanged.iter().all(holds) {
+                self.set(write.key, write.value);
+            }
+        }
+    }
+
+    fn exchange(&mut self, from: usize) {
+        if self.now_ms % EXCHANGE_INTERVAL_MS >= STEP_MS {
+            return;
+        }
+        for to in (0..self.members.len()).filter(|to| *to != from) {
+            let member = self.members[to].id;
+            let request = self.members[from].checker.request(member);
+            let reply = match &mut self.members[to] {
+                Member { is_running: false, .. } => Reply::Failed,
+                Member { has_checks: false, .. } => Reply::NoChecks,
+                Member { checker, .. } => Reply::Response(checker.respond(request)),
+            };
+            self.members[from].checker.take_reply(member, reply);
+        }
+    }
+}
+
+#[test]
+fn each_instance_is_called_once_a_round_and_nothing_is_written() {
+    for seed in 0..10 {
+        let mut world = World::new(seed, 3, CHECK);
+        assert_eq!(world.count(Status::Passing), INSTANCES, "seed {seed}");
+        let (writes, calls) = (world.log.len(), world.calls);
+        world.run(5 * INTERVAL_MS);
+        assert_eq!(world.calls - calls, 5 * INSTANCES, "seed {seed}");
+        world.members[0].is_running = false;
+        world.run(5 * INTERVAL_MS);
+        // Only the rounds that had just begun are repeated.
+        assert!((10 * INSTANCES..10 * INSTANCES + INSTANCES / 2).contains(&(world.calls - calls)), "seed {seed}");
+        assert_eq!(world.log.len(), writes, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_failure_is_written_in_time_although_a_member_ends() {
+    for seed in 0..60 {
+        let mut world = World::new(seed, 3 + seed as usize % 2 * 2, CHECK);
+        world.run(INTERVAL_MS);
+        world.down = (0..INSTANCES).map(id).collect();
+        let (writes, killed_after_ms) = (world.log.len(), world.random.random_range(0..70) * STEP_MS);
+        world.run(killed_after_ms);
+        (world.members[0].is_running, world.elected_ms) = (false, world.now_ms + 300);
+        world.run((FAILURES - 1) * INTERVAL_MS - 200 - killed_after_ms);
+        assert_eq!(world.count(Status::Passing), INSTANCES, "seed {seed}: before the threshold");
+        world.run(INTERVAL_MS + 1200);
+        assert_eq!(world.count(Status::Critical), INSTANCES, "seed {seed}");
+        world.down.clear();
+        world.run(2 * INTERVAL_MS + 1000);
+        assert_eq!((world.count(Status::Passing), world.log.len() - writes), (INSTANCES, 2 * INSTANCES), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_member_that_is_cut_off_takes_nothing_out_and_hides_no_change() {
+    for seed in 0..10 {
+        let mut world = World::new(seed, 3, CHECK);
+        let writes = world.log.len();
+        world.members[0].reaches_services = false;
+        world.run(10 * INTERVAL_MS);
+        assert_eq!(world.log.len(), writes, "seed {seed}");
+        for (down, status) in [(INSTANCES, Status::Critical), (0, Status::Passing)] {
+            world.down = (0..down).map(id).collect();
+            world.run(5 * INTERVAL_MS);
+            assert_eq!(world.count(status), INSTANCES, "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn a_member_decides_alone_only_if_no_other_runs_checks() {
+    for (others_have_checks, status) in [(true, Status::Passing), (false, Status::Critical)] {
+        let mut world = World::new(1, 3, CHECK);
+        world.members[1..].iter_mut().for_each(|member| member.has_checks = others_have_checks);
+        world.run(INTERVAL_MS);
+        world.members[1..].iter_mut().for_each(|member| member.is_running = false);
+        world.members[0].reaches_services = false;
+        world.run(5 * INTERVAL_MS);
+        assert_eq!(world.count(status), INSTANCES);
+    }
+}
+
+#[test]
+fn flapping_below_the_threshold_writes_nothing() {
+    let mut world = World::new(2, 3, CHECK);
+    let writes = world.log.len();
+    for _ in 0..6 {
+        world.down = (0..INSTANCES).map(id).collect();
+        world.run(2 * INTERVAL_MS - 500);
+        world.down.clear();
+        world.run(INTERVAL_MS + 500);
+    }
+    assert_eq!(world.log.len(), writes);
+}
+
+#[test]
+fn checks_go_on_after_the_clock_is_set_back() {
+    let mut world = World::new(3, 1, CHECK);
+    (world.now_ms, world.down) = (world.now_ms - 3_600_000, (0..INSTANCES).map(id).collect());
+    world.members[0].calls.iter_mut().for_each(|(end_ms, _)| *end_ms = 0);
+    world.run(FAILURES * INTERVAL_MS + 500);
+    assert_eq!(world.count(Status::Critical), INSTANCES);
+}
+
+#[test]
+fn heartbeats_decide_a_ttl_check_and_a_long_failure_deregisters() {
+    let mut world = World::new(4, 3, r#"{"target":"ttl:5s","deregister_after":"10s"}"#);
+    assert_eq!(world.count(Status::Critical), INSTANCES);
+    world.set(id(0).heartbeat_key(), Some(Vec::new()));
+    let paused = Instance::read(&id(1), &world.store[&id(1).key()].value, 0, 0).unwrap();
+    world.set(id(1).key(), paused.with_maintenance(Some(String::new())).unwrap().put().value);
+    world.run(8000);
+    assert_eq!([0, 1, 2].map(|n| world.status(n)), [Status::Passing, Status::Maintenance, Status::Critical].map(Some));
+    world.run(3000);
+    world.set(id(0).heartbeat_key(), None);
+    world.run(300);
+    assert_eq!([0, 1, 2].map(|n| world.status(n)), [Some(Status::Critical), Some(Status::Maintenance), None]);
+    assert_eq!(world.calls, 0);
+}

@@ -1,0 +1,111 @@
+//! The state of one check on one member.
+
+use super::Outcome;
+use crate::{Change, Check, Instance, OUTPUT_BYTES_MAX, Write};
+use std::sync::Arc;
+
+#[derive(Debug)]
+pub(super) struct Tracked {
+    pub instance: Arc<Instance>,
+    pub check: Check,
+    /// Differs if the check calls something else. Results for another fingerprint are dropped.
+    pub fingerprint: u64,
+    /// Its place in the schedule.
+    pub due_ms: u64,
+    pub phase: Phase,
+    /// The last round that this member has begun.
+    pub begun_round: Option<u64>,
+    /// A call for another member is waiting or in progress.
+    pub is_asked: bool,
+    pub streak: Streak,
+    offset_ms: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    Idle,
+    Calling,
+    Confirming { peer: u64, round: u64, own: Outcome, deadline_ms: u64 },
+}
+
+/// Equal results in a row.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Streak {
+    pub is_passing: bool,
+    pub count: u32,
+    pub last_round: u64,
+}
+
+impl Streak {
+    /// A round counts once, even if two members have run it.
+    pub fn with(self, is_passing: bool, round: u64) -> Streak {
+        let before = if is_passing == self.is_passing { self.count } else { 0 };
+        let count = if round == self.last_round { before.max(1) } else { before.saturating_add(1) };
+        Streak { is_passing, count, last_round: round }
+    }
+}
+
+/// What is to be written.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Change(Change),
+    Deregister,
+}
+
+impl Tracked {
+    pub fn new(instance: Arc<Instance>, check: Check) -> Tracked {
+        let Instance { record, id, .. } = &*instance;
+        let called = serde_json::json!([record.address, record.port, record.check]).to_string();
+        Tracked {
+            fingerprint: crate::hash(&[called.as_bytes()]),
+            offset_ms: crate::hash(&[id.path().as_bytes()]) % check.interval_ms,
+            due_ms: 0,
+            phase: Phase::Idle,
+            begun_round: None,
+            is_asked: false,
+            streak: Streak::default(),
+            instance,
+            check,
+        }
+    }
+
+    /// Rounds begin at moments that depend only on the instance and the clock. So checks are spread evenly, and
+    /// keep their rhythm when they move to another member.
+    pub fn round_at(&self, now_ms: u64) -> u64 {
+        now_ms.saturating_sub(self.offset_ms) / self.check.interval_ms
+    }
+
+    pub fn start_of(&self, round: u64) -> u64 {
+        round * self.check.interval_ms + self.offset_ms
+    }
+
+    pub fn is_new(&self) -> bool {
+        self.instance.record.changes.is_empty()
+    }
+
+    /// Counts a result. The first one of a check applies at once.
+    pub fn count(&mut self, now_ms: u64, round: u64, outcome: Outcome) -> Option<Verdict> {
+        let Outcome { is_passing, mut output } = outcome;
+        self.streak = self.streak.with(is_passing, round);
+        let needed = if is_passing { self.check.successes } else { self.check.failures };
+        match self.instance.record.changes.first() {
+            Some(last) if last.passing == is_passing => {
+                let is_overdue = |after_ms| now_ms.saturating_sub(last.time_ms) >= after_ms;
+                let may_go = !is_passing && self.instance.record.maintenance.is_none();
+                (may_go && self.check.deregister_after_ms.is_some_and(is_overdue)).then_some(Verdict::Deregister)
+            }
+            Some(_) if self.streak.count < needed => None,
+            _ => {
+                output.truncate(output.floor_char_boundary(OUTPUT_BYTES_MAX));
+                Some(Verdict::Change(Change { passing: is_passing, time_ms: now_ms, output }))
+            }
+        }
+    }
+
+    pub fn write(&self, verdict: &Verdict) -> Write {
+        match verdict {
+            Verdict::Change(change) => self.instance.with_change(change.clone()).put(),
+            Verdict::Deregister => self.instance.deletion(),
+        }
+    }
+}

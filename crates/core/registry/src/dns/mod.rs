@@ -1,0 +1,148 @@
+//! Answers DNS questions from memory: about healthy instances, and from keys in the layout of SkyDNS.
+
+mod packet;
+mod services;
+mod skydns;
+#[cfg(test)]
+mod tests;
+
+pub use self::packet::Transport;
+pub use hickory_proto::rr::Name;
+
+use self::services::Services;
+use self::skydns::SkyDns;
+use crate::{Instance, InstanceId, Networks, ServiceFilter};
+use hickory_proto::op::ResponseCode;
+use hickory_proto::rr::rdata::SOA;
+use hickory_proto::rr::{RData, Record, RecordType};
+use rand::rngs::SmallRng;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Options {
+    pub domain: Name,
+    pub services: ServiceFilter,
+    pub ttl_secs: u32,
+    pub skydns_zones: Vec<Name>,
+    /// Ends with `/`.
+    pub skydns_prefix: String,
+    /// The sources that get responses over UDP that are longer than their requests.
+    pub udp_networks: Networks,
+}
+
+/// Takes a name with or without its final dot.
+pub fn parse_domain(text: &str) -> Result<Name, String> {
+    let name = Name::from_ascii(text.to_ascii_lowercase()).ok().filter(|_| !text.is_empty() && !text.contains('*'));
+    let mut name = name.ok_or_else(|| format!("{} is not a domain name", crate::quoted(text)))?;
+    name.set_fqdn(true);
+    Ok(name)
+}
+
+/// All that DNS shows.
+#[derive(Debug)]
+pub struct Zones {
+    options: Options,
+    services: Services,
+    skydns: SkyDns,
+    /// The serial number of the zones.
+    revision: i64,
+}
+
+struct Question<'a> {
+    /// As it was asked; some resolvers insist on their own spelling.
+    name: &'a Name,
+    kind: RecordType,
+    /// More would not fit into the response.
+    records_max: usize,
+}
+
+/// The records of a name that exists.
+#[derive(Debug, Default)]
+struct Found {
+    answers: Vec<Record>,
+    additionals: Vec<Record>,
+}
+
+struct Resolution {
+    code: ResponseCode,
+    found: Found,
+    /// The SOA record of a negative answer.
+    authority: Option<Record>,
+}
+
+impl Zones {
+    pub fn new(options: Options) -> Zones {
+        Zones { options, services: Services::default(), skydns: SkyDns::default(), revision: 0 }
+    }
+
+    pub fn set_revision(&mut self, revision: i64) {
+        self.revision = revision;
+    }
+
+    pub fn set_instance(&mut self, id: &InstanceId, instance: Option<&Arc<Instance>>) {
+        let is_shown =
+            |instance: &&Arc<Instance>| instance.is_healthy() && self.options.services.contains(id.service());
+        self.services.set(id, instance.filter(is_shown).cloned());
+    }
+
+    /// Takes a key under the prefix of SkyDNS, with the time to live of its lease. Errs if it is ignored.
+    pub fn set_skydns(&mut self, key: &[u8], value: Option<&[u8]>, lease_secs: Option<i64>) -> Result<(), String> {
+        self.skydns.set(key.strip_prefix(self.options.skydns_prefix.as_bytes()).unwrap_or(key), value, lease_secs)
+    }
+
+    pub fn invalid_keys(&self) -> usize {
+        self.skydns.invalid_keys()
+    }
+
+    fn resolve(&self, question: &Question<'_>, random: &mut SmallRng) -> Resolution {
+        let Options { domain, ttl_secs, skydns_zones, .. } = &self.options;
+        let labels = labels_below(question.name, domain).filter(|_| !self.options.services.is_empty());
+        let zone = skydns_zones.iter().filter(|zone| zone.zone_of(question.name)).max_by_key(|zone| zone.iter().len());
+        let is_service = |labels: &Vec<String>| zone.is_none() || services::is_reserved(labels);
+        let (zone, negative_ttl_secs, found) = match (labels.filter(is_service), zone) {
+            (Some(labels), _) => (domain, *ttl_secs, self.services.find(&labels, question, &self.options, random)),
+            (None, Some(zone)) => (zone, skydns::SOA_TTL_SECS, self.skydns.find(question, zone, skydns_zones, random)),
+            (None, None) => {
+                return Resolution { code: ResponseCode::Refused, found: Found::default(), authority: None };
+            }
+        };
+        let is_apex = zone == question.name;
+        let code = if found.is_some() || is_apex { ResponseCode::NoError } else { ResponseCode::NXDomain };
+        let mut found = found.unwrap_or_default();
+        if is_apex && question.kind == RecordType::SOA {
+            found.answers = vec![self.soa(zone, negative_ttl_secs)];
+        }
+        Resolution { code, authority: found.answers.is_empty().then(|| self.soa(zone, negative_ttl_secs)), found }
+    }
+
+    fn soa(&self, zone: &Name, ttl_secs: u32) -> Record {
+        let [server, mailbox] =
+            [&["ns", "dns"][..], &["hostmaster"]].map(|labels| below(labels, zone).unwrap_or_default());
+        let soa = SOA::new(server, mailbox, self.revision as u32, 7200, 1800, 86400, ttl_secs);
+        Record::from_rdata(zone.clone(), ttl_secs, RData::SOA(soa))
+    }
+}
+
+/// The labels of a name before those of a zone, in lower case.
+fn labels_below(name: &Name, zone: &Name) -> Option<Vec<String>> {
+    let count = zone.zone_of(name).then(|| name.iter().len() - zone.iter().len())?;
+    Some(name.iter().take(count).map(|label| String::from_utf8_lossy(label).to_ascii_lowercase()).collect())
+}
+
+/// `None` if it is too long.
+fn below(labels: &[&str], zone: &Name) -> Option<Name> {
+    Name::from_labels(labels.iter().map(|label| label.as_bytes()).chain(zone.iter())).ok()
+}
+
+fn host_name(host: &str) -> Option<Name> {
+    Name::from_labels(host.strip_suffix('.').unwrap_or(host).split('.').map(str::as_bytes)).ok()
+}
+
+fn address_record(name: &Name, ttl_secs: u32, address: IpAddr) -> Record {
+    Record::from_rdata(name.clone(), ttl_secs, address.into())
+}
+
+fn is_asked_for(address: IpAddr, kind: RecordType) -> bool {
+    kind == if address.is_ipv4() { RecordType::A } else { RecordType::AAAA }
+}

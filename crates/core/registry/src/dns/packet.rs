@@ -1,0 +1,101 @@
+//! From the bytes of a request to those of its response: errors, EDNS, and sizes.
+
+use super::{Question, Resolution, Zones};
+use hickory_proto::op::{Edns, Message, MessageType, Metadata, OpCode, ResponseCode};
+use hickory_proto::rr::{DNSClass, RecordType};
+use rand::rngs::SmallRng;
+use std::net::IpAddr;
+
+const HEADER_BYTES: usize = 12;
+/// What passes nearly every network without fragments.
+const UDP_BYTES_MAX: u16 = 1232;
+/// Below the size at which the encoder would leave out records by itself.
+const TCP_BYTES_MAX: usize = 60_000;
+/// Of an address record whose name is compressed.
+const RECORD_BYTES_MIN: usize = 16;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Transport {
+    /// With the source, which may be forged.
+    Udp(IpAddr),
+    Tcp,
+}
+
+impl Zones {
+    /// `None` if the request gets no response.
+    pub fn respond(&self, bytes: &[u8], transport: Transport, random: &mut SmallRng) -> Option<Vec<u8>> {
+        // Responding to a response could start a loop between two servers.
+        let header = bytes.get(..HEADER_BYTES).filter(|header| header[2] & 0x80 == 0)?;
+        // More records than a question, OPT and a signature are not even parsed.
+        let records: u32 = header[4..].chunks(2).map(|count| u32::from(count[0]) << 8 | u32::from(count[1])).sum();
+        let request = (records <= 4).then(|| Message::from_vec(bytes).ok()).flatten();
+        let Some(request) = request.filter(|request| request.queries.len() == 1) else {
+            return Some(format_error(header));
+        };
+        let bytes_max = match transport {
+            Transport::Tcp => TCP_BYTES_MAX,
+            Transport::Udp(source) => {
+                let accepted = usize::from(request.max_payload().min(UDP_BYTES_MAX));
+                if self.options.udp_networks.contains(source) { accepted } else { accepted.min(bytes.len()) }
+            }
+        };
+        encode(self.response(&request, bytes_max, random), bytes_max, transport)
+    }
+
+    fn response(&self, request: &Message, bytes_max: usize, random: &mut SmallRng) -> Message {
+        let mut response = Message::new(request.metadata.id, MessageType::Response, request.metadata.op_code);
+        response.metadata = Metadata::response_from_request(&request.metadata);
+        response.queries.clone_from(&request.queries);
+        if let Some(asked) = &request.edns {
+            let mut edns = Edns::new();
+            edns.set_max_payload(UDP_BYTES_MAX).set_dnssec_ok(asked.flags().dnssec_ok);
+            response.set_edns(edns);
+        }
+        let query = &request.queries[0];
+        response.metadata.response_code = match query.query_type {
+            _ if request.version() > 0 => ResponseCode::BADVERS,
+            _ if request.metadata.op_code != OpCode::Query => ResponseCode::NotImp,
+            _ if query.query_class != DNSClass::IN => ResponseCode::Refused,
+            RecordType::AXFR | RecordType::IXFR => ResponseCode::Refused,
+            kind => {
+                // RFC 8482 lets a server choose one type.
+                let kind = if kind == RecordType::ANY { RecordType::A } else { kind };
+                let question = Question { name: &query.name, kind, records_max: bytes_max / RECORD_BYTES_MIN + 1 };
+                let Resolution { code, found, authority } = self.resolve(&question, random);
+                response.metadata.authoritative = code != ResponseCode::Refused;
+                (response.answers, response.additionals) = (found.answers, found.additionals);
+                response.authorities.extend(authority);
+                code
+            }
+        };
+        response
+    }
+}
+
+/// The header alone, with the ID, the operation and the flag RD of the request.
+fn format_error(header: &[u8]) -> Vec<u8> {
+    let mut response = vec![0; HEADER_BYTES];
+    response[..4].copy_from_slice(&[header[0], header[1], 0x80 | header[2] & 0x79, ResponseCode::FormErr.low()]);
+    response
+}
+
+/// Leaves out records until the response fits. Only missing additional records need no flag (RFC 2181, 9). Over TCP
+/// the flag would have no use, so the client gets a part of the answers.
+fn encode(mut response: Message, bytes_max: usize, transport: Transport) -> Option<Vec<u8>> {
+    loop {
+        let bytes = response.to_vec().ok()?;
+        if bytes.len() <= bytes_max {
+            return Some(bytes);
+        }
+        let fitting = |count: usize| (count * bytes_max / bytes.len()).min(count - 1);
+        if !response.additionals.is_empty() {
+            response.additionals.clear();
+            continue;
+        }
+        response.metadata.truncation = transport != Transport::Tcp;
+        match response.answers.len() {
+            0 => drop(response.authorities.pop()?),
+            count => response.answers.truncate(fitting(count)),
+        }
+    }
+}

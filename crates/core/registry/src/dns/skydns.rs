@@ -1,0 +1,285 @@
+//! Records in the layout of SkyDNS, by the rules of CoreDNS's plugin `etcd`. docs/services.md lists the differences.
+//!
+//! The path of a name has its labels in reverse: `org/example/web` for `web.example.org`.
+
+use super::{Found, Name, Question, address_record, below, host_name, is_asked_for};
+use hickory_proto::rr::rdata::{CNAME, MX, NS, PTR, SRV, TXT};
+use hickory_proto::rr::{RData, Record, RecordType};
+use rand::rngs::SmallRng;
+use rand::seq::SliceRandom;
+use serde::Deserialize;
+use serde_json::{Map, Value};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::ops::Bound;
+
+pub(super) const SOA_TTL_SECS: u32 = 30;
+const TTL_SECS_DEFAULT: u32 = 300;
+const TEXT_BYTES_MAX: usize = 32 << 10;
+/// The names that one question may look up while it follows aliases.
+const LOOKUPS_MAX: usize = 64;
+const CHAIN_MAX: usize = 10;
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Fields {
+    host: String,
+    port: i32,
+    priority: u16,
+    weight: u32,
+    text: String,
+    mail: bool,
+    ttl: u32,
+    targetstrip: usize,
+    group: String,
+}
+
+#[derive(Debug)]
+enum Target {
+    None,
+    Address(IpAddr),
+    Name(Name),
+}
+
+#[derive(Debug)]
+struct Entry {
+    /// With the defaults filled in.
+    fields: Fields,
+    target: Target,
+    /// The name of its own key.
+    name: Name,
+}
+
+impl Entry {
+    fn read(path: &str, value: &[u8], lease_secs: Option<i64>) -> Result<Entry, String> {
+        let wrong = |error: serde_json::Error| format!("the value is not a record of SkyDNS: {error}");
+        // Go reads names of fields in any case, and takes null for a missing value.
+        let object: Map<String, Value> = serde_json::from_slice(value).map_err(wrong)?;
+        let given =
+            object.into_iter().filter(|(_, value)| !value.is_null()).map(|(name, value)| (name.to_lowercase(), value));
+        let mut fields: Fields = serde_json::from_value(Value::Object(given.collect())).map_err(wrong)?;
+        if !(-1..=65535).contains(&fields.port) || fields.text.len() > TEXT_BYTES_MAX {
+            return Err(format!("the port is above 65535, or the text has more than {TEXT_BYTES_MAX} bytes"));
+        }
+        let lease_secs = lease_secs.map(|secs| secs.clamp(30, 86_400) as u32);
+        fields.ttl =
+            lease_secs.into_iter().chain(Some(fields.ttl).filter(|ttl| *ttl > 0)).min().unwrap_or(TTL_SECS_DEFAULT);
+        fields.priority = if fields.priority == 0 { 10 } else { fields.priority };
+        fields.weight = if fields.weight == 0 { 100 } else { fields.weight };
+        let target = match fields.host.parse::<IpAddr>() {
+            _ if fields.host.is_empty() => Target::None,
+            Ok(address) => Target::Address(address.to_canonical()),
+            Err(_) => Target::Name(host_name(&fields.host).ok_or("the host is neither an address nor a name")?),
+        };
+        let name = Name::from_labels(path.trim_end_matches('/').rsplit('/').map(str::as_bytes));
+        Ok(Entry { fields, target, name: name.map_err(|_| "the key is not a domain name")? })
+    }
+
+    fn record(&self, name: &Name, data: RData) -> Record {
+        Record::from_rdata(name.clone(), self.fields.ttl, data)
+    }
+
+    /// The name in SRV, MX and NS records.
+    fn server(&self) -> Name {
+        let name = if let Target::Name(name) = &self.target { name } else { &self.name };
+        let kept = name.iter().len().checked_sub(self.fields.targetstrip).filter(|kept| *kept > 0);
+        kept.map_or_else(|| name.clone(), |kept| name.trim_to(kept))
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct SkyDns {
+    entries: BTreeMap<String, Entry>,
+    invalid: BTreeSet<Vec<u8>>,
+}
+
+impl SkyDns {
+    pub fn set(&mut self, path: &[u8], value: Option<&[u8]>, lease_secs: Option<i64>) -> Result<(), String> {
+        let text = String::from_utf8_lossy(path);
+        self.entries.remove(&*text);
+        self.invalid.remove(path);
+        let Some(value) = value else { return Ok(()) };
+        let entry = Entry::read(&text, value, lease_secs).inspect_err(|_| {
+            self.invalid.insert(path.to_vec());
+        })?;
+        self.entries.insert(text.into_owned(), entry);
+        Ok(())
+    }
+
+    pub fn invalid_keys(&self) -> usize {
+        self.invalid.len()
+    }
+
+    /// `None` if the name does not exist.
+    pub fn find(&self, question: &Question<'_>, zone: &Name, zones: &[Name], random: &mut SmallRng) -> Option<Found> {
+        let Question { name, kind, records_max } = *question;
+        let own = |labels: &[&str]| below(labels, zone).and_then(|name| self.entries_of(&name, kind));
+        let mut entries = match kind {
+            RecordType::NS if name == zone => own(&["ns", "dns"])?,
+            RecordType::A | RecordType::AAAA if name == zone => own(&["apex", "dns"]).or_else(|| own(&[]))?,
+            RecordType::CNAME | RecordType::PTR => match self.entries.get(&labels(name)?.join("/")) {
+                Some(entry) => vec![entry],
+                None => self.entries_of(name, kind).map(|_| Vec::new())?,
+            },
+            _ => self.entries_of(name, kind)?,
+        };
+        let mut weights = BTreeMap::<u16, f64>::new();
+        for entry in entries.iter().filter(|_| kind == RecordType::SRV) {
+            *weights.entry(entry.fields.priority).or_default() += f64::from(entry.fields.weight);
+        }
+        // Of two entries for the same record the first key wins, unless chance must choose what fits.
+        if entries.len() > records_max {
+            entries.shuffle(random);
+        }
+        let mut search =
+            Search { store: self, zones, lookups_left: LOOKUPS_MAX, records_max, chain: vec![name.clone()] };
+        let mut found = match kind {
+            RecordType::A | RecordType::AAAA | RecordType::TXT | RecordType::CNAME | RecordType::PTR => {
+                Found { answers: search.records(name, kind, &entries), additionals: Vec::new() }
+            }
+            RecordType::SRV | RecordType::MX => search.servers(question, &entries, &weights),
+            RecordType::NS if name == zone => search.servers(question, &entries, &weights),
+            _ => Found::default(),
+        };
+        // An alias must stay before its target.
+        if found.answers.iter().all(|record| record.record_type() == kind) {
+            found.answers.shuffle(random);
+        }
+        Some(found)
+    }
+
+    /// The entries below a name, or else its own. `None` if there is neither.
+    fn entries_of(&self, name: &Name, kind: RecordType) -> Option<Vec<&Entry>> {
+        let pattern = labels(name)?;
+        let is_wildcard = |label: &String| label == "*" || label == "any";
+        let fixed = &pattern[..pattern.iter().position(is_wildcard).unwrap_or(pattern.len())];
+        let folder: String = fixed.iter().map(|label| format!("{label}/")).collect();
+        let after = self.entries.range::<str, _>((Bound::Included(folder.as_str()), Bound::Unbounded));
+        let mut found: Vec<_> = after.take_while(|(path, _)| path.starts_with(&folder)).collect();
+        if found.is_empty() {
+            found.push(self.entries.get_key_value(&fixed.join("/"))?);
+        }
+        found.retain(|(path, entry)| {
+            let mut labels = path.split('/');
+            pattern.iter().all(|wanted| labels.next().is_some_and(|label| is_wildcard(wanted) || label == wanted))
+                && (!entry.fields.host.is_empty() || (kind == RecordType::TXT && !entry.fields.text.is_empty()))
+        });
+        Some(of_one_group(found.into_iter().map(|(_, entry)| entry).collect()))
+    }
+}
+
+/// `None` if a label would be taken for several.
+fn labels(name: &Name) -> Option<Vec<String>> {
+    let label = |label: &[u8]| (!label.contains(&b'/')).then(|| String::from_utf8_lossy(label).to_ascii_lowercase());
+    name.iter().rev().map(label).collect()
+}
+
+/// If the entries with the shortest names agree on a group, those of other groups are left out.
+fn of_one_group(mut entries: Vec<&Entry>) -> Vec<&Entry> {
+    let depth = entries.iter().map(|entry| entry.name.iter().len()).min();
+    let mut groups =
+        entries.iter().filter(|entry| Some(entry.name.iter().len()) == depth).map(|entry| &entry.fields.group);
+    if let Some(group) = groups.next().filter(|group| !group.is_empty())
+        && groups.all(|other| other.is_empty() || other == group)
+    {
+        entries.retain(|entry| entry.fields.group.is_empty() || entry.fields.group == *group);
+    }
+    entries
+}
+
+/// The work on one question.
+struct Search<'a> {
+    store: &'a SkyDns,
+    zones: &'a [Name],
+    lookups_left: usize,
+    records_max: usize,
+    /// The names that lead to the current one.
+    chain: Vec<Name>,
+}
+
+impl Search<'_> {
+    fn records(&mut self, name: &Name, kind: RecordType, entries: &[&Entry]) -> Vec<Record> {
+        let (mut records, mut addresses) = (Vec::new(), BTreeSet::new());
+        for entry in entries {
+            let alias = |target: &Name| entry.record(name, RData::CNAME(CNAME(target.clone())));
+            match (&entry.target, kind, entry.fields.text.as_bytes()) {
+                _ if records.len() >= self.records_max => break,
+                (Target::Address(address), ..) if is_asked_for(*address, kind) && addresses.insert(*address) => {
+                    records.push(address_record(name, entry.fields.ttl, *address));
+                }
+                (Target::Name(target), RecordType::CNAME, _) => records.push(alias(target)),
+                (Target::Name(target), RecordType::PTR, _) => {
+                    records.push(entry.record(name, RData::PTR(PTR(target.clone()))))
+                }
+                (Target::Name(_) | Target::None, RecordType::TXT, text @ [_, ..]) => {
+                    records.push(entry.record(name, RData::TXT(TXT::from_bytes(text.chunks(255).collect()))));
+                }
+                // The client's resolver follows an alias that leaves the zones.
+                (Target::Name(target), _, []) if !self.zones.iter().any(|zone| zone.zone_of(target)) => {
+                    records.push(alias(target))
+                }
+                (Target::Name(target), _, []) => {
+                    let followed = self.follow(target, kind);
+                    records.extend((!followed.is_empty()).then(|| alias(target)).into_iter().chain(followed));
+                }
+                _ => {}
+            }
+        }
+        records
+    }
+
+    fn follow(&mut self, name: &Name, kind: RecordType) -> Vec<Record> {
+        let is_served = self.zones.iter().any(|zone| zone.zone_of(name));
+        if !is_served || self.lookups_left == 0 || self.chain.len() > CHAIN_MAX || self.chain.contains(name) {
+            return Vec::new();
+        }
+        self.lookups_left -= 1;
+        self.chain.push(name.clone());
+        let store = self.store;
+        let records = self.records(name, kind, &store.entries_of(name, kind).unwrap_or_default());
+        self.chain.pop();
+        records
+    }
+
+    /// SRV, MX or NS records, and the addresses of their servers. `weights` has the sum for each priority.
+    fn servers(&mut self, question: &Question<'_>, entries: &[&Entry], weights: &BTreeMap<u16, f64>) -> Found {
+        let (mut found, mut seen, mut addresses, mut followed) =
+            (Found::default(), BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        for entry in entries {
+            let (Fields { priority, weight, mail, ttl, .. }, server) = (&entry.fields, entry.server());
+            let (data, port) = match (question.kind, u16::try_from(entry.fields.port)) {
+                _ if found.answers.len().max(found.additionals.len()) >= self.records_max => break,
+                // A text makes it a TXT record, unless it has an address.
+                _ if matches!(entry.target, Target::Name(_)) && !entry.fields.text.is_empty() => continue,
+                (RecordType::SRV, Ok(port)) => {
+                    let percent = (100.0 / weights[priority] * f64::from(*weight)) as u16;
+                    (RData::SRV(SRV::new(*priority, percent.max(1), port, server.clone())), port)
+                }
+                (RecordType::MX, _) if *mail => (RData::MX(MX::new(*priority, server.clone())), 0),
+                (RecordType::NS, _) if matches!(entry.target, Target::Address(_)) => (RData::NS(NS(server.clone())), 0),
+                _ => continue,
+            };
+            match &entry.target {
+                Target::Address(address) if addresses.insert((server.clone(), *address)) => {
+                    found.additionals.push(address_record(&server, *ttl, *address));
+                }
+                Target::Name(_) if followed.insert(server.clone()) => {
+                    found.additionals.extend(
+                        [RecordType::A, RecordType::AAAA].into_iter().flat_map(|kind| self.follow(&server, kind)),
+                    );
+                }
+                _ => {}
+            }
+            // A name may come several times, with other priorities and weights.
+            let rank = match (&entry.target, &data) {
+                (Target::Name(_), RData::SRV(location)) => Some((location.priority, location.weight)),
+                (_, RData::MX(exchange)) => Some((exchange.preference, 0)),
+                _ => None,
+            };
+            if seen.insert((server, port, rank)) {
+                found.answers.push(entry.record(question.name, data));
+            }
+        }
+        found
+    }
+}

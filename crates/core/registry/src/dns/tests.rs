@@ -1,0 +1,148 @@
+use super::*;
+use crate::instance::tests::instance;
+use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query};
+use rand::{Rng, SeedableRng};
+
+const NEAR: Transport = Transport::Udp(IpAddr::V4(std::net::Ipv4Addr::LOCALHOST));
+const FAR: Transport = Transport::Udp(IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1)));
+
+fn zones() -> Zones {
+    let mut zones = Zones::new(Options {
+        domain: parse_domain("Q").unwrap(),
+        services: ServiceFilter::parse(&["web".into(), "db".into(), "big".into()]).unwrap(),
+        ttl_secs: 0,
+        skydns_zones: vec![parse_domain("sky.").unwrap()],
+        skydns_prefix: "/skydns/".into(),
+        udp_networks: Networks::parse(&["127.0.0.0/8"]).unwrap(),
+    });
+    let listed = [
+        ("web/a", r#"{"address":"10.0.0.1","port":80,"tags":["V2","eu.west"],"weight":3}"#),
+        ("web/b", r#"{"address":"10.0.0.2","port":81}"#),
+        ("web/c", r#"{"address":"10.0.0.3","port":80,"maintenance":""}"#),
+        ("web/d", r#"{"address":"10.0.0.4","port":80,"check":{"target":"tcp"}}"#),
+        ("db/a", r#"{"address":"db.example","port":5432}"#),
+        ("secret/a", r#"{"address":"10.0.0.9","port":80}"#),
+    ];
+    let big = (0..5000)
+        .map(|n| instance(&format!("big/{n}"), &format!(r#"{{"address":"10.1.{}.{}","port":1}}"#, n / 256, n % 256)));
+    for instance in listed.into_iter().map(|(path, json)| instance(path, json)).chain(big).map(Arc::new) {
+        zones.set_instance(&instance.id, Some(&instance));
+    }
+    for (path, json) in [
+        ("web/x", r#"{"Host":"10.2.0.1","port":80,"ttl":60,"owner":"other"}"#),
+        ("web/bad", "{"),
+        ("alias", r#"{"host":"web.sky"}"#),
+        ("loop", r#"{"host":"loop.sky"}"#),
+        ("out", r#"{"host":"example.org","text":null}"#),
+    ] {
+        let outcome = zones.set_skydns(format!("/skydns/sky/{path}").as_bytes(), Some(json.as_bytes()), None);
+        assert_eq!(outcome.is_err(), path == "web/bad");
+    }
+    zones
+}
+
+fn request(name: &str, kind: RecordType, payload: Option<u16>) -> Message {
+    let mut request = Message::new(7, MessageType::Query, OpCode::Query);
+    request.add_query(Query::query(Name::from_ascii(name).unwrap(), kind));
+    request.edns = payload.map(|bytes| Edns::new().set_max_payload(bytes).clone());
+    request
+}
+
+fn ask(zones: &Zones, request: &Message, transport: Transport, seed: u64) -> (Message, usize) {
+    let bytes = zones.respond(&request.to_vec().unwrap(), transport, &mut SmallRng::seed_from_u64(seed)).unwrap();
+    (Message::from_vec(&bytes).unwrap(), bytes.len())
+}
+
+#[test]
+fn names_have_their_answers() {
+    use RecordType::*;
+    let zones = zones();
+    let first = "1 3 80 0a000001.addr.q.";
+    for (name, kind, wanted) in [
+        ("WEB.service.q.", A, "NoError 10.0.0.1, 10.0.0.2"),
+        ("web.service.q.", AAAA, "NoError SOA"),
+        ("v2.web.service.q.", A, "NoError 10.0.0.1"),
+        ("eu.west.web.service.q.", A, "NoError 10.0.0.1"),
+        ("west.web.service.q.", A, "NoError SOA"),
+        ("v3.web.service.q.", A, "NXDomain SOA"),
+        ("_web._tcp.service.q.", SRV, &format!("NoError 1 1 81 0a000002.addr.q., {first} + 10.0.0.1, 10.0.0.2")),
+        ("_web._v2.q.", SRV, &format!("NoError {first} + 10.0.0.1")),
+        ("_tcp.service.q.", A, "NoError SOA"),
+        ("service.q.", A, "NoError SOA"),
+        ("0a000001.addr.q.", A, "NoError 10.0.0.1"),
+        ("0a00001.addr.q.", A, "NXDomain SOA"),
+        ("db.service.q.", A, "NoError db.example."),
+        ("db.service.q.", SRV, "NoError 1 1 5432 db.example."),
+        ("secret.service.q.", A, "NXDomain SOA"),
+        ("example.org.", A, "Refused"),
+        ("q.", AXFR, "Refused"),
+        ("web.sky.", A, "NoError 10.2.0.1"),
+        ("x.*.sky.", SRV, "NoError 10 100 80 x.web.sky. + 10.2.0.1"),
+        ("web.sky.", CNAME, "NoError SOA"),
+        ("bad.web.sky.", A, "NXDomain SOA"),
+        ("alias.sky.", A, "NoError 10.2.0.1, web.sky."),
+        ("loop.sky.", A, "NoError SOA"),
+        ("out.sky.", A, "NoError example.org."),
+    ] {
+        let (response, _) = ask(&zones, &request(name, kind, None), NEAR, 1);
+        let section = |mark: &str, records: &[Record]| {
+            let texts: std::collections::BTreeSet<_> = records.iter().map(|record| record.data.to_string()).collect();
+            if texts.is_empty() { String::new() } else { format!("{mark}{}", Vec::from_iter(texts).join(", ")) }
+        };
+        let soa: String = response.authorities.iter().map(|record| format!(" {}", record.record_type())).collect();
+        let (answers, additionals) = (section(" ", &response.answers), section(" + ", &response.additionals));
+        assert_eq!(
+            format!("{:?}{answers}{soa}{additionals}", response.metadata.response_code),
+            wanted,
+            "{name} {kind}"
+        );
+        assert_eq!(response.metadata.authoritative, wanted != "Refused");
+        assert!(response.queries[0].name.eq_case(&Name::from_ascii(name).unwrap()));
+    }
+}
+
+#[test]
+fn the_first_place_goes_by_weight() {
+    let (zones, request) = (zones(), request("web.service.q.", RecordType::A, None));
+    let is_heavy = |seed: &u64| ask(&zones, &request, NEAR, *seed).0.answers[0].data.to_string() == "10.0.0.1";
+    let heavy = (0..1000).filter(is_heavy).count();
+    assert!((700..800).contains(&heavy), "{heavy}");
+}
+
+#[test]
+fn responses_fit_their_transport() {
+    let zones = zones();
+    for kind in [RecordType::A, RecordType::SRV] {
+        for (transport, payload, bytes_max) in
+            [(NEAR, None, 512), (NEAR, Some(4096), 1232), (Transport::Tcp, Some(512), 65535)]
+        {
+            let (response, bytes) = ask(&zones, &request("big.service.q.", kind, payload), transport, 1);
+            assert!((bytes_max * 3 / 4..=bytes_max).contains(&bytes), "{kind} {transport:?}: {bytes}");
+            assert_eq!((response.metadata.truncation, response.edns.is_some()), (transport == NEAR, payload.is_some()));
+        }
+    }
+    let mut future = request("web.service.q.", RecordType::A, Some(512));
+    future.edns.as_mut().unwrap().set_version(1);
+    assert_eq!(u16::from(ask(&zones, &future, NEAR, 1).0.metadata.response_code), 16);
+}
+
+#[test]
+fn other_networks_get_no_more_than_they_send_whatever_it_is() {
+    let (zones, mut random) = (zones(), SmallRng::seed_from_u64(1));
+    let names = ["web.service.q.", "none.service.q.", "q.", "sky.", "alias.sky."];
+    assert!(names.iter().all(|name| ask(&zones, &request(name, RecordType::SRV, None), FAR, 1).0.metadata.truncation));
+    let mut format_errors = 0;
+    for round in 0..5000 {
+        let mut bytes = request(names[round % 5], RecordType::ANY, (round % 2 == 0).then_some(4096)).to_vec().unwrap();
+        for _ in 0..random.random_range(0..4) {
+            let at = random.random_range(0..bytes.len());
+            bytes[at] = random.random();
+        }
+        bytes.truncate(random.random_range(0..4 * bytes.len()));
+        let Some(response) = zones.respond(&bytes, FAR, &mut random) else { continue };
+        assert!(response.len() <= bytes.len() && response[..2] == bytes[..2], "{bytes:?}");
+        assert_eq!(zones.respond(&response, NEAR, &mut random), None);
+        format_errors += usize::from(response[3] & 0xf == 1);
+    }
+    assert!(format_errors > 500, "{format_errors}");
+}
