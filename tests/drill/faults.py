@@ -418,6 +418,17 @@ def prefix_at_its_quota(c: Cluster) -> None:
 
 
 @fault
+def service_fails(c: Cluster) -> None:
+    c.start("--service-check-networks=none")
+    c.ctl("service", "register", "job", "127.0.0.1:1", "--check=ttl:1h")
+    put(c, "/quorate/services/job/typo", "{")
+    c.follow(c.expect("service-down", "job"))
+    c.follow(c.expect("service-invalid"))
+    c.ctl("service", "heartbeat", "job", "127.0.0.1:1")
+    c.ctl("service", "deregister", "job", "typo")
+
+
+@fault
 def connections_leak(c: Cluster) -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     c.start(before={2: "ulimit -n 300"})

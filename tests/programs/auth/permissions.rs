@@ -12,6 +12,7 @@ use proto::authpb::permission::Type;
 use proto::calls::{Method, Privilege};
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::*;
+use proto::quoratepb::{ServiceInstance, ServiceInstanceRequest, ServiceRegisterRequest};
 use proto::v3electionpb::{CampaignRequest, LeaderKey, LeaderRequest, ProclaimRequest, ResignRequest};
 use proto::v3lockpb::{LockRequest, UnlockRequest};
 use testkit::TempDir;
@@ -79,6 +80,15 @@ fn request(call: &Call) -> Vec<u8> {
         Method::Proclaim => ProclaimRequest { leader: leader(), value: "v".into() }.encode_to_vec(),
         Method::Leader | Method::Observe => LeaderRequest { name: "election".into() }.encode_to_vec(),
         Method::Resign => ResignRequest { leader: leader() }.encode_to_vec(),
+        Method::ServiceRegister => {
+            let instance =
+                ServiceInstance { service: "web".into(), address: "a".into(), port: 1, ..Default::default() };
+            ServiceRegisterRequest { instance: Some(instance) }.encode_to_vec()
+        }
+        // Their requests begin with the same fields.
+        Method::ServiceDeregister | Method::ServiceMaintenance | Method::ServiceHeartbeat | Method::ServiceList => {
+            ServiceInstanceRequest { service: "web".into(), id: "none".into() }.encode_to_vec()
+        }
         // Requests that would change nothing even with permission.
         _ => Vec::new(),
     }

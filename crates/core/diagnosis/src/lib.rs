@@ -8,6 +8,7 @@ mod load;
 mod members;
 mod network;
 mod records;
+mod services;
 mod setup;
 mod space;
 #[cfg(test)]
@@ -22,8 +23,8 @@ use proto::quoratepb::{ClusterFacts, Diagnosis, Finding};
 use serde_json::{Value, json};
 
 /// Causes come before what follows from them.
-const RULES: [fn(&Cluster<'_>, &mut Vec<Finding>); 6] =
-    [members::check, network::check, space::check, records::check, setup::check, load::check];
+const RULES: [fn(&Cluster<'_>, &mut Vec<Finding>); 7] =
+    [members::check, network::check, space::check, records::check, setup::check, load::check, services::check];
 
 pub fn diagnose(facts: &ClusterFacts) -> Diagnosis {
     let (cluster, mut findings) = (Cluster::of(facts), Vec::new());

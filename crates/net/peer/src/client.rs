@@ -129,6 +129,20 @@ impl PeerClient {
         decode(url, expect_ok(url, response)?).map(Some)
     }
 
+    /// Returns the response of [`crate::Host::service_checks`] at `url`; `None` if that member runs no checks.
+    pub async fn service_checks(
+        &self,
+        url: &str,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<Option<Bytes>, RequestError> {
+        let response = self.request(url, Method::POST, "/quorate/checks", body, HeaderMap::new(), timeout).await?;
+        if response.status() == StatusCode::NOT_FOUND {
+            return Ok(None);
+        }
+        Ok(Some(expect_ok(url, response)?.into_body()))
+    }
+
     /// Returns whether a downgrade is in progress, according to the member at `url`. Always false for members of
     /// version 3.4, which have no downgrades.
     pub async fn downgrade_enabled(&self, url: &str, timeout: Duration) -> Result<bool, RequestError> {

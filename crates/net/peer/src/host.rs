@@ -79,6 +79,11 @@ pub trait Host: Send + Sync + 'static {
     /// The encoded `MemberReport`, likewise. With `wants_rounds`, the asking member needs this one to run the autopilot's
     /// rounds too.
     fn report(&self, wants_rounds: bool) -> BoxFuture<Option<Bytes>>;
+
+    /// Responds to a member that divides the health checks of services with this one. `None` if this one runs none.
+    fn service_checks(&self, _request: Bytes) -> Option<BoxFuture<Option<Bytes>>> {
+        None
+    }
 }
 
 /// Receives a database. All methods may block. If the sink is dropped before [`SnapshotSink::finish`], it deletes what

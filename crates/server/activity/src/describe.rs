@@ -10,8 +10,7 @@ use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::request_op::Request as Op;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::*;
-use proto::quoratepb::SearchRequest;
-use proto::{v3electionpb as election, v3lockpb as lock};
+use proto::{quoratepb as own, v3electionpb as election, v3lockpb as lock};
 use std::sync::LazyLock;
 
 /// Larger messages are left out of a line.
@@ -147,7 +146,7 @@ fn read_request(method: Method, wire: Bytes, request: &mut Request) -> Option<By
     request.keys = match method {
         Method::Range | Method::RangeStream => decode(&wire).map(|r: RangeRequest| range("get", r.key, r.range_end))?,
         Method::Search => {
-            let (key, range_end) = decode::<SearchRequest>(&wire)?.range();
+            let (key, range_end) = decode::<own::SearchRequest>(&wire)?.range();
             range("get", key, range_end)
         }
         Method::Put => one("put", decode::<PutRequest>(&wire)?.key),
@@ -170,6 +169,22 @@ fn read_request(method: Method, wire: Bytes, request: &mut Request) -> Option<By
         Method::Proclaim => one("proclaim", decode::<election::ProclaimRequest>(&wire)?.leader?.key),
         Method::Resign => one("resign", decode::<election::ResignRequest>(&wire)?.leader?.key),
         Method::Leader | Method::Observe => below("get", decode::<election::LeaderRequest>(&wire)?.name),
+        Method::ServiceRegister => {
+            let instance = decode::<own::ServiceRegisterRequest>(&wire)?.instance?;
+            one("put", registry::Instance::from_message(instance).ok()?.id.key().into())
+        }
+        Method::ServiceDeregister => {
+            decode(&wire).map(|r: own::ServiceInstanceRequest| service_keys("delete", &r.service, &r.id))?
+        }
+        Method::ServiceHeartbeat => {
+            decode(&wire).map(|r: own::ServiceInstanceRequest| service_keys("put", &r.service, &r.id))?
+        }
+        Method::ServiceMaintenance => {
+            decode(&wire).map(|r: own::ServiceMaintenanceRequest| service_keys("put", &r.service, &r.id))?
+        }
+        Method::ServiceList => {
+            decode(&wire).map(|r: own::ServiceListRequest| service_keys("get", &r.service, &r.id))?
+        }
         Method::RoleGrantPermission => {
             let permission = decode::<AuthRoleGrantPermissionRequest>(&wire)?.perm?;
             range("grant", permission.key, permission.range_end)
@@ -196,6 +211,12 @@ fn read_request(method: Method, wire: Bytes, request: &mut Request) -> Option<By
         _ => Vec::new(),
     };
     Some(wire)
+}
+
+/// The key of an instance, or the range of a service, or that of all services.
+pub fn service_keys(op: &'static str, service: &str, id: &str) -> Vec<KeyAccess> {
+    let (key, range_end) = registry::key_range(service, id);
+    vec![KeyAccess::new(op, key.into(), range_end.into())]
 }
 
 /// The first key or range of the request in a log entry.

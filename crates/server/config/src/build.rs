@@ -50,6 +50,7 @@ pub fn config(s: &Settings, is_from_flags: bool) -> Result<Config, Failure> {
         listen_client_urls: s.get(flags::LISTEN_CLIENT_URLS).to_vec(),
         listen_metrics_urls: s.get(flags::LISTEN_METRICS_URLS).to_vec(),
         console: super::console::config(s),
+        services: super::services::config(s).map_err(Failure::verify)?,
         listen_client_http_urls: s.get(flags::LISTEN_CLIENT_HTTP_URLS).to_vec(),
         initial_advertise_peer_urls: s.get(flags::INITIAL_ADVERTISE_PEER_URLS).to_vec(),
         advertise_client_urls: advertise_client_urls(s, is_from_flags),

@@ -21,6 +21,7 @@ mod prefix_metrics;
 pub mod processors;
 mod proxy;
 mod rotation;
+mod services;
 mod size;
 mod sources;
 mod upkeep;
@@ -49,6 +50,7 @@ pub use overload::{MemoryBudget, OverloadAction, OverloadConfig};
 pub use prefix_metrics::{PrefixMetricsConfig, ShowPrefixes};
 pub use proxy::{ProxyConfig, ProxyMode};
 pub use rotation::Rotation;
+pub use services::{ChecksConfig, DnsConfig, ServicesConfig};
 pub use size::parse_size;
 pub use upkeep::UpkeepConfig;
 
@@ -100,6 +102,7 @@ pub struct Config {
     /// Listeners for `/metrics` and the health endpoints only.
     pub listen_metrics_urls: Vec<Url>,
     pub console: ConsoleConfig,
+    pub services: ServicesConfig,
     pub initial_advertise_peer_urls: Vec<Url>,
     pub advertise_client_urls: Vec<Url>,
     /// The shortest interval between client pings.

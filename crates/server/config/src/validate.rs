@@ -85,6 +85,7 @@ fn listeners(config: &Config, notices: &mut Vec<Notice>) -> Result<(), String> {
     }
     each(&config.listen_metrics_urls, Url::check_bind)?;
     super::console::check(config)?;
+    super::services::check(config)?;
     super::upkeep::check(config)?;
     each(&config.initial_advertise_peer_urls, Url::check_advertise).map_err(|why| {
         let urls = gotext::join_urls(&config.initial_advertise_peer_urls);

@@ -17,10 +17,11 @@ pub use latest::Latest;
 use member::context::MemberContext;
 use net::security::CertificateFile;
 use peer::PeerClient;
-use proto::quoratepb::{CertificateFacts, ClusterFacts, LinkFacts, MemberFacts, Setting};
+use proto::quoratepb::{CertificateFacts, ClusterFacts, LinkFacts, MemberFacts, ServiceFacts, Setting};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::runtime::Handle;
+use tokio::sync::watch;
 
 pub struct Doctor {
     member: Arc<MemberContext>,
@@ -35,6 +36,8 @@ pub struct Doctor {
     history: history::History,
     links: Latest<Vec<LinkFacts>>,
     all: Latest<ClusterFacts>,
+    /// Set by the thread of the service registry, if there is one.
+    pub services: watch::Sender<Option<ServiceFacts>>,
 }
 
 impl Doctor {
@@ -56,6 +59,7 @@ impl Doctor {
             history: history::History::default(),
             links: Latest::default(),
             all: Latest::default(),
+            services: watch::Sender::default(),
         })
     }
 

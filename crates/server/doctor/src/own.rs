@@ -48,6 +48,7 @@ impl Doctor {
             shortages: member.sharing.overload.shortages.recent(),
             slow_watchers: recent.slow_watchers as i64,
             invalid_limit_keys: member.sharing.rules.current().invalid_keys() as i64,
+            services: self.services.borrow().clone(),
         }
     }
 

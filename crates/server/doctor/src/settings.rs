@@ -28,6 +28,10 @@ pub fn of(config: &Config, member: &MemberContext) -> Vec<Setting> {
         ("autopilot", switch(config.upkeep.autopilot.is_enabled)),
         ("autopilot-dead-after", duration(config.upkeep.autopilot.dead_after)),
         ("permanent-learners", format!("[{}]", config.upkeep.autopilot.permanent_learners.join(","))),
+        (
+            "service-check-networks",
+            config.services.checks.as_ref().map_or_else(|| switch(false), |checks| format!("[{}]", checks.networks)),
+        ),
         ("audit-log", switch(config.audit.is_some())),
         ("archive-to", member.archive.as_ref().map_or_else(|| switch(false), |archive| archive.url.clone())),
     ];

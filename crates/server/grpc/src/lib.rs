@@ -18,6 +18,7 @@ mod large;
 pub mod leader;
 mod lease;
 pub mod maintenance;
+pub mod registry;
 mod search;
 mod watch;
 
@@ -50,6 +51,7 @@ pub struct Services {
     lock: Arc<concurrency::lock::LockService>,
     election: Arc<concurrency::election::ElectionService>,
     health: Arc<health::HealthService>,
+    registry: Arc<registry::RegistryService>,
     handle: Arc<MemberHandle>,
     context: Arc<CallContext>,
 }
@@ -85,6 +87,7 @@ impl Services {
             lock: Arc::new(concurrency::lock::LockService { handle: handle.clone() }),
             election: Arc::new(concurrency::election::ElectionService { handle: handle.clone() }),
             health: Arc::new(health::HealthService { handle: handle.clone() }),
+            registry: Arc::new(registry::RegistryService { handle: handle.clone() }),
             handle: Arc::new(handle.clone()),
             context: Arc::new(context),
         })

@@ -88,6 +88,8 @@ pub struct Settings {
     pub database: PathBuf,
     /// How to connect to other members.
     pub dialing: Dialing,
+    /// `None` if the member runs no health checks of services.
+    pub service_checks: Option<config::ChecksConfig>,
 }
 
 impl Settings {
@@ -99,6 +101,7 @@ impl Settings {
             quota_bytes: config.quota_bytes(),
             database: config.data_dir.join("member").join("snap").join("db"),
             dialing,
+            service_checks: config.services.checks.clone(),
         }
     }
 }

@@ -114,6 +114,7 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     let join = Join::open(config)?;
     let mut listeners = Listeners::bind(config, &security)?;
     let limits = ConnectionLimits::measure().map_err(ServeError::Config)?.within_memory(ledger::process_bytes());
+    let (services, limits) = services::Services::open(config, limits).map_err(ServeError::Config)?;
     let dialing = Dialing { connector: Some(security.connector.clone()), ..dialing::dialing(config) };
     lines::starting(
         config,
@@ -202,7 +203,9 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     };
     let threads = ClientThreads::start(&member.shared, batches.into_iter().zip(feed_ends).collect(), &http, clock)?;
     let for_peers = threads.for_peers(&member.shared, clock);
-    let running = Running { handle: for_peers.clone(), doctor: http.doctor.clone(), upkeep: http.upkeep.clone() };
+    let service_checks = services.start(threads.for_peers(&member.shared, clock), &http.doctor)?;
+    let (doctor, upkeep) = (http.doctor.clone(), http.upkeep.clone());
+    let running = Running { handle: for_peers.clone(), doctor, upkeep, service_checks };
     let peering = prepared.start(running, peer_batches)?;
     if let Some(join) = join {
         peering.transport().spawn(Box::pin(join.follow_up(for_peers.clone())));

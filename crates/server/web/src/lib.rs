@@ -8,6 +8,7 @@ mod debug;
 pub mod gateway;
 pub mod gzip;
 mod health;
+mod http_sd;
 mod log_level;
 mod origin;
 pub mod v2;
@@ -25,6 +26,7 @@ use axum::http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri, head
 
 pub use self::debug::{DebugPages, PROFILES, profile_page};
 use self::gateway::Gateway;
+pub use self::http_sd::HttpSd;
 pub use self::log_level::LogLevelPage;
 use self::v2::V2;
 use self::v2::path::{self, RequestPath};
@@ -146,6 +148,8 @@ pub struct Apis {
     pub debug: Option<DebugPages>,
     /// Like `debug`.
     pub log_level: Option<LogLevelPage>,
+    /// Like `gateway`.
+    pub http_sd: Option<HttpSd>,
 }
 
 /// The router for client URLs.
@@ -184,7 +188,10 @@ async fn serve(State(context): State<Arc<Context>>, request: Request) -> Respons
 }
 
 async fn serve_client_request(context: &Context, request: Request) -> Response<Body> {
-    let Apis { recorder, gateway, v2, debug, log_level } = &context.apis;
+    let Apis { recorder, gateway, v2, debug, log_level, http_sd } = &context.apis;
+    if let Some(http_sd) = http_sd.as_ref().filter(|_| request.uri().path() == http_sd::PATH) {
+        return v2::observe(recorder.as_ref(), request, |request| http_sd.serve(request)).await;
+    }
     if let Some(gateway) = gateway.as_ref().filter(|_| Gateway::covers(request.uri().path())) {
         return gateway.serve(request).await;
     }

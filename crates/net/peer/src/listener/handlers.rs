@@ -49,6 +49,21 @@ pub(super) fn encoded(message: Option<Bytes>) -> Response {
     }
 }
 
+/// `/quorate/checks`. Without checks, the status is that of a member of etcd.
+pub(super) async fn service_checks(context: &RequestContext, request: Request<Incoming>) -> Response {
+    let body = match body::read(&context.shared, request.into_body(), 4 * BODY_BYTES_MAX).await {
+        Ok(body) => body,
+        Err(error) => return response::text(StatusCode::BAD_REQUEST, &error.to_string()),
+    };
+    let Some(reply) = context.shared.host.service_checks(body) else {
+        return response::text(StatusCode::NOT_FOUND, "404 page not found");
+    };
+    match reply.await {
+        Some(message) => response::ok(JSON, message),
+        None => response::text(StatusCode::SERVICE_UNAVAILABLE, "the request is invalid, or the member is stopping"),
+    }
+}
+
 /// Whether this member has `/downgrade/enabled`. A member that reports version 3.4 doesn't.
 pub(super) fn supports_downgrade(context: &RequestContext) -> bool {
     context.shared.config.identity.version >= Version::V3_5

@@ -93,7 +93,7 @@ async fn route(context: RequestContext, request: Request<Incoming>) -> Response 
         };
     }
     let (is_allowed, allowed) = match path.as_str() {
-        "/raft" | "/raft/snapshot" | "/leases" | "/leases/internal" => (post, "POST"),
+        "/raft" | "/raft/snapshot" | "/leases" | "/leases/internal" | "/quorate/checks" => (post, "POST"),
         // etcd accepts any method here.
         "/raft/probing" => (true, ""),
         "/members" | "/members/hashkv" | "/version" | "/quorate/facts" | "/quorate/report" => (get, "GET"),
@@ -112,6 +112,7 @@ async fn route(context: RequestContext, request: Request<Incoming>) -> Response 
         "/members" => handlers::members(&context),
         "/members/hashkv" => handlers::hash_kv(&context, request).await,
         "/version" => handlers::version(&context),
+        "/quorate/checks" => handlers::service_checks(&context, request).await,
         "/quorate/facts" => handlers::encoded(context.shared.host.facts().await),
         "/quorate/report" => {
             handlers::encoded(context.shared.host.report(request.uri().query() == Some("rounds")).await)

@@ -263,7 +263,9 @@ mod tests {
     fn every_call_with_keys_is_mapped() {
         // Watches have a route of their own, which maps their keys.
         for row in Method::all().filter(|row| row.method != Method::Watch) {
-            assert!(Namespace::new("n/").map_request(row.method, Bytes::new()).is_some(), "{}", row.name);
+            // The keys of the registry are fixed, so its calls would leave the namespace.
+            let is_mapped = Namespace::new("n/").map_request(row.method, Bytes::new()).is_some();
+            assert_eq!(is_mapped, row.service != "quoratepb.Registry", "{}", row.name);
         }
     }
 }

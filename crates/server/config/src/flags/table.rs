@@ -77,6 +77,7 @@ pub enum Section {
     Clustering,
     Autopilot,
     Archive,
+    Services,
     Proxy,
     Security,
     Auth,
@@ -90,11 +91,12 @@ pub enum Section {
 }
 
 impl Section {
-    pub const ALL: [Section; 13] = [
+    pub const ALL: [Section; 14] = [
         Section::Member,
         Section::Clustering,
         Section::Autopilot,
         Section::Archive,
+        Section::Services,
         Section::Proxy,
         Section::Security,
         Section::Auth,
@@ -112,6 +114,7 @@ impl Section {
             Section::Clustering => "Clustering",
             Section::Autopilot => "Joining and autopilot",
             Section::Archive => "Continuous archive",
+            Section::Services => "Service registry",
             Section::Proxy => "v2 Proxy",
             Section::Security => "Security",
             Section::Auth => "Auth",

@@ -2,4 +2,4 @@
 
 pub mod election;
 pub mod lock;
-mod queue;
+pub mod queue;

@@ -66,7 +66,7 @@ fn prefix_end(prefix: &Bytes) -> Bytes {
     end.freeze()
 }
 
-fn new_lease_id(handle: &MemberHandle) -> i64 {
+pub fn new_lease_id(handle: &MemberHandle) -> i64 {
     // Lease IDs are positive, so the sign bit is cleared.
     (handle.shared.next_id() & (u64::MAX >> 1)) as i64
 }
@@ -238,6 +238,11 @@ async fn propose(
 /// Writes a key if it still has this create revision.
 pub async fn put_created(origin: Origin<'_>, put: PutRequest, revision: i64) -> Result<TxnResponse, Failure> {
     let request = if_then_else(created_at(&put.key, revision), vec![Request::RequestPut(put)], vec![]);
+    write(origin, request).await
+}
+
+/// Applies a transaction that the server has made for a caller, with that caller's permissions and limits.
+pub async fn write(origin: Origin<'_>, request: TxnRequest) -> Result<TxnResponse, Failure> {
     check(origin.handle, &request).await?;
     let _turn = origin.turn_to_write(KvRequest::Txn(&request)).await?;
     propose(origin.handle, origin.credentials, request).await

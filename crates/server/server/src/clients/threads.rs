@@ -24,7 +24,7 @@ use telemetry::traces::Tracer;
 use tokio::sync::{mpsc, watch};
 use web::gateway::Gateway;
 use web::v2::V2;
-use web::{Apis, DebugPages, LogLevelPage};
+use web::{Apis, DebugPages, HttpSd, LogLevelPage};
 
 /// Blocking threads for reads that wait for the disk. The client threads divide them, and each gets two at least, so
 /// that one long read doesn't hold up the others.
@@ -161,7 +161,8 @@ impl HttpServices {
         let gateway = self.config.grpc_gateway.then(|| Gateway::new(&services, handle));
         let v2 = self.v2_stats.as_ref().map(|v2_stats| V2::new(handle, v2_stats.clone()));
         let debug = Some(DebugPages::new(handle, self.args.clone(), self.config.has_profiles()));
-        let apis = Apis { recorder: Some(recorder), gateway, v2, debug, log_level: Some(LogLevelPage::new(handle)) };
+        let (log_level, http_sd) = (Some(LogLevelPage::new(handle)), gateway.as_ref().map(|_| HttpSd::new(handle)));
+        let apis = Apis { recorder: Some(recorder), gateway, v2, debug, log_level, http_sd };
         ListenerRoutes {
             console: Routes::without_grpc(console::router(self.console.as_ref(), &services, handle, &self.doctor)),
             client: Routes::new(services, web::client_router(status(), metrics(), &self.config, apis.clone())),

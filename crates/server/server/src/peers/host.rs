@@ -32,6 +32,7 @@ pub struct Running {
     pub handle: MemberHandle,
     pub doctor: Arc<Doctor>,
     pub upkeep: Arc<upkeep::Upkeep>,
+    pub service_checks: Option<services::PeerRequests>,
 }
 
 /// This member, as the peer protocol uses it.
@@ -214,6 +215,10 @@ impl ::peer::Host for Host {
     fn report(&self, wants_rounds: bool) -> BoxFuture<Option<Bytes>> {
         let upkeep = self.running.get().map(|running| running.upkeep.clone());
         Box::pin(async move { Some(upkeep?.own_report(wants_rounds).await?.encode_to_vec().into()) })
+    }
+
+    fn service_checks(&self, request: Bytes) -> Option<BoxFuture<Option<Bytes>>> {
+        Some(Box::pin(self.running.get()?.service_checks.clone()?.respond(request)))
     }
 
     fn facts(&self) -> BoxFuture<Option<Bytes>> {

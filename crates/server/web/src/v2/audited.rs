@@ -130,6 +130,7 @@ fn describe(request: &Request) -> (&'static str, Description) {
         USERS | ROLES => ("V2Auth", of_path(if is_read { Kind::Read } else { Kind::Auth })),
         "/v2/auth/enable" => ("V2Auth", of_path(if is_read { Kind::Status } else { Kind::Auth })),
         crate::log_level::PATH => ("LogLevel", of_path(Kind::Maintenance)),
+        crate::http_sd::PATH => ("ServiceList", crate::http_sd::describe(request.uri())),
         _ => ("V2Other", of_path(Kind::Status)),
     };
     description.request.login = login_of(request.headers());

@@ -110,18 +110,24 @@ impl V2 {
 /// Reports whether v3 authentication permits a call. The caller may identify itself by basic credentials, a token or a
 /// client certificate.
 pub async fn is_authorized(handle: &MemberHandle, call: &Call, parts: &request::Parts) -> bool {
-    if call.privilege == Privilege::Open || !handle.shared.auth.guard.is_enabled() {
-        return true;
+    call.privilege == Privilege::Open || authorized_user(handle, call.privilege, parts).await.is_some()
+}
+
+/// The name of such a caller, which is empty while authentication is off. `None` if it lacks the privilege.
+pub async fn authorized_user(handle: &MemberHandle, privilege: Privilege, parts: &request::Parts) -> Option<String> {
+    if !handle.shared.auth.guard.is_enabled() {
+        return Some(String::new());
     }
     if let Some((name, password)) = auth::basic_credentials(&parts.headers) {
-        let checked = Credentials::require_with_password(handle, call.privilege, name.clone(), password).await;
+        let checked = Credentials::require_with_password(handle, privilege, name.clone(), password).await;
         // The password was right, even if the user lacks the privilege.
         if matches!(checked, Ok(()) | Err(ClientError::PermissionDenied)) {
             audited::set_user(parts, &name);
         }
-        return checked.is_ok();
+        return checked.is_ok().then_some(name);
     }
-    Credentials::shown(&parts.headers, &parts.extensions).require(handle, call.privilege).await.is_ok()
+    let caller = Credentials::shown(&parts.headers, &parts.extensions).require(handle, privilege).await;
+    caller.ok().map(|caller| caller.username)
 }
 
 fn too_many_requests() -> Response<Body> {

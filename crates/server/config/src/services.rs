@@ -1,0 +1,173 @@
+//! The flags of the service registry: health checks, DNS, and copies for other programs.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use registry::export::{Export, Layout};
+use registry::{Networks, ServiceFilter, dns};
+
+use super::flags::settings::Settings;
+use super::flags::{self, Flag};
+use super::{Config, ProxyMode};
+
+/// What the word `private` stands for.
+const PRIVATE: [&str; 9] = [
+    "127.0.0.0/8",
+    "10.0.0.0/8",
+    "172.16.0.0/12",
+    "192.168.0.0/16",
+    "100.64.0.0/10",
+    "169.254.0.0/16",
+    "::1",
+    "fc00::/7",
+    "fe80::/10",
+];
+const TTL_MAX: Duration = Duration::from_secs(86_400);
+const OWN_PREFIX: &str = "/quorate/";
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ServicesConfig {
+    pub checks: Option<ChecksConfig>,
+    pub dns: Option<DnsConfig>,
+    pub exports: Vec<Export>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChecksConfig {
+    pub networks: Networks,
+    /// Empty for the authorities of the system.
+    pub trusted_ca: PathBuf,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DnsConfig {
+    pub udp: Vec<SocketAddr>,
+    pub tcp: Vec<SocketAddr>,
+    pub options: dns::Options,
+}
+
+pub(super) fn config(s: &Settings) -> Result<ServicesConfig, String> {
+    check_needs(s)?;
+    let ttl = s.get(flags::DNS_TTL);
+    if ttl > TTL_MAX || ttl.subsec_nanos() != 0 {
+        return Err("--dns-ttl must be whole seconds, and at most 24h".to_owned());
+    }
+    let ttl_secs = ttl.as_secs() as u32;
+    Ok(ServicesConfig { checks: checks(s)?, dns: dns(s, ttl_secs)?, exports: exports(s, ttl_secs)? })
+}
+
+pub(super) fn check(config: &Config) -> Result<(), String> {
+    if config.services != ServicesConfig::default() && config.proxy.mode != ProxyMode::Off {
+        return Err("the flags of the service registry need a member, and can't be used with --proxy".to_owned());
+    }
+    Ok(())
+}
+
+fn words(s: &Settings, flag: Flag<Vec<String>>) -> Vec<&str> {
+    s.get(flag).iter().map(|word| word.trim()).filter(|word| !word.is_empty()).collect()
+}
+
+fn of<T>(flag: Flag<T>) -> impl Fn(String) -> String {
+    move |why| format!("--{}: {why}", flag.name())
+}
+
+/// Refuses flags that would have no effect.
+fn check_needs(s: &Settings) -> Result<(), String> {
+    let has = |flag| !words(s, flag).is_empty();
+    let has_text = |flag: Flag<String>| !s.get(flag).is_empty();
+    let differs = |flag: Flag<String>| s.get(flag) != flag.row().default;
+    let (listens, shows, has_zones) =
+        (has(flags::LISTEN_DNS_URLS), has(flags::DNS_SERVICES), has(flags::DNS_SKYDNS_ZONES));
+    let (exports, exports_skydns) = (has(flags::EXPORT_SERVICES), has_text(flags::EXPORT_SKYDNS_PREFIX));
+    let has_export_prefix = exports_skydns || has_text(flags::EXPORT_GRPC_PREFIX);
+    let needs = [
+        (listens, shows || has_zones, "--listen-dns-urls needs --dns-services or --dns-skydns-zones"),
+        (shows, listens, "--dns-services needs --listen-dns-urls"),
+        (has_zones, listens, "--dns-skydns-zones needs --listen-dns-urls"),
+        (words(s, flags::DNS_UDP_NETWORKS) != ["private"], listens, "--dns-udp-networks needs --listen-dns-urls"),
+        (differs(flags::DNS_DOMAIN), shows, "--dns-domain needs --dns-services"),
+        (
+            !s.get(flags::DNS_TTL).is_zero(),
+            shows || exports_skydns,
+            "--dns-ttl needs --dns-services or --export-skydns-prefix",
+        ),
+        (differs(flags::DNS_SKYDNS_PREFIX), has_zones, "--dns-skydns-prefix needs --dns-skydns-zones"),
+        (exports, has_export_prefix, "--export-services needs --export-grpc-prefix or --export-skydns-prefix"),
+        (has_export_prefix, exports, "--export-grpc-prefix and --export-skydns-prefix need --export-services"),
+        (
+            has_text(flags::SERVICE_CHECK_TRUSTED_CA_FILE),
+            has(flags::SERVICE_CHECK_NETWORKS),
+            "--service-check-trusted-ca-file needs --service-check-networks",
+        ),
+    ];
+    needs.into_iter().find(|(is_set, is_met, _)| *is_set && !is_met).map_or(Ok(()), |(.., need)| Err(need.to_owned()))
+}
+
+fn checks(s: &Settings) -> Result<Option<ChecksConfig>, String> {
+    let networks = match &words(s, flags::SERVICE_CHECK_NETWORKS)[..] {
+        [] => return Ok(None),
+        ["none"] => Networks::default(),
+        words => Networks::parse(words).map_err(of(flags::SERVICE_CHECK_NETWORKS))?,
+    };
+    Ok(Some(ChecksConfig { networks, trusted_ca: s.get(flags::SERVICE_CHECK_TRUSTED_CA_FILE).into() }))
+}
+
+fn dns(s: &Settings, ttl_secs: u32) -> Result<Option<DnsConfig>, String> {
+    let (mut udp, mut tcp) = (Vec::new(), Vec::new());
+    for url in words(s, flags::LISTEN_DNS_URLS) {
+        let wrong =
+            || format!("--listen-dns-urls: {} is not dns://, udp:// or tcp:// with IP:PORT", gotext::quote(url));
+        let (scheme, address) =
+            url.split_once("://").filter(|(scheme, _)| ["dns", "udp", "tcp"].contains(scheme)).ok_or_else(wrong)?;
+        let address: SocketAddr = address.replacen("localhost:", "127.0.0.1:", 1).parse().map_err(|_| wrong())?;
+        udp.extend((scheme != "tcp" && !udp.contains(&address)).then_some(address));
+        tcp.extend((scheme != "udp" && !tcp.contains(&address)).then_some(address));
+    }
+    if udp.is_empty() && tcp.is_empty() {
+        return Ok(None);
+    }
+    let expand = |word| if word == "private" { PRIVATE.to_vec() } else { vec![word] };
+    let udp_networks: Vec<&str> = words(s, flags::DNS_UDP_NETWORKS).into_iter().flat_map(expand).collect();
+    let zones: Result<_, _> = words(s, flags::DNS_SKYDNS_ZONES).into_iter().map(dns::parse_domain).collect();
+    let options = dns::Options {
+        domain: dns::parse_domain(s.get(flags::DNS_DOMAIN)).map_err(of(flags::DNS_DOMAIN))?,
+        services: ServiceFilter::parse(s.get(flags::DNS_SERVICES)).map_err(of(flags::DNS_SERVICES))?,
+        ttl_secs,
+        skydns_zones: zones.map_err(of(flags::DNS_SKYDNS_ZONES))?,
+        skydns_prefix: prefix(s, flags::DNS_SKYDNS_PREFIX)?,
+        udp_networks: Networks::parse(&udp_networks).map_err(of(flags::DNS_UDP_NETWORKS))?,
+    };
+    Ok(Some(DnsConfig { udp, tcp, options }))
+}
+
+fn exports(s: &Settings, ttl_secs: u32) -> Result<Vec<Export>, String> {
+    let services = ServiceFilter::parse(s.get(flags::EXPORT_SERVICES)).map_err(of(flags::EXPORT_SERVICES))?;
+    let mut exports = Vec::<Export>::new();
+    for (flag, layout) in
+        [(flags::EXPORT_GRPC_PREFIX, Layout::Grpc), (flags::EXPORT_SKYDNS_PREFIX, Layout::SkyDns { ttl_secs })]
+    {
+        if s.get(flag).is_empty() {
+            continue;
+        }
+        let prefix = prefix(s, flag)?;
+        if exports.iter().any(|other| overlap(&other.prefix, &prefix)) {
+            return Err("--export-grpc-prefix and --export-skydns-prefix must not overlap".to_owned());
+        }
+        exports.push(Export { layout, prefix, services: services.clone() });
+    }
+    Ok(exports)
+}
+
+fn prefix(s: &Settings, flag: Flag<String>) -> Result<String, String> {
+    let prefix = format!("{}/", s.get(flag).trim_end_matches('/'));
+    if overlap(&prefix, OWN_PREFIX) {
+        Err(format!("--{} must not overlap {OWN_PREFIX}", flag.name()))
+    } else {
+        Ok(prefix)
+    }
+}
+
+fn overlap(one: &str, other: &str) -> bool {
+    one.starts_with(other) || other.starts_with(one)
+}

@@ -1,0 +1,200 @@
+//! The Registry service. Its calls read and write ordinary keys, with the caller's permissions and limits.
+
+mod page;
+
+pub use self::page::{Page, PageRequest};
+
+use crate::call::admission::admit;
+use crate::concurrency::queue;
+use crate::handlers::peer_of;
+use crate::kv::throttle::Origin;
+use crate::leader::leases;
+use access::Credentials;
+use httpserver::ConnectionState;
+use member::failure::Failure;
+use member::handle::MemberHandle;
+use overload::request::KvRequest;
+use proto::calls::Privilege;
+use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest};
+use proto::mvccpb::KeyValue;
+use proto::quoratepb::*;
+use registry::{Host, Instance, InstanceId, Probe, Write};
+use std::sync::Arc;
+use tonic::{Code, Request, Response, Status};
+
+/// A change is tried again if a check, or another caller, has changed the instance in between.
+const ATTEMPTS_MAX: usize = 20;
+
+type Outcome = Result<Response<ServiceResponse>, Status>;
+
+pub struct RegistryService {
+    pub handle: MemberHandle,
+}
+
+struct Caller<'a> {
+    handle: &'a MemberHandle,
+    credentials: Credentials,
+    peer: Arc<ConnectionState>,
+    user: String,
+}
+
+impl RegistryService {
+    async fn caller<M>(&self, request: Request<M>) -> Result<(Caller<'_>, M), Status> {
+        let (handle, credentials, peer) = (&self.handle, admit(&self.handle, &request)?, peer_of(&request));
+        let user = credentials.require(handle, Privilege::AnyUser).await.map_err(Failure::from)?.username;
+        Ok((Caller { handle, credentials, peer, user }, request.into_inner()))
+    }
+
+    pub async fn register(&self, request: Request<ServiceRegisterRequest>) -> Outcome {
+        let (caller, request) = self.caller(request).await?;
+        let message = request.instance.ok_or_else(|| invalid("the request has no instance".to_owned()))?;
+        let new = Instance::from_message(message).map_err(invalid)?;
+        let instance = caller.change(&new.id, |pair| {
+            self.permit_check(&new)?;
+            let revision = pair.map_or(0, |pair| pair.mod_revision);
+            // An invalid value is replaced like any other.
+            Ok(match read(&new.id, pair) {
+                Ok(old) => new.clone().replacing(&old),
+                Err(_) => Instance { revision, ..new.clone() },
+            })
+        });
+        Ok(self.response(instance.await?.to_message()))
+    }
+
+    /// Refuses what would never pass. The members that run the check apply the rule again, to each address they call.
+    fn permit_check(&self, instance: &Instance) -> Result<(), Failure> {
+        let refused = |why: String| Failure::Refused(Code::FailedPrecondition, format!("etcdserver: {why}"));
+        match (instance.check.as_ref().map(|check| &check.probe), &self.handle.shared.settings.service_checks) {
+            (Some(_), None) => {
+                Err(refused("health checks are off; start the members with --service-check-networks".into()))
+            }
+            (Some(Probe::Call(registry::Endpoint { host: Host::Address(address), .. })), Some(checks)) => {
+                checks.networks.permit_check(*address).map_err(refused)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub async fn maintenance(&self, request: Request<ServiceMaintenanceRequest>) -> Outcome {
+        let (caller, request) = self.caller(request).await?;
+        let id = InstanceId::new(&request.service, &request.id).map_err(invalid)?;
+        let reason = (!request.end).then_some(request.reason);
+        let instance = caller.change(&id, |pair| read(&id, pair)?.with_maintenance(reason.clone()).map_err(invalid));
+        Ok(self.response(instance.await?.to_message()))
+    }
+
+    pub async fn deregister(&self, request: Request<ServiceInstanceRequest>) -> Outcome {
+        let (caller, ServiceInstanceRequest { service, id }) = self.caller(request).await?;
+        let checked = InstanceId::new(&service, &id).map_err(invalid)?;
+        caller.current(&checked).await?.ok_or_else(|| not_found(&checked))?;
+        let deletion = |key| Write { unchanged: Vec::new(), key, value: None, lease: 0 }.into_txn();
+        let mut txn = deletion(checked.key());
+        if self.handle.view().kv().key_meta(checked.heartbeat_key().as_bytes()).is_some() {
+            txn.success.extend(deletion(checked.heartbeat_key()).success);
+        }
+        queue::write(caller.origin(), txn).await?;
+        Ok(self.response(ServiceInstance { service, id, status: "removed".to_owned(), ..Default::default() }))
+    }
+
+    /// Renews the lease of the heartbeat's key, which writes nothing. If that has expired, makes a new one.
+    pub async fn heartbeat(&self, request: Request<ServiceInstanceRequest>) -> Outcome {
+        let (caller, request) = self.caller(request).await?;
+        let id = InstanceId::new(&request.service, &request.id).map_err(invalid)?;
+        let instance = read(&id, caller.current(&id).await?.as_ref())?;
+        let Some(Probe::Ttl { secs }) = instance.check.as_ref().map(|check| &check.probe) else {
+            return Err(Status::failed_precondition(format!("etcdserver: the instance {id} has no TTL check")));
+        };
+        let (handle, key, value) = (&self.handle, id.heartbeat_key(), secs.to_string());
+        caller.permit_put(&key).await?;
+        let last = handle.view().kv().get_kv(key.as_bytes(), 0).map_err(Failure::from)?;
+        let is_renewed = match last.filter(|last| last.value == value) {
+            Some(last) => {
+                caller
+                    .credentials
+                    .lease(handle, state::auth::Access::Write, last.lease)
+                    .await
+                    .map_err(Failure::from)?;
+                leases::renew(handle, last.lease).await?.is_some()
+            }
+            None => false,
+        };
+        if !is_renewed {
+            handle.check_quota(state::quota::lease_grant_cost()).await?;
+            let lease = queue::new_lease_id(handle);
+            crate::lease::grant_counted(caller.origin(), LeaseGrantRequest { id: lease, ttl: *secs as i64 }).await?;
+            let put = Write { unchanged: Vec::new(), key, value: Some(value.into()), lease };
+            queue::write(caller.origin(), put.into_txn()).await?;
+        }
+        Ok(self.response(instance.to_message()))
+    }
+
+    pub async fn list(&self, request: Request<ServiceListRequest>) -> Outcome {
+        let (caller, ServiceListRequest { service, id, after }) = self.caller(request).await?;
+        let request = PageRequest::new(caller.user.clone(), &service, &id).map_err(invalid)?;
+        let admitted = caller.origin().pass_limits(Some(KvRequest::Range(&request.range))).await?;
+        self.handle.read_index().await.map_err(Failure::from)?;
+        let Page { header, instances, invalid_keys, next } = request.read(&self.handle, after).await?;
+        let instances = instances.iter().map(Instance::to_message).collect();
+        let response = ServiceResponse { header: Some(header), instances, invalid_keys, next };
+        admitted.count_read(|| prost::Message::encoded_len(&response));
+        Ok(Response::new(response))
+    }
+
+    fn response(&self, instance: ServiceInstance) -> Response<ServiceResponse> {
+        let view = self.handle.view();
+        let header = Some(self.handle.header(&view, view.revision()));
+        Response::new(ServiceResponse { header, instances: vec![instance], ..Default::default() })
+    }
+}
+
+impl Caller<'_> {
+    fn origin(&self) -> Origin<'_> {
+        Origin { handle: self.handle, credentials: &self.credentials, peer: &self.peer }
+    }
+
+    async fn permit_put(&self, key: &str) -> Result<(), Failure> {
+        let put = PutRequest { key: key.to_owned().into(), ..Default::default() };
+        Ok(self.credentials.key_request(self.handle, KvRequest::Put(&put)).await?)
+    }
+
+    /// Reads the key of an instance linearizably, for a caller that may read and write it.
+    async fn current(&self, id: &InstanceId) -> Result<Option<KeyValue>, Failure> {
+        let range = RangeRequest { key: id.key().into(), ..Default::default() };
+        let _admitted = self.origin().pass_limits(Some(KvRequest::Range(&range))).await?;
+        let found = queue::read(self.handle, &self.credentials, &range).await?;
+        self.permit_put(&id.key()).await.map(|()| found.first)
+    }
+
+    /// Stores what `change` makes of the current value. Writes nothing if that is the same.
+    async fn change(
+        &self,
+        id: &InstanceId,
+        change: impl Fn(Option<&KeyValue>) -> Result<Instance, Failure>,
+    ) -> Result<Instance, Failure> {
+        for _ in 0..ATTEMPTS_MAX {
+            let pair = self.current(id).await?;
+            let instance = change(pair.as_ref())?;
+            let put = instance.put();
+            let is_same = pair.is_some_and(|pair| put.value.as_deref() == Some(&pair.value) && put.lease == pair.lease);
+            if is_same || queue::write(self.origin(), put.into_txn()).await?.succeeded {
+                return Ok(instance);
+            }
+        }
+        Err(Failure::Refused(Code::Aborted, format!("etcdserver: others keep changing the instance {id}")))
+    }
+}
+
+fn read(id: &InstanceId, pair: Option<&KeyValue>) -> Result<Instance, Failure> {
+    let pair = pair.ok_or_else(|| not_found(id))?;
+    Instance::read(id, &pair.value, pair.mod_revision, pair.lease).map_err(|why| {
+        Failure::Refused(Code::FailedPrecondition, format!("etcdserver: the key {} is invalid: {why}", id.key()))
+    })
+}
+
+fn invalid(why: String) -> Failure {
+    Failure::Refused(Code::InvalidArgument, format!("etcdserver: {why}"))
+}
+
+fn not_found(id: &InstanceId) -> Failure {
+    Failure::Refused(Code::NotFound, format!("etcdserver: the instance {id} is not registered"))
+}

@@ -1,0 +1,199 @@
+//! The calls of health checks. Every connection is made by [`Prober::connect`], to an address that it has just
+//! classified, so neither a name nor a redirect leads outside of the permitted networks.
+
+use bytes::{BufMut, Bytes};
+use config::ChecksConfig;
+use http::{Request, header};
+use http_body_util::{BodyExt, Empty};
+use hyper_util::rt::TokioIo;
+use prost::Message;
+use proto::health::health_check_response::ServingStatus;
+use proto::health::{HealthCheckRequest, HealthCheckResponse};
+use registry::checker::Outcome;
+use registry::{Check, Endpoint, Host, Networks, OUTPUT_BYTES_MAX, Probe, Protocol};
+use resolver::StubResolver;
+use std::net::SocketAddr;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+const REDIRECTS_MAX: usize = 5;
+const USER_AGENT: &str = "Quorate health check";
+const HEAD_BYTES_MAX: usize = 32 << 10;
+/// The body of a failure only explains it.
+const BODY_WAIT: Duration = Duration::from_millis(100);
+/// The flag of compression and the length of a gRPC message.
+const FRAME_PREFIX_BYTES: usize = 5;
+
+trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
+
+/// The output of a check that passes, or of one that fails.
+type Output = Result<String, String>;
+
+pub struct Prober {
+    networks: Networks,
+    resolver: StubResolver,
+    /// Each with verification and without. Neither shows a certificate of the member.
+    https: [tls::Connector; 2],
+    grpcs: [tls::Connector; 2],
+}
+
+impl Prober {
+    pub fn new(config: &ChecksConfig) -> Result<Prober, String> {
+        let connectors = |protocol: &[u8]| {
+            let connector = |skip_verify| {
+                let settings =
+                    tls::Settings { trusted_ca: config.trusted_ca.clone(), skip_verify, ..Default::default() };
+                tls::Connector::new(&settings, &[protocol])
+                    .map_err(|error| format!("--service-check-trusted-ca-file: {error}"))
+            };
+            Ok::<_, String>([connector(false)?, connector(true)?])
+        };
+        Ok(Prober {
+            networks: config.networks.clone(),
+            resolver: StubResolver::system().map_err(|error| error.to_string())?,
+            https: connectors(b"http/1.1")?,
+            grpcs: connectors(b"h2")?,
+        })
+    }
+
+    pub async fn run(&self, check: &Check) -> Outcome {
+        let Probe::Call(endpoint) = &check.probe else { unreachable!("invariant: a TTL check makes no call") };
+        let call = async {
+            match endpoint.protocol {
+                Protocol::Tcp => self.connect(endpoint, check).await.map(|_| "connected".to_owned()),
+                Protocol::Http => self.http(endpoint.clone(), check).await,
+                Protocol::Grpc => grpc(self.connect(endpoint, check).await?, endpoint).await,
+            }
+        };
+        let late =
+            || format!("no response within {}", gotext::format_duration(i128::from(check.timeout_ms) * 1_000_000));
+        let output = timeout(Duration::from_millis(check.timeout_ms), call).await.unwrap_or_else(|_| Err(late()));
+        let (is_passing, Ok(text) | Err(text)) = (output.is_ok(), output);
+        Outcome { is_passing, output: text[..text.floor_char_boundary(OUTPUT_BYTES_MAX)].to_owned() }
+    }
+
+    async fn connect(&self, endpoint: &Endpoint, check: &Check) -> Result<Box<dyn Stream>, String> {
+        let addresses = match &endpoint.host {
+            Host::Address(address) => vec![*address],
+            Host::Name(name) => self.resolver.addresses(name).await.map_err(|error| error.to_string())?,
+        };
+        let mut errors = Vec::new();
+        for address in addresses.into_iter().map(|address| SocketAddr::new(address.to_canonical(), endpoint.port)) {
+            if let Err(refusal) = self.networks.permit_check(address.ip()) {
+                errors.push(refusal);
+                continue;
+            }
+            match TcpStream::connect(address).await {
+                Ok(stream) if endpoint.is_tls => {
+                    let connectors = if endpoint.protocol == Protocol::Grpc { &self.grpcs } else { &self.https };
+                    let host = endpoint.host.with_port(endpoint.port);
+                    let secured = connectors[usize::from(check.skips_verification)].connect(&host, stream).await;
+                    return Ok(Box::new(secured.map_err(|error| error.to_string())?));
+                }
+                Ok(stream) => return Ok(Box::new(stream)),
+                Err(error) => errors.push(format!("{address}: {}", gotext::io_error_text(&error))),
+            }
+        }
+        Err(errors.join("; "))
+    }
+
+    async fn http(&self, mut endpoint: Endpoint, check: &Check) -> Output {
+        for _ in 0..=REDIRECTS_MAX {
+            match get(self.connect(&endpoint, check).await?, &endpoint).await? {
+                HttpReply::Passed(output) => return Ok(output),
+                HttpReply::Redirect(location) => endpoint = endpoint.redirected(&location)?,
+            }
+        }
+        Err(format!("more than {REDIRECTS_MAX} redirects"))
+    }
+}
+
+enum HttpReply {
+    Passed(String),
+    Redirect(String),
+}
+
+/// Runs an exchange together with the future that drives its connection, and closes that afterwards.
+async fn with_connection<T>(connection: impl Future, exchange: impl Future<Output = T>) -> T {
+    let driving = async {
+        // The exchange meets the same error.
+        connection.await;
+        std::future::pending().await
+    };
+    tokio::select! {
+        outcome = exchange => outcome,
+        never = driving => never,
+    }
+}
+
+async fn get(stream: Box<dyn Stream>, endpoint: &Endpoint) -> Result<HttpReply, String> {
+    let usual_port = if endpoint.is_tls { ":443" } else { ":80" };
+    let authority = endpoint.host.with_port(endpoint.port);
+    let request = Request::get(&endpoint.path)
+        .header(header::HOST, authority.strip_suffix(usual_port).unwrap_or(&authority))
+        .header(header::USER_AGENT, USER_AGENT)
+        .header(header::CONNECTION, "close");
+    let request = request.body(Empty::<Bytes>::new()).map_err(text)?;
+    let handshake =
+        hyper::client::conn::http1::Builder::new().max_buf_size(HEAD_BYTES_MAX).handshake(TokioIo::new(stream));
+    let (mut sender, connection) = handshake.await.map_err(text)?;
+    with_connection(connection, async {
+        let (head, mut body) = sender.send_request(request).await.map_err(text)?.into_parts();
+        let output = format!("HTTP {}", head.status);
+        if let Some(location) = head.headers.get(header::LOCATION).filter(|_| head.status.is_redirection()) {
+            return Ok(HttpReply::Redirect(String::from_utf8_lossy(location.as_bytes()).into_owned()));
+        }
+        // An instance that sheds load is alive, and without it the others would get still more.
+        if head.status.is_success() || head.status == http::StatusCode::TOO_MANY_REQUESTS {
+            return Ok(HttpReply::Passed(output));
+        }
+        let Ok(Some(Ok(frame))) = timeout(BODY_WAIT, body.frame()).await else { return Err(output) };
+        Err(format!("{output}: {}", String::from_utf8_lossy(&frame.into_data().unwrap_or_default()).trim()))
+    })
+    .await
+}
+
+async fn grpc(stream: Box<dyn Stream>, endpoint: &Endpoint) -> Output {
+    let scheme = if endpoint.is_tls { "https" } else { "http" };
+    let url = format!("{scheme}://{}/grpc.health.v1.Health/Check", endpoint.host.with_port(endpoint.port));
+    let head = Request::post(url).header(header::CONTENT_TYPE, "application/grpc").header(header::TE, "trailers");
+    let head = head.header(header::USER_AGENT, USER_AGENT).body(()).map_err(text)?;
+    let message = HealthCheckRequest { service: endpoint.path[1..].to_owned() }.encode_to_vec();
+    let mut frame = vec![0];
+    frame.put_u32(message.len() as u32);
+    frame.extend(message);
+    let handshake =
+        h2::client::Builder::new().enable_push(false).max_header_list_size(HEAD_BYTES_MAX as u32).handshake(stream);
+    let (sender, connection) = handshake.await.map_err(text)?;
+    with_connection(connection, async {
+        let (response, mut request) = sender.ready().await.map_err(text)?.send_request(head, false).map_err(text)?;
+        request.send_data(Bytes::from(frame), true).map_err(text)?;
+        let (head, mut body) = response.await.map_err(text)?.into_parts();
+        // The window is never opened again, which bounds the body.
+        let mut frame = Vec::new();
+        while let Some(piece) = body.data().await {
+            frame.extend(piece.map_err(text)?);
+        }
+        let trailers = body.trailers().await.map_err(text)?.unwrap_or(head.headers);
+        let field = |name| trailers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
+        match field("grpc-status") {
+            None => return Err(format!("HTTP {}, which is not a response of gRPC", head.status)),
+            Some(code) if code != "0" => {
+                return Err(format!("gRPC status {code}: {}", field("grpc-message").unwrap_or_default()));
+            }
+            Some(_) => {}
+        }
+        let status =
+            HealthCheckResponse::decode(frame.get(FRAME_PREFIX_BYTES..).unwrap_or_default()).map_err(text)?.status();
+        let output = status.as_str_name().to_owned();
+        if status == ServingStatus::Serving { Ok(output) } else { Err(output) }
+    })
+    .await
+}
+
+fn text(error: impl ToString) -> String {
+    error.to_string()
+}
