@@ -80,7 +80,8 @@ pub async fn wait_for_interrupt() -> Result<(), Exit> {
     Ok(())
 }
 
-fn listen(kind: SignalKind) -> Result<Signal, Exit> {
+/// Receives one signal, which then no longer terminates the program.
+pub fn listen(kind: SignalKind) -> Result<Signal, Exit> {
     let listener = tokio::signal::unix::signal(kind);
     let listener = listener.map_err(|error| Exit::error(format!("cannot wait for signals: {error}")))?;
     cli::signals::mark_handled(kind.as_raw_value());

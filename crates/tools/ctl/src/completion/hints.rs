@@ -52,10 +52,10 @@ pub fn argument_values(path: &[&'static Command], index: usize) -> Hint {
     }
 }
 
-/// The values after `--`, where `lock` and `watch` take a command to run.
+/// The values after `--`, where `lock`, `watch` and `service run` take a command to run.
 pub fn values_after_dash(path: &[&'static Command]) -> Hint {
     match path.get(1).map(|command| command.name) {
-        Some("lock" | "watch") => Hint::File,
+        Some("lock" | "watch" | "service") => Hint::File,
         _ => Hint::Unknown,
     }
 }

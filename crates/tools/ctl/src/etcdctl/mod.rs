@@ -16,6 +16,7 @@ mod limit;
 mod maintenance;
 mod mirror;
 mod search;
+mod service;
 mod top;
 mod upkeep;
 mod usage;
@@ -76,6 +77,7 @@ static ROOT: Command = Command {
         disconnect::COMMAND,
         doctor::COMMAND,
         upkeep::AUTOPILOT,
+        service::COMMAND,
         OPTIONS,
         HELP,
     ],

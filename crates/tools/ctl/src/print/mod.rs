@@ -10,6 +10,7 @@ mod json;
 mod limits;
 mod members;
 mod protobuf;
+mod services;
 mod simple;
 mod table;
 mod usage;
@@ -17,6 +18,7 @@ mod usage;
 pub use auth::AuthOutput;
 pub use json::string as json_string;
 pub use limits::Limit;
+pub use services::ServiceView;
 pub use simple::health_line;
 pub use table::draw as draw_table;
 
