@@ -38,6 +38,9 @@ export default function () {
     for (const member of members) member.start([...flags, `--audit-log=${member.data}.audit`]);
     await Promise.all(members.map((member) => member.ready()));
     await fill(first);
+    const changes = [{ passing: false, time_ms: Date.now(), output: "HTTP 503: <b>full</b>" }];
+    await first.put("/quorate/services/web/a", JSON.stringify({ address: "127.0.0.2", port: 80, tags: ["v2"] }));
+    await first.put("/quorate/services/web/b", JSON.stringify({ address: "127.0.0.3", port: 80, check: { target: "http:/health" }, changes }));
   });
   after(() => stopAll(members));
 
@@ -53,6 +56,8 @@ export default function () {
       ["leases", "leases", {}, "2 leases"],
       ["lease", "leases", { id: "a1" }, "/locks/migration/a1"],
       ["locks", "locks", {}, "node-161"],
+      ["services", "services", {}, "1 critical"],
+      ["service", "services", { name: "web" }, "HTTP 503: <b>full</b>"],
       ["activity", "activity", {}, "127.0.0.1"],
       ["usage", "usage", { prefix: "/" }, "jobs/"],
       ["audit", "audit", {}, "127.0.0.1"],

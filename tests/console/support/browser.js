@@ -24,6 +24,7 @@ export const PAGES = Object.entries({
   watch: "Watch",
   leases: "Leases",
   locks: "Locks and elections",
+  services: "Services",
   activity: "Activity",
   usage: "Usage",
   audit: "Audit log",

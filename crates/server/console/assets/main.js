@@ -20,6 +20,7 @@ const PAGES = new Map(
     watch: () => import("./pages/watch.js"),
     leases: () => import("./pages/leases.js"),
     locks: () => import("./pages/locks.js"),
+    services: () => import("./pages/services.js"),
     activity: () => import("./pages/activity.js"),
     usage: () => import("./pages/usage.js"),
     audit: () => import("./pages/audit.js"),

@@ -99,6 +99,11 @@
  * @typedef {Partial<Record<"prefix" | "keys" | "bytes" | "history_bytes" | "writes" | "watchers" | "quota_keys" |
  *   "quota_bytes", string>>} PrefixUsage
  */
+/**
+ * @typedef {{service: string, id: string, address: string, port: number, status: string, tags?: string[],
+ *   check?: {target: string}, maintenance_reason?: string,
+ *   changes?: {status: string, time_ms?: string, output?: string}[]}} ServiceInstance
+ */
 
 /**
  * @typedef {{key: string, value_size?: string, in_key?: boolean, excerpt?: string, match_start?: string, match_end?:
@@ -146,6 +151,8 @@
  *   "v3/auth/role/get": {perm?: {permType?: "READ" | "WRITE" | "READWRITE", key?: string, range_end?: string}[]},
  *   "v3/quorate/search": {hits?: SearchHit[], next_key?: string, revision?: string, scanned?: string},
  *   "v3/quorate/usage": {total?: PrefixUsage, prefixes?: PrefixUsage[], more?: boolean, window_ms?: string},
+ *   "v3/quorate/service/list": {instances?: ServiceInstance[], invalid_keys?: {key: string, error: string}[],
+ *     next?: string},
  *   "v3/quorate/top": {window_ms?: string, total?: Load, callers?: Load[], prefixes?: Load[], methods?: Load[],
  *     holdings?: Holding[], slow_requests?: SlowRequest[]},
  *   "v3/quorate/audit/status": {enabled?: boolean, destination?: string, written_lines?: string, lost_lines?: string,
