@@ -93,9 +93,10 @@ fn source() -> Vec<Suite> {
              MYPYPATH=tests types tests/million-keys/run
              MYPYPATH=tests types tests/drill/{*.py,run}
              MYPYPATH=tests types tests/autopilot/{*.py,run}
+             MYPYPATH=tests types tests/services/{*.py,run}
              MYPYPATH=tests:tests/kubernetes types tests/chart/{*.py,run,render}
              ruff check --no-cache --ignore E402 tests/chart/{*.py,run,render} tests/million-keys/run
-             ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,clumsy,drill,released}/{*.py,run}",
+             ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,clumsy,drill,released,services}/{*.py,run}",
         ),
         suite("shellcheck", "the scripts that run the tests have no warnings").needs(&[Program("shellcheck")]).short(
             5,
@@ -320,6 +321,25 @@ fn users() -> Vec<Suite> {
                 "tests/pages/run --ours {debug} README.md \\
                  docs/{cluster,operating,tls,backup,backup-recipes,recovery,console,configuration}.md",
             ),
+        suite(
+            "services",
+            "instances are registered and checked; dig, glibc, HAProxy, Prometheus, CoreDNS and gRPC find them",
+        )
+        .needs(&[
+            Root,
+            Installed("services"),
+            Installed("monitoring"),
+            Program("dig"),
+            Program("dnsmasq"),
+            Program("openssl"),
+        ])
+        .short(
+            45,
+            Percent(60),
+            "tests/services/run --ours {debug}
+                 PATH={cache}/haproxy/bin:$PATH tests/pages/run --ours {debug} docs/services.md",
+        )
+        .full(100, Alone, "tests/services/run --ours {checked} --full"),
         suite("tutorials", "public tutorials for etcd work, command by command")
             .needs(&[Root, Program("curl"), Program("wget"), Program("dig"), Program("dnsmasq"), Program("cfssl")])
             .short(50, Percent(100), "tests/tutorials/run --ours {debug}"),

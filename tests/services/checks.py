@@ -1,0 +1,97 @@
+"""Health checks of mock services, and the rule for the networks that they may call."""
+
+import socket
+import subprocess
+from functools import partial
+
+from harness import eventually
+from world import FAST, Mock, World, contains, same, scenario
+
+
+def register(w: World, id: str, address: str, check: str, *flags: str) -> None:
+    w.ctl("service", "register", "web", address, f"--id={id}", f"--check={check}", *FAST, *flags)
+
+
+def await_calls(mock: Mock, count: int) -> None:
+    eventually(f"{count} more calls", partial(lambda wanted: mock.connections >= wanted, mock.connections + count))
+
+
+@scenario
+def each_kind_of_check_passes_and_fails(w: World) -> None:
+    key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=mock", "-addext", "subjectAltName=IP:127.0.0.1"]
+    subprocess.run(["openssl", "req", "-x509", *key, "-keyout", "mock.key", "-out", "mock.crt"], check=True, capture_output=True, cwd=w.folder)
+    w.start("--service-check-networks=127.0.0.0/8", f"--service-check-trusted-ca-file={w.folder}/mock.crt")
+    plain, secured, misnamed = w.mock(), w.mock("127.0.0.1", w.folder / "mock.crt"), w.mock("127.0.0.2", w.folder / "mock.crt")
+    silent, member = w.enter_context(socket.create_server(("127.0.0.1", 0))), f"127.0.0.1:{w.port(0)}"
+    cases = [
+        ("http", plain.address, "http:/health", "passing", "HTTP 200 OK"),
+        ("redirect", plain.address, "http:/to//health", "passing", "HTTP 200 OK"),
+        ("circle", plain.address, f"http:{'/to/' * 6}/health", "critical", "more than 5 redirects"),
+        ("tcp", plain.address, "tcp", "passing", "connected"),
+        ("https", secured.address, "https:/health", "passing", "HTTP 200 OK"),
+        ("misnamed", misnamed.address, "https:/health", "critical", "certificate is valid for 127.0.0.1"),
+        ("silent", f"127.0.0.1:{silent.getsockname()[1]}", "http", "critical", "no response within 500ms"),
+        ("grpc", member, "grpc", "passing", "SERVING"),
+        ("unknown", member, "grpc:/no.Such", "critical", "gRPC status 5"),
+    ]
+    for id, address, check, _, _ in cases:
+        # Only one of them is about time.
+        register(w, id, address, check, *([] if id == "silent" else ["--check-interval=5s", "--check-timeout=5s"]))
+    register(w, "unverified", misnamed.address, "https:/health", "--check-tls-skip-verify")
+    for id, _, _, status, output in cases:
+        contains(w.await_status(id, status), output)
+    w.await_status("unverified", "passing")
+    ending = w.mock()
+    register(w, "ending", ending.address, "http:/health", "--deregister-after=3s")
+    w.await_status("ending", "passing")
+    ending.status, ending.text = 503, "<b>\x1b[2Jfull"
+    eventually("the failure", lambda: w.members[0].logged("Service Unavailable: <b>.u001b.2Jfull"))
+    w.await_status("ending", None)
+
+
+@scenario
+def heartbeats_write_nothing(w: World) -> None:
+    w.start("--service-check-networks=none")
+    w.ctl("service", "register", "job", "127.0.0.1:1", "--id=a", "--check=ttl:1h")
+    w.await_status("a", "critical")
+    w.ctl("service", "heartbeat", "job", "a")
+    w.await_status("a", "passing")
+    revision = w.revision()
+    w.ctl("service", "heartbeat", "job", "a")
+    same(w.revision(), revision)
+    w.ctl("service", "register", "job", "127.0.0.1:1", "--id=a", "--check=ttl:2s")
+    w.ctl("service", "heartbeat", "job", "a")
+    eventually("the TTL ends", lambda: [change["status"] for change in w.listed()["a"]["changes"]][:2] == ["critical", "passing"])
+
+
+@scenario
+def checks_stay_within_their_networks(w: World) -> None:
+    w.start("--service-check-networks=127.0.0.2")
+    inside, outside = w.mock("127.0.0.2"), w.mock("127.0.0.1")
+    refusal = "127.0.0.1 is outside of --service-check-networks"
+    w.refused(refusal, "service", "register", "web", outside.address, "--check=tcp")
+    w.refused(refusal, "service", "register", "web", inside.address, f"--check=http://{outside.address}/")
+    register(w, "name", f"localhost:{outside.server_port}", "http")
+    register(w, "redirect", inside.address, f"http:/to/http://{outside.address}/")
+    for id, host in [("key", "127.0.0.1"), ("mapped", "::ffff:127.0.0.1")]:
+        w.ctl("put", f"/quorate/services/web/{id}", f'{{"address":"{host}","port":{outside.server_port},"check":{{"target":"tcp"}}}}')
+    for id in ["name", "redirect", "key", "mapped"]:
+        contains(w.await_status(id, "critical"), refusal)
+    same(outside.connections, 0)
+
+
+@scenario
+def a_member_that_reaches_no_service_takes_none_out(w: World) -> None:
+    # To the others, a member that may call nothing looks like one that is cut off.
+    w.start("--service-check-networks=127.0.0.0/8", size=3, own_flags={2: "--service-check-networks=none"})
+    mock, ids = w.mock(), [f"i{n}" for n in range(24)]
+    for id in ids:
+        check = '{"target":"http:/health","interval":"1s","timeout":"1s"}'
+        w.ctl("put", f"/quorate/services/web/{id}", f'{{"address":"127.0.0.1","port":{mock.server_port},"check":{check}}}')
+    eventually("all pass", lambda: {each["status"] for each in w.listed().values()} == {"passing"})
+    revision = w.revision()
+    await_calls(mock, 4 * len(ids))
+    same(w.revision(), revision)
+    mock.status = 500
+    eventually("all fail", lambda: {each["status"] for each in w.listed().values()} == {"critical"})
+    same(w.revision(), revision + len(ids))

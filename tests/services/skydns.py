@@ -1,0 +1,88 @@
+"""Random records in the layout of SkyDNS get the same answers as from CoreDNS. docs/services.md lists the differences."""
+
+import base64
+import json
+import random
+import re
+
+from harness import Failed, eventually
+from programs import coredns
+from world import World, dig, fetch, scenario
+
+LABELS = ["a", "b", "c", "d"]
+TYPES = ["A", "AAAA", "SRV", "TXT", "MX", "CNAME", "PTR", "NAPTR"]
+Answer = tuple[str, list[str]]
+
+
+def name(rng: random.Random, zone: str, labels: list[str]) -> str:
+    return ".".join([*rng.choices(labels, k=rng.randint(1, 3)), zone])
+
+
+def record(rng: random.Random, zone: str) -> dict[str, object]:
+    """Names lead to a part that has only addresses: CoreDNS asks other servers about the rest."""
+    hosts = [f"127.0.1.{rng.randrange(9)}", f"127.0.2.{rng.randrange(9)}", f"fd00::{rng.randrange(1, 9)}", f"{rng.choice(LABELS)}.to.{zone}", ""]
+    options: dict[str, object] = {
+        "port": rng.choice([80, 443]),
+        "priority": rng.choice([5, 10]),
+        "weight": rng.randint(1, 200),
+        "text": "t" * rng.choice([3, 300]),
+        "mail": True,
+        "targetstrip": 1,
+        "owner": "other",
+    }
+    fields = {"host": rng.choice(hosts), "ttl": 60} | {key: value for key, value in options.items() if rng.random() < 0.3}
+    if ".to." in str(fields["host"]):
+        fields.pop("targetstrip", None)
+    return fields
+
+
+def answers(w: World, port: int, questions: list[str]) -> list[Answer]:
+    (w.folder / "questions").write_text("\n".join(questions) + "\n")
+    text = dig(port, "+tcp", "+noall", "+comments", "+answer", "+additional", "-f", str(w.folder / "questions"))
+    found = []
+    for response in text.split(";; ->>HEADER<<-")[1:]:
+        records = {" ".join(line.split()) for line in response.splitlines()[1:] if line and not line.startswith(";")}
+        found.append((re.findall(r"status: (\w+)", response)[0], sorted(records)))
+    return found
+
+
+def is_listed_difference(question: str, ours: Answer, theirs: Answer) -> bool:
+    kind, differing = question.split()[1], {record.split()[3] for record in set(ours[1]) ^ set(theirs[1])}
+    if kind in ["CNAME", "PTR"]:
+        return (ours, theirs) == (("NOERROR", []), ("NXDOMAIN", []))
+    if kind == "SRV":
+        return ours[0] == theirs[0] and differing == {"AAAA"} and set(theirs[1]) < set(ours[1])
+    return kind == "MX" and ours[0] == theirs[0] and differing <= {"A", "AAAA"}
+
+
+@scenario
+def skydns_records_get_the_answers_of_coredns(w: World) -> None:
+    w.start("--dns-skydns-zones=test")
+    port, questions = coredns(w, w.members[0], "test"), []
+
+    def put(name: str, fields: object) -> None:
+        key, value = "/skydns/" + "/".join(reversed(name.split("."))), json.dumps(fields)
+        fetch(f"{w.members[0].client}/v3/kv/put", {"key": base64.b64encode(key.encode()).decode(), "value": base64.b64encode(value.encode()).decode()})
+
+    for seed in range(60 if w.is_full else 4):
+        rng, zone = random.Random(seed), f"s{seed}.test"
+        for number, label in enumerate(LABELS):
+            put(f"x.{label}.to.{zone}", {"host": f"127.0.3.{number}", "ttl": 60})
+            put(f"y.{label}.to.{zone}", {"host": f"fd01::{number + 1}"})
+        for _ in range(25):
+            put(name(rng, zone, LABELS), record(rng, zone))
+        questions += [f"{name(rng, zone, [*LABELS, *LABELS, '*', 'any'])} {rng.choice(TYPES)}" for _ in range(120)]
+    for path, group in [("a.g", "one"), ("b.g", ""), ("c.x.g", "two"), ("d.x.g", "one")]:
+        put(f"{path}.test", {"host": f"127.0.4.{ord(path[0])}", "group": group})
+    put("one.ns.dns.test", {"host": "127.0.5.1"})
+    put("apex.dns.test", {"host": "127.0.5.2"})
+    questions += ["g.test A", "x.g.test A", "test NS", "test A"]
+    for server in [port, w.dns_port()]:
+        eventually("the last record is served", lambda: dig(server, "+short", "apex.dns.test") == "127.0.5.2\n")
+    ours, theirs = answers(w, w.dns_port(), questions), answers(w, port, questions)
+    wrong = [each for each in zip(questions, ours, theirs, strict=True) if each[1] != each[2] and not is_listed_difference(*each)]
+    if wrong:
+        lines = [f"\n{q}\n  ours    {a[0]} {set(a[1]) - set(b[1])}\n  CoreDNS {b[0]} {set(b[1]) - set(a[1])}" for q, a, b in wrong[:8]]
+        raise Failed(f"{len(wrong)} answers differ:{''.join(lines)}")
+    if sum(bool(records) for _, records in ours) < len(questions) / 8:
+        raise Failed("hardly any question has an answer")

@@ -1,0 +1,162 @@
+"""Members, mock services and other programs of one scenario. All listen on loopback."""
+
+import json
+import ssl
+import subprocess
+import threading
+import urllib.request
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack, suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from typing import Any
+
+from harness import Failed, Server, Word, eventually
+
+FAST = ["--check-interval=1s", "--check-failures=2"]
+OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+
+def same(got: object, wanted: object) -> None:
+    if got != wanted:
+        raise Failed(f"got {got!r}, wanted {wanted!r}")
+
+
+def contains(text: str, part: str) -> None:
+    if part not in text:
+        raise Failed(f"{part!r} is not in {text!r}")
+
+
+def fetch(url: str, body: object = None, headers: Mapping[str, str] | None = None) -> str:
+    request = urllib.request.Request(url, None if body is None else json.dumps(body).encode(), dict(headers or {}))
+    with OPENER.open(request, timeout=30) as response:
+        return str(response.read().decode())
+
+
+def dig(port: int, *words: str) -> str:
+    command = ["dig", "@127.0.0.1", "-p", str(port), "+tries=1", "+time=5", *words]
+    return subprocess.run(command, capture_output=True, text=True, check=False, timeout=120).stdout
+
+
+class Mock(ThreadingHTTPServer):
+    """Answers `/health` with `status` and `text`, `/to/URL` with a redirect, and anything else with its address."""
+
+    def __init__(self, host: str, certificate: Path | None = None) -> None:
+        super().__init__((host, 0), Handler)
+        self.host, self.address = host, f"{host}:{self.server_port}"
+        self.status, self.text, self.connections = 200, "", 0
+        if certificate:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(certificate, certificate.with_suffix(".key"))
+            self.socket = context.wrap_socket(self.socket, server_side=True)
+        threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
+
+    def server_bind(self) -> None:
+        """The usual one looks up the name of the address."""
+        self.socket.bind(self.server_address)
+        self.server_port = self.socket.getsockname()[1]
+
+    def verify_request(self, request: Any, client_address: Any) -> bool:
+        self.connections += 1
+        return True
+
+    def close(self) -> None:
+        self.shutdown()
+        self.server_close()
+
+
+class Handler(BaseHTTPRequestHandler):
+    server: Mock
+
+    def handle(self) -> None:
+        # A check closes the connection as soon as it has the status.
+        with suppress(OSError):
+            super().handle()
+
+    def do_GET(self) -> None:
+        status, text = (self.server.status, self.server.text) if self.path == "/health" else (200, self.server.host)
+        location = self.path.removeprefix("/to/") if self.path.startswith("/to/") else None
+        self.send_response(302 if location else status)
+        if location:
+            self.send_header("Location", location)
+        self.send_header("Content-Length", str(len(text.encode())))
+        self.end_headers()
+        self.wfile.write(text.encode())
+
+    def log_message(self, format: str, *args: Any) -> None:
+        pass
+
+
+class World(ExitStack):
+    def __init__(self, ours: Path, folder: Path, number: int, is_full: bool) -> None:
+        super().__init__()
+        self.ours, self.folder, self.first_port, self.is_full = ours, folder, 20000 + 100 * number, is_full
+        self.members: list[Server] = []
+
+    def port(self, offset: int) -> int:
+        return self.first_port + offset
+
+    def dns_port(self, member: int = 0) -> int:
+        return self.port(20 + member)
+
+    def start(self, *flags: str, size: int = 1, own_flags: Mapping[int, str] | None = None) -> None:
+        cluster = ",".join(f"m{n}=http://127.0.0.1:{self.port(10 + n)}" for n in range(size))
+        for n in range(size):
+            words = [f"--listen-dns-urls=dns://127.0.0.1:{self.dns_port(n)}", "--dns-services=*", "--bcrypt-cost=4", *flags]
+            words += [own_flags[n]] if own_flags and n in own_flags else []
+            self.members.append(Server(self.ours / "etcd", f"m{n}", self.folder, self.port(n), self.port(10 + n), *words, cluster=cluster))
+            self.callback(self.kill, self.members[-1])
+        for member in self.members:
+            member.ready()
+
+    def kill(self, member: Server) -> None:
+        member.process.kill()
+        member.process.wait()
+
+    def mock(self, host: str = "127.0.0.1", certificate: Path | None = None) -> Mock:
+        mock = Mock(host, certificate)
+        self.callback(mock.close)
+        return mock
+
+    def spawn(self, *words: Word, is_piped: bool = False) -> "subprocess.Popen[str]":
+        """Unless it is piped, its output goes to PROGRAM.log."""
+        log = self.enter_context(open(self.folder / f"{Path(str(words[0])).name}.log", "a"))
+        stdin, stdout = (subprocess.PIPE, subprocess.PIPE) if is_piped else (subprocess.DEVNULL, log.fileno())
+        process = subprocess.Popen(list(map(str, words)), stdin=stdin, stdout=stdout, stderr=log, text=True, cwd=self.folder)
+        self.callback(process.wait)
+        self.callback(process.kill)
+        return process
+
+    def etcdctl(self, *words: str) -> list[str]:
+        endpoints = ",".join(member.client for member in self.members if member.process.poll() is None)
+        return [str(self.ours / "etcdctl"), f"--endpoints={endpoints}", "--command-timeout=30s", *words]
+
+    def ctl(self, *words: str, text: str = "") -> str:
+        done = subprocess.run(self.etcdctl(*words), input=text, capture_output=True, text=True, check=False)
+        if done.returncode:
+            raise Failed(f"etcdctl {' '.join(words)}: {done.stderr[-500:]}")
+        return done.stdout + done.stderr
+
+    def refused(self, cause: str, *words: str, text: str = "") -> None:
+        done = subprocess.run(self.etcdctl(*words), input=text, capture_output=True, text=True, check=False)
+        contains(done.stderr if done.returncode else f"{words} has succeeded", cause)
+
+    def listed(self, *words: str) -> dict[str, Any]:
+        return {each["id"]: each for each in json.loads(self.ctl("service", "list", "-wjson", *words).splitlines()[0])["instances"]}
+
+    def await_status(self, id: str, status: str | None, *words: str) -> str:
+        """Returns the check's output."""
+        eventually(f"{id} is {status}", lambda: self.listed(*words).get(id, {}).get("status") == status, 60, (Failed,))
+        return "".join(change["output"] for change in self.listed(*words).get(id, {}).get("changes", [])[:1])
+
+    def revision(self, *words: str) -> int:
+        return int(json.loads(self.ctl("get", "none", "-wjson", *words))["header"]["revision"])
+
+
+Scenario = Callable[[World], None]
+SCENARIOS: list[Scenario] = []
+
+
+def scenario(function: Scenario) -> Scenario:
+    SCENARIOS.append(function)
+    return function
