@@ -6,15 +6,16 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from subprocess import run
+from subprocess import Popen, run
 
 from harness import CACHE, Failed, Server, eventually
 from world import FAST, World, dig, fetch, scenario
 
 # The interval times the threshold of FAST, and a second.
 BOUND_SECS = 3
-# What a program adds by its own caches and intervals, as they are set below. Prometheus applies lists every 5 s.
-OWN_DELAY_SECS = {"HAProxy": 2, "Prometheus": 6}
+# What a program adds by its own caches and intervals, as they are set below. Prometheus asks every second, and passes the list through
+# two timers of 5 s. The finder `http_sd` shows our part of its time.
+OWN_DELAY_SECS = {"HAProxy": 2, "Prometheus": 11}
 HOSTS = ["127.0.0.2", "127.0.0.3"]
 Finder = Callable[[], set[str]]
 
@@ -24,10 +25,10 @@ def written(w: World, name: str, text: str) -> Path:
     return w.folder / name
 
 
-def coredns(w: World, member: Server, zone: str) -> int:
+def coredns(w: World, member: Server, zone: str, program: Path = CACHE / "coredns/bin/coredns") -> tuple[int, "Popen[str]"]:
+    """Returns its port and its process."""
     config = written(w, "Corefile", f"{zone}:{w.port(30)} {{\n bind 127.0.0.1\n etcd {{\n  endpoint {member.client}\n }}\n}}\n")
-    w.spawn(CACHE / "bin/coredns", "-conf", config)
-    return w.port(30)
+    return w.port(30), w.spawn(program, "-conf", config)
 
 
 def glibc_behind_dnsmasq(w: World, dns_port: int) -> Finder:
@@ -55,6 +56,11 @@ listen web
 """
     w.spawn(CACHE / "haproxy/bin/haproxy", "-db", "-f", written(w, "haproxy.cfg", config))
     return lambda: {fetch(f"http://127.0.0.1:{w.port(31)}/") for _ in range(6)}
+
+
+def http_sd(member: Server) -> Finder:
+    url = f"{member.client}/v3/quorate/service/http_sd?service=web"
+    return lambda: {target.split(":")[0] for group in json.loads(fetch(url)) for target in group["targets"]}
 
 
 def prometheus(w: World, member: Server) -> Finder:
@@ -104,11 +110,12 @@ def programs_of_others_follow_a_service(w: World) -> None:
     for mock in mocks:
         w.ctl("service", "register", "web", mock.address, "--check=http:/health", *FAST)
         w.ctl("service", "register", "cart", f"{mock.host}:{w.port(33)}", "--check=grpc", *FAST)
-    coredns_port = coredns(w, follower, "test")
+    coredns_port, _ = coredns(w, follower, "test")
     finders: dict[str, Finder] = {
         "dig": lambda: set(dig(dns_port, "+short", "web.service.quorate").split()),
         "glibc": glibc_behind_dnsmasq(w, dns_port),
         "HAProxy": haproxy(w, dns_port),
+        "http_sd": http_sd(follower),
         "Prometheus": prometheus(w, follower),
         "CoreDNS": lambda: set(dig(coredns_port, "+short", "+time=1", "web.test").split()),
         "gRPC": grpc_client(w, follower),

@@ -1,16 +1,18 @@
-"""Random records in the layout of SkyDNS get the same answers as from CoreDNS. docs/services.md lists the differences."""
+"""Random records in the layout of SkyDNS get the same answers as from CoreDNS. docs/services.md lists the differences.
 
-import base64
-import json
+The long form compares with a current CoreDNS, which is built from its source. The short one has conda-forge's, and asks for no TXT records,
+because CoreDNS has changed their rules since.
+"""
+
 import random
 import re
 
-from harness import Failed, eventually
+from harness import CACHE, Failed, eventually
 from programs import coredns
-from world import World, dig, fetch, scenario
+from world import World, dig, put_all, scenario
 
 LABELS = ["a", "b", "c", "d"]
-TYPES = ["A", "AAAA", "SRV", "TXT", "MX", "CNAME", "PTR", "NAPTR"]
+TYPES = ["A", "AAAA", "SRV", "MX", "CNAME", "PTR", "NAPTR"]
 Answer = tuple[str, list[str]]
 
 
@@ -58,11 +60,12 @@ def is_listed_difference(question: str, ours: Answer, theirs: Answer) -> bool:
 @scenario
 def skydns_records_get_the_answers_of_coredns(w: World) -> None:
     w.start("--dns-skydns-zones=test")
-    port, questions = coredns(w, w.members[0], "test"), []
+    port, _ = coredns(w, w.members[0], "test", CACHE / "bin/coredns") if w.is_full else coredns(w, w.members[0], "test")
+    types, questions = TYPES + ["TXT"] * w.is_full, []
+    records: dict[str, object] = {}
 
     def put(name: str, fields: object) -> None:
-        key, value = "/skydns/" + "/".join(reversed(name.split("."))), json.dumps(fields)
-        fetch(f"{w.members[0].client}/v3/kv/put", {"key": base64.b64encode(key.encode()).decode(), "value": base64.b64encode(value.encode()).decode()})
+        records["/skydns/" + "/".join(reversed(name.split(".")))] = fields
 
     for seed in range(60 if w.is_full else 4):
         rng, zone = random.Random(seed), f"s{seed}.test"
@@ -71,11 +74,12 @@ def skydns_records_get_the_answers_of_coredns(w: World) -> None:
             put(f"y.{label}.to.{zone}", {"host": f"fd01::{number + 1}"})
         for _ in range(25):
             put(name(rng, zone, LABELS), record(rng, zone))
-        questions += [f"{name(rng, zone, [*LABELS, *LABELS, '*', 'any'])} {rng.choice(TYPES)}" for _ in range(120)]
+        questions += [f"{name(rng, zone, [*LABELS, *LABELS, '*', 'any'])} {rng.choice(types)}" for _ in range(120)]
     for path, group in [("a.g", "one"), ("b.g", ""), ("c.x.g", "two"), ("d.x.g", "one")]:
         put(f"{path}.test", {"host": f"127.0.4.{ord(path[0])}", "group": group})
     put("one.ns.dns.test", {"host": "127.0.5.1"})
     put("apex.dns.test", {"host": "127.0.5.2"})
+    put_all(w.members[0], records)
     questions += ["g.test A", "x.g.test A", "test NS", "test A"]
     for server in [port, w.dns_port()]:
         eventually("the last record is served", lambda: dig(server, "+short", "apex.dns.test") == "127.0.5.2\n")
@@ -84,5 +88,5 @@ def skydns_records_get_the_answers_of_coredns(w: World) -> None:
     if wrong:
         lines = [f"\n{q}\n  ours    {a[0]} {set(a[1]) - set(b[1])}\n  CoreDNS {b[0]} {set(b[1]) - set(a[1])}" for q, a, b in wrong[:8]]
         raise Failed(f"{len(wrong)} answers differ:{''.join(lines)}")
-    if sum(bool(records) for _, records in ours) < len(questions) / 8:
+    if sum(bool(found) for _, found in ours) < len(questions) / 8:
         raise Failed("hardly any question has an answer")

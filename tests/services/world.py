@@ -1,5 +1,6 @@
 """Members, mock services and other programs of one scenario. All listen on loopback."""
 
+import base64
 import json
 import ssl
 import subprocess
@@ -14,6 +15,7 @@ from typing import Any
 from harness import Failed, Server, Word, eventually
 
 FAST = ["--check-interval=1s", "--check-failures=2"]
+TXN_OPS_MAX = 128
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
@@ -27,10 +29,21 @@ def contains(text: str, part: str) -> None:
         raise Failed(f"{part!r} is not in {text!r}")
 
 
-def fetch(url: str, body: object = None, headers: Mapping[str, str] | None = None) -> str:
-    request = urllib.request.Request(url, None if body is None else json.dumps(body).encode(), dict(headers or {}))
+def fetch(url: str, body: object = None, headers: Mapping[str, str] | None = None, method: str | None = None) -> str:
+    request = urllib.request.Request(url, None if body is None else json.dumps(body).encode(), dict(headers or {}), method=method)
     with OPENER.open(request, timeout=30) as response:
         return str(response.read().decode())
+
+
+def put_all(member: Server, values: Mapping[str, object]) -> None:
+    """Writes the values as JSON."""
+
+    def encoded(text: str) -> str:
+        return base64.b64encode(text.encode()).decode()
+
+    puts = [{"request_put": {"key": encoded(key), "value": encoded(json.dumps(value))}} for key, value in values.items()]
+    for first in range(0, len(puts), TXN_OPS_MAX):
+        fetch(f"{member.client}/v3/kv/txn", {"success": puts[first : first + TXN_OPS_MAX]})
 
 
 def dig(port: int, *words: str) -> str:

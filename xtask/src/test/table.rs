@@ -93,10 +93,11 @@ fn source() -> Vec<Suite> {
              MYPYPATH=tests types tests/million-keys/run
              MYPYPATH=tests types tests/drill/{*.py,run}
              MYPYPATH=tests types tests/autopilot/{*.py,run}
-             MYPYPATH=tests types tests/services/{*.py,run}
+             MYPYPATH=tests types tests/services/{*.py,run,cost}
              MYPYPATH=tests:tests/kubernetes types tests/chart/{*.py,run,render}
              ruff check --no-cache --ignore E402 tests/chart/{*.py,run,render} tests/million-keys/run
-             ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,clumsy,drill,released,services}/{*.py,run}",
+             ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,clumsy,drill,released}/{*.py,run}
+             ruff check --no-cache --ignore E402 tests/services/{*.py,run,cost}",
         ),
         suite("shellcheck", "the scripts that run the tests have no warnings").needs(&[Program("shellcheck")]).short(
             5,
@@ -338,8 +339,10 @@ fn users() -> Vec<Suite> {
             Percent(60),
             "tests/services/run --ours {debug}
                  PATH={cache}/haproxy/bin:$PATH tests/pages/run --ours {debug} docs/services.md",
-        )
-        .full(100, Alone, "tests/services/run --ours {checked} --full"),
+        ),
+        suite("services-full", "failed instances are dropped in time; SkyDNS keys get the answers of a current CoreDNS")
+            .needs(&[Root, Installed("services"), Installed("services-full"), Installed("monitoring")])
+            .full(100, Alone, "tests/services/run --ours {checked} --full"),
         suite("tutorials", "public tutorials for etcd work, command by command")
             .needs(&[Root, Program("curl"), Program("wget"), Program("dig"), Program("dnsmasq"), Program("cfssl")])
             .short(50, Percent(100), "tests/tutorials/run --ours {debug}"),
@@ -418,6 +421,9 @@ fn resources() -> Vec<Suite> {
             Alone,
             "{release}/bench fairness --server ours={release}/etcd --seconds 5 --rounds 3",
         ),
+        suite("services-cost", "10,000 health checks are cheap; a DNS answer costs a fifth of CoreDNS's and Consul's")
+            .needs(&[Installed("services"), Installed("services-full"), Installed("references"), Program("dig")])
+            .full(240, Alone, "tests/services/cost --ours {release}"),
         suite("console-hour", "pages of the console that stay open for an hour don't grow")
             .needs(&[Installed("console"), Program("chromium")])
             .full(4800, Percent(20), "tests/console/run --ours {release} --only cost --full --keys 20000"),
