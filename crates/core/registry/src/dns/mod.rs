@@ -19,6 +19,9 @@ use rand::rngs::SmallRng;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+/// That one question follows.
+const ALIASES_MAX: usize = 8;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
     pub domain: Name,
@@ -95,7 +98,28 @@ impl Zones {
         self.skydns.invalid_keys()
     }
 
+    /// Follows aliases from one of our zones into another (RFC 1034, 4.3.2). Neither glibc nor dnsmasq would.
     fn resolve(&self, question: &Question<'_>, random: &mut SmallRng) -> Resolution {
+        let mut resolution = self.resolve_name(question, random);
+        let (answers, mut next) = (&mut resolution.found.answers, 0);
+        for _ in 0..if question.kind == RecordType::CNAME { 0 } else { ALIASES_MAX } {
+            let aliases = answers.iter().enumerate().skip(next);
+            let mut aliases = aliases.filter_map(|(at, record)| match &record.data {
+                RData::CNAME(target) => Some((at, target.0.clone())),
+                _ => None,
+            });
+            let Some((at, name)) = aliases.next() else { break };
+            next = at + 1;
+            if answers.iter().all(|record| record.name != name) {
+                let records_max = question.records_max.saturating_sub(answers.len()).max(1);
+                let target = Question { name: &name, kind: question.kind, records_max };
+                answers.extend(self.resolve_name(&target, random).found.answers);
+            }
+        }
+        resolution
+    }
+
+    fn resolve_name(&self, question: &Question<'_>, random: &mut SmallRng) -> Resolution {
         let Options { domain, ttl_secs, skydns_zones, .. } = &self.options;
         let labels = labels_below(question.name, domain).filter(|_| !self.options.services.is_empty());
         let zone = skydns_zones.iter().filter(|zone| zone.zone_of(question.name)).max_by_key(|zone| zone.iter().len());

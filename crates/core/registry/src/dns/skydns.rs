@@ -202,7 +202,10 @@ impl Search<'_> {
         let (mut records, mut addresses) = (Vec::new(), BTreeSet::new());
         for entry in entries {
             let alias = |target: &Name| entry.record(name, RData::CNAME(CNAME(target.clone())));
-            match (&entry.target, kind, entry.fields.text.as_bytes()) {
+            // external-dns notes its ownership in the text of an alias, which must not make it a TXT record alone.
+            let is_note = kind != RecordType::TXT && entry.fields.text.contains("heritage=external-dns");
+            let text = if is_note { "" } else { &entry.fields.text };
+            match (&entry.target, kind, text.as_bytes()) {
                 _ if records.len() >= self.records_max => break,
                 (Target::Address(address), ..) if is_asked_for(*address, kind) && addresses.insert(*address) => {
                     records.push(address_record(name, entry.fields.ttl, *address));

@@ -9,7 +9,7 @@ const FAR: Transport = Transport::Udp(IpAddr::V4(std::net::Ipv4Addr::new(192, 0,
 fn zones() -> Zones {
     let mut zones = Zones::new(Options {
         domain: parse_domain("Q").unwrap(),
-        services: ServiceFilter::parse(&["web".into(), "db".into(), "big".into()]).unwrap(),
+        services: ServiceFilter::parse(&["web".into(), "db".into(), "big".into(), "to*".into()]).unwrap(),
         ttl_secs: 0,
         skydns_zones: vec![parse_domain("sky.").unwrap()],
         skydns_prefix: "/skydns/".into(),
@@ -21,6 +21,10 @@ fn zones() -> Zones {
         ("web/c", r#"{"address":"10.0.0.3","port":80,"maintenance":""}"#),
         ("web/d", r#"{"address":"10.0.0.4","port":80,"check":{"target":"tcp"}}"#),
         ("db/a", r#"{"address":"db.example","port":5432}"#),
+        ("to-web/a", r#"{"address":"web.service.q","port":1}"#),
+        ("to-sky/a", r#"{"address":"nice.sky","port":1}"#),
+        ("to-self/a", r#"{"address":"to-self.service.q","port":1}"#),
+        ("to-secret/a", r#"{"address":"secret.service.q","port":1}"#),
         ("secret/a", r#"{"address":"10.0.0.9","port":80}"#),
     ];
     let big = (0..5000)
@@ -32,6 +36,8 @@ fn zones() -> Zones {
         ("web/x", r#"{"Host":"10.2.0.1","port":80,"ttl":60,"owner":"other"}"#),
         ("web/bad", "{"),
         ("alias", r#"{"host":"web.sky"}"#),
+        ("nice", r#"{"host":"v2.web.service.q"}"#),
+        ("ingress/1", r#"{"host":"web.sky","text":"heritage=external-dns","targetstrip":1}"#),
         ("loop", r#"{"host":"loop.sky"}"#),
         ("out", r#"{"host":"example.org","text":null}"#),
     ] {
@@ -81,6 +87,13 @@ fn names_have_their_answers() {
         ("web.sky.", CNAME, "NoError SOA"),
         ("bad.web.sky.", A, "NXDomain SOA"),
         ("alias.sky.", A, "NoError 10.2.0.1, web.sky."),
+        ("to-web.service.q.", A, "NoError 10.0.0.1, 10.0.0.2, web.service.q."),
+        ("to-web.service.q.", CNAME, "NoError web.service.q."),
+        ("to-sky.service.q.", A, "NoError 10.0.0.1, nice.sky., v2.web.service.q."),
+        ("to-self.service.q.", A, "NoError to-self.service.q."),
+        ("to-secret.service.q.", A, "NoError secret.service.q."),
+        ("ingress.sky.", A, "NoError 10.2.0.1, web.sky."),
+        ("ingress.sky.", TXT, "NoError heritage=external-dns"),
         ("loop.sky.", A, "NoError SOA"),
         ("out.sky.", A, "NoError example.org."),
     ] {
