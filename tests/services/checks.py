@@ -31,6 +31,8 @@ def each_kind_of_check_passes_and_fails(w: World) -> None:
         ("https", secured.address, "https:/health", "passing", "HTTP 200 OK"),
         ("misnamed", misnamed.address, "https:/health", "critical", "certificate is valid for 127.0.0.1"),
         ("silent", f"127.0.0.1:{silent.getsockname()[1]}", "http", "critical", "no response within 500ms"),
+        ("other", plain.address, "grpc", "critical", "no valid response of gRPC"),
+        ("odd", plain.address, "http:/odd", "passing", "HTTP 200 OK"),
         ("grpc", member, "grpc", "passing", "SERVING"),
         ("unknown", member, "grpc:/no.Such", "critical", "gRPC status 5"),
     ]
@@ -54,7 +56,7 @@ def heartbeats_write_nothing(w: World) -> None:
     w.start("--service-check-networks=none")
     w.ctl("service", "register", "job", "127.0.0.1:1", "--id=a", "--check=ttl:1h")
     w.await_status("a", "critical")
-    w.ctl("service", "heartbeat", "job", "a")
+    same(w.ctl("service", "heartbeat", "job", "a"), "job a passing 127.0.0.1:1\n")
     w.await_status("a", "passing")
     revision = w.revision()
     w.ctl("service", "heartbeat", "job", "a")

@@ -2,6 +2,7 @@
 
 import base64
 import json
+import signal
 import subprocess
 import urllib.error
 
@@ -41,6 +42,11 @@ def instances_come_and_go(w: World) -> None:
     same(json.loads(fetch(f"{call}/list", {"service": "db"}))["instances"][0]["status"], "passing")
     eventually("the address", lambda: dig(w.dns_port(), "+short", "db.service.quorate", "AAAA") == "::1\n")
     same(status_of(f"{call}/register", {"instance": {"service": "db", "address": "::1"}}), 400)
+    same(status_of(f"{call}/register", {"instance": {"service": "db", "address": "::1", "port": 1, "chek": {}}}), 400)
+    same([status_of(f"{call}/http_sd?{name}=") for name in ["service", "tag"]], [400, 400])
+    exported = [*w.listed().values(), {"service": "cache", "address": "::1", "port": 1}]
+    same([line.split()[0] for line in w.ctl("service", "register", "--file=-", text=json.dumps(exported)).splitlines()], ["db", "cache"])
+    same(status_of(f"{call}/deregister", {"service": "cache", "id": "[::1]:1"}), 200)
 
 
 @scenario
@@ -51,6 +57,8 @@ def bad_input_is_refused_and_bad_keys_hide_only_themselves(w: World) -> None:
         ("has no port", "register", "web", "127.0.0.1"),
         ("none of", "register", "web", "127.0.0.1:80", "--check=/health"),
         ("need --check", "register", "web", "127.0.0.1:80", "--check-interval=1s"),
+        ("not be empty", "register", "web", "127.0.0.1:80", "--check="),
+        ("not be empty", "register", "web", "127.0.0.1:80", "--id="),
         ("checks are off", "register", "web", "127.0.0.1:80", "--check=tcp"),
         ("lease not found", "register", "web", "127.0.0.1:80", "--lease=abc"),
         ("not registered", "deregister", "web", "a"),
@@ -60,6 +68,7 @@ def bad_input_is_refused_and_bad_keys_hide_only_themselves(w: World) -> None:
         w.refused(cause, "service", *words)
     good = {"service": "web", "address": "127.0.0.1", "port": 80}
     w.refused("instance 2: unknown field `tag`", "service", "register", "--file=-", text=json.dumps([good, good | {"tag": "a"}]))
+    w.refused("at least 1", "service", "register", "--file=-", text=json.dumps(good | {"weight": 0}))
     same(w.revision(), 1)
     # More than a page of the list, and more than a datagram.
     many = [good | {"address": f"127.0.1.{n}", "meta": {"text": "x" * 3000}} for n in range(100)]
@@ -80,16 +89,26 @@ def bad_input_is_refused_and_bad_keys_hide_only_themselves(w: World) -> None:
 @scenario
 def a_command_is_registered_while_it_runs(w: World) -> None:
     w.start()
-    run = w.etcdctl("service", "run", "job", "127.0.0.1:1", "--id=a", "--ttl=2", "--")
+    run = w.etcdctl("service", "run", "job", "127.0.0.1:1", "--id=a", "--ttl=2s", "--")
     same(subprocess.run([*run, "sh", "-c", "exit 7"], check=False).returncode, 7)
     w.refused("not found in $PATH", *run[3:], "no-such-program")
     same(w.listed(), {})
-    # `cat` also ends when the scenario does.
-    process = w.spawn(*run, "cat", is_piped=True)
+    # It also ends when the scenario does.
+    program = "import signal, sys; signal.signal(signal.SIGHUP, lambda *_: print('HUP')); print('ready'); sys.stdin.read()"
+    process = w.spawn(*run, "python3", "-uc", program, is_piped=True)
+    assert process.stdout
+    same(process.stdout.readline(), "ready\n")
     w.await_status("a", "passing")
+    process.send_signal(signal.SIGHUP)
+    same(process.stdout.readline(), "HUP\n")
+    # A second run replaces the instance, and removes it when it fails.
+    same(subprocess.run([*run, "false"], check=False).returncode, 1)
+    w.await_status("a", "passing")
+    w.ctl("service", "maintenance", "job", "a")
     lease = w.listed()["a"]["lease"]
     w.ctl("lease", "revoke", lease)
     eventually("it is registered again", lambda: w.listed().get("a", {}).get("lease", lease) != lease)
+    same(w.listed()["a"]["status"], "maintenance")
     process.terminate()
     same((process.wait(), w.listed()), (143, {}))
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from subprocess import Popen, run
 
 from harness import CACHE, Failed, Server, eventually
-from world import FAST, World, dig, fetch, scenario
+from world import FAST, World, dig, fetch, put_all, scenario
 
 # The interval times the threshold of FAST, and a second.
 BOUND_SECS = 3
@@ -96,6 +96,25 @@ def await_all(finders: dict[str, Finder], hosts: list[str]) -> dict[str, float]:
 
     with ThreadPoolExecutor(len(finders)) as pool:
         return dict(zip(finders, pool.map(wait, finders)))
+
+
+@scenario
+def the_haproxy_of_the_manual_uses_many_instances_of_one_address(w: World) -> None:
+    w.start()
+    mocks = [w.mock() for _ in range(32)]
+    put_all(w.members[0], {f"/quorate/services/web/{n}": {"address": each.host, "port": each.server_port} for n, each in enumerate(mocks)})
+    manual = (Path(__file__).resolve().parents[2] / "docs/services.md").read_text()
+    config = manual.partition("haproxy.cfg <<EOF")[2].partition("EOF")[0].replace(":8600", f":{w.dns_port()}")
+    w.spawn(CACHE / "haproxy/bin/haproxy", "-db", "-f", written(w, "haproxy.cfg", config.replace(":8000", f":{w.port(31)}")))
+
+    def are_all_used() -> bool:
+        for mock in mocks:
+            mock.connections = 0
+        for _ in range(2 * len(mocks)):
+            fetch(f"http://127.0.0.1:{w.port(31)}/")
+        return all(mock.connections for mock in mocks)
+
+    eventually("all instances are used", are_all_used, 60, (OSError,))
 
 
 @scenario

@@ -52,7 +52,7 @@ def dig(port: int, *words: str) -> str:
 
 
 class Mock(ThreadingHTTPServer):
-    """Answers `/health` with `status` and `text`, `/to/URL` with a redirect, and anything else with its address."""
+    """Answers `/health` with `status` and `text`, `/to/URL` with a redirect, `/odd` with odd headers, and anything else with its address."""
 
     def __init__(self, host: str, certificate: Path | None = None) -> None:
         super().__init__((host, 0), Handler)
@@ -92,6 +92,9 @@ class Handler(BaseHTTPRequestHandler):
         self.send_response(302 if location else status)
         if location:
             self.send_header("Location", location)
+        if self.path == "/odd":
+            for number in range(120):
+                self.send_header(f"Odd-{number} ", "folded\r\n line")
         self.send_header("Content-Length", str(len(text.encode())))
         self.end_headers()
         self.wfile.write(text.encode())

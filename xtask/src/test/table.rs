@@ -340,9 +340,12 @@ fn users() -> Vec<Suite> {
             "tests/services/run --ours {debug}
                  PATH={cache}/haproxy/bin:$PATH tests/pages/run --ours {debug} docs/services.md",
         ),
-        suite("services-full", "failed instances are dropped in time; SkyDNS keys get the answers of a current CoreDNS")
-            .needs(&[Root, Installed("services"), Installed("services-full"), Installed("monitoring")])
-            .full(100, Alone, "tests/services/run --ours {checked} --full"),
+        suite(
+            "services-full",
+            "failed instances are dropped in time; SkyDNS keys get the answers of a current CoreDNS",
+        )
+        .needs(&[Root, Installed("services"), Installed("services-full"), Installed("monitoring")])
+        .full(100, Alone, "tests/services/run --ours {checked} --full"),
         suite("tutorials", "public tutorials for etcd work, command by command")
             .needs(&[Root, Program("curl"), Program("wget"), Program("dig"), Program("dnsmasq"), Program("cfssl")])
             .short(50, Percent(100), "tests/tutorials/run --ours {debug}"),

@@ -61,7 +61,7 @@ impl JsonError {
 }
 
 /// Converts `json` to an encoded message. Fields can have their Protobuf or their JSON names. Unknown fields and `null`
-/// are ignored, and so is everything after the first value.
+/// are ignored, except as [`Message::refuses_unknown_fields`] says, and so is everything after the first value.
 pub fn from_json(message: &'static Message, json: &[u8]) -> Result<Vec<u8>, JsonError> {
     let mut wire = Vec::new();
     let context = ErrorContext { json_address: json.as_ptr().addr(), error: Cell::new(None) };
@@ -119,6 +119,9 @@ impl<'de> Visitor<'de> for MessageVisitor<'_> {
             let name = parse_string(raw)
                 .ok_or_else(|| self.context.error_at::<A::Error>(raw, format!("invalid name {raw}")))?;
             let Some(index) = self.message.field_index_by_name(&name) else {
+                if self.message.refuses_unknown_fields() {
+                    return Err(self.context.error_at(raw, format!("unknown field {raw}")));
+                }
                 map.next_value::<IgnoredAny>()?;
                 continue;
             };

@@ -46,6 +46,11 @@ impl Message {
         MESSAGES.iter()
     }
 
+    /// Those of the service registry: with a mistyped `check`, an instance would be healthy for ever.
+    pub fn refuses_unknown_fields(&self) -> bool {
+        self.name.starts_with("quoratepb.Service")
+    }
+
     /// Finds a field by its Protobuf or JSON name.
     pub(crate) fn field_index_by_name(&self, name: &str) -> Option<usize> {
         self.fields.iter().position(|field| field.camel == name || field.name == name)

@@ -2,6 +2,7 @@
 
 use crate::names::{Host, split_address};
 use crate::quoted;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use std::ops::RangeInclusive;
 
@@ -12,6 +13,7 @@ const TIMEOUT_MS_DEFAULT: u64 = 2 * SECOND_MS;
 const FAILURES_DEFAULT: u32 = 2;
 const THRESHOLD_MAX: u32 = 100;
 const TARGET_BYTES_MAX: usize = 2048;
+const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>').add(b'`');
 
 /// Empty texts and zeros stand for the defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -116,7 +118,9 @@ fn millis(what: &str, text: &str, range: RangeInclusive<u64>) -> Result<Option<u
     if text.is_empty() {
         return Ok(None);
     }
-    let found = gotext::parse_duration(text).ok().and_then(|nanos| u64::try_from(nanos / 1_000_000).ok());
+    let nanos = gotext::parse_duration(text)
+        .map_err(|_| format!("the check's {what} {} must be a number with the unit ms, s, m or h", quoted(text)))?;
+    let found = u64::try_from(nanos / 1_000_000).ok();
     found.filter(|ms| range.contains(ms)).map(Some).ok_or_else(|| {
         let [min, max] = [range.start(), range.end()].map(|ms| gotext::format_duration(i128::from(*ms) * 1_000_000));
         format!("the check's {what} {} must be a duration from {min} to {max}", quoted(text))
@@ -174,9 +178,27 @@ impl Endpoint {
             Some(("", _)) => format!("{own}{file}{location}"),
             _ => format!("{own}{}/{location}", file.rsplit_once('/').map_or("", |(folder, _)| folder)),
         };
+        // Servers send spaces and other letters as they are, and browsers escape them.
+        let url = utf8_percent_encode(&url, ESCAPED).to_string();
         let next = Endpoint::parse(&url, &self.host, self.port).ok().filter(|next| next.protocol == Protocol::Http);
-        next.ok_or_else(|| format!("the redirect to {} is not a URL of HTTP", quoted(location)))
+        let next = next.ok_or_else(|| format!("the redirect to {} is not a URL of HTTP", quoted(location)))?;
+        Ok(Endpoint { path: without_dot_segments(&next.path), ..next })
     }
+}
+
+/// RFC 3986, 5.2.4.
+fn without_dot_segments(path: &str) -> String {
+    let (file, query) = path.split_at(path.find('?').unwrap_or(path.len()));
+    let mut kept = Vec::new();
+    for segment in file.split('/').skip(1) {
+        match segment {
+            "." => {}
+            ".." => drop(kept.pop()),
+            _ => kept.push(segment),
+        }
+    }
+    kept.extend((file.ends_with("/.") || file.ends_with("/..")).then_some(""));
+    format!("/{}{query}", kept.join("/"))
 }
 
 #[cfg(test)]
@@ -219,6 +241,8 @@ mod tests {
         for (location, wanted) in [
             ("/c", "Http+tls own:8080/c"),
             ("c?u=http://x", "Http+tls own:8080/a/c?u=http://x"),
+            ("./c", "Http+tls own:8080/a/c"),
+            ("../../c/..?d/../e f", "Http+tls own:8080/?d/../e%20f"),
             ("?r", "Http+tls own:8080/a/b?r"),
             ("//other/c", "Http+tls other:443/c"),
             ("http://other:1", "Http other:1/"),
@@ -235,7 +259,8 @@ mod tests {
         assert_eq!(times(r#"{"target":"tcp","interval":"1s","failures":1}"#), Ok((1000, 500, 1)));
         assert_eq!(parse(r#"{"target":"ttl:1.5s"}"#).unwrap().probe, Probe::Ttl { secs: 2 });
         for (json, cause) in [
-            (r#"{"target":"tcp","interval":"10"}"#, "interval \"10\" must be a duration from 1s to 24h"),
+            (r#"{"target":"tcp","interval":"10"}"#, "interval \"10\" must be a number with the unit"),
+            (r#"{"target":"tcp","interval":"25h"}"#, "must be a duration from 1s to 24h"),
             (r#"{"target":"tcp","timeout":"11s"}"#, "from 10ms to 10s"),
             (r#"{"target":"tcp","deregister_after":"-1h"}"#, "deregistration"),
             (r#"{"target":"tcp","tls_skip_verify":true}"#, "certificate"),

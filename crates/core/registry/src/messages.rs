@@ -5,7 +5,7 @@ use crate::instance::{Change, Instance, Record, Status};
 use crate::quoted;
 use proto::quoratepb::{ServiceChange, ServiceCheck, ServiceInstance};
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 impl From<ServiceCheck> for CheckSpec {
     fn from(check: ServiceCheck) -> CheckSpec {
@@ -64,14 +64,15 @@ pub fn read_file(text: &str) -> Result<Vec<Instance>, String> {
         Value::Array(items) => items,
         single => vec![single],
     };
-    let mut instances = BTreeMap::new();
+    let (mut instances, mut ids) = (Vec::new(), BTreeSet::new());
     for (item, number) in items.into_iter().zip(1..) {
         let instance = read_item(item).map_err(|why| format!("instance {number}: {why}"))?;
-        if let Some(twin) = instances.insert(instance.id.clone(), instance) {
-            return Err(format!("instance {number}: {} is there twice", twin.id));
+        if !ids.insert(instance.id.clone()) {
+            return Err(format!("instance {number}: {} is there twice", instance.id));
         }
+        instances.push(instance);
     }
-    if instances.is_empty() { Err("it has no instance".to_owned()) } else { Ok(instances.into_values().collect()) }
+    if instances.is_empty() { Err("it has no instance".to_owned()) } else { Ok(instances) }
 }
 
 fn read_item(item: Value) -> Result<Instance, String> {
@@ -82,6 +83,13 @@ fn read_item(item: Value) -> Result<Instance, String> {
         Some(_) => Err(format!("`{name}` is not a text")),
     };
     let (service, id) = (text("service")?, text("id")?);
+    // It comes from `service list`.
+    if fields.remove("status").is_some() {
+        fields.retain(|name, _| !["lease", "maintenance_reason", "changes"].contains(&name.as_str()));
+    }
+    if fields.get("weight").is_some_and(|weight| *weight == 0) {
+        return Err("the weight must be at least 1".to_owned());
+    }
     let record: Record = serde_json::from_value(Value::Object(fields)).map_err(|error| error.to_string())?;
     if record.maintenance.is_some() || !record.changes.is_empty() {
         return Err("a registration sets neither `maintenance` nor `changes`".to_owned());

@@ -26,6 +26,14 @@ impl InstanceId {
         InstanceId::new(service, id)
     }
 
+    /// An ID that somebody has typed. An address stands for the ID that it gets if it is registered without one.
+    pub fn typed_id(word: &str) -> Result<String, String> {
+        match split_address(word)? {
+            (host, Some(port)) => Ok(InstanceId::default_id(&Host::parse(host)?, port)),
+            (_, None) => Ok(word.to_owned()),
+        }
+    }
+
     /// The ID of an instance that was registered without one, such as `10-0-0-5-8080`.
     pub fn default_id(host: &Host, port: u16) -> String {
         let text = format!("{host}-{port}");

@@ -6,6 +6,7 @@ use config::ChecksConfig;
 use http::{Request, header};
 use http_body_util::{BodyExt, Empty};
 use hyper_util::rt::TokioIo;
+use percent_encoding::percent_decode;
 use prost::Message;
 use proto::health::health_check_response::ServingStatus;
 use proto::health::{HealthCheckRequest, HealthCheckResponse};
@@ -21,6 +22,7 @@ use tokio::time::timeout;
 const REDIRECTS_MAX: usize = 5;
 const USER_AGENT: &str = "Quorate health check";
 const HEAD_BYTES_MAX: usize = 32 << 10;
+const HEADERS_MAX: usize = 512;
 /// The body of a failure only explains it.
 const BODY_WAIT: Duration = Duration::from_millis(100);
 /// The flag of compression and the length of a gRPC message.
@@ -135,13 +137,18 @@ async fn get(stream: Box<dyn Stream>, endpoint: &Endpoint) -> Result<HttpReply, 
     let request = Request::get(&endpoint.path)
         .header(header::HOST, authority.strip_suffix(usual_port).unwrap_or(&authority))
         .header(header::USER_AGENT, USER_AGENT)
+        .header(header::ACCEPT, "*/*")
         .header(header::CONNECTION, "close");
     let request = request.body(Empty::<Bytes>::new()).map_err(text)?;
-    let handshake =
-        hyper::client::conn::http1::Builder::new().max_buf_size(HEAD_BYTES_MAX).handshake(TokioIo::new(stream));
+    let handshake = hyper::client::conn::http1::Builder::new()
+        .max_buf_size(HEAD_BYTES_MAX)
+        .max_headers(HEADERS_MAX)
+        .allow_obsolete_multiline_headers_in_responses(true)
+        .allow_spaces_after_header_name_in_responses(true)
+        .handshake(TokioIo::new(stream));
     let (mut sender, connection) = handshake.await.map_err(text)?;
     with_connection(connection, async {
-        let (head, mut body) = sender.send_request(request).await.map_err(text)?.into_parts();
+        let (head, mut body) = sender.send_request(request).await.map_err(no_response("HTTP/1"))?.into_parts();
         let output = format!("HTTP {}", head.status);
         if let Some(location) = head.headers.get(header::LOCATION).filter(|_| head.status.is_redirection()) {
             return Ok(HttpReply::Redirect(String::from_utf8_lossy(location.as_bytes()).into_owned()));
@@ -169,16 +176,20 @@ async fn grpc(stream: Box<dyn Stream>, endpoint: &Endpoint) -> Output {
         h2::client::Builder::new().enable_push(false).max_header_list_size(HEAD_BYTES_MAX as u32).handshake(stream);
     let (sender, connection) = handshake.await.map_err(text)?;
     with_connection(connection, async {
-        let (response, mut request) = sender.ready().await.map_err(text)?.send_request(head, false).map_err(text)?;
-        request.send_data(Bytes::from(frame), true).map_err(text)?;
-        let (head, mut body) = response.await.map_err(text)?.into_parts();
+        let exchange = async {
+            let (response, mut request) = sender.ready().await?.send_request(head, false)?;
+            request.send_data(Bytes::from(frame), true)?;
+            response.await
+        };
+        let (head, mut body) = exchange.await.map_err(no_response("gRPC"))?.into_parts();
         // The window is never opened again, which bounds the body.
         let mut frame = Vec::new();
         while let Some(piece) = body.data().await {
             frame.extend(piece.map_err(text)?);
         }
         let trailers = body.trailers().await.map_err(text)?.unwrap_or(head.headers);
-        let field = |name| trailers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
+        let field =
+            |name| trailers.get(name).map(|value| percent_decode(value.as_bytes()).decode_utf8_lossy().into_owned());
         match field("grpc-status") {
             None => return Err(format!("HTTP {}, which is not a response of gRPC", head.status)),
             Some(code) if code != "0" => {
@@ -192,6 +203,11 @@ async fn grpc(stream: Box<dyn Stream>, endpoint: &Endpoint) -> Output {
         if status == ServingStatus::Serving { Ok(output) } else { Err(output) }
     })
     .await
+}
+
+/// Mostly the port speaks another protocol, which the library's error does not say.
+fn no_response<E: std::fmt::Display>(protocol: &str) -> impl Fn(E) -> String {
+    move |error| format!("no valid response of {protocol}: {error}")
 }
 
 fn text(error: impl ToString) -> String {

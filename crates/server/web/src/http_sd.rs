@@ -22,7 +22,7 @@ pub const PATH: &str = "/v3/quorate/service/http_sd";
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct Parameters {
-    service: String,
+    service: Option<String>,
     tag: Option<String>,
     /// Also the instances that are not healthy.
     all: bool,
@@ -52,7 +52,13 @@ impl HttpSd {
             return plain_text(StatusCode::UNAUTHORIZED, "Insufficient credentials");
         };
         let parsed = Query::<Parameters>::try_from_uri(&parts.uri).map_err(|error| error.body_text());
-        let parsed = parsed.and_then(|Query(given)| Ok((PageRequest::new(user, &given.service, "")?, given)));
+        let parsed = parsed.and_then(|Query(given)| {
+            // An unset variable must not mean all services, or no instance.
+            if [&given.service, &given.tag].iter().any(|value| value.as_deref() == Some("")) {
+                return Err("`service` and `tag` must not be empty".to_owned());
+            }
+            Ok((PageRequest::new(user, given.service.as_deref().unwrap_or_default(), "")?, given))
+        });
         let mut list = match parsed {
             Ok((request, parameters)) => List { handle: self.0.clone(), request, parameters, has_items: false },
             Err(why) => return plain_text(StatusCode::BAD_REQUEST, &why),

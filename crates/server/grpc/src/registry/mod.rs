@@ -77,7 +77,7 @@ impl RegistryService {
 
     pub async fn maintenance(&self, request: Request<ServiceMaintenanceRequest>) -> Outcome {
         let (caller, request) = self.caller(request).await?;
-        let id = InstanceId::new(&request.service, &request.id).map_err(invalid)?;
+        let id = named(&request.service, &request.id)?;
         let reason = (!request.end).then_some(request.reason);
         let instance = caller.change(&id, |pair| read(&id, pair)?.with_maintenance(reason.clone()).map_err(invalid));
         Ok(self.response(instance.await?.to_message()))
@@ -85,7 +85,7 @@ impl RegistryService {
 
     pub async fn deregister(&self, request: Request<ServiceInstanceRequest>) -> Outcome {
         let (caller, ServiceInstanceRequest { service, id }) = self.caller(request).await?;
-        let checked = InstanceId::new(&service, &id).map_err(invalid)?;
+        let checked = named(&service, &id)?;
         caller.current(&checked).await?.ok_or_else(|| not_found(&checked))?;
         let deletion = |key| Write { unchanged: Vec::new(), key, value: None, lease: 0 }.into_txn();
         let mut txn = deletion(checked.key());
@@ -93,13 +93,14 @@ impl RegistryService {
             txn.success.extend(deletion(checked.heartbeat_key()).success);
         }
         queue::write(caller.origin(), txn).await?;
+        let id = checked.id().to_owned();
         Ok(self.response(ServiceInstance { service, id, status: "removed".to_owned(), ..Default::default() }))
     }
 
     /// Renews the lease of the heartbeat's key, which writes nothing. If that has expired, makes a new one.
     pub async fn heartbeat(&self, request: Request<ServiceInstanceRequest>) -> Outcome {
         let (caller, request) = self.caller(request).await?;
-        let id = InstanceId::new(&request.service, &request.id).map_err(invalid)?;
+        let id = named(&request.service, &request.id)?;
         let instance = read(&id, caller.current(&id).await?.as_ref())?;
         let Some(Probe::Ttl { secs }) = instance.check.as_ref().map(|check| &check.probe) else {
             return Err(Status::failed_precondition(format!("etcdserver: the instance {id} has no TTL check")));
@@ -125,11 +126,14 @@ impl RegistryService {
             let put = Write { unchanged: Vec::new(), key, value: Some(value.into()), lease };
             queue::write(caller.origin(), put.into_txn()).await?;
         }
-        Ok(self.response(instance.to_message()))
+        // The key shows it only when the member that runs the check has seen the heartbeat.
+        let status = if instance.record.maintenance.is_some() { instance.status() } else { registry::Status::Passing };
+        Ok(self.response(ServiceInstance { status: status.name().to_owned(), ..instance.to_message() }))
     }
 
     pub async fn list(&self, request: Request<ServiceListRequest>) -> Outcome {
         let (caller, ServiceListRequest { service, id, after }) = self.caller(request).await?;
+        let id = InstanceId::typed_id(&id).map_err(invalid)?;
         let request = PageRequest::new(caller.user.clone(), &service, &id).map_err(invalid)?;
         let admitted = caller.origin().pass_limits(Some(KvRequest::Range(&request.range))).await?;
         self.handle.read_index().await.map_err(Failure::from)?;
@@ -182,6 +186,10 @@ impl Caller<'_> {
         }
         Err(Failure::Refused(Code::Aborted, format!("etcdserver: others keep changing the instance {id}")))
     }
+}
+
+fn named(service: &str, id: &str) -> Result<InstanceId, Failure> {
+    InstanceId::typed_id(id).and_then(|id| InstanceId::new(service, &id)).map_err(invalid)
 }
 
 fn read(id: &InstanceId, pair: Option<&KeyValue>) -> Result<Instance, Failure> {

@@ -131,5 +131,9 @@ fn fields(instance: &ServiceInstance) -> String {
     lines.extend(instance.tags.iter().map(|tag| text("Tag", tag)));
     lines.extend(instance.meta.iter().map(|pair| text("Meta", pair)));
     lines.extend(instance.check.iter().map(|check| text("Check", &check.target)));
+    for change in &instance.changes {
+        lines.extend([number("ChangeTimeMs", change.time_ms), text("ChangeStatus", &change.status)]);
+        lines.push(text("ChangeOutput", &change.output));
+    }
     lines.concat() + "\n"
 }

@@ -8,7 +8,7 @@ use cli::exit::Exit;
 use cli::{Command, Invocation};
 use client::{Code, Method, methods};
 use proto::quoratepb::{ServiceInstanceRequest, ServiceMaintenanceRequest, ServiceResponse};
-use registry::{Host, InstanceId, split_address};
+use registry::InstanceId;
 
 use crate::etcdctl::context::{self, Context};
 use crate::print::ServiceView;
@@ -88,12 +88,8 @@ fn call_for_instance<R: prost::Message + Clone + 'static>(
     })
 }
 
-/// An address stands for the ID that it gets if it is registered without one.
 fn instance_id(word: &str) -> Result<String, Exit> {
-    match split_address(word).map_err(Exit::bad_args)? {
-        (host, Some(port)) => Ok(InstanceId::default_id(&Host::parse(host).map_err(Exit::bad_args)?, port)),
-        (_, None) => Ok(word.to_owned()),
-    }
+    InstanceId::typed_id(word).map_err(Exit::bad_args)
 }
 
 async fn call<R: prost::Message + Clone + 'static>(

@@ -34,7 +34,7 @@ cli::flags! {
 cli::flags! {
     pub(super) RUN_FLAGS:
     ID; TAG; META; WEIGHT; CHECK; INTERVAL; TIMEOUT; FAILURES; SUCCESSES; SKIP_VERIFY;
-    TTL: i64 = "ttl", "10", "seconds for which the instance stays if this program is killed";
+    TTL: String = "ttl", "10s", "time for which the instance stays if this program is killed";
 }
 
 pub const COMMAND: Command = Command {
@@ -110,6 +110,10 @@ pub(super) fn described(invocation: &Invocation, deregister_after: &str) -> Resu
         [WEIGHT, FAILURES, SUCCESSES].into_iter().find(|flag| flags.is_given(*flag) && flags.get(*flag) == 0)
     {
         return Err(Exit::bad_args(format!("--{} must be at least 1", flag.flag.name)));
+    }
+    // An unset variable must not make an instance that has no check, or replace another one.
+    if (flags.is_given(CHECK) && flags.get(CHECK).is_empty()) || (flags.is_given(ID) && flags.get(ID).is_empty()) {
+        return Err(Exit::bad_args("--check and --id must not be empty"));
     }
     let number = |flag: cli::TypedFlag<u64>| u32::try_from(flags.get(flag)).unwrap_or(u32::MAX);
     let options = ServiceCheck {
