@@ -7,9 +7,13 @@
 
 #![expect(unsafe_code, reason = "allocators have no safe interface")]
 
+mod counted;
 mod poison;
 
-use std::alloc::{GlobalAlloc, Layout, System};
+pub use counted::allocated_bytes;
+
+use counted::Counted;
+use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::ptr;
 
@@ -36,7 +40,7 @@ pub fn empty_thread_cache() {
     let _ending = CACHE.try_with(Cache::empty);
 }
 
-/// A size class, below [`CLASSES`]. All its blocks come from [`System`] with [`Class::layout`], so any of them serves any
+/// A size class, below [`CLASSES`]. All its blocks come from [`Counted`] with [`Class::layout`], so any of them serves any
 /// request of the class, on any thread.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Class(usize);
@@ -105,7 +109,7 @@ impl Cache {
         for class in (0..CLASSES).map(Class) {
             while let Some(block) = self.take(class) {
                 // SAFETY: the block is of this class, and no longer in the list.
-                unsafe { System.dealloc(block, class.layout()) };
+                unsafe { Counted.dealloc(block, class.layout()) };
             }
         }
     }
@@ -123,28 +127,28 @@ unsafe impl GlobalAlloc for Cached {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: guaranteed by the caller.
-        let Some(class) = Class::of(layout) else { return unsafe { System.alloc(layout) } };
+        let Some(class) = Class::of(layout) else { return unsafe { Counted.alloc(layout) } };
         match CACHE.try_with(|cache| cache.take(class)) {
             Ok(Some(block)) => block,
             // SAFETY: no class has the size 0.
-            _ => unsafe { System.alloc(class.layout()) },
+            _ => unsafe { Counted.alloc(class.layout()) },
         }
     }
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller's size is not 0, nor is that of a class.
-        unsafe { System.alloc_zeroed(Class::of(layout).map_or(layout, Class::layout)) }
+        unsafe { Counted.alloc_zeroed(Class::of(layout).map_or(layout, Class::layout)) }
     }
 
     #[inline]
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         // SAFETY: guaranteed by the caller.
-        let Some(class) = Class::of(layout) else { return unsafe { System.dealloc(block, layout) } };
+        let Some(class) = Class::of(layout) else { return unsafe { Counted.dealloc(block, layout) } };
         // SAFETY: the block was allocated for this layout, so it is of this class, and the caller gives it up.
         unsafe {
             if CACHE.try_with(|cache| cache.keep(class, block)) != Ok(true) {
-                System.dealloc(block, class.layout());
+                Counted.dealloc(block, class.layout());
             }
         }
     }
@@ -155,7 +159,7 @@ unsafe impl GlobalAlloc for Cached {
         let new_layout = unsafe { Layout::from_size_align_unchecked(size, layout.align()) };
         match (Class::of(layout), Class::of(new_layout)) {
             // SAFETY: guaranteed by the caller.
-            (None, None) => unsafe { System.realloc(block, layout, size) },
+            (None, None) => unsafe { Counted.realloc(block, layout, size) },
             (old, new) if old == new => block,
             // SAFETY: the blocks are distinct, and each holds the copied bytes. After a failure the old one stays valid.
             _ => unsafe {

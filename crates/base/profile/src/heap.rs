@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use allocator::Cached;
+pub use allocator::allocated_bytes;
 
 use crate::DEPTH_MAX;
 use crate::profile::{Profile, Stack};

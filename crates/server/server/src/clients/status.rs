@@ -113,6 +113,7 @@ impl MemberStatus {
         let audit_log = self.activity.audit_log.as_ref();
         let (watching, holdings) = (shared.hubs.stats(), shared.sharing.overload.holdings());
         let connections: i64 = holdings.iter().map(|holding| holding.connections).sum();
+        let anonymous_bytes = telemetry::metrics::anonymous_bytes().unwrap_or_default();
         Scrape {
             memory: vec![
                 ("clients", shared.sharing.overload.ledger.used_bytes()),
@@ -120,6 +121,7 @@ impl MemberStatus {
                 ("log", node.log_bytes),
                 ("page_cache", view.kv().cache_bytes()),
                 ("unwritten", view.kv().unwritten_bytes()),
+                ("gaps", anonymous_bytes.saturating_sub(profile::heap::allocated_bytes())),
             ],
             has_leader: Some(i64::from(node.leader != 0)),
             is_leader: Some(i64::from(node.role == Role::Leader)),

@@ -49,17 +49,24 @@ fn stat(samples: &mut Vec<Sample>) {
     }
 }
 
+/// The resident memory without a file.
+pub fn anonymous_bytes() -> Option<usize> {
+    let text = fs::read_to_string("/proc/self/status").ok()?;
+    Some(status_number(&text, "RssAnon:")? as usize * 1024)
+}
+
+fn status_number(text: &str, name: &str) -> Option<f64> {
+    text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
+}
+
 /// Memory and threads. Go's client library has metrics for its own heap and threads; these names are ours.
 fn status(samples: &mut Vec<Sample>) {
     let Ok(text) = fs::read_to_string("/proc/self/status") else { return };
-    let number = |name: &str| {
-        text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse::<f64>().ok()
-    };
-    if let Some(kib) = number("RssAnon:") {
+    if let Some(kib) = status_number(&text, "RssAnon:") {
         let help = "Resident memory without a file: heap and stacks.";
         samples.push(("quorate_memory_anonymous_bytes", help, MetricType::Gauge, kib * 1024.0));
     }
-    if let Some(threads) = number("Threads:") {
+    if let Some(threads) = status_number(&text, "Threads:") {
         samples.push(("quorate_threads", "Threads of the process.", MetricType::Gauge, threads));
     }
 }
