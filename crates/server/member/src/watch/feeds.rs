@@ -10,20 +10,38 @@ use tokio::sync::mpsc::{self, error::TrySendError};
 
 /// Batches that may be queued for one hub.
 const BATCHES_MAX: usize = 256;
+/// While the feeds together hold more, only a hub that has taken all its batches gets another.
+const QUEUED_BYTES_MAX: usize = 16 << 20;
 
 /// The applier's ends.
-pub struct Feeds(Vec<Feed>);
+pub struct Feeds {
+    feeds: Vec<Feed>,
+    queued_bytes: Arc<AtomicUsize>,
+}
+
+/// A batch, counted once for as long as any feed has it.
+struct Queued {
+    batch: Arc<EventBatch>,
+    bytes: usize,
+    total: Arc<AtomicUsize>,
+}
+
+impl Drop for Queued {
+    fn drop(&mut self) {
+        self.total.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
 
 struct Feed {
     listeners: Listeners,
-    batches: mpsc::Sender<Arc<EventBatch>>,
+    batches: mpsc::Sender<Arc<Queued>>,
     missed: Arc<Notify>,
 }
 
 /// A hub's end.
 pub struct FeedEnd {
     listeners: Listeners,
-    batches: mpsc::Receiver<Arc<EventBatch>>,
+    batches: mpsc::Receiver<Arc<Queued>>,
     missed: Arc<Notify>,
 }
 
@@ -64,17 +82,24 @@ pub fn feeds(threads: usize) -> (Feeds, Vec<FeedEnd>) {
         (feed, FeedEnd { listeners, batches: receiver, missed })
     };
     let (feeds, ends) = (0..threads).map(|_| feed()).unzip();
-    (Feeds(feeds), ends)
+    (Feeds { feeds, queued_bytes: Arc::default() }, ends)
 }
 
 impl Feeds {
     /// Sends a published batch to every hub that has listeners, without waiting.
     pub fn feed(&self, batch: Arc<EventBatch>) {
-        for feed in self.0.iter().filter(|feed| !feed.listeners.is_empty()) {
-            match feed.batches.try_send(batch.clone()) {
-                // If it is closed, the thread has stopped, and its watches with it.
-                Ok(()) | Err(TrySendError::Closed(_)) => {}
-                Err(TrySendError::Full(_)) => feed.missed.notify_one(),
+        let mut listening = self.feeds.iter().filter(|feed| !feed.listeners.is_empty()).peekable();
+        if listening.peek().is_none() {
+            return;
+        }
+        let bytes = batch.events.iter().map(|event| size_of_val(event) + event.record.len()).sum();
+        let is_full = self.queued_bytes.fetch_add(bytes, Ordering::Relaxed) > QUEUED_BYTES_MAX;
+        let queued = Arc::new(Queued { batch, bytes, total: self.queued_bytes.clone() });
+        for feed in listening {
+            let is_behind = is_full && feed.batches.capacity() < BATCHES_MAX;
+            // If it is closed, the thread has stopped, and its watches with it.
+            if is_behind || matches!(feed.batches.try_send(queued.clone()), Err(TrySendError::Full(_))) {
+                feed.missed.notify_one();
             }
         }
     }
@@ -83,7 +108,7 @@ impl Feeds {
 impl FeedEnd {
     /// The next batch; `None` once the applier has ended.
     pub async fn next(&mut self) -> Option<Arc<EventBatch>> {
-        self.batches.recv().await
+        Some(self.batches.recv().await?.batch.clone())
     }
 
     /// The listeners of this thread. Nothing is fed while there are none.
@@ -123,5 +148,22 @@ mod tests {
         }
         drop(feeds);
         assert!(end.next().await.is_none());
+    }
+
+    #[tokio::test]
+    async fn large_batches_are_kept_only_for_a_thread_that_keeps_up() {
+        let mut machine = Machine::empty();
+        let (feeds, mut ends) = feeds(2);
+        let _listeners: Vec<Listener> = ends.iter().map(|end| end.listeners().add()).collect();
+        let key = "k".repeat(1 << 20);
+        for _ in 0..40 {
+            let batch = machine.put(&key);
+            feeds.feed(batch.clone());
+            assert!(Arc::ptr_eq(&ends[0].next().await.expect("a batch"), &batch));
+        }
+        ends[1].missed().notified().await;
+        assert_eq!(ends[1].batches.len(), QUEUED_BYTES_MAX / key.len());
+        drop(ends);
+        assert_eq!(feeds.queued_bytes.load(Ordering::Relaxed), 0);
     }
 }
