@@ -41,6 +41,11 @@ impl Format {
         if path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/") {
             return Some(Format::Folder);
         }
+        Format::of_name(path)
+    }
+
+    /// The format of a file with this name. Looks at no disk.
+    pub(crate) fn of_name(path: &Path) -> Option<Format> {
         let name = path.file_name()?.to_string_lossy().to_lowercase();
         // The last known extension counts: `app.yaml.tmpl`, `.env.production`.
         name.split('.').skip(1).filter_map(Format::of_extension).last()

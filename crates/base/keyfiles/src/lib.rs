@@ -1,10 +1,12 @@
-//! Keys and values in files, for `etcdctl export` and `import` (docs/configuration.md). The crate knows no cluster.
+//! Keys and values in files, for `etcdctl export` and `import` and for the console (docs/configuration.md). The crate
+//! knows no cluster.
 //!
 //! What a writer writes is read back byte for byte. Values are never interpreted: `no`, `010` and `1e3` are text.
 //! Memory does not grow with the number of keys, except for TOML and UTF-16, which are read whole.
 
 mod folder;
 mod format;
+mod marks;
 mod read;
 mod sorted;
 mod spool;
@@ -12,7 +14,7 @@ mod write;
 
 pub use folder::{FolderWriter, inherit_access};
 pub use format::Format;
-pub use read::Source;
+pub use read::{Gaps, Source};
 pub use sorted::{Sorted, Sorter};
 pub use spool::{Spool, SpoolReader};
 pub use write::FileWriter;
@@ -59,9 +61,12 @@ impl Error {
         if line == 0 { Error::Whole(reason.into()) } else { Error::Line { line, reason: reason.into() } }
     }
 
-    fn duplicate(key: &[u8], line: u64, first_line: u64) -> Error {
-        let first = if first_line == 0 { "another file".to_owned() } else { format!("line {first_line}") };
-        Error::at(line, format!("duplicate key {}; {first} has it too", quote_bytes(key)))
+    pub fn duplicate(key: &[u8], line: u64, first_line: u64) -> Error {
+        let reason = match first_line {
+            0 => "two files have it, one of them with % in its path".to_owned(),
+            _ => format!("line {first_line} has it too"),
+        };
+        Error::at(line, format!("duplicate key {}; {reason}", quote_bytes(key)))
     }
 
     fn of_path(path: &Path, reason: impl Into<String>) -> Error {

@@ -90,9 +90,11 @@ fn written_files_are_easy_to_read() {
     let text = |format, from: usize| String::from_utf8(written(format, pairs[from..].iter().copied())).unwrap();
     let yaml = "db/port: 5432\ndb/url: postgres://db:5432/app\njson: '{\"a\": 1}'\nmotd: |\n  Hello,\n\n  world\n\
                 \"no\": \"010\"\n!!binary /w==: !!binary /g==\n";
-    assert_eq!(text(Format::Yaml, 0), yaml);
+    let first = "# Exported keys; incomplete without the line \"# End of export\".";
+    assert_eq!(text(Format::Yaml, 0), format!("{first}\n{yaml}# End of export\n"));
     assert_eq!(text(Format::Json, 4), "{\n  \"no\": \"010\",\n  \"$base64:/w==\": {\"$base64\": \"/g==\"}\n}\n");
-    let lines = "{\"key\":\"no\",\"value\":\"010\"}\n{\"key_base64\":\"/w==\",\"value_base64\":\"/g==\"}\n";
+    let lines = "{\"key\":\"no\",\"value\":\"010\",\"first\":true}\n\
+                 {\"key_base64\":\"/w==\",\"value_base64\":\"/g==\",\"last\":true}\n";
     assert_eq!(text(Format::JsonLines, 4), lines);
 }
 
@@ -105,6 +107,9 @@ fn trees_become_keys_and_values_stay_as_typed() {
         (Yaml, "d: &d {a: 1, m: {x: 1}}\np:\n  <<: *d\n  m: {y: 2}\n", "d/a=1|d/m/x=1|p/a=1|p/m/y=2"),
         (Yaml, "a: &a {k: &v 1}\nb: {<<: [*a, {k: 2, l: *v}]}\n", "a/k=1|b/k=1|b/l=1"),
         (Yaml, "# nothing\n", ""),
+        (Env, "A=`a\nB=\"c\"`\n'C'=1\nD=\"x\"#c", "A=a\nB=\"c\"|C=1|D=x"),
+        (Env, "A='a\\'s\\''\nB='b'\\''s'\nC='c'\"'\"'s'\nD='d:\\' # it's", "A=a's'|B=b's|C=c's|D=d:\\"),
+        (Toml, "a = 0xFf_0\nb = -0\nc = 99999999999999999999", "a=0xFf_0|b=-0|c=99999999999999999999"),
         (Json, "// c\n{\"a\": /* \"\n**/ [1,], \"b\": \"\\\"//x\", // c\n}", "a/0=1|b=\"//x"),
         (
             Json,
@@ -140,6 +145,7 @@ fn the_output_of_other_tools_is_recognised() {
     assert_eq!(read(None, r#"{"key": "a", "other": "b"}"#), "key=a|other=b");
     assert_eq!(read(None, "{\n  \"key\": \"a\",\n  \"value\": \"b\"\n}"), "key=a|value=b");
     assert_eq!(read(None, "{a: b}"), "a=b");
+    assert!(read(None, "[s]\na=1").ends_with("if this is another format, set --format"));
     assert_eq!(read(None, r#"{"count":1,"kvs":[{"value":"Yg==","key":"YQ=="}],"header":{}}"#), "a=b");
     assert_eq!(read(None, r#"{"header":{"revision":1,"cluster_id":1}}"#), "");
     assert_eq!(read(None, r#"{"header":{"revision":1}}"#), "header/revision=1");
@@ -185,6 +191,12 @@ fn a_broken_file_is_refused_with_its_line() {
         (Toml, b"a = 1\n\na = 2", "line 3: invalid TOML: duplicate key"),
         (Env, b"A=1\nA=2", "line 2: duplicate key \"A\"; line 1 has it too"),
         (Env, b"A=1\nB=\"x\nC=2", "line 2: the quote is never closed"),
+        (Env, b"A=\"a\"#b\"", "line 1: text follows the quoted value"),
+        (Toml, b"a = 0x", "line 1: invalid TOML"),
+        (Toml, "a = 1_0\u{660}".as_bytes(), "line 1: invalid TOML"),
+        (Yaml, b"a: ! 1", "line 1: unknown tag !;"),
+        (Yaml, b"<<: {a: 1}\n<<: {a: 2}", "line 2: a map can have only one <<"),
+        (Yaml, b"\x1f\x8b\x08\0", "it is compressed"),
         (Env, b"A=1\nB", "line 2: expected NAME=value"),
     ] {
         let error = read(Some(format), text);
@@ -225,4 +237,32 @@ fn a_folder_keeps_what_is_no_key_and_follows_no_link_outside() {
     assert_eq!(fs::read(outside.join("secret")).unwrap(), b"x");
     std::mem::forget(FolderWriter::create(&root).unwrap());
     assert!(shown(Source::open(&root, None)).starts_with("an export has not finished"));
+}
+
+#[test]
+fn no_beginning_of_an_export_is_taken_for_all_of_it() {
+    let inner = written(Format::Yaml, [(&b"x"[..], &b"y"[..])]);
+    let pairs: [(&[u8], &[u8]); 3] = [(b"a", b"1"), (b"b", &inner), (b"c", b"text")];
+    for format in [Format::Yaml, Format::Json, Format::JsonLines] {
+        let whole = written(format, pairs);
+        for length in 0..whole.len() - 1 {
+            for format in [Some(format), None] {
+                let found = pairs_of(Source::of_stream(Box::new(Cursor::new(whole[..length].to_vec())), format));
+                assert!(found.unwrap_or_default().is_empty(), "{}", String::from_utf8_lossy(&whole[..length]));
+            }
+        }
+    }
+}
+
+#[test]
+fn exports_can_be_joined_sorted_and_added_to() {
+    let of = |format, keys: &[&str]| {
+        String::from_utf8(written(format, keys.iter().map(|key| (key.as_bytes(), &b"1"[..])))).unwrap()
+    };
+    let yaml = of(Format::Yaml, &["a"]) + &of(Format::Yaml, &["b"]) + "c: 1\n";
+    let lines = of(Format::JsonLines, &["a", "b"]) + &of(Format::JsonLines, &["c"]);
+    for text in [yaml, lines] {
+        assert_eq!(read(None, text.lines().rev().collect::<Vec<_>>().join("\n")), "a=1|b=1|c=1");
+        assert_eq!(read(None, text), "a=1|b=1|c=1");
+    }
 }

@@ -7,6 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
 use crate::Format;
+use crate::marks::{FIRST_FIELD, LAST_FIELD, YAML_FIRST, YAML_LAST};
 
 /// In JSON, the only name in an object that stands for a binary value. With a colon, it begins a binary key.
 pub(crate) const BASE64_MARK: &str = "$base64";
@@ -31,28 +32,29 @@ impl<W: Write> FileWriter<W> {
     }
 
     pub fn write(&mut self, key: &[u8], value: &[u8]) -> io::Result<()> {
-        let text = match self.format {
-            Format::Json => format!("{}\n  {}", if self.is_empty { '{' } else { ',' }, json_member(key, value)),
-            Format::JsonLines => format!("{{{},{}}}\n", json_field("key", key), json_field("value", value)),
-            _ => yaml_member(key, value),
+        let fields = || format!("{},{}", json_field("key", key), json_field("value", value));
+        // A line of JSON stays open, because it may be the last.
+        let text = match (self.format, self.is_empty) {
+            (Format::Json, true) => format!("{{\n  {}", json_member(key, value)),
+            (Format::Json, false) => format!(",\n  {}", json_member(key, value)),
+            (Format::JsonLines, true) => format!("{{{},\"{FIRST_FIELD}\":true", fields()),
+            (Format::JsonLines, false) => format!("}}\n{{{}", fields()),
+            (_, true) => format!("{YAML_FIRST}\n{}", yaml_member(key, value)),
+            (_, false) => yaml_member(key, value),
         };
         self.is_empty = false;
         self.out.write_all(text.as_bytes())
     }
 
-    /// Ends an incomplete output with a line that is invalid in each format. Half of a list would look like a whole one.
-    pub fn break_off(mut self) -> io::Result<()> {
-        self.out.write_all(b"[the export has failed here\n")?;
-        self.out.flush()
-    }
-
+    /// Without this, no import accepts the output.
     pub fn finish(mut self) -> io::Result<W> {
-        let end = match (self.format, self.is_empty) {
-            (Format::Json | Format::Yaml, true) => "{}\n",
-            (Format::Json, false) => "\n}\n",
-            _ => "",
-        };
-        self.out.write_all(end.as_bytes())?;
+        match (self.format, self.is_empty) {
+            (Format::JsonLines, true) => {}
+            (_, true) => writeln!(self.out, "{{}}")?,
+            (Format::Json, false) => writeln!(self.out, "\n}}")?,
+            (Format::JsonLines, false) => writeln!(self.out, ",\"{LAST_FIELD}\":true}}")?,
+            (_, false) => writeln!(self.out, "{YAML_LAST}")?,
+        }
         self.out.flush()?;
         Ok(self.out)
     }

@@ -5,7 +5,7 @@ use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, Stdio};
 
-use super::{Setup, outcome};
+use super::{Setup, exported, outcome};
 
 #[test]
 fn a_prefix_without_keys_empties_nothing() {
@@ -45,7 +45,11 @@ fn the_file_behind_a_descriptor_is_not_replaced() {
         setup.write("log", "earlier\n");
         let log = File::options().append(true).open(setup.path("log")).unwrap();
         assert_eq!(outcome(setup.command(&format!("export p/ {name}")).stdout(log)).0, 0);
-        assert_eq!(fs::read_to_string(setup.path("log")).unwrap(), "earlier\na: 1\n", "{name}");
+        assert_eq!(
+            fs::read_to_string(setup.path("log")).unwrap(),
+            format!("earlier\n{}", exported("a: 1\n")),
+            "{name}"
+        );
     }
 }
 
@@ -70,9 +74,32 @@ fn an_export_that_breaks_off_in_a_pipe_cannot_be_imported() {
         assert_eq!(output.status.code(), Some(1));
         setup.write("half", [first, output.stdout].concat());
         setup.fails(&format!("import p/ half --format {format} --prune"), 3, "Error: half: line 20");
+        let (mut export, first) = blocked_export(&setup, format);
+        export.kill().unwrap();
+        let mut half = [first, export.wait_with_output().unwrap().stdout].concat();
+        half.truncate(half.iter().rposition(|byte| *byte == b'\n').unwrap() + 1);
+        setup.write("half", half);
+        let reason = if format == "json" { "end of file" } else { "the export is cut off" };
+        setup.fails("import p/ half --prune --force", 3, reason);
     }
     // A signal ends it even if nobody reads.
     let (mut export, _) = blocked_export(&setup, "yaml");
     assert_eq!(outcome(testkit::process::command("sh").args(["-c", &format!("kill {}", export.id())])).0, 0);
     assert_eq!(export.wait().unwrap().code(), Some(1));
+}
+
+#[test]
+fn a_file_that_is_a_mount_point_is_overwritten() {
+    let setup = Setup::new(&[]);
+    setup.ok("put p/a 1");
+    setup.write("host.yaml", "old: longer than the new content\n".repeat(10));
+    setup.write("inside.yaml", "");
+    let (inner, mut unshare) = (setup.command("export p/ inside.yaml"), testkit::process::command("unshare"));
+    unshare.args(["-rm", "sh", "-c", "mount --bind host.yaml inside.yaml && exec \"$@\"", "sh"]);
+    let (code, said) = outcome(unshare.arg(inner.get_program()).args(inner.get_args()).current_dir(setup.path("")));
+    if said.starts_with("unshare:") {
+        return testkit::skip(&format!("an export to a mounted file, because of {said}"));
+    }
+    assert_eq!((code, fs::read_to_string(setup.path("host.yaml")).unwrap()), (0, exported("a: 1\n")), "{said}");
+    assert_eq!(fs::read_dir(setup.path("")).unwrap().count(), 2);
 }

@@ -1,9 +1,10 @@
 //! What an import shows, writes and refuses, and what a failed export leaves.
 
 use std::io::{BufRead, BufReader, Read};
+use std::os::unix::fs::symlink;
 use std::process::Stdio;
 
-use super::{Setup, outcome};
+use super::{Setup, exported, outcome};
 
 #[test]
 fn only_differences_are_shown_and_written() {
@@ -30,7 +31,7 @@ fn only_differences_are_shown_and_written() {
     assert!(setup.ok(&format!("lease timetolive {lease} --keys")).contains("/app/db/port"));
     assert!(setup.ok("get /app/db/host -w json").contains("\"mod_revision\":3,"));
     assert_eq!((setup.value("/app/old"), setup.value("/app0")), (None, Some("beside".into())));
-    let old = "db/host: a\ndb/port: 5432\nmotd: |\n  one\n  two\nold: x\n";
+    let old = exported("db/host: a\ndb/port: 5432\nmotd: |\n  one\n  two\nold: x\n");
     assert_eq!(
         setup.ok("export /app/ --rev 4"),
         format!("{old}Exported 4 keys at revision 4, 1 of them without the lease.\n")
@@ -76,7 +77,7 @@ fn changes_since_an_export_are_kept() {
     }
     setup.write("a.yaml", "a: 2\nb: 1\n");
     setup.ok("import p/ a.yaml --prune --rev 2");
-    assert!(setup.ok("export p/").starts_with("a: 2\nb: theirs\nnew: theirs\n"));
+    assert!(setup.ok("export p/").starts_with(&exported("a: 2\nb: theirs\nnew: theirs\n")));
     // A second run does not take the writes of the first for those of somebody else.
     setup.write("a.yaml", "a: 2\nb: 1\nd: 1\n");
     assert!(
@@ -94,6 +95,9 @@ fn a_refused_import_writes_nothing() {
     setup.write("empty.yaml", "");
     setup.write("consul.json", r#"[{"key": "app/a", "flags": 0, "value": "MQ=="}]"#);
     setup.write("keys-only.json", r#"{"header":{"cluster_id":1},"kvs":[{"key":"cC9h"}],"count":1}"#);
+    setup.write("count.json", r#"{"header":{"cluster_id":1},"count":5}"#);
+    setup.write("some.json", r#"{"header":{"cluster_id":1},"kvs":[{"key":"cC9h","value":"MQ=="}],"count":2}"#);
+    setup.write("whole.yaml", "p/a: 1\n/b: 2\n");
     std::fs::create_dir(setup.path("large")).unwrap();
     setup.write("large/a", "1");
     setup.write("large/z", vec![0; 1_600_000]);
@@ -104,6 +108,9 @@ fn a_refused_import_writes_nothing() {
         ("p/ consul.json", 3, "line 1: the key \"app/a\" does not begin with \"p/\"; see --from-prefix"),
         ("p/ consul.json --from-prefix app", 128, "the prefix ends with /, but --from-prefix does not"),
         ("p/ keys-only.json", 3, "all values are empty, as after get --keys-only"),
+        ("p/ count.json", 3, "it lists fewer keys than its \"count\""),
+        ("p/ some.json --prune", 3, "it lists fewer keys than its \"count\""),
+        ("p/ whole.yaml --prune", 3, "all its keys begin with the prefix or with /"),
         ("p/ empty.yaml --prune", 3, "it has no keys"),
         ("'' good.toml --prune", 128, "--prune with an empty prefix"),
         ("p good.toml", 128, "write \"p/\", or add --force"),
@@ -113,7 +120,7 @@ fn a_refused_import_writes_nothing() {
     ] {
         setup.fails(&format!("import {words}"), code, reason);
     }
-    assert_eq!(setup.ok("export ''"), "{}\nExported 0 keys at revision 1.\n");
+    assert_eq!(setup.ok("export ''"), "{}\nWarning: no key begins with \"\".\nExported 0 keys at revision 1.\n");
     assert!(
         setup.ok("import p good.toml --force --trim --max-txn-ops 2").contains("Wrote 3 changes in 2 transactions")
     );
@@ -133,5 +140,38 @@ fn a_failed_export_leaves_the_old_files() {
     setup.fails("export p/ keys/a --rev 9", 1, "required revision is a future revision");
     assert_eq!(std::fs::read(setup.path("keys/a")).unwrap(), b"old");
     setup.fails("export p/ /dev/full", 1, "Error: write /dev/full: no space left on device");
+    setup.fails("export p/ keys.jsonl.gz", 128, "export does not compress");
     setup.fails("export p/ keys.toml", 128, "export writes yaml, json, jsonl, folder");
+}
+
+#[test]
+fn hidden_files_are_named_and_their_keys_not_pruned() {
+    let setup = Setup::new(&[]);
+    for name in ["a", ".env", ".gitignore", ".a.swp", "sub/.ssh/key"] {
+        std::fs::create_dir_all(setup.path("in").join(name).parent().unwrap()).unwrap();
+        setup.write(&format!("in/{name}"), "new");
+    }
+    for name in [".env", ".env2", "sub/.ssh/key"] {
+        setup.ok(&format!("put p/{name} old"));
+    }
+    let said = setup.ok("import p/ in --prune --diff keys");
+    assert!(said.starts_with("- p/.env2\n+ p/a\n1 to add, 0 to change, 1 to delete"), "{said}");
+    assert!(
+        said.contains("hidden files are ignored, and their keys stay as they are: \".env\", \"sub/.ssh\"."),
+        "{said}"
+    );
+    assert_eq!(setup.value("p/.env").as_deref(), Some("old"));
+}
+
+#[test]
+fn the_hidden_files_of_a_mounted_secret_are_keys() {
+    let setup = Setup::new(&[]);
+    std::fs::create_dir_all(setup.path("in/..2026_01_01")).unwrap();
+    symlink("..2026_01_01", setup.path("in/..data")).unwrap();
+    for name in [".dockerconfigjson", "a"] {
+        setup.write(&format!("in/..data/{name}"), "1");
+        symlink(format!("..data/{name}"), setup.path("in").join(name)).unwrap();
+    }
+    assert!(!setup.ok("import p/ in --prune").contains("Warning"));
+    assert_eq!(setup.pairs("p/"), [".dockerconfigjson", "a"].map(|key| (key.into(), "1".into())).into());
 }

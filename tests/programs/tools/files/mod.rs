@@ -82,6 +82,11 @@ impl Setup {
     }
 }
 
+/// A file of YAML as an export writes it.
+fn exported(keys: &str) -> String {
+    format!("# Exported keys; incomplete without the line \"# End of export\".\n{keys}# End of export\n")
+}
+
 fn outcome(command: &mut Command) -> (i32, String) {
     let output = command.output().expect("it starts");
     (output.status.code().expect("it exits"), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into())

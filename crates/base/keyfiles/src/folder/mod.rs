@@ -10,14 +10,16 @@ use std::path::Path;
 use gotext::io_error_text;
 use walkdir::{DirEntry, WalkDir};
 
-use crate::{Entry, Error, Result, Sink};
+use crate::{Entry, Error, Gaps, Result, Sink};
 
 /// The folder in which an export gathers its files. While it exists, the others may be incomplete.
 const STAGING: &str = ".etcdctl-export";
+/// Kubernetes has this link in each mount of a ConfigMap or Secret. Its own names there begin with two dots.
+const MOUNT_LINK: &str = "..data";
 /// Far more than any cluster accepts. A larger file is there by mistake, and must not be read into memory.
 const FILE_BYTES_MAX: u64 = 64 << 20;
 
-pub fn read(root: &Path, sink: Sink<'_>) -> Result<()> {
+pub fn read(root: &Path, sink: Sink<'_>) -> Result<Gaps> {
     let root = &root.canonicalize()?;
     if !root.is_dir() {
         return Err(Error::Whole("it is not a folder".into()));
@@ -25,7 +27,18 @@ pub fn read(root: &Path, sink: Sink<'_>) -> Result<()> {
     if root.join(STAGING).exists() {
         return Err(Error::Whole(format!("an export has not finished; run it again, or remove {STAGING}")));
     }
-    for entry in entries(WalkDir::new(root).follow_links(true)) {
+    let (is_mount, mut gaps) = (root.join(MOUNT_LINK).is_symlink(), Gaps::default());
+    let is_ignored = |path: &Path| {
+        let name = path.file_name().unwrap_or_default();
+        if is_mount {
+            return name.as_encoded_bytes().starts_with(b"..");
+        }
+        if names::is_worth_mention(name) {
+            gaps.hidden.extend(path.strip_prefix(root).map(names::key_of));
+        }
+        names::is_ignored(name)
+    };
+    for entry in entries_but(WalkDir::new(root).follow_links(true), is_ignored) {
         let entry = entry.map_err(|error| walk_error(root, &error))?;
         let path = entry.path().strip_prefix(root).expect("invariant: the walk stays below its root");
         let failed = |error| Error::of_path(path, io_error_text(&error));
@@ -44,15 +57,30 @@ pub fn read(root: &Path, sink: Sink<'_>) -> Result<()> {
         }
         sink(Entry { key: names::key_of(path), line: 0, value: std::fs::read(entry.path()).map_err(failed)? })?;
     }
-    Ok(())
+    Ok(gaps)
 }
 
 /// All below the root that belongs to keys, each folder before its content.
 fn entries(walk: WalkDir) -> impl Iterator<Item = walkdir::Result<DirEntry>> {
-    walk.min_depth(1).into_iter().filter_entry(|entry| !names::is_ignored(entry.file_name())).filter(|entry| {
-        // An editor's lock is a link that leads nowhere, which fails before the filter sees it.
-        let name = entry.as_ref().err().filter(|error| error.depth() > 0).and_then(|error| error.path()?.file_name());
-        !name.is_some_and(names::is_ignored)
+    entries_but(walk, |path| path.file_name().is_some_and(names::is_ignored))
+}
+
+fn entries_but(
+    walk: WalkDir,
+    mut is_ignored: impl FnMut(&Path) -> bool,
+) -> impl Iterator<Item = walkdir::Result<DirEntry>> {
+    let mut walk = walk.min_depth(1).into_iter();
+    std::iter::from_fn(move || {
+        loop {
+            match walk.next()? {
+                Ok(entry) if !is_ignored(entry.path()) => return Some(Ok(entry)),
+                Ok(entry) if entry.file_type().is_dir() => walk.skip_current_dir(),
+                Ok(_) => {}
+                // An editor's lock is a link that leads nowhere.
+                Err(error) if error.depth() > 0 && error.path().is_some_and(&mut is_ignored) => {}
+                Err(error) => return Some(Err(error)),
+            }
+        }
     })
 }
 

@@ -28,6 +28,14 @@ pub fn is_ignored(name: &OsStr) -> bool {
         || name.eq_ignore_ascii_case(b"desktop.ini")
 }
 
+/// Whether an ignored file may be meant as a key, as `.env` may.
+pub fn is_worth_mention(name: &OsStr) -> bool {
+    let name = name.to_string_lossy();
+    name.starts_with('.')
+        && ![".git", ".hg", ".svn", ".DS_Store", ".#", "._"].iter().any(|start| name.starts_with(start))
+        && ![".swp", ".swo", "~", ".keep"].iter().any(|end| name.ends_with(end))
+}
+
 pub fn path_of(key: &[u8]) -> PathBuf {
     let mut path = PathBuf::new();
     for level in key.split(|byte| *byte == b'/') {

@@ -9,6 +9,7 @@ mod toml;
 mod tree;
 mod yaml;
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{Cursor, Read};
 use std::path::{Path, PathBuf};
@@ -24,11 +25,31 @@ use crate::{Error, Format, Result, Sink, folder};
 /// So much of a file is enough to tell its format.
 const HEAD_BYTES: u64 = 4096;
 const HEAD_TOKENS: usize = 16;
+const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
 
 /// An open file or folder whose format is known.
 pub struct Source {
     format: Format,
     content: Content,
+}
+
+/// What a valid source does not have, though one might expect it.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Gaps {
+    /// The output of `get` has counted more keys than it lists.
+    pub lacks_keys: bool,
+    /// The output of `get` has keys, but no value.
+    pub lacks_values: bool,
+    /// The keys of the hidden files and folders that were ignored, except those of git, editors and desktops.
+    pub hidden: BTreeSet<Vec<u8>>,
+}
+
+impl Gaps {
+    /// Whether an ignored file, or a file in an ignored folder, would have this key.
+    pub fn hides(&self, key: &[u8]) -> bool {
+        let mut ends = (0..=key.len()).filter(|at| key.get(*at).is_none_or(|byte| *byte == b'/'));
+        ends.any(|end| self.hidden.contains(&key[..end]))
+    }
 }
 
 enum Content {
@@ -39,13 +60,18 @@ enum Content {
 impl Source {
     /// Without a format, the name and the beginning of the file decide.
     pub fn open(path: &Path, format: Option<Format>) -> Result<Source> {
-        let named = Format::of_path(path);
-        if format.or(named) == Some(Format::Folder) {
+        if format.or_else(|| Format::of_path(path)) == Some(Format::Folder) {
             return Ok(Source { format: Format::Folder, content: Content::Folder(path.to_owned()) });
         }
+        Source::named(Box::new(File::open(path)?), path, format)
+    }
+
+    /// Like [`Source::open`], for the content of a file.
+    pub fn named(stream: Box<dyn Read>, name: &Path, format: Option<Format>) -> Result<Source> {
+        let named = Format::of_name(name);
         // Several formats are JSON.
         let format = format.or(named.filter(|named| *named != Format::Json));
-        Source::new(Box::new(File::open(path)?), format, named.unwrap_or(Format::Yaml))
+        Source::new(stream, format, named.unwrap_or(Format::Yaml))
     }
 
     /// Without a format, the beginning decides between the formats of JSON and YAML.
@@ -59,6 +85,9 @@ impl Source {
     fn new(mut stream: Box<dyn Read>, format: Option<Format>, fallback: Format) -> Result<Source> {
         let mut head = Vec::new();
         stream.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
+        if head.starts_with(GZIP_MAGIC) {
+            return Err(Error::Whole("it is compressed; unpack it first, such as with zcat".into()));
+        }
         if gotext::is_utf16(&head) {
             stream.read_to_end(&mut head)?;
             head = gotext::decode_text(head).map_err(Error::Whole)?.into_bytes();
@@ -72,7 +101,7 @@ impl Source {
     }
 
     /// After an error, the entries so far mean nothing. [`crate::Sorter`] finds the duplicate keys that this does not.
-    pub fn read(self, sink: Sink<'_>) -> Result<()> {
+    pub fn read(self, sink: Sink<'_>) -> Result<Gaps> {
         let text = match self.content {
             Content::Folder(path) => return folder::read(&path, sink),
             Content::Text(text) => text,
@@ -81,12 +110,13 @@ impl Source {
             Format::Yaml => tree::read(&mut yaml::tokens(text), sink),
             Format::Json => tree::read(&mut JsonTokens::not_empty(text)?, sink),
             Format::JsonLines => records::read_lines(&mut JsonTokens::new(text), sink),
-            Format::Etcd => records::read_etcd(&mut JsonTokens::not_empty(text)?, sink),
+            Format::Etcd => return records::read_etcd(&mut JsonTokens::not_empty(text)?, sink),
             Format::Consul => records::read_consul(&mut JsonTokens::not_empty(text)?, sink),
             Format::Toml => toml::read(&text.into_string()?, sink),
             Format::Env => env::read(text, sink),
             Format::Folder => unreachable!("a folder has no text"),
-        }
+        }?;
+        Ok(Gaps::default())
     }
 }
 
@@ -107,7 +137,8 @@ fn json_format(head: &[u8]) -> Option<Format> {
     let is_etcd =
         is(1, &["header", "kvs", "count", "more"]) && [1, 3, 5].into_iter().any(|at| is_header(at) || is_kvs(at));
     Some(match first.first()? {
-        (_, Token::List) => Format::Consul,
+        // `[section]` begins other files.
+        (_, Token::List) if opens(1, Token::Map) || opens(1, Token::End) => Format::Consul,
         (_, Token::Map) if is_etcd => Format::Etcd,
         (line, Token::Map) if is(1, &fields) && is(3, &fields) && first[1].0 == *line => Format::JsonLines,
         (_, Token::Map) => Format::Json,

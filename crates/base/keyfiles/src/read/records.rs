@@ -2,8 +2,9 @@
 
 use gotext::quote_bytes;
 
-use super::from_base64;
 use super::tree::{Token, Tokens};
+use super::{Gaps, from_base64};
+use crate::marks::{FIRST_FIELD, LAST_FIELD, Marks};
 use crate::{Entry, Error, Result, Sink};
 
 /// What a field of an object means.
@@ -12,6 +13,8 @@ enum Field {
     Value,
     EncodedKey,
     EncodedValue,
+    First,
+    Last,
     Ignored,
 }
 
@@ -24,14 +27,17 @@ pub fn read_lines(tokens: &mut dyn Tokens, sink: Sink<'_>) -> Result<()> {
         b"value" => Some(Field::Value),
         b"key_base64" => Some(Field::EncodedKey),
         b"value_base64" => Some(Field::EncodedValue),
+        _ if name == FIRST_FIELD.as_bytes() => Some(Field::First),
+        _ if name == LAST_FIELD.as_bytes() => Some(Field::Last),
         _ => None,
     };
+    let (mut marks, mut line) = (Marks::default(), 1);
     while let Some(first) = tokens.next()? {
-        let line = first.0;
-        let (key, value) = record(tokens, first, fields)?;
+        line = first.0;
+        let (key, value) = record(tokens, first, fields, &mut marks)?;
         sink(Entry { key, line, value: value.ok_or_else(|| Error::at(line, "\"value\" is missing"))? })?;
     }
-    Ok(())
+    marks.check_fields(line)
 }
 
 pub fn read_consul(tokens: &mut dyn Tokens, sink: Sink<'_>) -> Result<()> {
@@ -52,12 +58,18 @@ pub fn read_consul(tokens: &mut dyn Tokens, sink: Sink<'_>) -> Result<()> {
     Ok(())
 }
 
-pub fn read_etcd(tokens: &mut dyn Tokens, sink: Sink<'_>) -> Result<()> {
+pub fn read_etcd(tokens: &mut dyn Tokens, sink: Sink<'_>) -> Result<Gaps> {
     let fields: Fields = |name| match name {
         b"key" => Some(Field::EncodedKey),
         b"value" => Some(Field::EncodedValue),
         b"create_revision" | b"mod_revision" | b"version" | b"lease" => Some(Field::Ignored),
         _ => None,
+    };
+    let (mut counted, mut listed, mut has_value) = (0u64, 0, false);
+    let sink: Sink<'_> = &mut |entry| {
+        listed += 1;
+        has_value |= !entry.value.is_empty();
+        sink(entry)
     };
     while let Some((line, first)) = tokens.next()? {
         if first != Token::Map {
@@ -70,12 +82,19 @@ pub fn read_etcd(tokens: &mut dyn Tokens, sink: Sink<'_>) -> Result<()> {
                     return Err(Error::at(line, "keys are missing, because get had a --limit"));
                 }
                 b"more" => {}
-                b"header" | b"count" => tokens.take_value(&mut drop)?,
+                b"count" => counted = counted.saturating_add(count(tokens)?),
+                b"header" => tokens.take_value(&mut drop)?,
                 _ => return Err(unknown(&name, line)),
             }
         }
     }
-    Ok(())
+    Ok(Gaps { lacks_keys: counted > listed, lacks_values: listed > 0 && !has_value, ..Gaps::default() })
+}
+
+fn count(tokens: &mut dyn Tokens) -> Result<u64> {
+    let (line, token) = tokens.inner()?;
+    let text = if let Token::Text(text) = token { text } else { Vec::new() };
+    String::from_utf8_lossy(&text).parse().map_err(|_| Error::at(line, "\"count\" must be a number"))
 }
 
 fn list(tokens: &mut dyn Tokens, (line, first): (u64, Token), fields: Fields, sink: Sink<'_>) -> Result<()> {
@@ -88,23 +107,31 @@ fn list(tokens: &mut dyn Tokens, (line, first): (u64, Token), fields: Fields, si
             return Ok(());
         }
         // Both tools leave out an empty value, or write `null`.
-        let (key, value) = record(tokens, (line, first), fields)?;
+        let (key, value) = record(tokens, (line, first), fields, &mut Marks::default())?;
         sink(Entry { key, line, value: value.unwrap_or_default() })?;
     }
 }
 
-fn record(tokens: &mut dyn Tokens, (line, first): (u64, Token), fields: Fields) -> Result<(Vec<u8>, Option<Vec<u8>>)> {
+fn record(
+    tokens: &mut dyn Tokens,
+    (line, first): (u64, Token),
+    fields: Fields,
+    marks: &mut Marks,
+) -> Result<(Vec<u8>, Option<Vec<u8>>)> {
     if first != Token::Map {
         return Err(Error::at(line, "expected an object with \"key\" and \"value\""));
     }
     let (mut key, mut value) = (None, None);
     while let (line, Token::Text(name)) = tokens.inner()? {
-        let (slot, is_encoded) = match fields(&name).ok_or_else(|| unknown(&name, line))? {
+        let field = fields(&name).ok_or_else(|| unknown(&name, line))?;
+        marks.first += u64::from(matches!(field, Field::First));
+        marks.last += u64::from(matches!(field, Field::Last));
+        let (slot, is_encoded) = match field {
             Field::Key => (&mut key, false),
             Field::EncodedKey => (&mut key, true),
             Field::Value => (&mut value, false),
             Field::EncodedValue => (&mut value, true),
-            Field::Ignored => {
+            Field::First | Field::Last | Field::Ignored => {
                 tokens.take_value(&mut drop)?;
                 continue;
             }

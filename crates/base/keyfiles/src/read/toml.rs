@@ -39,8 +39,17 @@ impl File<'_> {
                     .try_for_each(|(at, item)| self.value(format!("{key}/{at}"), item, sink));
             }
             DeValue::String(text) => text,
+            // The parser lets `0x` pass.
+            DeValue::Integer(number) if !is_integer(number.as_str(), number.radix()) => {
+                return Err(Error::at(self.line(value.span().start), "invalid TOML: invalid integer"));
+            }
             _ => &self.text[value.span()],
         };
         sink(Entry { key: key.into_bytes(), line: self.line(value.span().start), value: text.into() })
     }
+}
+
+fn is_integer(text: &str, radix: u32) -> bool {
+    let digits = text.trim_start_matches(['+', '-']);
+    !digits.is_empty() && digits.chars().all(|digit| digit.is_digit(radix))
 }

@@ -138,7 +138,7 @@ impl Tree<'_, '_> {
     }
 
     fn members(&mut self, path: &[u8], names: &mut Names, role: Role) -> Result<()> {
-        let mut merges = Vec::new();
+        let mut merged = None;
         loop {
             match self.inner()? {
                 (_, Token::End) => break,
@@ -146,14 +146,17 @@ impl Tree<'_, '_> {
                 (line, Token::Merge) => {
                     let mut tokens = Vec::new();
                     self.take_value(&mut |token| tokens.push(token))?;
-                    merges.push((line, tokens));
+                    // Parsers disagree on which of two wins.
+                    if merged.replace((line, tokens)).is_some() {
+                        return Err(Error::at(line, "a map can have only one <<; write <<: [*a, *b]"));
+                    }
                 }
                 (line, _) => {
                     return Err(Error::at(line, "a key must be text; put a value such as {{ name }} in quotes"));
                 }
             }
         }
-        for (line, tokens) in merges {
+        if let Some((line, tokens)) = merged {
             self.again.extend(tokens.into_iter().rev());
             let (_, first) = self.inner()?;
             self.merge(path, names, (line, first))?;

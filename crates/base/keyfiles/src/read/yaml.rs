@@ -10,6 +10,7 @@ use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, Span, Tag};
 use super::from_base64;
 use super::text::Text;
 use super::tree::{Token, Tokens};
+use crate::marks::Marks;
 use crate::{Error, Result};
 
 /// Aliases of aliases let a few lines stand for any amount of data.
@@ -20,9 +21,22 @@ pub fn tokens(mut text: Text) -> impl Tokens {
     // The parser's input can't fail, so it ends at an error, and the error waits here.
     let failure = Rc::new(Cell::new(None));
     let seen = failure.clone();
-    let pieces = std::iter::from_fn(move || text.next_piece().map_err(|error| seen.set(Some(error))).ok().flatten());
-    let chars = pieces.fuse().flat_map(|piece| piece.chars().collect::<Vec<_>>());
+    let mut marks = Marks::default();
+    let mut next_line = move || match text.next_line()? {
+        Some(line) => {
+            marks.note_yaml(&line);
+            Ok(Some(line))
+        }
+        None => marks.check_yaml(text.line()).map(|()| None),
+    };
+    let lines = std::iter::from_fn(move || next_line().map_err(|error| seen.set(Some(error))).ok().flatten());
+    let chars = lines.fuse().flat_map(into_chars);
     YamlTokens { events: Parser::new_from_iter(chars), failure, anchors: Anchors::default() }
+}
+
+fn into_chars(line: String) -> impl Iterator<Item = char> {
+    let mut at = 0;
+    std::iter::from_fn(move || line[at..].chars().next().inspect(|char| at += char.len_utf8()))
 }
 
 struct YamlTokens<P> {
@@ -57,7 +71,7 @@ impl<P: Iterator<Item = std::result::Result<(Event<'static>, Span), ScanError>>>
                 return Err(error);
             }
             let Some(event) = event else { return Ok(None) };
-            let (event, span) = event.map_err(|error| Error::at(error.marker().line() as u64, error.info()))?;
+            let (event, span) = event.map_err(|error| Error::at(error.marker().line() as u64, reason(&error)))?;
             let line = span.start.line() as u64;
             let (token, anchor) = match event {
                 Event::Scalar(text, style, anchor, tag) => {
@@ -105,6 +119,12 @@ impl Anchors {
     }
 }
 
+fn reason(error: &ScanError) -> String {
+    let is_escape = error.info().contains("invalid Unicode character escape");
+    let hint = if is_escape { r"; write a pair such as \ud83d\ude00 as \U0001f600, or as the character" } else { "" };
+    format!("{}{hint}", error.info())
+}
+
 fn scalar(text: String, style: ScalarStyle, tag: Option<&Tag>, line: u64) -> Result<Token> {
     check_tag(tag, line)?;
     Ok(match tag {
@@ -122,6 +142,7 @@ fn scalar(text: String, style: ScalarStyle, tag: Option<&Tag>, line: u64) -> Res
 fn check_tag(tag: Option<&Tag>, line: u64) -> Result<()> {
     match tag {
         Some(tag) if !tag.is_yaml_core_schema() => {
+            let tag = format!("{}{}", tag.handle, tag.suffix);
             Err(Error::at(line, format!("unknown tag {tag}; put a value that begins with ! in quotes")))
         }
         _ => Ok(()),

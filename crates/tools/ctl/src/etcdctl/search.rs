@@ -89,6 +89,10 @@ async fn search(ctx: &Context, mut request: SearchRequest, limit: u64) -> Result
         progress.show_text(&format!("searching: {scanned} keys"), false);
         (request.key, request.revision) = (page.next_key, page.revision);
     }
+    if !request.key.is_empty() && std::io::stderr().is_terminal() {
+        progress.erase();
+        cli::errln!("Stopped at --limit; further keys may match.");
+    }
     Ok(())
 }
 

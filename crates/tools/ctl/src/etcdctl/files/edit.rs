@@ -1,8 +1,10 @@
 //! `edit`
 
 use std::fs::Permissions;
+use std::io::IsTerminal;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cli::exit::Exit;
@@ -37,6 +39,8 @@ pub const COMMAND: Command = Command {
 };
 
 const NAME_BYTES_MAX: usize = 100;
+/// Nobody has looked at a value within this time.
+const QUICK_RETURN: Duration = Duration::from_millis(1500);
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let [key] = &invocation.args[..] else { return Err(Exit::bad_args("edit command needs one key")) };
@@ -50,6 +54,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let path = folder.path().join(file_name(&key));
         std::fs::write(&path, &before).map_err(|error| file_error(&path, &error))?;
         ignore_keyboard()?;
+        let began = Instant::now();
         let edited = run_editor(&path).await;
         let mut value = std::fs::read(&path).map_err(|error| file_error(&path, &error))?;
         if !invocation.flags.get(EXACT) && !before.ends_with(b"\n") && value.pop_if(|last| *last == b'\n').is_some() {
@@ -57,6 +62,11 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         }
         if value == before {
             edited.map_err(Exit::error)?;
+            if began.elapsed() < QUICK_RETURN && std::io::stderr().is_terminal() {
+                cli::errln!(
+                    "The editor has returned at once. One with a window needs a flag, as in EDITOR='code --wait'."
+                );
+            }
             return cli::print("No changes.\n");
         }
         let written = if edited.is_ok() { write(ctx, key, old, value.into()).await } else { edited };

@@ -1,7 +1,7 @@
 //! `export`
 
 use std::fs::{File, Metadata, Permissions};
-use std::io::{self, BufWriter, IsTerminal, Write};
+use std::io::{self, BufWriter, IsTerminal, Seek, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
@@ -68,18 +68,15 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         if matches!(output, Output::File(_, None)) {
             exit_soon_after_signal()?;
         }
-        match signals.run_until_signal(export(pages, &mut output, &arguments)).await {
-            Ok(summary) => {
-                let removed = output.finish().map_err(|error| failed(path, error))?;
-                let removal = (removed > 0).then(|| format!(" Removed {} without a key.", counted(removed, "file")));
-                cli::errln!("{summary}{}", removal.unwrap_or_default());
-                Ok(())
-            }
-            Err(exit) => {
-                output.break_off();
-                Err(exit)
-            }
+        let (is_empty, exporting) = (pages.total == 0, export(pages, &mut output, &arguments));
+        let summary = signals.run_until_signal(exporting).await?;
+        let removed = output.finish().map_err(|error| failed(path, error))?;
+        let removal = (removed > 0).then(|| format!(" Removed {} without a key.", counted(removed, "file")));
+        if is_empty && !invocation.flags.get(FORCE) {
+            cli::errln!("Warning: no key begins with {}.", quote_bytes(&arguments.prefix));
         }
+        cli::errln!("{summary}{}", removal.unwrap_or_default());
+        Ok(())
     })
 }
 
@@ -104,6 +101,12 @@ fn format(ctx: &Context, arguments: &Arguments) -> Result<Format, Exit> {
     if !Format::WRITTEN.contains(&format) {
         let (name, others) = (format.name(), names(&Format::WRITTEN));
         return Err(Exit::bad_args(format!("the format {name} can't hold every key; export writes {others}")));
+    }
+    let extension = arguments.path.as_deref().and_then(Path::extension).unwrap_or_default();
+    if format != Format::Folder && ["gz", "zst", "xz", "bz2", "zip"].iter().any(|packed| extension == *packed) {
+        return Err(Exit::bad_args(
+            "export does not compress; leave out the file, and pipe the output, such as to gzip",
+        ));
     }
     if format == Format::Folder && arguments.path.is_none() {
         return Err(Exit::bad_args("--format folder needs the name of a folder"));
@@ -175,23 +178,12 @@ impl Output {
         }
     }
 
-    fn break_off(self) {
-        if let Output::File(writer, None) = self {
-            let _the_first_error_is_reported = writer.break_off();
-        }
-    }
-
     /// Returns the number of files that are gone.
     fn finish(self) -> keyfiles::Result<u64> {
         match self {
             Output::File(writer, replacement) => {
                 writer.finish()?;
-                let Some(Replacement { file, temporary, target }) = replacement else { return Ok(0) };
-                file.sync_all()?;
-                if let Ok(old) = target.metadata() {
-                    keyfiles::inherit_access(&temporary, &old)?;
-                }
-                temporary.persist(target).map_err(|failure| failure.error)?;
+                replacement.map_or(Ok(()), Replacement::finish)?;
                 Ok(0)
             }
             Output::Folder(writer) => writer.finish(),
@@ -208,5 +200,23 @@ impl Replacement {
         let created = tempfile::Builder::new().prefix(".export-").permissions(permissions).tempfile_in(folder)?;
         let (file, temporary) = created.into_parts();
         Ok(Replacement { file, temporary, target })
+    }
+
+    fn finish(self) -> io::Result<()> {
+        let Replacement { mut file, temporary, target } = self;
+        file.sync_all()?;
+        if let Ok(old) = target.metadata() {
+            keyfiles::inherit_access(&temporary, &old)?;
+        }
+        match temporary.persist(&target) {
+            // A file that is mounted by itself, as into a container, can only be overwritten.
+            Err(failure) if failure.error.kind() == io::ErrorKind::ResourceBusy => {
+                let mut mounted = File::create(target)?;
+                file.rewind()?;
+                io::copy(&mut file, &mut mounted)?;
+                mounted.sync_all()
+            }
+            outcome => outcome.map_err(|failure| failure.error),
+        }
     }
 }

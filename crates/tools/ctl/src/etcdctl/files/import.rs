@@ -5,7 +5,7 @@ use std::io;
 use cli::exit::Exit;
 use cli::{Command, Invocation, Values};
 use gotext::quote_bytes;
-use keyfiles::{Entry, Error, Format, Sorted, Sorter, Source};
+use keyfiles::{Entry, Error, Format, Gaps, Sorted, Sorter, Source};
 
 use super::diff::{Detail, Diff};
 use super::pages::Pages;
@@ -49,6 +49,7 @@ pub const COMMAND: Command = Command {
 
 /// The exit code of `--dry-run` if there are differences. No failure has it.
 const DIFFERS: u8 = 10;
+const HIDDEN_SHOWN_MAX: usize = 5;
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     if invocation.args.len() != 2 {
@@ -60,14 +61,15 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         return Err(Exit::bad_args("--max-txn-ops must be at least 1"));
     }
     check_prefix(&arguments.prefix, flags)?;
-    let entries = read(&arguments, flags).map_err(|error| arguments.invalid(error))?;
+    let (entries, gaps) = read(&arguments, flags).map_err(|error| arguments.invalid(error))?;
     context::run_with_login(invocation, async |ctx| {
         if !matches!(ctx.printer.format, print::Format::Simple) {
             return Err(Exit::bad_feature(format!("{} not supported as output format", ctx.printer.format.name())));
         }
         let pages = Pages::open(ctx, &arguments.prefix, flags.get(REV)).await?;
         let newest = if flags.get(REV) > 0 { Some(Pages::open(ctx, &arguments.prefix, 0).await?) } else { None };
-        let plan = compare(entries, (pages, newest), &arguments, flags.get(PRUNE), Diff::new(detail)).await?;
+        let pruning = flags.get(PRUNE).then_some(&gaps);
+        let plan = compare(entries, (pages, newest), &arguments, pruning, Diff::new(detail)).await?;
         conclude(ctx, plan, flags).await
     })
 }
@@ -93,7 +95,7 @@ fn check_prefix(prefix: &[u8], flags: &Values) -> Result<(), Exit> {
 }
 
 /// The entries of the file, without the prefix.
-fn read(arguments: &Arguments, flags: &Values) -> keyfiles::Result<Sorted> {
+fn read(arguments: &Arguments, flags: &Values) -> keyfiles::Result<(Sorted, Gaps)> {
     let source = match &arguments.path {
         Some(path) => Source::open(path, arguments.format)?,
         None => Source::of_stream(Box::new(io::stdin()), arguments.format)?,
@@ -101,8 +103,9 @@ fn read(arguments: &Arguments, flags: &Values) -> keyfiles::Result<Sorted> {
     let is_stated = flags.is_given(FROM_PREFIX) || !source.format().has_whole_keys();
     let from = if is_stated { flags.get(FROM_PREFIX).as_bytes() } else { &arguments.prefix };
     let (mut sorter, mut keys, mut progress) = (Sorter::default(), 0u64, ProgressLine::default());
-    let (trims, mut lacks_values) = (flags.get(TRIM), source.format() == Format::Etcd);
-    source.read(&mut |Entry { mut key, line, mut value }| {
+    let (trims, prefix) = (flags.get(TRIM), &arguments.prefix);
+    let mut seem_whole = prefix.ends_with(b"/") && !flags.is_given(FROM_PREFIX) && is_stated;
+    let gaps = source.read(&mut |Entry { mut key, line, mut value }| {
         if !key.starts_with(from) {
             let (key, from) = (quote_bytes(&key), quote_bytes(from));
             return Err(Error::at(line, format!("the key {key} does not begin with {from}; see --from-prefix")));
@@ -113,34 +116,72 @@ fn read(arguments: &Arguments, flags: &Values) -> keyfiles::Result<Sorted> {
         }
         while trims && value.pop_if(|last| matches!(last, b'\n' | b'\r')).is_some() {}
         keys += 1;
-        lacks_values &= value.is_empty();
+        seem_whole &= key.starts_with(prefix) || key.starts_with(b"/");
         if keys % 100 == 0 {
             progress.show_text(&format!("reading: {keys} keys"), false);
         }
         sorter.push(Entry { key, line, value })
     })?;
-    if keys == 0 && flags.get(PRUNE) && !flags.get(FORCE) {
-        return Err(Error::Whole("it has no keys, so --prune would delete all with the prefix; add --force".into()));
-    }
-    if keys > 0 && lacks_values && !flags.get(FORCE) {
-        return Err(Error::Whole("all values are empty, as after get --keys-only; to write them, add --force".into()));
-    }
-    if keys == 0 {
-        cli::errln!("Warning: the input has no keys.");
-    }
-    sorter.finish()
+    drop(progress);
+    check_content(keys, seem_whole, &gaps, flags)?;
+    warn_of_hidden(&gaps);
+    Ok((sorter.finish()?, gaps))
 }
 
-/// Walks file and cluster side by side, and shows each difference.
+/// Refuses what is probably a slip if it would lose keys or values, and otherwise warns of it.
+fn check_content(keys: u64, seem_whole: bool, gaps: &Gaps, flags: &Values) -> keyfiles::Result<()> {
+    let prunes = flags.get(PRUNE);
+    let (doubt, is_grave) = if gaps.lacks_values {
+        ("all values are empty, as after get --keys-only", true)
+    } else if gaps.lacks_keys {
+        ("it lists fewer keys than its \"count\", as after get --count-only or a filter", prunes || keys == 0)
+    } else if keys == 0 {
+        ("it has no keys", prunes)
+    } else if seem_whole {
+        (
+            "all its keys begin with the prefix or with /, and would get the prefix before that (see --from-prefix)",
+            prunes,
+        )
+    } else {
+        return Ok(());
+    };
+    if is_grave && !flags.get(FORCE) {
+        let risk = if prunes && !gaps.lacks_values { ", so --prune may delete keys by mistake" } else { "" };
+        return Err(Error::Whole(format!("{doubt}{risk}; if that is meant, add --force")));
+    }
+    cli::errln!("Warning: check the input: {doubt}.");
+    Ok(())
+}
+
+fn warn_of_hidden(Gaps { hidden, .. }: &Gaps) {
+    if hidden.is_empty() {
+        return;
+    }
+    let names = hidden.iter().take(HIDDEN_SHOWN_MAX).map(|key| quote_bytes(key)).collect::<Vec<_>>().join(", ");
+    let others = hidden.len().saturating_sub(HIDDEN_SHOWN_MAX);
+    let others = if others > 0 { format!(" and {others} more") } else { String::new() };
+    cli::errln!(
+        "Warning: hidden files are ignored, and their keys stay as they are: {names}{others}.\n\
+         To import one, write %2E for the first dot of its name."
+    );
+}
+
+/// Walks file and cluster side by side, and shows each difference. `pruning` is set if other keys are to be deleted.
 async fn compare(
     mut entries: Sorted,
     (mut pages, mut newest): (Pages<'_>, Option<Pages<'_>>),
     arguments: &Arguments,
-    prunes: bool,
+    pruning: Option<&Gaps>,
     mut diff: Diff,
 ) -> Result<Plan, Exit> {
     let mut plan = Plan::new(pages.revision());
+    let prunes = pruning.is_some();
     let mut note = async |mut change: Change| {
+        if let (Change::Delete(old), Some(gaps)) = (&change, pruning)
+            && old.key.strip_prefix(&arguments.prefix[..]).is_some_and(|key| gaps.hides(key))
+        {
+            return Ok(());
+        }
         if let Some(newest) = &mut newest {
             change = unless_done(change, newest, plan.revision).await?;
         }
@@ -207,10 +248,10 @@ async fn conclude(ctx: &Context, plan: Plan, flags: &Values) -> Result<(), Exit>
     ))?;
     let ops_max = flags.get(MAX_TXN_OPS) as usize;
     if !apply::fits_one_transaction(&plan, ops_max) {
-        cli::print(
-            "This is too much for one transaction, so clients can see a part of the changes.\n\
-             If the import is interrupted, run it again.\n",
-        )?;
+        let advice = if flags.get(DRY_RUN) { "" } else { "If the import is interrupted, run it again.\n" };
+        cli::print(&format!(
+            "This is too much for one transaction, so clients can see a part of the changes.\n{advice}"
+        ))?;
     }
     if flags.get(DRY_RUN) {
         return Err(Exit::silent(DIFFERS));

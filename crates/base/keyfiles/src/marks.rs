@@ -1,0 +1,40 @@
+//! The marks at both ends of an export. Half of a file of YAML or JSON Lines is valid, and an import that prunes would
+//! delete the other half. So the first line promises a last one. A file without the promise needs no marks.
+
+use crate::{Error, Result};
+
+pub const YAML_FIRST: &str = "# Exported keys; incomplete without the line \"# End of export\".";
+pub const YAML_LAST: &str = "# End of export";
+/// In JSON Lines, fields of the first and last key, since programs expect a key in each line.
+pub const FIRST_FIELD: &str = "first";
+pub const LAST_FIELD: &str = "last";
+
+/// Only counts, because people sort and join files, and add keys at the end.
+#[derive(Default)]
+pub struct Marks {
+    pub first: u64,
+    pub last: u64,
+}
+
+impl Marks {
+    /// An indented mark may be part of a value.
+    pub fn note_yaml(&mut self, line: &str) {
+        self.first += u64::from(line.trim_end() == YAML_FIRST);
+        self.last += u64::from(line.trim_end() == YAML_LAST);
+    }
+
+    pub fn check_yaml(&self, line: u64) -> Result<()> {
+        self.check(line, &format!("the line \"{YAML_LAST}\""), "its first line")
+    }
+
+    pub fn check_fields(&self, line: u64) -> Result<()> {
+        self.check(line, &format!("a line with \"{LAST_FIELD}\":true"), &format!("\"{FIRST_FIELD}\":true"))
+    }
+
+    fn check(&self, line: u64, last: &str, first: &str) -> Result<()> {
+        if self.first <= self.last {
+            return Ok(());
+        }
+        Err(Error::at(line, format!("the export is cut off, since it lacks {last}; if that is meant, remove {first}")))
+    }
+}
