@@ -1,7 +1,7 @@
 //! The search call, and `etcdctl search`.
 
 use crate::auth::{self, Caller, DENIED, error_of};
-use crate::common::{Server, etcdctl, put};
+use crate::common::{Server, etcdctl, http, put, until};
 use crate::proxies::Proxy;
 use client::rpc::etcdserverpb::auth_client::AuthClient;
 use client::rpc::quoratepb::search_client::SearchClient;
@@ -157,4 +157,42 @@ async fn the_namespace_of_a_proxy_is_neither_searched_nor_left() {
     assert_eq!(keys(&channel, SearchRequest { limit: 1, ..of("") }).await, ["db", "url"]);
     assert_eq!(keys(&channel, of("app")).await, [""; 0]);
     assert_eq!(keys(&channel, SearchRequest { regex: true, ..of("^u") }).await, ["url"]);
+}
+
+/// The sum of the metrics whose lines contain all of these.
+fn metric(server: &Server, parts: &[&str]) -> usize {
+    let page = http(server.port, "GET", "/metrics").1;
+    let lines = page.lines().filter(|line| !line.starts_with('#') && parts.iter().all(|part| line.contains(part)));
+    lines.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum::<f64>() as usize
+}
+
+#[tokio::test]
+async fn searches_leave_others_their_turn_and_end_with_their_caller() {
+    const SEARCHES: usize = 200;
+    // The budget has room for two pages at a time.
+    let (server, _scratch) = start(&["--bcrypt-cost=4", "--response-memory-budget=10MiB"]).await;
+    for number in 0..16 {
+        put(&mut server.kv().await, &format!("app/large/{number}"), vec![b'.'; 1 << 20]).await.expect("put");
+    }
+    let (root, channel) = (auth::enable(&server).await, server.channel().await);
+    auth::add(&mut AuthClient::new(channel.clone()), &root, "ann", Type::Read, ("app/", "app0")).await;
+    let (ann, hers) = (auth::login(&server, "ann", "ann-pw").await.expect("ann logs in"), server.channel().await);
+    let mut searches = tokio::task::JoinSet::new();
+    for _ in 0..SEARCHES {
+        let request = ann.ask(SearchRequest { key: "app/".into(), range_end: "app0".into(), ..of("absent") });
+        let mut client = SearchClient::new(hers.clone());
+        searches.spawn(async move { client.search(request).await });
+    }
+    let started = || metric(&server, &["grpc_server_started_total", "quoratepb.Search"]);
+    let ended = |code: &str| metric(&server, &["grpc_server_handled_total", "quoratepb.Search", code]);
+    until("all searches have begun", async || (started() == SEARCHES).then_some(())).await;
+    let small = SearchRequest { key: "db".into(), ..of("x") };
+    assert_eq!(page(&channel, &root, small).await.expect("another caller's turn").hits.len(), 1);
+    searches.shutdown().await;
+    until("all searches have ended", async || (ended("") == SEARCHES + 1).then_some(())).await;
+    // Had the other caller waited for them, or had they gone on, none would count as cancelled.
+    let (cancelled, finished) = (ended("Canceled"), ended("\"OK\""));
+    assert!(cancelled > SEARCHES / 2 && cancelled + finished == SEARCHES + 1, "{cancelled} and {finished}");
+    let is_free = async || (metric(&server, &["quorate_overload_memory_reserved_bytes"]) < 1 << 20).then_some(());
+    until("their memory is free", is_free).await;
 }
