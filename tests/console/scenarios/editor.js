@@ -101,6 +101,14 @@ export default function () {
     assert.equal(await member.get("app/shop"), YAML_VALUE.replace("banner", "    surname: us\r\nbanner"));
   });
 
+  test("YAML is indented on request, and keeps its comments, values and line ends", async () => {
+    await edit("app/wide.yaml", YAML_VALUE.replace(/^ +/gm, "$&$&").replace("- ", "-   "));
+    await tab.press("Indent");
+    await tab.page.waitForFunction(() => document.querySelector("textarea").value.includes("\n  - name"));
+    await save();
+    assert.equal(await member.get("app/wide.yaml"), YAML_VALUE);
+  });
+
   test("the colours lie exactly under the text, however it wraps", async () => {
     await edit("app/wrapped.json", `[${Array.from({ length: 60 }, (_, i) => `\t"${"wörd-鍵 ".repeat(i)}${"x".repeat(3 * i)}"`).join(",\n")}]\n`);
     for (const width of [375, 700, 1280]) {

@@ -41,6 +41,22 @@ export default function () {
     await tab.press(item);
   }
 
+  async function exported(format) {
+    await tab.role("radio", format).check();
+    const [download] = await Promise.all([tab.page.waitForEvent("download"), tab.press("Export")]);
+    return readFileSync(await download.path());
+  }
+
+  function ofEtcdctl(prefix, format) {
+    const flags = [`--endpoints=${member.url}`, "--user=app:app-pw", `--format=${format}`];
+    return execFileSync(join(options.ours, "etcdctl"), ["export", prefix, ...flags], { stdio: "pipe", maxBuffer: 8 << 20 });
+  }
+
+  async function review(name, content) {
+    await tab.page.getByLabel("File", { exact: true }).setInputFiles({ name, mimeType: "text/plain", buffer: Buffer.from(content) });
+    await tab.press("Review changes");
+  }
+
   test("a search finds text and patterns in pages of one revision, within the user's rights", async () => {
     await member.putAll([["app/shop/db", '{"host":"DB-7.example",\n"pool":20}'], ["app/db-7/port", "5432"], ["app/mail", "<b>db-8</b>"], ["private/db", "db-7"]]);
     await member.putAll(under("app/many/", numbered(120)));
@@ -92,12 +108,18 @@ export default function () {
     await member.putAll(under("app/b/", numbered(100)));
     const all = await stored("app/b/");
     await more({ prefix: "app/b/" }, "Rename");
+    await tab.fill("New prefix", "app/c");
+    await tab.press("Review changes");
+    await tab.sees("The prefix ends without a separator");
+    await tab.inspect("rename-warning");
+    await tab.press("Back");
     await tab.fill("New prefix", "app/c/");
     await tab.press("Review changes");
     await tab.sees("This takes 2 transactions");
+    await member.put("app/b/late", "new");
     await tab.press("Rename 105 keys");
-    await tab.sees("Renamed 105 keys");
-    assert.deepEqual([await stored("app/b/"), await stored("app/c/")], [[], all]);
+    await tab.sees("Renamed 105 keys. app/b/ still has 1 key");
+    assert.deepEqual([await stored("app/b/"), await stored("app/c/")], [[["late", "new"]], all]);
     await more({ key: "app/c/crlf" }, "Rename");
     await tab.fill("New key", "app/renamed");
     for (const name of ["Review changes", "Rename 1 key"]) await tab.press(name);
@@ -110,20 +132,21 @@ export default function () {
     const original = await stored("app/out/");
     await more({ prefix: "app/out/" }, "Export");
     await tab.inspect("export");
-    const [download] = await Promise.all([tab.page.waitForEvent("download"), tab.press("Export")]);
-    const file = readFileSync(await download.path());
+    const file = await exported("YAML");
+    await more({ prefix: "app/out/" }, "Export");
+    assert.deepEqual([file, await exported("JSON")], [ofEtcdctl("app/out/", "yaml"), ofEtcdctl("app/out/", "json")]);
 
     await member.putAll(under("app/in/", [["crlf", "a\nb\n"], ["empty", ""], ...numbered(11)]));
-    async function review(buffer) {
-      await tab.page.getByLabel("File", { exact: true }).setInputFiles({ name: "keys.json", mimeType: "application/json", buffer });
-      await tab.press("Review changes");
-    }
     await more({ prefix: "app/in/" }, "Import");
     await tab.role("checkbox", /^Delete the keys/).check();
-    await review(Buffer.from('{"a": 1,\n"a": 2}'));
-    await tab.sees("Line 2 of the file");
+    await review("half.yaml", file.subarray(0, file.lastIndexOf("# End")));
+    await tab.sees("the export is cut off");
+    await review("consul.json", '[{"key": "other/a", "flags": 0, "value": "MQ=="}]');
+    await tab.sees("“other/a” does not begin with the prefix");
+    await review("twice.env", "a=1\na=2");
+    await tab.sees("Line 2: duplicate key");
     await tab.inspect("import");
-    await review(file);
+    await review("keys.yaml", file);
     await tab.sees("1 overwritten, 11 deleted, 5 new, 1 unchanged");
     await tab.inspect("import-review");
     await tab.press("Change 17 keys");
@@ -133,8 +156,21 @@ export default function () {
     await tab.sees("17 keys changed");
     assert.deepEqual(await stored("app/in/"), original);
     assert.equal((await member.call("kv/range", { key: base64("app/in/empty") })).kvs[0].version, "1");
-    const flags = [`--endpoints=${member.url}`, "--user=app:app-pw", "--format=json"];
-    assert.deepEqual(file, execFileSync(join(options.ours, "etcdctl"), ["export", "app/out/", ...flags], { stdio: "pipe" }));
+  });
+
+  test("keys that are more than a request holds are exported, and imported as JSON", async () => {
+    for (const name of "abc") await member.put(`app/large/${name}`, `${name.repeat(400_000)}\n# line`);
+    await more({ prefix: "app/large/" }, "Export");
+    assert((await exported("YAML")).equals(ofEtcdctl("app/large/", "yaml")));
+    await more({ prefix: "app/large/" }, "Import");
+    await tab.fill("Under the prefix", "app/large2/");
+    await review("keys.yaml", ofEtcdctl("app/large/", "yaml"));
+    await tab.sees("use etcdctl import");
+    await review("keys.json", ofEtcdctl("app/large/", "json"));
+    await tab.press("Change 3 keys");
+    await tab.sees("3 keys changed");
+    assert(ofEtcdctl("app/large2/", "json").equals(ofEtcdctl("app/large/", "json")));
+    for (const prefix of ["app/large/", "app/large2/"]) await member.call("kv/deleterange", { key: base64(prefix), range_end: base64(`${prefix}z`) });
   });
 
   test("many keys go only after their prefix is typed, and are found again without a revision", async () => {

@@ -32,6 +32,17 @@ export default function () {
     await tab.sees("raise client_max_body_size");
   });
 
+  test("a location without its slash works or says why not, and an ended login of the proxy is named", async (t) => {
+    await watches(await Tab.open(t, { console: `${nginx.origin}/slashes` }), "slashes");
+    const tab = await Tab.open(t, { console: `${nginx.origin}/expiring` });
+    await tab.visit("overview");
+    await tab.page.context().addCookies([{ name: "expired", value: "1", url: nginx.origin }]);
+    await tab.sees("A proxy asks for its login");
+    const other = await tab.page.context().newPage();
+    await other.goto(`${nginx.origin}/rewritten`);
+    await other.getByText("its address must end with a slash").waitFor();
+  });
+
   test("the proxy's password and the console's login work together, also after a token has ended", async (t) => {
     await member.addUser("root");
     await member.addUser("app", { type: "READWRITE", key: "app/", end: "app0" });

@@ -24,6 +24,12 @@ export async function startNginx(member) {
       server {
         listen 127.0.0.1:${port};
         location /bare/ { proxy_pass ${member.console}/; }
+        location /slashes { proxy_pass ${member.console}/; }
+        location /rewritten { rewrite ^/rewritten/?(.*) /$1 break; proxy_pass ${member.console}; }
+        location /expiring/ {
+          if ($cookie_expired) { return 302 /sign-in; }
+          proxy_pass ${member.console}/;
+        }
         location /etcd/ {
           proxy_pass ${member.console}/;
           include ${ROOT}/etc/nginx/proxy_params;

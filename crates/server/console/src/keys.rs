@@ -52,7 +52,7 @@ pub struct DeletedRequest {
 
 #[derive(Deserialize)]
 #[serde(try_from = "String")]
-struct Base64(Bytes);
+pub struct Base64(pub Bytes);
 
 impl TryFrom<String> for Base64 {
     type Error = String;

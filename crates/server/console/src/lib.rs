@@ -7,6 +7,8 @@
 
 mod files;
 mod guard;
+mod indent;
+mod keyfile;
 mod keys;
 mod maintenance;
 mod members;
@@ -21,7 +23,7 @@ use access::connection::{ConnInfo, GatewayName};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::{Extensions, HeaderMap, Method, Response, StatusCode, header};
+use axum::http::{Extensions, HeaderMap, Method, Response, StatusCode, Uri, header};
 use config::Config;
 use doctor::Doctor;
 use grpc::Services;
@@ -96,6 +98,7 @@ async fn serve(State(console): State<Arc<Console>>, mut request: Request) -> Res
     if let Some(name) = request.extensions_mut().remove::<ConnInfo>().and_then(|conn| conn.common_name) {
         request.extensions_mut().insert(GatewayName(name));
     }
+    merge_leading_slashes(request.uri_mut());
     let has_token_header = token::move_to_authorization(request.headers_mut());
     let mut response = console.route(request).await;
     if has_token_header {
@@ -103,6 +106,16 @@ async fn serve(State(console): State<Arc<Console>>, mut request: Request) -> Res
     }
     guard::mark(response.headers_mut());
     response
+}
+
+/// nginx sends `//` for `location /etcd` with `proxy_pass http://host/`.
+fn merge_leading_slashes(uri: &mut Uri) {
+    let Some(rest) = uri.path_and_query().and_then(|target| target.as_str().strip_prefix("//")) else { return };
+    let mut parts = uri.clone().into_parts();
+    parts.path_and_query = format!("/{}", rest.trim_start_matches('/')).parse().ok();
+    if let Ok(merged) = Uri::from_parts(parts) {
+        *uri = merged;
+    }
 }
 
 impl Console {
@@ -165,6 +178,9 @@ impl Console {
             "/api/history" => keys::history(self, &caller, self.parse(&caller, body).await?).await,
             "/api/deleted" => keys::deleted(self, &caller, self.parse(&caller, body).await?).await,
             "/api/check-yaml" => yaml::check(self, &caller, self.parse(&caller, body).await?).await,
+            "/api/indent-yaml" => yaml::indent(self, &caller, self.parse(&caller, body).await?).await,
+            "/api/read-file" => keyfile::read(self, &caller, self.parse(&caller, body).await?).await,
+            "/api/write-yaml" => keyfile::write(self, &caller, self.parse(&caller, body).await?).await,
             "/api/common-flags" => session::common_flags(self, &caller).await,
             "/api/move-leader" => maintenance::move_leader(self, &caller, self.parse(&caller, body).await?).await,
             "/api/defragment" => maintenance::defragment(self, &caller, self.parse(&caller, body).await?).await,

@@ -1,4 +1,4 @@
-//! `/api/check-yaml`: the first fault of a text that is being edited. Browsers have no parser of YAML.
+//! `/api/check-yaml` and `/api/indent-yaml`, for a text that is being edited. Browsers have no parser of YAML.
 //!
 //! The check follows the parser's events and builds no tree, so aliases are not expanded and nesting needs no stack.
 
@@ -14,25 +14,48 @@ use tokio::sync::Semaphore;
 use tonic::Status;
 
 const TEXT_KIB_MAX: usize = 128;
-/// The parser may hold a token for each byte. One check at a time bounds that memory.
+/// The parser may hold a token for each byte. One text at a time bounds that memory.
 static TURN: Semaphore = Semaphore::const_new(1);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct CheckRequest {
+pub struct TextRequest {
     text: String,
 }
 
-pub async fn check(console: &Console, caller: &Caller, CheckRequest { text }: CheckRequest) -> Result<Value, Status> {
+/// Runs a parser for a user, away from the threads of clients.
+pub async fn parse_in_turn<T: Send + 'static>(
+    console: &Console,
+    caller: &Caller,
+    parse: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Status> {
     caller.credentials().require(&console.handle, Method::Status.privilege()).await.map_err(status)?;
-    if text.len() > TEXT_KIB_MAX << 10 {
-        return Err(Status::invalid_argument(format!("YAML is checked up to {TEXT_KIB_MAX} KiB")));
-    }
     let turn = TURN.acquire().await;
-    let fault = on_reader_thread(move || {
+    let parsed = on_reader_thread(move || {
         let _turn = turn;
-        read(&text).err()
+        parse()
     });
+    Ok(parsed.await?)
+}
+
+impl TextRequest {
+    fn bounded(self) -> Result<String, Status> {
+        if self.text.len() > TEXT_KIB_MAX << 10 {
+            return Err(Status::invalid_argument(format!("YAML is checked up to {TEXT_KIB_MAX} KiB")));
+        }
+        Ok(self.text)
+    }
+}
+
+/// The text is `null` if it can't be indented without changing a value.
+pub async fn indent(console: &Console, caller: &Caller, request: TextRequest) -> Result<Value, Status> {
+    let text = request.bounded()?;
+    Ok(json!({ "text": parse_in_turn(console, caller, move || super::indent::indent(&text)).await? }))
+}
+
+pub async fn check(console: &Console, caller: &Caller, request: TextRequest) -> Result<Value, Status> {
+    let text = request.bounded()?;
+    let fault = parse_in_turn(console, caller, move || read(&text).err());
     let problem = fault.await?.map(|fault| {
         let (place, message) = (fault.marker(), fault.info());
         json!({ "line": place.line(), "column": place.col() + 1, "message": message })

@@ -113,7 +113,11 @@ export class Editor {
     const tool = (label, indent) => button(label, () => this.#layOut(indent), { class: "small" });
     this.#showFormat();
     this.#area.draw(this.#format);
-    update(this.#tools, this.#format === "JSON" && [tool("Indent", "  "), tool("One line", "")]);
+    update(
+      this.#tools,
+      this.#format === "JSON" && [tool("Indent", "  "), tool("One line", "")],
+      this.#format === "YAML" && button("Indent", () => this.#indentYaml(), { class: "small" }),
+    );
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => this.#check(), CHECK_MS);
   }
@@ -123,6 +127,20 @@ export class Editor {
     const problem = jsonProblem(this.control.value);
     if (problem) this.#area.goTo(problem);
     else this.#area.replaceAll(layOut(this.control.value, indent));
+  }
+
+  async #indentYaml() {
+    const before = this.control.value;
+    try {
+      const problem = await problemOf("YAML", before);
+      if (problem) return this.#area.goTo(problem);
+      const { text } = await call("api/indent-yaml", { text: before }, undefined, 10_000);
+      if (text === null) throw new Error("This text can't be indented without changing a value.");
+      if (before === this.control.value) this.#area.replaceAll(text);
+    } catch (error) {
+      clearTimeout(this.#timer);
+      this.#say("bad", explain(error));
+    }
   }
 
   async #check() {

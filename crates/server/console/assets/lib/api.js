@@ -2,8 +2,9 @@
 
 /** @import { Responses, Session } from "./types.js" */
 
-/** gRPC status codes, and one of our own for a member that does not answer. */
+/** gRPC status codes, and our own for a member that does not answer and for a proxy that wants a login. */
 export const Code = {
+  PROXY_LOGIN: -2,
   NO_ANSWER: -1,
   INVALID: 3,
   DENIED: 7,
@@ -89,7 +90,8 @@ async function post(path, body, signal) {
   };
   // A relative address would inherit a password in the page's, which `fetch` refuses.
   const url = new URL(path, location.origin + location.pathname);
-  const response = await fetch(url, { method: "POST", headers, body: JSON.stringify(body), signal }).catch((error) => {
+  const request = { method: "POST", headers, body: JSON.stringify(body), signal };
+  const response = await fetch(url, { ...request, redirect: "manual" }).catch((error) => {
     throw noAnswer(error, signal);
   });
   if (response.ok) return response;
@@ -98,6 +100,8 @@ async function post(path, body, signal) {
   // A proxy in between answers in a form of its own.
   const failure = await response.json().catch(() => ({}));
   const { code, message } = typeof failure.error === "object" ? failure.error : failure;
+  if (code === undefined && (response.type === "opaqueredirect" || response.status === 401))
+    throw new ApiError(Code.PROXY_LOGIN, "a proxy asks for its login; open the console in another tab to log in there");
   throw new ApiError(code ?? Code.NO_ANSWER, message ?? `the answer has the HTTP status ${response.status}`);
 }
 

@@ -1,4 +1,5 @@
 // Keys in a file of JSON, exactly as `etcdctl export` writes it and `etcdctl import` reads it (docs/configuration.md).
+// The page does this itself, because such a file may be larger than a request.
 
 import { escaped, fromBase64, fromText, toBase64, toText } from "./bytes.js";
 import { parseJson } from "./document.js";
@@ -79,7 +80,7 @@ function collectFields(fields, path, keys) {
 const LINES = /^\s*\{[ \t]*"(?:key|value)(?:_base64)?":[^\n]*"(?:key|value)(?:_base64)?":/;
 
 const otherFormat = () =>
-  new Error("The console reads a JSON object of keys and values. For other formats, use etcdctl import.");
+  new Error("A file of this size must be a JSON object of keys and values. For other formats, use etcdctl import.");
 
 /** The values by their names. Throws if anything is wrong. @param {Uint8Array} file */
 export function readKeys(file) {

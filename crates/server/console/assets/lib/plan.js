@@ -17,7 +17,7 @@ import { readRange, toEntry, wireRange } from "./store.js";
 export const [KEYS_MAX, BYTES_MAX] = [100_000, 64 << 20];
 const PAGE_KEYS = 1000;
 /** In base64, this stays below the 1 MiB that nginx accepts by default. */
-const TRANSACTION_BYTES_MAX = 700_000;
+export const TRANSACTION_BYTES_MAX = 700_000;
 /** The field names and numbers of one comparison and one put. */
 const WRITE_OVERHEAD = 150;
 

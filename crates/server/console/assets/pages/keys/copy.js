@@ -3,11 +3,12 @@
 import { escaped } from "../../lib/bytes.js";
 import { plural } from "../../lib/format.js";
 import { readAll, readEach, transactions } from "../../lib/plan.js";
+import { readRange } from "../../lib/store.js";
 import { h } from "../../ui/dom.js";
 import { ESCAPES_HINT, field, input, keyIn, openDialog } from "../../ui/forms.js";
 import { report } from "../../ui/parts.js";
 import { describeRange } from "../../ui/ranges.js";
-import { reviewStep } from "./review.js";
+import { reviewStep, separatorWarning } from "./review.js";
 
 /** @import { Bytes, KeyRange } from "../../lib/bytes.js" */
 /** @import { Change } from "../../lib/plan.js" */
@@ -43,6 +44,14 @@ async function plan(verb, range, to, signal) {
   return { changes, equal: entries.length - changes.length };
 }
 
+/** A sentence on the keys that came after the review, if any. @param {KeyRange} range @param {Change[]} changes */
+async function leftBehind(range, changes) {
+  // The renaming has succeeded even if this fails.
+  const now = await readRange(range, { count_only: true, serializable: false }).catch(() => ({ count: 0 }));
+  const added = now.count - changes.filter(([{ key }]) => key.startsWith(range.key)).length;
+  return added > 0 ? ` ${escaped(range.key)} still has ${plural(added, "key")} that somebody added meanwhile.` : "";
+}
+
 /** @param {"Copy" | "Rename"} verb @param {KeyRange} range A key, or a prefix that is not empty. @param {Context} context */
 export function copyKeys(verb, range, context) {
   const noun = range.end ? "prefix" : "key";
@@ -52,11 +61,14 @@ export function copyKeys(verb, range, context) {
     if (to === range.key) throw new Error(`Enter another ${noun}.`);
     const { changes, equal } = await plan(verb, range, to, dialog.signal);
     /** @param {boolean} isComplete */
-    function finish(isComplete) {
+    async function finish(isComplete) {
       context.changed(isComplete ? to : undefined, noun === "prefix");
-      if (isComplete) report(`${verb === "Copy" ? "Copied" : "Renamed"} ${plural(changes.length, "key")}.`);
+      if (!isComplete) return;
+      const rest = verb === "Rename" && range.end ? await leftBehind(range, changes) : "";
+      report(`${verb === "Copy" ? "Copied" : "Renamed"} ${plural(changes.length, "key")}.${rest}`);
     }
-    return reviewStep(changes, { verb, equal, dialog, finish });
+    const step = reviewStep(changes, { verb, equal, dialog, finish });
+    return { ...step, body: [range.end && /[^a-z\d]$/i.test(range.key) && separatorWarning(to), step.body] };
   }
   const effect = verb === "Copy" ? "." : ". The history stays with the old name, and watchers of that see a deletion.";
   const body = [

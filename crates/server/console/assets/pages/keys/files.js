@@ -1,17 +1,18 @@
 // Exports keys to a file, and imports one after showing what differs.
 
 import { escaped, prefixRange } from "../../lib/bytes.js";
+import { readFile, writeYaml } from "../../lib/convert.js";
 import { count, plural } from "../../lib/format.js";
-import { readKeys, writeKeys } from "../../lib/keyfile.js";
+import { writeKeys } from "../../lib/keyfile.js";
 import { BYTES_MAX, KEYS_MAX, readAll, readEach, tooMuch } from "../../lib/plan.js";
 import { etcdctl } from "../../lib/shell.js";
-import { h } from "../../ui/dom.js";
+import { h, update } from "../../ui/dom.js";
 import { download } from "../../ui/download.js";
-import { checkbox, field, input, keyIn, openDialog } from "../../ui/forms.js";
+import { checkbox, choice, field, input, keyIn, openDialog } from "../../ui/forms.js";
 import { command, report } from "../../ui/parts.js";
 import { describeRange, keyText } from "../../ui/ranges.js";
 import { prefixConfirmation } from "./delete.js";
-import { reviewStep } from "./review.js";
+import { reviewStep, separatorWarning } from "./review.js";
 
 /** @import { Bytes, KeyRange } from "../../lib/bytes.js" */
 /** @import { Change } from "../../lib/plan.js" */
@@ -19,15 +20,26 @@ import { reviewStep } from "./review.js";
 
 /** @param {KeyRange} range A key or a prefix. @param {Bytes} prefix Is left out of the names in the file. */
 export function exportKeys(range, prefix) {
+  let extension = ".yaml";
   async function run() {
     const { entries, revision } = await readAll(range, dialog.signal);
-    download(range.key, ".json", writeKeys(entries.map(({ key, value }) => [key.slice(prefix.length), value])));
+    /** @type {[Bytes, Bytes][]} */
+    const pairs = entries.map(({ key, value }) => [key.slice(prefix.length), value]);
+    download(range.key, extension, extension === ".json" ? writeKeys(pairs) : await writeYaml(pairs, dialog.signal));
     report(`Exported ${plural(entries.length, "key")} of revision ${count(revision)}.`);
   }
+  const equivalent = h("div", { hidden: !range.end });
+  /** @param {string} format */
+  function choose(format) {
+    extension = `.${format.toLowerCase()}`;
+    update(equivalent, command(etcdctl("export", prefix, `keys${extension}`)));
+  }
+  choose("YAML");
   const body = [
-    h("p", {}, "This saves ", describeRange(range), " as a file of JSON, without leases and history."),
+    h("p", {}, "This saves ", describeRange(range), " in a file, without leases and history."),
     prefix && h("p", {}, "The names in it leave out ", keyText(prefix), ", so it can be imported under any prefix."),
-    range.end && command(etcdctl("export", prefix, "keys.json")),
+    h("div", {}, choice("Format", ["YAML", "JSON"], "YAML", choose)),
+    equivalent,
   ];
   const dialog = openDialog({ title: "Export", body, confirm: "Export", run });
 }
@@ -52,7 +64,7 @@ async function plan(wanted, pruned, signal) {
 
 /** @param {Bytes} start The prefix to offer. @param {Context} context */
 export function importKeys(start, context) {
-  const picker = h("input", { type: "file", required: true, accept: ".json,application/json" });
+  const picker = h("input", { type: "file", required: true });
   const [name, prune] = [input(escaped(start), { placeholder: "none" }), h("input", { type: "checkbox" })];
   async function run() {
     const [prefix, file] = [keyIn(name), picker.files?.[0]];
@@ -61,7 +73,11 @@ export function importKeys(start, context) {
     const content = await file.arrayBuffer().catch(() => {
       throw new Error("The file can't be read, or has changed. Choose it again.");
     });
-    const wanted = new Map([...readKeys(new Uint8Array(content))].map(([key, value]) => [prefix + key, value]));
+    const wanted = await readFile(file.name, new Uint8Array(content), {
+      prefix,
+      prunes: prune.checked,
+      signal: dialog.signal,
+    });
     if (wanted.size > KEYS_MAX) throw tooMuch();
     if (!wanted.size) throw new Error("The file has no keys.");
     if (wanted.has("")) throw new Error("The file has an empty name, which needs a prefix.");
@@ -76,10 +92,11 @@ export function importKeys(start, context) {
       reviewStep(changes, { verb: "Change", equal, dialog, finish }),
       prefixConfirmation(prefix, deleted),
     ];
-    return { ...step, body: [step.body, confirmation.element], run: async () => (confirmation.check(), step.run?.()) };
+    const body = [separatorWarning(prefix), step.body, confirmation.element];
+    return { ...step, body, run: async () => (confirmation.check(), step.run?.()) };
   }
   const body = [
-    field("File", picker, { hint: "JSON, as an export writes it. Nested objects become folders." }),
+    field("File", picker, { hint: "YAML, JSON, TOML or .env. Nested names become folders." }),
     field("Under the prefix", name),
     checkbox("Delete the keys under the prefix that the file lacks", prune),
   ];

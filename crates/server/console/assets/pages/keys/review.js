@@ -36,6 +36,11 @@ function row(change, open) {
   return h("details", { open, ontoggle }, h("summary", {}, badge(tone, name), title), difference);
 }
 
+/** A prefix that ends in a letter or digit has usually lost its slash. @param {string} prefix */
+export const separatorWarning = (prefix) =>
+  /[a-z\d]$/i.test(prefix) &&
+  notice("warn", "The prefix ends without a separator such as /, so the names are joined to its last word.");
+
 /**
  * @param {Change[]} changes
  * @param {{verb: string, equal?: number, dialog: Dialog, finish: (isComplete: boolean) => void}} options
