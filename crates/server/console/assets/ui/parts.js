@@ -133,10 +133,12 @@ export function command(text) {
     return h("p", { class: "muted" }, "A command line cannot name this key, because it contains a zero byte.");
   // A line must not break between the dashes of a flag and its name.
   const words = text.split(/(--[\w-]+)/).map((part, i) => (i % 2 ? h("span", {}, part) : part));
+  // Further breaks would look like those that the command has, so it scrolls instead.
+  const lines = { class: "lines", tabindex: 0, role: "group", "aria-label": "Command" };
   return h(
     "div",
     { class: "command" },
-    h("pre", {}, words),
+    h("pre", text.includes(" \\\n") ? lines : {}, words),
     button("Copy", copyCommand, { "aria-label": "Copy the command", class: "small" }),
   );
 }

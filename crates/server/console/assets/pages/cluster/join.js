@@ -109,7 +109,8 @@ function startCommand(joining, { members }, common) {
   const initialCluster = members.flatMap((member) => member.peer_urls.map((url) => `${nameOf(member)}=${url}`));
   const peers = quoteText(joining.peer_urls.join(","));
   return [
-    `etcd --name ${quoteText(nameOf(joining))} --initial-cluster-state existing`,
+    `etcd --name ${quoteText(nameOf(joining))}`,
+    "--initial-cluster-state existing",
     `--initial-cluster ${quoteText(initialCluster.join(","))}`,
     `--initial-advertise-peer-urls ${peers}`,
     `--listen-peer-urls ${quoteText(joining.peer_urls.map(listenUrl).join(","))}`,

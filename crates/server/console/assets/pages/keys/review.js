@@ -18,10 +18,11 @@ const KINDS = [
   ["Overwritten", "warn"],
   ["Deleted", "bad"],
   ["New", "ok"],
+  ["Renamed", "ok"],
 ];
 
 /** @param {Change} change */
-const kindOf = ([{ value, stored }]) => KINDS[value === null ? 1 : stored ? 0 : 2];
+const kindOf = ([{ value, stored }, source]) => KINDS[value === null ? 1 : stored ? 0 : source ? 3 : 2];
 
 /** The difference is made when the row is opened. @param {Change} change @param {boolean} open */
 function row(change, open) {
@@ -62,7 +63,7 @@ export function reviewStep(changes, { verb, equal = 0, dialog, finish }) {
   const amounts = KINDS.map(([name], i) => byKind[i].length && `${count(byKind[i].length)} ${name.toLowerCase()}`);
   const leased = changes.filter(([{ value, lease }]) => value !== null && lease !== "0").length;
   const body = [
-    h("p", {}, h("strong", {}, amounts.filter(Boolean).join(", ")), equal > 0 && muted(`, ${count(equal)} unchanged`)),
+    h("p", {}, h("strong", {}, amounts.filter(Boolean).join(", ")), equal > 0 && muted(`, ${count(equal)}\u00a0unchanged`)),
     list,
     leased > 0 && notice("info", `Leases are kept, so ${plural(leased, "key")} of these will end with one.`),
     parts > 1
