@@ -4,6 +4,9 @@ use std::io::{BufRead, BufReader, Read};
 use std::os::unix::fs::symlink;
 use std::process::Stdio;
 
+use testkit::http::Exchange;
+use testkit::ports::free_ports;
+
 use super::{Setup, exported, outcome};
 
 #[test]
@@ -174,4 +177,67 @@ fn the_hidden_files_of_a_mounted_secret_are_keys() {
     }
     assert!(!setup.ok("import p/ in --prune").contains("Warning"));
     assert_eq!(setup.pairs("p/"), [".dockerconfigjson", "a"].map(|key| (key.into(), "1".into())).into());
+}
+
+#[test]
+fn an_import_gets_along_with_quotas_and_limits() {
+    let setup = Setup::new(&[]);
+    setup.write("old.yaml", "a: 1\nb: 1\nc: 1");
+    setup.write("new.yaml", "x: 1\ny: 1\nz: 1");
+    setup.ok("limit set quota p/ --keys=4");
+    setup.ok("import p/ old.yaml");
+    setup.fails("import p/ new.yaml --prune --max-txn-ops 2", 1, "Nothing was written. --delete-first makes room");
+    setup.ok("import p/ new.yaml --prune --max-txn-ops 2 --delete-first");
+    assert_eq!(setup.pairs("p/").into_keys().collect::<Vec<_>>(), [b"x", b"y", b"z"]);
+    setup.ok(r#"put /quorate/limits/prefixes/slow/ {"writes_per_second":2,"when_exceeded":"refuse"}"#);
+    setup.write("six.yaml", "a: [1, 2, 3, 4, 5, 6]");
+    assert!(setup.ok("import slow/ six.yaml --max-txn-ops 2").contains("Wrote 6 changes in 3 transactions"));
+}
+
+#[test]
+fn a_denial_says_what_is_denied() {
+    let setup = Setup::new(&["--bcrypt-cost=4"]);
+    for words in [
+        "user add root:pw",
+        "user grant-role root root",
+        "user add ann:pw",
+        "role add web",
+        "role grant-permission web read p/ --prefix",
+        "role grant-permission web readwrite p/web/ --prefix",
+        "user grant-role ann web",
+        "auth enable",
+    ] {
+        setup.ok(words);
+    }
+    setup.write("a.yaml", "web/a: 1\nz: 1");
+    let denied = "permission denied for one of the keys from \"p/web/a\" to \"p/z\"\nNothing was written.\n";
+    setup.fails("import p/ a.yaml --user ann:pw", 1, denied);
+    for words in ["search x", "export q/", "import q/ a.yaml"] {
+        setup.fails(
+            &format!("{words} --user ann:pw"),
+            1,
+            "permission denied; name a prefix whose keys you may all read",
+        );
+    }
+}
+
+#[test]
+fn a_transaction_whose_answer_is_late_counts_once() {
+    let (folder, address) = (testkit::TempDir::new("late"), format!("127.0.0.1:{}", free_ports(1)));
+    let (script, program) = (folder.path().join("etcd"), crate::programs().join("etcd"));
+    // Another process writes it, since a file that a thread of this one has open can't be run.
+    let text = format!("#!/bin/sh\nGOFAIL_HTTP={address} exec '{}' \"$@\"\n", program.display());
+    let mut shell = testkit::process::command("sh");
+    assert_eq!(
+        outcome(shell.args(["-c", "printf %s \"$1\" >\"$2\" && chmod +x \"$2\"", "sh", &text]).arg(&script)).0,
+        0
+    );
+    let setup = Setup::of(&script, &[]);
+    setup.ok("put p/old 1");
+    setup.write("a.yaml", "a: 1\nb: ''");
+    let mut failpoints = Exchange::connect(&address).unwrap();
+    failpoints.request("127.0.0.1", "PUT", "/raftAfterSave", &[], Some(b"1*sleep(4500)")).unwrap();
+    assert_eq!(failpoints.head().unwrap(), 204);
+    let said = setup.ok("import p/ a.yaml --prune --command-timeout=4s");
+    assert!(said.contains("Wrote 3 changes in 1 transaction; the revision is 3."), "{said}");
 }

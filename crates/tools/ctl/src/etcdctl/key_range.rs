@@ -45,3 +45,8 @@ pub fn check_exclusive_flags(flags: &Values) -> Result<(), Exit> {
 pub fn parse_lease_id(text: &str) -> Result<i64, Exit> {
     parse_int(text, 16).map_err(|why| Exit::bad_args(format!("bad lease ID arg ({why}), expecting ID in Hex")))
 }
+
+/// The failure of a command that reads all keys with a prefix.
+pub fn prefix_denied(error: &client::Error) -> Exit {
+    Exit::error(format!("{error}; name a prefix whose keys you may all read"))
+}

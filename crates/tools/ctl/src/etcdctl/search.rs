@@ -7,12 +7,13 @@ use base64::engine::general_purpose::STANDARD;
 use cli::exit::Exit;
 use cli::{Command, Invocation};
 use client::methods;
+use proto::errors::ClientError;
 use proto::quoratepb::search_request::Target;
 use proto::quoratepb::{SearchHit, SearchRequest};
 
 use crate::archive::progress::ProgressLine;
 use crate::etcdctl::context::{self, Context};
-use crate::etcdctl::key_range::prefix_range;
+use crate::etcdctl::key_range::{prefix_denied, prefix_range};
 use crate::print::{Format, cell};
 
 cli::flags! {
@@ -129,6 +130,7 @@ fn explain(error: client::Error) -> Exit {
             Exit::error("this endpoint cannot search; only members that run Quorate can")
         }
         client::Error::Status { code: client::Code::InvalidArgument, text } => Exit::error(text),
+        denied if denied.known() == Some(ClientError::PermissionDenied) => prefix_denied(&denied),
         other => other.into(),
     }
 }

@@ -9,7 +9,7 @@ use keyfiles::{Entry, Error, Format, Gaps, Sorted, Sorter, Source};
 
 use super::diff::{Detail, Diff};
 use super::pages::Pages;
-use super::plan::{Change, Plan};
+use super::plan::{Change, Order, Plan};
 use super::{Arguments, FORMAT, apply, counted};
 use crate::archive::progress::ProgressLine;
 use crate::etcdctl::context::{self, Context};
@@ -20,6 +20,7 @@ cli::flags! {
     FORMAT.with_help("yaml, json, jsonl, folder, toml, env, etcd or consul (default: by the name and content)");
     DRY_RUN: bool = "dry-run", "false", "only show the differences; exit with 10 if there are any";
     PRUNE: bool = "prune", "false", "delete the keys with the prefix that the file lacks";
+    DELETE_FIRST: bool = "delete-first", "false", "with --prune, delete before the other changes, to stay within a quota";
     FROM_PREFIX: String = "from-prefix", "", "prefix of the keys in the file, which <prefix> replaces";
     TRIM: bool = "trim", "false", "remove line ends from the end of each value";
     DIFF: String = "diff", "values", "how much of the differences to show: values, keys or none";
@@ -256,7 +257,8 @@ async fn conclude(ctx: &Context, plan: Plan, flags: &Values) -> Result<(), Exit>
     if flags.get(DRY_RUN) {
         return Err(Exit::silent(DIFFERS));
     }
-    let done = apply::apply(ctx, plan, ops_max).await?;
+    let order = if flags.get(DELETE_FIRST) { Order::DeletionsFirst } else { Order::PutsFirst };
+    let done = apply::apply(ctx, plan, ops_max, order).await?;
     let (changes, transactions) = (counted(done.changes, "change"), counted(done.transactions, "transaction"));
     cli::print(&format!("Wrote {changes} in {transactions}; the revision is {}.\n", done.revision))
 }

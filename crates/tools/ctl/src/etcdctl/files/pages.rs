@@ -10,7 +10,7 @@ use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use proto::mvccpb::KeyValue;
 
 use crate::etcdctl::context::Context;
-use crate::etcdctl::key_range::prefix_range;
+use crate::etcdctl::key_range::{prefix_denied, prefix_range};
 
 /// A range can't be limited in bytes. The number of keys aims at this size, by the last page.
 const PAGE_BYTES: usize = 4 << 20;
@@ -75,6 +75,7 @@ impl<'a> Pages<'a> {
             Some(ClientError::Compacted) if self.total > 0 => {
                 Exit::error(format!("revision {} was compacted while it was read; try again", self.revision()))
             }
+            Some(ClientError::PermissionDenied) => prefix_denied(&error),
             _ => error.into(),
         })?;
         if self.request.revision <= 0 {

@@ -49,6 +49,14 @@ impl Change {
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Order {
+    /// A key that is renamed always has one of its names.
+    PutsFirst,
+    /// Needs no more of a quota than the result.
+    DeletionsFirst,
+}
+
 #[derive(Default)]
 pub struct Plan {
     /// The revision of the comparison.
@@ -62,7 +70,6 @@ pub struct Plan {
     /// Changes that the members may refuse for their size come first, so that nothing else is written then.
     oversized: Spool,
     puts: Spool,
-    /// Deletions come last, so that a key that is renamed always has one of its names.
     deletions: Spool,
 }
 
@@ -92,7 +99,11 @@ impl Plan {
     }
 
     /// An encoded transaction for each change. Several of them in a row are the encoding of one that does it all.
-    pub fn into_encoded(self) -> keyfiles::Result<impl Iterator<Item = keyfiles::Result<Vec<u8>>>> {
-        Ok(self.oversized.finish()?.chain(self.puts.finish()?).chain(self.deletions.finish()?))
+    pub fn into_encoded(self, order: Order) -> keyfiles::Result<impl Iterator<Item = keyfiles::Result<Vec<u8>>>> {
+        let (first, second) = match order {
+            Order::PutsFirst => (self.puts, self.deletions),
+            Order::DeletionsFirst => (self.deletions, self.puts),
+        };
+        Ok(self.oversized.finish()?.chain(first.finish()?).chain(second.finish()?))
     }
 }
