@@ -39,6 +39,7 @@ export function explain(error) {
   if (!(error instanceof ApiError)) return error instanceof Error ? error.message : String(error);
   const text = error.message.replace(/^(rpc error: .*?desc = )?(etcdserver: )?(mvcc: )?/, "").replace(/\.$/, "");
   if (text === "permission denied") return "Permission denied: none of your roles allows this.";
+  if (text === "invalid auth management") return "The user root and its role root must stay while logins are on.";
   const advice = error.code === Code.UNAVAILABLE ? " The overview shows whether the cluster has a leader." : "";
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}.${advice}`;
 }
