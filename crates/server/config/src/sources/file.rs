@@ -152,6 +152,10 @@ fn decode(index: usize, tree: &Tree, path: &[String], decoder: &mut Decoder<'_>)
             });
             Value::Words(texts.collect::<Result<_, _>>()?)
         }
+        // As on the command line, and as etcd's lists of URLs are written.
+        (SettingType::Words, Tree::Text(text)) if flag.since == "own" => {
+            Value::Words(text.split(',').map(str::trim).filter(|word| !word.is_empty()).map(str::to_owned).collect())
+        }
         (SettingType::Text, Tree::Text(text)) => Value::Text(text.clone()),
         // A size without a unit.
         (SettingType::Text, Tree::Number(_)) if flag.since == "own" => Value::Text(signed()?.to_string()),

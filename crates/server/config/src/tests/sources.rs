@@ -206,6 +206,14 @@ fn keys_without_effect_may_have_any_value() {
 }
 
 #[test]
+fn our_own_lists_may_be_one_text() {
+    let services = |text| config_of(from_file(text)).services;
+    let listed = services("listen-dns-urls: [udp://127.0.0.1:1, tcp://127.0.0.1:2]\ndns-services: [a, b]");
+    assert_eq!(services("listen-dns-urls: udp://127.0.0.1:1,tcp://127.0.0.1:2\ndns-services: a, b"), listed);
+    assert!(listed.dns.is_some());
+}
+
+#[test]
 fn invalid_files_are_refused_with_etcds_errors() {
     let decode = |what: &str| format!("error unmarshaling JSON: while decoding JSON: json: cannot unmarshal {what}");
     for (text, error) in [
