@@ -423,7 +423,7 @@ def service_fails(c: Cluster) -> None:
     c.ctl("service", "register", "job", "127.0.0.1:1", "--check=ttl:1h")
     put(c, "/quorate/services/job/typo", "{")
     c.follow(c.expect("service-down", "job"))
-    c.follow(c.expect("service-invalid"))
+    c.follow(c.expect("service-invalid", "/quorate/services/job/typo"))
     c.ctl("service", "heartbeat", "job", "127.0.0.1:1")
     c.ctl("service", "deregister", "job", "typo")
 

@@ -1,11 +1,12 @@
 """Health checks of mock services, and the rule for the networks that they may call."""
 
+import json
 import socket
 import subprocess
 from functools import partial
 
 from harness import eventually
-from world import FAST, Mock, World, contains, same, scenario
+from world import FAST, Mock, World, contains, metrics, same, scenario
 
 
 def register(w: World, id: str, address: str, check: str, *flags: str) -> None:
@@ -96,4 +97,18 @@ def a_member_that_reaches_no_service_takes_none_out(w: World) -> None:
     same(w.revision(), revision)
     mock.status = 500
     eventually("all fail", lambda: {each["status"] for each in w.listed().values()} == {"critical"})
+
+    def last_outputs() -> set[str]:
+        instances = json.loads(w.ctl("service", "get", "web", "-wjson"))["instances"]
+        return {(each["last_result"] or {}).get("output", "") for each in instances}
+
+    # Each member has the last results of its own checks. One that may call nothing reports that as its second opinion.
+    mock.text = "another cause"
+    refusal = "127.0.0.1 is outside of --service-check-networks"
+    eventually("the last outputs", lambda: all("another cause" in text or refusal in text for text in last_outputs()))
+    contains(w.ctl("service", "get", "web"), " critical: HTTP 500 Internal Server Error: another cause\nChange: ")
     same(w.revision(), revision + len(ids))
+    calls, failures = metrics(w.members[0], "service_checks_total", "service_checks_failed_total")
+    same(0 < failures < calls, True)
+    gauges = ["service_instances", "service_critical_instances", "services_down"]
+    eventually("the gauges", lambda: metrics(w.members[0], *gauges) == [len(ids), len(ids), 1])

@@ -7,7 +7,7 @@ import subprocess
 import urllib.error
 
 from harness import Failed, eventually
-from world import World, contains, dig, fetch, same, scenario
+from world import World, contains, dig, fetch, metrics, same, scenario
 
 
 def status_of(url: str, body: object = None, user: str = "") -> int:
@@ -46,6 +46,11 @@ def instances_come_and_go(w: World) -> None:
     same([status_of(f"{call}/http_sd?{name}=") for name in ["service", "tag"]], [400, 400])
     exported = [*w.listed().values(), {"service": "cache", "address": "::1", "port": 1}]
     same([line.split()[0] for line in w.ctl("service", "register", "--file=-", text=json.dumps(exported)).splitlines()], ["db", "cache"])
+    for port, tags in enumerate([["V2", "eu"], ["v2"]], 1):
+        fetch(f"{call}/register", {"instance": {"service": "web", "address": "::1", "port": port, "tags": tags}})
+    for query, ports in [("service=db&service=none&service=web&service=db", [5432, 1, 2]), ("tag=v2", [1, 2]), ("tag=v2&tag=eu", [1])]:
+        same([group["targets"] for group in json.loads(fetch(f"{call}/http_sd?{query}"))], [[f"[::1]:{port}"] for port in ports])
+    same(json.loads(w.ctl("service", "list", "-wjson"))["header"]["revision"], w.revision())
     same(status_of(f"{call}/deregister", {"service": "cache", "id": "[::1]:1"}), 200)
 
 
@@ -84,6 +89,9 @@ def bad_input_is_refused_and_bad_keys_hide_only_themselves(w: World) -> None:
     eventually("a deletion arrives", lambda: len(dig(w.dns_port(), "+short", "web.service.quorate").splitlines()) == 99)
     contains(dig(w.dns_port(), "+edns=1", "+noednsnegotiation", "web.service.quorate"), "BADVERS")
     contains(dig(w.dns_port(), "+header-only", "web.service.quorate"), "FORMERR")
+    requests, truncated, refused = metrics(w.members[0], "dns_requests_total", "dns_truncated_total", "dns_refused_total")
+    same((truncated > 0, refused, requests > truncated + refused), (True, 2, True))
+    same(dig(w.dns_port(), "+short", "+subnet=0", "+ednsopt=8:00000000", "quorate", "NS", "ns.dns.quorate"), "ns.dns.quorate.\n127.0.0.1\n")
 
 
 @scenario
@@ -133,6 +141,7 @@ def roles_restrict_services(w: World) -> None:
     url = f"{w.members[0].client}/v3/quorate/service/http_sd"
     asked = [("", ""), ("", "ann:wrong"), ("?service=db", "ann:a"), ("?servce=web", "ann:a"), ("?service=web", "ann:a")]
     same([status_of(url + query, user=user) for query, user in asked], [401, 401, 403, 400, 200])
+    same(status_of(f"{url}?service=web&service=zoo", user="ann:a"), 403)
     if "hidden" in fetch(url, headers={"Authorization": f"Basic {base64.b64encode(b'ann:a').decode()}"}):
         raise Failed("http_sd shows a service to a user without the permission")
     contains(dig(w.dns_port(), "db.service.quorate"), "NXDOMAIN")

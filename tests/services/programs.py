@@ -13,9 +13,8 @@ from world import FAST, World, dig, fetch, put_all, scenario
 
 # The interval times the threshold of FAST, and a second.
 BOUND_SECS = 3
-# What a program adds by its own caches and intervals, as they are set below. Prometheus asks every second, and passes the list through
-# two timers of 5 s. The finder `http_sd` shows our part of its time.
-OWN_DELAY_SECS = {"HAProxy": 2, "Prometheus": 11}
+# Prometheus applies a new list only every 5 s, which no setting shortens. So it is held to its next such moment after `http_sd`.
+PROMETHEUS_DELAY_SECS = 5.5
 HOSTS = ["127.0.0.2", "127.0.0.3"]
 Finder = Callable[[], set[str]]
 
@@ -44,8 +43,8 @@ def haproxy(w: World, dns_port: int) -> Finder:
 resolvers quorate
   nameserver one 127.0.0.1:{dns_port}
   accepted_payload_size 1232
-  timeout resolve 500ms
-  hold obsolete 500ms
+  timeout resolve 100ms
+  hold obsolete 100ms
 listen web
   mode http
   timeout connect 5s
@@ -64,7 +63,7 @@ def http_sd(member: Server) -> Finder:
 
 
 def prometheus(w: World, member: Server) -> Finder:
-    discovery = {"url": f"{member.client}/v3/quorate/service/http_sd?service=web", "refresh_interval": "1s"}
+    discovery = {"url": f"{member.client}/v3/quorate/service/http_sd?service=web", "refresh_interval": "200ms"}
     config = written(w, "prometheus.yml", json.dumps({"scrape_configs": [{"job_name": "web", "http_sd_configs": [discovery]}]}))
     flags = [f"--config.file={config}", f"--storage.tsdb.path={w.folder}/tsdb", f"--web.listen-address=127.0.0.1:{w.port(32)}"]
     w.spawn(CACHE / "prometheus/usr/bin/prometheus", *flags)
@@ -145,7 +144,8 @@ def programs_of_others_follow_a_service(w: World) -> None:
     backends[0].send_signal(signal.SIGUSR1)
     w.kill(w.members[leads])
     secs = {name: round(found - failed, 1) for name, found in await_all(finders, HOSTS[1:]).items()}
-    if w.is_full and any(took > BOUND_SECS + OWN_DELAY_SECS.get(name, 0) for name, took in secs.items()):
+    bounds = {"Prometheus": secs["http_sd"] + PROMETHEUS_DELAY_SECS}
+    if w.is_full and any(took > bounds.get(name, BOUND_SECS) for name, took in secs.items()):
         raise Failed(f"an instance was used for too long: {secs}")
     print(f"       seconds until the failed instance was dropped: {secs}")
     w.kill(w.members[(leads + 2) % 3])

@@ -35,6 +35,11 @@ def fetch(url: str, body: object = None, headers: Mapping[str, str] | None = Non
         return str(response.read().decode())
 
 
+def metrics(member: Server, *names: str) -> list[float]:
+    page = fetch(f"{member.client}/metrics")
+    return [float(page.partition(f"\nquorate_{name} ")[2].split()[0]) for name in names]
+
+
 def put_all(member: Server, values: Mapping[str, object]) -> None:
     """Writes the values as JSON."""
 

@@ -61,7 +61,10 @@ pub fn remove_names(cluster: &mut ClusterFacts) {
     for facts in &mut cluster.facts {
         facts.store.iter_mut().for_each(|store| store.history.truncate(1));
         facts.shortages.iter_mut().for_each(|shortage| shortage.name.clear());
-        facts.services.iter_mut().for_each(|services| services.down_names.clear());
+        if let Some(services) = &mut facts.services {
+            services.down_names.clear();
+            services.invalid_names.clear();
+        }
     }
 }
 

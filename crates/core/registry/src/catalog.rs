@@ -1,5 +1,6 @@
 //! All keys of the registry, in memory.
 
+use crate::dns::Zones;
 use crate::instance::{Instance, Status};
 use crate::names::{InstanceId, Key};
 use proto::mvccpb::KeyValue;
@@ -8,6 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 const NAMES_MAX: usize = 5;
+/// Of an invalid key in the facts.
+const KEY_BYTES_MAX: usize = 300;
 
 #[derive(Debug, Default)]
 pub struct Catalog {
@@ -56,7 +59,11 @@ impl Catalog {
     }
 
     /// For the doctor. A service whose instances are all new or in maintenance has not failed.
-    pub fn facts(&self) -> ServiceFacts {
+    pub fn facts(&self, zones: Option<&Zones>) -> ServiceFacts {
+        let invalid_keys = self.invalid.len() + zones.map_or(0, |zones| zones.invalid_keys().len());
+        let invalid = self.invalid.iter().cloned().chain(zones.into_iter().flat_map(Zones::invalid_keys));
+        let name = |key: Vec<u8>| key[..key.len().min(KEY_BYTES_MAX)].to_vec().into();
+        let critical = self.instances.values().filter(|instance| instance.status() == Status::Critical);
         let mut services = BTreeMap::<&str, (bool, bool)>::new();
         for instance in self.instances.values() {
             let (has_healthy, has_failed) = services.entry(instance.id.service()).or_default();
@@ -67,7 +74,10 @@ impl Catalog {
         ServiceFacts {
             down: down().count() as i64,
             down_names: down().take(NAMES_MAX).collect(),
-            invalid_keys: self.invalid.len() as i64,
+            invalid_keys: invalid_keys as i64,
+            invalid_names: invalid.take(NAMES_MAX).map(name).collect(),
+            instances: self.instances.len() as i64,
+            critical_instances: critical.count() as i64,
         }
     }
 }
@@ -82,7 +92,7 @@ mod tests {
         let mut put = |path: &str, value: Option<&'static str>| {
             let pair = value.map(|value| KeyValue { value: value.into(), ..KeyValue::default() });
             let is_refused = catalog.apply(format!("/quorate/services/{path}").as_bytes(), pair.as_ref()).1.is_some();
-            let facts = catalog.facts();
+            let facts = catalog.facts(None);
             (is_refused, facts.invalid_keys, facts.down_names.join(","))
         };
         let failed = r#"{"address":"a","port":1,"check":{"target":"tcp"},"changes":[{"passing":false,"time_ms":1,"output":""}]}"#;

@@ -14,6 +14,16 @@ impl From<ServiceCheck> for CheckSpec {
     }
 }
 
+impl From<&Change> for ServiceChange {
+    fn from(change: &Change) -> ServiceChange {
+        ServiceChange {
+            status: Status::of_result(change.passing).name().to_owned(),
+            time_ms: i64::try_from(change.time_ms).unwrap_or(i64::MAX),
+            output: change.output.clone(),
+        }
+    }
+}
+
 impl Instance {
     /// Takes what a client may set: neither health nor maintenance.
     pub fn from_message(message: ServiceInstance) -> Result<Instance, String> {
@@ -36,11 +46,6 @@ impl Instance {
             let CheckSpec { target, interval, timeout, failures, successes, deregister_after, tls_skip_verify } = spec;
             ServiceCheck { target, interval, timeout, failures, successes, deregister_after, tls_skip_verify }
         });
-        let change = |change: &Change| ServiceChange {
-            status: Status::of_result(change.passing).name().to_owned(),
-            time_ms: i64::try_from(change.time_ms).unwrap_or(i64::MAX),
-            output: change.output.clone(),
-        };
         ServiceInstance {
             service: self.id.service().to_owned(),
             id: self.id.id().to_owned(),
@@ -53,7 +58,8 @@ impl Instance {
             lease: self.lease,
             status: self.status().name().to_owned(),
             maintenance_reason: self.record.maintenance.clone().unwrap_or_default(),
-            changes: self.record.changes.iter().map(change).collect(),
+            changes: self.record.changes.iter().map(ServiceChange::from).collect(),
+            last_result: None,
         }
     }
 }
@@ -85,7 +91,7 @@ fn read_item(item: Value) -> Result<Instance, String> {
     let (service, id) = (text("service")?, text("id")?);
     // It comes from `service list`.
     if fields.remove("status").is_some() {
-        fields.retain(|name, _| !["lease", "maintenance_reason", "changes"].contains(&name.as_str()));
+        fields.retain(|name, _| !["lease", "maintenance_reason", "changes", "last_result"].contains(&name.as_str()));
     }
     if fields.get("weight").is_some_and(|weight| *weight == 0) {
         return Err("the weight must be at least 1".to_owned());

@@ -1,6 +1,7 @@
 //! The flags of the service registry: health checks, DNS, and copies for other programs.
 
-use std::net::SocketAddr;
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -136,9 +137,18 @@ fn dns(s: &Settings, ttl_secs: u32) -> Result<Option<DnsConfig>, String> {
         ttl_secs,
         skydns_zones: zones.map_err(of(flags::DNS_SKYDNS_ZONES))?,
         skydns_prefix: prefix(s, flags::DNS_SKYDNS_PREFIX)?,
+        own_addresses: own_addresses(s, udp.iter().chain(&tcp)),
         udp_networks: Networks::parse(&udp_networks).map_err(of(flags::DNS_UDP_NETWORKS))?,
     };
     Ok(Some(DnsConfig { udp, tcp, options }))
+}
+
+/// A listener on all addresses is found where clients find the member.
+fn own_addresses<'a>(s: &Settings, listeners: impl Iterator<Item = &'a SocketAddr>) -> BTreeSet<IpAddr> {
+    let advertised = s.get(flags::ADVERTISE_CLIENT_URLS).iter();
+    let advertised: Vec<SocketAddr> = advertised.filter_map(|url| url.authority.parse().ok()).collect();
+    let addresses = listeners.flat_map(|own| if own.ip().is_unspecified() { advertised.clone() } else { vec![*own] });
+    addresses.map(|address| address.ip()).filter(|address| !address.is_unspecified()).collect()
 }
 
 fn exports(s: &Settings, ttl_secs: u32) -> Result<Vec<Export>, String> {

@@ -11,6 +11,7 @@ mod settings;
 mod trend;
 
 use activity::Activity;
+use bytes::Bytes;
 use config::Config;
 use futures_util::future::join_all;
 pub use latest::Latest;
@@ -87,6 +88,27 @@ impl Doctor {
     /// The result of the last [`Doctor::facts`], at once.
     pub fn last_facts(&self) -> Option<ClusterFacts> {
         self.all.last()
+    }
+
+    /// Sends a request to the health checks of all voters, this one included. Returns the responses that came in time.
+    pub async fn ask_checks(self: &Arc<Self>, request: Bytes, timeout: Duration) -> Vec<Bytes> {
+        let view = self.member.published.reader.view();
+        let voters: Vec<_> = view.members().voters().map(|member| member.to_proto().peer_urls).collect();
+        drop(view);
+        let peers = self.peers.clone();
+        let responses = self.spawn(async move {
+            let (peers, request) = (&peers, &request);
+            let ask = |urls: Vec<String>| async move {
+                for url in urls {
+                    if let Ok(response) = peers.service_checks(&url, request.clone(), timeout).await {
+                        return response;
+                    }
+                }
+                None
+            };
+            join_all(voters.into_iter().map(ask)).await
+        });
+        responses.await.into_iter().flatten().flatten().collect()
     }
 
     /// The work goes on if the caller gives up, so that the next one finds its result.

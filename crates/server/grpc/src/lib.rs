@@ -87,7 +87,7 @@ impl Services {
             lock: Arc::new(concurrency::lock::LockService { handle: handle.clone() }),
             election: Arc::new(concurrency::election::ElectionService { handle: handle.clone() }),
             health: Arc::new(health::HealthService { handle: handle.clone() }),
-            registry: Arc::new(registry::RegistryService { handle: handle.clone() }),
+            registry: Arc::new(registry::RegistryService { handle: handle.clone(), doctor: doctor.clone() }),
             handle: Arc::new(handle.clone()),
             context: Arc::new(context),
         })

@@ -80,7 +80,12 @@ impl Checks {
                 });
             }
             tokio::select! {
-                Some((call, outcome)) = next(&mut self.calls) => self.checker.finish(call, outcome),
+                Some((call, outcome)) = next(&mut self.calls) => {
+                    let metrics = &self.handle.shared.metrics;
+                    metrics.service_checks.inc();
+                    metrics.service_checks_failed.add(u64::from(!outcome.is_passing));
+                    self.checker.finish(call, outcome);
+                }
                 Some((member, reply)) = next(&mut self.exchanges) => {
                     self.asked.remove(&member);
                     self.checker.take_reply(member, reply);

@@ -3,7 +3,7 @@
 use config::DnsConfig;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
-use registry::dns::{Options, Transport, Zones};
+use registry::dns::{Fate, Options, Transport, Zones};
 use std::collections::VecDeque;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
@@ -11,6 +11,7 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 use telemetry::logging;
+use telemetry::metrics::Metrics;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -27,11 +28,23 @@ pub struct SharedZones {
     zones: RwLock<Zones>,
     /// 0 until the zones are complete.
     revision: watch::Sender<i64>,
+    metrics: Arc<Metrics>,
 }
 
 impl SharedZones {
-    pub fn new(options: Options) -> SharedZones {
-        SharedZones { zones: RwLock::new(Zones::new(options)), revision: watch::Sender::new(0) }
+    pub fn new(options: Options, metrics: Arc<Metrics>) -> SharedZones {
+        SharedZones { zones: RwLock::new(Zones::new(options)), revision: watch::Sender::new(0), metrics }
+    }
+
+    fn respond(&self, request: &[u8], transport: Transport, random: &mut SmallRng) -> Option<Vec<u8>> {
+        let response = self.read().respond(request, transport, random);
+        self.metrics.dns_requests.inc();
+        match Fate::of(response.as_deref()) {
+            Fate::Answered => {}
+            Fate::Truncated => self.metrics.dns_truncated.inc(),
+            Fate::Refused => self.metrics.dns_refused.inc(),
+        }
+        response
     }
 
     pub fn read(&self) -> RwLockReadGuard<'_, Zones> {
@@ -107,7 +120,7 @@ async fn serve_udp(socket: UdpSocket, zones: Arc<SharedZones>) -> io::Result<()>
             tokio::time::sleep(PAUSE_AFTER_ERROR).await;
             continue;
         };
-        let response = zones.read().respond(&request[..length], Transport::Udp(source.ip()), &mut random);
+        let response = zones.respond(&request[..length], Transport::Udp(source.ip()), &mut random);
         if let Some(response) = response {
             // The client asks again, as after any lost packet.
             drop(socket.send_to(&response, source).await);
@@ -147,8 +160,7 @@ async fn serve_connection(mut stream: TcpStream, zones: Arc<SharedZones>) -> io:
             }
             let mut request = vec![0; length];
             stream.read_exact(&mut request).await?;
-            let response =
-                zones.read().respond(&request, Transport::Tcp, &mut random).ok_or(io::ErrorKind::InvalidData)?;
+            let response = zones.respond(&request, Transport::Tcp, &mut random).ok_or(io::ErrorKind::InvalidData)?;
             stream.write_all(&[&(response.len() as u16).to_be_bytes(), &response[..]].concat()).await
         };
         tokio::time::timeout(EXCHANGE_TIMEOUT, exchange).await??;

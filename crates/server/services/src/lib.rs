@@ -50,7 +50,7 @@ impl Services {
         }
         let zones = match (self.dns, self.config.dns.clone()) {
             (Some(sockets), Some(config)) => {
-                let zones = Arc::new(dns::SharedZones::new(config.options));
+                let zones = Arc::new(dns::SharedZones::new(config.options, handle.shared.metrics.clone()));
                 spawn("dns", handle.clone(), sockets.serve(zones.clone(), self.sockets_max))?;
                 Some(zones)
             }

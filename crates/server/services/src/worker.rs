@@ -89,8 +89,7 @@ impl Worker {
         readers.zones.iter().for_each(|zones| zones.publish(view.revision()));
         readers.checks.iter_mut().for_each(|checks| checks.tick(&view, &readers.catalog));
         if readers.are_facts_stale && self.facts_made.is_none_or(|made| made.elapsed() >= FACTS_INTERVAL) {
-            let mut facts = readers.catalog.facts();
-            facts.invalid_keys += readers.zones.as_ref().map_or(0, |zones| zones.read().invalid_keys() as i64);
+            let facts = readers.catalog.facts(readers.zones.as_ref().map(|zones| zones.read()).as_deref());
             self.doctor.services.send_replace(Some(facts));
             (readers.are_facts_stale, self.facts_made) = (false, Some(Instant::now()));
         }

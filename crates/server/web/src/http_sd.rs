@@ -12,20 +12,44 @@ use member::handle::MemberHandle;
 use proto::calls::Privilege;
 use proto::errors::ClientError;
 use registry::Instance;
-use serde::Deserialize;
+use std::collections::{BTreeSet, VecDeque};
 
 use super::v2::authorized_user;
 use super::{Finite, method_not_allowed_but, plain_text, with_type};
 
 pub const PATH: &str = "/v3/quorate/service/http_sd";
 
-#[derive(Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+/// As in Prometheus' discovery from Consul, an instance must have one of the services and all of the tags.
+#[derive(Default)]
 struct Parameters {
-    service: Option<String>,
-    tag: Option<String>,
+    services: BTreeSet<String>,
+    tags: BTreeSet<String>,
     /// Also the instances that are not healthy.
     all: bool,
+}
+
+impl Parameters {
+    fn parse(uri: &Uri) -> Result<Parameters, String> {
+        let Query(pairs) = Query::<Vec<(String, String)>>::try_from_uri(uri).map_err(|error| error.body_text())?;
+        let mut parameters = Parameters::default();
+        for (name, value) in pairs {
+            match name.as_str() {
+                // An unset variable must not mean all services, or no instance.
+                "service" | "tag" if value.is_empty() => return Err(format!("`{name}` must not be empty")),
+                "service" => drop(parameters.services.insert(value)),
+                "tag" => drop(parameters.tags.insert(value)),
+                "all" => parameters.all = value.parse().map_err(|_| "`all` must be true or false")?,
+                _ => return Err(format!("the parameter {name:?} is none of `service`, `tag` and `all`")),
+            }
+        }
+        Ok(parameters)
+    }
+
+    /// Tags match in any case, as in DNS.
+    fn wants(&self, instance: &Instance) -> bool {
+        let has = |tag: &String| instance.record.tags.iter().any(|own| own.eq_ignore_ascii_case(tag));
+        (self.all || instance.is_healthy()) && self.tags.iter().all(has)
+    }
 }
 
 #[derive(Clone)]
@@ -33,7 +57,9 @@ pub struct HttpSd(MemberHandle);
 
 struct List {
     handle: MemberHandle,
-    request: PageRequest,
+    /// What is left to read, and where the first of them goes on.
+    requests: VecDeque<PageRequest>,
+    after: Bytes,
     parameters: Parameters,
     has_items: bool,
 }
@@ -51,19 +77,11 @@ impl HttpSd {
         let Some(user) = authorized_user(&self.0, Privilege::AnyUser, &parts).await else {
             return plain_text(StatusCode::UNAUTHORIZED, "Insufficient credentials");
         };
-        let parsed = Query::<Parameters>::try_from_uri(&parts.uri).map_err(|error| error.body_text());
-        let parsed = parsed.and_then(|Query(given)| {
-            // An unset variable must not mean all services, or no instance.
-            if [&given.service, &given.tag].iter().any(|value| value.as_deref() == Some("")) {
-                return Err("`service` and `tag` must not be empty".to_owned());
-            }
-            Ok((PageRequest::new(user, given.service.as_deref().unwrap_or_default(), "")?, given))
-        });
-        let mut list = match parsed {
-            Ok((request, parameters)) => List { handle: self.0.clone(), request, parameters, has_items: false },
+        let mut list = match List::new(&self.0, &user, &parts.uri) {
+            Ok(list) => list,
             Err(why) => return plain_text(StatusCode::BAD_REQUEST, &why),
         };
-        let (first, next) = match list.piece(Bytes::new()).await {
+        let first = match list.first_piece().await {
             Ok(read) => read,
             Err(denied @ Failure::Client(ClientError::PermissionDenied)) => {
                 return plain_text(StatusCode::FORBIDDEN, &denied.to_string());
@@ -71,11 +89,8 @@ impl HttpSd {
             Err(failure) => return plain_text(StatusCode::SERVICE_UNAVAILABLE, &failure.to_string()),
         };
         // An error aborts the response, and Prometheus keeps its last list.
-        let rest = stream::try_unfold((list, next), async |(mut list, after): (List, Bytes)| {
-            if after.is_empty() {
-                return Ok::<_, Failure>(None);
-            }
-            list.piece(after).await.map(|(piece, next)| Some((piece, (list, next))))
+        let rest = stream::try_unfold(list, async |mut list: List| {
+            Ok::<_, Failure>(list.piece().await?.map(|piece| (piece, list)))
         });
         let body = Body::from_stream(stream::iter([Ok(first)]).chain(rest));
         let mut response = with_type(StatusCode::OK, "application/json", body);
@@ -85,25 +100,42 @@ impl HttpSd {
 }
 
 impl List {
-    /// The text of a page, and where the next one begins.
-    async fn piece(&mut self, after: Bytes) -> Result<(String, Bytes), Failure> {
-        let mut text = String::from(if after.is_empty() { "[" } else { "" });
-        let Page { instances, next, .. } = self.request.read(&self.handle, after).await?;
-        let Parameters { tag, all, .. } = &self.parameters;
-        let is_wanted = |instance: &&Instance| {
-            (*all || instance.is_healthy()) && tag.as_ref().is_none_or(|tag| instance.record.tags.contains(tag))
-        };
-        for instance in instances.iter().filter(is_wanted) {
+    fn new(handle: &MemberHandle, user: &str, uri: &Uri) -> Result<List, String> {
+        let parameters = Parameters::parse(uri)?;
+        let services =
+            parameters.services.iter().map(String::as_str).chain(parameters.services.is_empty().then_some(""));
+        let requests = services.map(|name| PageRequest::new(user.to_owned(), name, "")).collect::<Result<_, _>>()?;
+        Ok(List { handle: handle.clone(), requests, after: Bytes::new(), parameters, has_items: false })
+    }
+
+    /// Checks all permissions first, since no status can follow the beginning of the body.
+    async fn first_piece(&mut self) -> Result<String, Failure> {
+        self.requests.iter().try_for_each(|request| request.permit(&self.handle.view()).map(drop))?;
+        Ok(format!("[{}", self.piece().await?.unwrap_or_default()))
+    }
+
+    /// The text of the next page; `None` after the last.
+    async fn piece(&mut self) -> Result<Option<String>, Failure> {
+        let Some(request) = self.requests.front() else { return Ok(None) };
+        let Page { instances, next, .. } = request.read(&self.handle, self.after.clone()).await?;
+        let mut text = String::new();
+        for instance in instances.iter().filter(|instance| self.parameters.wants(instance)) {
             text += if std::mem::replace(&mut self.has_items, true) { ",\n" } else { "" };
             text += &registry::prometheus::target_group(instance).to_string();
         }
-        Ok((text + if next.is_empty() { "]\n" } else { "" }, next))
+        if next.is_empty() {
+            self.requests.pop_front();
+        }
+        self.after = next;
+        Ok(Some(text + if self.requests.is_empty() { "]\n" } else { "" }))
     }
 }
 
 /// For the audit log.
 pub fn describe(uri: &Uri) -> Description {
     let mut description = Description::of_kind(audit::Kind::Read);
-    description.request.keys = service_keys("get", &super::parameters(uri, "service").concat(), "");
+    let mut services = super::parameters(uri, "service");
+    services.resize(services.len().max(1), String::new());
+    description.request.keys = services.iter().flat_map(|service| service_keys("get", service, "")).collect();
     description
 }

@@ -635,6 +635,9 @@ pub struct ServiceInstance {
     /// The last changes of the check's state, the newest first.
     #[prost(message, repeated, tag = "12")]
     pub changes: ::prost::alloc::vec::Vec<ServiceChange>,
+    /// The newest result of the check, also if it has changed nothing. Only in a list with `last_results`.
+    #[prost(message, optional, tag = "13")]
+    pub last_result: ::core::option::Option<ServiceChange>,
 }
 /// docs/services.md has the forms and the defaults. Durations are texts such as 10s.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -699,6 +702,9 @@ pub struct ServiceListRequest {
     /// The `next` of the previous response.
     #[prost(bytes = "bytes", tag = "3")]
     pub after: ::prost::bytes::Bytes,
+    /// Asks the members that run the checks for their newest results, which are not stored.
+    #[prost(bool, tag = "4")]
+    pub last_results: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ServiceResponse {
@@ -727,8 +733,15 @@ pub struct ServiceFacts {
     pub down: i64,
     #[prost(string, repeated, tag = "2")]
     pub down_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Keys that are ignored, and the first of them.
     #[prost(int64, tag = "3")]
     pub invalid_keys: i64,
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub invalid_names: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(int64, tag = "5")]
+    pub instances: i64,
+    #[prost(int64, tag = "6")]
+    pub critical_instances: i64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AutopilotStatusRequest {}

@@ -4,11 +4,13 @@
 //! too, unless no other member runs checks. Nothing is written while no state changes.
 
 mod peers;
+mod results;
 #[cfg(test)]
 mod simulation;
 mod tracked;
 
 pub use self::peers::{Outcome, Reply, Request, Response};
+pub use self::results::{results_request, with_last_results};
 pub use self::tracked::Verdict;
 
 use self::peers::{Answer, Peer, PeerState, Question, rank};
@@ -244,7 +246,7 @@ impl Checker {
     /// The next request to a member. [`Checker::take_reply`] must follow before the next one.
     pub fn request(&mut self, member: u64) -> Request {
         let questions = self.peers.get_mut(&member).map(|peer| peers::take(&mut peer.questions));
-        Request { from: self.own, questions: questions.unwrap_or_default() }
+        Request { from: self.own, questions: questions.unwrap_or_default(), wanted_results: Vec::new() }
     }
 
     pub fn respond(&mut self, request: Request) -> Response {
@@ -264,7 +266,10 @@ impl Checker {
             self.waiting.push_front(Call { id, check, fingerprint, round, asked_by: Some((from, failures)) });
         }
         let answers = self.peers.get_mut(&from).map(|peer| peers::take(&mut peer.answers));
-        Response { from: self.own, is_active: self.is_active, answers: answers.unwrap_or_default() }
+        let last = |path: &str| self.tracked.get(&InstanceId::parse(path).ok()?)?.last.clone();
+        let results =
+            request.wanted_results.into_iter().filter_map(|path| last(&path).map(|last| (path, last))).collect();
+        Response { from: self.own, is_active: self.is_active, answers: answers.unwrap_or_default(), results }
     }
 
     pub fn take_reply(&mut self, member: u64, reply: Reply) {

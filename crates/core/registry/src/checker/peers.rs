@@ -1,6 +1,6 @@
 //! The members that run checks, and what they tell each other.
 
-use crate::InstanceId;
+use crate::{Change, InstanceId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -13,6 +13,9 @@ pub(super) const ITEMS_MAX: usize = 500;
 pub struct Request {
     pub from: u64,
     pub questions: Vec<Question>,
+    /// Instances whose last results somebody wants to see. Such a request is from nobody, so it takes no answers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub wanted_results: Vec<String>,
 }
 
 /// Asks for a second opinion on a failure.
@@ -31,6 +34,9 @@ pub struct Response {
     pub is_active: bool,
     /// To earlier questions.
     pub answers: Vec<Answer>,
+    /// Those of the wanted results that the member has.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub results: BTreeMap<String, Change>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -220,6 +220,23 @@ fn flapping_below_the_threshold_writes_nothing() {
 }
 
 #[test]
+fn the_last_result_is_that_of_the_member_that_has_the_check_now() {
+    let mut world = World::new(5, 3, CHECK);
+    world.members[0].is_running = false;
+    world.run(INTERVAL_MS);
+    (world.members[0].is_running, world.down) = (true, (0..INSTANCES).map(id).collect());
+    world.run(INTERVAL_MS + 500);
+    let read = |number| Instance::read(&id(number), &world.store[&id(number).key()].value, 0, 0).unwrap();
+    let instances: Vec<_> = (0..INSTANCES).map(read).collect();
+    let request: Request = serde_json::from_slice(&results_request(&instances).unwrap()).unwrap();
+    let respond = |member: &mut Member| serde_json::to_vec(&member.checker.respond(request.clone())).unwrap();
+    let responses: Vec<_> = world.members.iter_mut().map(respond).collect();
+    for shown in with_last_results(&instances, &responses) {
+        assert_eq!([shown.status, shown.last_result.unwrap().status], ["passing", "critical"]);
+    }
+}
+
+#[test]
 fn checks_go_on_after_the_clock_is_set_back() {
     let mut world = World::new(3, 1, CHECK);
     (world.now_ms, world.down) = (world.now_ms - 3_600_000, (0..INSTANCES).map(id).collect());

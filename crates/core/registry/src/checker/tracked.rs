@@ -18,6 +18,8 @@ pub(super) struct Tracked {
     /// A call for another member is waiting or in progress.
     pub is_asked: bool,
     pub streak: Streak,
+    /// The last result that this member has counted.
+    pub last: Option<Change>,
     offset_ms: u64,
 }
 
@@ -64,6 +66,7 @@ impl Tracked {
             begun_round: None,
             is_asked: false,
             streak: Streak::default(),
+            last: None,
             instance,
             check,
         }
@@ -86,6 +89,8 @@ impl Tracked {
     /// Counts a result. The first one of a check applies at once.
     pub fn count(&mut self, now_ms: u64, round: u64, outcome: Outcome) -> Option<Verdict> {
         let Outcome { is_passing, mut output } = outcome;
+        output.truncate(output.floor_char_boundary(OUTPUT_BYTES_MAX));
+        let result = self.last.insert(Change { passing: is_passing, time_ms: now_ms, output });
         self.streak = self.streak.with(is_passing, round);
         let needed = if is_passing { self.check.successes } else { self.check.failures };
         match self.instance.record.changes.first() {
@@ -95,10 +100,7 @@ impl Tracked {
                 (may_go && self.check.deregister_after_ms.is_some_and(is_overdue)).then_some(Verdict::Deregister)
             }
             Some(_) if self.streak.count < needed => None,
-            _ => {
-                output.truncate(output.floor_char_boundary(OUTPUT_BYTES_MAX));
-                Some(Verdict::Change(Change { passing: is_passing, time_ms: now_ms, output }))
-            }
+            _ => Some(Verdict::Change(result.clone())),
         }
     }
 

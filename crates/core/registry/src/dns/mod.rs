@@ -6,21 +6,26 @@ mod skydns;
 #[cfg(test)]
 mod tests;
 
-pub use self::packet::Transport;
+pub use self::packet::{Fate, Transport};
 pub use hickory_proto::rr::Name;
 
 use self::services::Services;
 use self::skydns::SkyDns;
 use crate::{Instance, InstanceId, Networks, ServiceFilter};
 use hickory_proto::op::ResponseCode;
-use hickory_proto::rr::rdata::SOA;
+use hickory_proto::rr::rdata::{NS, SOA};
 use hickory_proto::rr::{RData, Record, RecordType};
 use rand::rngs::SmallRng;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 /// That one question follows.
 const ALIASES_MAX: usize = 8;
+/// The host names in our zones whose addresses one question looks up for its additional records.
+const TARGETS_MAX: usize = 32;
+/// Below each zone. CoreDNS has the same name.
+const NAME_SERVER: [&str; 2] = ["ns", "dns"];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
@@ -30,6 +35,8 @@ pub struct Options {
     pub skydns_zones: Vec<Name>,
     /// Ends with `/`.
     pub skydns_prefix: String,
+    /// Of the name server of the zones, unless keys of SkyDNS give it others.
+    pub own_addresses: BTreeSet<IpAddr>,
     /// The sources that get responses over UDP that are longer than their requests.
     pub udp_networks: Networks,
 }
@@ -94,12 +101,47 @@ impl Zones {
         self.skydns.set(key.strip_prefix(self.options.skydns_prefix.as_bytes()).unwrap_or(key), value, lease_secs)
     }
 
-    pub fn invalid_keys(&self) -> usize {
-        self.skydns.invalid_keys()
+    pub fn invalid_keys(&self) -> impl ExactSizeIterator<Item = Vec<u8>> {
+        self.skydns.invalid_paths().iter().map(|path| [self.options.skydns_prefix.as_bytes(), path].concat())
+    }
+
+    fn resolve(&self, question: &Question<'_>, random: &mut SmallRng) -> Resolution {
+        let mut resolution = self.follow(question, random);
+        if matches!(question.kind, RecordType::SRV | RecordType::MX | RecordType::NS) {
+            self.add_addresses(&mut resolution.found, question.records_max, random);
+        }
+        resolution
+    }
+
+    /// Adds the addresses of the targets that have none yet, if our zones have them.
+    fn add_addresses(&self, found: &mut Found, records_max: usize, random: &mut SmallRng) {
+        let Options { domain, skydns_zones, .. } = &self.options;
+        let entry = |record: &Record| (record.name.clone(), record.record_type());
+        let mut known: BTreeSet<_> = found.additionals.iter().map(entry).collect();
+        let kinds = [RecordType::A, RecordType::AAAA];
+        let targets = found.answers.iter().filter_map(|record| match &record.data {
+            RData::SRV(location) => Some(&location.target),
+            RData::MX(mail) => Some(&mail.exchange),
+            RData::NS(server) => Some(&server.0),
+            _ => None,
+        });
+        let targets = targets.filter(|name| kinds.iter().all(|kind| !known.contains(&((*name).clone(), *kind))));
+        let is_ours = |name: &&Name| [domain].into_iter().chain(skydns_zones).any(|zone| zone.zone_of(name));
+        let targets: BTreeSet<&Name> = targets.filter(is_ours).take(TARGETS_MAX).collect();
+        for (name, kind) in targets.into_iter().flat_map(|name| kinds.map(|kind| (name, kind))) {
+            let records_max = records_max.saturating_sub(found.additionals.len());
+            if records_max == 0 {
+                break;
+            }
+            let mut records = self.follow(&Question { name, kind, records_max }, random).found.answers;
+            records.retain(|record| !known.contains(&entry(record)));
+            known.extend(records.iter().map(entry));
+            found.additionals.extend(records);
+        }
     }
 
     /// Follows aliases from one of our zones into another (RFC 1034, 4.3.2). Neither glibc nor dnsmasq would.
-    fn resolve(&self, question: &Question<'_>, random: &mut SmallRng) -> Resolution {
+    fn follow(&self, question: &Question<'_>, random: &mut SmallRng) -> Resolution {
         let mut resolution = self.resolve_name(question, random);
         let (answers, mut next) = (&mut resolution.found.answers, 0);
         for _ in 0..if question.kind == RecordType::CNAME { 0 } else { ALIASES_MAX } {
@@ -132,17 +174,32 @@ impl Zones {
             }
         };
         let is_apex = zone == question.name;
+        let found = found.or_else(|| self.name_server(question, zone, negative_ttl_secs));
         let code = if found.is_some() || is_apex { ResponseCode::NoError } else { ResponseCode::NXDomain };
         let mut found = found.unwrap_or_default();
         if is_apex && question.kind == RecordType::SOA {
             found.answers = vec![self.soa(zone, negative_ttl_secs)];
+        } else if is_apex && question.kind == RecordType::NS && found.answers.is_empty() {
+            let record = |server| Record::from_rdata(zone.clone(), negative_ttl_secs, RData::NS(NS(server)));
+            found.answers.extend(below(&NAME_SERVER, zone).map(record));
         }
         Resolution { code, authority: found.answers.is_empty().then(|| self.soa(zone, negative_ttl_secs)), found }
     }
 
+    /// `None` unless the question is about the name server of the zone, or the name above that.
+    fn name_server(&self, question: &Question<'_>, zone: &Name, ttl_secs: u32) -> Option<Found> {
+        let labels = labels_below(question.name, zone)?;
+        if labels != NAME_SERVER {
+            return (labels == NAME_SERVER[1..]).then(Found::default);
+        }
+        let addresses = self.options.own_addresses.iter().filter(|address| is_asked_for(**address, question.kind));
+        let answers = addresses.map(|address| address_record(question.name, ttl_secs, *address)).collect();
+        Some(Found { answers, additionals: Vec::new() })
+    }
+
     fn soa(&self, zone: &Name, ttl_secs: u32) -> Record {
         let [server, mailbox] =
-            [&["ns", "dns"][..], &["hostmaster"]].map(|labels| below(labels, zone).unwrap_or_default());
+            [&NAME_SERVER[..], &["hostmaster"]].map(|labels| below(labels, zone).unwrap_or_default());
         let soa = SOA::new(server, mailbox, self.revision as u32, 7200, 1800, 86400, ttl_secs);
         Record::from_rdata(zone.clone(), ttl_secs, RData::SOA(soa))
     }

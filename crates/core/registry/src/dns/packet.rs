@@ -1,8 +1,9 @@
 //! From the bytes of a request to those of its response: errors, EDNS, and sizes.
 
 use super::{Question, Resolution, Zones};
-use hickory_proto::op::{Edns, Message, MessageType, Metadata, OpCode, ResponseCode};
+use hickory_proto::op::{Edns, Message, MessageType, Metadata, OpCode, Query, ResponseCode};
 use hickory_proto::rr::{DNSClass, RecordType};
+use hickory_proto::serialize::binary::{BinDecodable, BinDecoder};
 use rand::rngs::SmallRng;
 use std::net::IpAddr;
 
@@ -21,6 +22,28 @@ pub enum Transport {
     Tcp,
 }
 
+/// What became of a request, for the metrics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// Also if the name does not exist.
+    Answered,
+    Truncated,
+    /// It was malformed, or asked for another zone or operation.
+    Refused,
+}
+
+impl Fate {
+    /// Takes the result of [`Zones::respond`].
+    pub fn of(response: Option<&[u8]>) -> Fate {
+        // Exactly the responses from our zones have the flag AA.
+        match response.map(|bytes| (bytes[2] & 0x04 != 0, bytes[2] & 0x02 != 0)) {
+            Some((true, false)) => Fate::Answered,
+            Some((true, true)) => Fate::Truncated,
+            Some((false, _)) | None => Fate::Refused,
+        }
+    }
+}
+
 impl Zones {
     /// `None` if the request gets no response.
     pub fn respond(&self, bytes: &[u8], transport: Transport, random: &mut SmallRng) -> Option<Vec<u8>> {
@@ -28,7 +51,8 @@ impl Zones {
         let header = bytes.get(..HEADER_BYTES).filter(|header| header[2] & 0x80 == 0)?;
         // More records than a question, OPT and a signature are not even parsed.
         let records: u32 = header[4..].chunks(2).map(|count| u32::from(count[0]) << 8 | u32::from(count[1])).sum();
-        let request = (records <= 4).then(|| Message::from_vec(bytes).ok()).flatten();
+        let request =
+            (records <= 4).then(|| Message::from_vec(bytes).ok().or_else(|| without_options(bytes))).flatten();
         let Some(request) = request.filter(|request| request.queries.len() == 1) else {
             return Some(format_error(header));
         };
@@ -70,6 +94,19 @@ impl Zones {
         };
         response
     }
+}
+
+/// Reads a question and its OPT record, but not the options in that. We implement none, so they are to be ignored
+/// (RFC 6891, 6.1.2), also those that the library can't read.
+fn without_options(bytes: &[u8]) -> Option<Message> {
+    let mut decoder = BinDecoder::new(bytes);
+    decoder.read_slice(HEADER_BYTES).ok()?;
+    Query::read(&mut decoder).ok()?;
+    // The root as its name, the type, the size of datagrams, the flags, and the length of the options.
+    let (head @ [0, 0, 41, ..], rest) = bytes[decoder.index()..].split_first_chunk::<9>()? else { return None };
+    let (length, options) = rest.split_first_chunk()?;
+    let plain = [&bytes[..decoder.index()], head, &[0, 0]].concat();
+    Message::from_vec(&plain).ok().filter(|_| usize::from(u16::from_be_bytes(*length)) == options.len())
 }
 
 /// The header alone, with the ID, the operation and the flag RD of the request.

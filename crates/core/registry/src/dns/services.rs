@@ -49,7 +49,8 @@ impl Services {
                 let answers = address.map(|address| address_record(question.name, options.ttl_secs, address));
                 return Some(Found { answers: Vec::from_iter(answers), additionals: Vec::new() });
             }
-            [service, tag] | [service, tag, "service"] if service.starts_with('_') && tag.starts_with('_') => {
+            [service, first, ..] if service.starts_with('_') && first.starts_with('_') => {
+                let tag = labels[1..].strip_suffix(&["service"]).unwrap_or(&labels[1..]).join(".");
                 (&service[1..], if tag == "_tcp" { String::new() } else { tag[1..].to_owned() })
             }
             [ref tag @ .., service, "service"] => (service, tag.join(".")),

@@ -2,7 +2,7 @@
 //!
 //! The path of a name has its labels in reverse: `org/example/web` for `web.example.org`.
 
-use super::{Found, Name, Question, address_record, below, host_name, is_asked_for};
+use super::{Found, NAME_SERVER, Name, Question, address_record, below, host_name, is_asked_for};
 use hickory_proto::rr::rdata::{CNAME, MX, NS, PTR, SRV, TXT};
 use hickory_proto::rr::{RData, Record, RecordType};
 use rand::rngs::SmallRng;
@@ -106,8 +106,8 @@ impl SkyDns {
         Ok(())
     }
 
-    pub fn invalid_keys(&self) -> usize {
-        self.invalid.len()
+    pub fn invalid_paths(&self) -> &BTreeSet<Vec<u8>> {
+        &self.invalid
     }
 
     /// `None` if the name does not exist.
@@ -115,7 +115,7 @@ impl SkyDns {
         let Question { name, kind, records_max } = *question;
         let own = |labels: &[&str]| below(labels, zone).and_then(|name| self.entries_of(&name, kind));
         let mut entries = match kind {
-            RecordType::NS if name == zone => own(&["ns", "dns"])?,
+            RecordType::NS if name == zone => own(&NAME_SERVER)?,
             RecordType::A | RecordType::AAAA if name == zone => own(&["apex", "dns"]).or_else(|| own(&[]))?,
             RecordType::CNAME | RecordType::PTR => match self.entries.get(&labels(name)?.join("/")) {
                 Some(entry) => vec![entry],

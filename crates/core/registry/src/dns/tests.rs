@@ -13,6 +13,7 @@ fn zones() -> Zones {
         ttl_secs: 0,
         skydns_zones: vec![parse_domain("sky.").unwrap()],
         skydns_prefix: "/skydns/".into(),
+        own_addresses: [[10, 9, 9, 9].into()].into(),
         udp_networks: Networks::parse(&["127.0.0.0/8"]).unwrap(),
     });
     let listed = [
@@ -73,6 +74,18 @@ fn names_have_their_answers() {
         ("v3.web.service.q.", A, "NXDomain SOA"),
         ("_web._tcp.service.q.", SRV, &format!("NoError 1 1 81 0a000002.addr.q., {first} + 10.0.0.1, 10.0.0.2")),
         ("_web._v2.q.", SRV, &format!("NoError {first} + 10.0.0.1")),
+        ("_web._eu.west.service.q.", SRV, &format!("NoError {first} + 10.0.0.1")),
+        ("_web._eu.west.q.", A, "NoError 10.0.0.1"),
+        ("q.", NS, "NoError ns.dns.q. + 10.9.9.9"),
+        ("sky.", NS, "NoError ns.dns.sky. + 10.9.9.9"),
+        ("ns.dns.sky.", A, "NoError 10.9.9.9"),
+        ("ns.dns.q.", AAAA, "NoError SOA"),
+        ("dns.q.", A, "NoError SOA"),
+        ("x.dns.q.", A, "NXDomain SOA"),
+        ("to-web.service.q.", SRV, "NoError 1 1 1 web.service.q. + 10.0.0.1, 10.0.0.2"),
+        ("to-sky.service.q.", SRV, "NoError 1 1 1 nice.sky. + 10.0.0.1, v2.web.service.q."),
+        ("to-secret.service.q.", SRV, "NoError 1 1 1 secret.service.q."),
+        ("nice.sky.", SRV, "NoError 10 100 0 v2.web.service.q. + 10.0.0.1"),
         ("_tcp.service.q.", A, "NoError SOA"),
         ("service.q.", A, "NoError SOA"),
         ("0a000001.addr.q.", A, "NoError 10.0.0.1"),
@@ -112,6 +125,16 @@ fn names_have_their_answers() {
         assert_eq!(response.metadata.authoritative, wanted != "Refused");
         assert!(response.queries[0].name.eq_case(&Name::from_ascii(name).unwrap()));
     }
+}
+
+#[test]
+fn options_of_edns_are_ignored() {
+    let (zones, plain) = (zones(), request("v2.web.service.q.", RecordType::A, Some(512)).to_vec().unwrap());
+    let respond = |bytes: &[u8]| zones.respond(bytes, NEAR, &mut SmallRng::seed_from_u64(1));
+    // A client subnet of family 0, and then the same with a wrong length.
+    let with = |length: u8| [&plain[..plain.len() - 1], &[length, 0, 8, 0, 4, 0, 0, 0, 0]].concat();
+    assert_eq!(respond(&with(8)), respond(&plain));
+    assert_eq!([8, 9].map(|length| Fate::of(respond(&with(length)).as_deref())), [Fate::Answered, Fate::Refused]);
 }
 
 #[test]

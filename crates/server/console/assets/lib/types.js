@@ -101,8 +101,9 @@
  */
 /**
  * @typedef {{service: string, id: string, address: string, port: number, status: string, tags?: string[],
- *   check?: {target: string}, maintenance_reason?: string,
- *   changes?: {status: string, time_ms?: string, output?: string}[]}} ServiceInstance
+ *   check?: {target: string}, maintenance_reason?: string, changes?: CheckResult[], last_result?: CheckResult}}
+ *   ServiceInstance
+ * @typedef {{status: string, time_ms?: string, output?: string}} CheckResult
  */
 
 /**

@@ -28,7 +28,7 @@ async function read(service, signal) {
   /** @type {Required<Responses["v3/quorate/service/list"]>} */
   const all = { instances: [], invalid_keys: [], next: "" };
   do {
-    const page = await call("v3/quorate/service/list", { service, after: all.next }, signal);
+    const page = await call("v3/quorate/service/list", { service, after: all.next, last_results: service !== "" }, signal);
     all.instances.push(...(page.instances ?? []));
     all.invalid_keys.push(...(page.invalid_keys ?? []));
     all.next = page.next ?? "";
@@ -59,16 +59,25 @@ function servicesCard(instances) {
   return card("Services", amount(rows.length, "service"), list);
 }
 
+/**
+ * If no member has a newer result, that of the last change is shown. Its time says how old it is.
+ * @param {ServiceInstance} instance
+ */
+function lastOutput({ last_result, changes }) {
+  const result = last_result ?? changes?.[0];
+  return result ? [h("div", {}, result.output), muted(dateTime(Number(result.time_ms ?? 0)))] : muted("None");
+}
+
 /** @param {string} name @param {ServiceInstance[]} instances */
 function instancesCard(name, instances) {
   /** @type {Column<ServiceInstance>[]} */
   const columns = [
     ["ID", ({ id }) => h("span", { class: "key" }, id)],
     ["Address", ({ address, port }) => mono(address.includes(":") ? `[${address}]:${port}` : `${address}:${port}`)],
-    ["Status", ({ status }) => statusBadge(status)],
+    ["Status", ({ status, maintenance_reason }) => [statusBadge(status), maintenance_reason && h("div", {}, maintenance_reason)]],
     ["Tags", ({ tags }) => tags?.join(", ") ?? muted("None"), "wide"],
     ["Check", ({ check }) => (check ? mono(check.target) : muted("None")), "wide"],
-    ["Output or reason", (row) => row.maintenance_reason ?? row.changes?.[0].output ?? muted("None"), "wide"],
+    ["Last output", lastOutput, "wide"],
   ];
   const rows = [...instances].sort((a, b) => STATUSES.indexOf(a.status) - STATUSES.indexOf(b.status));
   const list = table("Instances", columns, rows.slice(0, ROWS_MAX), ({ id }) => id);

@@ -10,6 +10,7 @@ use crate::handlers::peer_of;
 use crate::kv::throttle::Origin;
 use crate::leader::leases;
 use access::Credentials;
+use doctor::Doctor;
 use httpserver::ConnectionState;
 use member::failure::Failure;
 use member::handle::MemberHandle;
@@ -18,17 +19,21 @@ use proto::calls::Privilege;
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest};
 use proto::mvccpb::KeyValue;
 use proto::quoratepb::*;
-use registry::{Host, Instance, InstanceId, Probe, Write};
+use registry::{Host, Instance, InstanceId, Probe, Write, checker};
 use std::sync::Arc;
+use std::time::Duration;
 use tonic::{Code, Request, Response, Status};
 
 /// A change is tried again if a check, or another caller, has changed the instance in between.
 const ATTEMPTS_MAX: usize = 20;
+/// A list goes without the last results of a member that takes longer.
+const RESULTS_TIMEOUT: Duration = Duration::from_millis(500);
 
 type Outcome = Result<Response<ServiceResponse>, Status>;
 
 pub struct RegistryService {
     pub handle: MemberHandle,
+    pub doctor: Arc<Doctor>,
 }
 
 struct Caller<'a> {
@@ -132,13 +137,17 @@ impl RegistryService {
     }
 
     pub async fn list(&self, request: Request<ServiceListRequest>) -> Outcome {
-        let (caller, ServiceListRequest { service, id, after }) = self.caller(request).await?;
+        let (caller, ServiceListRequest { service, id, after, last_results }) = self.caller(request).await?;
         let id = InstanceId::typed_id(&id).map_err(invalid)?;
         let request = PageRequest::new(caller.user.clone(), &service, &id).map_err(invalid)?;
         let admitted = caller.origin().pass_limits(Some(KvRequest::Range(&request.range))).await?;
         self.handle.read_index().await.map_err(Failure::from)?;
         let Page { header, instances, invalid_keys, next } = request.read(&self.handle, after).await?;
-        let instances = instances.iter().map(Instance::to_message).collect();
+        let mut responses = Vec::new();
+        if let Some(request) = last_results.then(|| checker::results_request(&instances)).flatten() {
+            responses = self.doctor.ask_checks(request.into(), RESULTS_TIMEOUT).await;
+        }
+        let instances = checker::with_last_results(&instances, &responses);
         let response = ServiceResponse { header: Some(header), instances, invalid_keys, next };
         admitted.count_read(|| prost::Message::encoded_len(&response));
         Ok(Response::new(response))

@@ -53,18 +53,29 @@ impl PageRequest {
     }
 
     /// A list of all services leaves out what the user may not read. Any other needs the permission for all of it.
-    fn read_view(&self, view: &StateView, after: &[u8]) -> Result<Page, Failure> {
-        let RangeRequest { key: first, range_end, .. } = &self.range;
-        let caller = Caller { username: self.user.clone(), auth_revision: view.auth().revision() };
-        let may_read = |key: &[u8], end: &[u8]| view.auth().check_range(&caller, Access::Read, key, end).is_ok();
-        let may_read_all = may_read(first, range_end);
-        if !may_read_all && first != registry::PREFIX {
-            return Err(ClientError::PermissionDenied.into());
+    /// Returns whether the user has that.
+    pub fn permit(&self, view: &StateView) -> Result<bool, Failure> {
+        let may_read_all = self.may_read(view, &self.range.key, &self.range.range_end);
+        if may_read_all || self.range.key == registry::PREFIX {
+            Ok(may_read_all)
+        } else {
+            Err(ClientError::PermissionDenied.into())
         }
+    }
+
+    fn may_read(&self, view: &StateView, key: &[u8], end: &[u8]) -> bool {
+        let caller = Caller { username: self.user.clone(), auth_revision: view.auth().revision() };
+        view.auth().check_range(&caller, Access::Read, key, end).is_ok()
+    }
+
+    fn read_view(&self, view: &StateView, after: &[u8]) -> Result<Page, Failure> {
+        let (RangeRequest { key: first, range_end, .. }, may_read_all) = (&self.range, self.permit(view)?);
         let start = if range_end.is_empty() { first } else { after.max(first) };
         let (mut page, mut bytes, mut last) = (Page::default(), 0, after);
-        for (key, _) in
-            view.kv().keys(start, range_end).filter(|(key, _)| *key > after && (may_read_all || may_read(key, b"")))
+        for (key, _) in view
+            .kv()
+            .keys(start, range_end)
+            .filter(|(key, _)| *key > after && (may_read_all || self.may_read(view, key, b"")))
         {
             if bytes > PAGE_BYTES {
                 return Ok(Page { next: Bytes::copy_from_slice(last), ..page });

@@ -114,6 +114,7 @@ impl MemberStatus {
         let (watching, holdings) = (shared.hubs.stats(), shared.sharing.overload.holdings());
         let connections: i64 = holdings.iter().map(|holding| holding.connections).sum();
         let anonymous_bytes = telemetry::metrics::anonymous_bytes().unwrap_or_default();
+        let services = self.doctor.services.borrow().clone();
         Scrape {
             memory: vec![
                 ("clients", shared.sharing.overload.ledger.used_bytes()),
@@ -145,6 +146,9 @@ impl MemberStatus {
             waiting_requests: Some(holdings.iter().map(|holding| holding.waiting_requests).sum()),
             limit_keys: Some(shared.sharing.rules.current().valid_keys() as i64),
             invalid_limit_keys: Some(shared.sharing.rules.current().invalid_keys() as i64),
+            service_instances: services.as_ref().map(|facts| facts.instances),
+            critical_service_instances: services.as_ref().map(|facts| facts.critical_instances),
+            services_down: services.as_ref().map(|facts| facts.down),
             pending_events: Some(watching.pending_events as i64),
             watch_streams: Some(watching.streams as i64),
             watchers: Some(watching.watchers as i64),

@@ -88,6 +88,12 @@ handles! {
         overload_refused = "quorate_overload_refused_total", "Requests refused because of the memory budget or a limit.";
         overload_dropped_calls = "quorate_overload_dropped_calls_total", "Calls that were ended or turned away to free memory.";
         overload_closed_connections = "quorate_overload_closed_connections_total", "Connections of clients that were closed because descriptors were scarce.";
+        // The service registry.
+        service_checks = "quorate_service_checks_total", "Calls of health checks that this member has made, second opinions included.";
+        service_checks_failed = "quorate_service_checks_failed_total", "Calls of health checks that have failed on this member.";
+        dns_requests = "quorate_dns_requests_total", "Requests to the DNS listeners.";
+        dns_truncated = "quorate_dns_truncated_total", "DNS responses that send the client to TCP.";
+        dns_refused = "quorate_dns_refused_total", "DNS requests that were malformed, or asked for another zone or operation.";
         // Slow requests and the logs.
         log_dropped_lines = "quorate_log_dropped_lines_total", "Log lines dropped because their output was blocked.";
         slow_requests = "quorate_slow_requests_total", "Unary calls that took too long, except waits for locks.";

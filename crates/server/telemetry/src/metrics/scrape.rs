@@ -71,6 +71,9 @@ gauges! {
     waiting_requests = "quorate_overload_waiting_requests", "Requests that wait for the memory budget, a limit or a fair share.";
     limit_keys = "quorate_overload_limit_keys", "Keys under /quorate/limits/ that are in effect.";
     invalid_limit_keys = "quorate_overload_invalid_limit_keys", "Keys under /quorate/limits/ that are ignored because they are invalid.";
+    service_instances = "quorate_service_instances", "Registered instances of services.";
+    critical_service_instances = "quorate_service_critical_instances", "Instances of services whose health check fails.";
+    services_down = "quorate_services_down", "Services with a critical instance and no healthy one.";
 }
 
 /// An active alarm.

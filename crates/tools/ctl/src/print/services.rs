@@ -3,10 +3,10 @@
 use cli::exit::Exit;
 use cli::{print, write_stdout};
 use prost::Message;
-use proto::quoratepb::{ServiceInstance, ServiceResponse};
+use proto::quoratepb::{ServiceChange, ServiceInstance, ServiceResponse};
 use serde_json::{Map, Value, json};
 
-use super::usage::columns;
+use super::usage::{columns, header_json};
 use super::{Format, Printer, cell, lease_text, table};
 
 const HEADER: [&str; 6] = ["SERVICE", "ID", "ADDRESS", "STATUS", "TAGS", "NOTE"];
@@ -30,8 +30,8 @@ impl Printer {
         print(&match (self.format, view) {
             (Format::Protobuf, _) => return write_stdout(&response.encode_to_vec()),
             (Format::Json, _) => {
-                let revision = response.header.map_or(0, |header| header.revision);
-                format!("{}\n", json!({"revision": revision, "instances": instances().map(to_json).collect::<Value>()}))
+                let instances: Value = instances().map(to_json).collect();
+                format!("{}\n", json!({"header": header_json(response.header), "instances": instances}))
             }
             (Format::Fields, _) => instances().map(fields).collect(),
             (Format::Table, _) => table::draw(&HEADER, &rows()),
@@ -90,9 +90,10 @@ fn details(instance: &ServiceInstance) -> String {
         let options = check.iter().map(|(name, value)| format!("{name}={}", value.to_string().trim_matches('"')));
         lines.push(("Check", target.chain(options).collect::<Vec<_>>().join(" ")));
     }
-    for change in &instance.changes {
+    let last = instance.last_result.iter().map(|result| ("Result", result));
+    for (name, change) in last.chain(instance.changes.iter().map(|change| ("Change", change))) {
         let time = gotext::format_unix_seconds(change.time_ms / 1000);
-        lines.push(("Change", format!("{time} {}: {}", change.status, change.output)));
+        lines.push((name, format!("{time} {}: {}", change.status, change.output)));
     }
     let line = |(name, value): &(&str, String)| format!("{:<10}{}\n", format!("{name}:"), escaped(value));
     lines.iter().filter(|(_, value)| !value.is_empty()).map(line).collect()
@@ -102,9 +103,8 @@ fn details(instance: &ServiceInstance) -> String {
 fn to_json(instance: &ServiceInstance) -> Value {
     let meta = instance.meta.iter().filter_map(|pair| pair.split_once('='));
     let check = instance.check.clone().map(registry::CheckSpec::from);
-    let changes = instance.changes.iter();
-    let changes =
-        changes.map(|change| json!({"status": change.status, "time_ms": change.time_ms, "output": change.output}));
+    let change =
+        |change: &ServiceChange| json!({"status": change.status, "time_ms": change.time_ms, "output": change.output});
     json!({
         "service": instance.service,
         "id": instance.id,
@@ -117,7 +117,8 @@ fn to_json(instance: &ServiceInstance) -> Value {
         "lease": (instance.lease != 0).then(|| lease_text(instance.lease)),
         "status": instance.status,
         "maintenance_reason": instance.maintenance_reason,
-        "changes": changes.collect::<Value>(),
+        "changes": instance.changes.iter().map(change).collect::<Value>(),
+        "last_result": instance.last_result.as_ref().map(change),
     })
 }
 
@@ -131,9 +132,10 @@ fn fields(instance: &ServiceInstance) -> String {
     lines.extend(instance.tags.iter().map(|tag| text("Tag", tag)));
     lines.extend(instance.meta.iter().map(|pair| text("Meta", pair)));
     lines.extend(instance.check.iter().map(|check| text("Check", &check.target)));
-    for change in &instance.changes {
-        lines.extend([number("ChangeTimeMs", change.time_ms), text("ChangeStatus", &change.status)]);
-        lines.push(text("ChangeOutput", &change.output));
+    let last = instance.last_result.iter().map(|result| ("Result", result));
+    for (name, change) in last.chain(instance.changes.iter().map(|change| ("Change", change))) {
+        lines.push(number(&format!("{name}TimeMs"), change.time_ms));
+        lines.extend([text(&format!("{name}Status"), &change.status), text(&format!("{name}Output"), &change.output)]);
     }
     lines.concat() + "\n"
 }

@@ -8,6 +8,7 @@ use cli::exit::Exit;
 use cli::{print, write_stdout};
 use gotext::human_bytes;
 use prost::Message;
+use proto::etcdserverpb::ResponseHeader;
 use proto::quoratepb::{PrefixUsage, UsageResponse};
 use serde_json::{Value, json};
 
@@ -139,19 +140,18 @@ fn to_json(response: &UsageResponse) -> Value {
             "quota_bytes": quota(row.quota_bytes),
         })
     };
-    let header = response.header.unwrap_or_default();
     json!({
-        "header": {
-            "cluster_id": header.cluster_id,
-            "member_id": header.member_id,
-            "revision": header.revision,
-            "raft_term": header.raft_term,
-        },
+        "header": header_json(response.header),
         "total": response.total.as_ref().map(row),
         "prefixes": response.prefixes.iter().map(row).collect::<Vec<_>>(),
         "more": response.more,
         "window_ms": response.window_ms,
     })
+}
+
+pub(super) fn header_json(header: Option<ResponseHeader>) -> Value {
+    let ResponseHeader { cluster_id, member_id, revision, raft_term } = header.unwrap_or_default();
+    json!({"cluster_id": cluster_id, "member_id": member_id, "revision": revision, "raft_term": raft_term})
 }
 
 #[cfg(test)]

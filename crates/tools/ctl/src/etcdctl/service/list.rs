@@ -51,7 +51,7 @@ fn list(invocation: &Invocation) -> Result<(), Exit> {
     }
     let service = service_name(invocation)?;
     context::run_with_login(invocation, async |ctx| {
-        ctx.printer.print_services(&read(ctx, &service, "").await?, ServiceView::List)
+        ctx.printer.print_services(&read(ctx, of(&service)).await?, ServiceView::List)
     })
 }
 
@@ -61,7 +61,7 @@ fn get(invocation: &Invocation) -> Result<(), Exit> {
     }
     let (service, id) = (service_name(invocation)?, super::instance_id(&invocation.text(1))?);
     context::run_with_login(invocation, async |ctx| {
-        let response = read(ctx, &service, &id).await?;
+        let response = read(ctx, ServiceListRequest { id: id.clone(), last_results: true, ..of(&service) }).await?;
         ctx.printer.print_services(&response, ServiceView::Details)?;
         if response.instances.is_empty() {
             return Err(Exit::error(format!("{} is not registered", format!("{service}/{id}").trim_end_matches('/'))));
@@ -70,11 +70,15 @@ fn get(invocation: &Invocation) -> Result<(), Exit> {
     })
 }
 
+fn of(service: &str) -> ServiceListRequest {
+    ServiceListRequest { service: service.to_owned(), ..Default::default() }
+}
+
 /// All pages, with the header of the first.
-async fn read(ctx: &Context, service: &str, id: &str) -> Result<ServiceResponse, Exit> {
+async fn read(ctx: &Context, request: ServiceListRequest) -> Result<ServiceResponse, Exit> {
     let mut all = ServiceResponse::default();
     loop {
-        let request = ServiceListRequest { service: service.to_owned(), id: id.to_owned(), after: all.next };
+        let request = ServiceListRequest { after: all.next, ..request.clone() };
         let page = super::call(ctx, &methods::SERVICE_LIST, request).await?;
         (all.header, all.next) = (all.header.or(page.header), page.next);
         all.instances.extend(page.instances);
@@ -91,7 +95,7 @@ fn watch(invocation: &Invocation) -> Result<(), Exit> {
     }
     let service = service_name(invocation)?;
     context::run_with_login(invocation, async |ctx| {
-        let first = read(ctx, &service, "").await?;
+        let first = read(ctx, of(&service)).await?;
         ctx.printer.print_services(&first, ServiceView::Events)?;
         let (key, range_end) = registry::key_range(&service, "");
         let start_revision = first.header.map_or(0, |header| header.revision) + 1;

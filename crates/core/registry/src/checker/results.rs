@@ -1,0 +1,26 @@
+//! The last results of checks. They are not stored, so whoever wants to show them asks the members that have them.
+
+use super::{Request, Response};
+use crate::Instance;
+use proto::quoratepb::ServiceInstance;
+
+/// What to send to each voter. `None` if no instance has a check.
+pub fn results_request(instances: &[Instance]) -> Option<Vec<u8>> {
+    let checked = instances.iter().filter(|instance| instance.check.is_some());
+    let request = Request { wanted_results: checked.map(|each| each.id.to_string()).collect(), ..Request::default() };
+    (!request.wanted_results.is_empty()).then(|| serde_json::to_vec(&request).expect("invariant: it has no map"))
+}
+
+/// A member keeps its result when a check moves on to another, so the newest one counts, unless the state has changed
+/// since. An invalid response is like none.
+pub fn with_last_results(instances: &[Instance], responses: &[impl AsRef<[u8]>]) -> Vec<ServiceInstance> {
+    let responses: Vec<Response> =
+        responses.iter().filter_map(|bytes| serde_json::from_slice(bytes.as_ref()).ok()).collect();
+    let message = |instance: &Instance| {
+        let changed_ms = instance.record.changes.first().map_or(0, |change| change.time_ms);
+        let results = responses.iter().filter_map(|response| response.results.get(instance.id.path()));
+        let last = results.filter(|result| result.time_ms >= changed_ms).max_by_key(|result| result.time_ms);
+        ServiceInstance { last_result: last.map(Into::into), ..instance.to_message() }
+    };
+    instances.iter().map(message).collect()
+}
