@@ -103,10 +103,13 @@ impl Instance {
         if value.len() > VALUE_BYTES_MAX {
             return Err(format!("the value has more than {VALUE_BYTES_MAX} bytes"));
         }
-        let record = serde_json::from_slice(value).map_err(|error| {
+        let mut record: Record = serde_json::from_slice(value).map_err(|error| {
             let error = error.to_string();
             format!("the value is not an instance: {}", &error[..error.floor_char_boundary(300)])
         })?;
+        // Members keep all instances in memory.
+        record.tags.shrink_to_fit();
+        record.changes.shrink_to_fit();
         Ok(Instance { revision, lease, ..Instance::new(id.service(), id.id(), record)? })
     }
 

@@ -19,6 +19,8 @@ use tokio::task::{JoinHandle, JoinSet};
 
 /// No question needs more.
 const REQUEST_BYTES_MAX: usize = 4096;
+/// Datagrams that are waiting are answered together. The way through the kernel would push our code out of the caches.
+const BATCH_MAX: usize = 32;
 /// For a request and its response over TCP, with the idle time before.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(50);
@@ -114,14 +116,21 @@ fn random() -> SmallRng {
 async fn serve_udp(socket: UdpSocket, zones: Arc<SharedZones>) -> io::Result<()> {
     let (socket, mut request, mut random) =
         (tokio::net::UdpSocket::from_std(socket)?, vec![0; REQUEST_BYTES_MAX], random());
+    let mut responses = Vec::new();
     log_serving("udp", socket.local_addr()?);
     loop {
-        let Ok((length, source)) = socket.recv_from(&mut request).await else {
+        let Ok(first) = socket.recv_from(&mut request).await else {
             tokio::time::sleep(PAUSE_AFTER_ERROR).await;
             continue;
         };
-        let response = zones.respond(&request[..length], Transport::Udp(source.ip()), &mut random);
-        if let Some(response) = response {
+        let (mut received, mut count) = (Some(first), 0);
+        while let Some((length, source)) = received {
+            let response = zones.respond(&request[..length], Transport::Udp(source.ip()), &mut random);
+            responses.extend(response.map(|response| (response, source)));
+            count += 1;
+            received = if count < BATCH_MAX { socket.try_recv_from(&mut request).ok() } else { None };
+        }
+        for (response, source) in responses.drain(..) {
             // The client asks again, as after any lost packet.
             drop(socket.send_to(&response, source).await);
         }

@@ -20,6 +20,9 @@ use tokio::time::MissedTickBehavior;
 const TICK: Duration = Duration::from_millis(50);
 /// The doctor's facts take a pass over all instances.
 const FACTS_INTERVAL: Duration = Duration::from_millis(500);
+/// After so many changes of keys, and then a pause, the memory that their calls and writes have left free is returned.
+const BURST_CHANGES_MIN: usize = 1000;
+const BURST_END: Duration = Duration::from_secs(3);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 pub struct Worker {
@@ -41,6 +44,8 @@ struct Readers {
     /// Each with the instances whose copies may be wrong.
     exports: Vec<(Export, BTreeSet<InstanceId>)>,
     are_facts_stale: bool,
+    /// Since free memory was last returned.
+    changes: usize,
 }
 
 impl Worker {
@@ -56,8 +61,15 @@ impl Worker {
         let others = config.exports.iter().map(|export| export.prefix.clone()).chain(skydns_prefix.clone());
         let follower = Follower::new([registry::PREFIX.to_owned()].into_iter().chain(others).collect());
         let exports = config.exports.into_iter().map(|export| (export, BTreeSet::new())).collect();
-        let readers =
-            Readers { catalog: Catalog::default(), checks, zones, skydns_prefix, exports, are_facts_stale: true };
+        let readers = Readers {
+            catalog: Catalog::default(),
+            checks,
+            zones,
+            skydns_prefix,
+            exports,
+            are_facts_stale: true,
+            changes: 0,
+        };
         Worker { writer: Writer::new(handle.clone()), handle, doctor, follower, readers, facts_made: None }
     }
 
@@ -93,6 +105,10 @@ impl Worker {
             self.doctor.services.send_replace(Some(facts));
             (readers.are_facts_stale, self.facts_made) = (false, Some(Instant::now()));
         }
+        if readers.changes >= BURST_CHANGES_MIN && self.facts_made.is_some_and(|made| made.elapsed() >= BURST_END) {
+            readers.changes = 0;
+            drop(tokio::task::spawn_blocking(profile::heap::release_free_memory));
+        }
         if self.writer.is_ready(&view) {
             let mut batch = readers.checks.as_ref().map(Checks::writes).unwrap_or_default();
             batch.extend(self.export_writes(&view)?.into_iter().map(|write| (write, None)));
@@ -127,7 +143,7 @@ impl Worker {
 
 impl Readers {
     fn apply(&mut self, view: &StateView, key: &[u8], pair: Option<&KeyValue>) {
-        self.are_facts_stale = true;
+        (self.are_facts_stale, self.changes) = (true, self.changes + 1);
         for (export, doubtful) in &mut self.exports {
             doubtful.extend(export.instance_of(key));
         }

@@ -22,6 +22,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 pub const EXCHANGE_INTERVAL_MS: u64 = 100;
 /// So long after the start of another member's round, a member runs it itself if that one has ended meanwhile.
 const TAKEOVER_MS: u64 = 400;
+/// A new instance is called at once, but thousands of them are not called all at once.
+const FIRST_CALL_SPACING_MS: u64 = 1;
 /// What a second opinion may take beyond the check's timeout.
 const CONFIRMATION_SLACK_MS: u64 = 5000;
 
@@ -41,11 +43,14 @@ pub struct Checker {
     own: u64,
     is_active: bool,
     peers: BTreeMap<u64, Peer>,
-    tracked: BTreeMap<InstanceId, Tracked>,
+    /// In boxes, since the nodes of the map are half empty.
+    tracked: BTreeMap<InstanceId, Box<Tracked>>,
     schedule: BTreeSet<(u64, InstanceId)>,
     /// At most two for each check.
     waiting: VecDeque<Call>,
     verdicts: BTreeMap<InstanceId, Verdict>,
+    /// The earliest time for the next new instance to be called before its round.
+    first_call_ms: u64,
     /// Since the Unix epoch.
     now_ms: u64,
 }
@@ -60,6 +65,7 @@ impl Checker {
             schedule: BTreeSet::new(),
             waiting: VecDeque::new(),
             verdicts: BTreeMap::new(),
+            first_call_ms: 0,
             now_ms,
         }
     }
@@ -78,12 +84,12 @@ impl Checker {
 
     /// Takes a change of an instance or of its heartbeat.
     pub fn update(&mut self, id: &InstanceId, catalog: &Catalog) {
-        let new = catalog.get(id).and_then(|instance| Some(Tracked::new(instance.clone(), instance.check.clone()?)));
+        let new = catalog.get(id).and_then(Tracked::new).map(Box::new);
         let old = self.tracked.remove(id).inspect(|old| {
             self.schedule.remove(&(old.due_ms, id.clone()));
         });
         let verdict = self.verdicts.remove(id);
-        let Some(mut tracked) = new else { return self.forget(id, old.as_ref()) };
+        let Some(mut tracked) = new else { return self.forget(id, old.as_deref()) };
         match old {
             Some(old) if old.fingerprint == tracked.fingerprint => {
                 let is_same_state = old.instance.record.changes == tracked.instance.record.changes;
@@ -95,12 +101,15 @@ impl Checker {
                 tracked.instance = instance;
             }
             old => {
-                self.forget(id, old.as_ref());
+                self.forget(id, old.as_deref());
                 tracked.due_ms = tracked.start_of(tracked.round_at(self.now_ms) + 1);
             }
         }
-        if tracked.is_new() || matches!(tracked.check.probe, Probe::Ttl { .. }) {
+        if matches!(tracked.check().probe, Probe::Ttl { .. }) {
             tracked.due_ms = self.now_ms;
+        } else if tracked.is_new() && tracked.due_ms > self.first_call_ms {
+            tracked.due_ms = self.first_call_ms.max(self.now_ms);
+            self.first_call_ms = tracked.due_ms + FIRST_CALL_SPACING_MS;
         }
         self.schedule.insert((tracked.due_ms, id.clone()));
         self.tracked.insert(id.clone(), tracked);
@@ -120,6 +129,7 @@ impl Checker {
     pub fn advance(&mut self, now_ms: u64, catalog: &Catalog) {
         if now_ms < self.now_ms {
             // The clock was set back. The checks must not wait until it has caught up.
+            self.first_call_ms = 0;
             for tracked in self.tracked.values_mut() {
                 tracked.due_ms = tracked.due_ms.min(tracked.start_of(tracked.round_at(now_ms) + 1));
             }
@@ -156,13 +166,13 @@ impl Checker {
         if matches!(tracked.phase, Phase::Confirming { deadline_ms, .. } if deadline_ms <= now_ms) {
             tracked.phase = Phase::Idle;
         }
-        if let Probe::Ttl { secs } = tracked.check.probe {
+        if let Probe::Ttl { secs } = tracked.check().probe {
             let is_passing = catalog.has_heartbeat(id);
             let output = format!("{} heartbeat within {secs} s", if is_passing { "a" } else { "no" });
             self.count(id, round, Outcome { is_passing, output });
         } else if tracked.phase == Phase::Idle && tracked.begun_round != Some(round) {
             (tracked.phase, tracked.begun_round) = (Phase::Calling, Some(round));
-            let (check, fingerprint) = (tracked.check.clone(), tracked.fingerprint);
+            let (check, fingerprint) = (tracked.check().clone(), tracked.fingerprint);
             self.waiting.push_back(Call { id: id.clone(), check, fingerprint, round, asked_by: None });
         }
         next_ms
@@ -217,7 +227,7 @@ impl Checker {
         };
         let now_ms = self.now_ms;
         let tracked = self.tracked_mut(id);
-        let deadline_ms = now_ms + tracked.check.timeout_ms + CONFIRMATION_SLACK_MS;
+        let deadline_ms = now_ms + tracked.check().timeout_ms + CONFIRMATION_SLACK_MS;
         tracked.phase = Phase::Confirming { peer, round, own, deadline_ms };
         let (fingerprint, failures) = (tracked.fingerprint, tracked.streak.with(false, round).count);
         let question = Question { instance: id.to_string(), fingerprint, round, failures };
@@ -262,7 +272,7 @@ impl Checker {
                 continue;
             };
             tracked.is_asked = true;
-            let check = tracked.check.clone();
+            let check = tracked.check().clone();
             self.waiting.push_front(Call { id, check, fingerprint, round, asked_by: Some((from, failures)) });
         }
         let answers = self.peers.get_mut(&from).map(|peer| peers::take(&mut peer.answers));

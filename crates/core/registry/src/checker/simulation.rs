@@ -159,6 +159,20 @@ fn each_instance_is_called_once_a_round_and_nothing_is_written() {
 }
 
 #[test]
+fn many_new_instances_are_not_called_all_at_once() {
+    let mut world = World::new(1, 1, CHECK);
+    for number in INSTANCES..1000 {
+        world.set(id(number).key(), Some(format!(r#"{{"address":"a","port":1,"check":{CHECK}}}"#).into()));
+    }
+    for _ in 0..(1000 + INTERVAL_MS / 4) / STEP_MS {
+        let calls = world.calls;
+        world.run(STEP_MS);
+        assert!(world.calls - calls < 200, "{}", world.calls - calls);
+    }
+    assert!((0..1000).all(|number| world.status(number) == Some(Status::Passing)));
+}
+
+#[test]
 fn a_failure_is_written_in_time_although_a_member_ends() {
     for seed in 0..60 {
         let mut world = World::new(seed, 3 + seed as usize % 2 * 2, CHECK);

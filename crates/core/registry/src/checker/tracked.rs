@@ -7,7 +7,6 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(super) struct Tracked {
     pub instance: Arc<Instance>,
-    pub check: Check,
     /// Differs if the check calls something else. Results for another fingerprint are dropped.
     pub fingerprint: u64,
     /// Its place in the schedule.
@@ -55,10 +54,11 @@ pub enum Verdict {
 }
 
 impl Tracked {
-    pub fn new(instance: Arc<Instance>, check: Check) -> Tracked {
-        let Instance { record, id, .. } = &*instance;
+    /// `None` if the instance has no check.
+    pub fn new(instance: &Arc<Instance>) -> Option<Tracked> {
+        let (Instance { record, id, .. }, check) = (&**instance, instance.check.as_ref()?);
         let called = serde_json::json!([record.address, record.port, record.check]).to_string();
-        Tracked {
+        Some(Tracked {
             fingerprint: crate::hash(&[called.as_bytes()]),
             offset_ms: crate::hash(&[id.path().as_bytes()]) % check.interval_ms,
             due_ms: 0,
@@ -67,19 +67,22 @@ impl Tracked {
             is_asked: false,
             streak: Streak::default(),
             last: None,
-            instance,
-            check,
-        }
+            instance: instance.clone(),
+        })
+    }
+
+    pub fn check(&self) -> &Check {
+        self.instance.check.as_ref().expect("invariant: only an instance with a check is tracked")
     }
 
     /// Rounds begin at moments that depend only on the instance and the clock. So checks are spread evenly, and
     /// keep their rhythm when they move to another member.
     pub fn round_at(&self, now_ms: u64) -> u64 {
-        now_ms.saturating_sub(self.offset_ms) / self.check.interval_ms
+        now_ms.saturating_sub(self.offset_ms) / self.check().interval_ms
     }
 
     pub fn start_of(&self, round: u64) -> u64 {
-        round * self.check.interval_ms + self.offset_ms
+        round * self.check().interval_ms + self.offset_ms
     }
 
     pub fn is_new(&self) -> bool {
@@ -90,17 +93,17 @@ impl Tracked {
     pub fn count(&mut self, now_ms: u64, round: u64, outcome: Outcome) -> Option<Verdict> {
         let Outcome { is_passing, mut output } = outcome;
         output.truncate(output.floor_char_boundary(OUTPUT_BYTES_MAX));
-        let result = self.last.insert(Change { passing: is_passing, time_ms: now_ms, output });
+        self.last = Some(Change { passing: is_passing, time_ms: now_ms, output });
         self.streak = self.streak.with(is_passing, round);
-        let needed = if is_passing { self.check.successes } else { self.check.failures };
+        let needed = if is_passing { self.check().successes } else { self.check().failures };
         match self.instance.record.changes.first() {
             Some(last) if last.passing == is_passing => {
                 let is_overdue = |after_ms| now_ms.saturating_sub(last.time_ms) >= after_ms;
                 let may_go = !is_passing && self.instance.record.maintenance.is_none();
-                (may_go && self.check.deregister_after_ms.is_some_and(is_overdue)).then_some(Verdict::Deregister)
+                (may_go && self.check().deregister_after_ms.is_some_and(is_overdue)).then_some(Verdict::Deregister)
             }
             Some(_) if self.streak.count < needed => None,
-            _ => Some(Verdict::Change(result.clone())),
+            _ => self.last.clone().map(Verdict::Change),
         }
     }
 
