@@ -420,10 +420,11 @@ def prefix_at_its_quota(c: Cluster) -> None:
 @fault
 def service_fails(c: Cluster) -> None:
     c.start("--service-check-networks=none")
-    c.ctl("service", "register", "job", "127.0.0.1:1", "--check=ttl:1h")
+    c.ctl("service", "register", "job", "127.0.0.1:1", "--check=ttl:1s")
     put(c, "/quorate/services/job/typo", "{")
     c.follow(c.expect("service-down", "job"))
     c.follow(c.expect("service-invalid", "/quorate/services/job/typo"))
+    c.ctl("service", "register", "job", "127.0.0.1:1", "--check=ttl:1h")
     c.ctl("service", "heartbeat", "job", "127.0.0.1:1")
     c.ctl("service", "deregister", "job", "typo")
 

@@ -56,9 +56,9 @@ def each_kind_of_check_passes_and_fails(w: World) -> None:
 def heartbeats_write_nothing(w: World) -> None:
     w.start("--service-check-networks=none")
     w.ctl("service", "register", "job", "127.0.0.1:1", "--id=a", "--check=ttl:1h")
-    w.await_status("a", "critical")
     same(w.ctl("service", "heartbeat", "job", "a"), "job a passing 127.0.0.1:1\n")
     w.await_status("a", "passing")
+    same(len(w.listed()["a"]["changes"]), 1)
     revision = w.revision()
     w.ctl("service", "heartbeat", "job", "a")
     same(w.revision(), revision)

@@ -138,6 +138,7 @@ def roles_restrict_services(w: World) -> None:
     same((list(w.listed(ann)), list(w.listed(root))), (["own"], ["hidden", "own"]))
     for words in ["register db 127.0.0.1:2", "list db", "deregister db hidden", "maintenance db hidden", "heartbeat db hidden"]:
         w.refused("permission denied", ann, "service", *words.split())
+    w.refused("name the one to watch", ann, "service", "watch")
     url = f"{w.members[0].client}/v3/quorate/service/http_sd"
     asked = [("", ""), ("", "ann:wrong"), ("?service=db", "ann:a"), ("?servce=web", "ann:a"), ("?service=web", "ann:a")]
     same([status_of(url + query, user=user) for query, user in asked], [401, 401, 403, 400, 200])
@@ -145,5 +146,8 @@ def roles_restrict_services(w: World) -> None:
     if "hidden" in fetch(url, headers={"Authorization": f"Basic {base64.b64encode(b'ann:a').decode()}"}):
         raise Failed("http_sd shows a service to a user without the permission")
     contains(dig(w.dns_port(), "db.service.quorate"), "NXDOMAIN")
+    w.ctl(root, "put", "grpc/web/own", "of another program")
+    w.members[0].await_line("an instance is not exported, since somebody else has written its key")
+    w.ctl(root, "del", "grpc/web/own")
     w.ctl(ann, "service", "deregister", "web", "own")
     eventually("no key is left", lambda: not w.ctl(root, "get", "--prefix", "grpc/") + w.ctl(ann, "get", "--prefix", "/quorate/services/web/"))

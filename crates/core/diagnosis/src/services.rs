@@ -15,7 +15,11 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
         let finding = warning("service-down", format!("No instance of a service is healthy{which}"))
             .because(format!("Health checks fail for {}.", count(newest.down, "service")))
             .so("DNS and the other lists of healthy instances are empty for such a service.");
-        findings.push(finding.remedy("Mend the instances or their checks, or deregister them. The reasons:").run(LIST));
+        findings.push(
+            finding
+                .remedy("Mend the instances or their checks, or deregister them. A user who may read them sees why:")
+                .run(LIST),
+        );
     }
     // Only members with DNS look at the keys of SkyDNS.
     let invalid = all().filter(|(_, facts)| facts.invalid_keys > 0);

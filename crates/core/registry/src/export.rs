@@ -36,6 +36,11 @@ impl Export {
         format!("{}{id}", self.prefix)
     }
 
+    /// Whether somebody else has written the key of a copy, which is then left as it is.
+    pub fn is_foreign(&self, id: &InstanceId, copy: &KeyValue) -> bool {
+        self.services.contains(id.service()) && !copy.value.ends_with(MARK.as_bytes())
+    }
+
     /// What makes the copy agree with the instance. `revision` is the `mod_revision` of the instance's key, also if
     /// that is invalid. Other services are left alone, so members with different lists don't undo each other's work.
     pub fn write(
@@ -45,7 +50,7 @@ impl Export {
         instance: Option<&Instance>,
         copy: Option<&KeyValue>,
     ) -> Option<Write> {
-        if !self.services.contains(id.service()) || copy.is_some_and(|copy| !copy.value.ends_with(MARK.as_bytes())) {
+        if !self.services.contains(id.service()) || copy.is_some_and(|copy| self.is_foreign(id, copy)) {
             return None;
         }
         let value = instance.filter(|instance| instance.is_healthy()).map(|instance| self.value(instance));

@@ -125,6 +125,10 @@ impl Worker {
             for id in doubtful.iter() {
                 let copy = view.kv().get_kv(export.key(id).as_bytes(), 0)?;
                 let instance = self.readers.catalog.get(id).map(Arc::as_ref);
+                if instance.is_some() && copy.as_ref().is_some_and(|copy| export.is_foreign(id, copy)) {
+                    let key = ("key", export.key(id).into());
+                    logging::warn("an instance is not exported, since somebody else has written its key", &[key]);
+                }
                 match export.write(id, self.follower.mod_revision(&id.key()), instance, copy.as_ref()) {
                     Some(write) => writes.push(write),
                     None => right.push(id.clone()),

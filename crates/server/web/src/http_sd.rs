@@ -4,7 +4,7 @@
 use activity::describe::{Description, service_keys};
 use axum::body::{Body, Bytes};
 use axum::extract::{Query, Request};
-use axum::http::{Method, Response, StatusCode, Uri};
+use axum::http::{HeaderValue, Method, Response, StatusCode, Uri, header};
 use futures_util::stream::{self, StreamExt};
 use grpc::registry::{Page, PageRequest};
 use member::failure::Failure;
@@ -75,7 +75,9 @@ impl HttpSd {
         }
         let (parts, _) = request.into_parts();
         let Some(user) = authorized_user(&self.0, Privilege::AnyUser, &parts).await else {
-            return plain_text(StatusCode::UNAUTHORIZED, "Insufficient credentials");
+            let mut response = plain_text(StatusCode::UNAUTHORIZED, "Insufficient credentials");
+            response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"etcd\""));
+            return response;
         };
         let mut list = match List::new(&self.0, &user, &parts.uri) {
             Ok(list) => list,

@@ -84,7 +84,7 @@ impl Checker {
 
     /// Takes a change of an instance or of its heartbeat.
     pub fn update(&mut self, id: &InstanceId, catalog: &Catalog) {
-        let new = catalog.get(id).and_then(Tracked::new).map(Box::new);
+        let new = catalog.get(id).and_then(|instance| Tracked::new(instance, self.now_ms)).map(Box::new);
         let old = self.tracked.remove(id).inspect(|old| {
             self.schedule.remove(&(old.due_ms, id.clone()));
         });
@@ -168,6 +168,10 @@ impl Checker {
         }
         if let Probe::Ttl { secs } = tracked.check().probe {
             let is_passing = catalog.has_heartbeat(id);
+            if !is_passing && tracked.is_new() && now_ms < tracked.since_ms + secs * 1000 {
+                // The first heartbeat is not overdue yet.
+                return next_ms;
+            }
             let output = format!("{} heartbeat within {secs} s", if is_passing { "a" } else { "no" });
             self.count(id, round, Outcome { is_passing, output });
         } else if tracked.phase == Phase::Idle && tracked.begun_round != Some(round) {

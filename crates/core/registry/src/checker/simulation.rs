@@ -262,13 +262,16 @@ fn checks_go_on_after_the_clock_is_set_back() {
 #[test]
 fn heartbeats_decide_a_ttl_check_and_a_long_failure_deregisters() {
     let mut world = World::new(4, 3, r#"{"target":"ttl:5s","deregister_after":"10s"}"#);
+    world.run(3500);
+    assert_eq!(world.count(Status::Pending), INSTANCES);
+    world.run(1700);
     assert_eq!(world.count(Status::Critical), INSTANCES);
     world.set(id(0).heartbeat_key(), Some(Vec::new()));
     let paused = Instance::read(&id(1), &world.store[&id(1).key()].value, 0, 0).unwrap();
     world.set(id(1).key(), paused.with_maintenance(Some(String::new())).unwrap().put().value);
     world.run(8000);
     assert_eq!([0, 1, 2].map(|n| world.status(n)), [Status::Passing, Status::Maintenance, Status::Critical].map(Some));
-    world.run(3000);
+    world.run(3500);
     world.set(id(0).heartbeat_key(), None);
     world.run(300);
     assert_eq!([0, 1, 2].map(|n| world.status(n)), [Some(Status::Critical), Some(Status::Maintenance), None]);

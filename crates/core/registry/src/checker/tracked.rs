@@ -9,6 +9,8 @@ pub(super) struct Tracked {
     pub instance: Arc<Instance>,
     /// Differs if the check calls something else. Results for another fingerprint are dropped.
     pub fingerprint: u64,
+    /// When this member has learned of the check.
+    pub since_ms: u64,
     /// Its place in the schedule.
     pub due_ms: u64,
     pub phase: Phase,
@@ -55,12 +57,13 @@ pub enum Verdict {
 
 impl Tracked {
     /// `None` if the instance has no check.
-    pub fn new(instance: &Arc<Instance>) -> Option<Tracked> {
+    pub fn new(instance: &Arc<Instance>, since_ms: u64) -> Option<Tracked> {
         let (Instance { record, id, .. }, check) = (&**instance, instance.check.as_ref()?);
         let called = serde_json::json!([record.address, record.port, record.check]).to_string();
         Some(Tracked {
             fingerprint: crate::hash(&[called.as_bytes()]),
             offset_ms: crate::hash(&[id.path().as_bytes()]) % check.interval_ms,
+            since_ms,
             due_ms: 0,
             phase: Phase::Idle,
             begun_round: None,

@@ -2,8 +2,8 @@
 
 use cli::exit::Exit;
 use cli::{Command, Invocation};
-use client::methods;
-use proto::etcdserverpb::WatchCreateRequest;
+use client::{Code, methods};
+use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use proto::mvccpb::Event;
 use proto::mvccpb::event::EventType;
 use proto::quoratepb::{InvalidServiceKey, ServiceInstance, ServiceListRequest, ServiceResponse};
@@ -95,9 +95,18 @@ fn watch(invocation: &Invocation) -> Result<(), Exit> {
     }
     let service = service_name(invocation)?;
     context::run_with_login(invocation, async |ctx| {
+        let (key, range_end) = registry::key_range(&service, "");
+        if service.is_empty() {
+            // A list leaves out what the user may not read, but a watch can't.
+            let (key, range_end) = (key.clone().into(), range_end.clone().into());
+            let all = RangeRequest { key, range_end, count_only: true, ..Default::default() };
+            ctx.timed_client().call(&methods::RANGE, all).await.map_err(|error| match error.code() {
+                Code::PermissionDenied => Exit::error("permission denied for all services; name the one to watch"),
+                _ => error.into(),
+            })?;
+        }
         let first = read(ctx, of(&service)).await?;
         ctx.printer.print_services(&first, ServiceView::Events)?;
-        let (key, range_end) = registry::key_range(&service, "");
         let start_revision = first.header.map_or(0, |header| header.revision) + 1;
         let create =
             WatchCreateRequest { key: key.into(), range_end: range_end.into(), start_revision, ..Default::default() };
