@@ -65,6 +65,10 @@ def heartbeats_write_nothing(w: World) -> None:
     w.ctl("service", "register", "job", "127.0.0.1:1", "--id=a", "--check=ttl:2s")
     w.ctl("service", "heartbeat", "job", "a")
     eventually("the TTL ends", lambda: [change["status"] for change in w.listed()["a"]["changes"]][:2] == ["critical", "passing"])
+    # An import brings the key of a heartbeat without its lease.
+    w.ctl("put", "/quorate/services/job/b/heartbeat", "1")
+    w.ctl("service", "register", "job", "127.0.0.1:1", "--id=b", "--check=ttl:1s")
+    w.await_status("b", "critical")
 
 
 @scenario

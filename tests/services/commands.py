@@ -6,7 +6,7 @@ import signal
 import subprocess
 import urllib.error
 
-from harness import Failed, eventually
+from harness import CACHE, Failed, eventually
 from world import World, contains, dig, fetch, metrics, same, scenario
 
 
@@ -92,6 +92,18 @@ def bad_input_is_refused_and_bad_keys_hide_only_themselves(w: World) -> None:
     requests, truncated, refused = metrics(w.members[0], "dns_requests_total", "dns_truncated_total", "dns_refused_total")
     same((truncated > 0, refused, requests > truncated + refused), (True, 2, True))
     same(dig(w.dns_port(), "+short", "+subnet=0", "+ednsopt=8:00000000", "quorate", "NS", "ns.dns.quorate"), "ns.dns.quorate.\n127.0.0.1\n")
+
+
+@scenario
+def endpoints_without_a_registry_are_passed_over(w: World) -> None:
+    w.start()
+    # Like etcd, it speaks gRPC and does not know the calls.
+    other = f"127.0.0.1:{w.port(33)}"
+    w.spawn(CACHE / "bin/grpc-backend", "serve", other)
+    command = [str(w.ours / "etcdctl"), "--command-timeout=30s", "service", "register", "web", "127.0.0.1:80"]
+    contains(subprocess.run([*command, f"--endpoints={other}"], capture_output=True, text=True, check=False).stderr, "no endpoint that answered")
+    for endpoints in [f"{other},{w.members[0].client}", f"{w.members[0].client},{other}"] * 2:
+        contains(subprocess.run([*command, f"--endpoints={endpoints}"], capture_output=True, text=True, check=True).stdout, "passing")
 
 
 @scenario

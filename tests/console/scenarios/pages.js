@@ -35,12 +35,13 @@ export default function () {
   const [first] = members;
   before(async () => {
     const flags = [initialCluster(members), ...TIMING, "--console-write", `--archive-to=file://${scratch}/archive`];
+    flags.push("--service-check-networks=none");
     for (const member of members) member.start([...flags, `--audit-log=${member.data}.audit`]);
     await Promise.all(members.map((member) => member.ready()));
     await fill(first);
     const changes = [{ passing: false, time_ms: Date.now(), output: "HTTP 503: <b>full</b>" }];
     await first.put("/quorate/services/web/a", JSON.stringify({ address: "127.0.0.2", port: 80, tags: ["v2"] }));
-    await first.put("/quorate/services/web/b", JSON.stringify({ address: "127.0.0.3", port: 80, check: { target: "http:/health" }, changes }));
+    await first.put("/quorate/services/web/b", JSON.stringify({ address: "127.0.0.3", port: 80, check: { target: "http:/health", interval: "1s" }, changes }));
   });
   after(() => stopAll(members));
 
@@ -68,6 +69,12 @@ export default function () {
       assert.deepEqual(await tab.role("alert").allInnerTexts(), [], name);
       await tab.inspect(name);
     }
+  });
+
+  test("a service shows the last output of a check, although its state has not changed", async (t) => {
+    const tab = await Tab.open(t, first);
+    await tab.visit("services", { name: "web" });
+    await tab.sees("127.0.0.3 is outside of --service-check-networks");
   });
 
   test("a filled button keeps its colour under the pointer", async (t) => {

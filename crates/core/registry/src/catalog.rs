@@ -26,7 +26,8 @@ impl Catalog {
         let (id, outcome) = match Key::parse(key) {
             Ok(Key::Instance(id)) => (Some(id.clone()), self.apply_instance(id, pair)),
             Ok(Key::Heartbeat(id)) => {
-                match pair {
+                // Without a lease, as after an import, it would never end.
+                match pair.filter(|pair| pair.lease != 0) {
                     Some(_) => self.heartbeats.insert(id.clone()),
                     None => self.heartbeats.remove(&id),
                 };

@@ -64,8 +64,8 @@ impl World {
     }
 
     fn set(&mut self, key: String, value: Option<Vec<u8>>) {
-        let mod_revision = self.log.len() as i64 + 1;
-        let pair = value.map(|value| KeyValue { value: value.into(), mod_revision, ..KeyValue::default() });
+        let (mod_revision, lease) = (self.log.len() as i64 + 1, i64::from(key.ends_with("/heartbeat")));
+        let pair = value.map(|value| KeyValue { value: value.into(), mod_revision, lease, ..KeyValue::default() });
         match &pair {
             Some(pair) => self.store.insert(key.clone(), pair.clone()),
             None => self.store.remove(&key),
