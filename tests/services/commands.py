@@ -2,6 +2,7 @@
 
 import base64
 import json
+import shutil
 import signal
 import subprocess
 import urllib.error
@@ -129,6 +130,11 @@ def a_command_is_registered_while_it_runs(w: World) -> None:
     w.ctl("lease", "revoke", lease)
     eventually("it is registered again", lambda: w.listed().get("a", {}).get("lease", lease) != lease)
     same(w.listed()["a"]["status"], "maintenance")
+    # As after a restore from an old snapshot: the key is gone, and no watch tells of it.
+    w.kill(w.members[0])
+    shutil.rmtree(w.folder / "m0")
+    w.members[0].start()
+    w.await_status("a", "maintenance")
     process.terminate()
     same((process.wait(), w.listed()), (143, {}))
 

@@ -107,8 +107,10 @@ async fn open(ctx: &Context, instance: &Instance, ttl: i64) -> Result<Session, E
 /// Registers the instance again whenever its key has gone: with its lease, or with that of a second run that had
 /// replaced it. Never returns. The client logs the failures.
 async fn keep(ctx: &Context, mut instance: Instance, ttl: i64, session: &mut Session) {
+    // A watch misses a key that has gone with a restore from a snapshot, so the key is also read once in each TTL.
+    let period = std::time::Duration::from_secs(ttl.unsigned_abs());
     loop {
-        while follow(ctx, &mut instance).await.is_err() {
+        while !matches!(tokio::time::timeout(period, follow(ctx, &mut instance)).await, Ok(Ok(()))) {
             tokio::time::sleep(RETRY_PAUSE).await;
         }
         cli::errln!("The instance {} is no longer registered; registering it again.", instance.id);
