@@ -13,9 +13,9 @@ pub fn free_ports(count: u16) -> u16 {
     // Test processes that run at the same time begin at different ports.
     let start = (std::process::id() % 600) as u16 * 30;
     loop {
-        let offset = (start + NEXT.fetch_add(count, Ordering::Relaxed) % COUNT) % (COUNT - count);
+        let offset = (start + NEXT.fetch_add(count, Ordering::Relaxed) % COUNT) % COUNT;
         let first = FIRST + offset;
-        if (first..first + count).all(is_free) {
+        if offset + count <= COUNT && (first..first + count).all(is_free) {
             return first;
         }
     }
