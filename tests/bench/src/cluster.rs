@@ -2,11 +2,13 @@
 
 use crate::BoxError;
 use crate::grpc::{self, Connection};
+use crate::link::Link;
 use crate::usage::Usage;
 use prost::Message;
 use proto::etcdserverpb::{
     MemberAddRequest, MemberAddResponse, MemberRemoveRequest, RangeRequest, StatusRequest, StatusResponse,
 };
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
@@ -23,6 +25,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Larger than the databases of all sweeps.
 const QUOTA: &str = "--quota-backend-bytes=68719476736";
 const PORTS_PER_MEMBER: u16 = 2;
+/// Runs a program with syncs of about 2 ms. Unlike a preloaded library it also slows Go programs, and with `-D` the
+/// program keeps the process ID.
+const SLOW_SYNCS: &str =
+    "strace -D -f -qq -o /dev/null --seccomp-bpf -e trace=fdatasync -e inject=fdatasync:delay_exit=1700";
 
 /// A program to measure.
 #[derive(Clone, Debug)]
@@ -37,11 +43,11 @@ impl Target {
     }
 }
 
-/// How clients connect.
+/// How clients and members connect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transport {
     Plain,
-    /// With certificates that the servers generate.
+    /// On all links, with certificates that the servers generate.
     Tls,
 }
 
@@ -50,15 +56,24 @@ impl Transport {
         let scheme = if self == Transport::Tls { "https" } else { "http" };
         format!("{scheme}://127.0.0.1:{port}")
     }
+}
 
-    fn flags(self, port: u16) -> Vec<String> {
-        match self {
-            Transport::Plain => Vec::new(),
-            Transport::Tls => {
-                let url = self.url(port);
-                ["--auto-tls", "--listen-client-urls", &url, "--advertise-client-urls", &url].map(String::from).into()
-            }
-        }
+/// The shape of a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Setup {
+    pub members: u16,
+    pub transport: Transport,
+    /// If set, the members are this far apart, and their syncs take 2 ms.
+    pub round_trip: Option<Duration>,
+}
+
+impl Setup {
+    pub const fn plain(members: u16) -> Setup {
+        Setup { members, transport: Transport::Plain, round_trip: None }
+    }
+
+    pub const fn tls(members: u16) -> Setup {
+        Setup { transport: Transport::Tls, ..Setup::plain(members) }
     }
 }
 
@@ -78,22 +93,19 @@ pub struct Cluster {
     transport: Transport,
     /// The time from the start of the processes to the first response.
     pub ready_after: Duration,
+    links: Vec<Link>,
     _scratch: TempDir,
 }
 
 impl Cluster {
     /// Starts a cluster with this number of members and waits until it serves requests.
     pub async fn start(target: &Target, members: u16, port: u16) -> Result<Cluster, BoxError> {
-        Cluster::start_with(target, members, port, Transport::Plain).await
+        Cluster::start_with(target, Setup::plain(members), port).await
     }
 
-    /// Like [`Cluster::start`], for clients that connect over `transport`.
-    pub async fn start_with(
-        target: &Target,
-        members: u16,
-        port: u16,
-        transport: Transport,
-    ) -> Result<Cluster, BoxError> {
+    /// Like [`Cluster::start`], in any shape.
+    pub async fn start_with(target: &Target, setup: Setup, port: u16) -> Result<Cluster, BoxError> {
+        let Setup { members, transport, round_trip } = setup;
         let scratch = TempDir::new(&format!("bench-{port}"));
         let began = Instant::now();
         let mut cluster = Cluster {
@@ -102,13 +114,20 @@ impl Cluster {
             url: transport.url(port),
             transport,
             ready_after: Duration::ZERO,
+            links: Vec::new(),
             _scratch: scratch,
         };
         if target.is_echo() {
             let echo = Command::new(std::env::current_exe()?).args(["echo", "--port", &port.to_string()]).spawn()?;
             cluster.processes.push(Process::Echo(EchoServer(echo)));
         } else {
-            cluster.configs = configs(target, members, port, transport, &cluster._scratch);
+            let (mut binary, mut advertised) = (target.binary.clone(), peer_ports(members, port));
+            if let Some(round_trip) = round_trip {
+                binary = with_slow_syncs(&binary, cluster._scratch.path())?;
+                cluster.links = advertised.iter().map(|port| Link::to(*port, round_trip)).collect::<Result<_, _>>()?;
+                advertised = cluster.links.iter().map(|link| link.address.port()).collect();
+            }
+            cluster.configs = configs(&binary, &advertised, port, transport, &cluster._scratch);
             for config in &cluster.configs {
                 cluster.processes.push(Process::Member(config.spawn()?));
             }
@@ -212,12 +231,10 @@ impl Cluster {
     /// when a processor is idle.
     pub async fn join_learner(&self, remote_disk: Option<&Path>) -> Result<TempDir, BoxError> {
         let ServerConfig { binary, port, .. } = self.configs.first().ok_or("no member")?.clone();
-        let target = Target { name: String::new(), binary };
         let scratch = TempDir::new_in(remote_disk.unwrap_or(&std::env::temp_dir()), &format!("bench-{port}-learner"));
-        let config = configs(&target, 2, port, self.transport, &scratch).pop().ok_or("no member")?;
+        let config = configs(&binary, &peer_ports(2, port), port, self.transport, &scratch).pop().ok_or("no member")?;
         let connection = Connection::open(&self.url).await?;
-        let add =
-            MemberAddRequest { peer_urls: vec![format!("http://127.0.0.1:{}", config.port + 1)], is_learner: true };
+        let add = MemberAddRequest { peer_urls: vec![self.transport.url(config.port + 1)], is_learner: true };
         let added = connection.call(&connection.route("/etcdserverpb.Cluster/MemberAdd")?, &add).await?;
         let id = MemberAddResponse::decode(added)?.member.ok_or("no member was added")?.id;
         let index = status(&self.url).await?.raft_applied_index;
@@ -272,35 +289,61 @@ impl Cluster {
 
     /// The number of syncs of the log so far, from the server's metrics; 0 if it has none.
     pub async fn log_syncs(&self) -> Result<u64, BoxError> {
-        if self.configs.is_empty() {
-            return Ok(0);
-        }
+        Ok(if self.configs.is_empty() {
+            0
+        } else {
+            self.metric("etcd_disk_wal_fsync_duration_seconds_count").await? as u64
+        })
+    }
+
+    /// The mean time of a sync of the log.
+    pub async fn log_sync_time(&self) -> Result<Duration, BoxError> {
+        let secs = self.metric("etcd_disk_wal_fsync_duration_seconds_sum").await?;
+        Ok(Duration::try_from_secs_f64(secs / self.log_syncs().await? as f64)?)
+    }
+
+    async fn metric(&self, name: &str) -> Result<f64, BoxError> {
         let mut socket = grpc::dial(&self.url, b"http/1.1").await?;
         socket.write_all(b"GET /metrics HTTP/1.1\r\nHost: bench\r\nConnection: close\r\n\r\n").await?;
         let mut page = String::new();
         socket.read_to_string(&mut page).await?;
-        let count = page.lines().find_map(|line| line.strip_prefix("etcd_disk_wal_fsync_duration_seconds_count "));
-        Ok(count.and_then(|count| count.trim().parse().ok()).unwrap_or(0))
+        let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+        Ok(value.ok_or_else(|| format!("there is no metric {name}"))?.trim().parse()?)
     }
 }
 
-fn configs(target: &Target, members: u16, port: u16, transport: Transport, scratch: &TempDir) -> Vec<ServerConfig> {
-    let name = |number: u16| format!("m{number}");
-    let peer = |number: u16| format!("http://127.0.0.1:{}", port + PORTS_PER_MEMBER * number + 1);
-    let all: Vec<String> = (0..members).map(|number| format!("{}={}", name(number), peer(number))).collect();
-    let config = |number: u16| {
-        let data = scratch.path().join(name(number));
-        let config = ServerConfig::new(&target.binary, data, port + PORTS_PER_MEMBER * number);
-        let config = config.with(transport.flags(port + PORTS_PER_MEMBER * number));
-        config.with([
-            "--name".to_owned(),
-            name(number),
-            "--initial-cluster".to_owned(),
-            all.join(","),
+fn peer_ports(members: u16, port: u16) -> Vec<u16> {
+    (0..members).map(|number| port + PORTS_PER_MEMBER * number + 1).collect()
+}
+
+/// Writes a script into `folder` that runs the program with slow syncs.
+fn with_slow_syncs(binary: &Path, folder: &Path) -> Result<PathBuf, BoxError> {
+    let script = folder.join("slow");
+    std::os::unix::fs::symlink(std::path::absolute(binary)?, folder.join("slow-program"))?;
+    std::fs::write(&script, format!("#!/bin/sh\nexec {SLOW_SYNCS} \"$0-program\" \"$@\"\n"))?;
+    std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o755))?;
+    Ok(script)
+}
+
+/// One member for each port in `advertised`, at which the others reach it.
+fn configs(binary: &Path, advertised: &[u16], port: u16, transport: Transport, scratch: &TempDir) -> Vec<ServerConfig> {
+    let all: Vec<String> =
+        (0..).zip(advertised).map(|(number, port)| format!("m{number}={}", transport.url(*port))).collect();
+    let config = |(number, advertised): (u16, &u16)| {
+        let port = port + PORTS_PER_MEMBER * number;
+        let flags = [
+            format!("--name=m{number}"),
+            format!("--initial-cluster={}", all.join(",")),
+            format!("--listen-client-urls={}", transport.url(port)),
+            format!("--advertise-client-urls={}", transport.url(port)),
+            format!("--listen-peer-urls={}", transport.url(port + 1)),
+            format!("--initial-advertise-peer-urls={}", transport.url(*advertised)),
             QUOTA.to_owned(),
-        ])
+        ];
+        let config = ServerConfig::new(binary, scratch.path().join(format!("m{number}")), port).with(flags);
+        config.with(["--auto-tls", "--peer-auto-tls"].into_iter().filter(|_| transport == Transport::Tls))
     };
-    (0..members).map(config).collect()
+    (0..).zip(advertised).map(config).collect()
 }
 
 impl Process {

@@ -15,6 +15,7 @@ pub mod client;
 pub mod cluster;
 pub mod echo;
 pub mod grpc;
+mod link;
 pub mod load;
 pub mod measurement;
 pub mod micro;

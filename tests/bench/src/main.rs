@@ -6,11 +6,11 @@
 use bench::BoxError;
 use bench::auth;
 use bench::client::{Dataset, Operation};
-use bench::cluster::{Target, Transport};
+use bench::cluster::{Setup, Target, Transport};
 use bench::load::{self, Load, Pace, Until};
 use bench::measurement::{Kubernetes, Measurement, SharedDatabase};
 use bench::overload::{fairness, lists};
-use bench::rows::{ROWS, Sizes, compare};
+use bench::rows::{self, Sizes, compare};
 use bench::sweep;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use std::path::Path;
@@ -49,19 +49,18 @@ fn command() -> Command {
         Arg::new("server").long("server").action(ArgAction::Append).required(true).help(
             "NAME=PROGRAM; ratios compare the first with the others; the program `echo` is a minimal gRPC server",
         );
-    let compare = Command::new("compare")
-        .about("Starts programs in turn, puts the same load on each, and prints medians and ratios")
-        .args(load)
-        .arg(
-            Arg::new("rows")
-                .long("rows")
-                .help("measurements of docs/performance.md instead of --work: names separated by commas, or all"),
-        )
-        .arg(option("keys-preloaded", "1000000", "number of keys in the rows about large databases"))
-        .arg(option("members", "1", "number of members"))
-        .arg(option("rounds", "5", "number of runs, of which the median counts"))
-        .arg(option("port", "22700", "client port of the first member; the others use the ports after it"))
-        .arg(server.clone());
+    let compare =
+        Command::new("compare")
+            .about("Starts programs in turn, puts the same load on each, and prints medians and ratios")
+            .args(load)
+            .arg(Arg::new("rows").long("rows").help(
+                "measurements of docs/performance.md instead of --work: names or NAME*, separated by commas, or all",
+            ))
+            .arg(option("keys-preloaded", "1000000", "number of keys in the rows about large databases"))
+            .arg(option("members", "1", "number of members"))
+            .arg(option("rounds", "5", "number of runs, of which the median counts"))
+            .arg(option("port", "22700", "client port of the first member; the others use the ports after it"))
+            .arg(server.clone());
     let machine = Arg::new("machine")
         .long("machine")
         .help("description of the machine in the plots; default: its number of cores");
@@ -94,6 +93,12 @@ fn command() -> Command {
         .arg(server.clone());
     let kubernetes = Command::new("kubernetes")
         .about("Sends the requests of Kubernetes' API servers, and starts another API server")
+        .arg(
+            Arg::new("cluster")
+                .long("cluster")
+                .action(ArgAction::SetTrue)
+                .help("three members with TLS instead of one"),
+        )
         .arg(option("nodes", "5000", "number of nodes; each renews its lease every 10 s"))
         .arg(option("pods", "150000", "number of pods, each of 4 KiB"))
         .arg(option("seconds", "30", "length of each run"))
@@ -217,15 +222,17 @@ fn measurements(matches: &ArgMatches) -> Result<Vec<(String, Measurement)>, BoxE
         value_bytes: number(matches, "value-bytes")?,
         keys_preloaded: number(matches, "keys-preloaded")?,
     };
-    let wanted: Vec<&str> = match rows.as_str() {
-        "all" => ROWS.iter().map(|(name, _)| *name).collect(),
-        names => names.split(',').collect(),
-    };
-    let measurement = |name: &str| {
-        let row = ROWS.iter().find(|(known, _)| *known == name).ok_or_else(|| format!("unknown row {name}"))?;
-        Ok((name.to_owned(), row.1(sizes)))
-    };
-    wanted.into_iter().map(measurement).collect()
+    let all = rows::all(sizes);
+    let mut wanted = Vec::new();
+    for pattern in rows.split(',').map(|pattern| if pattern == "all" { "*" } else { pattern }) {
+        let is_wanted = |name: &str| pattern.strip_suffix('*').map_or(name == pattern, |start| name.starts_with(start));
+        let before = wanted.len();
+        wanted.extend(all.iter().filter(|(name, _)| is_wanted(name)).cloned());
+        if wanted.len() == before {
+            return Err(format!("unknown row {pattern}").into());
+        }
+    }
+    Ok(wanted)
 }
 
 fn targets(matches: &ArgMatches) -> Result<Vec<Target>, BoxError> {
@@ -277,7 +284,8 @@ async fn kubernetes(matches: &ArgMatches) -> Result<(), BoxError> {
         return Err("--nodes and --pods must be at least 1".into());
     }
     let time = Duration::from_secs_f64(number(matches, "seconds")?);
-    let measurement = Measurement::Kubernetes(Kubernetes { nodes, pods, time });
+    let setup = if matches.get_flag("cluster") { Setup::tls(3) } else { Setup::plain(1) };
+    let measurement = Measurement::Kubernetes(Kubernetes { setup, nodes, pods, time });
     let title = format!("Kubernetes with {nodes} nodes and {pods} pods");
     compare(&title, measurement, &targets(matches)?, number(matches, "rounds")?, number(matches, "port")?).await?;
     Ok(())

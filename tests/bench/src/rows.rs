@@ -2,9 +2,10 @@
 
 use crate::BoxError;
 use crate::client::{Dataset, Operation};
-use crate::cluster::{Target, Transport};
+use crate::cluster::{Setup, Target, Transport};
 use crate::load::{Load, Pace, Until};
-use crate::measurement::{Large, Measurement, Preloaded, Watch};
+use crate::measurement::benchmark::{Call, Endpoints};
+use crate::measurement::{Benchmark, Large, Measurement, Preloaded, Watch};
 use crate::table::{self, Figures};
 use std::time::Duration;
 
@@ -21,8 +22,8 @@ pub struct Sizes {
 /// Builds the measurement of a row.
 type Row = fn(Sizes) -> Measurement;
 
-/// All rows by name.
-pub const ROWS: [(&str, Row); 26] = [
+/// The rows with the clients of this crate.
+const ROWS: [(&str, Row); 26] = [
     ("put-1", |s| requests(s, Operation::Put, 1, 1)),
     ("put-100", |s| requests(s, Operation::Put, 100, 10)),
     ("put-1000", |s| requests(s, Operation::Put, 1000, 100)),
@@ -50,6 +51,44 @@ pub const ROWS: [(&str, Row); 26] = [
     ("memory", |s| loaded(s)),
     ("idle", |_| Measurement::Idle),
 ];
+
+/// The rows with etcd's `benchmark` on loopback: the cluster, the call, the clients, and the number of calls.
+const BENCHMARK_ROWS: [(&str, Setup, Call, u64, u64); 9] = [
+    ("three-put-100", Setup::plain(3), Call::Put, 100, 20_000),
+    ("three-put-1000", Setup::plain(3), Call::Put, 1000, 30_000),
+    ("three-range-100", Setup::plain(3), Call::Range, 100, 30_000),
+    ("three-put-1", Setup::plain(3), Call::Put, 1, 2000),
+    ("three-put-100-tls", Setup::tls(3), Call::Put, 100, 20_000),
+    ("three-range-100-tls", Setup::tls(3), Call::Range, 100, 30_000),
+    ("one-put-100", Setup::plain(1), Call::Put, 100, 30_000),
+    ("one-put-1", Setup::plain(1), Call::Put, 1, 3000),
+    ("one-watch", Setup::plain(1), Call::Watch, 1, 300),
+];
+
+/// All rows with their names.
+pub fn all(sizes: Sizes) -> Vec<(String, Measurement)> {
+    let own = ROWS.map(|(name, row)| (name.to_owned(), row(sizes)));
+    let near = BENCHMARK_ROWS.map(|(name, setup, call, clients, calls)| {
+        (name.to_owned(), Benchmark { setup, endpoints: Endpoints::All, call, clients, calls, calls_per_sec: 0 })
+    });
+    let benchmarks = near.into_iter().chain([1, 10].into_iter().flat_map(distant));
+    benchmarks.map(|(name, benchmark)| (name, Measurement::Benchmark(benchmark))).chain(own).collect()
+}
+
+/// The rows of three members that are a round trip of so many milliseconds apart.
+fn distant(millis: u64) -> Vec<(String, Benchmark)> {
+    let setup = Setup { round_trip: Some(Duration::from_millis(millis)), ..Setup::plain(3) };
+    let mut rows = Vec::new();
+    for (member, endpoints) in [("leader", Endpoints::Leader), ("follower", Endpoints::Follower)] {
+        for (call_name, call) in [("put", Call::Put), ("range", Call::Range)] {
+            for (clients, calls, calls_per_sec) in [(1, 100, 0), (1000, 5000, 2000)] {
+                let benchmark = Benchmark { setup, endpoints, call, clients, calls, calls_per_sec };
+                rows.push((format!("link-{millis}ms-{member}-{call_name}-{clients}"), benchmark));
+            }
+        }
+    }
+    rows
+}
 
 fn dataset(sizes: Sizes, keys: u64) -> Dataset {
     Dataset { keys, value_bytes: sizes.value_bytes }

@@ -1,5 +1,6 @@
 //! The measurements: each puts some load on a cluster and returns figures.
 
+pub mod benchmark;
 mod filled;
 mod kubernetes;
 mod large;
@@ -9,6 +10,7 @@ mod requests;
 mod shared_database;
 mod watch;
 
+pub use self::benchmark::Benchmark;
 pub use self::filled::Filled;
 pub use self::kubernetes::Kubernetes;
 pub use self::large::Large;
@@ -17,7 +19,7 @@ pub use self::shared_database::SharedDatabase;
 pub use self::watch::Watch;
 
 use crate::BoxError;
-use crate::cluster::{Cluster, Target, Transport};
+use crate::cluster::{Cluster, Setup, Target, Transport};
 use crate::load::Load;
 use crate::table::Figures;
 use crate::usage::Usage;
@@ -38,6 +40,7 @@ pub enum Measurement {
     },
     /// Small requests to each of three members; [`Measurement::Requests`] sends all to the leader.
     Spread(Load),
+    Benchmark(Benchmark),
     Filled(Filled),
     Watch(Watch),
     Large(Large),
@@ -56,18 +59,21 @@ impl Measurement {
     pub async fn run(self, target: &Target, port: u16) -> Result<Figures, BoxError> {
         match self {
             Measurement::Requests { load, members, transport } => {
-                let cluster = Cluster::start_with(target, members, port, transport).await?;
+                let cluster = Cluster::start_with(target, Setup { transport, ..Setup::plain(members) }, port).await?;
                 requests::run(&cluster, &[cluster.url().to_owned()], load).await
             }
             Measurement::Spread(load) => {
                 let cluster = Cluster::start(target, 3, port).await?;
                 requests::run(&cluster, &cluster.urls(), load).await
             }
+            Measurement::Benchmark(benchmark) => benchmark.run(target, port).await,
             Measurement::Filled(filled) => filled.run(Cluster::start(target, 1, port).await?).await,
             Measurement::Watch(watch) => watch.run(Cluster::start(target, 1, port).await?).await,
             Measurement::Large(large) => large.run(Cluster::start(target, 1, port).await?).await,
             Measurement::Preloaded(preloaded) => preloaded.run(Cluster::start(target, 1, port).await?).await,
-            Measurement::Kubernetes(kubernetes) => kubernetes.run(Cluster::start(target, 1, port).await?).await,
+            Measurement::Kubernetes(kubernetes) => {
+                kubernetes.run(Cluster::start_with(target, kubernetes.setup, port).await?).await
+            }
             Measurement::Idle => idle(&Cluster::start(target, 1, port).await?).await,
         }
     }

@@ -8,7 +8,7 @@ use self::api_server::ApiServer;
 use self::objects::{Kind, Objects};
 use super::MIB;
 use crate::BoxError;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Setup};
 use crate::load::LATENCY_US_MAX;
 use crate::table::Figures;
 use hdrhistogram::Histogram;
@@ -29,6 +29,7 @@ const PAUSE: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug)]
 pub struct Kubernetes {
+    pub setup: Setup,
     pub nodes: u64,
     pub pods: u64,
     pub time: Duration,
@@ -49,8 +50,8 @@ impl Kubernetes {
     pub async fn run(self, cluster: Cluster) -> Result<Figures, BoxError> {
         let objects = Arc::new(Objects::new(self.nodes, self.pods));
         let mut api_servers = Vec::new();
-        for _ in 0..API_SERVERS {
-            api_servers.push(Arc::new(ApiServer::connect(cluster.url(), objects.clone()).await?));
+        for url in cluster.urls().iter().cycle().take(API_SERVERS) {
+            api_servers.push(Arc::new(ApiServer::connect(url, objects.clone()).await?));
         }
         api_servers[0].write_all().await?;
         crate::quiet_disk::wait().await?;

@@ -1,0 +1,82 @@
+//! A proxy on loopback that delays what passes through it, as a long link does.
+//!
+//! It uses threads, because tokio's timers count whole milliseconds.
+
+use std::io::{self, Read, Write};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::mpsc;
+use std::sync::{Arc, Weak};
+use std::thread;
+use std::time::{Duration, Instant};
+
+const PIECE_BYTES: usize = 64 << 10;
+const PINGS: usize = 51;
+
+/// Accepts connections until it is dropped. Those that are open last as long as both of their ends.
+pub struct Link {
+    pub address: SocketAddr,
+    alive: Option<Arc<()>>,
+}
+
+impl Link {
+    /// Forwards to a port on loopback. Each direction takes half of `round_trip`.
+    pub fn to(port: u16, round_trip: Duration) -> io::Result<Link> {
+        let (listener, alive) = (TcpListener::bind("127.0.0.1:0")?, Arc::new(()));
+        let (address, link) = (listener.local_addr()?, Arc::downgrade(&alive));
+        thread::spawn(move || accept(&listener, &link, port, round_trip / 2));
+        Ok(Link { address, alive: Some(alive) })
+    }
+}
+
+impl Drop for Link {
+    fn drop(&mut self) {
+        self.alive = None;
+        // Wakes the thread that accepts.
+        drop(TcpStream::connect(self.address));
+    }
+}
+
+/// The median time of a round trip through a link that is set to `round_trip`.
+pub fn measure(round_trip: Duration) -> io::Result<Duration> {
+    let echo = TcpListener::bind("127.0.0.1:0")?;
+    let link = Link::to(echo.local_addr()?.port(), round_trip)?;
+    thread::spawn(move || echo.accept().and_then(|(socket, _)| io::copy(&mut &socket, &mut &socket)));
+    let mut socket = TcpStream::connect(link.address)?;
+    let ping = |_| {
+        let began = Instant::now();
+        socket.write_all(&[0]).and_then(|()| socket.read_exact(&mut [0])).map(|()| began.elapsed())
+    };
+    let mut times = (0..PINGS).map(ping).collect::<io::Result<Vec<Duration>>>()?;
+    times.sort();
+    Ok(times[PINGS / 2])
+}
+
+fn accept(listener: &TcpListener, link: &Weak<()>, port: u16, delay: Duration) {
+    for near in listener.incoming().take_while(|_| link.strong_count() > 0) {
+        // After an error the caller finds its connection closed, as it would without the link.
+        let _closed = near.and_then(|near| {
+            let far = TcpStream::connect(("127.0.0.1", port))?;
+            forward(near.try_clone()?, far.try_clone()?, delay)?;
+            forward(far, near, delay)
+        });
+    }
+}
+
+fn forward(mut from: TcpStream, mut to: TcpStream, delay: Duration) -> io::Result<()> {
+    to.set_nodelay(true)?;
+    let (sender, pieces) = mpsc::channel();
+    thread::spawn(move || {
+        let mut buffer = vec![0; PIECE_BYTES];
+        while let Ok(count @ 1..) = from.read(&mut buffer)
+            && sender.send((Instant::now() + delay, buffer[..count].to_vec())).is_ok()
+        {}
+    });
+    thread::spawn(move || {
+        let _broken = pieces.iter().try_for_each(|(due, piece): (Instant, Vec<u8>)| {
+            thread::sleep(due.saturating_duration_since(Instant::now()));
+            to.write_all(&piece)
+        });
+        to.shutdown(Shutdown::Both)
+    });
+    Ok(())
+}
