@@ -46,6 +46,7 @@ pub const PATHS: &[(&str, Audience)] = &[
     ("/raft/stream/", Audience::Peers),
     ("/raft/snapshot", Audience::Peers),
     ("/raft/probing", Audience::Peers),
+    ("/quorate/snapshot/", Audience::Peers),
     ("/members", Audience::Peers),
     ("/members/promote/", Audience::PeersAdmin),
     ("/members/hashkv", Audience::Peers),

@@ -11,6 +11,7 @@ mod handlers;
 mod raft;
 mod response;
 mod snapshot;
+mod snapshot_pieces;
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -23,9 +24,11 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 
 use crate::peer::StreamKind;
 use crate::transport::TransportContext;
-use crate::wire::{AsyncSocket, Connection, Socket};
+use crate::wire::{AsyncSocket, Connection, Socket, pieces};
 pub(crate) use connection_limiter::ConnectionLimiter;
 use response::Response;
+use snapshot::SnapshotInput;
+pub(crate) use snapshot_pieces::Transfer;
 
 /// The sender of a request, and what handlers need to answer it.
 #[derive(Clone)]
@@ -85,6 +88,9 @@ async fn route(context: RequestContext, request: Request<Incoming>) -> Response 
     if let Some(rest) = path.strip_prefix("/raft/stream/") {
         return if get { raft::stream(&context, request.headers(), rest) } else { response::method_not_allowed("GET") };
     }
+    if let Some(rest) = path.strip_prefix(pieces::PATH_PREFIX).filter(|_| post) {
+        return snapshot_pieces::receive(&context, request, rest).await;
+    }
     if let Some(id) = path.strip_prefix("/members/promote/") {
         return if post {
             handlers::promote(&context, request.headers(), id).await
@@ -105,7 +111,10 @@ async fn route(context: RequestContext, request: Request<Incoming>) -> Response 
     }
     match path.as_str() {
         "/raft" => raft::message(&context, request).await,
-        "/raft/snapshot" => snapshot::receive(&context, request).await,
+        "/raft/snapshot" => {
+            let (head, body) = request.into_parts();
+            snapshot::receive(&context, &head.headers, SnapshotInput::Body(body)).await
+        }
         "/leases" => handlers::lease_renew(&context, request).await,
         "/leases/internal" => handlers::lease_time_to_live(&context, request).await,
         "/raft/probing" => handlers::probing(),

@@ -6,34 +6,57 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use gotext::human_bytes;
-use http::{HeaderMap, Request, StatusCode};
+use http::{HeaderMap, StatusCode};
 use hyper::body::Incoming;
 use prost::Message as _;
 use proto::raftpb::{Message, MessageType};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+use super::body::{self, BodyError};
 use super::response::{self, Response};
-use super::{RequestContext, body, raft};
+use super::{RequestContext, raft};
 use crate::codec::{InputBuffer, SnapshotMessageDecoder, clear_local_fields};
 use crate::host::SnapshotGuard;
 use crate::observer::Sender;
 use crate::transport::{TransportContext, deliver};
-use crate::wire::headers;
+use crate::wire::{headers, pieces};
 
 /// Chunks that wait to be written to disk.
-const CHUNKS_QUEUED_MAX: usize = 8;
+const CHUNKS_QUEUED_MAX: usize = 2;
 /// The longest time without received data. The sender reads from a disk, which may be busy.
 const READ_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// Where the bytes of a snapshot come from.
+pub(super) enum SnapshotInput {
+    Body(Incoming),
+    /// `None` marks the end.
+    Pieces(mpsc::Receiver<Option<Bytes>>),
+}
+
+impl SnapshotInput {
+    async fn next_chunk(&mut self) -> Result<Option<Bytes>, BodyError> {
+        match self {
+            SnapshotInput::Body(body) => body::next_chunk(body, READ_TIMEOUT).await,
+            SnapshotInput::Pieces(pieces) => {
+                let piece = tokio::time::timeout(2 * pieces::RESUME_TIME, pieces.recv()).await;
+                piece.map_err(|_| BodyError::TimedOut)?.ok_or(BodyError::Truncated)
+            }
+        }
+    }
+}
+
 /// Receives a snapshot. Makes the database durable, then passes the message to the member.
-pub(super) async fn receive(context: &RequestContext, request: Request<Incoming>) -> Response {
-    let (head, body) = request.into_parts();
-    let response = try_receive(context, &head.headers, body).await.unwrap_or_else(response::with_close);
+pub(super) async fn receive(context: &RequestContext, request: &HeaderMap, body: SnapshotInput) -> Response {
+    let response = try_receive(context, request, body).await.unwrap_or_else(response::with_close);
     raft::with_cluster_id(&context.shared, response)
 }
 
-async fn try_receive(context: &RequestContext, request: &HeaderMap, mut body: Incoming) -> Result<Response, Response> {
+async fn try_receive(
+    context: &RequestContext,
+    request: &HeaderMap,
+    mut body: SnapshotInput,
+) -> Result<Response, Response> {
     let shared = &context.shared;
     if let Err(error_response) = raft::check_compatibility(shared, request) {
         shared.observer.snapshot_receive_refused(Sender::UnknownSnapshot);
@@ -116,13 +139,13 @@ fn process_failed(why: &str) -> Response {
 }
 
 /// Reads the message that precedes the database.
-async fn read_message(body: &mut Incoming, input: &mut InputBuffer) -> Result<Message, String> {
+async fn read_message(body: &mut SnapshotInput, input: &mut InputBuffer) -> Result<Message, String> {
     let mut decoder = SnapshotMessageDecoder::default();
     loop {
         if let Some(message) = decoder.next(input).map_err(|error| error.to_string())? {
             return Ok(message);
         }
-        match body::next_chunk(body, READ_TIMEOUT).await {
+        match body.next_chunk().await {
             Ok(Some(chunk)) => input.push(chunk),
             Ok(None) => return Err(if input.is_empty() { "EOF" } else { "unexpected EOF" }.to_owned()),
             Err(error) => return Err(error.to_string()),
@@ -160,7 +183,7 @@ fn check(context: &RequestContext, message: &Message, sender: Option<u64>) -> Re
 async fn save(
     shared: &Arc<TransportContext>,
     mut message: Message,
-    mut body: Incoming,
+    mut body: SnapshotInput,
     mut input: InputBuffer,
 ) -> io::Result<(Message, u64, SnapshotGuard)> {
     clear_local_fields(&mut message);
@@ -173,7 +196,7 @@ async fn save(
         if !chunk.is_empty() && chunks.send(Chunk::Bytes(chunk)).await.is_err() {
             break;
         }
-        next = body::next_chunk(&mut body, READ_TIMEOUT).await.map_err(io::Error::other)?;
+        next = body.next_chunk().await.map_err(io::Error::other)?;
     }
     // The same applies here.
     drop(chunks.send(Chunk::End).await);

@@ -5,6 +5,7 @@ mod pipeline;
 mod pipeline_queue;
 mod probe;
 mod snapshot;
+mod snapshot_pieces;
 mod stream_queue;
 mod stream_reader;
 mod stream_writer;

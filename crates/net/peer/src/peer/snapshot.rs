@@ -17,6 +17,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::Peer;
+use super::snapshot_pieces::Transfer;
 use crate::codec::encode_snapshot_message;
 use crate::host::SnapshotSource;
 use crate::transport::TransportContext;
@@ -25,10 +26,10 @@ use crate::wire::{headers, read_body};
 /// Parts of the database that are read ahead.
 const PARTS_QUEUED_MAX: usize = 4;
 /// The limit for the response after the last byte. The receiver makes the database durable in this time.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
+pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
 /// The longest time in which the receiver accepts no data. Its disk may be busy.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
-const RESPONSE_BYTES_MAX: usize = 64 << 10;
+pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 /// Reports the result of a snapshot when it is dropped, even if the task that sends it was aborted.
 pub(crate) struct SnapshotReport {
@@ -133,6 +134,9 @@ impl SnapshotLog {
 }
 
 async fn post(peer: &Peer, snapshot_message: Bytes, database: Box<dyn SnapshotSource>) -> Result<(), String> {
+    if let Some(transfer) = Transfer::begin(peer).await? {
+        return transfer.send(snapshot_message, database).await;
+    }
     let url = peer.urls().current().ok_or("the peer has no usable URL")?;
     let mut headers = headers::sender_headers(&peer.shared.config.identity);
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
@@ -158,11 +162,19 @@ async fn post(peer: &Peer, snapshot_message: Bytes, database: Box<dyn SnapshotSo
     let text =
         timeout(peer.shared.config.dialing.read_timeout, read_body(response.into_body(), RESPONSE_BYTES_MAX)).await;
     let text = text.ok().and_then(Result::ok).unwrap_or_default();
-    Err(format!("the receiver answered {status}: {}", String::from_utf8_lossy(&text).trim()))
+    Err(refusal(status, &text))
+}
+
+pub(super) fn refusal(status: StatusCode, text: &[u8]) -> String {
+    format!("the receiver answered {status}: {}", String::from_utf8_lossy(text).trim())
+}
+
+pub(super) fn log_read(bytes: u64) {
+    tracing::info!(bytes, size = human_bytes(bytes), "sent database snapshot to writer");
 }
 
 /// An error with its sources. An error of hyper alone doesn't tell why the body failed.
-fn with_sources(error: &dyn std::error::Error) -> String {
+pub(super) fn with_sources(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut next = error.source();
     while let Some(cause) = next {
@@ -193,7 +205,7 @@ impl SnapshotBody {
                 match &part {
                     Some(Ok(part)) => bytes += part.len() as u64,
                     Some(Err(_)) => {}
-                    None => tracing::info!(bytes, size = human_bytes(bytes), "sent database snapshot to writer"),
+                    None => log_read(bytes),
                 }
                 if matches!(&part, Some(Ok(part)) if part.is_empty()) {
                     continue;

@@ -14,7 +14,7 @@ use state::Version;
 
 use crate::config::Config;
 use crate::host::{BoxFuture, Host, SnapshotSource};
-use crate::listener::{self, ConnectionLimiter};
+use crate::listener::{self, ConnectionLimiter, Transfer};
 use crate::observer::Observer;
 use crate::peer::Peer;
 use crate::wire::{HttpClient, Socket};
@@ -53,6 +53,7 @@ pub(crate) struct TransportContext {
     /// Limits for concurrent snapshots in each direction.
     pub send_permits: Arc<Semaphore>,
     pub receive_permits: Arc<Semaphore>,
+    pub transfer: Mutex<Option<Transfer>>,
     pub connection_limiter: Mutex<ConnectionLimiter>,
     /// The total size of the request bodies that are being read.
     pub bodies_bytes: AtomicUsize,
@@ -85,6 +86,7 @@ impl Transport {
             inbox,
             send_permits,
             receive_permits,
+            transfer: Mutex::default(),
             connection_limiter: Mutex::default(),
             bodies_bytes: AtomicUsize::new(0),
         });

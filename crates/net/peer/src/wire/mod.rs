@@ -6,6 +6,7 @@ mod dial;
 pub(crate) mod headers;
 mod http_client;
 pub(crate) mod json;
+pub(crate) mod pieces;
 pub(crate) mod time;
 mod url;
 

@@ -6,5 +6,6 @@ mod bad_input;
 mod client;
 mod etcd;
 mod snapshot;
+mod snapshot_cuts;
 mod test_peer;
 mod transport;

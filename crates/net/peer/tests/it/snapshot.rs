@@ -11,7 +11,7 @@ use proto::raftpb::{ConfState, Message, MessageType, Snapshot, SnapshotMetadata}
 
 use super::test_peer::*;
 
-struct ScriptedSource(Vec<io::Result<Option<Bytes>>>);
+pub struct ScriptedSource(pub Vec<io::Result<Option<Bytes>>>);
 
 impl SnapshotSource for ScriptedSource {
     fn size(&self) -> u64 {
@@ -23,7 +23,7 @@ impl SnapshotSource for ScriptedSource {
     }
 }
 
-fn snapshot(from: u64, to: u64) -> Message {
+pub fn snapshot(from: u64, to: u64) -> Message {
     let conf_state = Some(ConfState { voters: vec![1, 2], ..ConfState::default() });
     let metadata = Some(SnapshotMetadata { conf_state, index: 163, term: 4 });
     let snapshot = Some(Snapshot { data: Bytes::from_static(b"{}"), metadata });

@@ -105,7 +105,7 @@ pub struct TestSink {
 impl SnapshotSink for TestSink {
     fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.bytes.extend_from_slice(bytes);
-        if self.bytes.ends_with(b"disk full") {
+        if self.bytes.starts_with(b"disk full") {
             return Err(io::Error::other("no space left"));
         }
         Ok(())

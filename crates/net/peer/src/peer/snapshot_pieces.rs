@@ -1,0 +1,108 @@
+//! Sends a snapshot in the steps of [`crate::wire::pieces`].
+
+use std::io;
+use std::time::{Duration, Instant, SystemTime};
+
+use bytes::Bytes;
+use http::{Method, Response, StatusCode};
+use tokio::sync::mpsc;
+
+use super::Peer;
+use super::snapshot::{RESPONSE_BYTES_MAX, RESPONSE_TIMEOUT, WRITE_TIMEOUT, refusal, with_sources};
+use crate::config::DIAL_BACKOFF_MIN;
+use crate::host::SnapshotSource;
+use crate::wire::pieces::{self, PATH_PREFIX, PIECE_BYTES, RESUME_TIME, Step};
+use crate::wire::{HttpRequest, headers};
+
+pub(super) struct Transfer<'a> {
+    peer: &'a Peer,
+    name: String,
+}
+
+impl<'a> Transfer<'a> {
+    /// `None` if the peer takes no pieces.
+    pub async fn begin(peer: &'a Peer) -> Result<Option<Transfer<'a>>, String> {
+        let nanos = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
+        let transfer = Transfer { peer, name: format!("{}-{nanos:x}", peer.local_id()) };
+        let response = transfer.post(Step::Begin, Bytes::new()).await?;
+        Ok((response.status() == StatusCode::ACCEPTED).then_some(transfer))
+    }
+
+    pub async fn send(self, message: Bytes, database: Box<dyn SnapshotSource>) -> Result<(), String> {
+        let (sender, mut frames) = mpsc::channel(1);
+        let reader = tokio::task::spawn_blocking(move || read_frames(message, database, &sender));
+        let mut number = 0;
+        while let Some(frame) = frames.recv().await {
+            self.deliver(Step::Piece(number), frame, StatusCode::ACCEPTED).await?;
+            number += 1;
+        }
+        if let Err(error) = reader.await.map_err(io::Error::other).flatten() {
+            // If this is lost, the receiver gives up by itself.
+            drop(self.post(Step::Cancel, Bytes::new()).await);
+            return Err(error.to_string());
+        }
+        self.deliver(Step::End, Bytes::new(), StatusCode::NO_CONTENT).await
+    }
+
+    /// Repeats a step until the receiver has responded to it.
+    async fn deliver(&self, step: Step, body: Bytes, expected: StatusCode) -> Result<(), String> {
+        let mut broken_at = None;
+        loop {
+            let error = match self.post(step, body.clone()).await {
+                Ok(response) if response.status() == expected => return Ok(()),
+                Ok(response) if is_from_a_cut(response.status()) => refusal(response.status(), response.body()),
+                Ok(response) => return Err(refusal(response.status(), response.body())),
+                Err(error) => error,
+            };
+            if broken_at.is_none() {
+                let remote_peer_id = self.peer.ids().1;
+                tracing::warn!("remote-peer-id" = remote_peer_id, %step, error, "resuming an interrupted snapshot");
+            }
+            let broken_for = broken_at.get_or_insert_with(Instant::now).elapsed();
+            if broken_for > RESUME_TIME {
+                return Err(error);
+            }
+            tokio::time::sleep(broken_for.clamp(DIAL_BACKOFF_MIN, Duration::from_secs(1))).await;
+        }
+    }
+
+    async fn post(&self, step: Step, body: Bytes) -> Result<Response<Bytes>, String> {
+        let shared = &self.peer.shared;
+        let url = self.peer.urls().current().ok_or("the peer has no usable URL")?;
+        let (path, headers) =
+            (format!("{PATH_PREFIX}{}/{step}", self.name), headers::sender_headers(&shared.config.identity));
+        let timeout = match step {
+            Step::Begin | Step::Cancel => shared.config.dialing.timeout + shared.config.dialing.read_timeout,
+            Step::Piece(_) => WRITE_TIMEOUT,
+            Step::End => RESPONSE_TIMEOUT,
+        };
+        let request = HttpRequest { method: Method::POST, path, headers, body };
+        let response = shared.http_client.request(&url, request, RESPONSE_BYTES_MAX, timeout).await;
+        response.map_err(|error| with_sources(&error)).inspect_err(|_| self.peer.urls().mark_failed(&url))
+    }
+}
+
+/// Whether the status says that the piece has not arrived whole, at the receiver or at a proxy before it.
+fn is_from_a_cut(status: StatusCode) -> bool {
+    matches!(status.as_u16(), 408 | 502..=504)
+}
+
+/// Ends early if nobody takes the frames.
+fn read_frames(message: Bytes, mut database: Box<dyn SnapshotSource>, frames: &mpsc::Sender<Bytes>) -> io::Result<()> {
+    let send = |piece: &[u8]| frames.blocking_send(pieces::compress(piece)?).map_err(io::Error::other);
+    // The message goes first and alone: the receiver may refuse it.
+    message.chunks(PIECE_BYTES).try_for_each(send)?;
+    let mut piece = Vec::new();
+    while let Some(mut part) = database.next_part()? {
+        while !part.is_empty() {
+            piece.extend_from_slice(&part.split_to(part.len().min(PIECE_BYTES - piece.len())));
+            if piece.len() == PIECE_BYTES {
+                send(&piece)?;
+                piece.clear();
+            }
+        }
+    }
+    send(&piece)?;
+    super::snapshot::log_read(database.size());
+    Ok(())
+}
