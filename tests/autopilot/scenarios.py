@@ -181,7 +181,8 @@ def nothing_is_founded_beside_a_survivor_or_over_an_archive(c: Cluster) -> None:
 def wrong_addresses_and_copied_disks_are_named(c: Cluster) -> None:
     c.found("--autopilot")
     before = c.members()
-    c.servers[3].stop()
+    # A member learns its own name from the log, perhaps after the others. Until then its disk belongs to no name.
+    c.servers[3].ready().stop()
     shutil.copytree(c.servers[3].dir, c.folder / "m4")
     c.expect_refusal(c.join(4), "belongs to the member m3")
     update = f"member update {before['m3']:x} --peer-urls={c.peer_url(4)}"
