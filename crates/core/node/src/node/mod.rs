@@ -291,8 +291,9 @@ impl Node {
             self.propose_batch();
             self.ask_read_index(now.monotonic);
             self.drain_ready(now.monotonic);
-            // a new leader may release held-back proposals or create its own
-            if self.batch.is_empty() {
+            // A new leader may release held-back proposals or create its own. Reads may wait for a round that has just
+            // ended, and nothing says that another event follows soon.
+            if self.batch.is_empty() && !self.reads.needs_round() {
                 break;
             }
         }
