@@ -10,16 +10,18 @@ use crate::event::LeaseChange;
 
 /// How often the leader looks for expired leases and due checkpoints.
 pub(crate) const SCAN_INTERVAL: Duration = Duration::from_millis(500);
-/// The most leases revoked per second.
-const REVOKES_PER_SEC: usize = 1000;
-/// The most leases revoked per scan.
-const REVOKES_PER_SCAN: usize = REVOKES_PER_SEC / 2;
+/// The most leases revoked per scan: few enough that the writes behind them in the log hardly wait. After so many, the
+/// next scan follows once they are applied, but not before [`NEXT_SCAN`] has passed.
+pub(crate) const REVOKES_PER_SCAN: usize = 250;
+pub(crate) const NEXT_SCAN: Duration = Duration::from_millis(25);
 /// Time after which a revocation that was not applied is proposed again.
 const REVOKE_RETRY: Duration = Duration::from_secs(3);
 /// The most leases in one checkpoint entry.
 pub(crate) const CHECKPOINTS_PER_ENTRY: usize = 1000;
 /// After a change of leader, deadlines are spread so that at most this many leases expire per second.
-const ENDS_PER_SEC_AFTER_PROMOTION: usize = REVOKES_PER_SEC * 3 / 4;
+const ENDS_PER_SEC_AFTER_PROMOTION: usize = 750;
+/// Fewer leases keep their deadlines. Both figures are etcd's.
+const SPREAD_FROM_LEASES: usize = 1000;
 
 /// Why a lease cannot be renewed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -287,7 +289,7 @@ impl Lessor {
 
     /// Spreads the deadlines of leases that were restarted at the same time.
     fn spread(&mut self, now: Duration) {
-        if self.leases.len() < REVOKES_PER_SEC {
+        if self.leases.len() < SPREAD_FROM_LEASES {
             return;
         }
         let mut by_end: Vec<(Duration, i64)> = self.leases.iter().filter_map(|(id, l)| Some((l.ends?, *id))).collect();

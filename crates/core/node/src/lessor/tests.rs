@@ -41,15 +41,15 @@ fn renewal_moves_the_end_and_revocation_is_retried() {
 }
 
 #[test]
-fn at_most_a_thousand_a_second() {
+fn a_scan_returns_a_limited_number() {
     let mut lessor = Lessor::new(None);
     lessor.promote(at(0), at(0));
-    for id in 1..=1200 {
+    for id in 1..=600 {
         lessor.apply(granted(id, 2), at(0));
     }
-    assert_eq!(lessor.expired(at(2), 0).len(), 500);
-    assert_eq!(lessor.expired(at(2) + SCAN_INTERVAL, 0).len(), 500);
-    assert_eq!(lessor.expired(at(3), 0).len(), 200);
+    assert_eq!(lessor.expired(at(2), 0).len(), 250);
+    assert_eq!(lessor.expired(at(2) + NEXT_SCAN, 0).len(), 250);
+    assert_eq!(lessor.expired(at(3), 0).len(), 100);
 }
 
 #[test]

@@ -14,7 +14,7 @@ use proto::errors::ClientError;
 use super::Node;
 use crate::action::NodeResponse;
 use crate::event::{LeaseChange, ProposalKind, Ticket};
-use crate::lessor::RenewError;
+use crate::lessor::{NEXT_SCAN, REVOKES_PER_SCAN, RenewError};
 use crate::requests;
 
 /// How long a request about a lease waits for the applier.
@@ -198,6 +198,9 @@ impl Node {
         if self.propose_as_leader(requests, ProposalKind::LeaseExpiry, now) {
             let last_index = self.core.last_index();
             self.lessor.revoking(&expired, last_index);
+            if expired.len() == REVOKES_PER_SCAN {
+                self.timers.continue_lease_scan(now + NEXT_SCAN, last_index);
+            }
         }
     }
 }

@@ -26,6 +26,8 @@ pub(super) struct Timers {
     tick: Duration,
     housekeeping: Duration,
     lease_scan: Duration,
+    /// After a scan that has left expired leases: when to go on, and the index that must be applied first.
+    more_leases: Option<(Duration, u64)>,
     versions: Duration,
     downgrade: Duration,
     v2_sync: Duration,
@@ -41,6 +43,7 @@ impl Timers {
             tick: now + config.heartbeat,
             housekeeping: now + HOUSEKEEPING,
             lease_scan: now + lessor::SCAN_INTERVAL,
+            more_leases: None,
             versions: now + versions::CHECK_INTERVAL,
             downgrade: now + config.downgrade_check_interval,
             v2_sync: now + V2_SYNC_INTERVAL,
@@ -55,6 +58,10 @@ impl Timers {
     pub fn check_versions_now(&mut self) {
         self.versions = Duration::ZERO;
         self.housekeeping = Duration::ZERO;
+    }
+
+    pub fn continue_lease_scan(&mut self, at: Duration, index: u64) {
+        self.more_leases = Some((at, index));
     }
 
     pub fn stop_removed(&mut self, now: Duration) {
@@ -78,7 +85,8 @@ impl Node {
             return Duration::MAX;
         }
         let turn = self.turn.map_or(Duration::MAX, |turn| turn.at);
-        self.timers.tick.min(self.timers.housekeeping).min(turn)
+        let more_leases = self.timers.more_leases.map_or(Duration::MAX, |(at, _)| at);
+        self.timers.tick.min(self.timers.housekeeping).min(turn).min(more_leases)
     }
 
     /// Whether a request or task waits for the next result of the applier. If not, the result can be delivered
@@ -104,6 +112,11 @@ impl Node {
             self.core.tick();
         }
         self.campaign_if_due(at);
+        match self.timers.more_leases.take_if(|(due, _)| at >= *due) {
+            Some((_, index)) if self.applied.index >= index => self.scan_leases(at),
+            Some((_, index)) if self.is_leader() => self.timers.continue_lease_scan(at + lessor::NEXT_SCAN, index),
+            _ => {}
+        }
         if due(&mut self.timers.housekeeping, at, HOUSEKEEPING) {
             self.housekeeping_tasks(now);
         }

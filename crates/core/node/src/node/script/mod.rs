@@ -230,7 +230,7 @@ impl ScriptRunner {
                 });
             }
         }
-        for id in case.parsed_list("grant") {
+        for id in case.parsed_list("grant").into_iter().chain(1..=case.parsed("grant-up-to").unwrap_or(0)) {
             applied.leases.push(LeaseChange::Granted { id, ttl_secs: case.parsed("ttl").unwrap_or(10) });
         }
         for id in case.parsed_list("revoke") {

@@ -28,6 +28,12 @@ pub fn batch_text(batch: &LogBatch) -> String {
 }
 
 pub fn entries_text(entries: &[proto::raftpb::Entry]) -> String {
+    if let [first, between @ .., last] = entries
+        && between.len() > 90
+    {
+        let text = |entry| entries_text(std::slice::from_ref(entry));
+        return format!("{} ({} more) {}", text(first), between.len(), text(last));
+    }
     entries
         .iter()
         .map(|entry| format!("{}/{}{}", entry.term, entry.index, data_text(entry)))
