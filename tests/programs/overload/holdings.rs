@@ -118,3 +118,22 @@ async fn the_copy_that_top_needs_of_an_incomplete_request_is_charged() {
     metric_becomes(&server, "memory_reserved_bytes", |bytes| bytes < 0.1 * SENT as f64).await;
     server.stop();
 }
+
+#[tokio::test]
+async fn calls_that_wait_for_a_lock_are_charged() {
+    use client::rpc::v3lockpb::lock_client::LockClient;
+    use proto::v3lockpb::LockRequest;
+
+    let (server, _scratch) = start("waiting", &[]).await;
+    let (locks, reserved) = (LockClient::new(server.channel().await), "memory_reserved_bytes");
+    let lock = || {
+        let mut locks = locks.clone();
+        async move { locks.lock(LockRequest { name: "l".into(), lease: 0 }).await }
+    };
+    lock().await.expect("the first");
+    let waiting: tokio::task::JoinSet<_> = (0..100).map(|_| lock()).collect();
+    metric_becomes(&server, reserved, |bytes| bytes > 100.0 * 16_384.0).await;
+    drop(waiting);
+    metric_becomes(&server, reserved, |bytes| bytes < 16_384.0).await;
+    server.stop();
+}

@@ -26,14 +26,13 @@ pub struct ElectionService {
 
 impl ElectionService {
     async fn win_election(&self, origin: Origin<'_>, request: CampaignRequest) -> Result<CampaignResponse, Failure> {
-        let Origin { handle, credentials, .. } = origin;
         let CampaignRequest { name, lease, value } = request;
         let (position, mut guard) = queue::enqueue(origin, &name, lease, value.clone()).await?;
         if position.existing.as_ref().is_some_and(|kv| kv.value != value) {
             guard.release_on_drop(&position);
             self.put_value(origin, &position.key, position.revision, position.lease, value).await?;
         }
-        queue::wait_for_turn(handle, credentials, &name, &position, &mut guard).await?;
+        queue::wait_for_turn(origin, &name, &position, &mut guard).await?;
         guard.keep();
         let leader = LeaderKey { name, key: position.key, rev: position.revision, lease: position.lease };
         Ok(CampaignResponse { header: position.header, leader: Some(leader) })

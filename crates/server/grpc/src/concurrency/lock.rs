@@ -21,7 +21,7 @@ impl LockService {
         let Origin { handle, credentials, .. } = origin;
         let (position, mut guard) = queue::enqueue(origin, &request.name, request.lease, Default::default()).await?;
         let mut header = position.header;
-        if queue::wait_for_turn(handle, credentials, &request.name, &position, &mut guard).await? {
+        if queue::wait_for_turn(origin, &request.name, &position, &mut guard).await? {
             // The lease may have expired while the call waited.
             let own = RangeRequest { key: position.key.clone(), ..Default::default() };
             let found = queue::read(handle, credentials, &own).await?;

@@ -22,6 +22,11 @@ use telemetry::metrics::Op;
 /// The TTL of a lease that the server grants itself, in seconds.
 const OWN_LEASE_SECS: i64 = 60;
 
+/// What a waiting call holds beyond other calls: its state, its watcher, and the pages that these keep from going back
+/// to the system. It also has several keys that begin with the name.
+const WAITING_BYTES: usize = 16 << 10;
+const WAITING_KEYS: usize = 5;
+
 /// A key in a queue.
 #[derive(Clone, Debug)]
 pub struct QueuePosition {
@@ -127,8 +132,7 @@ pub async fn enqueue(
 /// Waits until the queue has no older key. Returns whether there was one. From the first wait on, the key is deleted if
 /// the call fails; an existing key that is already first stays with its owner, even if the call fails.
 pub async fn wait_for_turn(
-    handle: &MemberHandle,
-    credentials: &Credentials,
+    Origin { handle, credentials, peer }: Origin<'_>,
     name: &Bytes,
     position: &QueuePosition,
     guard: &mut ReleaseGuard,
@@ -140,11 +144,12 @@ pub async fn wait_for_turn(
         sort_order: SortOrder::Descend as i32,
         ..below(&prefix(name))
     };
-    let mut has_waited = false;
+    let (mut has_waited, mut memory) = (false, peer.account.buffer());
     // Every view since the key was created contains all older keys.
     while let Some(older) = read_local(handle, credentials, &before).await?.first {
         guard.release_on_drop(position);
         has_waited = true;
+        memory.set(WAITING_BYTES + WAITING_KEYS * name.len());
         wait_until_gone(handle, &older).await;
     }
     Ok(has_waited)
