@@ -12,6 +12,7 @@ use state::StateView;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinError, JoinSet};
 
@@ -38,6 +39,9 @@ pub struct Checks {
     prober: Arc<Prober>,
     calls: JoinSet<(Call, Outcome)>,
     calls_max: usize,
+    /// Calls have a thread, and so an arena of the allocator, of their own. Between the instances, their buffers would
+    /// leave gaps of half the registry's size.
+    calling: Handle,
     /// Its own connections: forwarded calls must not make a member look absent.
     peers: PeerClient,
     requests: mpsc::Receiver<(Bytes, oneshot::Sender<Response>)>,
@@ -49,7 +53,7 @@ pub struct Checks {
 }
 
 impl Checks {
-    pub fn new(handle: &MemberHandle, prober: Prober, calls_max: usize) -> (Checks, PeerRequests) {
+    pub fn new(handle: &MemberHandle, prober: Prober, calls_max: usize, calling: Handle) -> (Checks, PeerRequests) {
         let (sender, requests) = mpsc::channel(PEER_REQUESTS_MAX);
         let checks = Checks {
             checker: Checker::new(handle.shared.identity.member_id, now_ms()),
@@ -57,6 +61,7 @@ impl Checks {
             prober: Arc::new(prober),
             calls: JoinSet::new(),
             calls_max,
+            calling,
             peers: PeerClient::new(handle.shared.settings.dialing.clone()),
             requests,
             exchanges: JoinSet::new(),
@@ -74,10 +79,12 @@ impl Checks {
                 && let Some(call) = self.checker.next_call()
             {
                 let prober = self.prober.clone();
-                self.calls.spawn(async move {
-                    let outcome = prober.run(&call.check).await;
+                let calling = async move {
+                    // Boxed, so that the other thread allocates it.
+                    let outcome = Box::pin(prober.run(&call.check)).await;
                     (call, outcome)
-                });
+                };
+                self.calls.spawn_on(calling, &self.calling);
             }
             tokio::select! {
                 Some((call, outcome)) = next(&mut self.calls) => {

@@ -1,6 +1,5 @@
 //! Finds the changes under some prefixes from one published view to the next.
 
-use bytes::Bytes;
 use mvcc::{EventKind, View};
 use proto::mvccpb::KeyValue;
 use std::collections::BTreeMap;
@@ -11,7 +10,7 @@ const KEYS_PER_EVENT: i64 = 8;
 pub struct Follower {
     prefixes: Vec<String>,
     /// With their `mod_revision`.
-    known: BTreeMap<Bytes, i64>,
+    known: BTreeMap<Box<[u8]>, i64>,
     /// 0 before the first view.
     revision: i64,
 }
@@ -54,8 +53,8 @@ impl Follower {
             let mvcc::Event { kind, kv, .. } = event?;
             if self.prefixes.iter().any(|prefix| kv.key.starts_with(prefix.as_bytes())) {
                 match kind {
-                    EventKind::Put => self.known.insert(Bytes::copy_from_slice(&kv.key), kv.mod_revision),
-                    EventKind::Delete => self.known.remove(&kv.key),
+                    EventKind::Put => self.known.insert(kv.key[..].into(), kv.mod_revision),
+                    EventKind::Delete => self.known.remove(&kv.key[..]),
                 };
                 report(&kv.key, (kind == EventKind::Put).then_some(&kv));
             }
@@ -70,7 +69,7 @@ impl Follower {
             for (key, meta) in view.keys(first, &end) {
                 if self.known.get(key) != Some(&meta.revision.main) {
                     report(key, view.get_kv(key, 0)?.as_ref());
-                    self.known.insert(Bytes::copy_from_slice(key), meta.revision.main);
+                    self.known.insert(key.into(), meta.revision.main);
                 }
             }
         }

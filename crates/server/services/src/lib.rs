@@ -19,6 +19,7 @@ use member::handle::MemberHandle;
 use net::sockets::ConnectionLimits;
 use std::io;
 use std::sync::Arc;
+use tokio::runtime::Handle;
 
 /// Calls of checks at a time, and connections to DNS. Each kind gets at most a sixteenth of the clients' files.
 const SOCKETS_MAX: usize = 2048;
@@ -56,16 +57,22 @@ impl Services {
             }
             _ => None,
         };
-        let (checks, requests) =
-            self.prober.map(|prober| checks::Checks::new(&handle, prober, self.sockets_max)).unzip();
+        let (checks, requests) = match self.prober {
+            Some(prober) => {
+                let calling = spawn("checks", handle.clone(), std::future::pending())?;
+                Some(checks::Checks::new(&handle, prober, self.sockets_max, calling)).unzip()
+            }
+            None => (None, None),
+        };
         let worker = worker::Worker::new(handle.clone(), doctor.clone(), self.config, zones, checks);
         spawn("services", handle, worker.run())?;
         Ok(requests)
     }
 }
 
-fn spawn(name: &str, handle: MemberHandle, work: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
+fn spawn(name: &str, handle: MemberHandle, work: impl Future<Output = ()> + Send + 'static) -> io::Result<Handle> {
     let thread_runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let tasks = thread_runtime.handle().clone();
     runtime::spawn(name, move || {
         thread_runtime.block_on(async {
             tokio::select! {
@@ -76,7 +83,7 @@ fn spawn(name: &str, handle: MemberHandle, work: impl Future<Output = ()> + Send
         });
         thread_runtime.shutdown_background();
     })
-    .map(drop)
+    .map(|_| tasks)
 }
 
 fn now_ms() -> u64 {
