@@ -119,6 +119,8 @@ async fn pages_are_bounded_and_stay_on_one_revision() {
     );
     kv.compact(CompactionRequest { revision: 6, physical: false }).await.expect("compacted");
     assert_eq!(page(&channel, &nobody, old).await.expect_err("compacted").code(), Code::OutOfRange);
+    let refusal = crate::common::etcdctl(server.port, &["search", "hit", "--rev=2"]).expect_err("compacted");
+    assert!(refusal.contains("has been compacted; search again"), "{refusal}");
 }
 
 #[tokio::test]

@@ -149,6 +149,31 @@ impl Context {
         Ok(client.until(Some(self.deadline())))
     }
 
+    /// Calls a method that etcd lacks. If no endpoint that answers has it, the inner result is `Unimplemented`.
+    pub async fn call_quorate<Req, Res>(
+        &self,
+        method: &Method<Req, Res>,
+        request: Req,
+    ) -> Result<Result<Res, Error>, Exit>
+    where
+        Req: Message + Clone + 'static,
+        Res: Message + Default + 'static,
+    {
+        let first = self.timed_client().call(method, request.clone()).await;
+        if self.endpoints().len() > 1 && first.as_ref().is_err_and(|error| error.code() == Code::Unimplemented) {
+            // While members are being replaced, another one may run Quorate, and a third one may be down.
+            for endpoint in self.endpoints() {
+                match self.call_endpoint(endpoint, method, request.clone()).await? {
+                    Err(error)
+                        if matches!(error.code(), Code::Unimplemented | Code::Unavailable | Code::DeadlineExceeded) => {
+                    }
+                    outcome => return Ok(outcome),
+                }
+            }
+        }
+        Ok(first)
+    }
+
     /// Calls a single endpoint, with a deadline. If it cannot be reached, even for the login, the inner result is the
     /// error. Any other failure of the login is the outer error, which ends the command.
     pub async fn call_endpoint<Req, Res>(

@@ -80,7 +80,7 @@ async fn search(ctx: &Context, mut request: SearchRequest, limit: u64) -> Result
     let (mut left, mut scanned, mut progress) = (if limit == 0 { u64::MAX } else { limit }, 0, ProgressLine::default());
     while left > 0 && !request.key.is_empty() {
         request.limit = left.min(PAGE_HITS) as i64;
-        let page = ctx.timed_client().call(&methods::SEARCH, request.clone()).await.map_err(explain)?;
+        let page = ctx.call_quorate(&methods::SEARCH, request.clone()).await?.map_err(explain)?;
         if !page.hits.is_empty() {
             progress.erase();
             cli::print(&page.hits.iter().map(line).collect::<String>())?;
@@ -131,6 +131,9 @@ fn explain(error: client::Error) -> Exit {
         }
         client::Error::Status { code: client::Code::InvalidArgument, text } => Exit::error(text),
         denied if denied.known() == Some(ClientError::PermissionDenied) => prefix_denied(&denied),
+        gone if gone.known() == Some(ClientError::Compacted) => {
+            Exit::error("the revision of this search has been compacted; search again, without --rev")
+        }
         other => other.into(),
     }
 }

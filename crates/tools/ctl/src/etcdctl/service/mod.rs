@@ -98,16 +98,10 @@ async fn call<R: prost::Message + Clone + 'static>(
     method: &Method<R, ServiceResponse>,
     request: R,
 ) -> Result<ServiceResponse, Exit> {
-    match ctx.timed_client().call(method, request.clone()).await {
-        Err(error) if error.code() == Code::Unimplemented => {}
-        outcome => return Ok(outcome?),
-    }
-    // That one runs etcd. While members are being replaced, another one may run Quorate, and a third one may be down.
-    for endpoint in ctx.endpoints().iter().filter(|_| ctx.endpoints().len() > 1) {
-        match ctx.call_endpoint(endpoint, method, request.clone()).await? {
-            Err(error) if matches!(error.code(), Code::Unimplemented | Code::Unavailable | Code::DeadlineExceeded) => {}
-            outcome => return Ok(outcome?),
+    ctx.call_quorate(method, request).await?.map_err(|error| match error.code() {
+        Code::Unimplemented => {
+            Exit::error("no endpoint that answered has a service registry; name a member that runs Quorate")
         }
-    }
-    Err(Exit::error("no endpoint that answered has a service registry; name a member that runs Quorate"))
+        _ => error.into(),
+    })
 }
