@@ -22,6 +22,8 @@ pub enum Operation {
     MixedTxn,
     /// A transaction that writes [`Dataset::keys_per_fill`] new keys.
     Fill,
+    /// The same with values that compress like the objects of Kubernetes.
+    FillObjects,
     /// Grants and revokes a lease.
     Lease,
     /// Grants a lease.
@@ -32,13 +34,14 @@ pub enum Operation {
 
 impl Operation {
     /// All kinds with their names on the command line.
-    pub const NAMES: [(&'static str, Operation); 9] = [
+    pub const NAMES: [(&'static str, Operation); 10] = [
         ("put", Operation::Put),
         ("range", Operation::Range),
         ("local-range", Operation::LocalRange),
         ("txn", Operation::Txn),
         ("mixed-txn", Operation::MixedTxn),
         ("fill", Operation::Fill),
+        ("fill-objects", Operation::FillObjects),
         ("lease", Operation::Lease),
         ("grant", Operation::Grant),
         ("keep-alive", Operation::KeepAlive),
@@ -61,7 +64,7 @@ impl Operation {
         match self {
             Operation::Put => "/etcdserverpb.KV/Put",
             Operation::Range | Operation::LocalRange => "/etcdserverpb.KV/Range",
-            Operation::Txn | Operation::MixedTxn | Operation::Fill => "/etcdserverpb.KV/Txn",
+            Operation::Txn | Operation::MixedTxn | Operation::Fill | Operation::FillObjects => "/etcdserverpb.KV/Txn",
             Operation::Lease | Operation::Grant | Operation::KeepAlive => "/etcdserverpb.Lease/LeaseGrant",
         }
     }
@@ -137,10 +140,10 @@ impl Client {
             }
             Operation::Txn => self.call(&self.txn(key)).await.map(|_| ()),
             Operation::MixedTxn => self.call(&self.mixed_txn(key)).await.map(|_| ()),
-            Operation::Fill if number * self.dataset.keys_per_fill() >= self.dataset.keys => {
+            Operation::Fill | Operation::FillObjects if number * self.dataset.keys_per_fill() >= self.dataset.keys => {
                 Err("all keys are written".into())
             }
-            Operation::Fill => self.call(&self.fill(number)).await.map(|_| ()),
+            Operation::Fill | Operation::FillObjects => self.call(&self.fill(number)).await.map(|_| ()),
             Operation::Lease => {
                 let id = self.grant().await?;
                 self.connection.call(&self.lease_route, &LeaseRevokeRequest { id }).await.map(|_| ())
@@ -180,8 +183,14 @@ impl Client {
     fn fill(&self, number: u64) -> TxnRequest {
         let each = self.dataset.keys_per_fill();
         let numbers = number * each..((number + 1) * each).min(self.dataset.keys);
-        let success = numbers.map(|number| op(Request::RequestPut(self.put(self.dataset.key(number))))).collect();
-        TxnRequest { success, ..Default::default() }
+        let put = |number| {
+            let mut put = self.put(self.dataset.key(number));
+            if self.operation == Operation::FillObjects {
+                put.value = crate::objects::value(number, self.dataset.value_bytes);
+            }
+            op(Request::RequestPut(put))
+        };
+        TxnRequest { success: numbers.map(put).collect(), ..Default::default() }
     }
 
     async fn grant(&self) -> Result<i64, BoxError> {

@@ -259,6 +259,11 @@ impl Cluster {
         self.configs.iter().map(|config| self.transport.url(config.port)).collect()
     }
 
+    /// The client URL and the process ID of each member.
+    pub fn pids(&self) -> Vec<(String, u32)> {
+        self.urls().into_iter().zip(self.processes.iter().map(Process::pid)).collect()
+    }
+
     async fn start_again(&mut self, flags: &[&str]) -> Result<Duration, BoxError> {
         let began = Instant::now();
         for config in &self.configs {

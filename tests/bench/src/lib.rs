@@ -19,6 +19,7 @@ mod link;
 pub mod load;
 pub mod measurement;
 pub mod micro;
+mod objects;
 pub mod overload;
 pub mod plot;
 mod priority;

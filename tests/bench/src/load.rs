@@ -106,6 +106,11 @@ pub async fn fill_in_batches(connections: &[Connection], dataset: Dataset) -> Re
     fill_with(connections, dataset, Operation::Fill, dataset.keys.div_ceil(dataset.keys_per_fill())).await
 }
 
+/// Like [`fill_in_batches`], with [`Operation::FillObjects`].
+pub async fn fill_with_objects(connections: &[Connection], dataset: Dataset) -> Result<(), BoxError> {
+    fill_with(connections, dataset, Operation::FillObjects, dataset.keys.div_ceil(dataset.keys_per_fill())).await
+}
+
 async fn fill_with(
     connections: &[Connection],
     dataset: Dataset,

@@ -23,7 +23,7 @@ pub struct Sizes {
 type Row = fn(Sizes) -> Measurement;
 
 /// The rows with the clients of this crate.
-const ROWS: [(&str, Row); 26] = [
+const ROWS: [(&str, Row); 28] = [
     ("put-1", |s| requests(s, Operation::Put, 1, 1)),
     ("put-100", |s| requests(s, Operation::Put, 100, 10)),
     ("put-1000", |s| requests(s, Operation::Put, 1000, 100)),
@@ -45,6 +45,8 @@ const ROWS: [(&str, Row); 26] = [
     ("members-3-1000", |s| members(s, 1000, 100)),
     ("spread-put-100", |s| Measurement::Spread(load(s, Operation::Put, 100, 9))),
     ("spread-range-100", |s| Measurement::Spread(load(s, Operation::Range, 100, 9))),
+    ("ceiling", |s| Measurement::Ceiling(load(s, Operation::Put, 1000, 10))),
+    ("ending-leases", |_| Measurement::EndingLeases),
     ("put-100-tls", |s| tls(s, Operation::Put, 100, 10)),
     ("range-100-tls", |s| tls(s, Operation::Range, 100, 10)),
     ("preloaded", |s| Measurement::Preloaded(Preloaded { dataset: dataset(s, s.keys_preloaded), time: s.time })),

@@ -1,5 +1,6 @@
 //! The resources that a process has used so far, from `/proc`.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
@@ -44,6 +45,18 @@ impl Usage {
             peak_bytes: self.peak_bytes + other.peak_bytes,
         }
     }
+}
+
+/// The processor time of the threads of a process, by name.
+pub fn thread_times(pid: u32) -> io::Result<BTreeMap<String, Duration>> {
+    let mut times = BTreeMap::new();
+    for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {
+        // It may have ended meanwhile.
+        let Ok(stat) = std::fs::read_to_string(thread?.path().join("stat")) else { continue };
+        let name = stat.split(['(', ')']).nth(1).unwrap_or_default();
+        *times.entry(name.to_owned()).or_default() += cpu(&stat).unwrap_or_default();
+    }
+    Ok(times)
 }
 
 /// User and system time. The program's name, in parentheses, may contain any character.

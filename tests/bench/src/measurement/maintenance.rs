@@ -1,4 +1,4 @@
-//! The latency of puts during a snapshot, a compaction, a defragmentation and the arrival of a new member.
+//! The latency of puts during a snapshot, a hash check, a compaction, a defragmentation and the arrival of a new member.
 
 use crate::client::{Dataset, Operation};
 use crate::cluster::Cluster;
@@ -7,7 +7,9 @@ use crate::load::{self, Load, Pace, Until};
 use crate::table::Figures;
 use crate::{BoxError, priority, quiet_disk};
 use prost::Message;
-use proto::etcdserverpb::{CompactionRequest, DefragmentRequest, RangeRequest, RangeResponse, SnapshotRequest};
+use proto::etcdserverpb::{
+    CompactionRequest, DefragmentRequest, HashKvRequest, RangeRequest, RangeResponse, SnapshotRequest,
+};
 use std::path::Path;
 use std::time::Duration;
 
@@ -31,6 +33,7 @@ pub async fn run(
     let idle = load::run(&writers, idle).await?.require_success()?;
     let snapshot = load::run_during(&writers, puts, snapshot(cluster.url(), remote_disk.is_some())).await?;
     quiet_disk::wait().await?;
+    let hash = load::run_during(&writers, puts, hash(&connection)).await?;
     let compaction = load::run_during(&writers, puts, compact(&connection)).await?;
     // No pause: Quorate begins to return space as soon as a compaction ends.
     let defragmentation = load::run_during(&writers, puts, defragment(&connection)).await?;
@@ -39,6 +42,7 @@ pub async fn run(
     let join = async { cluster.join_learner(remote_disk).await.map(|directory| learner_directory = Some(directory)) };
     let operations = [
         ("snapshot s", "put p99 us, snapshot", snapshot),
+        ("hash check s", "put p99 us, hash check", hash),
         ("compaction s", "put p99 us, compaction", compaction),
         ("defragmentation s", "put p99 us, defragm.", defragmentation),
         ("new member s", "put p99 us, new member", load::run_during(&writers, puts, join).await?),
@@ -77,6 +81,11 @@ async fn compact(connection: &Connection) -> Result<(), BoxError> {
     let revision = RangeResponse::decode(response)?.header.map_or(0, |header| header.revision);
     let request = CompactionRequest { revision, physical: true };
     connection.call(&connection.route("/etcdserverpb.KV/Compact")?, &request).await.map(|_| ())
+}
+
+async fn hash(connection: &Connection) -> Result<(), BoxError> {
+    let route = connection.route("/etcdserverpb.Maintenance/HashKV")?;
+    connection.call(&route, &HashKvRequest::default()).await.map(|_| ())
 }
 
 async fn defragment(connection: &Connection) -> Result<(), BoxError> {

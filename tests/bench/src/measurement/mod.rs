@@ -1,6 +1,8 @@
 //! The measurements: each puts some load on a cluster and returns figures.
 
 pub mod benchmark;
+mod ceiling;
+mod ending_leases;
 mod filled;
 mod kubernetes;
 mod large;
@@ -41,6 +43,9 @@ pub enum Measurement {
     /// Small requests to each of three members; [`Measurement::Requests`] sends all to the leader.
     Spread(Load),
     Benchmark(Benchmark),
+    /// Puts to the leader of three members.
+    Ceiling(Load),
+    EndingLeases,
     Filled(Filled),
     Watch(Watch),
     Large(Large),
@@ -67,8 +72,10 @@ impl Measurement {
                 requests::run(&cluster, &cluster.urls(), load).await
             }
             Measurement::Benchmark(benchmark) => benchmark.run(target, port).await,
+            Measurement::Ceiling(load) => ceiling::run(Cluster::start(target, 3, port).await?, load).await,
+            Measurement::EndingLeases => ending_leases::run(Cluster::start(target, 3, port).await?).await,
             Measurement::Filled(filled) => filled.run(Cluster::start(target, 1, port).await?).await,
-            Measurement::Watch(watch) => watch.run(Cluster::start(target, 1, port).await?).await,
+            Measurement::Watch(watch) => watch.run(&Cluster::start(target, 1, port).await?).await,
             Measurement::Large(large) => large.run(Cluster::start(target, 1, port).await?).await,
             Measurement::Preloaded(preloaded) => preloaded.run(Cluster::start(target, 1, port).await?).await,
             Measurement::Kubernetes(kubernetes) => {

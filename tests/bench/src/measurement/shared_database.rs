@@ -1,12 +1,12 @@
 //! Starts and maintenance with a database of many gigabytes. Filling it takes long, so the first program does that
 //! once, and all programs run on its directory in turn.
 
-use super::{MIB, maintenance};
+use super::{MIB, Watch, cpu_us_per_op, maintenance};
 use crate::BoxError;
 use crate::cgroup::MemoryCgroup;
-use crate::client::Dataset;
+use crate::client::{Dataset, Operation};
 use crate::cluster::{Cluster, Target, status};
-use crate::load;
+use crate::load::{self, Load, Pace, Until};
 use crate::table::{self, Figures};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -15,6 +15,7 @@ use testkit::TempDir;
 /// One key in this many is written twice, which gives the compaction and the defragmentation their work.
 const KEYS_PER_REWRITTEN: u64 = 20;
 const IDLE_TIME: Duration = Duration::from_secs(10);
+const REQUESTS_TIME: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug)]
 pub struct SharedDatabase {
@@ -37,7 +38,7 @@ impl SharedDatabase {
         let connections = load::connect(cluster.url(), 8).await?;
         let rewritten = Dataset { keys: self.dataset.keys.div_ceil(KEYS_PER_REWRITTEN), ..self.dataset };
         for dataset in [rewritten, self.dataset] {
-            load::fill_in_batches(&connections, dataset).await?;
+            load::fill_with_objects(&connections, dataset).await?;
         }
         drop(connections);
         let title = self.title(&cluster).await?;
@@ -46,6 +47,7 @@ impl SharedDatabase {
             restart_in(cgroup, &mut cluster, first).await?;
         }
         if self.with_maintenance {
+            own.extend(self.request_costs(&cluster).await?);
             own.extend(maintenance::run(&cluster, self.dataset, IDLE_TIME, self.remote_disk.as_deref()).await?);
         }
         // Maintenance has made the file smaller.
@@ -62,6 +64,21 @@ impl SharedDatabase {
         }
         table::print(&starts_title, &targets.iter().collect::<Vec<_>>(), &starts);
         Ok(())
+    }
+
+    /// Of 100 clients that use all keys, and of a put with its event.
+    async fn request_costs(&self, cluster: &Cluster) -> Result<Figures, BoxError> {
+        let (connections, mut figures) = (load::connect(cluster.url(), 10).await?, Vec::new());
+        for (name, operation) in [("range CPU us/op", Operation::Range), ("put CPU us/op", Operation::Put)] {
+            let (pace, until) = (Pace::Closed, Until::Time(REQUESTS_TIME));
+            let load = Load { operation, dataset: self.dataset, clients: 100, connections: 10, pace, until };
+            let before = cluster.usage()?;
+            let outcome = load::run(&connections, load).await?.require_success()?;
+            figures.push((name, cpu_us_per_op(before, cluster.usage()?, outcome.requests as f64)));
+        }
+        let watch = Watch { watchers: 1, streams: 1, time: REQUESTS_TIME }.run(cluster).await?;
+        figures.extend(watch.into_iter().filter(|(name, _)| *name == "server CPU us/event"));
+        Ok(figures)
     }
 
     async fn title(&self, cluster: &Cluster) -> Result<String, BoxError> {

@@ -23,7 +23,7 @@ pub struct Watch {
 }
 
 impl Watch {
-    pub async fn run(self, cluster: Cluster) -> Result<Figures, BoxError> {
+    pub async fn run(self, cluster: &Cluster) -> Result<Figures, BoxError> {
         let (sender, mut arrivals) = mpsc::unbounded_channel();
         let connections = connect(cluster.url(), self.streams + 1).await?;
         for (number, connection) in connections[1..].iter().enumerate() {
