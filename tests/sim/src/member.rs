@@ -223,7 +223,11 @@ impl Host {
     pub fn start(&mut self, options: &Options, cluster: Cluster, now: Duration) -> Result<(), BootError> {
         self.incarnation += 1;
         self.last_contact.clear();
-        let booted = boot(self.boot_options(options, cluster), self.member_time(now))?;
+        let mut booted = boot(self.boot_options(options, cluster), self.member_time(now))?;
+        if booted.is_unchecked {
+            // Only a failing disk is an error, and then the member ends soon anyway.
+            assert_eq!(booted.applier.find_damage().ok().flatten(), None, "a start from the key index file");
+        }
         assert_eq!(booted.member_id, self.id, "the id must follow from URLs and token");
         self.running = Some(Running::new(booted));
         Ok(())
@@ -263,6 +267,7 @@ impl Host {
             initial_cluster_token: self.first_start.as_ref().map_or(TOKEN, |start| &start.token).to_owned(),
             join: cluster.existing,
             wal_segment_bytes: 64 << 10,
+            indexed_bytes_min: 32 << 10,
             wals_max: 2,
             snapshots_max: 2,
             backend_cache_bytes: options.cache_bytes,

@@ -91,11 +91,12 @@ fn source() -> Vec<Suite> {
              types tests/released/{*.py,run}
              MYPYPATH=tests types tests/clumsy/{*.py,run}
              MYPYPATH=tests types tests/million-keys/run
+             MYPYPATH=tests types tests/key-index/run
              MYPYPATH=tests types tests/drill/{*.py,run}
              MYPYPATH=tests types tests/autopilot/{*.py,run}
              MYPYPATH=tests types tests/services/{*.py,run,cost}
              MYPYPATH=tests:tests/kubernetes types tests/chart/{*.py,run,render}
-             ruff check --no-cache --ignore E402 tests/chart/{*.py,run,render} tests/million-keys/run
+             ruff check --no-cache --ignore E402 tests/chart/{*.py,run,render} tests/{key-index,million-keys}/run
              ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,clumsy,drill,released}/{*.py,run}
              ruff check --no-cache --ignore E402 tests/services/{*.py,run,cost}",
         ),
@@ -156,7 +157,8 @@ fn comparisons() -> Vec<Suite> {
                 430,
                 Percent(20),
                 "{debug}/e2e interchange --ours {debug} {3.4} {3.5} {3.6} {3.7} --bbolt {cache}/bin/bbolt
-                 tests/backup/run --ours {debug} {3.4}",
+                 tests/backup/run --ours {debug} {3.4}
+                 tests/key-index/run --ours {debug} {3.7}",
             ),
         suite("released", "the data, flags, commands and metrics of earlier releases of Quorate still work").short(
             10,
@@ -449,11 +451,12 @@ fn figures() -> Vec<Suite> {
             "{debug}/e2e failover --ours {release} {3.5.1} --rounds 4 --no-verdict",
         ),
         suite("bench", "figures: throughput, latency and memory, compared with etcd")
-            .needs(&[Disk, Installed("references")])
+            .needs(&[Disk, Installed("references"), Installed("benchmark"), Program("strace")])
             .full(
-                1500,
+                1800,
                 Alone,
-                "servers=(--server ours={static}/etcd --server 3.7={cache}/references/3.7/etcd)
+                "export PATH=$PATH:{cache}/bin
+                 servers=(--server ours={static}/etcd --server 3.7={cache}/references/3.7/etcd)
                  bench() { {release}/bench \"$@\" \"${servers[@]}\"; }
                  bench compare --server echo=echo --rows all --rounds 1 --seconds 1
                  bench kubernetes --nodes 500 --pods 15000 --seconds 5

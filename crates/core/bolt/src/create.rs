@@ -47,8 +47,15 @@ fn temporary_path(path: &Path) -> PathBuf {
 fn initial_pages(page_size: u32) -> BytesMut {
     let mut bytes = BytesMut::new();
     for txid in [0, 1] {
-        let meta =
-            Meta { page_size, root: ROOT_PAGE, sequence: 0, free_list: FREE_LIST_PAGE, high_water: HIGH_WATER, txid };
+        let meta = Meta {
+            page_size,
+            root: ROOT_PAGE,
+            sequence: 0,
+            free_list: FREE_LIST_PAGE,
+            high_water: HIGH_WATER,
+            txid,
+            stamp: 0,
+        };
         bytes.extend_from_slice(&meta.encode(txid));
     }
     for (id, flags) in [(FREE_LIST_PAGE, FREE_LIST), (ROOT_PAGE, LEAF)] {

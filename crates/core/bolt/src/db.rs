@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use disk::Disk;
 
@@ -13,7 +13,7 @@ use crate::page::{Meta, Metas};
 use crate::page_store::PageStore;
 use crate::read::ReadTx;
 use crate::stats::Stats;
-use crate::write::{FreeList, ShrinkResult, WriteTx};
+use crate::write::{FreeList, Journal, ShrinkResult, WriteTx};
 
 /// Options for opening a database.
 #[derive(Clone, Debug)]
@@ -59,6 +59,7 @@ pub struct Db {
 pub(crate) struct Shared {
     pub(crate) store: PageStore,
     pub(crate) options: Options,
+    pub(crate) journal: OnceLock<Arc<dyn Journal>>,
     published: Mutex<Published>,
     /// `None` while a write transaction has it, and always in a read-only database.
     writer: Mutex<Option<Writer>>,
@@ -111,7 +112,12 @@ impl Db {
 
     pub(crate) fn new(store: PageStore, options: Options, published: Published, writer: Option<Writer>) -> Db {
         let (published, writer) = (Mutex::new(published), Mutex::new(writer));
-        Db { shared: Arc::new(Shared { store, options, published, writer }) }
+        Db { shared: Arc::new(Shared { store, options, journal: OnceLock::new(), published, writer }) }
+    }
+
+    /// Tells `journal` of all further commits. A database has at most one.
+    pub fn set_journal(&self, journal: Arc<dyn Journal>) {
+        assert!(self.shared.journal.set(journal).is_ok(), "the database has a journal already");
     }
 
     /// What [`LockedFile::resume`] needs to open the last commit without visiting its pages.

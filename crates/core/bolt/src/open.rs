@@ -15,7 +15,7 @@ use crate::check::{ScannedPair, Visitor, Walk};
 use crate::create::create;
 use crate::db::{Counters, Db, Options, Published, Writer};
 use crate::error::{During, Error, Result};
-use crate::page::{META_LEN, Meta, Metas};
+use crate::page::{META_LEN, Meta, Metas, STAMPED_LEN};
 use crate::page_store::PageStore;
 use crate::write::FreeList;
 
@@ -68,10 +68,15 @@ impl LockedFile {
         self.into_db(Some(Visitor { bucket, visit }))
     }
 
+    /// Identifies the last commit.
+    pub fn fingerprint(&self) -> Result<Bytes> {
+        fingerprint(&self.store, &self.meta)
+    }
+
     /// Whether these are the free pages of the file's last commit.
     pub fn matches(&self, free: &FreePages) -> Result<bool> {
         let is_possible = free.ids.iter().all(|id| (2..self.meta.high_water).contains(id));
-        Ok(is_possible && free.fingerprint == fingerprint(&self.store, &self.meta)?)
+        Ok(is_possible && free.fingerprint == self.fingerprint()?)
     }
 
     /// Opens the database without visiting its pages. Damage then shows when a damaged page is read.
@@ -105,11 +110,18 @@ impl LockedFile {
     }
 }
 
-/// The meta page and the root page. The first changes with each commit. The second tells files apart that have had the
-/// same number of commits: it holds the root of each bucket, and the whole content of small ones.
+/// The meta page, which changes with each commit, and what tells files apart that have had the same number of commits:
+/// the stamp, or else the root page, with the root of each bucket and the whole content of small ones.
 pub(crate) fn fingerprint(store: &PageStore, meta: &Meta) -> Result<Bytes> {
+    if meta.stamp != 0 {
+        return Ok(stamped_fingerprint(meta));
+    }
     let root = store.read_raw(meta.root, meta.high_water)?;
     Ok([&meta.encode(0)[..META_LEN], &root].concat().into())
+}
+
+pub(crate) fn stamped_fingerprint(meta: &Meta) -> Bytes {
+    meta.encode(0).slice(..STAMPED_LEN)
 }
 
 /// Makes the meta page that was read durable, before pages needed only by the previous state are reused. An earlier

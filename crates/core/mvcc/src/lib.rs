@@ -25,8 +25,11 @@ pub use error::{Error, Result};
 pub use event::{Event, EventBatch, EventKind};
 pub use index::{KeyMeta, Usage};
 pub use revision::Revision;
-pub use store::{EntryId, OfflineEdit, Options, PendingWrites, PutResult, Store, SweepProgress, SweepStage, Txn};
+pub use store::{
+    EntryId, INDEXED_BYTES_MIN_DEFAULT, OfflineEdit, Options, PendingWrites, PutResult, Store, SweepProgress,
+    SweepStage, Txn,
+};
 pub use view::{
-    EncodedRange, EventScan, HashKv, HashRule, Image, KeyChange, KeysOnly, KvFields, Range, RangeItem, RangeQuery,
-    Reader, SortOrder, SortTarget, UsageQuery, UsageRows, View,
+    CheckPosition, EncodedRange, EventScan, HashKv, HashRule, Image, KeyChange, KeysOnly, KvFields, Range, RangeItem,
+    RangeQuery, Reader, SortOrder, SortTarget, UsageQuery, UsageRows, View,
 };

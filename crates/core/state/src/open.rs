@@ -47,6 +47,7 @@ pub(crate) fn open(options: StateOptions, occasion: Occasion) -> Result<State> {
         cache_bytes: options.cache_bytes,
         write_term: options.compat_version >= Version::V3_5,
         index_path: options.index_path.clone(),
+        indexed_bytes_min: options.indexed_bytes_min,
         ..Options::default()
     };
     if occasion == Occasion::Snapshot {

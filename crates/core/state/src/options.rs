@@ -27,8 +27,10 @@ pub struct StateOptions {
     pub disk: Arc<dyn Disk>,
     /// The bolt file, `member/snap/db`. Created if absent.
     pub db_path: PathBuf,
-    /// The key index file, which [`crate::State::save_index`] writes.
+    /// The key index file.
     pub index_path: Option<PathBuf>,
+    /// A smaller database gets no such file.
+    pub indexed_bytes_min: u64,
     /// The id of this member.
     pub member_id: u64,
     /// The v2 part of the newest valid raft snapshot; `None` if the log starts at 1.
@@ -56,6 +58,7 @@ impl StateOptions {
             disk,
             db_path: db_path.into(),
             index_path: None,
+            indexed_bytes_min: mvcc::INDEXED_BYTES_MIN_DEFAULT,
             member_id,
             v2_snapshot: None,
             snapshot_conf_state: None,

@@ -162,11 +162,9 @@ impl State {
         Ok((result, effects))
     }
 
-    /// Saves the key index for the next start, if everything is committed.
-    pub fn save_index(&self) {
-        let leases = self.tables.leases.leases().iter();
-        let attached: Vec<_> = leases.flat_map(|lease| lease.keys.iter().map(|key| (key.clone(), lease.id))).collect();
-        self.store.save_index(&attached);
+    /// See [`Store::is_unchecked`].
+    pub fn is_unchecked(&self) -> bool {
+        self.store.is_unchecked()
     }
 
     /// Sets the bcrypt hash of the plain password in a coming entry ([`crate::auth::password::HashJob`]). Without it,
@@ -248,7 +246,13 @@ impl State {
 
     /// See [`Store::seal`].
     pub fn seal(&mut self, durable_commit: u64) -> Option<CommitJob> {
-        self.store.seal(durable_commit)
+        let leased_keys = || -> mvcc::backend::LeasedKeys {
+            let leases = self.tables.leases.leases().clone();
+            Box::new(move || {
+                leases.iter().flat_map(|lease| lease.keys.iter().map(|key| (key.clone(), lease.id))).collect()
+            })
+        };
+        self.store.seal(durable_commit).map(|job| job.with_leases(leased_keys))
     }
 
     /// See [`Store::committed`]. Readers see the same state on the new commit.

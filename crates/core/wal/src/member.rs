@@ -76,7 +76,7 @@ impl MemberDir {
         self.snap().join("db")
     }
 
-    /// The key index of a stopped member. It is outside `snap`, where etcd warns of unknown files.
+    /// The key index file. It is outside `snap`, where etcd warns of unknown files.
     pub fn key_index(&self) -> PathBuf {
         self.member().join("key-index")
     }

@@ -26,9 +26,6 @@ use std::time::Duration;
 use telemetry::logging::lines::{self, MemberLine};
 use telemetry::metrics::Metrics;
 
-/// A smaller database gets no key index file: a start reads it in a moment, and checks all its pages on the way.
-const INDEXED_DATABASE_BYTES_MIN: u64 = 64 << 20;
-
 /// An item of the applier's queue.
 pub enum ApplierMessage {
     Batch {
@@ -149,11 +146,7 @@ impl Worker<ApplierMessage> for ApplierTask {
         }
         // A stopping applier has no timed work.
         let at = if self.stopping { Duration::MAX } else { self.applier.next_wakeup() };
-        let has_ended = self.stopping && self.pending_jobs == 0;
-        if has_ended && self.links.reader.view().kv().size() >= INDEXED_DATABASE_BYTES_MIN {
-            self.applier.save_index();
-        }
-        Next { at, wants_lazy: false, has_ended }
+        Next { at, wants_lazy: false, has_ended: self.stopping && self.pending_jobs == 0 }
     }
 }
 

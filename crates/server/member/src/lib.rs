@@ -10,6 +10,7 @@ mod applier;
 pub mod archiver;
 mod committer;
 pub mod context;
+mod database_check;
 pub mod driver;
 pub mod failure;
 pub mod handle;

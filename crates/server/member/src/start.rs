@@ -6,6 +6,7 @@ use super::committer;
 use super::context::{
     Authentication, Forwarding, Identity, MemberContext, Published, RequestQueues, Settings, Sharing,
 };
+use super::database_check;
 use super::driver::{self, Driver, Phase, SharedStatus};
 use super::inbox::Queues;
 use super::log_writer::{self, LogTask};
@@ -58,6 +59,8 @@ pub struct Member {
     applier_thread: JoinHandle<()>,
     log_thread: JoinHandle<()>,
     archiver: Option<Archiver>,
+    /// Dropped to end the check of the database.
+    checking: mpsc::Sender<()>,
 }
 
 impl Member {
@@ -83,6 +86,11 @@ impl Member {
         let (leader, leader_seen) = watch::channel(0);
         let version = options::version(config.compat_version);
         let BootedMember { node, log_writer, mut applier, purger, reader, ids, member_id, cluster_id, .. } = booted;
+        let (checking, check_ends) = mpsc::channel();
+        if booted.is_unchecked {
+            let (reader, key_index) = (reader.clone(), booted.dir.key_index());
+            spawn("database-check", move || database_check::run(&reader, &key_index, &check_ends))?;
+        }
         let gauges = Arc::new(Gauges::default());
         let auth = Authentication::start(config, tokens, &reader.view())?;
         let sharing = Sharing::start(config, &metrics, &reader.view())?;
@@ -164,11 +172,12 @@ impl Member {
             queues: RequestQueues { inbox, applier: to_applier, pending_replies, ids },
         });
         let archiver = archiver.map(|archiver| archiver.start(config, shared.clone())).transpose()?;
-        Ok(Member { shared, phase: phase_seen, driver, applier_thread, log_thread, archiver })
+        Ok(Member { shared, phase: phase_seen, driver, applier_thread, log_thread, archiver, checking })
     }
 
     /// Stops the driver, then the applier with its last commit, then the log writer and the archiver.
     pub fn stop(self) {
+        drop(self.checking);
         self.shared.notify(Event::Stop);
         join(self.driver, "the driver");
         // If the applier has ended, there is nothing to commit.

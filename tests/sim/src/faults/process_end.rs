@@ -111,7 +111,6 @@ impl Simulation {
             while let Some(next) = job {
                 job = running.booted.applier.committed(next.run()?, local)?.job;
             }
-            running.booted.applier.save_index();
             Ok(())
         };
         let finished = finish(&mut running);

@@ -58,6 +58,6 @@ impl SnapshotStream {
     /// Page 0 contains the transaction's meta data, page 1 the same with the previous transaction id.
     fn meta_page(&self, slot: u64) -> Bytes {
         let meta = *self.tx.meta();
-        Meta { txid: meta.txid.saturating_sub(slot), ..meta }.encode(slot)
+        Meta { txid: meta.txid.saturating_sub(slot), stamp: 0, ..meta }.encode(slot)
     }
 }

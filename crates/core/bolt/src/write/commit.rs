@@ -7,7 +7,7 @@
 use bytes::BytesMut;
 
 use super::plan::{CommitOptions, Plan};
-use super::{Commit, FreeList, WriteTx};
+use super::{Commit, FreeList, PlannedCommit, WriteTx};
 use crate::db::{Shared, Writer};
 use crate::error::{During, Error, Result};
 use crate::page::{Meta, Page};
@@ -69,7 +69,7 @@ pub(crate) fn release(shared: &Shared, writer: &mut Writer) {
 }
 
 /// Writes the pages, makes them durable and publishes the new state.
-fn execute(shared: &Shared, writer: &mut Writer, plan: Plan) -> Result<Commit> {
+fn execute(shared: &Shared, writer: &mut Writer, mut plan: Plan) -> Result<Commit> {
     let (txid, current) = (plan.meta.txid, shared.published().meta.txid);
     assert!(txid.wrapping_sub(current) == 1, "commit {txid} is not planned on the current state, {current}");
     assert_placed(&plan, &writer.free);
@@ -80,6 +80,7 @@ fn execute(shared: &Shared, writer: &mut Writer, plan: Plan) -> Result<Commit> {
             return Err(error);
         }
     };
+    plan.meta.stamp = shared.journal.get().map_or(0, |journal| journal.record(&PlannedCommit(&plan)));
     if let Err(error) = make_durable(shared, writer, &plan.meta) {
         writer.poisoned = true;
         shared.published().counters.poisoned = true;

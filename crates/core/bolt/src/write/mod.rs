@@ -2,6 +2,7 @@
 
 mod commit;
 mod free_list;
+mod journal;
 mod node;
 mod plan;
 mod shrink;
@@ -20,6 +21,7 @@ use crate::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
 pub use commit::{CommitPhase, OnPhase};
 pub(crate) use free_list::FreeList;
+pub use journal::{Journal, PlannedCommit};
 #[cfg(test)]
 pub(crate) use node::{BranchElement, LeafElement, Node};
 use plan::CommitOptions;

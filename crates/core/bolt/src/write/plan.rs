@@ -77,7 +77,7 @@ impl Plan {
             }
         };
         let mut plan = Plan {
-            meta: Meta { root, free_list: NO_FREE_LIST, high_water, txid: base.txid + 1, ..*base },
+            meta: Meta { root, free_list: NO_FREE_LIST, high_water, txid: base.txid + 1, stamp: 0, ..*base },
             images,
             freed,
             undo,

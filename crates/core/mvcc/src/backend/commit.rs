@@ -12,9 +12,13 @@ use crate::backend::source::SnapshotSource;
 use crate::error::Result;
 use crate::revision::RecordKey;
 use crate::store::EntryId;
+use crate::store::index_file::{IndexFile, SealedIndex};
 
 /// Fill percentage of the `key` bucket, whose keys only grow. The same as in etcd.
 const KEY_FILL_PERCENT: u8 = 90;
+
+/// Lists the keys that have a lease, with that lease.
+pub type LeasedKeys = Box<dyn FnOnce() -> Vec<(Bytes, i64)> + Send>;
 
 /// Writes a frozen overlay to the bolt file in one transaction, together with the consistent index and term of the
 /// overlay's last entry. Run jobs one at a time, in the order in which [`crate::Store::seal`] returned them, and pass
@@ -25,11 +29,25 @@ pub struct CommitJob {
     db: Db,
     overlay: Arc<Overlay>,
     last: EntryId,
+    index_file: Option<Arc<IndexFile>>,
+    index: Option<SealedIndex>,
+    leases: Option<LeasedKeys>,
 }
 
 impl CommitJob {
-    pub(crate) fn new(db: Db, overlay: Arc<Overlay>, last: EntryId) -> CommitJob {
-        CommitJob { db, overlay, last }
+    pub(crate) fn new(
+        db: Db,
+        overlay: Arc<Overlay>,
+        last: EntryId,
+        index_file: Option<Arc<IndexFile>>,
+        index: Option<SealedIndex>,
+    ) -> CommitJob {
+        CommitJob { db, overlay, last, index_file, index, leases: None }
+    }
+
+    /// Only a job that knows the leases as of its last entry can begin a new key index file.
+    pub fn with_leases(self, leases: impl FnOnce() -> LeasedKeys) -> CommitJob {
+        CommitJob { leases: self.index.is_some().then(leases), ..self }
     }
 
     /// The last entry that the job writes.
@@ -70,6 +88,7 @@ impl CommitJob {
             action: "commit",
             source: Arc::new(std::io::Error::other(text))
         }));
+        self.index_file.iter().for_each(|file| file.expect(self.overlay.clone()));
         tx.commit_with_phases(on_phase)?;
         failpoint::hit!("afterCommit");
         failpoint::hit!("compactAfterCommitBatch", if !self.overlay.swept().is_empty());
@@ -77,6 +96,9 @@ impl CommitJob {
             "compactAfterCommitScheduledCompact",
             if self.overlay.table(Bucket::Meta).contains_key(crate::backend::MetaKey::ScheduledCompact.bytes())
         );
+        if let Some(file) = self.index_file {
+            file.advance(&self.db, self.index, self.leases, false);
+        }
         Ok(Committed { overlay: self.overlay, file: FileView::pin(&self.db)?, last: self.last })
     }
 }

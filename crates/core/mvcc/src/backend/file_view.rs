@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use crate::backend::schema::{Bucket, MetaKey};
 use crate::error::{Error, Result};
+use crate::revision::Revision;
 use crate::store::EntryId;
 
 /// A pinned read transaction on the newest commit at the time of [`FileView::pin`]. Clones share the transaction.
@@ -76,6 +77,15 @@ impl FileView {
             Some(bucket) => Ok(bucket.get(key)?),
             None => Ok(None),
         }
+    }
+
+    /// A revision in the `meta` bucket; -1 if absent.
+    pub fn revision(&self, key: MetaKey) -> Result<i64> {
+        let Some(value) = self.get(Bucket::Meta, key.bytes())? else { return Ok(-1) };
+        Revision::from_bytes(&value).map(|revision| revision.main).ok_or_else(|| Error::Corrupt {
+            bucket: Bucket::Meta.name(),
+            what: format!("{} is no revision: {value:02x?}", key.name()),
+        })
     }
 
     pub fn cursor(&self, bucket: Bucket) -> Option<bolt::Cursor> {

@@ -15,7 +15,7 @@ mod schema;
 pub(crate) mod shrink;
 mod source;
 
-pub use commit::{CommitJob, Committed};
+pub use commit::{CommitJob, Committed, LeasedKeys};
 pub use scan::RawScan;
 pub use schema::{Bucket, MetaKey};
 pub use shrink::{ShrinkJob, Shrunk};

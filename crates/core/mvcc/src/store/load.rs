@@ -10,24 +10,29 @@ use crate::backend::layers::Layers;
 use crate::backend::overlay::Overlay;
 use crate::backend::{Bucket, MetaKey};
 use crate::error::{Error, Result};
-use crate::revision::{RecordKey, Revision};
+use crate::revision::RecordKey;
 use crate::store::compact::Sweeper;
+use crate::store::index_file::{self, IndexFile, Saved, SealedIndex};
 use crate::store::rebuild::{self, LoadedKeys};
-use crate::store::{Options, Store, index_file};
+use crate::store::{Options, Store};
 use crate::view::{Image, Reader, View};
 
 /// The highest revision accepted on opening. Normal operation never reaches it, and new revisions cannot overflow from
 /// here.
 pub(super) const REVISION_MAX: i64 = i64::MAX / 2;
 
+/// Keys of a loaded index that are compacted together.
+const COMPACTED_KEYS_MAX: usize = 4096;
+
 impl Store {
     /// Opens the file, creates it and its buckets if absent, and loads the index. [`Store::sweep`] resumes a
     /// compaction that was scheduled but not finished.
     pub fn open(disk: Arc<dyn Disk>, path: &Path, options: Options) -> Result<Store> {
-        let (db, loaded) = open_file(&disk, path, &options)?;
+        let OpenedFile { db, mut loaded, compacted, index_file } = open_file(&disk, path, &options)?;
+        let is_unchecked = compacted.is_some();
         let file = FileView::pin(&db)?;
-        let scheduled = read_meta_revision(&file, MetaKey::ScheduledCompact)?;
-        let finished = read_meta_revision(&file, MetaKey::FinishedCompact)?;
+        let scheduled = file.revision(MetaKey::ScheduledCompact)?;
+        let finished = file.revision(MetaKey::FinishedCompact)?;
         let mut sweeper = Sweeper::default();
         if scheduled > finished {
             sweeper.resume(scheduled, finished);
@@ -35,6 +40,15 @@ impl Store {
         let revision = last_main_revision(&file)?.max(scheduled).max(finished).max(1);
         if revision > REVISION_MAX {
             return Err(Error::Corrupt { bucket: "key", what: format!("revision {revision} leaves no room above it") });
+        }
+        let mut from = compacted.filter(|compacted| *compacted < finished).map(|_| Vec::new());
+        while let Some(key) = from {
+            from = loaded.index.compact_slice(finished, &key, COMPACTED_KEYS_MAX);
+        }
+        let lease_attachments: Vec<_> = loaded.leases.into_iter().collect();
+        if let Some(index_file) = index_file.as_ref().filter(|file| file.wants_index()) {
+            let (sealed, leases) = (SealedIndex { index: loaded.index.clone(), revision }, lease_attachments.clone());
+            index_file.advance(&db, Some(sealed), Some(Box::new(|| leases)), true);
         }
         let applied = file.last();
         let image = Image {
@@ -47,8 +61,9 @@ impl Store {
         };
         let reader = Reader::new(View::new(image.clone()));
         Ok(Store {
-            disk,
             db,
+            index_file,
+            is_unchecked,
             options,
             image,
             sealed: applied,
@@ -57,28 +72,40 @@ impl Store {
             unpublished: false,
             sweeper,
             undo: Vec::new(),
-            lease_attachments: loaded.leases.into_iter().collect(),
+            lease_attachments,
             shrinking: false,
             shrink_progress: None,
         })
     }
 }
 
-fn open_file(disk: &Arc<dyn Disk>, path: &Path, options: &Options) -> Result<(bolt::Db, LoadedKeys)> {
+struct OpenedFile {
+    db: bolt::Db,
+    loaded: LoadedKeys,
+    /// [`Saved::compacted`], if the keys come from the key index file.
+    compacted: Option<i64>,
+    index_file: Option<Arc<IndexFile>>,
+}
+
+fn open_file(disk: &Arc<dyn Disk>, path: &Path, options: &Options) -> Result<OpenedFile> {
     let (page_cache_bytes, read_only) = (options.cache_bytes, options.read_only);
     let bolt_options = bolt::Options { page_cache_bytes, read_only, ..bolt::Options::default() };
     if read_only {
         let db = bolt::Db::open(disk.clone(), path, bolt_options)?;
-        return rebuild::from_db(&db).map(|loaded| (db, loaded));
+        return rebuild::from_db(&db).map(|loaded| OpenedFile { db, loaded, compacted: None, index_file: None });
     }
     let file = bolt::LockedFile::open(&**disk, path, bolt_options)?;
-    let saved = options.index_path.as_ref().and_then(|path| index_file::take(&**disk, path, &file));
-    let (db, loaded) = match saved {
-        Some((free, loaded)) => (file.resume(&free)?, loaded),
-        None => rebuild::while_opening(file)?,
+    let saved = options.index_path.as_ref().and_then(|path| index_file::read(&**disk, path, &file));
+    let ((db, loaded), compacted, current) = match saved {
+        Some(Saved { free, keys, compacted, file: current }) => ((file.resume(&free)?, keys), Some(compacted), current),
+        None => (rebuild::while_opening(file)?, None, None),
     };
+    let index_file = options.index_path.clone();
+    let index_file =
+        index_file.map(|path| Arc::new(IndexFile::new(disk.clone(), path, options.indexed_bytes_min, current)));
+    index_file.iter().for_each(|file| db.set_journal(file.clone()));
     create_buckets(&db)?;
-    Ok((db, loaded))
+    Ok(OpenedFile { db, loaded, compacted, index_file })
 }
 
 /// 0 without records.
@@ -107,16 +134,4 @@ fn create_buckets(db: &bolt::Db) -> Result<()> {
     }
     tx.commit()?;
     Ok(())
-}
-
-/// A revision in the `meta` bucket; -1 if absent.
-fn read_meta_revision(file: &FileView, key: MetaKey) -> Result<i64> {
-    let Some(value) = file.get(Bucket::Meta, key.bytes())? else { return Ok(-1) };
-    match Revision::from_bytes(&value) {
-        Some(revision) => Ok(revision.main),
-        None => Err(Error::Corrupt {
-            bucket: Bucket::Meta.name(),
-            what: format!("{} is no revision: {value:02x?}", key.name()),
-        }),
-    }
 }

@@ -1,11 +1,11 @@
 //! The write half of the store.
 
 mod compact;
-mod index_file;
+pub(crate) mod index_file;
 mod load;
 mod offline;
 mod options;
-mod rebuild;
+pub(crate) mod rebuild;
 mod survivors;
 mod txn;
 
@@ -19,11 +19,12 @@ use crate::backend::{Bucket, CommitJob, Committed, MetaKey, ShrinkJob, Shrunk, S
 use crate::error::Result;
 use crate::event::{Event, EventBatch};
 use crate::store::compact::Sweeper;
+use crate::store::index_file::{IndexFile, SealedIndex};
 use crate::view::{Image, Reader, View};
 
 pub use compact::{SweepProgress, SweepStage};
 pub use offline::OfflineEdit;
-pub use options::{EntryId, Options, PendingWrites};
+pub use options::{EntryId, INDEXED_BYTES_MIN_DEFAULT, Options, PendingWrites};
 pub use txn::{PutResult, Txn};
 
 /// The write half of the keyspace and the database under it.
@@ -31,8 +32,9 @@ pub use txn::{PutResult, Txn};
 /// Its owner applies entries with [`Store::begin`], makes them visible with [`Store::publish`], and writes them to the
 /// file with [`Store::seal`] and [`Store::committed`]. It may sweep, migrate and shrink between entries.
 pub struct Store {
-    disk: Arc<dyn disk::Disk>,
     db: bolt::Db,
+    index_file: Option<Arc<IndexFile>>,
+    is_unchecked: bool,
     options: Options,
     /// The newest state. At an entry boundary except during a transaction.
     image: Image,
@@ -62,6 +64,12 @@ impl Store {
     /// The last entry in the file.
     pub fn committed_entry(&self) -> EntryId {
         self.image.layers.file.last()
+    }
+
+    /// Whether the start has taken the key index from its file, and so has not checked the database. See
+    /// [`Image::check_slice`].
+    pub fn is_unchecked(&self) -> bool {
+        self.is_unchecked
     }
 
     /// The newest state, including unpublished entries.
@@ -146,7 +154,9 @@ impl Store {
         let overlay = Arc::new(overlay);
         layers.frozen = layers.frozen.iter().chain([&overlay]).cloned().collect();
         self.sealed = applied;
-        Some(CommitJob::new(self.db.clone(), overlay, applied))
+        let index = self.index_file.as_ref().filter(|file| file.wants_index());
+        let index = index.map(|_| SealedIndex { index: self.image.index.clone(), revision: self.image.revision });
+        Some(CommitJob::new(self.db.clone(), overlay, applied, self.index_file.clone(), index))
     }
 
     /// Takes the result of the oldest running job.

@@ -2,6 +2,9 @@
 
 use std::path::PathBuf;
 
+/// A start reads a smaller database in a moment, and checks all its pages on the way.
+pub const INDEXED_BYTES_MIN_DEFAULT: u64 = 64 << 20;
+
 /// Term and index of a raft entry. Ordered by term first, like raft's logs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EntryId {
@@ -22,8 +25,10 @@ pub struct Options {
     pub write_term: bool,
     /// Opens an existing file under a shared lock and never changes it, for the offline tools.
     pub read_only: bool,
-    /// Where [`crate::Store::save_index`] leaves the key index for the next start.
+    /// Where the commits keep the key index for the next start.
     pub index_path: Option<PathBuf>,
+    /// A smaller database gets no such file.
+    pub indexed_bytes_min: u64,
 }
 
 impl Default for Options {
@@ -35,6 +40,7 @@ impl Default for Options {
             write_term: true,
             read_only: false,
             index_path: None,
+            indexed_bytes_min: INDEXED_BYTES_MIN_DEFAULT,
         }
     }
 }

@@ -26,7 +26,7 @@ pub(super) fn while_opening(file: LockedFile) -> Result<(Db, LoadedKeys)> {
     let (mut builder, mut outcome) = (IndexBuilder::default(), Ok(()));
     let db = file.scan(Bucket::Key.name().as_bytes(), &mut |pair| {
         if outcome.is_ok() {
-            outcome = decode_sparse(&pair).and_then(|kv| builder.add(pair.key(), &kv));
+            outcome = decode_sparse(&pair).and_then(|kv| builder.add_record(pair.key(), &kv));
         }
     })?;
     outcome.map(|()| (db, builder.finish()))
@@ -38,14 +38,14 @@ pub(super) fn from_db(db: &Db) -> Result<LoadedKeys> {
     let (mut builder, mut cursor) = (IndexBuilder::default(), bucket.cursor().with_readahead());
     let mut pair = cursor.first()?;
     while let Some((key, value)) = pair {
-        builder.add(&key, &record::decode(value)?)?;
+        builder.add_record(&key, &record::decode(value)?)?;
         pair = cursor.next()?;
     }
     Ok(builder.finish())
 }
 
 /// Decodes a record. Of its value, only the length is certain to be right.
-fn decode_sparse(pair: &ScannedPair<'_>) -> Result<KeyValue> {
+pub(crate) fn decode_sparse(pair: &ScannedPair<'_>) -> Result<KeyValue> {
     let (bytes, gap) = pair.sparse_value();
     let Some(gap) = gap else { return record::decode(bytes) };
     let gap = bytes[gap].as_ptr_range();
@@ -57,37 +57,46 @@ fn decode_sparse(pair: &ScannedPair<'_>) -> Result<KeyValue> {
     }
 }
 
+pub(crate) fn change_of(RecordKey { revision, tombstone }: RecordKey, kv: &KeyValue) -> Change {
+    // A tombstone does not record the creation revision. A record written by a revision bump has neither creation
+    // revision nor version.
+    if tombstone {
+        return Change { revision, created: revision.main, version: 0, lengths: FieldLengths::default() };
+    }
+    let lengths = FieldLengths::new(kv.value.len(), kv.lease);
+    Change { revision, created: kv.create_revision, version: kv.version.max(1), lengths }
+}
+
 #[derive(Default)]
-struct IndexBuilder {
+pub(super) struct IndexBuilder {
     loaded: LoadedKeys,
     buffer: ChangeBuffer,
 }
 
 impl IndexBuilder {
-    /// Records must come in revision order.
-    fn add(&mut self, record_key: &[u8], kv: &KeyValue) -> Result<()> {
-        let RecordKey { revision, tombstone } = RecordKey::from_bytes(record_key)?;
-        // A tombstone does not record the creation revision. A record written by a revision bump has neither
-        // creation revision nor version.
-        let change = if tombstone {
-            Change { revision, created: revision.main, version: 0, lengths: FieldLengths::default() }
-        } else {
-            let lengths = FieldLengths::new(kv.value.len(), kv.lease);
-            Change { revision, created: kv.create_revision, version: kv.version.max(1), lengths }
-        };
-        self.buffer.add(&kv.key, change);
-        if self.buffer.changes.len() == BUFFERED_CHANGES_MAX || self.buffer.keys.len() >= BUFFERED_KEY_BYTES_MAX {
-            self.buffer.flush_into(&mut self.loaded.index);
-        }
-        if kv.lease != 0 && !tombstone {
-            self.loaded.leases.insert(Bytes::copy_from_slice(&kv.key), kv.lease);
-        } else {
-            self.loaded.leases.remove(&kv.key);
-        }
+    pub fn on_top_of(loaded: LoadedKeys) -> IndexBuilder {
+        IndexBuilder { loaded, buffer: ChangeBuffer::default() }
+    }
+
+    fn add_record(&mut self, record_key: &[u8], kv: &KeyValue) -> Result<()> {
+        self.add(&kv.key, change_of(RecordKey::from_bytes(record_key)?, kv), kv.lease);
         Ok(())
     }
 
-    fn finish(mut self) -> LoadedKeys {
+    /// Changes must come in revision order.
+    pub fn add(&mut self, key: &[u8], change: Change, lease: i64) {
+        self.buffer.add(key, change);
+        if self.buffer.changes.len() == BUFFERED_CHANGES_MAX || self.buffer.keys.len() >= BUFFERED_KEY_BYTES_MAX {
+            self.buffer.flush_into(&mut self.loaded.index);
+        }
+        if lease != 0 && !change.is_tombstone() {
+            self.loaded.leases.insert(Bytes::copy_from_slice(key), lease);
+        } else {
+            self.loaded.leases.remove(key);
+        }
+    }
+
+    pub fn finish(mut self) -> LoadedKeys {
         self.buffer.flush_into(&mut self.loaded.index);
         self.loaded
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::model::{Model, RangeResult, Refusal};
 use bytes::BytesMut;
-use disk::MemDisk;
+use disk::{Disk, MemDisk};
 use mvcc::{
     Bucket, CommitJob, EntryId, Error, EventKind, HashRule, Image, KeysOnly, Options, RangeQuery, Revision, SortOrder,
     SortTarget, Store, SweepProgress, View,
@@ -38,6 +38,7 @@ fn agrees_with_the_model() {
         "dropped changes",
         "entries lost in a crash",
         "start during a sweep",
+        "kill while a base is written",
         "old view",
         "limited range",
         "whole range",
@@ -70,6 +71,7 @@ impl Run {
             frozen_max: rng.random_range(1..4),
             cache_bytes: 1 << 16,
             index_path: Some("/index".into()),
+            indexed_bytes_min: rng.random_range(0..5) << 15,
             ..Options::default()
         };
         let store = Store::open(Arc::new(disk.clone()), Path::new(PATH), options.clone()).unwrap();
@@ -83,11 +85,12 @@ impl Run {
             match self.rng.random_range(0..100) {
                 0..55 => self.entry(),
                 55..65 => self.publish(),
-                65..72 => self.jobs.extend(self.store.seal(self.index)),
+                65..72 => self.seal(),
                 72..80 => self.finish_job(),
                 80..83 => self.compact(),
                 83..90 => self.sweep(),
-                90..97 => self.hold_or_release(),
+                90..95 => self.hold_or_release(),
+                95..97 => self.kill_and_reopen(),
                 97 => self.stop_and_reopen(),
                 98 => self.reopen(),
                 _ => self.check_hashes(),
@@ -98,8 +101,6 @@ impl Run {
         self.views.clear();
         assert!(self.store.check().unwrap().problems.is_empty());
         self.reopen();
-        check_image(&mut self.rng, self.store.image(), &self.model);
-        assert_eq!(self.store.take_lease_attachments(), self.leased());
     }
 
     fn leased(&self) -> Vec<(bytes::Bytes, i64)> {
@@ -111,20 +112,27 @@ impl Run {
         while !self.jobs.is_empty() {
             self.finish_job();
         }
-        if let Some(job) = self.store.seal(self.index) {
-            self.jobs.push_back(job);
-            self.finish_job();
-        }
+        self.seal();
+        self.finish_job();
+    }
+
+    fn seal(&mut self) {
+        let leased = self.leased();
+        self.jobs.extend(self.store.seal(self.index).map(|job| job.with_leases(|| Box::new(|| leased))));
+    }
+
+    fn kill_and_reopen(&mut self) {
+        let had_file = self.disk.exists(Path::new("/index")).unwrap();
+        happened_if(had_file && self.disk.exists(Path::new("/index.tmp")).unwrap(), "kill while a base is written");
+        self.reopen_on(self.disk.kill());
+        assert_eq!(self.store.is_unchecked(), had_file);
     }
 
     /// A clean stop, possibly during a sweep. If the power fails after it, any part of the index file may be lost.
     fn stop_and_reopen(&mut self) {
         self.commit_all();
-        self.store.save_index(&self.leased());
         let disk = if self.rng.random_bool(0.7) { self.disk.kill() } else { self.disk.power_loss() };
         self.reopen_on(disk);
-        assert_eq!(self.store.take_lease_attachments(), self.leased());
-        assert_eq!(self.store.check().unwrap().problems, []);
     }
 
     fn entry(&mut self) {
@@ -264,6 +272,12 @@ impl Run {
         self.past.split_off(&(self.index + 1));
         self.announced = self.model.changes.len();
         check_image(&mut self.rng, self.store.image(), &self.model);
+        assert_eq!(self.store.take_lease_attachments(), self.leased());
+        assert_eq!(self.store.check().unwrap().problems, []);
+        let mut position = Some(mvcc::CheckPosition::default());
+        while let Some(from) = position {
+            position = self.store.image().check_slice(from, 3).unwrap();
+        }
     }
 
     fn check_hashes(&mut self) {

@@ -1,4 +1,4 @@
-//! Cuts the power at every disk operation of commits, sweeps and shrinking. Afterwards the store must contain exactly
+//! Cuts the power, or kills the process, at every disk operation of commits, sweeps and shrinking. Afterwards the store must contain exactly
 //! the state after the entry of the consistent index, which is at least the last one whose commit was reported.
 
 use std::collections::BTreeMap;
@@ -14,7 +14,8 @@ const PATH: &str = "/db";
 const ENTRIES: u64 = 120;
 
 fn open(disk: &MemDisk) -> Result<Store> {
-    let options = Options { cache_bytes: 1 << 16, ..Options::default() };
+    let options =
+        Options { cache_bytes: 1 << 16, index_path: Some("/index".into()), indexed_bytes_min: 0, ..Options::default() };
     Store::open(Arc::new(disk.clone()), Path::new(PATH), options)
 }
 
@@ -53,7 +54,7 @@ fn work(store: &mut Store, model: &mut Model, past: &mut BTreeMap<u64, Model>) -
         past.insert(index, model.clone());
         while index % 5 == 0 && store.sweep(7).expect("the sweep reads what is cached") != SweepProgress::Idle {}
         if index % 8 == 0 {
-            let job = store.seal(index).unwrap();
+            let job = store.seal(index).unwrap().with_leases(|| Box::new(Vec::new));
             let last = job.last().index;
             let Ok(committed) = job.run() else { return reported };
             store.committed(committed);
@@ -100,7 +101,7 @@ fn a_cut_leaves_the_state_of_an_entry() {
     let events = Events::count();
     let all = operations();
     let step = std::env::var("QUORATE_SEEDS").map_or(all / 60 + 1, |_| 1);
-    for cut in (0..all).step_by(step as usize) {
+    for (cut, is_kill) in (0..all).step_by(step as usize).flat_map(|cut| [(cut, false), (cut, true)]) {
         let disk = MemDisk::new(cut);
         disk.cut_after(cut);
         let mut past = BTreeMap::from([(0, Model::new())]);
@@ -108,8 +109,9 @@ fn a_cut_leaves_the_state_of_an_entry() {
         if let Ok(mut store) = open(&disk) {
             reported = work(&mut store, &mut Model::new(), &mut past);
         }
-        let disk = disk.power_loss();
+        let disk = if is_kill { disk.kill() } else { disk.power_loss() };
         let mut store = open(&disk).unwrap_or_else(|e| panic!("cut {cut} of {all}: {e}"));
+        assert!(store.is_unchecked() || !is_kill || reported == 0, "cut {cut}: a kill has cost the key index file");
         let found = store.applied().index;
         assert!(found >= reported, "cut {cut}: commit {reported} was reported, but {found} was found");
         happened_if(reported > 0 && past.keys().any(|index| *index > found), "entries lost");

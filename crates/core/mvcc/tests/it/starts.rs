@@ -4,12 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use disk::{Disk, MemDisk, Open};
-use mvcc::{EntryId, KeyMeta, Options, Store};
+use mvcc::{CheckPosition, EntryId, KeyMeta, Options, Store, SweepProgress};
 
 const INDEX: &str = "/index";
 
 fn open(disk: &MemDisk) -> Store {
-    let options = Options { index_path: Some(INDEX.into()), ..Options::default() };
+    let options = Options { index_path: Some(INDEX.into()), indexed_bytes_min: 0, ..Options::default() };
     Store::open(Arc::new(disk.clone()), Path::new("/db"), options).unwrap()
 }
 
@@ -32,7 +32,8 @@ fn write(store: &mut Store, keys: &[Vec<u8>], value_bytes: usize) {
         txn.put(key, &vec![7; value_bytes], -5);
     }
     txn.commit();
-    let committed = store.seal(index).unwrap().run().unwrap();
+    let leased = keys.iter().map(|key| (key.clone().into(), -5)).collect();
+    let committed = store.seal(index).unwrap().with_leases(|| Box::new(|| leased)).run().unwrap();
     store.committed(committed);
 }
 
@@ -40,12 +41,11 @@ fn metas(store: &Store, keys: &[Vec<u8>]) -> Vec<KeyMeta> {
     keys.iter().map(|key| store.image().key_meta(key).unwrap()).collect()
 }
 
-/// A disk with a store that has stopped cleanly, and what its index said.
+/// A disk with a store that has ended, and what its index said.
 fn stopped(keys: &[Vec<u8>], value_bytes: usize) -> (MemDisk, Vec<KeyMeta>) {
     let disk = MemDisk::new(1);
     let mut store = open(&disk);
     write(&mut store, keys, value_bytes);
-    store.save_index(&[]);
     (disk, metas(&store, keys))
 }
 
@@ -58,7 +58,6 @@ fn with_the_index_file_no_records_are_read() {
     assert!(part < 0.11, "{part}");
     assert_eq!(metas(&store, &keys), expected);
     assert_eq!(store.check().unwrap().problems, []);
-    assert!(!disk.exists(Path::new(INDEX)).unwrap());
 }
 
 #[test]
@@ -82,14 +81,15 @@ fn a_damaged_or_incomplete_file_is_ignored() {
     let keys = keys(20, 10);
     let (disk, expected) = stopped(&keys, 10);
     let len = disk.metadata(Path::new(INDEX)).unwrap().len;
-    for offset in (0..40).chain(len - 400..len) {
+    for offset in 0..len {
         let (damaged, cut) = (disk.fork(offset), disk.fork(offset));
         damaged.corrupt(Path::new(INDEX), offset, 1).unwrap();
         cut.open(Path::new(INDEX), Open::Write).unwrap().set_len(offset).unwrap();
         for disk in [damaged, cut] {
             let mut store = open(&disk);
             assert_eq!(metas(&store, &keys), expected, "offset {offset}");
-            assert_eq!(store.take_lease_attachments().len(), keys.len(), "only the records have leases");
+            assert!(!store.is_unchecked(), "offset {offset}");
+            assert_eq!(store.take_lease_attachments().len(), keys.len());
         }
     }
 }
@@ -106,19 +106,114 @@ fn a_file_is_ignored_after_another_program_has_written() {
     assert_eq!(metas(&open(&disk), &keys), expected);
 }
 
+/// The two databases differ only in a leaf that their last commit has not written.
 #[test]
-fn no_file_is_left_for_uncommitted_changes_or_on_a_full_disk() {
-    let disk = MemDisk::new(1);
+fn the_file_of_a_database_with_the_same_shape_is_ignored() {
+    let history = |first: u8| {
+        let (disk, mut keys) = (MemDisk::new(1), keys(200, 10));
+        let mut store = open(&disk);
+        keys[0][0] = first;
+        write(&mut store, &keys, 100);
+        write(&mut store, &keys[199..], 100);
+        (disk, metas(&store, &keys), keys)
+    };
+    let ((disk, expected, keys), (other, ..)) = (history(b'a'), history(b'b'));
+    replace(&disk, INDEX, &content(&other, INDEX));
+    let store = open(&disk);
+    assert!(!store.is_unchecked());
+    assert_eq!(metas(&store, &keys), expected);
+}
+
+fn content(disk: &MemDisk, path: &str) -> Vec<u8> {
+    let file = disk.open(Path::new(path), Open::Read).unwrap();
+    let mut bytes = vec![0; file.len().unwrap() as usize];
+    file.read_exact_at(0, &mut bytes).unwrap();
+    bytes
+}
+
+fn replace(disk: &MemDisk, path: &str, bytes: &[u8]) {
+    disk.open(Path::new(path), Open::Create { mode: 0o600 }).unwrap().write_all_at(0, bytes).unwrap();
+}
+
+#[test]
+fn the_file_stays_small_and_follows_a_compaction() {
+    let (disk, keys) = (MemDisk::new(1), keys(100, 10));
     let mut store = open(&disk);
-    disk.set_capacity(Some(disk.used()));
-    store.save_index(&[]);
-    assert!(!disk.exists(Path::new(INDEX)).unwrap());
-    disk.set_capacity(None);
-    let mut txn = store.begin(EntryId { term: 1, index: 1 });
-    txn.put(b"a", b"1", 0);
-    txn.commit();
-    store.save_index(&[]);
-    assert!(!disk.exists(Path::new(INDEX)).unwrap());
+    for _ in 0..200 {
+        let mut txn = store.begin(EntryId { term: 1, index: store.applied().index + 1 });
+        txn.compact(txn.image().revision()).unwrap();
+        txn.commit();
+        while store.sweep(1000).unwrap() != SweepProgress::Idle {}
+        write(&mut store, &keys, 10);
+    }
+    let len = disk.metadata(Path::new(INDEX)).unwrap().len;
+    assert!(len < 10_000, "{len}");
+    let started = open(&disk.kill());
+    assert!(started.is_unchecked());
+    assert_eq!(metas(&started, &keys), metas(&store, &keys));
+}
+
+#[test]
+fn a_start_needs_no_room_for_the_file() {
+    let keys = keys(3000, 100);
+    let (disk, expected) = stopped(&keys, 10);
+    disk.remove_file(Path::new(INDEX)).unwrap();
+    disk.set_capacity(Some(disk.used() + 1000));
+    assert_eq!(metas(&open(&disk), &keys), expected);
+    assert_eq!(disk.list(Path::new("/")).unwrap(), ["db"]);
+}
+
+#[test]
+fn a_file_of_the_first_format_is_loaded() {
+    let disk = MemDisk::new(1);
+    let mut store = Store::open(Arc::new(disk.clone()), Path::new("/db"), Options::default()).unwrap();
+    write(&mut store, &[b"k".to_vec()], 3);
+    let expected = metas(&store, &[b"k".to_vec()]);
+    drop(store);
+    let db = bolt::Db::open(Arc::new(disk.clone()), Path::new("/db"), bolt::Options::default()).unwrap();
+    let free = db.free_pages().unwrap();
+    drop(db);
+    let numbers = |numbers: &[u64]| {
+        let mut bytes = Vec::new();
+        numbers.iter().for_each(|number| prost::encoding::encode_varint(*number, &mut bytes));
+        bytes
+    };
+    let string = |bytes: &[u8]| [&numbers(&[bytes.len() as u64]), bytes].concat();
+    let head = [string(b"quorate key index 1"), string(&free.fingerprint), numbers(&[free.ids.len() as u64])];
+    let key = [numbers(&[1, 0]), string(b"k"), numbers(&[1, 2, 0, 0, 1, 3 * 16 + 11])];
+    let lease = [numbers(&[1]), string(b"k"), numbers(&[-5_i64 as u64])];
+    let block = [head.concat(), numbers(&free.ids), key.concat(), lease.concat()].concat();
+    let header = [block.len() as u32, crc32c::crc32c(&block)].map(u32::to_le_bytes).concat();
+    replace(&disk, INDEX, &[header, block].concat());
+    let mut store = open(&disk);
+    assert!(store.is_unchecked());
+    assert_eq!(metas(&store, &[b"k".to_vec()]), expected);
+    assert_eq!(store.take_lease_attachments(), [("k".into(), -5)]);
+}
+
+#[test]
+fn the_slow_check_finds_a_damaged_page_or_record_anywhere() {
+    let (disk, _) = stopped(&keys(1500, 10), 256);
+    let check = |disk: &MemDisk| {
+        let (store, mut position) = (open(disk), Some(CheckPosition::default()));
+        assert!(store.is_unchecked());
+        while let Some(from) = position {
+            position = store.image().check_slice(from, 7).map_err(|error| error.to_string())?;
+        }
+        Ok::<_, String>(())
+    };
+    assert_eq!(check(&disk.fork(0)), Ok(()));
+    let db = content(&disk, "/db");
+    for key in keys(1450, 10).into_iter().step_by(131) {
+        let at = db.windows(key.len()).position(|window| window == key).unwrap() as u64;
+        for (offset, cause) in [(at / 4096 * 4096, format!("page {}", at / 4096)), (at + 9, "the key index".to_owned())]
+        {
+            let damaged = disk.fork(offset);
+            damaged.corrupt(Path::new("/db"), offset, 1).unwrap();
+            let error = check(&damaged).unwrap_err();
+            assert!(error.contains(&cause), "{error}");
+        }
+    }
 }
 
 #[test]

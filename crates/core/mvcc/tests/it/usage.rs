@@ -40,7 +40,7 @@ fn usage_equals_a_full_count() {
 }
 
 fn open(disk: &MemDisk) -> Store {
-    let options = Options { index_path: Some("/index".into()), ..Options::default() };
+    let options = Options { index_path: Some("/index".into()), indexed_bytes_min: 0, ..Options::default() };
     Store::open(Arc::new(disk.clone()), Path::new("/db"), options).unwrap()
 }
 
@@ -124,7 +124,7 @@ impl Run {
     fn commit(&mut self) {
         self.store.publish();
         if let Some(job) = self.store.seal(u64::MAX) {
-            self.store.committed(job.run().unwrap());
+            self.store.committed(job.with_leases(|| Box::new(Vec::new)).run().unwrap());
         }
     }
 
@@ -136,9 +136,8 @@ impl Run {
     /// A start from the key index file.
     fn restart(&mut self) {
         self.commit();
-        self.store.save_index(&[]);
-        assert!(self.disk.exists(Path::new("/index")).unwrap());
         self.reopen(self.disk.kill());
+        assert!(self.store.is_unchecked());
     }
 
     fn crash(&mut self) {

@@ -267,9 +267,10 @@ impl Applier {
         Ok(out)
     }
 
-    /// Saves the key index for the next start. Call it after the last job of a clean shutdown. Blocks on the disk.
-    pub fn save_index(&self) {
-        self.state.save_index();
+    /// The first damage in the whole database, or in its list of free pages. Only while no job is running.
+    pub fn find_damage(&mut self) -> Result<Option<String>, mvcc::Error> {
+        let report = self.state.store_mut().check()?;
+        Ok(report.problems.first().map(|problem| format!("page {}: {}", problem.page, problem.reason)))
     }
 
     pub fn reader(&self) -> StateReader {

@@ -65,6 +65,8 @@ pub struct BootOptions {
     pub backend_batch_interval: Duration,
     pub backend_batch_limit: usize,
     pub backend_cache_bytes: usize,
+    /// A smaller database gets no key index file. Only tests change it.
+    pub indexed_bytes_min: u64,
     /// Records that a compaction sweeps in a batch, and the pause after it. Large batches and their pauses are
     /// divided.
     pub compaction_batch_limit: usize,
@@ -97,6 +99,7 @@ impl BootOptions {
             backend_batch_interval: Duration::from_millis(100),
             backend_batch_limit: 10_000,
             backend_cache_bytes: 64 << 20,
+            indexed_bytes_min: mvcc::INDEXED_BYTES_MIN_DEFAULT,
             compaction_batch_limit: 1000,
             compaction_sleep: Duration::from_millis(10),
             wals_max: 5,
@@ -116,6 +119,7 @@ impl BootOptions {
             learners_max: self.node.learners_max,
             cache_bytes: self.backend_cache_bytes,
             index_path: Some(dir.key_index()),
+            indexed_bytes_min: self.indexed_bytes_min,
             ..StateOptions::new(self.disk.clone(), dir.db(), member_id)
         }
     }
@@ -155,6 +159,8 @@ pub struct BootedMember {
     pub cluster_id: u64,
     /// Whether the member is new, because there was no log.
     pub fresh: bool,
+    /// Whether the start has read the key index file in place of the database.
+    pub is_unchecked: bool,
     /// The members of the joined cluster, including this one. Messages can be sent to them before the log contains the
     /// membership.
     pub remotes: Vec<state::members::Member>,
@@ -237,7 +243,7 @@ fn assemble(
     let OpenedMember { member_id, cluster_id, wal, hard_state, log, snapshot_index, state, state_options, fresh } =
         found;
     let ids = Arc::new(RequestIds::new(member_id, now.unix_millis));
-    let reader = state.reader();
+    let (reader, is_unchecked) = (state.reader(), state.is_unchecked());
     let mut applied = AppliedBatch { index: log.index, term: log.term, ..AppliedBatch::default() };
     let view = reader.view();
     fill_applied(&mut applied, &state, &view, true);
@@ -291,6 +297,7 @@ fn assemble(
         member_id,
         cluster_id,
         fresh,
+        is_unchecked,
         remotes: joined.map(|existing| existing.members).unwrap_or_default(),
         snapshot_receiver,
         dir,

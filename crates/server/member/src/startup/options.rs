@@ -68,6 +68,7 @@ fn options_in(config: &Config, disk: Arc<dyn Disk>, found: Bootstrap) -> Result<
         backend_batch_interval: or_default(config.backend_batch_interval, BATCH_INTERVAL),
         backend_batch_limit: to_usize(or_default(config.backend_batch_limit, BATCH_LIMIT)),
         backend_cache_bytes: CACHE_BYTES,
+        indexed_bytes_min: mvcc::INDEXED_BYTES_MIN_DEFAULT,
         compaction_batch_limit: to_usize(config.compaction_batch_limit),
         compaction_sleep: config.compaction_sleep_interval,
         wals_max: to_usize(config.max_wals),

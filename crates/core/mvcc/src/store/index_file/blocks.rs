@@ -29,6 +29,11 @@ impl BlockWriter {
         BlockWriter { file, offset: 0, checksum: 0, block: vec![0; HEADER_BYTES] }
     }
 
+    /// Of all blocks that were flushed.
+    pub fn checksum(&self) -> u32 {
+        self.checksum
+    }
+
     pub fn number(&mut self, number: u64) -> io::Result<()> {
         if self.block.len() >= BLOCK_BYTES {
             self.flush()?;
@@ -51,6 +56,7 @@ impl BlockWriter {
         self.file.write_all_at(self.offset, &self.block)?;
         self.offset += self.block.len() as u64;
         self.block.truncate(HEADER_BYTES);
+        self.block.shrink_to(2 * BLOCK_BYTES);
         Ok(())
     }
 }
@@ -79,6 +85,12 @@ impl BlockReader {
     pub fn bytes(&mut self) -> io::Result<Bytes> {
         let len = self.number()?;
         if len > self.block.len() as u64 { Err(damaged()) } else { Ok(self.block.split_to(len as usize)) }
+    }
+
+    /// Removes the blocks that were not read, to write others in their place.
+    pub fn into_writer(self) -> io::Result<BlockWriter> {
+        self.file.set_len(self.offset)?;
+        Ok(BlockWriter { offset: self.offset, checksum: self.checksum, ..BlockWriter::new(self.file) })
     }
 
     fn read_block(&mut self) -> io::Result<()> {
