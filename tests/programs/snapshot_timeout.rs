@@ -129,8 +129,11 @@ async fn sender_and_receiver() {
     let sending = std::thread::spawn(move || serve_with(&config, TIMEOUT).map_err(|why| why.to_string()));
     let channel = connected(port).await;
     let mut kv = KvClient::new(channel.clone());
+    // Random, so that the snapshot does not compress.
+    let mut random = testkit::Rng(1);
     for number in 0..VALUES {
-        put(&mut kv, &format!("large/{number}"), vec![b'v'; VALUE_BYTES]).await.expect("put");
+        let value = (0..VALUE_BYTES / 8).flat_map(|_| random.next_u64().to_le_bytes()).collect();
+        put(&mut kv, &format!("large/{number}"), value).await.expect("put");
     }
 
     let (slow, own) = (Arc::new(AtomicBool::new(true)), free_ports(2));

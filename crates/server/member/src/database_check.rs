@@ -13,6 +13,10 @@ const PAUSE_FACTOR: u32 = 19;
 /// A member that has just started needs its disk to catch up.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
+const REMEDY: &str = "The database may be damaged, even if the next start succeeds. Start the member, and compare it with \
+                      the others by `etcdctl endpoint hashkv --cluster`. If it differs or does not start, replace it \
+                      (docs/troubleshooting.md).";
+
 /// Ends early when the sender of `stop` is dropped.
 pub fn run(reader: &StateReader, key_index: &Path, stop: &Receiver<()>) {
     let (began, mut pause, mut position) = (Instant::now(), FIRST_PAUSE, CheckPosition::default());
@@ -26,7 +30,7 @@ pub fn run(reader: &StateReader, key_index: &Path, stop: &Receiver<()>) {
             Err(damage) => {
                 // The next start then reads the database itself. It refuses a damaged one, and mends a wrong index.
                 let _already_gone = std::fs::remove_file(key_index);
-                runtime::fatal_on_disk("failed to check the database", &damage);
+                logging::fatal("failed to check the database", REMEDY, &[("error", damage.to_string().into())]);
             }
         }
         pause = slice_began.elapsed() * PAUSE_FACTOR;

@@ -60,7 +60,7 @@ impl<'a> Transfer<'a> {
             }
             let broken_for = broken_at.get_or_insert_with(Instant::now).elapsed();
             if broken_for > RESUME_TIME {
-                return Err(error);
+                return Err(format!("step {step} has failed for {} s: {error}", RESUME_TIME.as_secs()));
             }
             tokio::time::sleep(broken_for.clamp(DIAL_BACKOFF_MIN, Duration::from_secs(1))).await;
         }

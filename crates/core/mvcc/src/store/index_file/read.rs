@@ -42,7 +42,7 @@ pub fn read(disk: &dyn Disk, path: &Path, db: &LockedFile) -> Option<Saved> {
 }
 
 fn outdated() -> io::Error {
-    io::Error::other("the database has changed since the file was written")
+    io::Error::other("the database has changed since the file was written, or the file lacks its end")
 }
 
 fn read_file(disk: &dyn Disk, path: &Path, db: &LockedFile) -> io::Result<Saved> {
