@@ -30,8 +30,7 @@ pub struct CommitJob {
     overlay: Arc<Overlay>,
     last: EntryId,
     index_file: Option<Arc<IndexFile>>,
-    index: Option<SealedIndex>,
-    leases: Option<LeasedKeys>,
+    index: Option<Box<SealedIndex>>,
 }
 
 impl CommitJob {
@@ -42,12 +41,15 @@ impl CommitJob {
         index_file: Option<Arc<IndexFile>>,
         index: Option<SealedIndex>,
     ) -> CommitJob {
-        CommitJob { db, overlay, last, index_file, index, leases: None }
+        CommitJob { db, overlay, last, index_file, index: index.map(Box::new) }
     }
 
     /// Only a job that knows the leases as of its last entry can begin a new key index file.
-    pub fn with_leases(self, leases: impl FnOnce() -> LeasedKeys) -> CommitJob {
-        CommitJob { leases: self.index.is_some().then(leases), ..self }
+    pub fn with_leases(mut self, leases: impl FnOnce() -> LeasedKeys) -> CommitJob {
+        if let Some(index) = &mut self.index {
+            index.leases = Some(leases());
+        }
+        self
     }
 
     /// The last entry that the job writes.
@@ -97,7 +99,7 @@ impl CommitJob {
             if self.overlay.table(Bucket::Meta).contains_key(crate::backend::MetaKey::ScheduledCompact.bytes())
         );
         if let Some(file) = self.index_file {
-            file.advance(&self.db, self.index, self.leases, false);
+            file.advance(&self.db, self.index.map(|index| *index), false);
         }
         Ok(Committed { overlay: self.overlay, file: FileView::pin(&self.db)?, last: self.last })
     }

@@ -47,8 +47,9 @@ impl Store {
         }
         let lease_attachments: Vec<_> = loaded.leases.into_iter().collect();
         if let Some(index_file) = index_file.as_ref().filter(|file| file.wants_index()) {
-            let (sealed, leases) = (SealedIndex { index: loaded.index.clone(), revision }, lease_attachments.clone());
-            index_file.advance(&db, Some(sealed), Some(Box::new(|| leases)), true);
+            let leases = lease_attachments.clone();
+            let sealed = SealedIndex { index: loaded.index.clone(), revision, leases: Some(Box::new(|| leases)) };
+            index_file.advance(&db, Some(sealed), true);
         }
         let applied = file.last();
         let image = Image {

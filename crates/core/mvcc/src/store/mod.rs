@@ -155,7 +155,8 @@ impl Store {
         layers.frozen = layers.frozen.iter().chain([&overlay]).cloned().collect();
         self.sealed = applied;
         let index = self.index_file.as_ref().filter(|file| file.wants_index());
-        let index = index.map(|_| SealedIndex { index: self.image.index.clone(), revision: self.image.revision });
+        let index =
+            index.map(|_| SealedIndex { index: self.image.index.clone(), revision: self.image.revision, leases: None });
         Some(CommitJob::new(self.db.clone(), overlay, applied, self.index_file.clone(), index))
     }
 

@@ -30,6 +30,7 @@ const BYTES_PER_WEIGHT: u64 = 4096;
 pub struct SealedIndex {
     pub index: Index,
     pub revision: i64,
+    pub leases: Option<LeasedKeys>,
 }
 
 pub struct OpenFile {
@@ -96,12 +97,12 @@ impl IndexFile {
     }
 
     /// Follows each commit of an overlay, and a start. Writes the whole base at once if `is_start`.
-    pub fn advance(&self, db: &Db, sealed: Option<SealedIndex>, leases: Option<LeasedKeys>, is_start: bool) {
+    pub fn advance(&self, db: &Db, sealed: Option<SealedIndex>, is_start: bool) {
         let mut files = self.files();
         files.overlay = None;
         if let Some(sealed) = sealed.filter(|_| self.needs_base(&files, db)) {
             let changes_max = if is_start { u64::MAX } else { files.weight.max(1) * BASE_PER_COMMIT };
-            if let Err(error) = self.write_base(&mut files, db, &sealed, leases, changes_max) {
+            if let Err(error) = self.write_base(&mut files, db, sealed, changes_max) {
                 self.give_up(&mut files, &error);
             }
         }
@@ -120,15 +121,8 @@ impl IndexFile {
             }
     }
 
-    fn write_base(
-        &self,
-        files: &mut Files,
-        db: &Db,
-        sealed: &SealedIndex,
-        leases: Option<LeasedKeys>,
-        changes_max: u64,
-    ) -> io::Result<()> {
-        let mut next = match (files.next.take(), leases) {
+    fn write_base(&self, files: &mut Files, db: &Db, sealed: SealedIndex, changes_max: u64) -> io::Result<()> {
+        let mut next = match (files.next.take(), sealed.leases) {
             (Some(next), _) => next,
             (None, Some(leases)) => self.begin(files, db, sealed.revision, &leases())?,
             (None, None) => return Ok(()),
