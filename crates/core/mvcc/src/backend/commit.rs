@@ -90,7 +90,7 @@ impl CommitJob {
             action: "commit",
             source: Arc::new(std::io::Error::other(text))
         }));
-        self.index_file.iter().for_each(|file| file.expect(self.overlay.clone()));
+        self.index_file.iter().for_each(|file| file.prepare(self.overlay.clone()));
         tx.commit_with_phases(on_phase)?;
         failpoint::hit!("afterCommit");
         failpoint::hit!("compactAfterCommitBatch", if !self.overlay.swept().is_empty());

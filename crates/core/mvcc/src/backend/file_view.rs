@@ -80,7 +80,7 @@ impl FileView {
     }
 
     /// A revision in the `meta` bucket; -1 if absent.
-    pub fn revision(&self, key: MetaKey) -> Result<i64> {
+    pub fn meta_revision(&self, key: MetaKey) -> Result<i64> {
         let Some(value) = self.get(Bucket::Meta, key.bytes())? else { return Ok(-1) };
         Revision::from_bytes(&value).map(|revision| revision.main).ok_or_else(|| Error::Corrupt {
             bucket: Bucket::Meta.name(),

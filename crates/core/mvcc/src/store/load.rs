@@ -31,8 +31,8 @@ impl Store {
         let OpenedFile { db, mut loaded, compacted, index_file } = open_file(&disk, path, &options)?;
         let is_unchecked = compacted.is_some();
         let file = FileView::pin(&db)?;
-        let scheduled = file.revision(MetaKey::ScheduledCompact)?;
-        let finished = file.revision(MetaKey::FinishedCompact)?;
+        let scheduled = file.meta_revision(MetaKey::ScheduledCompact)?;
+        let finished = file.meta_revision(MetaKey::FinishedCompact)?;
         let mut sweeper = Sweeper::default();
         if scheduled > finished {
             sweeper.resume(scheduled, finished);

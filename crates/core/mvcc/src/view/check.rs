@@ -46,7 +46,7 @@ impl Image {
         let is_same = |found: Change| (found.version, found.lengths) == (stored.version, stored.lengths);
         let is_known = match self.index.get(&kv.key).and_then(|history| history.change_at(revision.main)) {
             Some(found) if found.revision == revision => is_same(found),
-            // The entry has changed the key again.
+            // The same transaction has changed the key again.
             Some(found) if found.revision > revision => true,
             _ => may_be_swept,
         };

@@ -1,5 +1,6 @@
-//! Cuts the power, or kills the process, at every disk operation of commits, sweeps and shrinking. Afterwards the store must contain exactly
-//! the state after the entry of the consistent index, which is at least the last one whose commit was reported.
+//! Cuts the power, or kills the process, at every disk operation of commits, sweeps and shrinking. Afterwards the store
+//! must contain exactly the state after the entry of the consistent index, which is at least the last one whose commit
+//! was reported.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -136,7 +136,7 @@ fn replace(disk: &MemDisk, path: &str, bytes: &[u8]) {
 }
 
 #[test]
-fn the_file_stays_small_and_follows_a_compaction() {
+fn the_file_stays_small_while_history_is_compacted() {
     let (disk, keys) = (MemDisk::new(1), keys(100, 10));
     let mut store = open(&disk);
     for _ in 0..200 {

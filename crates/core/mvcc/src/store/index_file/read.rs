@@ -75,7 +75,7 @@ fn read_items(mut input: BlockReader, fingerprint: Bytes) -> io::Result<Saved> {
             COMMIT => entries.push(input.bytes()?),
             _ => return Err(damaged()),
         }
-        // Keys that were written after a commit may lack what that one still has, so it needs the whole base before it.
+        // A later compaction may have shortened the keys that follow, so no commit before the end of the base is usable.
         if input.bytes()? == fingerprint && is_complete {
             break;
         }

@@ -19,11 +19,11 @@ use crate::backend::overlay::Overlay;
 use crate::backend::{LeasedKeys, MetaKey};
 use crate::index::{Index, common_prefix_len};
 
-/// A new file is begun when the base weighs less than so many times the entries.
+/// A new file is begun when the weight of the entries exceeds that of the base, divided by this.
 const BASE_PER_ENTRIES: u64 = 4;
-/// For each unit of a commit's weight, so many changes of the new base are written after it.
+/// A commit is followed by a part of the new base with this many times its weight.
 const BASE_PER_COMMIT: u64 = 16;
-/// Entries of a lower weight than the smallest indexed database has pieces of this size are not worth a new file.
+/// The size of the smallest indexed database, divided by this, is the least weight that is worth a new file.
 const BYTES_PER_WEIGHT: u64 = 4096;
 
 /// The index of a commit.
@@ -41,7 +41,7 @@ pub struct OpenFile {
 /// A file whose base is not complete.
 struct NextFile {
     file: OpenFile,
-    /// The last one in the base.
+    /// The base has the changes up to this revision.
     revision: i64,
     /// The first key that was not visited, and the last one that was written.
     from: Vec<u8>,
@@ -91,12 +91,12 @@ impl IndexFile {
         self.wants_index.load(Ordering::Relaxed)
     }
 
-    /// Names the changes of the next commit.
-    pub fn expect(&self, overlay: Arc<Overlay>) {
+    /// Must precede the commit of this overlay, whose entry lists its records.
+    pub fn prepare(&self, overlay: Arc<Overlay>) {
         self.files().overlay = Some(overlay);
     }
 
-    /// Follows each commit of an overlay, and a start. Writes the whole base at once if `is_start`.
+    /// Writes the next part of a new base if one is due, or all of it if `is_start`. Must follow each commit of an overlay.
     pub fn advance(&self, db: &Db, sealed: Option<SealedIndex>, is_start: bool) {
         let mut files = self.files();
         files.overlay = None;
@@ -142,7 +142,7 @@ impl IndexFile {
 
     fn begin(&self, files: &mut Files, db: &Db, revision: i64, leases: &[(Bytes, i64)]) -> io::Result<NextFile> {
         let free = db.free_pages().map_err(io::Error::other)?;
-        let compacted = FileView::pin(db).and_then(|file| file.revision(MetaKey::FinishedCompact));
+        let compacted = FileView::pin(db).and_then(|file| file.meta_revision(MetaKey::FinishedCompact));
         let mut out = BlockWriter::new(self.disk.open(&next_path(&self.path), Open::Create { mode: 0o600 })?);
         out.bytes(FORMAT)?;
         out.number(compacted.map_err(io::Error::other)? as u64)?;
