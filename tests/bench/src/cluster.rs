@@ -259,6 +259,11 @@ impl Cluster {
         self.configs.iter().map(|config| self.transport.url(config.port)).collect()
     }
 
+    /// The certificate that the first member has generated for its clients.
+    pub fn certificate(&self) -> Result<PathBuf, BoxError> {
+        Ok(self.configs.first().ok_or("no member")?.data.join("fixtures/client/cert.pem"))
+    }
+
     /// The client URL and the process ID of each member.
     pub fn pids(&self) -> Vec<(String, u32)> {
         self.urls().into_iter().zip(self.processes.iter().map(Process::pid)).collect()

@@ -102,7 +102,8 @@ impl Benchmark {
         let mut command = Command::new("benchmark");
         command.args(self.words(cluster).split(' '));
         if self.setup.transport != Transport::Plain {
-            command.arg("--insecure-skip-tls-verify");
+            // Without an authority the program ignores the other flag, and waits for a connection for ever.
+            command.arg("--insecure-skip-tls-verify").arg("--cacert").arg(cluster.certificate()?);
         }
         let output = command.output();
         let output = output.map_err(|error| format!("benchmark: {error}; `tests/install benchmark` builds it"))?;
