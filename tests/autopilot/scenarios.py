@@ -185,6 +185,11 @@ def wrong_addresses_and_copied_disks_are_named(c: Cluster) -> None:
     c.servers[3].ready().stop()
     shutil.copytree(c.servers[3].dir, c.folder / "m4")
     c.expect_refusal(c.join(4), "belongs to the member m3")
+    # Under 3.5's rules, a start finds the members only in the log.
+    alone = c.launch(6, "--compat-version=3.5", among=[6]).ready()
+    alone.stop()
+    shutil.copytree(alone.dir, c.folder / "m7")
+    c.expect_refusal(c.join(7), "belongs to the member m6")
     update = f"member update {before['m3']:x} --peer-urls={c.peer_url(4)}"
     c.join(4, "--name=m3", "--autopilot").await_line(update)
     c.await_note(f"m3 does not answer at its peer URL {c.peer_url(3)}")

@@ -245,6 +245,6 @@ fn decode_all<M: Message + Default>(image: &Image, bucket: Bucket) -> Result<Vec
     pairs.map(|pair| M::decode(pair?.1).map_err(|e| corrupt(bucket, e))).collect()
 }
 
-fn corrupt(bucket: Bucket, what: impl ToString) -> Error {
+pub(crate) fn corrupt(bucket: Bucket, what: impl ToString) -> Error {
     Error::Corrupt { bucket: bucket.name(), what: what.to_string() }
 }

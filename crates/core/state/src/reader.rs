@@ -3,7 +3,7 @@
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use mvcc::{EntryId, HashRule, View};
+use mvcc::{Bucket, EntryId, HashRule, View};
 use proto::etcdserverpb as pb;
 
 use crate::alarm::Alarms;
@@ -11,7 +11,8 @@ use crate::auth::AuthStore;
 use crate::error::Result;
 use crate::kv::{self, ClientResult};
 use crate::lease::Leases;
-use crate::members::Membership;
+use crate::members::{Member, Membership, id_text};
+use crate::open::corrupt;
 use crate::v2::TreeView;
 use crate::versions::{Version, Versions};
 
@@ -96,6 +97,12 @@ impl StateView {
     /// The members of the cluster.
     pub fn members(&self) -> &Arc<Membership> {
         &self.0.tables.members
+    }
+
+    /// A member as the database has it. After a start, [`StateView::members`] can be older until the log is replayed.
+    pub fn stored_member(&self, id: u64) -> Result<Option<Member>> {
+        let json = self.get(Bucket::Members, id_text(id).as_bytes())?;
+        json.map(|json| Member::from_json(&json).map_err(|error| corrupt(Bucket::Members, error))).transpose()
     }
 
     /// Cluster version, storage version and downgrade job.

@@ -12,7 +12,7 @@ mod waiting;
 
 use crate::serve::ServeError;
 use config::Config;
-use node::boot::BootedMember;
+use node::boot::{BootError, BootedMember};
 use node::joining::Joiner;
 use proto::etcdserverpb::Member;
 use std::path::Path;
@@ -56,9 +56,9 @@ impl Join {
 
     /// A cloned machine would take over the ID of its original. A new name or a new address alone is no sign of that.
     pub fn refuse_copy(&self, booted: &BootedMember) -> Result<(), ServeError> {
-        let members = booted.reader.view().members().to_proto();
-        let is_other = |own: &&Member| !own.name.is_empty() && own.name != self.joiner.name && self.has_moved(own);
-        let Some(own) = members.iter().find(|member| member.id == booted.member_id).filter(is_other) else {
+        let stored = booted.reader.view().stored_member(booted.member_id).map_err(BootError::State)?;
+        let is_other = |own: &Member| !own.name.is_empty() && own.name != self.joiner.name && self.has_moved(own);
+        let Some(own) = stored.map(|own| own.to_proto()).filter(is_other) else {
             return Ok(());
         };
         Err(ServeError::Join(format!(
