@@ -26,6 +26,10 @@ const PACKED_CHANGES_MAX: usize = 48;
 const PACKED_KEY_BYTES_MAX: usize = 512;
 /// The first main revision that does not fit into a packed history, which needs two bits of the number for flags.
 const PACKED_MAIN_END: i64 = 1 << 60;
+/// A key's part of the nodes of the index.
+const NODE_BYTES_PER_KEY: usize = 16;
+/// The elements in a chunk of `imbl::Vector`.
+const CHUNK_CHANGES: usize = 64;
 
 /// One change of a key. Version 0 is a tombstone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -134,6 +138,15 @@ impl<'a> KeyHistory<'a> {
             }
             KeyHistory::Unpacked(long) => &long.key,
         }
+    }
+
+    /// An estimate of what it takes in the index.
+    pub fn memory_bytes(self) -> usize {
+        let own = match self {
+            KeyHistory::Packed(bytes) => bytes.len(),
+            KeyHistory::Unpacked(long) => long.memory_bytes(),
+        };
+        own + NODE_BYTES_PER_KEY
     }
 
     /// All changes, oldest first.
@@ -284,6 +297,16 @@ pub fn next_change(last: Change, revision: Revision, put: Option<FieldLengths>) 
 }
 
 impl UnpackedHistory {
+    /// The vector holds one change in place, and up to a chunk in one allocation. Beyond that it has four chunks as buffers.
+    fn memory_bytes(&self) -> usize {
+        let places = match self.changes.len() {
+            0..=1 => 0,
+            2..=CHUNK_CHANGES => CHUNK_CHANGES,
+            len => len + 3 * CHUNK_CHANGES,
+        };
+        size_of::<UnpackedHistory>() + self.key.len() + places * size_of::<Change>()
+    }
+
     /// The number of changes at or before main revision `at`.
     fn position_after(&self, at: i64) -> usize {
         let order = |change: &Change| if change.revision.main <= at { Ordering::Less } else { Ordering::Greater };

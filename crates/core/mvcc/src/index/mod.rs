@@ -81,11 +81,13 @@ pub fn common_prefix_len(a: &[u8], b: &[u8]) -> usize {
 #[derive(Clone, Debug, Default)]
 pub struct Index {
     entries: Tree,
+    /// The sum of [`KeyHistory::memory_bytes`].
+    memory_bytes: usize,
 }
 
 impl Index {
     pub fn of_sorted(keys: TreeBuilder) -> Index {
-        Index { entries: keys.finish() }
+        Index { memory_bytes: keys.memory_bytes(), entries: keys.finish() }
     }
 
     pub fn get(&self, key: &[u8]) -> Option<KeyHistory<'_>> {
@@ -146,7 +148,7 @@ impl Index {
     pub fn put(&mut self, key: &[u8], revision: Revision, lengths: FieldLengths) -> (KeyMeta, Option<OwnedHistory>) {
         let mut change = Change { revision, created: revision.main, version: 1, lengths };
         let mut before = None;
-        self.entries.update(key, |entry| {
+        self.update(key, |entry| {
             before = entry.map(KeyHistory::owned);
             append(key, entry, &mut change, |last| change_after(last, revision, Some(lengths)))
         });
@@ -156,7 +158,7 @@ impl Index {
     /// Records the deletion of an existing key.
     pub fn tombstone(&mut self, key: &[u8], revision: Revision) {
         let mut change = Change { revision, created: revision.main, version: 0, lengths: FieldLengths::default() };
-        self.entries.update(key, |entry| append(key, entry, &mut change, |last| change_after(last, revision, None)));
+        self.update(key, |entry| append(key, entry, &mut change, |last| change_after(last, revision, None)));
     }
 
     /// Adds a change read from the file. Changes of one key must come in revision order.
@@ -164,13 +166,13 @@ impl Index {
         // The record of a tombstone does not name the creation revision.
         let next =
             move |last: Change| if change.is_tombstone() { Change { created: last.created, ..change } } else { change };
-        self.entries.update(key, |entry| append(key, entry, &mut change, next));
+        self.update(key, |entry| append(key, entry, &mut change, next));
     }
 
     /// Replaces the entry of a key with an earlier or a compacted one.
     pub fn restore(&mut self, key: &[u8], history: Option<OwnedHistory>) {
         let last = history.as_ref().map(|history| history.borrowed().last());
-        self.entries.update(key, |entry| Edit {
+        self.update(key, |entry| Edit {
             history,
             value_len_before: entry.and_then(|entry| entry.last().value_len()),
             value_len: last.and_then(|last| last.value_len()),
@@ -202,6 +204,20 @@ impl Index {
     /// The number of keys, including deleted ones that are not compacted yet.
     pub fn len(&self) -> usize {
         self.entries.len()
+    }
+
+    /// An estimate, without the nodes that only older snapshots have.
+    pub fn memory_bytes(&self) -> usize {
+        self.memory_bytes
+    }
+
+    fn update(&mut self, key: &[u8], edit: impl FnOnce(Option<KeyHistory<'_>>) -> Edit) {
+        self.entries.update(key, |entry| {
+            let edit = edit(entry);
+            self.memory_bytes += edit.history.as_ref().map_or(0, |history| history.borrowed().memory_bytes());
+            self.memory_bytes -= entry.map_or(0, KeyHistory::memory_bytes);
+            edit
+        });
     }
 }
 

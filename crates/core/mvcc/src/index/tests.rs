@@ -156,6 +156,7 @@ fn random_key(rng: &mut SmallRng) -> Vec<u8> {
 
 fn assert_agrees(rng: &mut SmallRng, index: &Index, model: &Model, revisions: std::ops::RangeInclusive<i64>) {
     assert_eq!(index.len(), model.len());
+    assert_eq!(index.memory_bytes(), index.from(b"").map(KeyHistory::memory_bytes).sum::<usize>());
     for _ in 0..8 {
         let (start, end, at) = (random_key(rng), random_key(rng), rng.random_range(revisions.clone()));
         let mut bound = |key| *[Bound::Included(key), Bound::Excluded(key), Bound::Unbounded].choose(rng).unwrap();

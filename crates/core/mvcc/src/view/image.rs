@@ -89,6 +89,11 @@ impl Image {
         self.layers.file.tx().cache_bytes()
     }
 
+    /// An estimate of the memory of the key index.
+    pub fn index_bytes(&self) -> usize {
+        self.index.memory_bytes()
+    }
+
     /// A raw pair. Read `consistent_index` and `term` through [`Image::applied`] instead.
     pub fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>> {
         match bucket {

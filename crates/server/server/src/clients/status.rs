@@ -121,6 +121,7 @@ impl MemberStatus {
                 ("connections", connections as usize * net::sockets::CONNECTION_BYTES),
                 ("log", node.log_bytes),
                 ("page_cache", view.kv().cache_bytes()),
+                ("key_index", view.kv().index_bytes()),
                 ("unwritten", view.kv().unwritten_bytes()),
                 ("gaps", anonymous_bytes.saturating_sub(profile::heap::allocated_bytes())),
             ],

@@ -14,6 +14,7 @@ pub struct TreeBuilder {
     leaf: Leaf,
     /// The nodes that have no parent yet, by height.
     levels: Vec<Vec<Tree>>,
+    memory_bytes: usize,
 }
 
 impl TreeBuilder {
@@ -28,7 +29,13 @@ impl TreeBuilder {
             self.add_node(0, full);
         }
         self.leaf.insert(self.leaf.len(), history);
+        self.memory_bytes += history.memory_bytes();
         true
+    }
+
+    /// The sum of [`KeyHistory::memory_bytes`].
+    pub fn memory_bytes(&self) -> usize {
+        self.memory_bytes
     }
 
     fn add_node(&mut self, height: usize, node: Tree) {
