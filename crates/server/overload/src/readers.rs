@@ -44,6 +44,8 @@ impl BulkReaders {
                 while let Some(job) = jobs.next() {
                     // A panic is logged, and ends only its request.
                     let _panic = catch_unwind(AssertUnwindSafe(job));
+                    // Nothing else makes these threads return their free blocks.
+                    allocator::empty_thread_cache();
                     std::thread::yield_now();
                 }
             })?;
