@@ -25,11 +25,15 @@ pub fn print(title: &str, targets: &[&Target], medians: &[Figures]) {
         let others: Vec<f64> =
             medians[1..].iter().map(|figures| figures.get(line).map_or(f64::NAN, |(_, value)| *value)).collect();
         print!("{name:<26}{first:>12.1}");
-        others.iter().for_each(|value| print!("{value:>12.1}"));
-        others.iter().for_each(|value| print!("{:>16.2}", first / value));
+        others.iter().for_each(|value| print!("{:>12}", shown(*value, 1)));
+        others.iter().for_each(|value| print!("{:>16}", shown(first / value, 2)));
         println!();
     }
     println!();
+}
+
+fn shown(value: f64, decimals: usize) -> String {
+    if value.is_finite() { format!("{value:.decimals$}") } else { "-".to_owned() }
 }
 
 /// The median; NaN if there are no values.
