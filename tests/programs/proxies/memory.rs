@@ -5,7 +5,7 @@ use crate::common::{Server, until};
 use crate::wire::{DATA, END_HEADERS, END_STREAM, HEADERS, NO_WINDOW, connect_with, frame, head_of, message};
 use futures_util::future::join_all;
 use proto::etcdserverpb::watch_request::RequestUnion;
-use proto::etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest, WatchRequest};
+use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, WatchCreateRequest, WatchRequest};
 use std::io::Write;
 use std::net::TcpStream;
 use testkit::TempDir;
@@ -99,5 +99,32 @@ async fn watchers_far_behind_stay_within_the_budget() {
     }
     assert_eq!(revisions, Vec::from_iter(2..2 + KEYS as i64));
     assert!(peak_bytes(&proxy) < before + GROWTH_MAX, "{} after {before}", peak_bytes(&proxy));
+    server.stop();
+}
+
+#[tokio::test]
+async fn watchers_that_read_take_turns_for_a_large_revision() {
+    let (server, proxy, _scratch) = start("proxy-revision", &[]).await;
+    let delete = DeleteRangeRequest { key: "k/".into(), range_end: "k0".into(), ..Default::default() };
+    let deleted = proxy.kv().await.delete_range(delete).await.expect("deleted").into_inner();
+    let create = |number: usize| WatchCreateRequest {
+        key: "k/".into(),
+        range_end: format!("k{number}").into(),
+        start_revision: deleted.header.expect("a header").revision,
+        prev_kv: true,
+        ..Default::default()
+    };
+    let request = |number| WatchRequest { request_union: Some(RequestUnion::CreateRequest(create(number))) };
+    let _stalled = [0, 1].map(|number| stall(&proxy, "/etcdserverpb.Watch/Watch", &request(number)));
+    received(&proxy, "Watch", 2).await;
+    let read = async |number| {
+        let mut reader = Stream::open(proxy.channel().await).await;
+        reader.create(create(number)).await;
+        let events = reader.next().await.events;
+        events.into_iter().map(|event| event.prev_kv.expect("a previous value").value.len()).collect::<Vec<_>>()
+    };
+    assert_eq!(join_all((2..8).map(read)).await, vec![vec![VALUE_BYTES; KEYS]; 6]);
+    let page = crate::common::http(proxy.port, "GET", "/proxy/metrics").1;
+    assert!(page.contains(&format!("\nquorate_overload_memory_budget_bytes {}\n", 48 << 20)), "{page}");
     server.stop();
 }

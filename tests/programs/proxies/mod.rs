@@ -84,7 +84,8 @@ impl Stream {
     pub async fn open(channel: Channel) -> Stream {
         let (requests, outbound) = mpsc::channel(8);
         // Servers respond after the first request.
-        let opening = WatchClient::new(channel).watch(Request::new(ReceiverStream::new(outbound))).await;
+        let mut client = WatchClient::new(channel).max_decoding_message_size(usize::MAX);
+        let opening = client.watch(Request::new(ReceiverStream::new(outbound))).await;
         Stream { requests, answers: opening.expect("opened").into_inner() }
     }
 

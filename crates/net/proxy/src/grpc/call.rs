@@ -17,6 +17,8 @@ use proto::etcdserverpb::PutRequest;
 
 /// The length of the prefix of each message, which has a compression flag and the length of the message.
 pub const PREFIX_BYTES: usize = 5;
+/// A longer message is sent in such pieces, as its client reads it.
+pub const PIECE_BYTES: usize = 64 << 10;
 /// The flow-control window of each response of a member.
 pub const WINDOW_BYTES: u32 = 1 << 20;
 /// Headers that concern only the connection, so they are not forwarded.
@@ -204,16 +206,16 @@ impl MessagePrefix {
     }
 }
 
-/// The prefix of this message.
-pub fn prefix_of(message: &[u8]) -> [u8; PREFIX_BYTES] {
+/// The prefix of a message of this length.
+pub fn prefix_of(len: usize) -> [u8; PREFIX_BYTES] {
     // The length always fits, because messages were received with a `u32` as their length.
-    let [a, b, c, d] = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();
+    let [a, b, c, d] = u32::try_from(len).unwrap_or(u32::MAX).to_be_bytes();
     [0, a, b, c, d]
 }
 
 /// Adds the prefix to a message.
 pub fn length_prefixed(message: &[u8]) -> Bytes {
-    [&prefix_of(message), message].concat().into()
+    [&prefix_of(message.len()), message].concat().into()
 }
 
 #[cfg(test)]

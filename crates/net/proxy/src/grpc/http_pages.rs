@@ -30,6 +30,7 @@ pub struct HttpPages {
     pub upstream: Arc<Upstream>,
     pub namespace: Namespace,
     pub metrics: Arc<Metrics>,
+    pub ledger: Arc<ledger::Ledger>,
     /// Connects to the address that this proxy advertises.
     pub self_client: Client,
     /// TLS for HTTP/1 connections to members.
@@ -63,7 +64,7 @@ impl HttpPages {
             "/metrics" => self.member_metrics().await,
             "/health" => health(&self.upstream.client(), &self.namespace).await,
             "/proxy/health" => health(&self.self_client, &Namespace::default()).await,
-            _ => page(StatusCode::OK, self.metrics.page() + &(self.process_metrics)()),
+            _ => page(StatusCode::OK, self.metrics.page(&self.ledger) + &(self.process_metrics)()),
         }
     }
 

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use http::HeaderMap;
+use ledger::Ledger;
 use tonic::Code;
 
 use proto::calls::{Method, Row};
@@ -19,7 +20,7 @@ struct CallCounts {
     handled: BTreeMap<i32, u64>,
 }
 
-/// The metrics of the proxy. Their names are those of etcd's proxy.
+/// The metrics that the proxy has in common with etcd's.
 #[derive(Default)]
 pub struct Metrics {
     hits: AtomicU64,
@@ -83,7 +84,7 @@ impl Metrics {
     }
 
     /// The page, in the text format 0.0.4 of Prometheus.
-    pub fn page(&self) -> String {
+    pub fn page(&self, ledger: &Ledger) -> String {
         let mut out = String::new();
         let count = |cell: &AtomicU64| cell.load(Ordering::Relaxed).to_string();
         let own = [
@@ -101,6 +102,14 @@ impl Metrics {
         for (name, kind, help, value) in own {
             let name = format!("etcd_grpc_proxy_{name}");
             put(&mut out, format_args!("# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}\n"));
+        }
+        let memory = [
+            ("budget", "Memory budget for all that is held for clients.", ledger.budget_bytes().unwrap_or_default()),
+            ("reserved", "Memory held for clients.", ledger.used_bytes()),
+        ];
+        for (name, help, bytes) in memory {
+            let name = format!("quorate_overload_memory_{name}_bytes");
+            put(&mut out, format_args!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {bytes}\n"));
         }
         self.calls_page(&mut out);
         out

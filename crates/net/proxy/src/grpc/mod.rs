@@ -94,6 +94,7 @@ pub async fn serve(
     let leasing = leasing.map(|prefix| Leasing::new(&options.namespace, prefix, upstream.clone(), metrics.clone()));
     let proxy_members =
         Arc::new(ProxyMembers::new(&options.advertise_client_url, options.registration, namespace.clone()));
+    let ledger = ledger::Ledger::new(Some(options.budget_bytes.unwrap_or(u64::MAX).min(BUDGET_BYTES_MAX)));
     let proxy = Arc::new(Proxy {
         range_cache: RangeCache::new(upstream.clone(), metrics.clone(), options.serializable_ordering),
         leasing: leasing.clone(),
@@ -104,6 +105,7 @@ pub async fn serve(
             upstream: upstream.clone(),
             namespace: namespace.clone(),
             metrics: metrics.clone(),
+            ledger: ledger.clone(),
             self_client: Client::new(self_config)?,
             http1_connector: options.http1_connector,
             process_metrics: options.process_metrics,
@@ -113,7 +115,7 @@ pub async fn serve(
         namespace,
         metrics,
         send_bytes_max,
-        ledger: ledger::Ledger::new(Some(options.budget_bytes.unwrap_or(u64::MAX).min(BUDGET_BYTES_MAX))),
+        ledger,
     });
     let report = |loss: ledger::Loss| {
         if loss.is_first {

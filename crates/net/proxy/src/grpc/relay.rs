@@ -180,7 +180,7 @@ mod tests {
                 let changed = map_message.is_some();
                 let relayed = RelayedBody::new(body, relay_options(map_message, &metrics, &latest_header));
                 assert_eq!(relayed.collect().await.expect("it arrives").to_bytes(), bytes, "in parts of {size}");
-                assert!(metrics.page().contains("grpc_server_msg_sent_total{grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} 3\n"));
+                assert!(metrics.page(&ledger::Ledger::new(None)).contains("grpc_server_msg_sent_total{grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} 3\n"));
                 assert!(!changed || latest_header.revision() == 9);
             }
         }

@@ -5,7 +5,7 @@ use std::iter;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt, stream};
+use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
@@ -18,7 +18,7 @@ use tonic::codec::Codec;
 use tonic::{Code, Status, Streaming};
 use tonic_prost::ProstCodec;
 
-use super::call::{Call, Caller, deadline, length_prefixed, prefix_of, with_deadline};
+use super::call::{Call, Caller, PIECE_BYTES, deadline, length_prefixed, prefix_of, with_deadline};
 use super::compression::{compress_response, decompress_request};
 use super::http_pages::HttpPages;
 use super::keep_alive::KeepAliveStreams;
@@ -33,9 +33,6 @@ use super::reports;
 use super::upstream::{Upstream, client_status};
 use super::watch::{self, WatchProxy};
 use proto::calls::{Changes, Flow, Method, ProxyRoute};
-
-/// A longer message is sent in such pieces, as its client reads it.
-const PIECE_BYTES: usize = 64 << 10;
 
 /// The proxy, which all connections share.
 pub struct Proxy {
@@ -201,7 +198,8 @@ impl Proxy {
         let (caller, deadline) = (Caller::from_metadata(request.headers()), deadline(request.headers()));
         let requests = requests(request, self.send_bytes_max);
         let responses = self.keep_alives.serve(&caller, requests, self.metrics.clone(), method);
-        stream_response(responses, recorder, deadline)
+        let messages = responses.map_ok(|response| iter::once(length_prefixed(&response.encode_to_vec())));
+        stream_response(messages, recorder, deadline)
     }
 }
 
@@ -261,7 +259,7 @@ fn unary_response(mut message: Bytes) -> Response<Body> {
     if message.len() <= PIECE_BYTES {
         return grpc_response(Body::new(Full::new(length_prefixed(&message)).with_trailers(end)));
     }
-    let prefix = Bytes::copy_from_slice(&prefix_of(&message));
+    let prefix = Bytes::copy_from_slice(&prefix_of(message.len()));
     let pieces = iter::from_fn(move || (!message.is_empty()).then(|| message.split_to(message.len().min(PIECE_BYTES))));
     let frames = stream::iter(iter::once(prefix).chain(pieces).map(|piece| Ok::<_, Infallible>(Frame::data(piece))));
     grpc_response(Body::new(StreamBody::new(frames).with_trailers(end)))
@@ -272,22 +270,26 @@ fn requests<Q: Message + Default + 'static>(request: Request<Body>, bytes_max: u
     Streaming::new_request(decoder, request.into_body(), None, Some(bytes_max))
 }
 
-/// A response with a stream of messages, which ends with a status.
-fn stream_response<A: Message>(
-    responses: impl Stream<Item = Result<A, Status>> + Send + 'static,
+/// A response with a stream of messages, each in pieces, which ends with a status.
+fn stream_response<P: Iterator<Item = Bytes> + Send + 'static>(
+    responses: impl Stream<Item = Result<P, Status>> + Send + 'static,
     recorder: CallRecorder,
     deadline: Option<Instant>,
 ) -> Response<Body> {
-    let parts = stream::unfold(Some((Box::pin(responses), recorder)), move |state| async move {
-        let (mut responses, mut recorder) = state?;
-        let status = match with_deadline(deadline, responses.next()).await {
-            Ok(Some(Ok(response))) => {
-                recorder.sent();
-                let frame = Frame::data(length_prefixed(&response.encode_to_vec()));
-                return Some((Ok::<_, Infallible>(frame), Some((responses, recorder))));
+    let parts = stream::unfold(Some((Box::pin(responses), None::<P>, recorder)), move |state| async move {
+        let (mut responses, mut message, mut recorder) = state?;
+        let status = loop {
+            if let Some(piece) = message.as_mut().and_then(P::next) {
+                return Some((Ok::<_, Infallible>(Frame::data(piece)), Some((responses, message, recorder))));
             }
-            Ok(Some(Err(status))) | Err(status) => status,
-            Ok(None) => Status::ok(""),
+            // Its charge must end before the wait for the next one.
+            drop(message);
+            message = match with_deadline(deadline, responses.next()).await {
+                Ok(Some(Ok(pieces))) => Some(pieces),
+                Ok(Some(Err(status))) | Err(status) => break status,
+                Ok(None) => break Status::ok(""),
+            };
+            recorder.sent();
         };
         recorder.set_code(status.code());
         Some((Ok(Frame::trailers(trailers(&status))), None))

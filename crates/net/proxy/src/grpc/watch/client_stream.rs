@@ -5,17 +5,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use futures_util::Stream;
+use futures_util::{Stream, StreamExt};
 use ledger::Account;
 use proto::errors::watch_reason;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use tokio::sync::oneshot;
-use tonic::Streaming;
+use tonic::{Status, Streaming};
 
 use super::WatchProxy;
 use super::group::{CoalescedWatcher, PendingCreate, WatchTarget, WatcherId};
-use super::queue::{self, ResponseSender, WatchResult};
+use super::queue::{self, Queued, ResponseSender};
 use crate::grpc::call::Caller;
 use crate::grpc::metrics::Metrics;
 use proto::calls::Method;
@@ -43,7 +43,7 @@ pub fn serve(
     metrics: Arc<Metrics>,
     method: Method,
     account: &Account,
-) -> impl Stream<Item = WatchResult> + use<> {
+) -> impl Stream<Item = Result<impl Iterator<Item = Bytes> + use<>, Status>> + use<> {
     let (responses, receiver) = queue::channel(RESPONSES_MAX, account);
     let stream = STREAMS.fetch_add(1, Ordering::Relaxed);
     let mut stream = ClientStream { watches, caller, stream, responses: responses.clone(), targets: BTreeMap::new() };
@@ -69,7 +69,7 @@ pub fn serve(
             () = responses.closed() => None,
         };
     });
-    receiver
+    receiver.map(Queued::into_pieces)
 }
 
 impl ClientStream {

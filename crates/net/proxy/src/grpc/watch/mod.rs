@@ -9,6 +9,7 @@ mod client_stream;
 mod coalescer;
 mod fragments;
 mod group;
+mod pieces;
 mod queue;
 
 use std::sync::{Arc, Mutex, PoisonError};

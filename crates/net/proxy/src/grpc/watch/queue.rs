@@ -2,7 +2,8 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use futures_util::{Stream, StreamExt};
+use bytes::Bytes;
+use futures_util::Stream;
 use ledger::{Account, Charge, SMALL_BYTES};
 use prost::Message;
 use proto::etcdserverpb::WatchResponse;
@@ -10,6 +11,8 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
+
+use super::pieces::Pieces;
 
 /// With so many bytes a queue is full, however much memory is free.
 const BYTES_MAX: usize = 16 << 20;
@@ -28,9 +31,9 @@ pub struct ResponseSender {
 /// A place in a queue.
 pub struct Place(mpsc::OwnedPermit<Queued>);
 
-struct Queued {
-    response: WatchResult,
-    _events: Option<QueuedEvents>,
+pub struct Queued {
+    pub response: WatchResult,
+    events: Option<QueuedEvents>,
 }
 
 struct QueueMemory {
@@ -50,11 +53,11 @@ struct Size {
 struct QueuedEvents(Arc<QueueMemory>, Size);
 
 /// A queue for so many responses.
-pub fn channel(capacity: usize, account: &Account) -> (ResponseSender, impl Stream<Item = WatchResult> + use<>) {
+pub fn channel(capacity: usize, account: &Account) -> (ResponseSender, impl Stream<Item = Queued> + use<>) {
     let (sender, receiver) = mpsc::channel(capacity);
     let totals = Mutex::new((Size::default(), account.buffer()));
     let memory = Arc::new(QueueMemory { account: account.clone(), totals, shrunk: Notify::new() });
-    (ResponseSender { sender, memory }, ReceiverStream::new(receiver).map(|queued| queued.response))
+    (ResponseSender { sender, memory }, ReceiverStream::new(receiver))
 }
 
 impl ResponseSender {
@@ -90,14 +93,14 @@ impl ResponseSender {
         for (permit, response) in permits.zip(responses) {
             let bytes = response.encoded_len();
             let events = self.memory.add(Size { bytes, own_bytes: bytes / sharers });
-            permit.send(Queued { response: Ok(response), _events: Some(events) });
+            permit.send(Queued { response: Ok(response), events: Some(events) });
         }
         Ok(())
     }
 
     /// Ends the client's stream, even if the queue is full.
     pub fn close(&self, status: Status) {
-        if let Err(TrySendError::Full(last)) = self.sender.try_send(Queued { response: Err(status), _events: None }) {
+        if let Err(TrySendError::Full(last)) = self.sender.try_send(Queued { response: Err(status), events: None }) {
             let sender = self.sender.clone();
             // If the client never reads, the task ends with the connection.
             drop(tokio::spawn(async move { sender.send(last).await.is_ok() }));
@@ -121,10 +124,17 @@ impl ResponseSender {
     }
 }
 
+impl Queued {
+    /// The events count in the queue until their last piece is taken.
+    pub fn into_pieces(self) -> Result<impl Iterator<Item = Bytes>, Status> {
+        Ok(Pieces::new(self.response?, self.events))
+    }
+}
+
 impl Place {
     /// For a response without events.
     pub fn send(self, response: WatchResult) {
-        self.0.send(Queued { response, _events: None });
+        self.0.send(Queued { response, events: None });
     }
 }
 

@@ -275,7 +275,7 @@ type ResponseReceiver = BoxStream<'static, WatchResult>;
 
 fn channel() -> (ResponseSender, ResponseReceiver) {
     let (sender, receiver) = queue::channel(8, &Ledger::new(None).open(CallerId::Local));
-    (sender, receiver.boxed())
+    (sender, receiver.map(|queued| queued.response).boxed())
 }
 
 /// Adds a watch of a key to stream 1.
