@@ -16,6 +16,8 @@ async fn what_a_learner_refuses_goes_to_another_endpoint() {
     until("the learner", async || etcdctl(learner.port, &["endpoint", "status"]).ok()).await;
     let alone = etcdctl(learner.port, &["put", "k", "v"]).expect_err("a refusal");
     assert!(alone.contains("rpc not supported for learner"), "{alone}");
+    let top = etcdctl(learner.port, &["top"]).expect("a learner has callers too");
+    assert!(top.contains("127.0.0.1"), "{top}");
 
     // The flag adds to the list, so the learner stands first.
     let both = |words: &[&str]| etcdctl(learner.port, &[&["--endpoints", &voter.url()], words].concat());

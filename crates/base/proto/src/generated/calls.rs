@@ -1090,7 +1090,7 @@ pub(super) static ROWS: [Row; 66] = [
         names_keys: false,
         may_delay: true,
         may_block: false,
-        for_learners: false,
+        for_learners: true,
         proxy: ProxyRoute::Top,
     },
     Row {
@@ -1107,7 +1107,7 @@ pub(super) static ROWS: [Row; 66] = [
         names_keys: false,
         may_delay: true,
         may_block: false,
-        for_learners: false,
+        for_learners: true,
         proxy: ProxyRoute::Forward,
     },
     Row {
