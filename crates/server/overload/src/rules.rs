@@ -72,6 +72,9 @@ fn check_name(name: &str) -> Result<(), String> {
     if begins_with_address || name != ANY_CALLER && name.ends_with('*') {
         return Err(format!("a limit is for one name or address, or for {ANY_CALLER}; not for a subnet or a pattern"));
     }
+    if name.matches('.').count() == 3 && name.chars().all(|char| char.is_ascii_digit() || char == '.') {
+        return Err("an address has four numbers from 0 to 255, without leading zeros".to_owned());
+    }
     if name.trim() != name { Err("the name begins or ends with a blank".to_owned()) } else { Ok(()) }
 }
 
@@ -254,6 +257,9 @@ mod tests {
         }
         for (name, usual) in [("10.0.0.1:2379", "10.0.0.1"), ("[::1]", "::1"), ("::ffff:10.0.0.1", "10.0.0.1")] {
             assert_eq!(check(&format!("users/{name}"), "{}"), Err(format!("write the address as {usual}")));
+        }
+        for name in ["127.000.000.001", "10.0.0.", "10.0.0.256"] {
+            assert!(check(&format!("users/{name}"), "{}").unwrap_err().contains("four numbers"), "{name}");
         }
         for name in ["*", "*.example.org", "system:node:a", "team/a", "::1", "10.0.0.1"] {
             assert_eq!(check(&format!("users/{name}"), "{}"), Ok(()), "{name}");

@@ -146,6 +146,9 @@ fn set(invocation: &Invocation, kind: &Kind) -> Result<(), Exit> {
     let [name] = &invocation.args[..] else {
         return Err(Exit::bad_args(format!("limit set {} needs 1 argument", kind.name)));
     };
+    if kind.name != USER.name && name.ends_with(b"*") {
+        return Err(Exit::bad_args("a prefix is no pattern; leave out the *"));
+    }
     let request = PutRequest { key: kind.key(name), value: kind.value(&invocation.flags)?, ..PutRequest::default() };
     context::run_with_login(invocation, async |ctx| {
         ctx.refuse_namespace(FOLDER.as_bytes()).await?;
