@@ -193,6 +193,7 @@ fn only_messages_between_members_are_valid() {
     let wrapped = append(5, u64::MAX, vec![entry(5, 0, b"x")], 7);
     assert_eq!(validate(wrapped, 1, Some(2)), Err(InvalidMessage::Gap));
     let handed_on = Message { msg_type: MessageType::MsgProp.into(), from: 3, index: 0, ..fine.clone() };
+    assert_eq!(validate(Message { from: 1, ..handed_on.clone() }, 1, Some(2)), Err(InvalidMessage::Returned));
     assert!(validate(handed_on, 1, Some(2)).is_ok());
     let local_fields = Message { vote: 3, responses: vec![Message::default()], ..fine.clone() };
     assert_eq!(validate(local_fields, 1, Some(2)), Ok(fine));

@@ -11,6 +11,8 @@ pub(crate) enum InvalidMessage {
     To(u64),
     #[error("it claims to be from member {0:x}")]
     From(u64),
+    #[error("it is this member's own request, which can come back when the leader changes")]
+    Returned,
     #[error("a snapshot must come with its database")]
     Snapshot,
     #[error("its entries have gaps")]
@@ -30,7 +32,11 @@ pub(crate) fn validate(mut message: Message, local: u64, remote: Option<u64>) ->
         MessageType::MsgForgetLeader => return Err(InvalidMessage::Type(message.msg_type)),
         MessageType::MsgSnap => return Err(InvalidMessage::Snapshot),
         // Followers forward these with the ID of the original sender.
-        MessageType::MsgProp | MessageType::MsgReadIndex | MessageType::MsgTransferLeader => {}
+        MessageType::MsgProp | MessageType::MsgReadIndex | MessageType::MsgTransferLeader => {
+            if message.from == local {
+                return Err(InvalidMessage::Returned);
+            }
+        }
         // All others are sent by the member in `from`.
         _ => {
             if remote.is_some_and(|remote| remote != message.from) || message.from == 0 {

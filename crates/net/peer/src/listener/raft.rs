@@ -180,7 +180,10 @@ fn deliver_message(context: &RequestContext, message: Message, sender: Option<u6
             return match error {
                 // etcd accepts and ignores these.
                 InvalidMessage::Type(_) | InvalidMessage::Gap => Ok(response::no_content()),
-                InvalidMessage::To(_) | InvalidMessage::From(_) | InvalidMessage::Snapshot => Err(refused()),
+                InvalidMessage::To(_)
+                | InvalidMessage::From(_)
+                | InvalidMessage::Returned
+                | InvalidMessage::Snapshot => Err(refused()),
             };
         }
     };
