@@ -15,8 +15,6 @@ use crate::event::{AppliedBatch, Persisted};
 const COMPACTION_SLACK_MAX: u64 = 100;
 /// Above this size, a leader keeps catch-up entries only for members that lack them. 5000 large entries take gigabytes.
 const REPLICATED_BYTES_MAX: usize = 16 << 20;
-/// While a snapshot is being sent, and for some time afterwards, this many times the catch-up entries are kept.
-const CATCH_UP_FACTOR_SENDING: u64 = 20;
 /// A read index that takes longer is counted as slow.
 pub(super) const SLOW_READ: Duration = Duration::from_secs(1);
 
@@ -134,10 +132,9 @@ impl Node {
         snapshots.into_iter().for_each(|snapshot| self.send_snapshot(snapshot));
     }
 
-    /// The entries that stay in memory while a snapshot is sent. If more are appended before its receiver has caught
-    /// up, that one needs another snapshot.
+    /// See [`crate::Config::entries_kept_while_sending`].
     pub fn entries_kept_while_sending(&self) -> u64 {
-        self.config.catch_up_entries.max(1).saturating_mul(CATCH_UP_FACTOR_SENDING)
+        self.config.entries_kept_while_sending()
     }
 
     /// Compacts the in-memory log. Keeps more entries after a snapshot that is being sent, so that its receiver does
