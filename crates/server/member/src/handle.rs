@@ -43,12 +43,12 @@ pub struct MemberHandle {
     stop: watch::Receiver<bool>,
 }
 
-/// While rounds are longer than this, reads don't wait for the end of the current one before they ask for the next.
-const MERGED_ROUND_MAX: Duration = Duration::from_secs(1);
+/// While rounds are longer than this, reads don't wait for the end of the current one before they ask for the next. The
+/// member has such rounds too, so a read would otherwise wait for twice as many round trips or timeouts as in etcd.
+const MERGED_ROUND_MAX: Duration = Duration::from_millis(1);
 
 /// The linearizable reads of one thread. One read index serves all that wait when it is requested; reads that arrive
-/// during a round wait for the next one. The member has such rounds too, so without a leader a read would otherwise
-/// wait for twice as many timeouts as in etcd.
+/// during a round wait for the next one.
 #[derive(Default)]
 struct ReadRounds {
     waiting: Vec<oneshot::Sender<Result<(), ClientError>>>,
