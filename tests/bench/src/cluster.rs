@@ -314,7 +314,8 @@ impl Cluster {
 
     async fn metric(&self, name: &str) -> Result<f64, BoxError> {
         let mut socket = grpc::dial(&self.url, b"http/1.1").await?;
-        socket.write_all(b"GET /metrics HTTP/1.1\r\nHost: bench\r\nConnection: close\r\n\r\n").await?;
+        // With 1.1 the page may come in chunks, which split lines.
+        socket.write_all(b"GET /metrics HTTP/1.0\r\nHost: bench\r\n\r\n").await?;
         let mut page = String::new();
         socket.read_to_string(&mut page).await?;
         let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
