@@ -11,7 +11,7 @@ use super::{Config, Discovery, PEER_TIMEOUT_MIN, ProxyMode, format_duration, pro
 /// etcd's longest election timeout.
 const ELECTION_MS_MAX: u64 = 50_000;
 const RECOMMENDED_REQUEST_BYTES: u64 = 10 * 1024 * 1024;
-const RECOMMENDED_QUOTA_BYTES: i64 = 8 * 1024 * 1024 * 1024;
+const RECOMMENDED_QUOTA_BYTES: i64 = 32 * 1024 * 1024 * 1024;
 const SAMPLING_RATE_MAX: i64 = 1_000_000;
 
 /// Runs all checks that are possible before the start.

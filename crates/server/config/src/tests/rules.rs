@@ -120,7 +120,7 @@ fn values_without_effect_are_accepted() {
 #[test]
 fn deprecated_flags_and_large_limits_are_warned_about() {
     let (notices, _) =
-        load_args(&["--max-snapshots=3", "--max-request-bytes=20000000", "--quota-backend-bytes=9000000000"], &[]);
+        load_args(&["--max-snapshots=3", "--max-request-bytes=20000000", "--quota-backend-bytes=35000000000"], &[]);
     for text in [
         "--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8.",
         "exceeded recommended request limit",
