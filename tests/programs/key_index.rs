@@ -1,6 +1,6 @@
 //! A member with a large database starts from its key index file.
 
-use crate::common::{Server, get, put};
+use crate::common::{Server, get, put, until};
 use client::rpc::etcdserverpb::lease_client::LeaseClient;
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest, PutRequest};
 use testkit::TempDir;
@@ -15,6 +15,12 @@ async fn keys_and_their_leases_come_back_from_the_file() {
     for number in 0..65 {
         put(&mut kv, &format!("k{}", number % 60), vec![number; 1 << 20]).await.expect("put");
     }
+    // The file is written bit by bit, with the commits after the one that has made the database large.
+    until("the file", async || {
+        put(&mut kv, "more", vec![0]).await.expect("put");
+        file.exists().then_some(())
+    })
+    .await;
     LeaseClient::new(server.channel().await).lease_grant(LeaseGrantRequest { ttl: 600, id: 7 }).await.expect("a lease");
     kv.put(PutRequest { key: "leased".into(), lease: 7, ..Default::default() }).await.expect("put");
     let before = get(&mut kv, "k3").await.kvs;
