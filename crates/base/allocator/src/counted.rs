@@ -20,7 +20,7 @@ thread_local! {
 }
 
 /// The bytes of all blocks that are in use or in a thread's cache. Not exact while other threads allocate.
-pub fn allocated_bytes() -> usize {
+pub(crate) fn handed_out_bytes() -> usize {
     let sum = COUNTERS.iter().fold(0_usize, |sum, counter| sum.wrapping_add(counter.0.load(Ordering::Relaxed)));
     sum.cast_signed().max(0).cast_unsigned()
 }

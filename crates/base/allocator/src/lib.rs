@@ -7,14 +7,13 @@
 
 #![expect(unsafe_code, reason = "allocators have no safe interface")]
 
+mod cache;
 mod counted;
 mod poison;
 
-pub use counted::allocated_bytes;
-
+use cache::CACHE;
 use counted::Counted;
 use std::alloc::{GlobalAlloc, Layout};
-use std::cell::Cell;
 use std::ptr;
 
 /// Block sizes are 24, 40, 56 and so on, as in glibc, so rounding up to them wastes no memory.
@@ -22,22 +21,18 @@ const BLOCK_BYTES_MIN: usize = 24;
 const STEP_BYTES: usize = 16;
 const CLASSES: usize = 64;
 const ALIGN: usize = 16;
-/// The most that a thread keeps of each class; less than 2 MiB in all. The number of blocks is limited too, because each
-/// block keeps its page from going back to the system.
-const CACHED_BYTES_MAX: usize = 32 << 10;
-const CACHED_BLOCKS_MAX: usize = 256;
-
-thread_local! {
-    static CACHE: Cache = const { Cache::new() };
-}
 
 /// The system's allocator behind the cache of the calling thread.
 pub struct Cached;
 
 /// Hands the blocks that the calling thread keeps back to the system's allocator.
 pub fn empty_thread_cache() {
-    // A thread that is ending has no cache any more.
-    let _ending = CACHE.try_with(Cache::empty);
+    CACHE.with(cache::Cache::empty);
+}
+
+/// The bytes of all blocks that are in use. Not exact while other threads allocate.
+pub fn allocated_bytes() -> usize {
+    counted::handed_out_bytes().saturating_sub(cache::cached_bytes())
 }
 
 /// A size class, below [`CLASSES`]. All its blocks come from [`Counted`] with [`Class::layout`], so any of them serves any
@@ -46,6 +41,10 @@ pub fn empty_thread_cache() {
 struct Class(usize);
 
 impl Class {
+    fn all() -> impl Iterator<Item = Class> {
+        (0..CLASSES).map(Class)
+    }
+
     #[inline]
     fn of(layout: Layout) -> Option<Class> {
         let number = layout.size().saturating_sub(BLOCK_BYTES_MIN).div_ceil(STEP_BYTES);
@@ -59,66 +58,12 @@ impl Class {
     }
 }
 
-struct Cache([FreeList; CLASSES]);
-
-/// Each block begins with the address of the next, the last one with null.
-struct FreeList {
-    first: Cell<*mut u8>,
-    len: Cell<usize>,
-}
-
-impl Cache {
-    const fn new() -> Cache {
-        Cache([const { FreeList { first: Cell::new(ptr::null_mut()), len: Cell::new(0) } }; CLASSES])
-    }
-
-    #[inline]
-    fn take(&self, class: Class) -> Option<*mut u8> {
-        let list = &self.0[class.0];
-        let block = list.first.get();
-        if block.is_null() {
-            return None;
-        }
-        poison::allow(block, class.layout().size());
-        // SAFETY: the list owns the block, and `keep` has written an address into it.
-        list.first.set(unsafe { block.cast::<*mut u8>().read() });
-        list.len.set(list.len.get() - 1);
-        Some(block)
-    }
-
-    /// Returns false if the cache has no room.
-    ///
-    /// # Safety
-    ///
-    /// The block must be of this class, and is given up if it is kept.
-    #[inline]
-    unsafe fn keep(&self, class: Class, block: *mut u8) -> bool {
-        let list = &self.0[class.0];
-        let len = list.len.get() + 1;
-        if len > CACHED_BLOCKS_MAX || len * class.layout().size() > CACHED_BYTES_MAX {
-            return false;
-        }
-        // SAFETY: the block is unused, and has the size and the alignment for an address.
-        unsafe { block.cast::<*mut u8>().write(list.first.replace(block)) };
-        poison::forbid(block, class.layout().size());
-        list.len.set(len);
-        true
-    }
-
-    fn empty(&self) {
-        for class in (0..CLASSES).map(Class) {
-            while let Some(block) = self.take(class) {
-                // SAFETY: the block is of this class, and no longer in the list.
-                unsafe { Counted.dealloc(block, class.layout()) };
-            }
-        }
-    }
-}
-
-impl Drop for Cache {
-    fn drop(&mut self) {
-        self.empty();
-    }
+/// A block from the system's allocator. A thread's first one opens its cache.
+#[inline(never)]
+fn new_block(class: Class) -> *mut u8 {
+    cache::open();
+    // SAFETY: no class has the size 0.
+    unsafe { Counted.alloc(class.layout()) }
 }
 
 // SAFETY: a layout always maps to the same class, whose blocks are at least as large and as aligned. A block is in use or
@@ -128,11 +73,7 @@ unsafe impl GlobalAlloc for Cached {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: guaranteed by the caller.
         let Some(class) = Class::of(layout) else { return unsafe { Counted.alloc(layout) } };
-        match CACHE.try_with(|cache| cache.take(class)) {
-            Ok(Some(block)) => block,
-            // SAFETY: no class has the size 0.
-            _ => unsafe { Counted.alloc(class.layout()) },
-        }
+        CACHE.with(|cache| cache.take(class)).unwrap_or_else(|| new_block(class))
     }
 
     #[inline]
@@ -147,7 +88,7 @@ unsafe impl GlobalAlloc for Cached {
         let Some(class) = Class::of(layout) else { return unsafe { Counted.dealloc(block, layout) } };
         // SAFETY: the block was allocated for this layout, so it is of this class, and the caller gives it up.
         unsafe {
-            if CACHE.try_with(|cache| cache.keep(class, block)) != Ok(true) {
+            if !CACHE.with(|cache| cache.keep(class, block)) {
                 Counted.dealloc(block, class.layout());
             }
         }
@@ -176,7 +117,9 @@ unsafe impl GlobalAlloc for Cached {
 
 #[cfg(test)]
 mod tests {
+    use super::cache::{CACHED_BLOCKS_MAX, CACHED_BYTES_MAX};
     use super::*;
+    use std::cell::Cell;
 
     fn layout(size: usize, align: usize) -> Layout {
         Layout::from_size_align(size, align).unwrap()
@@ -239,12 +182,12 @@ mod tests {
             let blocks: Vec<Block> = (0..1000).map(|_| Block::new(layout(size, 1), 1)).collect();
             let (first, class) = (blocks[0].0, Class::of(blocks[0].1).unwrap());
             drop(blocks);
-            assert_eq!(CACHE.with(|cache| cache.0[class.0].len.get()), kept);
+            assert_eq!(CACHE.with(|cache| cache.len(class)), kept);
             let again: Vec<Block> = (0..kept).map(|_| Block::new(layout(size, 1), 2)).collect();
             assert_eq!(again[kept - 1].0, first);
             drop(again);
             empty_thread_cache();
-            assert_eq!(CACHE.with(|cache| cache.0[class.0].len.get()), 0);
+            assert_eq!(CACHE.with(|cache| cache.len(class)), 0);
         }
     }
 
@@ -254,7 +197,7 @@ mod tests {
         impl Drop for Late {
             fn drop(&mut self) {
                 Block::new(layout(30, 1), 1).resize(300);
-                self.0.send(CACHE.try_with(|_| ()).is_err()).unwrap();
+                self.0.send(!cache::open()).unwrap();
             }
         }
         thread_local! {

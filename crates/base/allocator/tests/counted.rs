@@ -14,7 +14,12 @@ fn the_count_follows_blocks_through_resizing_caches_and_other_threads() {
         assert_eq!(allocated_bytes(), 24 + 5000);
         let large = Cached.realloc(large, layout(5000), 3000).expose_provenance();
         Cached.dealloc(small, layout(20));
-        assert_eq!(allocated_bytes(), 24 + 3000);
+        let cache_and_count = move || {
+            Cached.dealloc(Cached.alloc(layout(100)), layout(100));
+            allocated_bytes()
+        };
+        assert_eq!(std::thread::spawn(cache_and_count).join().unwrap(), 3000, "the caches of two threads");
+        assert_eq!(allocated_bytes(), 3000);
         empty_thread_cache();
         assert_eq!(allocated_bytes(), 3000);
         let free = move || Cached.dealloc(std::ptr::with_exposed_provenance_mut(large), layout(3000));

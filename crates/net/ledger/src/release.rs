@@ -3,10 +3,13 @@
 use crate::Ledger;
 use std::time::Duration;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 /// After clients have held more than this, free memory is returned to the system.
 const RELEASED_BYTES_MIN: usize = 32 << 20;
 const RELEASE_INTERVAL: Duration = Duration::from_millis(200);
+/// Connections and tasks outlast the memory that they were charged for, so a last release follows this much later.
+const LAST_RELEASE_AFTER: Duration = Duration::from_secs(3);
 
 /// Notified before free memory is returned. Like the allocator, it belongs to the process.
 static RELEASING: Notify = Notify::const_new();
@@ -24,11 +27,14 @@ impl Ledger {
     /// the threads together could keep a multiple of it. Never ends.
     pub async fn release_free_memory(&self) {
         let (mut peak, tight) = (0, self.budget_bytes().map_or(usize::MAX, |budget| budget / 2));
+        let mut last_due = None;
         loop {
             tokio::time::sleep(RELEASE_INTERVAL).await;
             let used = self.used_bytes();
             peak = used.max(peak);
-            if peak > RELEASED_BYTES_MIN && (used < peak / 4 || used > tight) {
+            let is_needed = peak > RELEASED_BYTES_MIN && (used < peak / 4 || used > tight);
+            if is_needed || last_due.is_some_and(|due| due <= Instant::now()) {
+                last_due = is_needed.then(|| Instant::now() + LAST_RELEASE_AFTER);
                 RELEASING.notify_waiters();
                 tokio::time::sleep(RELEASE_INTERVAL / 10).await;
                 // It errs only if the process is ending.
