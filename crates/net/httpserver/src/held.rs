@@ -44,6 +44,10 @@ impl HeldRequests {
     /// Returns false if the stream has no request here.
     pub fn add_data(&mut self, stream: u32, data: &[u8], is_complete: bool) -> bool {
         let Some(Held(request, rest)) = self.requests.get_mut(&stream) else { return false };
+        // Only the length is charged, so the capacity must not double.
+        if rest.capacity() - rest.len() < data.len() {
+            rest.reserve_exact(data.len().max(rest.len() / 8));
+        }
         rest.extend_from_slice(data);
         self.incomplete -= usize::from(is_complete && !request.is_complete);
         request.is_complete |= is_complete;
