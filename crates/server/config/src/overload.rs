@@ -78,9 +78,15 @@ pub fn config(s: &Settings) -> Result<OverloadConfig, Failure> {
     })
 }
 
+/// 0 means no limit, so a fraction such as `0.25` must not be rounded to it.
+fn size_or_zero(text: &str) -> Result<u64, String> {
+    let is_zero = !text.contains(|char| matches!(char, '1'..='9'));
+    parse_size(text).map(|bytes| if is_zero { 0 } else { bytes.max(1) })
+}
+
 fn snapshot_rate(text: &str) -> Result<u64, String> {
     let size = text.trim();
-    match parse_size(size.strip_suffix("/s").unwrap_or(size))? {
+    match size_or_zero(size.strip_suffix("/s").unwrap_or(size))? {
         1..SNAPSHOT_RATE_MIN => Err(format!("{} is less than 16MiB; 0 means no limit", gotext::quote(text))),
         bytes => Ok(bytes),
     }
@@ -93,7 +99,7 @@ fn memory_budget(text: &str) -> Result<MemoryBudget, String> {
             _ => Err(format!("{} is not a whole percentage from 1% to 100%", gotext::quote(text))),
         };
     }
-    match parse_size(text)? {
+    match size_or_zero(text)? {
         0 => Ok(MemoryBudget::Unlimited),
         1..BUDGET_BYTES_MIN => Err(format!("{} is less than 4MiB; 0 means no limit", gotext::quote(text))),
         bytes => Ok(MemoryBudget::Bytes(bytes)),
@@ -109,7 +115,7 @@ mod tests {
         assert_eq!(memory_budget("25 %"), Ok(MemoryBudget::Percent(25)));
         assert_eq!(memory_budget("512Mi"), Ok(MemoryBudget::Bytes(512 << 20)));
         assert_eq!(memory_budget("0"), Ok(MemoryBudget::Unlimited));
-        for wrong in ["", "25", "0%", "101%", "-1", "much"] {
+        for wrong in ["", "25", "0.25", "0%", "101%", "-1", "much"] {
             assert!(memory_budget(wrong).is_err(), "{wrong}");
         }
     }
@@ -119,7 +125,7 @@ mod tests {
         assert_eq!(snapshot_rate("128MiB"), Ok(128 << 20));
         assert_eq!(snapshot_rate("1 GiB/s"), Ok(1 << 30));
         assert_eq!(snapshot_rate("0"), Ok(0));
-        for wrong in ["", "/s", "128", "-1", "fast"] {
+        for wrong in ["", "/s", "128", "0.1", "-1", "fast"] {
             assert!(snapshot_rate(wrong).is_err(), "{wrong}");
         }
     }

@@ -4,7 +4,7 @@
 use super::limiter::{Limit, Limiter, PerCaller};
 use super::prefix_map::PrefixMap;
 pub use super::values::PrefixQuota;
-use super::values::check_numbers;
+use super::values::{check_nothing_is_lost, check_numbers};
 use bytes::Bytes;
 use ledger::{Account, CallerId};
 use mvcc::{Event, EventKind, Image, RangeQuery};
@@ -59,7 +59,8 @@ pub fn validate(key: &[u8], value: &[u8]) -> Result<(), String> {
         Subject::Caller(name) => check_name(name).and_then(|()| Limit::parse(value).map(drop)),
         Subject::Prefix(_) => Limit::parse_for_prefix(value).map(drop),
         Subject::Quota(_) => PrefixQuota::parse(value).map(drop),
-    }
+    }?;
+    check_nothing_is_lost(value)
 }
 
 /// Errs if a name is meant for callers that it would never match.
@@ -269,6 +270,10 @@ mod tests {
         }
         for number in ["0.001", "1.5", "1234.567", "1.2345", "10000"] {
             assert_eq!(check("users/a", &format!(r#"{{"reads_per_second": "{number}"}}"#)), Ok(()), "{number}");
+        }
+        assert_eq!(check("quotas/a", r#"{"keys": 1, "keys": 2}"#).unwrap_err(), r#"the field "keys" is there twice"#);
+        for value in [r#"{"bytes": 0.5}"#, r#"{"bytes": "0.5"}"#] {
+            assert_eq!(check("quotas/a", value).unwrap_err(), r#"bytes: 0.5 needs a unit, as in "0.5GiB""#);
         }
         assert_eq!(check("users/a", r#"{"reads_per_second": 10.000}"#), Ok(()));
         assert!(check("users/a", r#"{"reads_per_second": "10.000"}"#).is_err());

@@ -77,7 +77,25 @@ pub fn check_numbers(value: &[u8]) -> Result<(), String> {
             && !whole.starts_with('0')
             && fraction.len() == 3
         {
-            return Err(format!("{number} can be read in two ways; write {whole}{fraction} or {number}0"));
+            let small = if fraction == "000" { whole.to_owned() } else { format!("{number}0") };
+            return Err(format!("{number} can be read in two ways; write {whole}{fraction} or {small}"));
+        }
+    }
+    Ok(())
+}
+
+/// Errs if a part of a value would be lost: the first of two equal fields, or the fraction of a size without a unit.
+pub fn check_nothing_is_lost(value: &[u8]) -> Result<(), String> {
+    let text = gotext::decode_text(value.to_vec())?;
+    // What is no object gets its error from `Fields`.
+    for (name, field) in serde_json::from_str::<Map<String, Value>>(&text).unwrap_or_default() {
+        if text.matches(&format!("\"{name}\"")).count() > 1 {
+            return Err(format!("the field {} is there twice", gotext::quote(&name)));
+        }
+        // Programs may compute a large size as a fraction.
+        let number = field.as_f64().or_else(|| field.as_str()?.trim().parse().ok());
+        if let Some(number) = number.filter(|number| name.contains("bytes") && number.fract() > 0.0 && *number < 1e3) {
+            return Err(format!("{name}: {number} needs a unit, as in \"{number}GiB\""));
         }
     }
     Ok(())
