@@ -4,6 +4,7 @@ mod leasing;
 mod memory;
 mod refusals;
 mod sharing;
+mod users;
 mod views;
 
 use std::net::TcpStream;

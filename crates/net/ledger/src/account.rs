@@ -9,6 +9,9 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
+/// A single client can have so many names in turn: that in its certificate, and that of its login.
+const NAMES_MAX: usize = 2;
+
 /// Clones are the same account. It is open as long as a clone or a charge exists.
 #[derive(Clone)]
 pub struct Account(Arc<Inner>);
@@ -21,7 +24,8 @@ struct Inner {
     number: u64,
     address: CallerId,
     caller: Mutex<CallerId>,
-    is_named: AtomicBool,
+    /// How often `caller` has changed.
+    names: AtomicUsize,
     has_unread: AtomicBool,
     calls: Gauge,
     waiting: Gauge,
@@ -49,13 +53,13 @@ impl Ledger {
     /// Opens the account of a connection that comes from this address.
     pub fn open(self: &Arc<Self>, address: CallerId) -> Account {
         let mut book = self.lock();
-        let (is_named, has_unread, calls, waiting, response_turn, room_turn, task) = Default::default();
+        let (names, has_unread, calls, waiting, response_turn, room_turn, task) = Default::default();
         let account = Account(Arc::new(Inner {
             ledger: self.clone(),
             number: book.next_number(),
             caller: Mutex::new(address.clone()),
             address,
-            is_named,
+            names,
             has_unread,
             calls,
             waiting,
@@ -92,19 +96,22 @@ impl Account {
 
     /// Whether a user or a certificate has identified the connection.
     pub fn is_named(&self) -> bool {
-        self.0.is_named.load(Relaxed)
+        self.0.names.load(Relaxed) > 0
     }
 
-    /// From now on the connection counts for this caller, if that is a name.
+    /// From now on the connection counts for this caller, if that is a name. If the names keep changing, several
+    /// callers share it, as behind a proxy. It then counts for its address, so that none of them pays for another.
     pub fn identify(&self, caller: &CallerId) {
         if matches!(caller, CallerId::Address(_) | CallerId::Local) {
             return;
         }
         let mut current = self.0.caller.lock().unwrap_or_else(PoisonError::into_inner);
-        if *current != *caller {
-            self.change(|book, number| book.rename(number, caller));
-            *current = caller.clone();
-            self.0.is_named.store(true, Relaxed);
+        let names = self.0.names.load(Relaxed);
+        if names <= NAMES_MAX && *current != *caller {
+            let owner = if names < NAMES_MAX { caller } else { self.address() };
+            self.change(|book, number| book.rename(number, owner));
+            *current = owner.clone();
+            self.0.names.store(names + 1, Relaxed);
         }
     }
 

@@ -162,3 +162,17 @@ fn the_oldest_connections_of_a_caller_come_first() {
     drop(first);
     assert!(third.is_among_oldest(2) && !third.is_among_oldest(1));
 }
+
+#[test]
+fn a_connection_that_users_share_counts_for_its_address() {
+    let ledger = ledger();
+    let account = open(&ledger, "certificate");
+    let _held = account.try_reserve(MIB);
+    let owners = ["ann", "ann", "bob", "ann", "bob"].map(|name| {
+        account.identify(&user(name));
+        account.caller().to_string()
+    });
+    assert_eq!(owners, ["ann", "ann", "local", "local", "local"]);
+    let holding = Holding { bytes: MIB, connections: 1, calls: 0, waiting: 0 };
+    assert_eq!(ledger.holdings(), HashMap::from([(CallerId::Local, holding)]));
+}

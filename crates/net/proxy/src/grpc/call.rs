@@ -53,6 +53,12 @@ impl Caller {
         Caller(CALLER_HEADERS.map(|name| metadata.get(name).cloned()))
     }
 
+    pub fn token(&self) -> Option<&[u8]> {
+        let [token, authorization, _] = &self.0;
+        let shown = token.as_ref().or(authorization.as_ref())?.as_bytes();
+        Some(shown.strip_prefix(b"Bearer ").unwrap_or(shown)).filter(|token| !token.is_empty())
+    }
+
     /// The headers for calls on behalf of this caller.
     pub fn metadata(&self) -> HeaderMap {
         let headers = CALLER_HEADERS.iter().zip(&self.0);

@@ -20,6 +20,7 @@ mod relay;
 mod reports;
 mod service;
 mod upstream;
+mod users;
 mod watch;
 mod whole_response;
 
@@ -137,6 +138,7 @@ pub async fn serve(
         () = proxy.ledger.reclaim(report) => {}
         () = proxy.ledger.release_free_memory() => {}
         () = ledger::empty_thread_cache() => {}
+        () = upstream.close_idle_connections() => {}
         () = sync_endpoints(&upstream, &options.cluster, options.endpoint_sync_interval) => {}
     }
     Ok(())

@@ -9,9 +9,9 @@ use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
-use ledger::{Account, Charge, Ledger};
+use ledger::{Account, CallerId, Charge, Ledger};
 use prost::Message;
-use proto::etcdserverpb::{CompactionRequest, RangeRequest};
+use proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, CompactionRequest, RangeRequest};
 use tokio::time::Instant;
 use tonic::body::Body;
 use tonic::codec::Codec;
@@ -69,6 +69,11 @@ impl Proxy {
 
     async fn handle_call(self: Arc<Self>, method: Method, request: Request<Body>, account: &Account) -> Response<Body> {
         let mut recorder = CallRecorder::begin(&self.metrics, method);
+        let name =
+            Caller::from_metadata(request.headers()).token().and_then(|token| self.upstream.users().name_of(token));
+        if let Some(name) = name {
+            account.identify(&CallerId::User(name));
+        }
         match method.row().proxy {
             ProxyRoute::Watch => self.watch(method, request, recorder, account),
             ProxyRoute::KeepAlive => self.keep_alive(method, request, recorder),
@@ -109,6 +114,13 @@ impl Proxy {
             || Status::unimplemented(format!("the gRPC proxy can't keep {} within its namespace", method.path()));
         call.message = self.namespace.map_request(method, call.message).ok_or_else(unmapped)?.map_err(malformed)?;
         match method.row().proxy {
+            _ if method == Method::Authenticate => {
+                let response = self.upstream.call(&call).await?;
+                let name = AuthenticateRequest::decode(call.message).map_err(malformed)?.name;
+                let token = AuthenticateResponse::decode(response.clone()).map_err(malformed_response)?.token;
+                self.upstream.users().note_login(token.as_bytes(), name.into());
+                Ok(ProxyResponse::Ready(response))
+            }
             ProxyRoute::MemberList => Ok(ProxyResponse::Ready(self.proxy_members.list().encode_to_vec().into())),
             ProxyRoute::Range => {
                 let range = RangeRequest::decode(call.message.clone()).map_err(malformed)?;

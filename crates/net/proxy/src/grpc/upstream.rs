@@ -3,7 +3,7 @@
 //! If a request could not be sent, the call goes to the next member. Reads are also repeated if their result is
 //! unknown. If no member can be reached, calls wait for a few seconds, so that a restart causes no errors.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -25,6 +25,7 @@ use tower::{Service, ServiceExt};
 
 use super::call::{Call, Caller, WINDOW_BYTES, deadline_exceeded, length_prefixed, with_deadline};
 use super::latest_header::LatestHeader;
+use super::users::{IDLE_TIME, Users};
 use super::whole_response::WholeResponse;
 
 /// How long a call waits until a member can be reached.
@@ -38,7 +39,9 @@ const REQUEST_QUEUE_MAX: usize = 16;
 
 /// The connections to the cluster.
 pub struct Upstream {
-    client: Mutex<Client>,
+    /// For the proxy itself, and for callers without a token.
+    client: Mutex<Arc<Client>>,
+    users: Mutex<Users>,
     pub latest_header: Arc<LatestHeader>,
     /// The largest accepted response.
     pub recv_bytes_max: usize,
@@ -49,7 +52,7 @@ pub struct BidiStream<Q, A> {
     pub requests: mpsc::Sender<Q>,
     pub responses: Streaming<A>,
     connection: Connection,
-    client: Client,
+    client: Arc<Client>,
 }
 
 impl<Q, A> BidiStream<Q, A> {
@@ -66,21 +69,48 @@ pub fn new_client(config: client::Config) -> Result<Client, Error> {
 
 impl Upstream {
     pub fn new(client: Client, recv_bytes_max: usize) -> Upstream {
-        Upstream { client: Mutex::new(client), latest_header: Arc::default(), recv_bytes_max }
+        Upstream {
+            client: Mutex::new(Arc::new(client)),
+            users: Mutex::default(),
+            latest_header: Arc::default(),
+            recv_bytes_max,
+        }
     }
 
     pub fn client(&self) -> Client {
-        self.client.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        Client::clone(&self.client_for(&Caller::default()))
+    }
+
+    fn client_for(&self, caller: &Caller) -> Arc<Client> {
+        let common = self.client.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let Some(token) = caller.token() else { return common };
+        self.users().client_for(token, common)
+    }
+
+    pub fn users(&self) -> MutexGuard<'_, Users> {
+        self.users.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Never ends.
+    pub async fn close_idle_connections(&self) {
+        loop {
+            tokio::time::sleep(IDLE_TIME / 2).await;
+            self.users().close_idle();
+        }
     }
 
     /// Replaces the client for new calls. Calls in progress continue with the previous one.
     pub fn replace(&self, client: Client) {
-        *self.client.lock().unwrap_or_else(PoisonError::into_inner) = client;
+        *self.client.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(client);
     }
 
     /// Waits for a connection to a member.
-    async fn connection(&self, deadline: Option<Instant>) -> Result<(Client, Connection), Status> {
-        let client = self.client();
+    async fn connection(
+        &self,
+        caller: &Caller,
+        deadline: Option<Instant>,
+    ) -> Result<(Arc<Client>, Connection), Status> {
+        let client = self.client_for(caller);
         let connecting = tokio::time::timeout(CONNECT_TIMEOUT, client.connection());
         match with_deadline(deadline, connecting).await? {
             Ok(connection) => Ok((client, connection)),
@@ -93,10 +123,10 @@ impl Upstream {
 
     /// Forwards a call, and returns when the response begins. Later errors must be reported to the returned client,
     /// together with the connection.
-    pub async fn send(&self, call: &Call) -> Result<(http::Response<Body>, Client, Connection), Status> {
+    pub async fn send(&self, call: &Call) -> Result<(http::Response<Body>, Arc<Client>, Connection), Status> {
         let mut attempts = 0;
         loop {
-            let (client, mut connection) = self.connection(call.deadline).await?;
+            let (client, mut connection) = self.connection(&call.caller(), call.deadline).await?;
             let error = match with_deadline(call.deadline, send_on(&mut connection, call)).await? {
                 Ok(response) => return Ok((response, client, connection)),
                 // tonic also applies the deadline, but reports a different error.
@@ -140,7 +170,8 @@ impl Upstream {
 
     /// Makes a call at each member that can be reached. Returns the encoded responses, of which there is at least one.
     pub async fn call_all(&self, call: &Call) -> Result<Vec<Bytes>, Status> {
-        let (client, _) = self.connection(call.deadline).await?;
+        // A user's own connections may be too new to be all open.
+        let (client, _) = self.connection(&Caller::default(), call.deadline).await?;
         let ask = async |mut connection: Connection| {
             let response = with_deadline(call.deadline, send_on(&mut connection, call)).await??;
             let source = (client.clone(), connection);
@@ -177,7 +208,7 @@ impl Upstream {
         Q: Message + Send + Sync + 'static,
         A: Message + Default + Send + Sync + 'static,
     {
-        let (client, connection) = self.connection(None).await?;
+        let (client, connection) = self.connection(caller, None).await?;
         let (requests, outbound) = mpsc::channel(REQUEST_QUEUE_MAX);
         // The queue is new, so it is not full.
         let _sent = requests.try_send(first);

@@ -1,5 +1,7 @@
 //! Receives the only message of a member's response as a whole. Its length is known before it takes memory.
 
+use std::sync::Arc;
+
 use bytes::{BufMut, Bytes, BytesMut};
 use client::{Client, Connection};
 use http::HeaderMap;
@@ -16,7 +18,7 @@ pub struct WholeResponse {
     received: BytesMut,
     deadline: Option<Instant>,
     /// A broken connection is reported to the client.
-    source: (Client, Connection),
+    source: (Arc<Client>, Connection),
     /// Of the message.
     pub len: usize,
 }
@@ -25,7 +27,7 @@ impl WholeResponse {
     /// Reads up to the prefix. Errs if the call has failed, or the message is larger than `bytes_max`.
     pub async fn begin(
         response: http::Response<Body>,
-        source: (Client, Connection),
+        source: (Arc<Client>, Connection),
         deadline: Option<Instant>,
         bytes_max: usize,
     ) -> Result<WholeResponse, Status> {
