@@ -1,9 +1,11 @@
-//! Keepalive pings and shutdown of a connection.
+//! Pings and shutdown of a connection.
 
 use crate::{ConnectionOptions, ConnectionState};
+use std::pin::Pin;
 use std::sync::{Mutex, PoisonError};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
 /// Reads are recorded in milliseconds.
 const PRECISION: Duration = Duration::from_millis(1);
@@ -72,5 +74,24 @@ async fn keepalive_timeout(signals: &Signals, options: ConnectionOptions, peer: 
         if peer.last_read() + PRECISION < asked {
             return;
         }
+    }
+}
+
+/// Answers a ping that the connection has held back.
+#[derive(Default)]
+pub(crate) struct ProbeTimer(Option<Pin<Box<Sleep>>>);
+
+impl ProbeTimer {
+    /// Resolves if there is new output.
+    #[inline]
+    pub fn poll(&mut self, connection: &mut http2::Connection, context: &mut Context<'_>) -> Poll<()> {
+        let Some(due) = connection.probe_due() else {
+            self.0 = None;
+            return Poll::Pending;
+        };
+        ready!(self.0.get_or_insert_with(|| Box::pin(sleep_until(due.into()))).as_mut().poll(context));
+        self.0 = None;
+        connection.answer_probe(std::time::Instant::now());
+        Poll::Ready(())
     }
 }

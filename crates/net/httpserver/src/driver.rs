@@ -4,7 +4,7 @@
 
 use crate::ConnectionState;
 use crate::call::Call;
-use crate::control::{Control, Signals};
+use crate::control::{Control, ProbeTimer, Signals};
 use crate::held::HeldRequests;
 use crate::memory::Memory;
 use crate::request_body::{BodyChannel, IncomingBody};
@@ -64,6 +64,7 @@ pub(crate) struct Driver<'a, S: Service> {
     /// Resolves when held requests can begin.
     room: Option<Pin<Box<dyn Future<Output = ()> + Send + 'a>>>,
     memory: Memory,
+    probe_timer: ProbeTimer,
     needs_flush: bool,
     wakeups: Arc<Wakeups>,
     woken: Vec<usize>,
@@ -101,6 +102,7 @@ impl<'a, S: Service> Driver<'a, S> {
             admitted_alone: None,
             room: None,
             memory: Memory::new(&peer.account),
+            probe_timer: ProbeTimer::default(),
             needs_flush: false,
             // Polls the control future for the first time.
             woken: vec![CONTROL],
@@ -138,6 +140,7 @@ impl<'a, S: Service> Driver<'a, S> {
             }
             if self.poll_read(stream, context)?.is_pending()
                 && self.poll_memory(is_written, context)?.is_pending()
+                && self.probe_timer.poll(&mut self.connection, context).is_pending()
                 && self.wakeups.try_park()
             {
                 return Poll::Pending;

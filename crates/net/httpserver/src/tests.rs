@@ -359,3 +359,19 @@ async fn idle_clients_are_pinged_and_unresponsive_ones_disconnected() {
     let end = [frame(PING, 0, 0, &[0; 8]), frame(GOAWAY, 0, 0, &[0; 8])].concat();
     assert!(read.ends_with(&end), "{read:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_bandwidth_probe_that_waits_is_answered_on_a_silent_connection() {
+    LocalSet::new()
+        .run_until(async {
+            let mut fixture = Fixture::start(0, &[]);
+            fixture.read();
+            fixture.send(frame(PING, 0, 0, &[2, 4, 16, 16, 9, 14, 7, 7]).repeat(2));
+            fixture.rest().await;
+            assert_eq!(fixture.frames(PING), 1);
+            tokio::time::advance(Duration::from_secs(60)).await;
+            fixture.rest().await;
+            assert_eq!(fixture.frames(PING), 2);
+        })
+        .await;
+}

@@ -11,11 +11,13 @@
 
 mod budget;
 mod pings;
+mod probes;
 mod receive;
 mod send;
 
 use self::budget::Budget;
 use self::pings::PingPolicy;
+use self::probes::Probes;
 use self::receive::PartialBlock;
 use crate::frame::{self, kind};
 use crate::head::HeadBuilder;
@@ -156,6 +158,7 @@ pub struct Connection {
     scheduled: VecDeque<u32>,
     budget: Budget,
     pings: PingPolicy,
+    probes: Probes,
     shutdown: Shutdown,
     /// The client has announced that it sends no more requests.
     is_client_leaving: bool,
@@ -187,6 +190,7 @@ impl Connection {
             scheduled: VecDeque::new(),
             budget: Budget::new(now),
             pings: PingPolicy::new(config.ping_interval_min),
+            probes: Probes::default(),
             shutdown: Shutdown::No,
             is_client_leaving: false,
             error: None,

@@ -421,7 +421,7 @@ impl Connection {
         Ok(())
     }
 
-    fn reply(&mut self, kind: u8, payload: &[u8]) {
+    pub(super) fn reply(&mut self, kind: u8, payload: &[u8]) {
         frame::put(self.output.tail(), kind, flag::ACK, 0, payload);
         self.reply_bytes += HEADER_BYTES + payload.len();
     }
@@ -441,7 +441,7 @@ impl Connection {
             // gRPC clients match on this text.
             return Err(ConnectionError::new(ErrorCode::ENHANCE_YOUR_CALM, "too_many_pings"));
         }
-        self.reply(kind::PING, payload);
+        self.answer_ping(payload, now);
         Ok(())
     }
 

@@ -136,6 +136,7 @@ impl Connection {
         let header = FrameHeader { length, kind: kind::DATA, flags, stream };
         self.output.tail().extend_from_slice(&header.encode());
         self.output.push(data);
+        self.count_for_probes(length);
     }
 
     fn enqueue(&mut self, stream: u32, part: Part) {

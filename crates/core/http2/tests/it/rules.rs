@@ -153,3 +153,32 @@ fn interleaved_requests_are_announced_whole() {
     assert!(matches!(server.connection.next_event(), Some(Event::Request(request)) if request.is_complete));
     assert!(matches!(server.connection.next_event(), Some(Event::Data { stream: 5, is_complete: true, .. })));
 }
+
+#[test]
+fn a_bandwidth_probe_waits_for_its_time_or_much_data_and_other_pings_do_not() {
+    const PROBE: [u8; 8] = [2, 4, 16, 16, 9, 14, 7, 7];
+    let answers = |server: &mut Server| -> Vec<Vec<u8>> {
+        server.written().into_iter().filter(|(kind, ..)| *kind == PING).map(|(.., payload)| payload).collect()
+    };
+    let ping = |server: &mut Server, payload: [u8; 8]| {
+        server.receive(&frame(PING, 0, 0, &payload)).unwrap();
+        answers(server)
+    };
+    let server = &mut Server::new(Config::default());
+    assert_eq!(ping(server, PROBE), [PROBE]);
+    assert!(ping(server, PROBE).is_empty());
+    server.now += std::time::Duration::from_millis(200);
+    assert_eq!(server.connection.probe_due(), Some(server.now));
+    server.connection.answer_probe(server.now);
+    assert_eq!(answers(server), [PROBE]);
+
+    assert!(ping(server, PROBE).is_empty());
+    assert_eq!(ping(server, [0; 8]), [PROBE, [0; 8]]);
+
+    assert!(ping(server, PROBE).is_empty());
+    server.receive(&get(1)).unwrap();
+    server.connection.send_head(1, StatusCode::OK, &HeaderMap::new(), false);
+    server.connection.send_data(1, Bytes::from(vec![0; 40_000]));
+    assert_eq!(answers(server), [PROBE]);
+    assert_eq!(server.connection.probe_due(), None);
+}
