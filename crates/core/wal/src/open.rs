@@ -322,8 +322,14 @@ fn copy(disk: &dyn Disk, from: &dyn File, to: &Path) -> Result<(), WalError> {
 /// The snapshot records that a start can use, in file order: those up to the commit index of the last hard state.
 /// Reads all segments after the last gap in their sequence.
 pub fn valid_snapshot_records(disk: &dyn Disk, dir: &Path) -> Result<Vec<walpb::Snapshot>, WalError> {
+    snapshot_records_from(disk, dir, 0)
+}
+
+/// Like [`valid_snapshot_records`], without the segments that end before the entry at `index`.
+pub(crate) fn snapshot_records_from(disk: &dyn Disk, dir: &Path, index: u64) -> Result<Vec<walpb::Snapshot>, WalError> {
     let (all, _) = names::list(disk, dir)?;
-    let segments = open_for_reading(disk, dir, names::newest_run(&all))?;
+    let run = names::newest_run(&all);
+    let segments = open_for_reading(disk, dir, names::from_index(run, index).unwrap_or(run))?;
     let mut reader = Reader::new(&segments)?;
     let mut snapshots = Vec::new();
     let mut commit = 0;

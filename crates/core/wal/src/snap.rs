@@ -76,6 +76,21 @@ impl SnapFiles {
         self.load(|term, index| records.iter().any(|record| (record.term, record.index) == (term, index)))
     }
 
+    /// Enough of the [`crate::valid_snapshot_records`] of the log in `wal_dir` for a start: the newest, and the newest
+    /// with a readable file. Under heavy writes, the older segments amount to gigabytes until they are purged.
+    pub fn records_for_start(&self, wal_dir: &Path) -> Result<Vec<walpb::Snapshot>, WalError> {
+        let names = self.disk.list(&self.dir).context("list", &self.dir)?;
+        let files = names.iter().rev().filter_map(|name| parse_pair(name.strip_suffix(".snap")?));
+        // the newest file may lack its record
+        for (_, index) in files.take(2) {
+            let records = crate::open::snapshot_records_from(&*self.disk, wal_dir, index)?;
+            if self.newest_readable(&records)?.is_some_and(|record| record.index >= index) {
+                return Ok(records);
+            }
+        }
+        crate::valid_snapshot_records(&*self.disk, wal_dir)
+    }
+
     /// The newest of these records with a readable file. Does not change any file.
     pub fn newest_readable(&self, records: &[walpb::Snapshot]) -> Result<Option<walpb::Snapshot>, WalError> {
         let mut names = self.disk.list(&self.dir).context("list", &self.dir)?;

@@ -39,10 +39,11 @@ pub(super) fn restart(
     notes: &mut Vec<BootNote>,
 ) -> Result<OpenedMember, BootError> {
     let disk = options.disk.as_ref();
-    let records = wal::valid_snapshot_records(disk, dir.wal())?;
+    let snap_files = SnapFiles::new(options.disk.clone(), &dir.snap());
+    let records = snap_files.records_for_start(dir.wal())?;
     let newest = records.iter().max_by_key(|record| record.index).cloned().unwrap_or_default();
     log_snapshot_record(&newest, records.len());
-    let loaded = SnapFiles::new(options.disk.clone(), &dir.snap()).load_newest_of(&records)?;
+    let loaded = snap_files.load_newest_of(&records)?;
     notes.extend(loaded.broken.into_iter().map(|(path, reason)| BootNote::BrokenSnapshot { path, reason }));
     notes.extend(loaded.ignored_names.into_iter().map(|name| BootNote::IgnoredInSnapshots { name }));
     let base = loaded.snapshot.map_or_else(|| LogStart::of_record(newest.clone()), LogStart::of_file);

@@ -242,3 +242,35 @@ fn a_start_holds_only_the_newest_entries_of_a_long_log() {
     let view = member.booted.reader.view();
     assert_eq!(Vec::from_iter(view.members().iter().map(|member| member.name.as_str())), ["default"]);
 }
+
+#[test]
+fn a_start_reads_old_segments_only_if_no_newer_snapshot_file_is_readable() {
+    let disk = MemDisk::new(30);
+    let small = || BootOptions {
+        wal_segment_bytes: 4096,
+        ..options(Arc::new(disk.clone()), Config { snapshot_count: 10, ..config() })
+    };
+    let mut member = Member::start(small()).unwrap();
+    for n in 0..60 {
+        member.put(&format!("k{n}"), &"v".repeat(1000), 0).unwrap();
+    }
+    member.stop();
+    let damage = |dir: &str, name: &str| {
+        disk.open(&Path::new(dir).join(name), Open::Write).unwrap().write_all_at(20, b"damage").unwrap();
+    };
+    let oldest = || disk.list(Path::new(WAL)).unwrap().into_iter().find(|name| name.ends_with(".wal")).unwrap();
+    damage(WAL, &oldest());
+    let member = Member::start(small()).unwrap();
+    assert_eq!(member.revision(), 61);
+    member.stop();
+
+    damage(WAL, &oldest());
+    let snap = "/data/member/snap";
+    disk.list(Path::new(snap))
+        .unwrap()
+        .iter()
+        .filter(|name| name.ends_with(".snap"))
+        .for_each(|name| damage(snap, name));
+    let refusal = Member::start(small()).err().expect("it needs the old segments").to_string();
+    assert!(refusal.contains(&oldest()), "{refusal}");
+}
