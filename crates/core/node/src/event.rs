@@ -86,6 +86,8 @@ pub enum Event {
     SnapshotReport { peer: u64, failed: bool },
     /// A peer was connected or disconnected. Used by the quorum rules and for errors.
     PeerActivity { peer: u64, connected: bool },
+    /// A peer has opened a stream, and has said whether it takes the shortcuts of [`raft::RawNode::set_shortcuts`].
+    PeerShortcuts { peer: u64, are_agreed: bool },
     /// The peer refuses connections after a stream was open, so its process has ended.
     PeerProcessEnded { peer: u64 },
     /// The versions that the members report, as requested by [`crate::Action::FetchVersions`].

@@ -36,6 +36,9 @@ pub trait Host: Send + Sync + 'static {
     /// disconnected.
     fn activity(&self, peer: u64, connected: bool);
 
+    /// Reports for each stream that a member opens whether it agrees to raft's shortcuts. Members of etcd don't.
+    fn shortcuts(&self, _peer: u64, _are_agreed: bool) {}
+
     /// Reports that a member whose stream was open now refuses connections at all its URLs. Usually its process has
     /// ended.
     fn process_ended(&self, peer: u64);

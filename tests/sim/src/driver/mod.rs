@@ -82,6 +82,10 @@ impl Simulation {
                 self.handle(member, Event::PeerActivity { peer: peer_id, connected: true });
                 let id = self.hosts[member].id;
                 self.handle(peer, Event::PeerActivity { peer: id, connected: true });
+                // some pairs behave as if one of them were etcd
+                let are_agreed = !(id ^ peer_id ^ u64::from(self.hosts[member].incarnation)).is_multiple_of(4);
+                self.handle(member, Event::PeerShortcuts { peer: peer_id, are_agreed });
+                self.handle(peer, Event::PeerShortcuts { peer: id, are_agreed });
             }
         }
         self.step(member);

@@ -26,7 +26,7 @@ fn a_response_before_the_sync_loses_writes() {
 
 #[test]
 fn a_stale_consistent_index_applies_entries_twice() {
-    assert_found(InjectedBug::StaleConsistentIndex, &["states differ"], 1, 3, |_| {});
+    assert_found(InjectedBug::StaleConsistentIndex, &["states differ"], 4, 3, |_| {});
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn skipped_entries_make_states_differ() {
             EntryKind::Alarm => &["states differ", "is ahead of what is committed"],
             _ => &["states differ"],
         };
-        assert_found(InjectedBug::SkipsEntries(kind), checks, 1, 3, |options| {
+        assert_found(InjectedBug::SkipsEntries(kind), checks, 2, 3, |options| {
             options.quota_bytes_max = Some(120 << 10);
             options.operator_gap_max = Some(std::time::Duration::from_millis(300));
             options.downgrades = true;

@@ -9,6 +9,7 @@ mod autopilot_steps;
 mod leader_failover;
 mod leader_tasks;
 mod leases;
+mod pace;
 mod proposals;
 mod raft_core;
 mod read_index;
@@ -85,6 +86,7 @@ pub struct Node {
     snapshots: SnapshotThrottle,
 
     batch: Vec<(Proposal, Duration)>,
+    next_round: pace::NextRound,
     proposals: Proposals,
     reads: ReadIndexQueue,
     lessor: Lessor,
@@ -204,6 +206,7 @@ impl Node {
             snapshot_index: applied.index,
             snapshots: SnapshotThrottle::default(),
             batch: Vec::new(),
+            next_round: pace::NextRound::default(),
             proposals: Proposals::new(timeout),
             reads: ReadIndexQueue::new(timeout),
             lessor,
@@ -275,6 +278,7 @@ impl Node {
             Event::SnapshotReport { peer, failed } => self.snapshot_reported(peer, failed, at),
             Event::PeerProcessEnded { peer } => self.peer_process_ended(peer, at),
             Event::PeerActivity { peer, connected } => self.peer_activity(peer, connected, at),
+            Event::PeerShortcuts { peer, are_agreed } => self.core.set_shortcuts(peer, are_agreed),
             Event::Versions(reports) => self.versions_reported(&reports, at),
             Event::Autopilot(inputs) => self.autopilot_round(&inputs, at),
             Event::Stop => self.stop(at),
@@ -288,12 +292,14 @@ impl Node {
         }
         self.note_time(now.monotonic);
         loop {
-            self.propose_batch();
+            if self.proposals_due() <= self.now {
+                self.propose_batch();
+            }
             self.ask_read_index(now.monotonic);
             self.drain_ready(now.monotonic);
             // A new leader may release held-back proposals or create its own. Reads may wait for a round that has just
             // ended, and nothing says that another event follows soon.
-            if self.batch.is_empty() && !self.reads.needs_round() {
+            if self.proposals_due().min(self.reads_due()) > self.now {
                 break;
             }
         }
@@ -378,10 +384,18 @@ impl Node {
         if dropped {
             return;
         }
-        if kind == MessageType::MsgProp && has_conf_change(&message) {
-            self.step_conf_change(message, self.now);
-        } else {
-            self.core.step_peer(message);
+        match kind {
+            MessageType::MsgProp if has_conf_change(&message) => self.step_conf_change(message, self.now),
+            MessageType::MsgProp => {
+                self.next_round.bytes += message.entries.iter().map(|entry| entry.data.len()).sum::<usize>();
+                self.next_round.forwarded.push(message);
+            }
+            MessageType::MsgTransferLeader => {
+                // raft takes no proposals during a transfer
+                self.propose_batch();
+                self.core.step_peer(message);
+            }
+            _ => self.core.step_peer(message),
         }
     }
 }

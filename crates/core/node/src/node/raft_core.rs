@@ -173,6 +173,14 @@ impl RaftCore {
         self.raft.transfer_leader(target);
     }
 
+    pub fn set_shortcuts(&mut self, peer: u64, are_agreed: bool) {
+        self.raft.set_shortcuts(peer, are_agreed);
+    }
+
+    pub fn has_shortcuts(&self) -> bool {
+        self.raft.has_shortcuts()
+    }
+
     pub fn report_unreachable(&mut self, peer: u64) {
         self.raft.report_unreachable(peer);
     }

@@ -1,5 +1,6 @@
 //! Linearizable reads. All reads that wait at the same time share one read-index request to the leader. A read is
-//! released after this member has applied the returned index.
+//! released after this member has applied the returned index. Rounds may overlap; the response to one also serves all
+//! earlier ones, whose reads began before it.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -8,6 +9,8 @@ use crate::event::Ticket;
 
 /// Time after which a read-index request is sent again.
 const RETRY: Duration = Duration::from_millis(500);
+/// The most rounds in progress.
+const ROUNDS_MAX: usize = 64;
 
 /// A read-index request in progress.
 #[derive(Debug)]
@@ -31,17 +34,24 @@ pub(super) struct RoundResult {
 #[derive(Debug)]
 pub(super) struct ReadIndexQueue {
     timeout: Duration,
-    /// Reads that arrived after the current round began.
+    /// Reads that arrived after the last round began.
     waiting: Vec<Ticket>,
     confirmation_wanted: bool,
-    round: Option<ReadRound>,
+    /// Oldest first.
+    rounds: VecDeque<ReadRound>,
     /// Reads that wait for the applier, by read index.
     confirmed: VecDeque<(u64, Vec<Ticket>)>,
 }
 
 impl ReadIndexQueue {
     pub fn new(timeout: Duration) -> Self {
-        Self { timeout, waiting: Vec::new(), confirmation_wanted: false, round: None, confirmed: VecDeque::new() }
+        Self {
+            timeout,
+            waiting: Vec::new(),
+            confirmation_wanted: false,
+            rounds: VecDeque::new(),
+            confirmed: VecDeque::new(),
+        }
     }
 
     pub fn add(&mut self, ticket: Ticket) {
@@ -50,32 +60,34 @@ impl ReadIndexQueue {
 
     /// Requests a confirmation of the leadership by a round that begins from now on.
     pub fn want_confirmation(&mut self) {
-        self.confirmation_wanted |= self.round.as_ref().is_none_or(|round| !round.confirms);
+        self.confirmation_wanted |= !self.rounds.iter().any(|round| round.confirms);
     }
 
-    /// After a pause, the current round no longer confirms the leadership.
+    /// After a pause, the rounds in progress no longer confirm the leadership.
     pub fn void_confirmation(&mut self) {
-        if let Some(round) = &mut self.round {
+        for round in &mut self.rounds {
             self.confirmation_wanted |= std::mem::take(&mut round.confirms);
         }
     }
 
-    /// Whether a round should begin.
-    pub fn needs_round(&self) -> bool {
-        self.round.is_none() && (self.confirmation_wanted || !self.waiting.is_empty())
+    /// When a round should begin, if those in progress are to be `interval` apart.
+    pub fn next_round_at(&self, interval: impl FnOnce() -> Duration) -> Duration {
+        if self.waiting.is_empty() && !self.confirmation_wanted || self.rounds.len() >= ROUNDS_MAX {
+            return Duration::MAX;
+        }
+        self.rounds.back().map_or(Duration::ZERO, |last| last.started.saturating_add(interval()))
     }
 
     /// Begins a round for all waiting reads.
     pub fn begin(&mut self, id: u64, now: Duration) {
-        assert!(self.round.is_none(), "round {id} would drop the reads of an unfinished one");
         let tickets = std::mem::take(&mut self.waiting);
         let confirms = std::mem::take(&mut self.confirmation_wanted);
-        self.round = Some(ReadRound { id, tickets, started: now, retry_at: now + RETRY, confirms });
+        self.rounds.push_back(ReadRound { id, tickets, started: now, retry_at: now + RETRY, confirms });
     }
 
-    /// The id of the current round, if its request must be repeated now.
+    /// The id of the last round, if its request must be repeated now.
     pub fn retry(&mut self, now: Duration) -> Option<u64> {
-        let round = self.round.as_mut().filter(|round| now >= round.retry_at)?;
+        let round = self.rounds.back_mut().filter(|round| now >= round.retry_at)?;
         round.retry_at = now + RETRY;
         tracing::warn!(
             "sent-request-id" = round.id,
@@ -85,20 +97,22 @@ impl ReadIndexQueue {
         Some(round.id)
     }
 
-    /// The id of the current round, if any, to repeat its request because the leader may have lost it.
+    /// The id of the last round, if any, to repeat its request because the leader may have lost it.
     pub fn repeat_round(&mut self, now: Duration) -> Option<u64> {
-        let round = self.round.as_mut()?;
+        let round = self.rounds.back_mut()?;
         round.retry_at = now + RETRY;
         Some(round.id)
     }
 
-    /// Takes the response to a request. Ignores responses to earlier rounds.
+    /// Takes the response to a request. Ignores responses to finished rounds.
     pub fn finish_round(&mut self, id: u64, index: u64, now: Duration) -> RoundResult {
-        if self.round.as_ref().is_some_and(|round| round.id == id)
-            && let Some(round) = self.round.take()
-        {
-            self.confirmed.push_back((index, round.tickets));
-            return RoundResult { took: now.saturating_sub(round.started), confirms: round.confirms };
+        if let Some(position) = self.rounds.iter().position(|round| round.id == id) {
+            let mut result = RoundResult { took: now.saturating_sub(self.rounds[0].started), confirms: false };
+            for round in self.rounds.drain(..=position) {
+                result.confirms |= round.confirms;
+                self.confirmed.push_back((index, round.tickets));
+            }
+            return result;
         }
         tracing::warn!(
             "received-request-id" = id,
@@ -125,23 +139,25 @@ impl ReadIndexQueue {
         }
     }
 
-    /// Fails the current round after a change of leader. Its reads must be requested again.
+    /// Fails the oldest round after a change of leader. The reads of later ones wait for a new round, as they would in
+    /// etcd, whose rounds don't overlap.
     pub fn fail_round(&mut self) -> Vec<Ticket> {
-        self.round.take().map(|round| round.tickets).unwrap_or_default()
+        let failed = self.rounds.pop_front().map(|round| round.tickets).unwrap_or_default();
+        self.void_confirmation();
+        self.waiting.extend(self.rounds.drain(..).flat_map(|round| round.tickets));
+        failed
     }
 
-    /// Fails the current round if it has timed out.
+    /// Fails the rounds that have timed out.
     pub fn expire(&mut self, now: Duration) -> Vec<Ticket> {
-        match &self.round {
-            Some(round) if now >= round.started + self.timeout => {
-                tracing::warn!(
-                    timeout = ?self.timeout,
-                    "timed out waiting for read index response (local node might have slow network)"
-                );
-                self.fail_round()
-            }
-            _ => Vec::new(),
+        let count = self.rounds.partition_point(|round| now >= round.started + self.timeout);
+        if count > 0 {
+            tracing::warn!(
+                timeout = ?self.timeout,
+                "timed out waiting for read index response (local node might have slow network)"
+            );
         }
+        self.rounds.drain(..count).flat_map(|round| round.tickets).collect()
     }
 
     /// Removes and returns all reads, because the member stops.
@@ -158,6 +174,40 @@ mod tests {
     use super::*;
 
     const SEC: Duration = Duration::from_secs(1);
+
+    impl ReadIndexQueue {
+        fn needs_round(&self) -> bool {
+            self.next_round_at(|| Duration::MAX).is_zero()
+        }
+    }
+
+    /// Three rounds, a second apart, each with the read of its number.
+    fn overlapping() -> ReadIndexQueue {
+        let mut reads = ReadIndexQueue::new(7 * SEC);
+        for number in 0..3 {
+            reads.add(number.into());
+            assert_eq!(reads.next_round_at(|| SEC), SEC * number);
+            reads.begin(100 + u64::from(number), SEC * number);
+        }
+        reads
+    }
+
+    #[test]
+    fn a_response_serves_earlier_rounds_and_no_later_one() {
+        let (mut reads, mut ready) = (overlapping(), Vec::new());
+        reads.finish_round(101, 5, 3 * SEC);
+        reads.release(5, &mut ready);
+        assert_eq!((ready, reads.drain()), (vec![0, 1], vec![2]));
+    }
+
+    #[test]
+    fn overlapping_rounds_fail_one_by_one() {
+        assert_eq!(overlapping().expire(8 * SEC), [0, 1]);
+        let mut reads = overlapping();
+        assert_eq!(reads.fail_round(), [0]);
+        assert!(reads.needs_round());
+        assert_eq!(reads.drain(), [1, 2]);
+    }
 
     #[test]
     fn waiting_reads_share_a_round_and_later_reads_use_the_next() {

@@ -345,7 +345,7 @@ impl Node {
 
     /// Begins a round for the waiting reads. Without a leader the request is lost and repeated later.
     pub(super) fn ask_read_index(&mut self, now: Duration) {
-        if self.reads.needs_round() {
+        if self.reads_due() <= now {
             let id = self.ids.next();
             self.reads.begin(id, now);
             self.core.read_index(id);

@@ -91,6 +91,13 @@ impl SnapshotThrottle {
         self.peers.values().any(|peer| peer.under_way || peer.kept_until.is_some_and(|until| now < until))
     }
 
+    /// Stops keeping the log for the peers that have got their snapshot, and have caught up since.
+    pub fn release_log(&mut self, has_caught_up: impl Fn(u64) -> bool) {
+        for (id, peer) in &mut self.peers {
+            peer.kept_until.take_if(|_| has_caught_up(*id));
+        }
+    }
+
     /// Called when this member is no longer leader.
     pub fn clear(&mut self) {
         self.peers.clear();
@@ -118,7 +125,10 @@ impl Node {
         self.core.report_snapshot(peer, failed);
     }
 
-    pub(super) fn send_held_snapshots(&mut self, now: Duration) {
+    pub(super) fn check_snapshots(&mut self, now: Duration) {
+        // half of the usual entries stay as a margin
+        let near = self.applied.index.saturating_sub(self.config.catch_up_entries / 2);
+        self.snapshots.release_log(|peer| self.core.matched().get(&peer).is_none_or(|matched| *matched >= near));
         let due = self.snapshots.due(now, |peer| self.core.needs_snapshot(peer));
         self.actions.extend(due.into_iter().map(|message| Action::SendSnapshot(Box::new(message))));
     }
@@ -159,6 +169,10 @@ mod tests {
         assert!(snapshots.keep_log(SEC * 50), "under way");
         snapshots.ended(2, false, SEC * 50);
         assert!(snapshots.keep_log(SEC * 79) && !snapshots.keep_log(SEC * 80));
+        snapshots.release_log(|_| false);
+        assert!(snapshots.keep_log(SEC * 50));
+        snapshots.release_log(|peer| peer == 2);
+        assert!(!snapshots.keep_log(SEC * 50), "it has caught up");
         assert!(snapshots.request(to(2), SEC * 50).is_none());
         assert!(snapshots.due(SEC * 51, |_| false).is_empty());
         assert!(snapshots.due(SEC * 52, |_| true).is_empty());

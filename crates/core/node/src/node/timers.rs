@@ -86,7 +86,8 @@ impl Node {
         }
         let turn = self.turn.map_or(Duration::MAX, |turn| turn.at);
         let more_leases = self.timers.more_leases.map_or(Duration::MAX, |(at, _)| at);
-        self.timers.tick.min(self.timers.housekeeping).min(turn).min(more_leases)
+        let rounds = self.proposals_due().min(self.reads_due());
+        self.timers.tick.min(self.timers.housekeeping).min(turn).min(more_leases).min(rounds)
     }
 
     /// Whether a request or task waits for the next result of the applier. If not, the result can be delivered
@@ -144,7 +145,7 @@ impl Node {
         self.expire_requests(at);
         self.expire_transfers(at);
         self.check_slow_disk(at);
-        self.send_held_snapshots(at);
+        self.check_snapshots(at);
         self.check_conf_changes(at);
         self.respond_to_lease_calls(at);
         self.check_unconfirmed_calls(at);

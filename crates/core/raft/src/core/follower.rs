@@ -75,6 +75,7 @@ impl<S: Storage> Raft<S> {
 
     fn forward(&mut self, mut message: Message) {
         message.to = self.leader;
+        self.add_own_term(&mut message);
         // a stale forwarded message can return to the member that sent it
         if message.to != self.id {
             self.send(message);
@@ -100,7 +101,9 @@ impl<S: Storage> Raft<S> {
             return Ok(());
         }
         let prev = EntryId { term: append.log_term, index: append.index };
+        let is_commit_notice = self.is_commit_notice(&append);
         match self.log.maybe_append(prev, append.entries, append.commit)? {
+            Some(_) if is_commit_notice => return Ok(()),
             Some(last) => response.index = last,
             None => {
                 tracing::debug!(

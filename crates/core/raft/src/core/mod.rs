@@ -18,10 +18,13 @@ mod read_index;
 mod read_only;
 mod replicate;
 mod role;
+mod shortcuts;
 mod snapshot;
 mod step;
 mod storage_responses;
 mod validate;
+
+use std::collections::BTreeSet;
 
 use proto::raftpb::{ConfState, Entry, HardState, Message, MessageType};
 
@@ -55,6 +58,8 @@ pub(crate) struct Raft<S> {
     /// The progress of all members. Only kept up to date by the leader; elsewhere only its keys are used.
     progress: ProgressMap,
     is_learner: bool,
+    /// The peers that have agreed to [`shortcuts`].
+    pub(crate) shortcuts: BTreeSet<u64>,
     /// The index of the received snapshot that contained the configuration; 0 = none. Later entries may have changed
     /// it since.
     restored_index: u64,
@@ -96,6 +101,7 @@ impl<S: Storage> Raft<S> {
             members: Configuration::default(),
             progress: ProgressMap::new(),
             is_learner: false,
+            shortcuts: BTreeSet::new(),
             restored_index: 0,
             election_elapsed: 0,
             heartbeat_elapsed: 0,

@@ -25,7 +25,7 @@ impl<S: Storage> Raft<S> {
 
     fn confirm_read(&mut self, request: Message) {
         let index = self.log.committed();
-        if self.config.read_only_option == ReadOnlyOption::LeaseBased {
+        if self.config.read_only_option == ReadOnlyOption::LeaseBased || self.is_confirmed_by_sender(&request) {
             return self.respond_to_read(request, index);
         }
         let id = self.id;

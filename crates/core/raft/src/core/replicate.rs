@@ -61,7 +61,7 @@ impl<S: Storage> Raft<S> {
         append.log_term = prev_term;
         append.commit = committed;
         append.entries = entries;
-        self.send(append);
+        self.send_merged(append);
         true
     }
 

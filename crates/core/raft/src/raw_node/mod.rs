@@ -239,6 +239,25 @@ impl<S: Storage> RawNode<S> {
         }
     }
 
+    /// Says whether a peer has agreed to save messages: merged appends, no response to a mere commit index, and no
+    /// heartbeats for a read that its sender confirms. At first none has.
+    pub fn set_shortcuts(&mut self, peer: u64, are_agreed: bool) {
+        if are_agreed {
+            self.raft.shortcuts.insert(peer);
+        } else {
+            self.raft.shortcuts.remove(&peer);
+        }
+    }
+
+    /// Whether this node's leader has agreed to shortcuts; on a leader, whether any other member has.
+    pub fn has_shortcuts(&self) -> bool {
+        let raft = &self.raft;
+        match raft.role().is_leader() {
+            true => raft.shortcuts.iter().any(|peer| raft.progress().contains_key(peer)),
+            false => raft.shortcuts.contains(&raft.soft_state().leader),
+        }
+    }
+
     /// Reports that the last message to `id` was not delivered.
     pub fn report_unreachable(&mut self, id: u64) {
         self.raft.report_unreachable(id);

@@ -187,6 +187,7 @@ fn exchange_messages_with(binary: &Path, version: Version) {
     let response = etcd.post("/v3/kv/range", r#"{"key":"b3Vycw=="}"#);
     assert!(response.contains(r#""value":"MQ==""#), "{response}");
     peer.host.inspect(|recorded| assert_eq!(recorded.activity.get(&etcd_id), Some(&true)));
+    assert!(!peer.host.wait("a stream of etcd", |recorded| recorded.shortcuts.get(&etcd_id).copied()));
     let granted = etcd.post("/v3/lease/grant", r#"{"TTL":60,"ID":77}"#);
     assert!(granted.contains(r#""ID":"77""#), "{granted}");
     block_on(check_client(&etcd_url, etcd_id, cluster_id(vec![id, etcd_id]), version));

@@ -27,6 +27,7 @@ pub struct Recorded {
     pub unreachable: Vec<u64>,
     pub reports: Vec<(u64, bool)>,
     pub activity: BTreeMap<u64, bool>,
+    pub shortcuts: BTreeMap<u64, bool>,
     pub process_ended: BTreeSet<u64>,
     pub removed_self: bool,
     /// Databases that were received completely, and the number of the others.
@@ -156,6 +157,9 @@ impl Host for HostHandle {
     fn activity(&self, peer: u64, connected: bool) {
         let before = self.0.record(|recorded| recorded.activity.insert(peer, connected));
         assert_ne!(before.unwrap_or(false), connected, "told once for each change");
+    }
+    fn shortcuts(&self, peer: u64, are_agreed: bool) {
+        self.0.record(|recorded| recorded.shortcuts.insert(peer, are_agreed));
     }
     fn process_ended(&self, peer: u64) {
         self.0.record(|recorded| recorded.process_ended.insert(peer));

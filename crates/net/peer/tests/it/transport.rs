@@ -254,3 +254,9 @@ fn idle_streams_carry_link_heartbeats() {
         }
     }
 }
+
+#[test]
+fn members_agree_to_shortcuts() {
+    let peers = TestPeer::cluster(&[1, 2]);
+    assert!(peers[0].host.wait("a stream of the other", |recorded| recorded.shortcuts.get(&2).copied()));
+}

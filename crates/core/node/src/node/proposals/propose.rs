@@ -131,6 +131,7 @@ impl Node {
             self.proposals.hold(HeldRequest::Request(proposal), now);
         } else {
             self.in_flight_bytes += proposal.data.len();
+            self.next_round.bytes += proposal.data.len();
             self.batch.push((proposal, now));
         }
     }
@@ -177,6 +178,13 @@ impl Node {
 
     /// Passes the collected proposals to raft, many entries at a time.
     pub(in crate::node) fn propose_batch(&mut self) {
+        (self.next_round.bytes, self.next_round.previous_began) = (0, self.now);
+        for message in self.next_round.forwarded.drain(..) {
+            // a proposal is forwarded only once
+            if self.core.is_leader() {
+                self.core.step_peer(message);
+            }
+        }
         let batch = std::mem::take(&mut self.batch);
         let mut rest = batch.into_iter().peekable();
         while rest.peek().is_some() {

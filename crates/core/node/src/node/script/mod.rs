@@ -144,6 +144,11 @@ impl ScriptRunner {
                 let peer = case.parsed("peer").unwrap_or(0);
                 self.handle(Event::PeerActivity { peer, connected: case.arg("lost").is_none() });
             }
+            "shortcuts" => {
+                for peer in case.parsed_list("peers") {
+                    self.handle(Event::PeerShortcuts { peer, are_agreed: case.arg("off").is_none() });
+                }
+            }
             "gone" => self.handle(Event::PeerProcessEnded { peer: case.parsed("peer").unwrap_or(0) }),
             "promote" => {
                 let node_id = case.parsed("id").unwrap_or(0);

@@ -82,6 +82,9 @@ pub fn message_text(message: &Message) -> String {
     if !message.entries.is_empty() {
         write!(line, " entries={}", message.entries.len()).expect("writing to a string cannot fail");
     }
+    if kind == "MsgReadIndex" && message.log_term > 0 {
+        write!(line, " log-term={}", message.log_term).expect("writing to a string cannot fail");
+    }
     if message.reject {
         line.push_str(" reject");
     }

@@ -78,7 +78,9 @@ impl Member {
         let conf_state = metadata.conf_state.unwrap_or_default();
         self.state = StateMachine { index: metadata.index, hash, conf_state, outdated: false };
         let config = Config { applied: metadata.index, ..self.config.clone() };
-        self.raw = Some(RawNode::new(config, self.disk.clone()).expect("a disk to start from"));
+        let raw = self.raw.insert(RawNode::new(config, self.disk.clone()).expect("a disk to start from"));
+        // also where the other side believes otherwise
+        (1..10).for_each(|peer| raw.set_shortcuts(peer, !(peer + self.config.id + metadata.index).is_multiple_of(3)));
     }
 
     /// Loses all volatile state, and if `lose_unsynced` also unsynced writes.
