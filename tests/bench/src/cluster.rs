@@ -25,10 +25,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Larger than the databases of all sweeps.
 const QUOTA: &str = "--quota-backend-bytes=68719476736";
 const PORTS_PER_MEMBER: u16 = 2;
-/// Runs a program with syncs of about 2 ms. Unlike a preloaded library it also slows Go programs, and with `-D` the
-/// program keeps the process ID.
-const SLOW_SYNCS: &str =
-    "strace -D -f -qq -o /dev/null --seccomp-bpf -e trace=fdatasync -e inject=fdatasync:delay_exit=1700";
 
 /// A program to measure.
 #[derive(Clone, Debug)]
@@ -331,7 +327,9 @@ fn peer_ports(members: u16, port: u16) -> Vec<u16> {
 fn with_slow_syncs(binary: &Path, folder: &Path) -> Result<PathBuf, BoxError> {
     let script = folder.join("slow");
     std::os::unix::fs::symlink(std::path::absolute(binary)?, folder.join("slow-program"))?;
-    std::fs::write(&script, format!("#!/bin/sh\nexec {SLOW_SYNCS} \"$0-program\" \"$@\"\n"))?;
+    std::os::unix::fs::symlink(std::env::current_exe()?, folder.join("slow-bench"))?;
+    let subcommand = crate::slow_syncs::EXEC;
+    std::fs::write(&script, format!("#!/bin/sh\nexec \"$0-bench\" {subcommand} -- \"$0-program\" \"$@\"\n"))?;
     std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o755))?;
     Ok(script)
 }

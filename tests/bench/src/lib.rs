@@ -25,6 +25,7 @@ pub mod plot;
 mod priority;
 mod quiet_disk;
 pub mod rows;
+pub mod slow_syncs;
 pub mod sweep;
 pub mod table;
 pub mod usage;

@@ -11,6 +11,7 @@ use bench::load::{self, Load, Pace, Until};
 use bench::measurement::{Kubernetes, Measurement, SharedDatabase};
 use bench::overload::{fairness, lists};
 use bench::rows::{self, Sizes, compare};
+use bench::slow_syncs;
 use bench::sweep;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use std::path::Path;
@@ -143,6 +144,8 @@ fn command() -> Command {
         .about("Measures etcd servers under load")
         .subcommand_required(true)
         .subcommands([run, compare, sweep, plot, auth, kubernetes, database, overload, fairness, echo])
+        .subcommand(Command::new(slow_syncs::EXEC).hide(true).arg(Arg::new("words").num_args(1..)))
+        .subcommand(Command::new(slow_syncs::SUPERVISE).hide(true))
 }
 
 fn number<T: std::str::FromStr>(matches: &ArgMatches, name: &str) -> Result<T, BoxError> {
@@ -355,6 +358,8 @@ fn main() -> Result<ExitCode, BoxError> {
         Some(("overload", matches)) => return runtime.block_on(overload(matches)).map(exit_code),
         Some(("fairness", matches)) => return runtime.block_on(fair_share(matches)).map(exit_code),
         Some(("echo", matches)) => bench::echo::serve(number(matches, "port")?)?,
+        Some((slow_syncs::EXEC, matches)) => slow_syncs::exec(matches.get_many("words").unwrap_or_default())?,
+        Some((slow_syncs::SUPERVISE, _)) => slow_syncs::supervise()?,
         _ => return Err("run, compare, sweep, plot, auth, kubernetes, database, overload, fairness or echo".into()),
     }
     Ok(ExitCode::SUCCESS)

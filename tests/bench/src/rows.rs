@@ -55,10 +55,11 @@ const ROWS: [(&str, Row); 28] = [
 ];
 
 /// The rows with etcd's `benchmark` on loopback: the cluster, the call, the clients, and the number of calls.
-const BENCHMARK_ROWS: [(&str, Setup, Call, u64, u64); 9] = [
+const BENCHMARK_ROWS: [(&str, Setup, Call, u64, u64); 10] = [
     ("three-put-100", Setup::plain(3), Call::Put, 100, 20_000),
     ("three-put-1000", Setup::plain(3), Call::Put, 1000, 30_000),
     ("three-range-100", Setup::plain(3), Call::Range, 100, 30_000),
+    ("three-local-range-100", Setup::plain(3), Call::LocalRange, 100, 30_000),
     ("three-put-1", Setup::plain(3), Call::Put, 1, 2000),
     ("three-put-100-tls", Setup::tls(3), Call::Put, 100, 20_000),
     ("three-range-100-tls", Setup::tls(3), Call::Range, 100, 30_000),

@@ -451,7 +451,7 @@ fn figures() -> Vec<Suite> {
             "{debug}/e2e failover --ours {release} {3.5.1} --rounds 4 --no-verdict",
         ),
         suite("bench", "figures: throughput, latency and memory, compared with etcd")
-            .needs(&[Disk, Installed("references"), Installed("benchmark"), Program("strace")])
+            .needs(&[Disk, Installed("references"), Installed("benchmark")])
             .full(
                 1800,
                 Alone,

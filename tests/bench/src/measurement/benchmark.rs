@@ -20,6 +20,8 @@ pub enum Call {
     Put,
     /// A linearizable read of one key.
     Range,
+    /// A serializable one. No other member takes part, so it shows what the way to the client alone costs.
+    LocalRange,
     /// A put that all watches receive.
     Watch,
 }
@@ -47,7 +49,7 @@ pub struct Benchmark {
 impl Benchmark {
     pub async fn run(self, target: &Target, port: u16) -> Result<Figures, BoxError> {
         let cluster = Cluster::start_with(target, self.setup, port).await?;
-        if self.call == Call::Range {
+        if matches!(self.call, Call::Range | Call::LocalRange) {
             let (connection, value) = (Connection::open(cluster.url()).await?, vec![b'v'; 256].into());
             let put = PutRequest { key: KEY.into(), value, ..PutRequest::default() };
             connection.call(&connection.route("/etcdserverpb.KV/Put")?, &put).await?;
@@ -73,10 +75,14 @@ impl Benchmark {
         Ok(figures)
     }
 
-    /// The least time of a call. The leader syncs while its followers do.
+    /// The least time of a call. The leader syncs while its followers do. A follower that asks it for a read index
+    /// makes a quorum with it.
     fn limit(self, sync: Duration, round_trip: Duration) -> Duration {
-        let round_trips = if self.endpoints == Endpoints::Follower { 2 } else { 1 };
-        round_trip * round_trips + if self.call == Call::Range { Duration::ZERO } else { sync }
+        match (self.call, self.endpoints) {
+            (Call::Range, _) => round_trip,
+            (_, Endpoints::Follower) => 2 * round_trip + sync,
+            _ => round_trip + sync,
+        }
     }
 
     fn words(self, cluster: &Cluster) -> String {
@@ -92,6 +98,7 @@ impl Benchmark {
                 format!("put --total={calls} --rate={rate} --val-size=256 --key-space-size=10000 --sequential-keys")
             }
             Call::Range => format!("range --total={calls} --rate={rate} {KEY}"),
+            Call::LocalRange => format!("range --consistency=s --total={calls} --rate={rate} {KEY}"),
             Call::Watch => format!("watch --put-total={calls} --put-rate={rate}"),
         };
         format!("{call} --precise --endpoints={} --clients={clients} --conns={}", urls.join(","), clients.div_ceil(10))
