@@ -219,6 +219,19 @@ async fn seen(answers: &mut Streaming<WatchResponse>) -> Bytes {
 }
 
 #[tokio::test]
+async fn a_watch_that_needs_a_leader_waits_for_the_election_after_the_leaders_end() {
+    // The first campaign begins a quarter of a heartbeat after the kill.
+    let mut cluster = Cluster::form("elects", &["--heartbeat-interval=1000", "--election-timeout=5000"]).await;
+    let leader = cluster.leader().await;
+    let rest = (leader + 1) % 3;
+    cluster.take(leader).kill();
+    cluster.server(rest).writes("lost leader").await;
+    let mut answers = watch(&cluster, rest, true).await;
+    cluster.put(rest, "a", "1").await.expect("put");
+    assert_eq!(seen(&mut answers).await, "1");
+}
+
+#[tokio::test]
 async fn a_stream_that_needs_a_leader_ends_without_one_and_others_stay() {
     let cluster = Cluster::form("cut", &[]).await;
     let rest = (cluster.leader().await + 1) % 3;

@@ -5,7 +5,6 @@
 
 use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::ids::{IdHasher, mix};
@@ -19,11 +18,13 @@ const ENTRY_BYTES: usize = 128;
 
 pub(crate) struct Cache {
     shards: Vec<Mutex<Shard>>,
-    hits: AtomicU64,
-    misses: AtomicU64,
 }
 
+#[derive(Default)]
+#[repr(align(64))]
 struct Shard {
+    hits: u64,
+    misses: u64,
     capacity: usize,
     used: usize,
     positions: HashMap<u64, usize, BuildHasherDefault<IdHasher>>,
@@ -40,14 +41,8 @@ impl Cache {
     pub(crate) fn new(capacity_bytes: usize) -> Cache {
         let shards = (capacity_bytes / SHARD_BYTES_MIN).clamp(1, SHARDS_MAX);
         let capacity = capacity_bytes / shards;
-        let shard = || {
-            Mutex::new(Shard { capacity, used: 0, positions: HashMap::default(), entries: Vec::new(), clock_hand: 0 })
-        };
-        Cache {
-            shards: std::iter::repeat_with(shard).take(shards).collect(),
-            hits: AtomicU64::new(0),
-            misses: AtomicU64::new(0),
-        }
+        let shard = || Mutex::new(Shard { capacity, ..Shard::default() });
+        Cache { shards: std::iter::repeat_with(shard).take(shards).collect() }
     }
 
     fn shard(&self, id: u64) -> MutexGuard<'_, Shard> {
@@ -63,8 +58,7 @@ impl Cache {
             entry.recent = true;
             entry.page.clone()
         });
-        drop(shard);
-        if found.is_some() { &self.hits } else { &self.misses }.fetch_add(1, Relaxed);
+        *if found.is_some() { &mut shard.hits } else { &mut shard.misses } += 1;
         found
     }
 
@@ -76,15 +70,19 @@ impl Cache {
     }
 
     pub(crate) fn hits(&self) -> u64 {
-        self.hits.load(Relaxed)
+        self.shards().map(|shard| shard.hits).sum()
     }
 
     pub(crate) fn misses(&self) -> u64 {
-        self.misses.load(Relaxed)
+        self.shards().map(|shard| shard.misses).sum()
     }
 
     pub(crate) fn used_bytes(&self) -> usize {
-        self.shards.iter().map(|shard| shard.lock().unwrap_or_else(PoisonError::into_inner).used).sum()
+        self.shards().map(|shard| shard.used).sum()
+    }
+
+    fn shards(&self) -> impl Iterator<Item = MutexGuard<'_, Shard>> {
+        self.shards.iter().map(|shard| shard.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 

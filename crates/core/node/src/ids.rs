@@ -1,5 +1,6 @@
 //! Ids of members and clusters, derived from URLs and token, and ids of requests.
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use sha1::{Digest, Sha1};
@@ -63,9 +64,13 @@ impl RequestIds {
 
     /// The next id; never 0.
     pub fn next(&self) -> u64 {
-        let count = self.counter.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
-        let id = self.prefix | (count & COUNTER_MASK);
-        if id == 0 { self.next() } else { id }
+        self.take(1).start
+    }
+
+    /// So many consecutive ids.
+    pub fn take(&self, count: u64) -> Range<u64> {
+        let first = (self.counter.fetch_add(count, Ordering::Relaxed) & COUNTER_MASK) + 1;
+        if first + count > COUNTER_MASK { self.take(count) } else { self.prefix + first..self.prefix + first + count }
     }
 }
 
@@ -97,6 +102,7 @@ mod tests {
         let id = ids.next();
         assert_eq!(id & 0xff, 2);
         assert!(ids.is_own(id));
+        assert_eq!((ids.take(3), ids.next()), (id + 1..id + 4, id + 4));
         assert!(!RequestIds::new(0xabcd_1234, 0x01_0203_0406).is_own(id), "of an earlier process");
         assert!(!RequestIds::new(0xabcd_1235, 0).is_own(id), "of another member");
     }

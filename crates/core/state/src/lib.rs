@@ -35,6 +35,6 @@ pub use command::Command;
 pub use error::{ApplyError, Error, Result};
 pub use key_request::{EntryRequest, KeyRequest};
 pub use options::{StateOptions, V2Snapshot};
-pub use reader::{StateReader, StateView};
+pub use reader::{LocalReader, StateReader, StateView};
 pub use state::State;
 pub use versions::Version;

@@ -1,7 +1,7 @@
 //! Consistent views of the state for any thread.
 
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use mvcc::{Bucket, EntryId, HashRule, View};
 use proto::etcdserverpb as pb;
@@ -38,26 +38,67 @@ pub(crate) struct PublishedState {
 /// Returns views of the published state. Cheap to clone and usable on any thread.
 #[derive(Clone)]
 pub struct StateReader {
-    published: Arc<Mutex<Arc<PublishedState>>>,
+    published: Arc<Mutex<Published>>,
+}
+
+struct Published {
+    state: Arc<PublishedState>,
+    /// The places that hold a copy of `state`.
+    copies: Vec<Arc<LocalCopy>>,
+}
+
+/// Locked after [`Published`], or alone.
+#[derive(Default)]
+#[repr(align(128))]
+struct LocalCopy(Mutex<Option<StateView>>);
+
+/// Returns the same views as its [`StateReader`], for a thread that takes many. Only the first one of each state
+/// touches a lock or a reference count that other threads use.
+pub struct LocalReader {
+    reader: StateReader,
+    copy: Arc<LocalCopy>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl StateReader {
-    pub(crate) fn new(published: PublishedState) -> StateReader {
-        StateReader { published: Arc::new(Mutex::new(Arc::new(published))) }
+    pub(crate) fn new(state: PublishedState) -> StateReader {
+        StateReader { published: Arc::new(Mutex::new(Published { state: Arc::new(state), copies: Vec::new() })) }
     }
 
-    pub(crate) fn set(&self, published: PublishedState) {
-        let next = Arc::new(published);
-        let mut place = self.published.lock().unwrap_or_else(PoisonError::into_inner);
-        let last = std::mem::replace(&mut *place, next);
+    /// No thread sees the new state before all copies of the old one are gone.
+    pub(crate) fn set(&self, state: PublishedState) {
+        let next = Arc::new(state);
+        let mut published = lock(&self.published);
+        let last = std::mem::replace(&mut published.state, next);
+        published.copies.drain(..).for_each(|copy| *lock(&copy.0) = None);
         // drops the old state outside the lock, because that may free much memory
-        drop(place);
+        drop(published);
         drop(last);
     }
 
     /// The newest published state, in O(1).
     pub fn view(&self) -> StateView {
-        StateView(self.published.lock().unwrap_or_else(PoisonError::into_inner).clone())
+        StateView(lock(&self.published).state.clone())
+    }
+
+    pub fn local(&self) -> LocalReader {
+        LocalReader { reader: self.clone(), copy: Arc::default() }
+    }
+}
+
+impl LocalReader {
+    pub fn view(&self) -> StateView {
+        if let Some(view) = &*lock(&self.copy.0) {
+            return view.clone();
+        }
+        let mut published = lock(&self.reader.published);
+        let PublishedState { kv, tables, release } = &*published.state;
+        let state = PublishedState { kv: kv.snapshot(), tables: tables.clone(), release: *release };
+        published.copies.push(self.copy.clone());
+        lock(&self.copy.0).insert(StateView(Arc::new(state))).clone()
     }
 }
 

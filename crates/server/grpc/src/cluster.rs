@@ -48,7 +48,7 @@ pub async fn change(
     node_id: u64,
     context: Option<ChangeContext>,
 ) -> Result<Changed, Failure> {
-    let ticket = handle.shared.next_id();
+    let ticket = handle.next_ticket();
     let context = context.map_or_else(Bytes::new, |context| context.to_json().into());
     let change = ConfChange { id: ticket, change_type: kind as i32, node_id, context };
     let mut pending = PendingChange { handle, change: Some(ticket) };

@@ -105,7 +105,7 @@ impl Services {
 
     /// Answers one gRPC request.
     pub fn serve(
-        &self,
+        self: &Arc<Self>,
         request: http::Request<RequestBody>,
         peer: &Arc<ConnectionState>,
         deadline: Deadline,
@@ -124,7 +124,7 @@ impl Services {
     }
 
     /// Dispatches a call. If the client compresses its messages, decompresses the request and compresses the response.
-    fn dispatch(&self, mut request: http::Request<RequestBody>, call: Call) -> ResponseFuture {
+    fn dispatch(self: &Arc<Self>, mut request: http::Request<RequestBody>, call: Call) -> ResponseFuture {
         let unlogged = Unlogged::of(&call);
         let audited = |response| match unlogged {
             Some(unlogged) => unlogged.gate(response),
@@ -144,8 +144,19 @@ impl Services {
         Box::pin(async move { response.await.map(|response| response_body::pack(response, &peer.account)) })
     }
 
-    fn admit(&self, request: handlers::HttpRequest, call: Call) -> ResponseFuture {
+    fn admit(self: &Arc<Self>, request: handlers::HttpRequest, call: Call) -> ResponseFuture {
         match admission::admit_method(&self.handle, call.method()) {
+            // The clients of a leader that has ended arrive just during the election, and a refusal would end their
+            // watches for good. Members of etcd still believe in the old leader then.
+            Ok(())
+                if call.method().flow() != Flow::Unary && admission::lacks_leader(&self.handle, request.headers()) =>
+            {
+                let services = self.clone();
+                Box::pin(async move {
+                    services.handle.election_ended().await;
+                    services.call_handler(request, call).await
+                })
+            }
             Ok(()) => self.call_handler(request, call),
             Err(refusal) => Box::pin(std::future::ready(Ok(refused(refusal, call)))),
         }

@@ -10,13 +10,14 @@ use super::replies::{PendingReplies, Reply};
 use crate::monitor::v2_stats::V2Stats;
 use ::peer::Transport;
 use node::{Action, Event, Node, Role, Status, Ticket, VersionReport};
+use proto::raftpb::Message;
 use runtime::clock::Clock;
 use runtime::combiner::{Combiner, Next, Runner, Worker};
 use runtime::fatal;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use telemetry::metrics::Metrics;
 use tokio::sync::watch;
 
@@ -27,8 +28,10 @@ const BATCH_MAX: usize = 4096;
 #[derive(Debug)]
 pub struct SharedStatus {
     status: Mutex<Status>,
-    /// Apart from the lock, since every call reads it.
+    /// Apart from the lock, since every call may read them.
     is_learner: AtomicBool,
+    has_leader: AtomicBool,
+    leader_lost_at: Mutex<Option<Instant>>,
 }
 
 /// The life cycle of the member.
@@ -66,7 +69,12 @@ pub struct DriverLinks {
 impl SharedStatus {
     pub fn new(status: Status) -> Arc<SharedStatus> {
         let is_learner = AtomicBool::new(status.role == Role::Learner);
-        Arc::new(SharedStatus { status: Mutex::new(status), is_learner })
+        Arc::new(SharedStatus {
+            status: Mutex::new(status),
+            is_learner,
+            has_leader: AtomicBool::new(status.leader != 0),
+            leader_lost_at: Mutex::default(),
+        })
     }
 
     pub fn get(&self) -> Status {
@@ -78,7 +86,20 @@ impl SharedStatus {
         self.is_learner.load(Ordering::Relaxed)
     }
 
+    pub fn has_leader(&self) -> bool {
+        self.has_leader.load(Ordering::Relaxed)
+    }
+
+    /// When the member last lost a leader.
+    pub fn leader_lost_at(&self) -> Option<Instant> {
+        *self.leader_lost_at.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn set(&self, status: Status) {
+        if status.leader == 0 && self.has_leader() {
+            *self.leader_lost_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        }
+        self.has_leader.store(status.leader != 0, Ordering::Relaxed);
         self.is_learner.store(status.role == Role::Learner, Ordering::Relaxed);
         *self.status.lock().unwrap_or_else(PoisonError::into_inner) = status;
     }
@@ -142,6 +163,7 @@ fn carry_out_all(node: &mut Node, links: &DriverLinks, counters: &mut StatusCoun
     links.status.set(status);
     counters.count(status, &links.metrics);
     let mut replies = Vec::new();
+    let mut outgoing = Vec::new();
     let mut stopped = None;
     let mut durable = None;
     while let Some(action) = node.next_action() {
@@ -162,12 +184,16 @@ fn carry_out_all(node: &mut Node, links: &DriverLinks, counters: &mut StatusCoun
                     if matches!(action, Action::Send(_)) && node.status().role != Role::Leader
                 );
                 counters.watch(&action, links);
-                carry_out(action, links, &mut replies);
+                carry_out(action, links, &mut replies, &mut outgoing);
             }
         }
     }
     if let Some(commit) = durable {
         drop(links.applier.push(ApplierMessage::Durable { commit }));
+    }
+    // All at once, so that the transport can leave out all acknowledgements but the last.
+    if !outgoing.is_empty() {
+        links.transport.send(outgoing);
     }
     if !replies.is_empty() {
         links.pending_replies.deliver(replies);
@@ -189,7 +215,7 @@ fn sends(action: &Action, node: &Node) -> bool {
     }
 }
 
-fn carry_out(action: Action, links: &DriverLinks, replies: &mut Vec<(Ticket, Reply)>) {
+fn carry_out(action: Action, links: &DriverLinks, replies: &mut Vec<(Ticket, Reply)>, outgoing: &mut Vec<Message>) {
     // A receiver is gone only when its thread has failed, which stops the process.
     match action {
         Action::Persist(batch) => hand_to_log(links, LogMessage::Batch(batch)),
@@ -197,7 +223,8 @@ fn carry_out(action: Action, links: &DriverLinks, replies: &mut Vec<(Ticket, Rep
         Action::ReadReady(tickets) => replies.extend(tickets.into_iter().map(|ticket| (ticket, Reply::ReadReady))),
         Action::Published => drop(links.phase.send_replace(Phase::Ready)),
         Action::Purge => drop(links.purge.send(())),
-        Action::Send(messages) => links.transport.send(messages),
+        Action::Send(messages) if outgoing.is_empty() => *outgoing = messages,
+        Action::Send(messages) => outgoing.extend(messages),
         Action::SendSnapshot(message) => drop(links.applier.push(ApplierMessage::SendSnapshot(message))),
         Action::FetchVersions => {
             let inbox = links.inbox.clone();

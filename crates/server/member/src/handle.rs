@@ -4,24 +4,25 @@ use super::active_calls::ActiveCalls;
 use super::applier::ApplierMessage;
 use super::context::MemberContext;
 use super::failure::Failure;
+use super::outbox::Outbox;
 use super::replies::Reply;
 use super::watch::hub::WatchHub;
 use super::watch::key_watchers::KeyWatchers;
 use ::peer::PeerClient;
 use bytes::Bytes;
 use config::Gate;
-use node::{Event, NodeResponse, Proposal, ProposalKind, Ticket};
+use node::{Event, Proposal, ProposalKind, Ticket};
 use overload::semaphore::{Capacity, FairSemaphore};
 use proto::errors::ClientError;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest, RequestHeader, ResponseHeader};
 use state::command::Caller;
-use state::{ApplyError, EntryRequest, StateView};
-use std::sync::{Arc, Mutex, PoisonError};
+use state::{ApplyError, EntryRequest, LocalReader, StateView};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use telemetry::logging::lines::{self, DatabaseSize};
 use telemetry::metrics::Op;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 /// Election timeouts without a leader after which streams that require one are cancelled.
@@ -31,29 +32,16 @@ const LEADERLESS_TIMEOUTS_MAX: u32 = 3;
 #[derive(Clone)]
 pub struct MemberHandle {
     pub shared: Arc<MemberContext>,
-    number: usize,
-    /// Events that are sent together: waking the driver for each would cost more than most of them.
-    outgoing: Arc<Mutex<Vec<Event>>>,
-    reads: Arc<Mutex<ReadRounds>>,
+    /// The number of its thread.
+    pub number: usize,
+    outbox: Arc<Outbox>,
+    reader: Arc<LocalReader>,
     pub active_calls: ActiveCalls,
     /// The large responses of this thread take turns to send a piece.
     pub piece_turns: FairSemaphore,
     pub key_watchers: KeyWatchers,
     pub watch_hub: WatchHub,
     stop: watch::Receiver<bool>,
-}
-
-/// While rounds are longer than this, reads don't wait for the end of the current one before they ask for the next. The
-/// member has such rounds too, so a read would otherwise wait for twice as many round trips or timeouts as in etcd.
-const MERGED_ROUND_MAX: Duration = Duration::from_millis(1);
-
-/// The linearizable reads of one thread. One read index serves all that wait when it is requested; reads that arrive
-/// during a round wait for the next one.
-#[derive(Default)]
-struct ReadRounds {
-    waiting: Vec<oneshot::Sender<Result<(), ClientError>>>,
-    /// When the last round in progress began.
-    round_began: Option<Instant>,
 }
 
 impl MemberHandle {
@@ -64,12 +52,13 @@ impl MemberHandle {
         key_watchers: KeyWatchers,
         stop: watch::Receiver<bool>,
     ) -> MemberHandle {
+        let active_calls = ActiveCalls::default();
         MemberHandle {
+            outbox: Outbox::new(shared.clone(), number, active_calls.clone()),
+            reader: Arc::new(shared.published.reader.local()),
             shared,
             number,
-            outgoing: Arc::default(),
-            reads: Arc::default(),
-            active_calls: ActiveCalls::default(),
+            active_calls,
             piece_turns: FairSemaphore::new(Capacity::Total(1)),
             key_watchers,
             watch_hub,
@@ -100,6 +89,15 @@ impl MemberHandle {
         std::future::pending().await
     }
 
+    /// Resolves when there is a leader, or when the last one has been gone for an election timeout.
+    pub async fn election_ended(&self) {
+        let (status, mut leader) = (&self.shared.published.status, self.shared.published.leader.clone());
+        let Some(lost_at) = status.leader_lost_at() else { return };
+        let end = lost_at + self.shared.settings.limits.election_timeout;
+        // The status changes before the channel does.
+        drop(tokio::time::timeout_at(end.into(), leader.wait_for(|_| status.has_leader())).await);
+    }
+
     /// Waits for `work`, or fails with `Stopped` if the process is asked to end first.
     pub async fn unless_stopped<T>(&self, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
         tokio::select! {
@@ -108,26 +106,14 @@ impl MemberHandle {
         }
     }
 
-    /// Queues an event that leaves with the others of this turn of the runtime.
-    fn send(&self, event: Event) -> Result<(), ClientError> {
-        self.shared.queues.inbox.reserve()?;
-        let mut outgoing = self.outgoing.lock().unwrap_or_else(PoisonError::into_inner);
-        outgoing.push(event);
-        if outgoing.len() == 1 {
-            tokio::spawn(dispatch(self.outgoing.clone(), self.shared.clone(), self.active_calls.clone()));
-        }
-        Ok(())
+    /// A number that no other request of this member has.
+    pub fn next_ticket(&self) -> Ticket {
+        self.outbox.next_ticket()
     }
 
     /// Sends an event and waits for the reply to `ticket`.
-    pub async fn ask(&self, ticket: Ticket, event: Event) -> Result<Reply, ClientError> {
-        let waiting = self.shared.queues.pending_replies.wait(self.number, ticket);
-        self.send(event)?;
-        match waiting.await {
-            Some(Reply::Node(NodeResponse::Failed(error))) => Err(error),
-            Some(reply) => Ok(reply),
-            None => Err(ClientError::Stopped),
-        }
+    pub fn ask(&self, ticket: Ticket, event: Event) -> impl Future<Output = Result<Reply, ClientError>> {
+        self.outbox.ask(ticket, event)
     }
 
     /// Proposes a request for `caller` and waits until it is applied. `fill` sets the field of the request; the header
@@ -139,7 +125,7 @@ impl MemberHandle {
         fill: impl FnOnce(&mut R),
     ) -> Result<(state::ApplyResponse, Bytes), Failure> {
         let began = Instant::now();
-        let ticket = self.shared.next_id();
+        let ticket = self.next_ticket();
         let data = encode(ticket, caller, fill);
         if data.len() > self.shared.settings.limits.request_bytes_max {
             self.shared.metrics.requests.observe(op, true, began.elapsed());
@@ -212,7 +198,7 @@ impl MemberHandle {
         let (began, _running) = (Instant::now(), self.shared.gauges.defragmenting());
         let before = self.database_size();
         lines::defragmenting(&self.shared.settings.database, before);
-        let ticket = self.shared.next_id();
+        let ticket = self.next_ticket();
         match self.ask_applier(ticket, ApplierMessage::Defragment(ticket)).await? {
             Reply::Applied(Ok(_)) => {
                 self.shared.metrics.backend_defrag.observe(began.elapsed());
@@ -234,7 +220,7 @@ impl MemberHandle {
 
     /// The database as of the last entry applied now.
     pub async fn snapshot_source(&self) -> Result<mvcc::SnapshotSource, Failure> {
-        let ticket = self.shared.next_id();
+        let ticket = self.next_ticket();
         match self.ask_applier(ticket, ApplierMessage::Snapshot(ticket)).await? {
             Reply::Snapshot(source) => Ok(source),
             Reply::Applied(Err(failure)) => Err(Failure::Other(failure.to_string())),
@@ -243,57 +229,13 @@ impl MemberHandle {
     }
 
     /// Waits until a view taken afterwards is linearizable.
-    pub async fn read_index(&self) -> Result<(), ClientError> {
-        let (sender, receiver) = oneshot::channel();
-        let start = {
-            let mut reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
-            reads.waiting.push(sender);
-            let starts = reads.round_began.is_none_or(|began| began.elapsed() > MERGED_ROUND_MAX);
-            if starts {
-                reads.round_began = Some(Instant::now());
-            }
-            starts
-        };
-        if start {
-            tokio::spawn(self.clone().read_rounds());
-        }
-        receiver.await.unwrap_or(Err(ClientError::Stopped))
-    }
-
-    /// Requests read indexes, one round after the other, until no read waits.
-    async fn read_rounds(self) {
-        loop {
-            let mut waiting = {
-                let mut reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
-                reads.round_began = (!reads.waiting.is_empty()).then(Instant::now);
-                std::mem::take(&mut reads.waiting)
-            };
-            if waiting.is_empty() {
-                return;
-            }
-            let ticket = self.shared.next_id();
-            let began = Instant::now();
-            let outcome = self.ask(ticket, Event::ReadIndex { ticket }).await.map(|_| ());
-            if let Some(slow) = self.shared.settings.limits.slow(began.elapsed(), Duration::ZERO) {
-                slow.log_read_round();
-            }
-            if outcome == Err(ClientError::Timeout) {
-                let mut reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
-                // Without a newer round, the rest arrived within MERGED_ROUND_MAX and has waited nearly as long.
-                if reads.round_began.is_some_and(|newest| newest <= began) {
-                    waiting.append(&mut reads.waiting);
-                }
-            }
-            for sender in waiting {
-                // The reader may have given up.
-                let _gone = sender.send(outcome);
-            }
-        }
+    pub fn read_index(&self) -> impl Future<Output = Result<(), ClientError>> {
+        self.outbox.read_index()
     }
 
     /// The newest published state.
     pub fn view(&self) -> StateView {
-        self.shared.published.reader.view()
+        self.reader.view()
     }
 
     /// The header of a response from this view.
@@ -313,14 +255,6 @@ impl MemberHandle {
             header.member_id = self.shared.identity.member_id;
         }
     }
-}
-
-/// Waits until the thread has run all tasks that are ready, then sends the events that they have queued.
-async fn dispatch(outgoing: Arc<Mutex<Vec<Event>>>, shared: Arc<MemberContext>, active_calls: ActiveCalls) {
-    tokio::task::yield_now().await;
-    let events = std::mem::take(&mut *outgoing.lock().unwrap_or_else(PoisonError::into_inner));
-    // If the driver has ended, the pending replies resolve to an error.
-    let _ended = shared.queues.inbox.submit_requests(events, active_calls.is_one());
 }
 
 /// The label `success` of the request metric: the proposal entered the log, whatever its outcome there. `None` if it

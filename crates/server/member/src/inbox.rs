@@ -152,23 +152,20 @@ pub fn inbox(downstream: Downstream) -> (Inbox, DriverQueue) {
 }
 
 impl Inbox {
-    /// Reserves space for a request of [`Inbox::submit_requests`]. Errs with "too many requests" if the inbox is full.
-    pub fn reserve(&self) -> Result<(), ClientError> {
-        let requests = &self.queued.requests;
-        if requests.fetch_add(1, Ordering::Relaxed) >= REQUESTS_MAX {
-            requests.fetch_sub(1, Ordering::Relaxed);
-            return Err(ClientError::RequestTooManyRequests);
-        }
-        Ok(())
+    /// Errs with "too many requests" if the inbox is full, together with those that the thread has not submitted yet.
+    pub fn check_room(&self, unsubmitted: usize) -> Result<(), ClientError> {
+        let is_full = self.queued.requests.load(Ordering::Relaxed) + unsubmitted >= REQUESTS_MAX;
+        if is_full { Err(ClientError::RequestTooManyRequests) } else { Ok(()) }
     }
 
-    /// Sends requests for which space was reserved; false if the driver has ended.
+    /// Sends requests for which there was room; false if the driver has ended.
     ///
     /// If there is a single proposal, and `is_alone` says that the thread has no other call to serve, this thread also
     /// writes and syncs the log itself, provided that the log writer is idle and the disk is quick. Otherwise it wakes
     /// the log writer's thread.
     pub fn submit_requests(&self, events: Vec<Event>, is_alone: bool) -> bool {
         let writes = Cell::new(is_alone && matches!(events.as_slice(), [Event::Propose(_)]));
+        self.queued.requests.fetch_add(events.len(), Ordering::Relaxed);
         let put = self.combiner.push(DriverMessage(DriverPayload::Requests(events)));
         self.combiner.run();
         if writes.get() {
@@ -350,12 +347,10 @@ mod tests {
     #[test]
     fn requests_and_peer_messages_are_bounded_and_events_are_not() {
         let (inbox, driver_queue) = inbox(Downstream::default());
-        for _ in 0..REQUESTS_MAX {
-            inbox.reserve().expect("it fits");
-        }
-        assert_eq!(inbox.reserve(), Err(ClientError::RequestTooManyRequests));
-        inbox.send(Event::Stop);
+        assert_eq!(inbox.check_room(REQUESTS_MAX - 1), Ok(()));
         assert!(inbox.submit_requests(vec![Event::ReadIndex { ticket: 1 }], true));
+        assert_eq!(inbox.check_room(REQUESTS_MAX - 1), Err(ClientError::RequestTooManyRequests));
+        inbox.send(Event::Stop);
         let entry = |bytes: usize| proto::raftpb::Entry { data: vec![0; bytes].into(), ..Default::default() };
         let message = |bytes| Message { entries: vec![entry(bytes)], ..Default::default() };
         assert_eq!(
@@ -374,7 +369,7 @@ mod tests {
         let driver =
             std::thread::spawn(move || combiner.serve(Box::new(Counting(driver_queue, sender)), Clock::start(), || ()));
         assert_eq!(taken.recv(), Ok(5));
-        assert_eq!(inbox.reserve(), Ok(()));
+        assert_eq!(inbox.check_room(REQUESTS_MAX - 1), Ok(()));
         assert_eq!(inbox.push_peer_messages(PeerTraffic::Messages, vec![message(1)]), 0);
         assert!(inbox.applied(Event::RemovedFromCluster, false));
         inbox.run_driver();

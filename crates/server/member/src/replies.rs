@@ -14,8 +14,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use tokio::sync::{mpsc, oneshot};
 
-/// Tickets are consecutive numbers, so their low bits spread evenly.
-const SHARDS: usize = 16;
+/// A thread takes so many consecutive tickets at a time. They share a shard, so threads rarely meet in one.
+pub(crate) const TICKETS_AT_ONCE: u64 = 64;
+const SHARDS: usize = 64;
 
 /// The reply to a request.
 pub enum Reply {
@@ -50,8 +51,8 @@ pub struct PendingReplies {
 }
 
 /// The registration of one caller and, as a future, its reply; `None` if the process ends first.
-pub struct PendingReply {
-    registry: Arc<PendingReplies>,
+pub struct PendingReply<'a> {
+    registry: &'a PendingReplies,
     ticket: Ticket,
     receiver: oneshot::Receiver<Reply>,
     /// The reply has arrived, which removed the registration.
@@ -67,7 +68,7 @@ impl PendingReplies {
     }
 
     fn shard(&self, ticket: Ticket) -> MutexGuard<'_, FnvHashMap<Ticket, Waiter>> {
-        self.shards[(ticket % SHARDS as u64) as usize].lock().unwrap_or_else(PoisonError::into_inner)
+        self.shards[(ticket / TICKETS_AT_ONCE % SHARDS as u64) as usize].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn take(&self, ticket: Ticket) -> Option<Waiter> {
@@ -84,7 +85,7 @@ impl PendingReplies {
     }
 
     /// Registers a caller on the client thread with this number.
-    pub fn wait(self: &Arc<Self>, handle: usize, ticket: Ticket) -> PendingReply {
+    pub fn wait(&self, handle: usize, ticket: Ticket) -> PendingReply<'_> {
         let (sender, receiver) = oneshot::channel();
         // `close` sets the flag before it locks the shards, so under this lock no registration is missed.
         let mut shard = self.shard(ticket);
@@ -92,7 +93,7 @@ impl PendingReplies {
             shard.insert(ticket, Waiter { handle, sender });
         }
         drop(shard);
-        PendingReply { registry: self.clone(), ticket, receiver, answered: false }
+        PendingReply { registry: self, ticket, receiver, answered: false }
     }
 
     /// Delivers replies to their callers. Replies without a caller are dropped: entries of other members have none
@@ -122,7 +123,7 @@ impl PendingReplies {
     }
 }
 
-impl Future for PendingReply {
+impl Future for PendingReply<'_> {
     type Output = Option<Reply>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Reply>> {
@@ -132,7 +133,7 @@ impl Future for PendingReply {
     }
 }
 
-impl Drop for PendingReply {
+impl Drop for PendingReply<'_> {
     fn drop(&mut self) {
         if !self.answered {
             drop(self.registry.take(self.ticket));

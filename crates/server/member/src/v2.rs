@@ -126,7 +126,7 @@ fn failed(error: ClientError) -> V2Error {
 impl MemberHandle {
     /// Proposes a request of the v2 API, whose id is set here, and waits until it is applied.
     pub async fn propose_v2(&self, request: V2Request) -> Result<Arc<Event>, V2Error> {
-        let ticket = self.shared.next_id();
+        let ticket = self.next_ticket();
         let data = encode_request(&V2Request { id: ticket, ..request }).into();
         let proposal = Proposal { ticket, data, kind: ProposalKind::Client };
         match self.ask(ticket, NodeEvent::Propose(proposal)).await {
@@ -140,7 +140,7 @@ impl MemberHandle {
 
     /// Adds a watcher of the v2 tree.
     pub async fn watch_v2(&self, watch: WatchRequest) -> Result<V2Watch, V2Error> {
-        let ticket = self.shared.next_id();
+        let ticket = self.next_ticket();
         let (sink, events) = mpsc::channel(EVENTS_MAX);
         let end = End { handle: self.clone(), ticket };
         match self.ask_applier(ticket, ApplierMessage::V2(WatchCommand::Watch { ticket, watch, sink })).await {

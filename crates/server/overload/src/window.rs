@@ -6,18 +6,21 @@ use super::semaphore::{Capacity, FairSemaphore};
 use fnv::FnvBuildHasher;
 use ledger::CallerId;
 use std::hash::BuildHasher;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
 
 /// For how long after a request of another caller the windows apply.
 const SHARED_MILLIS: u64 = 1000;
+/// A thread adds up the counts of all threads so many times while it fills a window.
+const SUMS_PER_WINDOW: u64 = 8;
 
 /// Amounts are in the units of [`super::request::Cost::units`]. The atomics only choose between the fast and the fair
 /// way, so a race between threads does no harm.
 pub struct Window {
     size: u64,
-    /// Of all callers, including the requests that wait for their window.
-    in_progress: AtomicU64,
+    threads: Box<[ThreadCounts]>,
+    /// As of the last sum.
+    is_crowded: AtomicBool,
     /// The hash of the last caller that found the window crowded; 0 before the first.
     last_caller: AtomicU64,
     /// In milliseconds since `origin`; 0 while there is only one caller.
@@ -26,9 +29,17 @@ pub struct Window {
     pub shares: FairSemaphore,
 }
 
+#[derive(Default)]
+#[repr(align(128))]
+struct ThreadCounts {
+    /// Of all callers, including the requests that wait for their window.
+    in_progress: AtomicU64,
+    entered_since_sum: AtomicU64,
+}
+
 /// A request in progress, until it is dropped.
 pub struct InProgress<'a> {
-    window: &'a Window,
+    counts: &'a ThreadCounts,
     units: u64,
     /// All callers together have more than one window in progress. Until then, no caller need be identified.
     pub is_crowded: bool,
@@ -36,11 +47,12 @@ pub struct InProgress<'a> {
 
 impl Window {
     /// A size of 0 means no limit.
-    pub fn new(size: u64) -> Window {
+    pub fn new(size: u64, threads: usize) -> Window {
         let size = if size == 0 { u64::MAX } else { size };
         Window {
             size,
-            in_progress: AtomicU64::new(0),
+            threads: (0..threads).map(|_| ThreadCounts::default()).collect(),
+            is_crowded: AtomicBool::new(false),
             last_caller: AtomicU64::new(0),
             shared_until: AtomicU64::new(0),
             origin: Instant::now(),
@@ -48,9 +60,20 @@ impl Window {
         }
     }
 
-    pub fn enter(&self, units: u64) -> InProgress<'_> {
-        let before = self.in_progress.fetch_add(units, Relaxed);
-        InProgress { window: self, units, is_crowded: before >= self.size }
+    pub fn enter(&self, thread: usize, units: u64) -> InProgress<'_> {
+        let counts = &self.threads[thread % self.threads.len()];
+        let (mut entered, mut is_crowded) = (counts.entered_since_sum.load(Relaxed), self.is_crowded.load(Relaxed));
+        if entered.max(units) >= self.size / SUMS_PER_WINDOW {
+            let sum: u64 = self.threads.iter().map(|counts| counts.in_progress.load(Relaxed)).sum();
+            if is_crowded != (sum >= self.size) {
+                is_crowded = !is_crowded;
+                self.is_crowded.store(is_crowded, Relaxed);
+            }
+            entered = 0;
+        }
+        counts.entered_since_sum.store(entered + units, Relaxed);
+        counts.in_progress.fetch_add(units, Relaxed);
+        InProgress { counts, units, is_crowded }
     }
 
     /// Notes a request that found the window crowded. Returns whether it needs a permit of [`Window::shares`]. The
@@ -77,7 +100,7 @@ impl Window {
 
 impl Drop for InProgress<'_> {
     fn drop(&mut self) {
-        self.window.in_progress.fetch_sub(self.units, Relaxed);
+        self.counts.in_progress.fetch_sub(self.units, Relaxed);
     }
 }
 
@@ -87,12 +110,24 @@ mod tests {
     use std::time::Duration;
 
     #[test]
+    fn a_quiet_thread_sees_that_another_has_filled_the_window() {
+        let window = Window::new(128, 32);
+        let requests: Vec<_> = (0..200).map(|_| window.enter(0, 1)).collect();
+        assert_eq!(requests.iter().position(|request| request.is_crowded), Some(128));
+        assert!(window.enter(31, 1).is_crowded);
+        drop(requests);
+        assert_eq!((0..200).filter(|_| window.enter(5, 1).is_crowded).count(), 16);
+        let _large = window.enter(6, 200);
+        assert!(window.enter(6, 1).is_crowded);
+    }
+
+    #[test]
     fn windows_apply_only_while_several_callers_are_active() {
-        let window = Window::new(2);
-        let requests = [window.enter(1), window.enter(1), window.enter(1)];
+        let window = Window::new(2, 2);
+        let requests = [0, 1, 0].map(|thread| window.enter(thread, 1));
         assert_eq!(requests.each_ref().map(|request| request.is_crowded), [false, false, true]);
         drop(requests);
-        assert!(!window.enter(100).is_crowded);
+        assert!(!window.enter(1, 100).is_crowded);
 
         let (ann, bob) = (CallerId::User("ann".into()), CallerId::User("bob".into()));
         let at = |millis| move || window.origin + Duration::from_millis(millis);

@@ -1,5 +1,6 @@
 //! Buckets of a read transaction, and search by key.
 
+use std::borrow::Cow;
 use std::sync::OnceLock;
 
 use bytes::Bytes;
@@ -92,14 +93,15 @@ impl Bucket {
         if top.is_leaf() {
             return Ok((None, top.clone()));
         }
-        let mut parent = top.clone();
+        // All readers would contend for the reference count of the root.
+        let mut parent = Cow::Borrowed(top);
         for _ in 1..DEPTH_MAX {
             let i = parent.child_for(key);
             let page = self.tx.page(parent.child(i))?;
             if page.is_leaf() {
-                return Ok((Some((parent, i)), page));
+                return Ok((Some((parent.into_owned(), i)), page));
             }
-            parent = page;
+            parent = Cow::Owned(page);
         }
         Err(Error::corrupt(parent.id(), "the tree is too deep"))
     }

@@ -25,10 +25,15 @@ pub fn admit_headers(handle: &MemberHandle, headers: &HeaderMap) -> Result<(), t
     if headers.get(&CLIENT_API_VERSION).is_some_and(|version| std::str::from_utf8(version.as_bytes()).is_err()) {
         return Err(status(ClientError::InvalidClientAPIVersion));
     }
-    if is_leader_wanted(headers.get(&HAS_LEADER)) && handle.shared.published.status.get().leader == 0 {
+    if lacks_leader(handle, headers) {
         return Err(status(ClientError::NoLeader));
     }
     Ok(())
+}
+
+/// Whether the call requires a leader, and none is known.
+pub fn lacks_leader(handle: &MemberHandle, headers: &HeaderMap) -> bool {
+    !handle.shared.published.status.has_leader() && is_leader_wanted(headers.get(&HAS_LEADER))
 }
 
 /// Errs if this member is a learner and learners do not serve this call. Of ranges, they serve only serializable ones.

@@ -284,7 +284,7 @@ impl<'a> Origin<'a> {
 
     /// `units` is the work of the request.
     async fn share(self, window: &'a Window, units: u64) -> Result<Share<'a>, Failure> {
-        let in_progress = window.enter(units);
+        let in_progress = window.enter(self.handle.number, units);
         let caller = in_progress.is_crowded.then(|| self.caller());
         let permit = match caller.filter(|caller| window.is_shared(caller, std::time::Instant::now)) {
             Some(caller) => Some(Box::new(Box::pin(self.wait_for_window(window, caller, units)).await?)),

@@ -90,7 +90,7 @@ fn local_header(handle: &MemberHandle) -> Option<ResponseHeader> {
 }
 
 async fn ask_node(handle: &MemberHandle, event: impl FnOnce(Ticket) -> Event) -> Result<NodeResponse, Failure> {
-    let ticket = handle.shared.next_id();
+    let ticket = handle.next_ticket();
     match handle.ask(ticket, event(ticket)).await? {
         Reply::Node(outcome) => Ok(outcome),
         _ => Err(Failure::wrong_reply()),

@@ -39,7 +39,7 @@ pub struct LeaseService {
 
 impl LeaseService {
     async fn ask(&self, event: impl FnOnce(u64) -> Event) -> Result<NodeResponse, Failure> {
-        let ticket = self.handle.shared.next_id();
+        let ticket = self.handle.next_ticket();
         match self.handle.ask(ticket, event(ticket)).await? {
             Reply::Node(outcome) => Ok(outcome),
             _ => Err(Failure::wrong_reply()),

@@ -173,7 +173,7 @@ impl MaintenanceService {
         let credentials = admit(&self.handle, &request)?;
         credentials.require(&self.handle, Method::MoveLeader.privilege()).await.map_err(status)?;
         let target = request.into_inner().target_id;
-        let ticket = self.handle.shared.next_id();
+        let ticket = self.handle.next_ticket();
         match self.handle.ask(ticket, Event::MoveLeader { ticket, target }).await.map_err(status)? {
             Reply::Node(NodeResponse::LeaderMoved) => Ok(Response::new(MoveLeaderResponse { header: None })),
             _ => Err(Failure::wrong_reply().into()),

@@ -93,6 +93,10 @@ impl ::peer::Host for Host {
         self.inbox.send(Event::PeerActivity { peer, connected });
     }
 
+    fn shortcuts(&self, peer: u64, are_agreed: bool) {
+        self.inbox.send(Event::PeerShortcuts { peer, are_agreed });
+    }
+
     fn process_ended(&self, peer: u64) {
         self.inbox.send(Event::PeerProcessEnded { peer });
     }
@@ -234,7 +238,7 @@ fn is_timeout(error: ClientError) -> bool {
 }
 
 async fn ask(handle: &MemberHandle, event: impl FnOnce(Ticket) -> Event) -> Result<NodeResponse, LeaseError> {
-    let ticket = handle.shared.next_id();
+    let ticket = handle.next_ticket();
     match handle.ask(ticket, event(ticket)).await {
         Ok(Reply::Node(outcome)) => Ok(outcome),
         Ok(_) => Err(LeaseError::Failed(Failure::wrong_reply().to_string())),

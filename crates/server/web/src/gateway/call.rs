@@ -28,12 +28,12 @@ pub struct Call {
 }
 
 impl Call {
-    fn requests(&self, services: &Services, source: Source) -> Requests {
+    fn requests(&self, services: &Arc<Services>, source: Source) -> Requests {
         let text_bytes_max = text_bytes_max(services.receive_bytes_max());
         Requests::new(self.method.request(), source, text_bytes_max, &self.peer.account)
     }
 
-    async fn refuse(self, services: &Services, request: Option<Bytes>, refusal: Status) -> Status {
+    async fn refuse(self, services: &Arc<Services>, request: Option<Bytes>, refusal: Status) -> Status {
         if let Some(method) = proto::calls::Method::of_path(self.method.rpc) {
             let sender = Sender { peer: self.peer, name: self.name };
             sender.log(services, &self.metadata.headers, (method, request), Some(&refusal)).await;
@@ -44,7 +44,7 @@ impl Call {
     /// Runs a unary call up to the first piece of its response. `reserved` is for the request.
     pub async fn unary(
         self,
-        services: &Services,
+        services: &Arc<Services>,
         source: Source,
         reserved: Option<Charge>,
     ) -> Result<(Piece, Responses), Status> {
@@ -67,7 +67,7 @@ impl Call {
     }
 
     /// Starts a call that streams responses, and perhaps requests. Errs if the request can't be read.
-    pub async fn open(self, services: &Services, source: Source) -> Result<Responses, Status> {
+    pub async fn open(self, services: &Arc<Services>, source: Source) -> Result<Responses, Status> {
         if self.is_read_only
             && let Err(refusal) = read_only::check_method(self.method.rpc)
         {
@@ -82,7 +82,7 @@ impl Call {
         Ok(self.begin(services, body).await)
     }
 
-    pub async fn begin(self, services: &Services, body: Body) -> Responses {
+    pub async fn begin(self, services: &Arc<Services>, body: Body) -> Responses {
         let Call { method, metadata: Metadata { headers, timeout }, peer, name, .. } = self;
         // Waits here again, because the message may be complete before the request has ended.
         if may_wait(method.rpc) {

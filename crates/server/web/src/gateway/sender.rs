@@ -27,7 +27,7 @@ impl Sender {
     /// Queues the line. The result resolves when the response may leave. `request` is the encoded message, if known.
     pub(super) fn log(
         &self,
-        services: &Services,
+        services: &Arc<Services>,
         headers: &HeaderMap,
         (method, request): (Method, Option<Bytes>),
         error: Option<&Status>,
