@@ -223,7 +223,7 @@ fn faults() -> Vec<Suite> {
             .short(50, Background, "{debug}/sim --tamper --from 20001 --seeds 15")
             .full(1500, Background, "{checked}/sim --tamper --from 20001 --seeds 500"),
         suite("sim-autopilot", "simulated machines found one cluster and keep it whole, while they lose their disks")
-            .short(40, Background, "{debug}/sim --autopilot --seeds 30")
+            .short(40, Background, "{debug}/sim --autopilot --from 31 --seeds 30")
             .full(500, Background, "{checked}/sim --autopilot --seeds 2000"),
         suite("sim-soak", "a simulated cluster keeps its promises for a long time").full(
             300,
