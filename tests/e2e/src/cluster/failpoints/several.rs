@@ -14,8 +14,7 @@ use tokio::task::JoinSet;
 use tonic::Status;
 
 const SIZE: usize = 3;
-/// The number of writes after which a stopped member needs a snapshot, with the options of [`FailpointMember::new`]. Shortly
-/// after it has sent a snapshot, a leader keeps twenty times as many entries as otherwise.
+/// The number of writes after which a stopped member needs a snapshot, with the options of [`FailpointMember::new`].
 const BEHIND: usize = 300;
 /// The number of concurrent writes.
 const AT_ONCE: usize = 20;
@@ -201,8 +200,9 @@ impl FailpointCluster {
 
     /// A member needs a snapshot and panics while it receives one, and again after its next start.
     async fn panic_while_receiving(&mut self, name: &str) -> Result<(), BoxError> {
-        let index = self.follower().await?;
-        let leader = self.leader().await?;
+        // A leader that has just sent a snapshot keeps far more entries, so another member takes over.
+        let (index, leader) = (self.leader().await?, self.follower().await?);
+        self.members[index].client.move_leader(self.id(leader).await?).await?;
         self.members[index].member.kill()?;
         let prefix = self.round(name);
         let mut writes = JoinSet::new();
