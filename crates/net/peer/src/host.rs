@@ -29,7 +29,8 @@ pub trait Host: Send + Sync + 'static {
     /// Reports that a message to this peer was or may have been lost.
     fn unreachable(&self, peer: u64);
 
-    /// Reports the result of a snapshot. There is exactly one call for each [`crate::Transport::send_snapshot`].
+    /// Reports the result of a snapshot. There is one call for each [`crate::Transport::send_snapshot`], unless a
+    /// newer snapshot to the same peer has replaced it.
     fn snapshot_report(&self, peer: u64, failed: bool);
 
     /// Reports that a member was connected or disconnected. There is one call for each change, and all members start

@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use proto::raftpb::{Message, MessageType};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 
 use crate::codec::clear_local_fields;
@@ -46,6 +46,8 @@ pub(crate) struct Peer {
     pipeline: PipelineQueue,
     /// Notified when the peer connects or gets other URLs, so that stream readers retry immediately.
     contacted: Notify,
+    /// Ends the snapshot that is being sent.
+    end_snapshot: Mutex<Option<oneshot::Sender<()>>>,
     tasks: Mutex<JoinSet<()>>,
 }
 
@@ -68,6 +70,7 @@ impl Peer {
             message: stream_queue(),
             pipeline: PipelineQueue::new(limits.pipeline_messages_max, limits.pipeline_bytes_max),
             contacted: Notify::new(),
+            end_snapshot: Mutex::default(),
             tasks: Mutex::default(),
         });
         for _ in 0..PIPELINE_WORKERS {

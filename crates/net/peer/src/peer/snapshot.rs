@@ -16,8 +16,8 @@ use proto::raftpb::Message;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::timeout;
 
-use super::Peer;
 use super::snapshot_pieces::Transfer;
+use super::{Peer, lock};
 use crate::codec::encode_snapshot_message;
 use crate::host::SnapshotSource;
 use crate::transport::TransportContext;
@@ -37,11 +37,13 @@ pub(crate) struct SnapshotReport {
     peer: u64,
     started: Option<Instant>,
     arrived: bool,
+    /// Raft waits for a newer snapshot, and would take this result for that one's.
+    is_replaced: bool,
 }
 
 impl SnapshotReport {
     pub fn new(shared: &Arc<TransportContext>, peer: u64) -> SnapshotReport {
-        SnapshotReport { shared: shared.clone(), peer, started: None, arrived: false }
+        SnapshotReport { shared: shared.clone(), peer, started: None, arrived: false, is_replaced: false }
     }
 }
 
@@ -50,6 +52,9 @@ impl Drop for SnapshotReport {
         if let Some(started) = self.started {
             let outcome = if self.arrived { Ok(started.elapsed()) } else { Err(()) };
             self.shared.observer.snapshot_send_ended(self.peer, outcome);
+        }
+        if self.is_replaced {
+            return;
         }
         if !self.arrived {
             self.shared.observer.sent_failures(self.peer, 1);
@@ -60,7 +65,7 @@ impl Drop for SnapshotReport {
 }
 
 impl Peer {
-    /// Sends a snapshot. `permit` counts it among the concurrent ones.
+    /// Sends a snapshot instead of any that is under way. `permit` counts it among the concurrent ones.
     pub fn send_snapshot(
         self: &Arc<Peer>,
         message: Message,
@@ -68,7 +73,10 @@ impl Peer {
         mut report: SnapshotReport,
         permit: OwnedSemaphorePermit,
     ) {
-        let peer = self.clone();
+        let (peer, (end, replaced)) = (self.clone(), oneshot::channel());
+        if let Some(end_earlier) = lock(&self.end_snapshot).replace(end) {
+            let _already_ended = end_earlier.send(());
+        }
         self.spawn(async move {
             let snapshot_message = encode_snapshot_message(&message);
             let log = SnapshotLog::new(&peer, &message, snapshot_message.len() as u64 + database.size());
@@ -76,7 +84,16 @@ impl Peer {
             peer.shared.observer.snapshot_send_began(peer.id);
             let started = Instant::now();
             report.started = Some(started);
-            match post(&peer, snapshot_message, database).await {
+            let posted = tokio::select! {
+                biased;
+                Ok(()) = replaced => {
+                    report.is_replaced = true;
+                    log.failed("a newer snapshot replaces it");
+                    return drop((report, permit));
+                }
+                posted = post(&peer, snapshot_message, database) => posted,
+            };
+            match posted {
                 Ok(()) => {
                     report.arrived = true;
                     peer.record_post(Ok(()));

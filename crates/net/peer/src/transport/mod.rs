@@ -102,8 +102,8 @@ impl Transport {
         }
     }
 
-    /// Sends a `MsgSnap` with its database. [`Host::snapshot_report`] is always called once, on the calling thread if
-    /// the transport has ended.
+    /// Sends a `MsgSnap` with its database. If the transport has ended, [`Host::snapshot_report`] is called on the
+    /// calling thread.
     pub fn send_snapshot(&self, message: Message, database: Box<dyn SnapshotSource>) {
         self.submit(Command::SendSnapshot { message: Box::new(message), database });
     }

@@ -125,6 +125,34 @@ fn a_snapshot_to_a_member_that_is_removed_meanwhile_is_reported() {
 }
 
 #[test]
+fn a_newer_snapshot_ends_the_one_under_way_and_only_it_is_reported() {
+    /// Each part is announced on the channel, which closes with the transfer.
+    struct EndlessSource(mpsc::SyncSender<()>);
+    impl SnapshotSource for EndlessSource {
+        fn size(&self) -> u64 {
+            0
+        }
+
+        fn next_part(&mut self) -> io::Result<Option<Bytes>> {
+            Ok(self.0.send(()).ok().map(|()| vec![1; 1 << 20].into()))
+        }
+    }
+    let peers = TestPeer::cluster(&[1, 2]);
+    let send = |text: &'static str, reports: usize| {
+        peers[0].transport.send_snapshot(snapshot(1, 2), Box::new(ScriptedSource(vec![Ok(Some(text.into()))])));
+        peers[0].host.wait("the report", |recorded| (recorded.reports.len() >= reports).then_some(()));
+    };
+    let (announce, parts) = mpsc::sync_channel(0);
+    peers[0].transport.send_snapshot(snapshot(1, 2), Box::new(EndlessSource(announce)));
+    parts.recv().unwrap();
+    send("newer", 1);
+    parts.iter().for_each(drop);
+    send("newest", 2);
+    peers[0].host.inspect(|recorded| assert_eq!(recorded.reports, [(2, false); 2]));
+    peers[1].host.inspect(|recorded| assert_eq!(recorded.saved, [&b"newer"[..], b"newest"]));
+}
+
+#[test]
 fn concurrent_snapshots_are_limited() {
     let peer = TestPeer::start_with(1, CLUSTER, |config| config.limits.snapshots_max = 1);
     let other = TestPeer::start(2);
