@@ -191,17 +191,43 @@ fn a_file_of_the_first_format_is_loaded() {
     assert_eq!(store.take_lease_attachments(), [("k".into(), -5)]);
 }
 
+fn check_slowly(store: &Store) -> Result<(), String> {
+    let mut position = Some(CheckPosition::default());
+    while let Some(from) = position {
+        position = store.image().check_slice(from, 7).map_err(|error| error.to_string())?;
+    }
+    Ok(())
+}
+
+fn check(disk: &MemDisk) -> Result<(), String> {
+    let store = open(disk);
+    assert!(store.is_unchecked());
+    check_slowly(&store)
+}
+
+#[test]
+fn the_slow_check_tells_a_swept_record_from_a_damaged_key_below_the_compaction() {
+    let (disk, keys) = (MemDisk::new(1), keys(300, 10));
+    let mut store = open(&disk);
+    write(&mut store, &keys, 256);
+    write(&mut store, &keys[..100], 256);
+    let mut txn = store.begin(EntryId { term: 1, index: 3 });
+    txn.compact(txn.image().revision()).unwrap();
+    txn.commit();
+    while store.sweep(20).unwrap() != SweepProgress::Idle {
+        assert_eq!(check_slowly(&store), Ok(()));
+    }
+    write(&mut store, &keys[..1], 256);
+    drop(store);
+    assert_eq!(check(&disk.fork(0)), Ok(()));
+    let at = content(&disk, "/db").windows(10).position(|window| window == keys[200]).unwrap();
+    disk.corrupt(Path::new("/db"), at as u64 + 9, 1).unwrap();
+    assert!(check(&disk).unwrap_err().contains("revision 2 differs from the key index"));
+}
+
 #[test]
 fn the_slow_check_finds_a_damaged_page_or_record_anywhere() {
     let (disk, _) = stopped(&keys(1500, 10), 256);
-    let check = |disk: &MemDisk| {
-        let (store, mut position) = (open(disk), Some(CheckPosition::default()));
-        assert!(store.is_unchecked());
-        while let Some(from) = position {
-            position = store.image().check_slice(from, 7).map_err(|error| error.to_string())?;
-        }
-        Ok::<_, String>(())
-    };
     assert_eq!(check(&disk.fork(0)), Ok(()));
     let db = content(&disk, "/db");
     for key in keys(1450, 10).into_iter().step_by(131) {
