@@ -12,6 +12,7 @@ use super::{Config, Discovery, PEER_TIMEOUT_MIN, ProxyMode, format_duration, pro
 const ELECTION_MS_MAX: u64 = 50_000;
 const RECOMMENDED_REQUEST_BYTES: u64 = 10 * 1024 * 1024;
 const RECOMMENDED_QUOTA_BYTES: i64 = 32 * 1024 * 1024 * 1024;
+const ETCD_QUOTA_BYTES: i64 = 8 * 1024 * 1024 * 1024;
 const SAMPLING_RATE_MAX: i64 = 1_000_000;
 
 /// Runs all checks that are possible before the start.
@@ -208,11 +209,15 @@ fn warn_sizes(config: &Config, notices: &mut Vec<Notice>) {
                 .with("recommended-request-bytes", &RECOMMENDED_REQUEST_BYTES.to_string()),
         );
     }
-    if config.quota_backend_bytes > RECOMMENDED_QUOTA_BYTES {
+    // An older version is chosen in order to run beside etcd, or to go back to it.
+    let quota_bytes =
+        if config.compat_version < crate::Compat::V3_7 { ETCD_QUOTA_BYTES } else { RECOMMENDED_QUOTA_BYTES };
+    if config.quota_backend_bytes > quota_bytes {
         notices.push(
             Notice::new(Severity::Warn, "quota exceeds the maximum value")
                 .with("quota-size-bytes", &config.quota_backend_bytes.to_string())
-                .with("quota-maximum-size-bytes", &RECOMMENDED_QUOTA_BYTES.to_string()),
+                .with("quota-maximum-size-bytes", &quota_bytes.to_string())
+                .with("effect", "the quota applies, but so large a database is not supported"),
         );
     }
 }
