@@ -11,6 +11,8 @@ use tokio::time::Instant;
 
 /// While so many are active, further ones use the connections of the callers without a token.
 const USERS_MAX: usize = 64;
+/// The same for a token that the proxy has not seen issued. It may be invalid, so it must leave room for users.
+const USERS_MAX_FOR_TOKENS: usize = 48;
 /// At least so many of the tokens that were used last are known.
 const TOKENS_MIN: usize = 16 << 10;
 /// Connections without calls are closed after this time.
@@ -58,9 +60,10 @@ impl Users {
     pub fn client_for(&mut self, token: &[u8], common: Arc<Client>) -> Arc<Client> {
         let owner = self.name_of(token).map_or_else(|| Owner::Token(self.hasher.hash_one(token)), Owner::User);
         let known = self.connected.remove(&owner).map(|connected| connected.client);
+        let max = if matches!(owner, Owner::User(_)) { USERS_MAX } else { USERS_MAX_FOR_TOKENS };
         let client = match known.filter(|client| client.endpoints() == common.endpoints()) {
             Some(client) => client,
-            None if self.connected.len() >= USERS_MAX => return common,
+            None if self.connected.len() >= max => return common,
             // The configuration was valid for `common`.
             None => super::upstream::new_client(common.config().clone()).map_or(common, Arc::new),
         };
@@ -88,7 +91,10 @@ mod tests {
         let is_anns = [b"2", b"3", b"4"].map(|token| Arc::ptr_eq(&users.client_for(token, common.clone()), &ann));
         assert_eq!(is_anns, [true, false, false]);
         let own = (0..100).filter(|n| !Arc::ptr_eq(&users.client_for(&[0, *n], common.clone()), &common));
-        assert_eq!(own.count(), USERS_MAX - 3);
+        assert_eq!(own.count(), USERS_MAX_FOR_TOKENS - 3);
+        (0..100).for_each(|n| users.note_login(&[1, n], n.to_string().into()));
+        let own = (0..100).filter(|n| !Arc::ptr_eq(&users.client_for(&[1, *n], common.clone()), &common));
+        assert_eq!(own.count(), USERS_MAX - USERS_MAX_FOR_TOKENS);
 
         tokio::time::advance(IDLE_TIME).await;
         users.close_idle();
