@@ -42,7 +42,7 @@ impl SnapshotPace {
         if schedule.changed_at.is_none_or(|at| now >= at + BUSY_TIME) {
             return Duration::ZERO;
         }
-        let from = schedule.due_at.filter(|at| *at + SLACK >= now).unwrap_or(now);
+        let from = schedule.due_at.map_or(now, |at| at.max(now - SLACK));
         let due_at = from + Duration::from_nanos((bytes as u64).saturating_mul(1_000_000_000) / rate);
         schedule.due_at = Some(due_at);
         due_at.saturating_duration_since(now)
@@ -61,9 +61,10 @@ mod tests {
         assert_eq!(pace.pause(5000, 1, start), 5 * MS);
         assert_eq!(pace.pause(5000, 1, start), 10 * MS, "another reader queues behind the first");
         assert_eq!(pace.pause(5000, 1, start + 11 * MS), 4 * MS, "a late timer is made up for");
-        assert_eq!(pace.pause(5000, 1, start + 50 * MS), 5 * MS, "a slow receiver saves up no burst");
+        assert_eq!(pace.pause(5000, 1, start + 50 * MS), 5 * MS - SLACK, "a slow receiver saves up no burst");
+        assert_eq!(pace.pause(1000, 1, start + 60 * MS), Duration::ZERO, "below the rate, nobody is slowed down");
         assert_eq!(pace.pause(5000, 1, start + 100 * MS), Duration::ZERO, "nothing is written any more");
-        assert_eq!(pace.pause(5000, 2, start + 101 * MS), 5 * MS);
+        assert_eq!(pace.pause(5000, 2, start + 101 * MS), 5 * MS - SLACK);
     }
 
     #[test]
