@@ -14,9 +14,9 @@ pub(crate) const CACHED_BYTES_MAX: usize = 32 << 10;
 pub(crate) const CACHED_BLOCKS_MAX: usize = 256;
 
 thread_local! {
-    /// It has no destructor, so it is there until the thread is gone. It has room only while [`OPEN`] exists.
+    /// It has no destructor, so it is there until the thread is gone. It has room only while [`OPEN`] has a value.
     pub(crate) static CACHE: Cache = const { Cache::new() };
-    static OPEN: Open = Open::new();
+    static OPEN: Cell<Option<Open>> = Cell::new(Some(Open::new()));
 }
 
 /// The list of all open caches. Links are read and changed only under this lock.
@@ -47,6 +47,11 @@ pub(crate) fn cached_bytes() -> usize {
 /// Gives the calling thread's cache its room, once. Returns false if the thread is ending, and does without.
 pub(crate) fn open() -> bool {
     OPEN.try_with(|_| ()).is_ok()
+}
+
+pub(crate) fn close() {
+    // It errs only if the thread is ending, which closes its cache too.
+    let _ending = OPEN.try_with(|open| open.set(None));
 }
 
 fn lock() -> MutexGuard<'static, AtomicPtr<Cache>> {

@@ -30,6 +30,11 @@ pub fn empty_thread_cache() {
     CACHE.with(cache::Cache::empty);
 }
 
+/// The calling thread keeps no blocks from now on. For pools, whose threads can't be told to empty their caches.
+pub fn close_thread_cache() {
+    cache::close();
+}
+
 /// The bytes of all blocks that are in use. Not exact while other threads allocate.
 pub fn allocated_bytes() -> usize {
     counted::handed_out_bytes().saturating_sub(cache::cached_bytes())
@@ -189,6 +194,17 @@ mod tests {
             empty_thread_cache();
             assert_eq!(CACHE.with(|cache| cache.len(class)), 0);
         }
+    }
+
+    #[test]
+    fn a_closed_cache_keeps_nothing() {
+        let work = || {
+            drop(Block::new(layout(30, 1), 1));
+            close_thread_cache();
+            drop(Block::new(layout(300, 1), 1));
+            CACHE.with(|cache| Class::all().filter_map(|class| cache.take(class)).count())
+        };
+        assert_eq!(std::thread::spawn(work).join().unwrap(), 0);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use member::handle::{MemberHandle, on_reader_thread};
 use member::pins::Pinned;
 use mvcc::SnapshotChunks;
 use proto::etcdserverpb::SnapshotResponse;
-use sha2::{Digest, Sha256};
+use ring::digest::{Context, SHA256};
 use std::time::Instant;
 use telemetry::logging::lines;
 use tokio_stream::Stream;
@@ -29,7 +29,8 @@ struct Progress {
     remaining: u64,
     /// Bytes that were read but not sent yet.
     unsent: Bytes,
-    hash: Sha256,
+    /// Of `ring`, which is fast also on processors without instructions for SHA.
+    hash: Context,
     ended: bool,
     began: Instant,
     /// Counts this snapshot among the views that are held.
@@ -55,7 +56,7 @@ pub async fn parts(
         len,
         remaining: len,
         unsent: Bytes::new(),
-        hash: Sha256::new(),
+        hash: Context::new(&SHA256),
         ended: false,
         began,
         _pin: pin,
@@ -75,7 +76,7 @@ impl Progress {
     async fn next(&mut self) -> Result<SnapshotResponse, Failure> {
         if self.remaining == 0 {
             self.ended = true;
-            let sum = Bytes::copy_from_slice(&self.hash.finalize_reset());
+            let sum = Bytes::copy_from_slice(self.hash.clone().finish().as_ref());
             lines::sending_checksum(self.len, sum.len());
             lines::sent_snapshot(self.len, self.began.elapsed(), &self.version);
             return Ok(self.message(sum));
@@ -91,7 +92,7 @@ impl Progress {
     async fn read(&mut self) -> Result<Bytes, Failure> {
         let ended = || Failure::Other("the database is shorter than expected".to_owned());
         let mut chunks = self.chunks.take().ok_or_else(ended)?;
-        let mut hash = std::mem::take(&mut self.hash);
+        let mut hash = self.hash.clone();
         // Hashed there too, so that the other clients of this thread don't wait for it.
         let (chunks, hash, chunk) = on_reader_thread(move || {
             let chunk = chunks.next_chunk();

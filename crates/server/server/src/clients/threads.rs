@@ -120,7 +120,8 @@ impl ClientThreads {
 impl ThreadStart {
     fn run(self, readers: usize) {
         let mut builder = tokio::runtime::Builder::new_current_thread();
-        let runtime = builder.enable_all().max_blocking_threads(readers).thread_name("reader").build();
+        builder.enable_all().max_blocking_threads(readers).thread_name("reader");
+        let runtime = builder.on_thread_start(allocator::close_thread_cache).build();
         let runtime = runtime.unwrap_or_else(|failure| fatal("failed to start a client thread", &failure));
         runtime.block_on(self.serve());
         // No client waits any more for reads in progress.
