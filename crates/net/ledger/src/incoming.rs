@@ -1,11 +1,16 @@
 //! The memory of a request while it arrives.
 
 use crate::{Account, Charge, SMALL_BYTES, Stall};
+use std::pin::Pin;
 use std::task::{Context, Poll, ready};
-use tokio::time::Instant;
+use std::time::Duration;
+use tokio::time::{Instant, Sleep};
 
 /// Less is covered by what each call is charged. More is charged in such steps.
 const STEP_BYTES: usize = 4 << 10;
+/// Many clients send the head of a small request a moment before its body. So short a wait is kept from the ledger,
+/// whose lock all threads share.
+const SHORT_WAIT: Duration = Duration::from_secs(1);
 
 /// The request is dropped, because its memory is lacking or is needed by others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,16 +24,33 @@ impl std::fmt::Display for Exhausted {
 
 impl std::error::Error for Exhausted {}
 
+/// Room for a request of a known length. What arrives of it is charged besides, as an [`IncomingRequest`].
+pub struct AnnouncedRequest(Charge);
+
+impl AnnouncedRequest {
+    pub fn new(room: Charge) -> AnnouncedRequest {
+        room.account().ledger().announced.add(room.bytes());
+        AnnouncedRequest(room)
+    }
+}
+
+impl Drop for AnnouncedRequest {
+    fn drop(&mut self) {
+        self.0.account().ledger().announced.remove(self.0.bytes());
+    }
+}
+
 /// The charge for the bytes that have arrived. It can serve the requests of a stream, one after the other.
 pub struct IncomingRequest {
     charge: Charge,
     /// With the bytes that had arrived when it began.
     stall: Option<(Stall, usize)>,
+    short_wait: Option<Pin<Box<Sleep>>>,
 }
 
 impl IncomingRequest {
     pub fn new(account: &Account) -> IncomingRequest {
-        IncomingRequest { charge: account.request(), stall: None }
+        IncomingRequest { charge: account.request(), stall: None, short_wait: None }
     }
 
     /// So many bytes are held now.
@@ -45,7 +67,14 @@ impl IncomingRequest {
 
     /// Call this while more of the request is awaited. Resolves if it must be dropped.
     pub fn poll_claimed(&mut self, context: &Context<'_>) -> Poll<Exhausted> {
-        let begin = || (self.charge.account().stall(Instant::now()), self.charge.bytes());
+        if self.stall.is_none() && self.charge.bytes() == 0 {
+            let wait = self.short_wait.get_or_insert_with(|| Box::pin(tokio::time::sleep(SHORT_WAIT)));
+            ready!(wait.as_mut().poll(&mut Context::from_waker(context.waker())));
+        }
+        let begin = || {
+            let since = self.short_wait.take().map_or_else(Instant::now, |wait| wait.deadline() - SHORT_WAIT);
+            (self.charge.account().stall(since), self.charge.bytes())
+        };
         ready!(self.stall.get_or_insert_with(begin).0.poll_claim(context));
         Poll::Ready(self.lose())
     }
@@ -62,11 +91,11 @@ impl IncomingRequest {
 
     /// No more is awaited. The bytes stay charged.
     pub fn complete(&mut self) {
-        self.stall = None;
+        (self.stall, self.short_wait) = (None, None);
     }
 
     fn lose(&mut self) -> Exhausted {
-        self.stall = None;
+        self.complete();
         self.charge.set(0);
         self.charge.account().note_loss(1);
         Exhausted

@@ -16,7 +16,7 @@ mod tally;
 pub use account::{Account, Charge, Gauge, Raised};
 pub use book::Claim;
 pub use caller::CallerId;
-pub use incoming::{Exhausted, IncomingRequest};
+pub use incoming::{AnnouncedRequest, Exhausted, IncomingRequest};
 pub use process::process_bytes;
 pub use release::empty_thread_cache;
 pub use stall::Stall;
@@ -48,6 +48,8 @@ pub struct Ledger {
     book: Mutex<Book>,
     /// A copy of the book's sum. While it is low, nobody needs the lock to ask for room.
     used: AtomicUsize,
+    /// The part of it that is reserved for each [`AnnouncedRequest`].
+    announced: Gauge,
     /// Notified while somebody lacks memory.
     shortage: Notify,
 }
@@ -77,7 +79,13 @@ impl Ledger {
     /// `None` means no limit.
     pub fn new(budget_bytes: Option<u64>) -> Arc<Ledger> {
         let budget = budget_bytes.map_or(UNLIMITED, |bytes| bytes.min(UNLIMITED as u64) as usize);
-        Arc::new(Ledger { budget, book: Mutex::new(Book::new(budget)), used: 0.into(), shortage: Notify::new() })
+        Arc::new(Ledger {
+            budget,
+            book: Mutex::new(Book::new(budget)),
+            used: 0.into(),
+            announced: Gauge::default(),
+            shortage: Notify::new(),
+        })
     }
 
     pub fn budget_bytes(&self) -> Option<usize> {
@@ -86,6 +94,11 @@ impl Ledger {
 
     pub fn used_bytes(&self) -> usize {
         self.used.load(Relaxed)
+    }
+
+    /// Like [`Ledger::used_bytes`], without the room for announced requests, which is no memory.
+    pub fn held_bytes(&self) -> usize {
+        self.used_bytes().saturating_sub(self.announced.get())
     }
 
     fn is_ample(&self) -> bool {

@@ -176,3 +176,27 @@ fn a_connection_that_users_share_counts_for_its_address() {
     let holding = Holding { bytes: MIB, connections: 1, calls: 0, waiting: 0 };
     assert_eq!(ledger.holdings(), HashMap::from([(CallerId::Local, holding)]));
 }
+
+#[test]
+fn room_for_an_announced_request_is_used_but_not_held() {
+    let ledger = ledger();
+    let ann = open(&ledger, "ann");
+    let (room, mut request) = (AnnouncedRequest::new(ann.try_reserve(3 * MIB).unwrap()), IncomingRequest::new(&ann));
+    request.set_bytes(MIB).unwrap();
+    assert_eq!((ledger.used_bytes(), ledger.held_bytes()), (4 * MIB, MIB));
+    drop(room);
+    assert_eq!((ledger.used_bytes(), ledger.held_bytes()), (MIB, MIB));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_of_which_nothing_arrives_is_claimed_as_early_as_any_other() {
+    let (ledger, began) = (ledger(), Instant::now());
+    let ann = open(&ledger, "ann");
+    let (mut calls, mut request) = (ann.buffer(), IncomingRequest::new(&ann));
+    calls.set(BUDGET + MIB);
+    tokio::select! {
+        _ = std::future::poll_fn(|context| request.poll_claimed(context)) => {}
+        _ = tokio::time::timeout(2 * STALL_TIME, ledger.reclaim(drop)) => {}
+    }
+    assert!((STALL_TIME..=STALL_TIME + CLAIM_INTERVAL).contains(&began.elapsed()), "{:?}", began.elapsed());
+}

@@ -117,7 +117,7 @@ impl MemberStatus {
         let services = self.doctor.services.borrow().clone();
         Scrape {
             memory: vec![
-                ("clients", shared.sharing.overload.ledger.used_bytes()),
+                ("clients", shared.sharing.overload.ledger.held_bytes()),
                 ("connections", connections as usize * net::sockets::CONNECTION_BYTES),
                 ("log", node.log_bytes),
                 ("page_cache", view.kv().cache_bytes()),

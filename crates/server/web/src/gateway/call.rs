@@ -12,7 +12,7 @@ use grpc::Services;
 use grpc::call::{RequestBody, may_wait};
 use grpc::framing::PREFIX_BYTES;
 use httpserver::ConnectionState;
-use ledger::Charge;
+use ledger::AnnouncedRequest;
 use protojson::table::Method;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -46,7 +46,7 @@ impl Call {
         self,
         services: &Arc<Services>,
         source: Source,
-        reserved: Option<Charge>,
+        reserved: Option<AnnouncedRequest>,
     ) -> Result<(Piece, Responses), Status> {
         let mut requests = self.requests(services, source);
         let request = requests.only().await?;

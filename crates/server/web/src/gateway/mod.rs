@@ -31,7 +31,7 @@ use futures_util::future::{AbortHandle, Abortable, OptionFuture};
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use grpc::Services;
 use httpserver::ConnectionState;
-use ledger::Charge;
+use ledger::AnnouncedRequest;
 use member::handle::MemberHandle;
 use proto::calls::Method as GrpcMethod;
 use std::sync::Arc;
@@ -179,12 +179,13 @@ impl Gateway {
     }
 
     /// Over HTTP/1 a large write waits for memory before it is read, since that holds up no other call.
-    async fn reserve_write(&self, call: &Call, bytes: Option<u64>) -> Option<Charge> {
+    async fn reserve_write(&self, call: &Call, bytes: Option<u64>) -> Option<AnnouncedRequest> {
         let bytes = usize::try_from(bytes?).ok()?;
         let is_write = GrpcMethod::of_path(call.method.rpc)?.row().changes.is_write();
         let may_wait =
             is_write && !call.peer.is_http2() && bytes <= requests::text_bytes_max(self.services.receive_bytes_max());
-        Some(self.handle.shared.sharing.overload.reserve(&call.peer.account, Some(bytes).filter(|_| may_wait)?).await)
+        let room = self.handle.shared.sharing.overload.reserve(&call.peer.account, may_wait.then_some(bytes)?).await;
+        Some(AnnouncedRequest::new(room))
     }
 
     async fn call(&self, call: Call, body: Body) -> Response<Body> {

@@ -17,7 +17,13 @@ pub async fn read(method: &Method, body: Body, incoming: &mut IncomingRequest) -
     let (mut chunks, mut bytes) = (body.into_data_stream(), Vec::new());
     while bytes.len() <= form::BYTES_MAX {
         match incoming.wait_for(chunks.next()).await? {
-            Some(Ok(chunk)) => bytes.extend_from_slice(&chunk),
+            Some(Ok(chunk)) => {
+                // Doubling would leave up to half of the charged memory unused.
+                if bytes.capacity() - bytes.len() < chunk.len() {
+                    bytes.reserve_exact(chunk.len().max(bytes.len() / 4));
+                }
+                bytes.extend_from_slice(&chunk);
+            }
             // The handler has the text for it.
             Some(broken) => return Ok(Body::from_stream(stream::iter([broken]))),
             None => break,
