@@ -46,6 +46,8 @@ fn command() -> Command {
         "http://127.0.0.1:2379",
         "client URL of the server",
     ));
+    let filled = Arg::new("filled").long("filled").action(ArgAction::SetTrue);
+    let run = run.arg(filled.help("the keys exist, so don't write them before reads"));
     let server =
         Arg::new("server").long("server").action(ArgAction::Append).required(true).help(
             "NAME=PROGRAM; ratios compare the first with the others; the program `echo` is a minimal gRPC server",
@@ -179,7 +181,7 @@ fn loads(matches: &ArgMatches) -> Result<Vec<Load>, BoxError> {
 async fn run(matches: &ArgMatches) -> Result<(), BoxError> {
     for load in loads(matches)? {
         let connections = load::connect(text(matches, "endpoint"), load.connections).await?;
-        if load.operation.reads() {
+        if load.operation.reads() && !matches.get_flag("filled") {
             load::fill(&connections, load.dataset).await?;
         }
         let outcome = load::run(&connections, load).await?;

@@ -90,6 +90,7 @@ fn source() -> Vec<Suite> {
              types tests/harness.py tests/archive/{*.py,run,cost}
              types tests/released/{*.py,run}
              MYPYPATH=tests types tests/clumsy/{*.py,run}
+             MYPYPATH=tests types tests/sharing/{*.py,run}
              MYPYPATH=tests types tests/million-keys/run
              MYPYPATH=tests types tests/key-index/run
              MYPYPATH=tests types tests/drill/{*.py,run}
@@ -97,7 +98,7 @@ fn source() -> Vec<Suite> {
              MYPYPATH=tests types tests/services/{*.py,run,cost}
              MYPYPATH=tests:tests/kubernetes types tests/chart/{*.py,run,render}
              ruff check --no-cache --ignore E402 tests/chart/{*.py,run,render} tests/{key-index,million-keys}/run
-             ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,clumsy,drill,released}/{*.py,run}
+             ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,clumsy,drill,released,sharing}/{*.py,run}
              ruff check --no-cache --ignore E402 tests/services/{*.py,run,cost}",
         ),
         suite("shellcheck", "the scripts that run the tests have no warnings").needs(&[Program("shellcheck")]).short(
@@ -421,6 +422,9 @@ fn resources() -> Vec<Suite> {
             .needs(&[Root])
             .short(60, Percent(170), "tests/clumsy/run --ours {release}")
             .full(1150, Percent(170), "tests/clumsy/run --ours {release} --full"),
+        suite("sharing", "no request changes a lock or counter that most of 32 client threads share")
+            .needs(&[Root, Program("objdump")])
+            .full(90, Percent(100), "tests/sharing/run --ours {release}"),
         suite("fairness", "a user gets its share beside one that writes without pause").needs(&[Disk]).full(
             70,
             Alone,

@@ -15,7 +15,7 @@ use testkit::TempDir;
 /// One key in this many is written twice, which gives the compaction and the defragmentation their work.
 const KEYS_PER_REWRITTEN: u64 = 20;
 const IDLE_TIME: Duration = Duration::from_secs(10);
-const REQUESTS_TIME: Duration = Duration::from_secs(2);
+const REQUESTS_TIME: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug)]
 pub struct SharedDatabase {
@@ -72,6 +72,8 @@ impl SharedDatabase {
         for (name, operation) in [("range CPU us/op", Operation::Range), ("put CPU us/op", Operation::Put)] {
             let (pace, until) = (Pace::Closed, Until::Time(REQUESTS_TIME));
             let load = Load { operation, dataset: self.dataset, clients: 100, connections: 10, pace, until };
+            // Not counted: it fills the caches.
+            load::run(&connections, load).await?;
             let before = cluster.usage()?;
             let outcome = load::run(&connections, load).await?.require_success()?;
             figures.push((name, cpu_us_per_op(before, cluster.usage()?, outcome.requests as f64)));
