@@ -1,7 +1,8 @@
 """Finds out which threads of a running program change which words atomically. Only for Linux on x86-64.
 
-Every lock and every shared counter needs an instruction with the prefix `lock`. The tracer replaces each such prefix with a
+Taking a lock or adding to a counter needs an instruction with the prefix `lock`. The tracer replaces each such prefix with a
 breakpoint. The instruction then runs without it, which is still atomic because the program is kept on one processor.
+It sees neither `xchg` and plain stores, nor the C library.
 """
 
 import ctypes

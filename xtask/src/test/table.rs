@@ -422,7 +422,7 @@ fn resources() -> Vec<Suite> {
             .needs(&[Root])
             .short(60, Percent(170), "tests/clumsy/run --ours {release}")
             .full(1150, Percent(170), "tests/clumsy/run --ours {release} --full"),
-        suite("sharing", "no request changes a lock or counter that most of 32 client threads share")
+        suite("sharing", "32 client threads change each shared word at most once in two requests")
             .needs(&[Root, Program("objdump")])
             .full(90, Percent(100), "tests/sharing/run --ours {release}"),
         suite("fairness", "a user gets its share beside one that writes without pause").needs(&[Disk]).full(
