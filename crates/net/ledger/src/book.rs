@@ -121,13 +121,27 @@ pub struct Book {
     /// The connections that were refused memory since the last claim, and how much.
     refused: FnvHashMap<u64, usize>,
     losses: HashMap<CallerId, u64>,
+    /// Since when responses have waited without a grant while buffers fill the budget.
+    blocked_since: Option<Instant>,
 }
 
 impl Book {
     pub fn new(budget: usize) -> Book {
         let (connections, callers, caller_numbers, waiters, stalls, refused, losses) = Default::default();
         let held = Held::default();
-        Book { budget, held, last_number: 0, connections, callers, caller_numbers, waiters, stalls, refused, losses }
+        Book {
+            budget,
+            held,
+            last_number: 0,
+            connections,
+            callers,
+            caller_numbers,
+            waiters,
+            stalls,
+            refused,
+            losses,
+            blocked_since: None,
+        }
     }
 
     pub fn next_number(&mut self) -> u64 {
@@ -324,7 +338,9 @@ impl Book {
 
     /// Returns false if the need was met already.
     pub fn cancel(&mut self, ticket: u64) -> bool {
-        self.waiters.remove(&ticket).is_some()
+        let was_waiting = self.waiters.remove(&ticket).is_some();
+        self.blocked_since.take_if(|_| self.waiters.is_empty());
+        was_waiting
     }
 
     fn grant(&mut self) {
@@ -334,6 +350,7 @@ impl Book {
             let Some(waiter) = first.and_then(|ticket| self.waiters.remove(&ticket)) else { return };
             if let Need::Response(bytes) = waiter.need {
                 self.record(waiter.connection, Kind::Response, 0, bytes);
+                self.blocked_since = None;
             }
             // A request that has given up is about to return the bytes.
             let _gone = waiter.granted.send(());
@@ -392,6 +409,35 @@ impl Book {
         for (needy, bytes) in needs {
             signal(bytes.max(self.budget / 16), &|holder| self.claim_on(holder, needy, bytes));
         }
+    }
+
+    /// Each connection may hold a little, so very many can fill the budget with calls that wait for it, and none of
+    /// them is stalled. Returns the connections that have to end then: the newest of the caller that holds most.
+    pub fn unblock(&mut self, now: Instant) -> Vec<WeakAccount> {
+        let full = self.budget - self.budget / 8;
+        let waiting =
+            self.connections.iter().filter(|(_, connection)| connection.stalls == 0 && connection.held.buffers > 0);
+        let has_waiter = || self.waiters.values().any(|waiter| waiter.need != Need::Room);
+        let mut bytes: usize = if self.held.buffers > full && has_waiter() {
+            waiting.clone().map(|(_, connection)| connection.held.buffers).sum()
+        } else {
+            0
+        };
+        self.blocked_since = (bytes > full).then(|| self.blocked_since.unwrap_or(now));
+        if self.blocked_since.take_if(|since| now >= *since + STALL_TIME).is_none() {
+            return Vec::new();
+        }
+        let mut numbers = Vec::from_iter(waiting.map(|(number, _)| *number));
+        numbers.sort_by_cached_key(|number| (self.rank(*number).0, *number));
+        let mut losers = Vec::new();
+        while bytes > full - self.budget / 8
+            && let Some(number) = numbers.pop()
+        {
+            self.note_loss(number, 1);
+            bytes -= self.connections[&number].held.buffers;
+            losers.push(self.connections[&number].handle.clone());
+        }
+        losers
     }
 
     /// For each caller that lacks memory, its connection that holds least, and the bytes that this one needs.

@@ -29,14 +29,19 @@ pub struct AnnouncedRequest(Charge);
 
 impl AnnouncedRequest {
     pub fn new(room: Charge) -> AnnouncedRequest {
-        room.account().ledger().announced.add(room.bytes());
+        // All threads share the gauge, and a small request has no room.
+        if room.bytes() > 0 {
+            room.account().ledger().announced.add(room.bytes());
+        }
         AnnouncedRequest(room)
     }
 }
 
 impl Drop for AnnouncedRequest {
     fn drop(&mut self) {
-        self.0.account().ledger().announced.remove(self.0.bytes());
+        if self.0.bytes() > 0 {
+            self.0.account().ledger().announced.remove(self.0.bytes());
+        }
     }
 }
 
@@ -56,6 +61,9 @@ impl IncomingRequest {
     /// So many bytes are held now.
     pub fn set_bytes(&mut self, bytes: usize) -> Result<(), Exhausted> {
         let bytes = bytes - bytes % STEP_BYTES;
+        if bytes >= SMALL_BYTES {
+            self.short_wait = None;
+        }
         if let Some((stall, before)) = &mut self.stall
             && bytes >= *before + SMALL_BYTES
         {

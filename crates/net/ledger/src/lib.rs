@@ -153,6 +153,10 @@ impl Ledger {
         loop {
             self.shortage.notified().await;
             self.change(|book| book.claim(Instant::now()));
+            for account in self.change(|book| book.unblock(Instant::now())).iter().filter_map(|handle| handle.upgrade())
+            {
+                account.disconnect();
+            }
             tokio::time::sleep(CLAIM_INTERVAL).await;
             logged.retain(|_, at| at.elapsed() < LOG_INTERVAL);
             for (caller, calls) in self.change(Book::take_losses) {

@@ -200,3 +200,27 @@ async fn a_request_of_which_nothing_arrives_is_claimed_as_early_as_any_other() {
     }
     assert!((STALL_TIME..=STALL_TIME + CLAIM_INTERVAL).contains(&began.elapsed()), "{:?}", began.elapsed());
 }
+
+#[tokio::test(start_paused = true)]
+async fn connections_that_fill_the_budget_with_a_little_each_give_way() {
+    let ledger = Ledger::new(Some(64 * SMALL_BYTES as u64));
+    let connect = |name: &str| {
+        let account = ledger.open(CallerId::User(name.into()));
+        let mut calls = account.buffer();
+        assert!(calls.try_set(SMALL_BYTES));
+        let task = tokio::spawn(async move {
+            let _held = calls;
+            std::future::pending::<()>().await
+        });
+        account.set_task(task.abort_handle());
+        task
+    };
+    let tasks = Vec::from_iter(["leaks"; 69].into_iter().chain(["modest"]).map(connect));
+    let ended = || Vec::from_iter((0..70).filter(|index| tasks[*index].is_finished()));
+    let (reader, reclaiming) = (ledger.open(CallerId::Local), ledger.clone());
+    tokio::spawn(async move { reclaiming.reclaim(drop).await });
+    tokio::time::sleep(10 * STALL_TIME).await;
+    assert_eq!(ended(), [0; 0], "nobody needs their memory");
+    tokio::time::timeout(2 * STALL_TIME, reader.reserve(4 * SMALL_BYTES)).await.expect("room was made");
+    assert_eq!(ended(), Vec::from_iter(47..69));
+}
