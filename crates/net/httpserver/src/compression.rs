@@ -100,7 +100,16 @@ impl MessageDecoder {
                 _ => return Err(DecodeError::internal(format!("grpc: received unexpected payload format {flag}"))),
             }
         }
+        if self.buffer.is_empty() {
+            // An idle stream must not keep the memory of its largest message.
+            self.buffer = BytesMut::new();
+        }
         Ok(out.freeze())
+    }
+
+    /// The bytes of an incomplete message.
+    pub fn partial_len(&self) -> usize {
+        self.buffer.len()
     }
 
     /// Ends the input. Fails if the last message is incomplete.

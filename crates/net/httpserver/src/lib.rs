@@ -3,7 +3,7 @@
 //! [`serve`] serves an HTTP/2 connection with the protocol of the crate `http2`. HTTP/1 connections are served by
 //! `hyper` on a [`MonitoredStream`]. [`Rewind`] tells the two apart by their first bytes. [`ConnectionState`] tracks a
 //! connection's activity for limits and shutdown, and has its account, to which both protocols charge what they hold.
-//! [`MessageDecoder`] and [`GzipBody`] handle compressed gRPC messages.
+//! [`ConnectionLimiter`] bounds their number. [`MessageDecoder`] and [`GzipBody`] handle compressed gRPC messages.
 
 mod call;
 mod compression;
@@ -11,6 +11,7 @@ mod connection_state;
 mod control;
 mod driver;
 mod held;
+mod limiter;
 mod memory;
 mod monitored_stream;
 mod paced_body;
@@ -21,6 +22,7 @@ mod wakeups;
 
 pub use compression::{DecodeError, GzipBody, MessageDecoder, set_gzip_encoding, strip_gzip_encoding};
 pub use connection_state::{ActiveCall, ConnectionState};
+pub use limiter::{ConnectionLimiter, CountFiles, Excess, Slot};
 pub use monitored_stream::MonitoredStream;
 pub use paced_body::PacedBody;
 pub use request_body::{Cancelled, IncomingBody};

@@ -1,36 +1,33 @@
 //! Accepts connections on one thread and assigns them in turn to the client threads, each of which serves its own on a
 //! current-thread runtime.
 
-use super::half_closed;
-use super::limiter::{ConnectionLimiter, Slot};
+use super::{half_closed, reclaim};
 use crate::clients::Routes;
 use crate::clients::routes::Http2Service;
 use access::connection::ConnInfo;
-use futures_util::FutureExt;
-use httpserver::{ConnectionState, MonitoredStream, Protocol, Rewind};
+use httpserver::{ConnectionLimiter, ConnectionState, MonitoredStream, Protocol, Rewind, Slot};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use ledger::Ledger;
 use member::active_calls::ActiveCalls;
 use member::context::MemberContext;
 use net::security::TlsListener;
-use net::sockets::{Accepted, ConnectionLimits, Listening, Stream};
+use net::sockets::{Accepted, ConnectionLimits, Listening, Stream, open_files};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use telemetry::logging::lines;
+use telemetry::metrics::Metrics;
 use tls::Peek;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Time in which an HTTP/1 connection must close if its slot is needed. A response in progress extends it.
 const HTTP1_CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
-/// If a listener's queue has not been empty for so long, connections come faster than others can be closed. Those of
-/// the address with the most are then refused, so that nobody else waits behind them.
-const QUEUED_MAX: Duration = Duration::from_secs(2);
 /// Time for the head of an HTTP/1 request.
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(300);
 /// The memory of all connections to the metrics listeners.
@@ -128,6 +125,7 @@ pub struct Dispatcher {
     clients: Pool,
     /// Apart, so that clients and metric scrapers can't displace each other.
     metrics: Pool,
+    counters: Arc<Metrics>,
 }
 
 /// The descriptors and the memory that some listeners share.
@@ -143,22 +141,23 @@ impl Dispatcher {
         limits: &ConnectionLimits,
         shared: &MemberContext,
     ) -> Dispatcher {
-        let shortages = &shared.sharing.overload.shortages;
-        let limiter = ConnectionLimiter::of_clients(limits, shared.metrics.clone(), shortages.clone());
+        let report = reclaim::report_excess(shared.metrics.clone(), shared.sharing.overload.shortages.clone());
+        let limiter =
+            ConnectionLimiter::new(limits.clients, Some((limits.files, Box::new(open_files))), report.clone());
         let clients = Pool { limiter, ledger: shared.sharing.overload.ledger.clone() };
-        let limiter = ConnectionLimiter::new(limits.metrics, None, shared.metrics.clone(), shortages.clone());
+        let limiter = ConnectionLimiter::new(limits.metrics, None, report);
         let metrics = Pool { limiter, ledger: Ledger::new(Some(METRICS_BUDGET_BYTES)) };
-        Dispatcher { threads, turn: Arc::default(), clients, metrics }
+        Dispatcher { threads, turn: Arc::default(), clients, metrics, counters: shared.metrics.clone() }
     }
 
     /// Starts the tasks that take memory and connections back from clients.
     pub fn start_reclaiming(&self, shared: &MemberContext) {
-        tokio::spawn(self.clients.limiter.clone().enforce(shared.sharing.rules.clone()));
+        tokio::spawn(reclaim::enforce(self.clients.limiter.clone(), shared.sharing.rules.clone()));
         let ledger = self.clients.ledger.clone();
         tokio::spawn(async move { ledger.release_free_memory().await });
         for pool in [&self.clients, &self.metrics] {
             let shortages = shared.sharing.overload.shortages.clone();
-            tokio::spawn(super::reclaim::run(pool.ledger.clone(), shared.metrics.clone(), shortages));
+            tokio::spawn(reclaim::run(pool.ledger.clone(), shared.metrics.clone(), shortages));
         }
     }
 
@@ -178,27 +177,16 @@ impl Dispatcher {
     ) -> (Accepted, Arc<ConnectionState>, Slot) {
         let pool = if kind == Listener::Metrics { &self.metrics } else { &self.clients };
         loop {
-            // Unconstrained, or the runtime's wish for a turn would look like an empty queue.
-            let socket = match tokio::task::unconstrained(listener.next()).now_or_never() {
-                Some(socket) => socket,
-                None => {
-                    let socket = tokio::select! {
-                        socket = listener.next() => socket,
-                        never = pool.limiter.keep_reserve() => match never {},
-                    };
-                    *drained_at = Instant::now();
-                    socket
-                }
-            };
-            tokio::task::consume_budget().await;
+            let socket = pool.limiter.next(listener.next(), drained_at).await;
             if kind == Listener::Metrics {
                 self.clients.limiter.admit_other().await;
             }
             let peer = ConnectionState::in_ledger(socket.remote(), &pool.ledger);
-            if drained_at.elapsed() < QUEUED_MAX || !pool.limiter.refuses(&peer) {
+            if !pool.limiter.refuses(&peer, *drained_at) {
                 let slot = pool.limiter.admit(&peer).await;
                 return (socket, peer, slot);
             }
+            self.counters.overload_closed_connections.add(1);
         }
     }
 

@@ -2,7 +2,6 @@
 
 mod half_closed;
 pub mod http1;
-mod limiter;
 pub mod listen;
 mod reclaim;
 mod routes;

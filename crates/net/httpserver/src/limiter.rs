@@ -1,22 +1,19 @@
-//! Limits the connections of clients to the file descriptors that the member itself doesn't need. Beyond the limit, the
+//! Limits the connections of clients to the file descriptors that the server itself doesn't need. Beyond the limit, the
 //! caller with the most connections loses one: an idle one if it has any, and otherwise the one that has been silent
 //! longest. So a client that leaks connections displaces its own.
 
-use httpserver::ConnectionState;
+use crate::ConnectionState;
 use ledger::CallerId;
-use net::sockets::ConnectionLimits;
-use overload::rules::SharedRules;
-use overload::shortages::{Cause, Shortages};
 use std::collections::HashMap;
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
-use telemetry::logging;
-use telemetry::metrics::Metrics;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-/// So many descriptors stay free for the files and connections that the member opens.
+/// So many descriptors stay free for the files and connections that the server opens.
 const RESERVE: usize = 64;
 /// How long a count of the open descriptors is used.
 const COUNT_INTERVAL: Duration = Duration::from_millis(250);
@@ -26,11 +23,29 @@ const AGE_MIN: Duration = Duration::from_millis(500);
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(50);
 /// One in this many connections is closed ahead, so that a flood does not cause a search for each new connection.
 const AHEAD: usize = 1024;
-const ENFORCE_INTERVAL: Duration = Duration::from_secs(1);
+/// If a listener's queue has not been empty for so long, connections come faster than others can be closed. Those of
+/// the address with the most are then refused, so that nobody else waits behind them.
+const QUEUED_MAX: Duration = Duration::from_secs(2);
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The number of descriptors that the process has open; `None` if that can't be found out.
-type CountFiles = Box<dyn Fn() -> Option<usize> + Send + Sync>;
+pub type CountFiles = Box<dyn Fn() -> Option<usize> + Send + Sync>;
+
+/// There are too many connections.
+pub struct Excess {
+    /// The caller with the most, and how many it holds.
+    pub caller: CallerId,
+    pub held: usize,
+    pub limit: usize,
+    /// So many have begun to close now.
+    pub closed: u64,
+    /// Whether it is the first for a while, so that it should be logged.
+    pub is_first: bool,
+}
+
+impl Excess {
+    pub const WARNING: &str = "too many connections; closing some of the caller with the most";
+}
 
 /// The connections of some listeners.
 pub struct ConnectionLimiter {
@@ -40,8 +55,7 @@ pub struct ConnectionLimiter {
     files: Option<(usize, CountFiles)>,
     connections: Mutex<Connections>,
     has_closed: Notify,
-    metrics: Arc<Metrics>,
-    shortages: Arc<Shortages>,
+    report: Box<dyn Fn(Excess) + Send + Sync>,
 }
 
 #[derive(Default)]
@@ -69,31 +83,33 @@ pub struct Slot {
 }
 
 impl ConnectionLimiter {
-    pub fn of_clients(
-        limits: &ConnectionLimits,
-        metrics: Arc<Metrics>,
-        shortages: Arc<Shortages>,
-    ) -> Arc<ConnectionLimiter> {
-        ConnectionLimiter::new(
-            limits.clients,
-            Some((limits.files, Box::new(net::sockets::open_files))),
-            metrics,
-            shortages,
-        )
-    }
-
     pub fn new(
         share: usize,
         files: Option<(usize, CountFiles)>,
-        metrics: Arc<Metrics>,
-        shortages: Arc<Shortages>,
+        report: impl Fn(Excess) + Send + Sync + 'static,
     ) -> Arc<ConnectionLimiter> {
         let (connections, has_closed) = Default::default();
-        Arc::new(ConnectionLimiter { share, files, connections, has_closed, metrics, shortages })
+        Arc::new(ConnectionLimiter { share, files, connections, has_closed, report: Box::new(report) })
     }
 
     fn lock(&self) -> MutexGuard<'_, Connections> {
         self.connections.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits for a listener's next connection. `drained_at` is when its queue was last empty.
+    pub async fn next<T>(&self, accept: impl Future<Output = T>, drained_at: &mut Instant) -> T {
+        tokio::task::consume_budget().await;
+        // Unconstrained, or the runtime's wish for a turn would look like an empty queue.
+        let mut accept = pin!(tokio::task::unconstrained(accept));
+        if let Poll::Ready(socket) = accept.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+            return socket;
+        }
+        let socket = tokio::select! {
+            socket = accept => socket,
+            never = self.keep_reserve() => match never {},
+        };
+        *drained_at = Instant::now();
+        socket
     }
 
     /// Counts a connection that was accepted, and waits until it is within the limit.
@@ -111,13 +127,13 @@ impl ConnectionLimiter {
         slot
     }
 
-    /// Whether a new connection would only wait for the place of another one from its address. It then counts as closed.
-    pub fn refuses(&self, peer: &ConnectionState) -> bool {
-        let is_loser = self.lock().loser.as_ref() == Some(peer.account.address());
+    /// Whether a new connection would only keep a long queue waiting for the place of another one from its address.
+    pub fn refuses(&self, peer: &ConnectionState, drained_at: Instant) -> bool {
+        if drained_at.elapsed() < QUEUED_MAX || self.lock().loser.as_ref() != Some(peer.account.address()) {
+            return false;
+        }
         let limit = self.limit(RESERVE);
-        let refuses = is_loser && self.lock().open.len() >= limit;
-        self.metrics.overload_closed_connections.add(u64::from(refuses));
-        refuses
+        self.lock().open.len() >= limit
     }
 
     /// Counts a connection that another listener has accepted. It may use half of the reserve, so it rarely waits.
@@ -126,8 +142,8 @@ impl ConnectionLimiter {
         self.make_room(RESERVE / 2).await;
     }
 
-    /// Restores the reserve when the member has used some of it.
-    pub async fn keep_reserve(&self) -> Infallible {
+    /// Restores the reserve when the server has used some of it.
+    async fn keep_reserve(&self) -> Infallible {
         while self.is_near_limit(&self.lock()) {
             sleep(COUNT_INTERVAL).await;
             self.make_room(RESERVE).await;
@@ -135,21 +151,8 @@ impl ConnectionLimiter {
         std::future::pending().await
     }
 
-    /// Closes the idle connections that are beyond the limits of their callers. Never ends.
-    pub async fn enforce(self: Arc<Self>, rules: Arc<SharedRules>) {
-        loop {
-            sleep(ENFORCE_INTERVAL).await;
-            if !rules.current().limits_connections() {
-                continue;
-            }
-            let peers: Vec<_> = self.lock().open.values().map(|connection| connection.peer.clone()).collect();
-            // A new connection has had no time to say whose it is.
-            let silent =
-                peers.iter().filter(|peer| peer.is_evictable() && peer.last_read().elapsed() >= ENFORCE_INTERVAL);
-            silent
-                .filter(|peer| rules.exceeded_connections(&peer.account).is_some())
-                .for_each(|peer| peer.request_eviction());
-        }
+    pub fn peers(&self) -> Vec<Arc<ConnectionState>> {
+        self.lock().open.values().map(|connection| connection.peer.clone()).collect()
     }
 
     /// Far from the limit, nothing needs to be counted.
@@ -180,15 +183,12 @@ impl ConnectionLimiter {
         }
         let (caller, held) = connections.busiest_caller();
         let closed = connections.close_some(&caller, excess + limit / AHEAD);
-        self.metrics.overload_closed_connections.add(closed);
-        self.shortages.note(Cause::Connections, caller.to_string());
-        if connections.logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
+        let is_first = connections.logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL);
+        if is_first {
             connections.logged_at = Some(Instant::now());
-            drop(connections);
-            let fields =
-                [("caller-name", caller.to_string().into()), ("its-connections", held.into()), ("limit", limit.into())];
-            logging::warn("too many connections; closing some of the caller with the most", &fields);
         }
+        drop(connections);
+        (self.report)(Excess { caller, held, limit, closed, is_first });
         true
     }
 
@@ -299,8 +299,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_caller_with_the_most_connections_loses_and_its_idle_ones_first() {
-        let (limiter, open) =
-            (ConnectionLimiter::new(5, None, Arc::new(Metrics::new(false)), Arc::default()), Arc::default());
+        let (limiter, open) = (ConnectionLimiter::new(5, None, drop), Arc::default());
         let mut tasks = Vec::new();
         for (host, is_busy) in [(1, false), (2, true), (2, true), (2, false), (2, true)] {
             tasks.push(connect(&limiter, host, is_busy, &open).await);
@@ -314,7 +313,9 @@ mod tests {
         }
         assert!(!tasks[0].is_finished() && !tasks[5].is_finished(), "the idle connections of others stay");
         assert_eq!(open.load(SeqCst), 5);
-        let refuses = |host: u8| limiter.refuses(&ConnectionState::new(Some(([10, 0, 0, host], 1).into())));
+        let peer = |host: u8| ConnectionState::new(Some(([10, 0, 0, host], 1).into()));
+        assert!(!limiter.refuses(&peer(2), Instant::now()), "a short queue is waited for");
+        let refuses = |host: u8| limiter.refuses(&peer(host), Instant::now() - QUEUED_MAX);
         assert_eq!([1, 2, 4].map(refuses), [false, true, false]);
         tasks[0].abort();
         assert!(tasks.swap_remove(0).await.is_err() && !refuses(2), "a free place is for anybody");
@@ -325,7 +326,7 @@ mod tests {
         let open = Arc::new(AtomicUsize::new(10));
         let counted = open.clone();
         let files = (RESERVE + 110, Box::new(move || Some(counted.load(SeqCst))) as CountFiles);
-        let limiter = ConnectionLimiter::new(20, Some(files), Arc::new(Metrics::new(false)), Arc::default());
+        let limiter = ConnectionLimiter::new(20, Some(files), drop);
         for _ in 0..120 {
             connect(&limiter, 1, true, &open).await;
         }
