@@ -128,3 +128,49 @@ async fn watchers_that_read_take_turns_for_a_large_revision() {
     assert!(page.contains(&format!("\nquorate_overload_memory_budget_bytes {}\n", 48 << 20)), "{page}");
     server.stop();
 }
+
+#[tokio::test]
+async fn idle_watchers_keep_nothing_of_their_large_responses() {
+    let (server, proxy, _scratch) = start("proxy-idle", &[]).await;
+    let (before, mut reader) = (peak_bytes(&proxy), Stream::open(proxy.channel().await).await);
+    // Each gets 1.5 MiB, through a watch of its own.
+    for number in 0..100 {
+        let (key, range_end) = ("k/".into(), format!("k/05/{number}").into());
+        reader.create(WatchCreateRequest { key, range_end, start_revision: 1, ..Default::default() }).await;
+        assert_eq!(reader.values(6).await.concat().len(), 6 * VALUE_BYTES);
+    }
+    assert!(peak_bytes(&proxy) < before + GROWTH_MAX / 4, "{} after {before}", peak_bytes(&proxy));
+    server.stop();
+}
+
+#[tokio::test]
+async fn leaked_watchers_are_refused_and_the_others_go_on() {
+    let (server, proxy, _scratch) = start("proxy-leak", &[]).await;
+    let mut reader = Stream::open(proxy.channel().await).await;
+    reader.create(WatchCreateRequest { key: "a".into(), ..Default::default() }).await;
+    let large = WatchCreateRequest { key: vec![b'k'; 1 << 20].into(), ..Default::default() };
+    let mut reasons = Vec::new();
+    for _ in 0..48 {
+        reasons.push(reader.create(large.clone()).await.cancel_reason);
+    }
+    reasons.dedup();
+    assert_eq!(reasons, ["", "etcdserver: too many requests"]);
+    crate::common::put(&mut proxy.kv().await, "a", "1".into()).await.expect("put");
+    assert_eq!(reader.values(1).await, ["1"]);
+    server.stop();
+}
+
+#[tokio::test]
+async fn leaked_connections_make_room_for_new_ones() {
+    let scratch = TempDir::new("proxy-files");
+    let server = Server::start(&scratch.path().join("m1.etcd"), &[]).await;
+    let mut limited = testkit::process::command("sh");
+    limited.args(["-c", "ulimit -n 160; exec \"$@\"", "sh", env!("CARGO_BIN_EXE_etcd")]);
+    let proxy = Proxy::start_by(limited, "grpc-proxy", &["--endpoints", &server.url()]).await;
+    let _leaked = Vec::from_iter((0..170).map(|_| connect_with(proxy.port, &[])));
+    assert_eq!(
+        crate::common::etcdctl(proxy.port, &["--command-timeout=30s", "put", "a", "1"]).as_deref().map(str::trim),
+        Ok("OK")
+    );
+    server.stop();
+}

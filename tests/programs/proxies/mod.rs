@@ -8,7 +8,7 @@ mod users;
 mod views;
 
 use std::net::TcpStream;
-use std::process::{Child, Output, Stdio};
+use std::process::{Child, Command, Output, Stdio};
 use testkit::ports::free_ports;
 
 use client::rpc::etcdserverpb::kv_client::KvClient;
@@ -31,10 +31,15 @@ pub struct Proxy {
 impl Proxy {
     /// Starts `etcd KIND start` with these flags and waits until it accepts connections.
     pub async fn start(kind: &str, flags: &[&str]) -> Proxy {
+        Proxy::start_by(testkit::process::command(env!("CARGO_BIN_EXE_etcd")), kind, flags).await
+    }
+
+    /// The same with a command that runs `etcd`.
+    async fn start_by(mut command: Command, kind: &str, flags: &[&str]) -> Proxy {
         let port = free_ports(2);
         let address = format!("127.0.0.1:{port}");
         let own = if kind == "gateway" { vec![] } else { vec!["--advertise-client-url", &address] };
-        let child = testkit::process::command(env!("CARGO_BIN_EXE_etcd"))
+        let child = command
             .args([kind, "start", "--listen-addr", &address])
             .args(own)
             .args(flags)

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use http::header::{HeaderMap, HeaderName, HeaderValue};
 use http_body_util::BodyExt;
-use ledger::{Account, Charge, IncomingRequest};
+use ledger::{Account, Charge, Exhausted, IncomingRequest};
 use prost::Message;
 use tokio::time::Instant;
 use tonic::Status;
@@ -127,6 +127,18 @@ pub fn deadline_exceeded() -> Status {
     Status::deadline_exceeded("context deadline exceeded")
 }
 
+pub fn exhausted(_: Exhausted) -> Status {
+    Status::resource_exhausted(ClientError::RequestTooManyRequests.text())
+}
+
+pub fn malformed_request(error: prost::DecodeError) -> Status {
+    Status::internal(format!("grpc: error unmarshalling request: {error}"))
+}
+
+pub fn malformed_response(error: prost::DecodeError) -> Status {
+    Status::internal(format!("grpc: failed to unmarshal the received message: {error}"))
+}
+
 /// Runs `work`. Errs if the deadline passes first.
 pub async fn with_deadline<T>(deadline: Option<Instant>, work: impl Future<Output = T>) -> Result<T, Status> {
     match deadline {
@@ -136,8 +148,7 @@ pub async fn with_deadline<T>(deadline: Option<Instant>, work: impl Future<Outpu
 }
 
 async fn read_message(mut body: Body, bytes_max: usize, memory: &mut IncomingRequest) -> Result<Bytes, Status> {
-    let (mut read, exhausted) =
-        (BytesMut::new(), |_| Status::resource_exhausted(ClientError::RequestTooManyRequests.text()));
+    let mut read = BytesMut::new();
     while let Some(frame) = memory.wait_for(body.frame()).await.map_err(exhausted)? {
         if let Ok(data) = frame?.into_data() {
             read.put(data);
@@ -199,10 +210,16 @@ impl MessagePrefix {
         Ok(())
     }
 
-    fn check(self, bytes_max: usize) -> Result<(), Status> {
+    /// Errs if the message is compressed.
+    pub fn check_plain(self) -> Result<(), Status> {
         if self.compressed {
             return Err(Status::internal("grpc: compressed flag set with identity or empty encoding"));
         }
+        Ok(())
+    }
+
+    fn check(self, bytes_max: usize) -> Result<(), Status> {
+        self.check_plain()?;
         if self.length > bytes_max {
             let length = self.length;
             let text = format!("trying to send message larger than max ({length} vs. {bytes_max})");

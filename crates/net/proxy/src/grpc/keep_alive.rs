@@ -12,7 +12,7 @@ use futures_util::{Stream, StreamExt};
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 use super::call::Caller;
 use super::metrics::Metrics;
@@ -65,7 +65,7 @@ impl KeepAliveStreams {
     pub fn serve(
         &self,
         caller: &Caller,
-        requests: Streaming<LeaseKeepAliveRequest>,
+        requests: impl Stream<Item = Result<LeaseKeepAliveRequest, Status>> + Send + 'static,
         metrics: Arc<Metrics>,
         method: Method,
     ) -> impl Stream<Item = KeepAliveResult> + Send + 'static {
@@ -137,7 +137,7 @@ async fn run_stream(
     }
     loop {
         tokio::select! {
-            response = stream.responses.message() => match response {
+            response = stream.next() => match response {
                 Ok(Some(response)) => {
                     // Responses arrive in the order of the requests.
                     if let Some(renewal) = waiting.pop_front() {
@@ -149,7 +149,7 @@ async fn run_stream(
                     }
                 }
                 Ok(None) => return Some(Status::unavailable("the member ended the stream")),
-                Err(status) => return Some(stream.client_status(&status)),
+                Err(status) => return Some(status),
             },
             renewal = renewals.recv() => {
                 let renewal = renewal?;

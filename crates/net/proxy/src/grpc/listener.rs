@@ -13,18 +13,20 @@ use http::{HeaderValue, Request};
 use http_body::{Frame, SizeHint};
 use http_body_util::BodyExt;
 use httpserver::{
-    ActiveCall, CallParts, ConnectionState, IncomingBody, MonitoredStream, PacedBody, Protocol, ResponseBody,
-    ResponseKind, Rewind, Service,
+    ActiveCall, CallParts, ConnectionLimiter, ConnectionState, IncomingBody, MonitoredStream, PacedBody, Protocol,
+    ResponseBody, ResponseKind, Rewind, Service, Slot,
 };
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use ledger::Ledger;
 use tls::Acceptor;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
 
@@ -56,41 +58,62 @@ pub struct Listener {
     pub tls: Option<Acceptor>,
 }
 
+impl Listener {
+    /// The next connection within the limit. `drained_at` is when the listener's queue was last empty.
+    async fn next(
+        &self,
+        limiter: &Arc<ConnectionLimiter>,
+        ledger: &Arc<Ledger>,
+        drained_at: &mut Instant,
+    ) -> (TcpStream, Arc<ConnectionState>, Slot) {
+        loop {
+            match limiter.next(self.tcp.accept(), drained_at).await {
+                Ok((stream, at)) => {
+                    let peer =
+                        ConnectionState::in_ledger(Some(SocketAddr::new(at.ip().to_canonical(), at.port())), ledger);
+                    if !limiter.refuses(&peer, *drained_at) {
+                        let slot = limiter.admit(&peer).await;
+                        return (stream, peer, slot);
+                    }
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "failed to accept a connection");
+                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
+                }
+            }
+        }
+    }
+}
+
 /// Accepts connections until `stop` is set, then waits up to [`SHUTDOWN_TIMEOUT`] for calls in progress.
 pub async fn accept(
     listener: Listener,
+    limiter: &Arc<ConnectionLimiter>,
     proxy: Arc<Proxy>,
     options: ClientConnectionOptions,
     mut stop: watch::Receiver<bool>,
 ) {
-    let mut connections = JoinSet::new();
+    let (mut connections, mut drained_at) = (JoinSet::new(), Instant::now());
     loop {
-        let accepted = tokio::select! {
-            accepted = listener.tcp.accept() => accepted,
-            Some(_) = connections.join_next() => continue,
+        let (stream, peer, slot) = tokio::select! {
+            next = listener.next(limiter, &proxy.ledger, &mut drained_at) => next,
             _ = stop.wait_for(|stop| *stop) => break,
         };
-        match accepted {
-            Ok((stream, _)) => {
-                let (proxy, acceptor, stop) = (proxy.clone(), listener.tls.clone(), stop.clone());
-                let remote = stream.peer_addr().ok().map(|at| SocketAddr::new(at.ip().to_canonical(), at.port()));
-                connections.spawn(async move {
-                    let peer = ConnectionState::in_ledger(remote, &proxy.ledger);
-                    let grace_period = async {
-                        drop(stop.clone().wait_for(|stop| *stop).await);
-                        peer.grace_period(SHUTDOWN_TIMEOUT).await;
-                    };
-                    tokio::select! {
-                        () = connection(stream, peer.clone(), acceptor, proxy, options, stop.clone()) => {}
-                        () = grace_period => {}
-                    }
-                });
+        while connections.try_join_next().is_some() {}
+        let (proxy, acceptor, stop, account) =
+            (proxy.clone(), listener.tls.clone(), stop.clone(), peer.account.clone());
+        // Boxed, since an ended task stays in the set until the next connection comes.
+        account.set_task(connections.spawn(Box::pin(async move {
+            let _slot = slot;
+            let grace_period = async {
+                drop(stop.clone().wait_for(|stop| *stop).await);
+                peer.grace_period(SHUTDOWN_TIMEOUT).await;
+            };
+            tokio::select! {
+                () = connection(stream, peer.clone(), acceptor, proxy, options, stop.clone()) => {}
+                () = grace_period => {}
             }
-            Err(error) => {
-                tracing::warn!(%error, "failed to accept a connection");
-                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
-            }
-        }
+        })));
     }
     drop(listener);
     while connections.join_next().await.is_some() {}
@@ -136,6 +159,7 @@ async fn http<S>(
     let detected = tokio::select! {
         detected = tokio::time::timeout(DETECTION_TIMEOUT, Rewind::detect_protocol(stream)) => detected,
         _ = stop.wait_for(|stop| *stop) => return,
+        () = peer.evicted() => return,
     };
     let ended = match detected {
         Ok(Ok((Protocol::Http2, stream))) => {
@@ -245,7 +269,7 @@ where
 {
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).title_case_headers(true);
-    let service = service_fn(move |request: Request<Incoming>| {
+    let service = service_fn(|request: Request<Incoming>| {
         let (proxy, active_call, account) = (proxy.clone(), peer.start_call(), peer.account.clone());
         let request = request.map(canceled);
         async move {
@@ -256,6 +280,7 @@ where
     tokio::select! {
         ended = serving.as_mut() => return ended,
         _ = stop.wait_for(|stop| *stop) => serving.as_mut().graceful_shutdown(),
+        () = peer.evicted() => serving.as_mut().graceful_shutdown(),
     }
     // If this takes too long, [`accept`] aborts the connection.
     serving.await

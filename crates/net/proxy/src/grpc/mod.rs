@@ -12,6 +12,7 @@ mod keep_alive;
 mod latest_header;
 mod leasing;
 mod listener;
+mod messages;
 mod metrics;
 mod namespace;
 mod range_cache;
@@ -28,6 +29,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{Client, methods as client_methods};
+use httpserver::{ConnectionLimiter, CountFiles, Excess};
 use proto::etcdserverpb::MemberListRequest;
 
 use self::http_pages::HttpPages;
@@ -68,6 +70,10 @@ pub struct Options {
     /// Whether to log each call.
     pub log_calls: bool,
     pub connections: ClientConnectionOptions,
+    /// The limit of client connections if the descriptors can't be counted.
+    pub connections_max: usize,
+    /// The process's limit of descriptors. Clients may use those that are free.
+    pub files: Option<(usize, CountFiles)>,
     /// The memory for clients; `None` for no limit.
     pub budget_bytes: Option<u64>,
     /// Returns the metrics of the process in the text format of Prometheus.
@@ -123,9 +129,18 @@ pub async fn serve(
             tracing::warn!("caller-name" = %loss.caller, calls = loss.calls, "{}", ledger::Loss::WARNING);
         }
     };
+    let limiter = ConnectionLimiter::new(
+        options.connections_max,
+        options.files,
+        |Excess { caller, held, limit, is_first, .. }| {
+            if is_first {
+                tracing::warn!("caller-name" = %caller, "its-connections" = held, limit, "{}", Excess::WARNING);
+            }
+        },
+    );
     let accepting = listeners
         .into_iter()
-        .map(|listener| listener::accept(listener, proxy.clone(), options.connections, stop.clone()));
+        .map(|listener| listener::accept(listener, &limiter, proxy.clone(), options.connections, stop.clone()));
     let registering = proxy_members.run(|| upstream.client(), stop.clone());
     let leasing_session = async {
         if let Some(leasing) = leasing {

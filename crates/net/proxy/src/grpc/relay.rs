@@ -3,17 +3,19 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 use bytes::{Buf, Bytes, BytesMut};
 use http::HeaderMap;
 use http_body::Frame;
+use ledger::Charge;
 use prost::Message;
+use proto::calls::Flow;
 use proto::etcdserverpb::ResponseHeader;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::call::{MessagePrefix, PREFIX_BYTES, length_prefixed};
+use super::call::{MessagePrefix, PREFIX_BYTES, WINDOW_BYTES, length_prefixed};
 use super::latest_header::LatestHeader;
 use super::metrics::CallRecorder;
 
@@ -30,8 +32,33 @@ pub struct RelayOptions {
     pub latest_header: Arc<LatestHeader>,
     /// The largest accepted message.
     pub message_bytes_max: usize,
-    /// Covers what the member has sent and the proxy has not relayed yet.
-    pub _memory: Option<ledger::Charge>,
+    pub memory: Window,
+}
+
+/// Covers what the member can have sent and the proxy has not relayed yet.
+pub struct Window {
+    charge: Charge,
+    /// Whether all of it was charged before the call. Calls that may wait for long, or mostly get little, don't do that.
+    is_reserved: bool,
+    flow: Flow,
+}
+
+impl Window {
+    pub fn new(charge: Charge, flow: Flow) -> Window {
+        Window { is_reserved: charge.bytes() > 0, charge, flow }
+    }
+
+    /// The client gets a piece, and may never ask for the next one.
+    fn await_client(&mut self, message_bytes_left: usize) {
+        let left = if self.flow == Flow::Unary { message_bytes_left } else { usize::MAX };
+        self.set(left.min(WINDOW_BYTES as usize));
+    }
+
+    fn set(&mut self, bytes: usize) {
+        if !self.is_reserved {
+            self.charge.set(bytes);
+        }
+    }
 }
 
 /// The body of a relayed response.
@@ -83,6 +110,10 @@ impl RelayedBody {
                 Some(_) => break,
             }
         }
+        if self.buffer.is_empty() {
+            // An idle stream must not keep the memory of its largest message.
+            self.buffer = BytesMut::new();
+        }
         Ok(out.freeze())
     }
 
@@ -101,7 +132,11 @@ impl http_body::Body for RelayedBody {
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let this = self.get_mut();
         while !this.ended {
-            match ready!(Pin::new(&mut this.inner).poll_frame(context)) {
+            let Poll::Ready(frame) = Pin::new(&mut this.inner).poll_frame(context) else {
+                this.options.memory.set(this.buffer.len());
+                return Poll::Pending;
+            };
+            match frame {
                 None => this.ended = true,
                 Some(Err(status)) => {
                     let status = (this.options.map_status)(&status);
@@ -116,7 +151,10 @@ impl http_body::Body for RelayedBody {
                     }
                     Ok(data) => match this.relay(data) {
                         Ok(bytes) if bytes.is_empty() => {}
-                        Ok(bytes) => return Poll::Ready(Some(Ok(Frame::data(bytes)))),
+                        Ok(bytes) => {
+                            this.options.memory.await_client(this.message_bytes_left);
+                            return Poll::Ready(Some(Ok(Frame::data(bytes))));
+                        }
                         Err(status) => return Poll::Ready(this.end_with(&status)),
                     },
                 },
@@ -159,7 +197,7 @@ mod tests {
             map_status: Arc::new(|_| Status::unavailable("broken")),
             latest_header: latest_header.clone(),
             message_bytes_max: 100,
-            _memory: None,
+            memory: Window::new(ledger::Ledger::new(None).open(ledger::CallerId::Local).response(), Flow::ServerStream),
         }
     }
 
@@ -199,6 +237,17 @@ mod tests {
             RelayedBody::new(body, relay_options(None, &metrics, &latest_header)).collect().await.expect("no error");
         assert_eq!(ended.trailers().expect("a status")["grpc-status"], "14");
         assert_eq!(ended.to_bytes(), length_prefixed(b"abc"));
+    }
+
+    #[tokio::test]
+    async fn a_stream_pays_for_its_window_while_its_client_is_behind() {
+        use futures_util::{FutureExt, StreamExt, stream};
+        let options = relay_options(None, &Arc::default(), &Arc::default());
+        let account = options.memory.charge.account().clone();
+        let frames = stream::iter([Ok::<_, Status>(Frame::data(length_prefixed(b"abc")))]).chain(stream::pending());
+        let mut relayed = RelayedBody::new(Body::new(StreamBody::new(frames)), options);
+        let mut read = || (relayed.frame().now_or_never().is_some(), account.ledger().used_bytes());
+        assert_eq!([read(), read()], [(true, 1 << 20), (false, 0)]);
     }
 
     #[test]

@@ -9,26 +9,28 @@ use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
-use ledger::{Account, CallerId, Charge, Ledger};
+use ledger::{Account, CallerId, Ledger};
 use prost::Message;
 use proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, CompactionRequest, RangeRequest};
 use tokio::time::Instant;
 use tonic::body::Body;
-use tonic::codec::Codec;
-use tonic::{Code, Status, Streaming};
-use tonic_prost::ProstCodec;
+use tonic::{Code, Status};
 
-use super::call::{Call, Caller, PIECE_BYTES, deadline, length_prefixed, prefix_of, with_deadline};
+use super::call::{
+    Call, Caller, PIECE_BYTES, deadline, length_prefixed, malformed_request, malformed_response, prefix_of,
+    with_deadline,
+};
 use super::compression::{compress_response, decompress_request};
 use super::http_pages::HttpPages;
 use super::keep_alive::KeepAliveStreams;
 use super::latest_header::LatestHeader;
 use super::leasing::Leasing;
+use super::messages::requests;
 use super::metrics::{CallRecorder, Metrics};
 use super::namespace::Namespace;
 use super::range_cache::RangeCache;
 use super::registration::ProxyMembers;
-use super::relay::{MapMessage, MapStatus, RelayOptions, RelayedBody};
+use super::relay::{MapMessage, MapStatus, RelayOptions, RelayedBody, Window};
 use super::reports;
 use super::upstream::{Upstream, client_status};
 use super::watch::{self, WatchProxy};
@@ -60,7 +62,7 @@ impl Proxy {
             let path = request.uri().path().trim_start_matches('/');
             return Status::unimplemented(format!("the gRPC proxy does not support the call {path}")).into_http();
         };
-        match decompress_request(request, self.send_bytes_max) {
+        match decompress_request(request, self.send_bytes_max, account) {
             Ok((request, false)) => self.handle_call(method, request, account).await,
             Ok((request, true)) => compress_response(self.handle_call(method, request, account).await, account),
             Err(error) => error.into_http(),
@@ -76,7 +78,7 @@ impl Proxy {
         }
         match method.row().proxy {
             ProxyRoute::Watch => self.watch(method, request, recorder, account),
-            ProxyRoute::KeepAlive => self.keep_alive(method, request, recorder),
+            ProxyRoute::KeepAlive => self.keep_alive(method, request, recorder, account),
             _ => {
                 let (head, body) = request.into_parts();
                 let response = match Call::read(method, head.headers, body, self.send_bytes_max, account).await {
@@ -108,22 +110,21 @@ impl Proxy {
     /// Handles a call with one request.
     async fn unary(&self, mut call: Call) -> Result<ProxyResponse, Status> {
         let method = call.method;
-        let malformed =
-            |error: prost::DecodeError| Status::internal(format!("grpc: error unmarshalling request: {error}"));
         let unmapped =
             || Status::unimplemented(format!("the gRPC proxy can't keep {} within its namespace", method.path()));
-        call.message = self.namespace.map_request(method, call.message).ok_or_else(unmapped)?.map_err(malformed)?;
+        call.message =
+            self.namespace.map_request(method, call.message).ok_or_else(unmapped)?.map_err(malformed_request)?;
         match method.row().proxy {
             _ if method == Method::Authenticate => {
                 let response = self.upstream.call(&call).await?;
-                let name = AuthenticateRequest::decode(call.message).map_err(malformed)?.name;
+                let name = AuthenticateRequest::decode(call.message).map_err(malformed_request)?.name;
                 let token = AuthenticateResponse::decode(response.clone()).map_err(malformed_response)?.token;
                 self.upstream.users().note_login(token.as_bytes(), name.into());
                 Ok(ProxyResponse::Ready(response))
             }
             ProxyRoute::MemberList => Ok(ProxyResponse::Ready(self.proxy_members.list().encode_to_vec().into())),
             ProxyRoute::Range => {
-                let range = RangeRequest::decode(call.message.clone()).map_err(malformed)?;
+                let range = RangeRequest::decode(call.message.clone()).map_err(malformed_request)?;
                 let response = match &self.leasing {
                     _ if range.serializable => Some(self.range_cache.range(&call, range).await?),
                     Some(leasing) => leasing.range(&call, &range).await,
@@ -146,7 +147,7 @@ impl Proxy {
             ProxyRoute::Compact => {
                 let _invalidation = self.range_cache.invalidate_on_drop(method, &call.message);
                 let response = self.upstream.call(&call).await?;
-                let compaction = CompactionRequest::decode(call.message).map_err(malformed)?;
+                let compaction = CompactionRequest::decode(call.message).map_err(malformed_request)?;
                 self.watches.compacted(compaction.revision);
                 Ok(ProxyResponse::Ready(response))
             }
@@ -180,7 +181,7 @@ impl Proxy {
         if call.method.flow() == Flow::Unary && self.namespace.maps_keys_of(call.method) {
             return self.strip_namespace(call, self.upstream.call(call).await?);
         }
-        let memory = call.reserve_window().await?;
+        let memory = Window::new(call.reserve_window().await?, call.method.flow());
         let (response, client, connection) = self.upstream.send(call).await?;
         let (namespace, method) = (self.namespace.clone(), call.method);
         let map_message = namespace.maps_keys_of(method).then(|| -> MapMessage {
@@ -201,22 +202,24 @@ impl Proxy {
         account: &Account,
     ) -> Response<Body> {
         let (caller, deadline) = (Caller::from_metadata(request.headers()), deadline(request.headers()));
-        let requests = requests(request, self.send_bytes_max);
+        let requests = requests(request.into_body(), self.send_bytes_max, account);
         let responses = watch::serve(self.watches.clone(), caller, requests, self.metrics.clone(), method, account);
         stream_response(responses, recorder, deadline)
     }
 
-    fn keep_alive(&self, method: Method, request: Request<Body>, recorder: CallRecorder) -> Response<Body> {
+    fn keep_alive(
+        &self,
+        method: Method,
+        request: Request<Body>,
+        recorder: CallRecorder,
+        account: &Account,
+    ) -> Response<Body> {
         let (caller, deadline) = (Caller::from_metadata(request.headers()), deadline(request.headers()));
-        let requests = requests(request, self.send_bytes_max);
+        let requests = requests(request.into_body(), self.send_bytes_max, account);
         let responses = self.keep_alives.serve(&caller, requests, self.metrics.clone(), method);
         let messages = responses.map_ok(|response| iter::once(length_prefixed(&response.encode_to_vec())));
         stream_response(messages, recorder, deadline)
     }
-}
-
-fn malformed_response(error: prost::DecodeError) -> Status {
-    Status::internal(format!("grpc: failed to unmarshal the received message: {error}"))
 }
 
 /// The response to a call.
@@ -232,7 +235,7 @@ struct PendingRelay {
     map_status: MapStatus,
     latest_header: Arc<LatestHeader>,
     message_bytes_max: usize,
-    memory: Charge,
+    memory: Window,
 }
 
 fn relayed(mut response: Response<Body>, settings: PendingRelay, mut recorder: CallRecorder) -> Response<Body> {
@@ -244,7 +247,7 @@ fn relayed(mut response: Response<Body>, settings: PendingRelay, mut recorder: C
     response.map(|body| {
         Body::new(RelayedBody::new(
             body,
-            RelayOptions { map_message, recorder, map_status, latest_header, message_bytes_max, _memory: Some(memory) },
+            RelayOptions { map_message, recorder, map_status, latest_header, message_bytes_max, memory },
         ))
     })
 }
@@ -275,11 +278,6 @@ fn unary_response(mut message: Bytes) -> Response<Body> {
     let pieces = iter::from_fn(move || (!message.is_empty()).then(|| message.split_to(message.len().min(PIECE_BYTES))));
     let frames = stream::iter(iter::once(prefix).chain(pieces).map(|piece| Ok::<_, Infallible>(Frame::data(piece))));
     grpc_response(Body::new(StreamBody::new(frames).with_trailers(end)))
-}
-
-fn requests<Q: Message + Default + 'static>(request: Request<Body>, bytes_max: usize) -> Streaming<Q> {
-    let decoder = ProstCodec::<Q, Q>::default().decoder();
-    Streaming::new_request(decoder, request.into_body(), None, Some(bytes_max))
 }
 
 /// A response with a stream of messages, each in pieces, which ends with a status.

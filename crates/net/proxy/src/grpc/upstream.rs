@@ -3,28 +3,29 @@
 //! If a request could not be sent, the call goes to the next member. Reads are also repeated if their result is
 //! unknown. If no member can be reached, calls wait for a few seconds, so that a restart causes no errors.
 
+use std::marker::PhantomData;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use client::{Client, Connection, Error, Failure};
+use futures_util::StreamExt;
 use futures_util::future::join_all;
-use http::HeaderValue;
 use http::uri::PathAndQuery;
+use http::{HeaderMap, HeaderValue};
 use http_body::Frame;
-use http_body_util::{BodyExt, Full};
+use http_body_util::{BodyExt, Full, StreamBody};
 use prost::Message;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::body::Body;
-use tonic::metadata::MetadataMap;
-use tonic::{Code, Status, Streaming};
-use tonic_prost::ProstCodec;
-use tower::{Service, ServiceExt};
+use tonic::{Code, Status};
+use tower::Service;
 
-use super::call::{Call, Caller, WINDOW_BYTES, deadline_exceeded, length_prefixed, with_deadline};
+use super::call::{Call, Caller, WINDOW_BYTES, deadline_exceeded, length_prefixed, malformed_response, with_deadline};
 use super::latest_header::LatestHeader;
+use super::messages::{Messages, check_status};
 use super::users::{IDLE_TIME, Users};
 use super::whole_response::WholeResponse;
 
@@ -50,15 +51,19 @@ pub struct Upstream {
 /// A bidirectional stream to a member.
 pub struct BidiStream<Q, A> {
     pub requests: mpsc::Sender<Q>,
-    pub responses: Streaming<A>,
+    responses: Messages,
+    response_type: PhantomData<A>,
     connection: Connection,
     client: Arc<Client>,
 }
 
-impl<Q, A> BidiStream<Q, A> {
-    /// Handles an error of the stream and returns the status for clients. A broken connection is not used again.
-    pub fn client_status(&self, status: &Status) -> Status {
-        client_status(&self.client.report_failure(&self.connection, status).1, status)
+impl<Q, A: Message + Default> BidiStream<Q, A> {
+    /// `None` at the end. Errs with the status for clients; a broken connection is not used again. Cancel-safe.
+    pub async fn next(&mut self) -> Result<Option<A>, Status> {
+        match self.responses.next().await {
+            Ok(message) => message.map(A::decode).transpose().map_err(malformed_response),
+            Err(status) => Err(client_status(&self.client.report_failure(&self.connection, &status).1, &status)),
+        }
     }
 }
 
@@ -202,40 +207,44 @@ impl Upstream {
         caller: &Caller,
         path: &'static str,
         first: Q,
-        on_data: impl Fn(usize) + Clone + Send + 'static,
+        on_data: impl Fn(usize) + Send + 'static,
     ) -> Result<BidiStream<Q, A>, Status>
     where
         Q: Message + Send + Sync + 'static,
         A: Message + Default + Send + Sync + 'static,
     {
-        let (client, connection) = self.connection(caller, None).await?;
+        let (client, mut connection) = self.connection(caller, None).await?;
         let (requests, outbound) = mpsc::channel(REQUEST_QUEUE_MAX);
         // The queue is new, so it is not full.
         let _sent = requests.try_send(first);
-        let mut request = tonic::Request::new(ReceiverStream::new(outbound));
-        *request.metadata_mut() = MetadataMap::from_headers(caller.metadata());
+        let encode = |request: Q| length_prefixed(&request.encode_to_vec());
+        let frames = ReceiverStream::new(outbound).map(encode).ready_chunks(REQUEST_QUEUE_MAX);
+        let body = StreamBody::new(frames.map(|messages| Ok::<_, Status>(Frame::data(Bytes::from(messages.concat())))));
+        let request = http_request(PathAndQuery::from_static(path), caller.metadata(), Body::new(body));
         let count = move |frame: Frame<Bytes>| {
             frame.data_ref().iter().for_each(|data| on_data(data.len()));
             frame
         };
-        let counted = |response: http::Response<Body>| response.map(|body| body.map_frame(count));
-        let mut grpc = tonic::client::Grpc::new(connection.channel.clone().map_response(counted))
-            .max_decoding_message_size(self.recv_bytes_max);
-        let opened = async {
-            grpc.ready().await.map_err(|error| Status::from_error(Box::new(error)))?;
-            grpc.streaming(request, PathAndQuery::from_static(path), ProstCodec::default()).await
-        };
-        match opened.await {
-            Ok(responses) => Ok(BidiStream { requests, responses: responses.into_inner(), connection, client }),
+        let opened = exchange(&mut connection, request).await;
+        match opened.and_then(|response| check_status(response.headers()).map(|()| response.into_body())) {
+            Ok(body) => {
+                let responses = Messages::new(Body::new(body.map_frame(count)), self.recv_bytes_max);
+                Ok(BidiStream { requests, responses, response_type: PhantomData, connection, client })
+            }
             Err(status) => Err(client_status(&client.report_failure(&connection, &status).1, &status)),
         }
     }
 }
 
 async fn send_on(connection: &mut Connection, call: &Call) -> Result<http::Response<Body>, Status> {
+    let body = Body::new(Full::new(length_prefixed(&call.message)));
+    exchange(connection, http_request(path(call), call.metadata.clone(), body)).await
+}
+
+async fn exchange(connection: &mut Connection, request: http::Request<Body>) -> Result<http::Response<Body>, Status> {
     let sending = async {
         std::future::poll_fn(|context| connection.channel.poll_ready(context)).await?;
-        connection.channel.call(http_request(call)).await
+        connection.channel.call(request).await
     };
     sending.await.map_err(|error| Status::from_error(Box::new(error)))
 }
@@ -245,12 +254,12 @@ fn path(call: &Call) -> PathAndQuery {
     PathAndQuery::from_maybe_shared(path).expect("invariant: names in the table of calls are valid in paths")
 }
 
-fn http_request(call: &Call) -> http::Request<Body> {
-    let mut request = http::Request::new(Body::new(Full::new(length_prefixed(&call.message))));
+fn http_request(path: PathAndQuery, metadata: HeaderMap, body: Body) -> http::Request<Body> {
+    let mut request = http::Request::new(body);
     *request.method_mut() = http::Method::POST;
     *request.version_mut() = http::Version::HTTP_2;
-    *request.uri_mut() = path(call).into();
-    *request.headers_mut() = call.metadata.clone();
+    *request.uri_mut() = path.into();
+    *request.headers_mut() = metadata;
     request.headers_mut().insert("te", HeaderValue::from_static("trailers"));
     request.headers_mut().insert("content-type", HeaderValue::from_static("application/grpc"));
     request

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use client::{Client, Connection};
-use http::HeaderMap;
 use http_body_util::BodyExt;
 use tokio::time::Instant;
+use tonic::Status;
 use tonic::body::Body;
-use tonic::{Code, Status};
 
 use super::call::{MessagePrefix, PREFIX_BYTES, with_deadline};
+use super::messages::check_status;
 use super::upstream::client_status;
 
 pub struct WholeResponse {
@@ -62,13 +62,5 @@ impl WholeResponse {
             Err(frame) => frame.trailers_ref().map_or(Ok(()), check_status)?,
         }
         Ok(true)
-    }
-}
-
-/// Errs if headers or trailers contain the status of a failure.
-fn check_status(headers: &HeaderMap) -> Result<(), Status> {
-    match Status::from_header_map(headers) {
-        Some(status) if status.code() != Code::Ok => Err(status),
-        _ => Ok(()),
     }
 }

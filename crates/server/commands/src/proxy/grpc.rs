@@ -7,6 +7,7 @@ use std::time::Duration;
 use cli::exit::Exit;
 use cli::{Command, Invocation, TypedFlag, Values};
 use http::{Request, Response};
+use net::sockets::{ConnectionLimits, open_files};
 use proxy::grpc::{ClientConnectionOptions, Listener, Options, Registration, serve};
 use tls::{Acceptor, Connector, ProtocolOptions, Purpose, Settings, Version};
 use tokio::sync::watch;
@@ -172,7 +173,13 @@ async fn run(flags: &Values) -> Result<Result<(), exit::Signal>, Exit> {
     let prefix = flags.get(RESOLVER_PREFIX).to_owned();
     let budget = flags.get(RESPONSE_MEMORY_BUDGET).parse::<config::MemoryBudget>();
     let budget = budget.map_err(|why| refused(format!("--response-memory-budget: {why}")))?;
+    // With its waiting calls, a connection takes twice as much here as in a member.
+    let limits = ConnectionLimits::measure()
+        .ok()
+        .map(|limits| limits.within_memory(ledger::process_bytes().map(|bytes| bytes / 2)));
     let options = Options {
+        connections_max: limits.map_or(usize::MAX, |limits| limits.clients),
+        files: limits.map(|limits| (limits.files, Box::new(open_files) as _)),
         budget_bytes: budget.bytes(ledger::process_bytes()),
         cluster,
         http1_connector,

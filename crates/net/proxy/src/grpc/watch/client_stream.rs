@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
-use ledger::Account;
-use proto::errors::watch_reason;
+use ledger::{Account, Charge};
+use proto::errors::{ClientError, watch_reason};
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use tokio::sync::oneshot;
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 use super::WatchProxy;
 use super::group::{CoalescedWatcher, PendingCreate, WatchTarget, WatcherId};
@@ -23,6 +23,8 @@ use proto::calls::Method;
 /// The capacity of a client's response queue. If it is full, the client's watches no longer share those of other
 /// clients.
 const RESPONSES_MAX: usize = 128;
+/// About the memory of a watcher, without its keys and filters.
+const WATCHER_BYTES: usize = 512;
 
 static STREAMS: AtomicU64 = AtomicU64::new(0);
 
@@ -32,25 +34,26 @@ struct ClientStream {
     caller: Caller,
     stream: u64,
     responses: ResponseSender,
-    targets: BTreeMap<i64, WatchTarget>,
+    targets: BTreeMap<i64, (WatchTarget, Charge)>,
 }
 
 /// Serves a stream until the returned receiver is dropped or the requests fail.
-pub fn serve(
+pub fn serve<R: Stream<Item = Result<WatchRequest, Status>> + Send + 'static>(
     watches: Arc<WatchProxy>,
     caller: Caller,
-    mut requests: Streaming<WatchRequest>,
+    requests: R,
     metrics: Arc<Metrics>,
     method: Method,
     account: &Account,
-) -> impl Stream<Item = Result<impl Iterator<Item = Bytes> + use<>, Status>> + use<> {
+) -> impl Stream<Item = Result<impl Iterator<Item = Bytes> + use<R>, Status>> + use<R> {
     let (responses, receiver) = queue::channel(RESPONSES_MAX, account);
     let stream = STREAMS.fetch_add(1, Ordering::Relaxed);
     let mut stream = ClientStream { watches, caller, stream, responses: responses.clone(), targets: BTreeMap::new() };
     tokio::spawn(async move {
         let serving = async {
+            let mut requests = std::pin::pin!(requests);
             loop {
-                match requests.message().await {
+                match requests.next().await.transpose() {
                     Ok(Some(request)) => {
                         metrics.received(method);
                         stream.handle(request).await?;
@@ -78,14 +81,14 @@ impl ClientStream {
         match request.request_union {
             Some(RequestUnion::CreateRequest(create)) => self.create(create).await,
             Some(RequestUnion::CancelRequest(cancel)) => {
-                let Some(target) = self.targets.remove(&cancel.watch_id) else { return Some(()) };
+                let Some((target, _)) = self.targets.remove(&cancel.watch_id) else { return Some(()) };
                 let watcher_id = self.watcher_id(cancel.watch_id);
                 self.watches.with_coalescer(|coalescer| coalescer.remove_watcher(&target, watcher_id));
                 self.send(WatchResponse { watch_id: cancel.watch_id, canceled: true, ..self.empty_response() }).await
             }
             Some(RequestUnion::ProgressRequest(_)) => {
                 let watchers: Vec<(WatcherId, WatchTarget)> =
-                    self.targets.iter().map(|(watch, target)| (self.watcher_id(*watch), target.clone())).collect();
+                    self.targets.iter().map(|(watch, (target, _))| (self.watcher_id(*watch), target.clone())).collect();
                 let min_revision = self.watches.upstream.latest_header.revision();
                 self.watches
                     .with_coalescer(|coalescer| coalescer.request_progress(&self.responses, &watchers, min_revision));
@@ -102,16 +105,12 @@ impl ClientStream {
             chosen => chosen,
         };
         if self.targets.contains_key(&watch) {
-            let cancel_reason = watch_reason::DUPLICATE_ID.to_owned();
-            return self
-                .send(WatchResponse {
-                    watch_id: -1,
-                    created: true,
-                    canceled: true,
-                    cancel_reason,
-                    ..self.empty_response()
-                })
-                .await;
+            return self.refuse(watch_reason::DUPLICATE_ID).await;
+        }
+        let mut memory = self.responses.account().buffer();
+        if !memory.try_set(WATCHER_BYTES + create.key.len() + create.range_end.len() + size_of_val(&create.filters[..]))
+        {
+            return self.refuse(ClientError::RequestTooManyRequests.text()).await;
         }
         let (mut key, mut range_end) = (create.key, create.range_end);
         if key.is_empty() {
@@ -128,7 +127,7 @@ impl ClientStream {
             progress_notify: create.progress_notify,
             fragment: create.fragment,
         };
-        self.targets.insert(watch, target.clone());
+        self.targets.insert(watch, (target.clone(), memory));
         let watcher_id = self.watcher_id(watch);
         let (id, progress_requests) =
             self.watches.with_coalescer(|coalescer| coalescer.add_watcher(target, watcher_id, watcher));
@@ -137,6 +136,12 @@ impl ClientStream {
             self.targets.remove(&watch);
         }
         Some(())
+    }
+
+    async fn refuse(&self, reason: &str) -> Option<()> {
+        let cancel_reason = reason.to_owned();
+        self.send(WatchResponse { watch_id: -1, created: true, canceled: true, cancel_reason, ..self.empty_response() })
+            .await
     }
 
     fn watcher_id(&self, watch: i64) -> WatcherId {
@@ -157,7 +162,7 @@ impl Drop for ClientStream {
     fn drop(&mut self) {
         let watchers: Vec<(WatcherId, WatchTarget)> = std::mem::take(&mut self.targets)
             .into_iter()
-            .map(|(watch, target)| (self.watcher_id(watch), target))
+            .map(|(watch, (target, _))| (self.watcher_id(watch), target))
             .collect();
         self.watches.with_coalescer(|coalescer| {
             for (watcher_id, target) in &watchers {

@@ -131,6 +131,11 @@ impl Coalescer {
         Some((watchers.values().next()?.responses.account(), watchers.len() > 1))
     }
 
+    /// The group waits for its only watcher, so no other may join it.
+    pub fn set_slow(&mut self, id: GroupId) {
+        self.groups.entry(id).and_modify(|group| group.is_slow = true);
+    }
+
     /// Handles the response to a create request, also after a broken watch was opened again.
     pub fn watch_created(&mut self, id: GroupId, response: &WatchResponse) {
         let header = response.header.unwrap_or_default();

@@ -13,7 +13,7 @@ use tokio::task::AbortHandle;
 use tonic::Status;
 
 use super::fragments::split_response;
-use super::queue::{Place, ResponseSender};
+use super::queue::{Place, ResponseSender, SharedEvents};
 use crate::grpc::call::Caller;
 
 pub type GroupId = u64;
@@ -96,11 +96,11 @@ impl WatchGroup {
     /// Delivers events to all watchers that want them, except those whose queues are full. If the queue of the only
     /// watcher is full, delivers nothing and returns the queue as an error.
     pub fn deliver(&self, response: &WatchResponse) -> Result<Delivery, ResponseSender> {
-        let mut delivery = Delivery::default();
+        let (mut delivery, shared) = (Delivery::default(), SharedEvents::of(response));
         for (watcher_id, watcher) in &self.watchers {
             let Some(part) = watcher.select_events(*watcher_id, response) else { continue };
             let parts = if watcher.fragment { split_response(part, watcher.responses.capacity()) } else { vec![part] };
-            match watcher.responses.try_send_events(parts, self.watchers.len()) {
+            match watcher.responses.try_send_events(parts, &shared) {
                 Ok(()) => delivery.reached += 1,
                 Err(TrySendError::Full(())) if self.watchers.len() == 1 => return Err(watcher.responses.clone()),
                 Err(TrySendError::Full(())) => delivery.overflowed.push(*watcher_id),
@@ -133,7 +133,8 @@ impl CoalescedWatcher {
             event.kv.as_ref().is_none_or(|kv| kv.mod_revision >= self.start_revision)
                 && !self.filters.contains(&filter.into())
         };
-        let events: Vec<Event> = response.events.iter().filter(|event| is_wanted(event)).cloned().collect();
+        let mut events = Vec::with_capacity(response.events.len());
+        events.extend(response.events.iter().filter(|event| is_wanted(event)).cloned());
         let part = || WatchResponse {
             header: response.header,
             watch_id: watcher_id.watch,

@@ -42,6 +42,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 const PROGRESS_RETRY_DELAY: Duration = Duration::from_millis(20);
 /// The usual size of a member's largest response or fragment.
 const RESPONSE_BYTES: usize = 2 << 20;
+/// About the memory of a group with its task and its stream to a member.
+const GROUP_BYTES: usize = 8 << 10;
 
 /// All watches of clients.
 pub struct WatchProxy {
@@ -89,6 +91,8 @@ impl WatchProxy {
     async fn run_group(self: Arc<Self>, id: GroupId, mut progress_requests: mpsc::Receiver<()>) {
         let (mut broken_since, mut needed_bytes) = (None, 0);
         while let Some(account) = self.with_coalescer(|coalescer| coalescer.payer(id).map(|(payer, _)| payer.clone())) {
+            let mut memory = account.buffer();
+            memory.set(GROUP_BYTES);
             let arriving = Arc::new(Arriving::new(account.reserve(std::mem::take(&mut needed_bytes)).await));
             let Some((target, start)) = self.with_coalescer(|coalescer| coalescer.next_request(id)) else { return };
             let (request, counted) = (create_request(target.clone(), start), arriving.clone());
@@ -107,6 +111,7 @@ impl WatchProxy {
                     continue;
                 }
                 StreamEnd::LacksMemory(bytes) => {
+                    self.with_coalescer(|coalescer| coalescer.set_slow(id));
                     needed_bytes = bytes;
                     continue;
                 }
@@ -138,9 +143,9 @@ impl WatchProxy {
                 }
             };
             let response = tokio::select! {
-                response = stream.responses.message() => response,
+                response = stream.next() => response,
                 Some(()) = progress_requests.recv() => {
-                    request_progress(&stream).await;
+                    request_progress(&stream.requests).await;
                     continue;
                 }
                 () = arriving.overdrawn.notified() => {
@@ -152,14 +157,14 @@ impl WatchProxy {
                 }
                 () = progress_retry => {
                     retry_at = None;
-                    request_progress(&stream).await;
+                    request_progress(&stream.requests).await;
                     continue;
                 }
             };
             let response = match response {
                 Ok(Some(response)) => response,
                 Ok(None) => return StreamEnd::Failed(Status::unavailable("the member ended the watch")),
-                Err(status) => return StreamEnd::Failed(stream.client_status(&status)),
+                Err(status) => return StreamEnd::Failed(status),
             };
             let Some(mut response) = assembler.push(response) else { continue };
             response.header.iter().for_each(|header| self.upstream.latest_header.observe_header(header));
@@ -223,10 +228,10 @@ impl WatchProxy {
     }
 }
 
-async fn request_progress(stream: &BidiStream<WatchRequest, WatchResponse>) {
+async fn request_progress(requests: &mpsc::Sender<WatchRequest>) {
     let request = WatchRequest { request_union: Some(RequestUnion::ProgressRequest(WatchProgressRequest {})) };
     // If the stream is closed, the next response reports it.
-    let _sent = stream.requests.send(request).await;
+    let _sent = requests.send(request).await;
 }
 
 fn create_request(target: WatchTarget, start_revision: i64) -> WatchRequest {

@@ -1,5 +1,6 @@
 //! The responses that wait for the client of a watch stream. Their events are charged to its account.
 
+use std::ops::{Add, Sub};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -7,6 +8,7 @@ use futures_util::Stream;
 use ledger::{Account, Charge, SMALL_BYTES};
 use prost::Message;
 use proto::etcdserverpb::WatchResponse;
+use proto::mvccpb::Event;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
@@ -45,12 +47,32 @@ struct QueueMemory {
 #[derive(Clone, Copy, Default)]
 struct Size {
     bytes: usize,
-    /// The queues of a group share the bytes of an event, so each pays for its part.
+    /// What the queue pays for.
     own_bytes: usize,
 }
 
 /// Counts in its queue until it is dropped.
-struct QueuedEvents(Arc<QueueMemory>, Size);
+struct QueuedEvents {
+    queue: Arc<QueueMemory>,
+    size: Size,
+    shared: Arc<SharedEvents>,
+    /// Its place among the holders.
+    index: usize,
+}
+
+/// The keys and values of a member's response, which the queues of a group share. The first queue that still holds
+/// them pays for all, so they are charged once, and in the end to whoever is slowest.
+pub struct SharedEvents {
+    size: Size,
+    holders: Mutex<Holders>,
+}
+
+#[derive(Default)]
+struct Holders {
+    queues: Vec<Option<Arc<QueueMemory>>>,
+    /// The index of the first one that is left, or their number.
+    payer: usize,
+}
 
 /// A queue for so many responses.
 pub fn channel(capacity: usize, account: &Account) -> (ResponseSender, impl Stream<Item = Queued> + use<>) {
@@ -84,15 +106,26 @@ impl ResponseSender {
         self.sender.clone().try_reserve_owned().ok().map(Place)
     }
 
-    /// Queues all of these responses or none. So many queues share their events.
-    pub fn try_send_events(&self, responses: Vec<WatchResponse>, sharers: usize) -> Result<(), TrySendError<()>> {
+    /// Queues all of these responses or none.
+    pub fn try_send_events(
+        &self,
+        responses: Vec<WatchResponse>,
+        shared: &Arc<SharedEvents>,
+    ) -> Result<(), TrySendError<()>> {
         let permits = self.sender.try_reserve_many(responses.len())?;
         if !self.memory.has_room(BYTES_MAX) {
             return Err(TrySendError::Full(()));
         }
         for (permit, response) in permits.zip(responses) {
-            let bytes = response.encoded_len();
-            let events = self.memory.add(Size { bytes, own_bytes: bytes / sharers });
+            let size =
+                Size { bytes: response.encoded_len(), own_bytes: response.events.capacity() * size_of::<Event>() };
+            self.memory.change(size, Add::add);
+            let events = QueuedEvents {
+                queue: self.memory.clone(),
+                size,
+                shared: shared.clone(),
+                index: shared.hold(&self.memory),
+            };
             permit.send(Queued { response: Ok(response), events: Some(events) });
         }
         Ok(())
@@ -154,16 +187,66 @@ impl QueueMemory {
         *total = Size { bytes: apply(total.bytes, size.bytes), own_bytes: apply(total.own_bytes, size.own_bytes) };
         charge.set(total.own_bytes - total.own_bytes % STEP_BYTES);
     }
+}
 
-    fn add(self: &Arc<Self>, size: Size) -> QueuedEvents {
-        self.change(size, std::ops::Add::add);
-        QueuedEvents(self.clone(), size)
+impl SharedEvents {
+    pub fn of(response: &WatchResponse) -> Arc<SharedEvents> {
+        Arc::new(SharedEvents { size: Size { bytes: 0, own_bytes: response.encoded_len() }, holders: Mutex::default() })
+    }
+
+    fn hold(&self, queue: &Arc<QueueMemory>) -> usize {
+        let Holders { queues, payer } = &mut *self.holders.lock().unwrap_or_else(PoisonError::into_inner);
+        if *payer == queues.len() {
+            queue.change(self.size, Add::add);
+        }
+        queues.push(Some(queue.clone()));
+        queues.len() - 1
+    }
+
+    fn release(&self, index: usize) {
+        let Holders { queues, payer } = &mut *self.holders.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(queue) = queues[index].take().filter(|_| index == *payer) else { return };
+        *payer += queues[index..].iter().take_while(|queue| queue.is_none()).count();
+        // In this order, so that nobody is granted the memory in between.
+        if let Some(Some(next)) = queues.get(*payer) {
+            next.change(self.size, Add::add);
+        }
+        queue.change(self.size, Sub::sub);
     }
 }
 
 impl Drop for QueuedEvents {
     fn drop(&mut self) {
-        self.0.change(self.1, std::ops::Sub::sub);
-        self.0.shrunk.notify_waiters();
+        self.shared.release(self.index);
+        self.queue.change(self.size, Sub::sub);
+        self.queue.shrunk.notify_waiters();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ledger::{CallerId, Ledger};
+    use proto::mvccpb::KeyValue;
+
+    #[test]
+    fn shared_events_are_charged_once_until_the_last_queue_drops_them() {
+        const BYTES: usize = 1 << 20;
+        let kv = Some(KeyValue { value: vec![0; BYTES].into(), ..KeyValue::default() });
+        let response = WatchResponse { events: vec![Event { kv, ..Event::default() }], ..WatchResponse::default() };
+        for order in [[0, 1, 2], [2, 1, 0], [1, 0, 2], [0, 2, 1]] {
+            let (ledgers, shared) = ([None; 3].map(Ledger::new), SharedEvents::of(&response));
+            let mut queues = ledgers.each_ref().map(|ledger| {
+                let (sender, receiver) = channel(1, &ledger.open(CallerId::Local));
+                sender.try_send_events(vec![response.clone()], &shared).expect("room");
+                Some(receiver)
+            });
+            for gone in order {
+                queues[gone] = None;
+                let payer = queues.iter().position(Option::is_some);
+                let expected = [0, 1, 2].map(|index| if Some(index) == payer { BYTES } else { 0 });
+                assert_eq!(ledgers.each_ref().map(|ledger| ledger.used_bytes()), expected, "{order:?}");
+            }
+        }
     }
 }
