@@ -43,7 +43,8 @@ impl Messages {
             if let Some(message) = self.take()? {
                 return Ok(Some(message));
             }
-            memory.set_bytes(self.partial.capacity()).map_err(exhausted)?;
+            // The length shows the progress, which the capacity does only when it doubles.
+            memory.set_bytes(self.partial.len()).map_err(exhausted)?;
             // Between requests a client may be silent for long.
             let has_more = if self.partial.is_empty() {
                 self.read_frame().await
@@ -155,9 +156,9 @@ mod tests {
     #[tokio::test]
     async fn an_unfinished_request_is_charged_for_what_has_arrived() {
         let ledger = Ledger::new(None);
-        let body = open_body(&length_prefixed(&vec![0; 1 << 20])[..64 << 10], 16 << 10);
+        let body = open_body(&length_prefixed(&vec![0; 1 << 20])[..48 << 10], 16 << 10);
         let mut requests = Box::pin(requests::<()>(body, 1 << 20, &ledger.open(CallerId::Local)));
         assert!(requests.next().now_or_never().is_none());
-        assert_eq!(ledger.used_bytes(), 64 << 10);
+        assert_eq!(ledger.used_bytes(), 48 << 10);
     }
 }
