@@ -25,8 +25,9 @@ use crate::wire::{headers, read_body};
 
 /// Parts of the database that are read ahead.
 const PARTS_QUEUED_MAX: usize = 4;
-/// The limit for the response after the last byte. The receiver makes the database durable in this time.
-pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
+const RESPONSE_TIMEOUT_MIN: Duration = Duration::from_secs(300);
+/// The slowest disk for which [`response_timeout`] suffices.
+const CHECKED_BYTES_PER_SECOND_MIN: u64 = 16 << 20;
 /// The longest time in which the receiver accepts no data. Its disk may be busy.
 pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) const RESPONSE_BYTES_MAX: usize = 64 << 10;
@@ -150,8 +151,14 @@ impl SnapshotLog {
     }
 }
 
+/// The limit for the response after the last byte. The receiver syncs and checks the whole database in this time.
+fn response_timeout(database_bytes: u64) -> Duration {
+    RESPONSE_TIMEOUT_MIN.max(Duration::from_secs(database_bytes / CHECKED_BYTES_PER_SECOND_MIN))
+}
+
 async fn post(peer: &Peer, snapshot_message: Bytes, database: Box<dyn SnapshotSource>) -> Result<(), String> {
-    if let Some(transfer) = Transfer::begin(peer).await? {
+    let end_timeout = response_timeout(database.size());
+    if let Some(transfer) = Transfer::begin(peer, end_timeout).await? {
         return transfer.send(snapshot_message, database).await;
     }
     let url = peer.urls().current().ok_or("the peer has no usable URL")?;
@@ -165,7 +172,7 @@ async fn post(peer: &Peer, snapshot_message: Bytes, database: Box<dyn SnapshotSo
     let timed_out = async {
         // An error means that the body was dropped, so it is complete too.
         drop(all_sent.await);
-        tokio::time::sleep(RESPONSE_TIMEOUT).await;
+        tokio::time::sleep(end_timeout).await;
     };
     let response = tokio::select! {
         response = request => response.map_err(|error| with_sources(&error)),

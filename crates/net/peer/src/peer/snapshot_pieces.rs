@@ -8,7 +8,7 @@ use http::{Method, Response, StatusCode};
 use tokio::sync::mpsc;
 
 use super::Peer;
-use super::snapshot::{RESPONSE_BYTES_MAX, RESPONSE_TIMEOUT, WRITE_TIMEOUT, refusal, with_sources};
+use super::snapshot::{RESPONSE_BYTES_MAX, WRITE_TIMEOUT, refusal, with_sources};
 use crate::config::DIAL_BACKOFF_MIN;
 use crate::host::SnapshotSource;
 use crate::wire::pieces::{self, PATH_PREFIX, PIECE_BYTES, RESUME_TIME, Step};
@@ -17,13 +17,14 @@ use crate::wire::{HttpRequest, headers};
 pub(super) struct Transfer<'a> {
     peer: &'a Peer,
     name: String,
+    end_timeout: Duration,
 }
 
 impl<'a> Transfer<'a> {
     /// `None` if the peer takes no pieces.
-    pub async fn begin(peer: &'a Peer) -> Result<Option<Transfer<'a>>, String> {
+    pub async fn begin(peer: &'a Peer, end_timeout: Duration) -> Result<Option<Transfer<'a>>, String> {
         let nanos = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
-        let transfer = Transfer { peer, name: format!("{}-{nanos:x}", peer.local_id()) };
+        let transfer = Transfer { peer, name: format!("{}-{nanos:x}", peer.local_id()), end_timeout };
         let response = transfer.post(Step::Begin, Bytes::new()).await?;
         Ok((response.status() == StatusCode::ACCEPTED).then_some(transfer))
     }
@@ -74,7 +75,7 @@ impl<'a> Transfer<'a> {
         let timeout = match step {
             Step::Begin | Step::Cancel => shared.config.dialing.timeout + shared.config.dialing.read_timeout,
             Step::Piece(_) => WRITE_TIMEOUT,
-            Step::End => RESPONSE_TIMEOUT,
+            Step::End => self.end_timeout,
         };
         let request = HttpRequest { method: Method::POST, path, headers, body };
         let response = shared.http_client.request(&url, request, RESPONSE_BYTES_MAX, timeout).await;
