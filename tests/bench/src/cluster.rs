@@ -233,17 +233,24 @@ impl Cluster {
         let add = MemberAddRequest { peer_urls: vec![self.transport.url(config.port + 1)], is_learner: true };
         let added = connection.call(&connection.route("/etcdserverpb.Cluster/MemberAdd")?, &add).await?;
         let id = MemberAddResponse::decode(added)?.member.ok_or("no member was added")?.id;
-        let index = status(&self.url).await?.raft_applied_index;
         let (url, began) = (self.transport.url(config.port), Instant::now());
         let mut learner = config.with(["--initial-cluster-state=existing"]).spawn()?;
         if remote_disk.is_some() {
             crate::priority::make_process_idle(learner.pid())?;
         }
-        while !status(&url).await.is_ok_and(|status| status.raft_applied_index >= index) {
+        // It has joined once it also has the writes that came during the transfer.
+        loop {
+            let index =
+                status(&self.url).await.map_err(|why| format!("the leader has ended: {why}"))?.raft_applied_index;
+            tokio::time::sleep(100 * POLL_INTERVAL).await;
+            // A member that is not ready accepts the connection, but does not answer.
+            let answer = tokio::time::timeout(Duration::from_secs(1), status(&url)).await;
+            if matches!(answer, Ok(Ok(status)) if status.raft_applied_index >= index) {
+                break;
+            }
             if !learner.alive()? || began.elapsed() > START_TIMEOUT {
                 return Err(format!("the learner has not joined:\n{}", learner.tail()).into());
             }
-            tokio::time::sleep(100 * POLL_INTERVAL).await;
         }
         connection.call(&connection.route("/etcdserverpb.Cluster/MemberRemove")?, &MemberRemoveRequest { id }).await?;
         tokio::task::spawn_blocking(move || drop(learner)).await?;
