@@ -21,6 +21,7 @@ mod queues;
 mod quota;
 mod search;
 mod serve;
+mod snapshot_backlog;
 mod snapshot_timeout;
 mod snapshots;
 mod stopping;

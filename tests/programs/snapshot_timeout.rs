@@ -35,7 +35,7 @@ const PAUSE: Duration = Duration::from_millis(10);
 const UNDELAYED: usize = 256 << 10;
 
 /// Forwards connections to `target`, slowly while `slow` is set.
-async fn forward(listener: TcpListener, target: String, slow: Arc<AtomicBool>) {
+pub async fn forward(listener: TcpListener, target: String, slow: Arc<AtomicBool>) {
     while let Ok((near, _)) = listener.accept().await {
         let (target, slow) = (target.clone(), slow.clone());
         tokio::spawn(async move {
@@ -83,7 +83,7 @@ fn sender(data: &Path, port: u16) -> Config {
     }
 }
 
-async fn connected(port: u16) -> Channel {
+pub async fn connected(port: u16) -> Channel {
     until("a member that answers", async || {
         let channel = Channel::from_shared(format!("http://127.0.0.1:{port}")).expect("a URL").connect().await.ok()?;
         KvClient::new(channel.clone()).range(all("probe", false)).await.is_ok().then_some(channel)
@@ -95,13 +95,13 @@ fn all(key: &str, serializable: bool) -> RangeRequest {
     RangeRequest { key: key.to_owned().into(), serializable, ..Default::default() }
 }
 
-async fn hash(channel: &Channel, revision: i64) -> u32 {
+pub async fn hash(channel: &Channel, revision: i64) -> u32 {
     let hash = MaintenanceClient::new(channel.clone()).hash_kv(HashKvRequest { revision }).await;
     hash.expect("a hash").into_inner().hash
 }
 
 /// The sender's metric for this receiver; 0 if it does not exist yet.
-fn figure(port: u16, name: &str, receiver: u64) -> u64 {
+pub fn figure(port: u16, name: &str, receiver: u64) -> u64 {
     let page = http(port, "GET", "/metrics").1;
     let series = format!("{name}{{To=\"{receiver:x}\"}} ");
     let value = page.lines().find_map(|line| line.strip_prefix(&series));

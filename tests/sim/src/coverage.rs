@@ -20,7 +20,7 @@ const USUAL_IN_ARCHIVE: [&str; 3] = ["leader wrote", "snapshot", "restore"];
 
 /// At least about every fourth run has these.
 const SOME_RUNS: u64 = 20;
-const COMMON: [EventKind; 16] = [
+const COMMON: [EventKind; 17] = [
     EventKind::DiskFailure,
     EventKind::ReadFailed,
     EventKind::WriteFailed,
@@ -36,6 +36,7 @@ const COMMON: [EventKind; 16] = [
     EventKind::LeaseOverLeaderChange,
     EventKind::SnapshotSent,
     EventKind::SnapshotInstalled,
+    EventKind::BacklogRead,
     EventKind::ConnectionRefused,
 ];
 const COMMON_IN_ARCHIVE: [&str; 5] = ["outage", "expiry", "conflict", "follower wrote", "loss found"];

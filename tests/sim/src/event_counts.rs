@@ -58,6 +58,8 @@ pub enum EventKind {
     LeaseOverLeaderChange,
     SnapshotSent,
     SnapshotInstalled,
+    /// The receiver of a snapshot needed entries that were only on disk.
+    BacklogRead,
     LeaderTransfer,
     /// A member was refused a connection to another one.
     ConnectionRefused,
@@ -67,7 +69,7 @@ pub enum EventKind {
 
 impl EventKind {
     /// All kinds in display order.
-    pub const ALL: [EventKind; 44] = [
+    pub const ALL: [EventKind; 45] = [
         EventKind::Write,
         EventKind::Read,
         EventKind::WatchEvent,
@@ -108,6 +110,7 @@ impl EventKind {
         EventKind::LeaseOverLeaderChange,
         EventKind::SnapshotSent,
         EventKind::SnapshotInstalled,
+        EventKind::BacklogRead,
         EventKind::LeaderTransfer,
         EventKind::ConnectionRefused,
         EventKind::Defragmentation,

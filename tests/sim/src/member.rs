@@ -249,8 +249,7 @@ impl Host {
             unsynced_bytes_max: UNSYNCED_BYTES_MAX,
             // Some starts find a log that is too long for memory.
             log_bytes_max: if options.seed % 5 == 3 { 8 << 10 } else { defaults.log_bytes_max },
-            // Some receivers of a snapshot need another one.
-            sending_log_bytes_max: 400 << 10,
+            backlog_batch_bytes: 4 << 10,
             purge_interval: Duration::from_secs(5),
             downgrade_check_interval: Duration::from_secs(1),
             pre_vote: options.pre_vote,

@@ -93,7 +93,7 @@ impl Simulation {
             }
         }
         self.statistics.snapshots_sent += 1;
-        let delay = self.network.delay_max * 3;
+        let delay = self.network.delay_max * 3 + self.options.transfer_time;
         let lost = !self.network.passes(from, to) || self.rng.permille(self.network.loss_permille * 3);
         if lost {
             let lifecycle = SimEvent::SnapshotReport { from, peer: message.to, failed: true };
@@ -101,6 +101,13 @@ impl Simulation {
         } else {
             self.schedule.after(delay, SimEvent::DeliverSnapshot { from, to, message, db });
         }
+    }
+
+    pub fn read_log(&mut self, member: usize, read: node::LogRead) {
+        let Some(running) = &mut self.hosts[member].running else { return };
+        let event = running.booted.log_reader.read(read);
+        self.statistics.counts.one(crate::event_counts::EventKind::BacklogRead);
+        self.handle(member, event);
     }
 
     pub fn deliver_snapshot(&mut self, from: usize, to: usize, message: Message, db: &[u8]) {

@@ -56,6 +56,10 @@ pub struct Options {
     pub watchers: usize,
     pub snapshot_count: u64,
     pub catch_up_entries: u64,
+    /// The time that a snapshot takes beyond the network's delays.
+    pub transfer_time: Duration,
+    /// The free space that a purge of the log sees.
+    pub free_bytes: u64,
     /// Lost messages per thousand during the fault phase.
     pub loss_permille: u64,
     pub duplicate_permille: u64,
@@ -126,6 +130,8 @@ impl Options {
             watchers: rng.between(1, 5) as usize,
             snapshot_count: rng.between(20, 200),
             catch_up_entries: rng.between(5, 60),
+            transfer_time: Duration::from_millis(seed % 3 * 400),
+            free_bytes: if seed % 7 == 1 { 0 } else { u64::MAX },
             loss_permille: if quiet { 0 } else { rng.below(60) },
             duplicate_permille: if quiet { 0 } else { rng.below(60) },
             delay_max: Duration::from_millis(rng.between(2, 80)),
@@ -210,6 +216,8 @@ impl Options {
             watchers: 0,
             snapshot_count: 100,
             catch_up_entries: 10,
+            transfer_time: Duration::ZERO,
+            free_bytes: u64::MAX,
             loss_permille: 0,
             duplicate_permille: 0,
             delay_max: Duration::from_millis(5),

@@ -115,6 +115,18 @@ impl Scenario {
         (0..self.host_count()).find(|member| *member != leader && self.running(*member)).expect("more than one member")
     }
 
+    /// The number of snapshots whose transfer has begun.
+    pub fn snapshots_sent(&self) -> u64 {
+        self.simulation.statistics.snapshots_sent
+    }
+
+    /// The number of the member's log segments.
+    pub fn segments(&self, member: usize) -> usize {
+        let host = &self.simulation.hosts[member];
+        let running = host.running.as_ref().unwrap_or_else(|| panic!("m{member} does not run"));
+        running.booted.dir.segments_since(&host.disk, 0).expect("a readable disk")
+    }
+
     /// The number of installed snapshots.
     pub fn snapshots_installed(&self) -> u64 {
         self.simulation.statistics.snapshots_installed

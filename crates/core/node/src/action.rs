@@ -34,8 +34,10 @@ pub enum Action {
     /// [`crate::Event::SnapshotReport`] must follow in any case, even if the peer is unknown or gone: raft sends the
     /// peer nothing else until then.
     SendSnapshot(Box<Message>),
-    /// Old log segments and snapshot files may be removed.
-    Purge,
+    /// For the [`crate::LogReader`].
+    ReadLog(crate::LogRead),
+    /// Old log segments and snapshot files may be removed. A peer still needs the entries from `needed` on.
+    Purge { needed: Option<u64> },
     /// The last action. `removed` is set if the member was removed from its cluster.
     Stopped { removed: bool },
     /// The member must stop immediately, because its log lacks entries that it had acknowledged. The last action.

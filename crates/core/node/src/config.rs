@@ -36,8 +36,8 @@ pub struct Config {
     pub catch_up_entries: u64,
     /// Bounds both numbers in bytes of entries. A start reads all entries since the last snapshot file into memory.
     pub log_bytes_max: usize,
-    /// Takes its place in memory while a snapshot is sent, whose receiver needs all entries since.
-    pub sending_log_bytes_max: usize,
+    /// The size of an append with entries from the log on disk. A peer gets one for each round trip.
+    pub backlog_batch_bytes: usize,
     pub auto_compaction: AutoCompaction,
     /// Whether the leader writes the remaining TTLs of long leases to the log every five minutes.
     pub lease_checkpoint: bool,
@@ -75,7 +75,7 @@ impl Default for Config {
             snapshot_count: 10_000,
             catch_up_entries: 5000,
             log_bytes_max: 64 << 20,
-            sending_log_bytes_max: 1 << 30,
+            backlog_batch_bytes: 4 << 20,
             auto_compaction: AutoCompaction::Off,
             lease_checkpoint: false,
             lease_checkpoint_interval: Duration::from_secs(300),
@@ -93,19 +93,7 @@ impl Default for Config {
     }
 }
 
-/// While a snapshot is being sent, and for some time afterwards, at least this many times the catch-up entries are kept.
-const CATCH_UP_FACTOR_SENDING: u64 = 20;
-/// The size of an entry with a usual object of Kubernetes.
-const USUAL_ENTRY_BYTES: usize = 4 << 10;
-
 impl Config {
-    /// The entries that stay in memory while a snapshot is sent. If more are appended before its receiver has caught
-    /// up, that one needs another snapshot. The number grows with the memory, as databases do.
-    pub fn entries_kept_while_sending(&self) -> u64 {
-        let by_memory = (self.sending_log_bytes_max / USUAL_ENTRY_BYTES) as u64;
-        self.catch_up_entries.max(1).saturating_mul(CATCH_UP_FACTOR_SENDING).max(by_memory)
-    }
-
     /// Ticks without a leader before a campaign, computed as in etcd.
     pub fn election_ticks(&self) -> usize {
         let heartbeat = self.heartbeat.as_millis().max(1);
@@ -129,12 +117,6 @@ impl Config {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn more_memory_keeps_more_entries_for_the_receiver_of_a_snapshot() {
-        let kept = |mib: usize| Config { sending_log_bytes_max: mib << 20, ..Config::default() };
-        assert_eq!([128, 2048].map(|mib| kept(mib).entries_kept_while_sending()), [100_000, 524_288]);
-    }
 
     /// Measured on etcd 3.5.1: `lease grant 1` with these settings.
     #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use proto::etcdserverpb::Member;
-use proto::raftpb::{ConfChange, Message};
+use proto::raftpb::{ConfChange, Entry, Message};
 use state::Version;
 
 /// Identifies a waiting request. The requester takes it from [`crate::RequestIds`]. For a proposal it is the request
@@ -84,6 +84,8 @@ pub enum Event {
     Unreachable { peer: u64 },
     /// The result of sending a snapshot to this peer.
     SnapshotReport { peer: u64, failed: bool },
+    /// The result of [`crate::Action::ReadLog`]: those of the entries that could be read.
+    LogRead { peer: u64, entries: Vec<Entry> },
     /// A peer was connected or disconnected. Used by the quorum rules and for errors.
     PeerActivity { peer: u64, connected: bool },
     /// A peer has opened a stream, and has said whether it takes the shortcuts of [`raft::RawNode::set_shortcuts`].

@@ -19,6 +19,7 @@ mod event;
 mod ids;
 pub mod joining;
 mod lessor;
+mod log_reader;
 mod log_writer;
 mod node;
 mod requests;
@@ -38,6 +39,7 @@ pub use event::{
     AppliedBatch, AppliedConfChange, Event, LeaseChange, Now, Persisted, Proposal, ProposalKind, Ticket, VersionReport,
 };
 pub use ids::{RequestIds, cluster_id, member_id};
+pub use log_reader::{LogRead, LogReader};
 pub use log_writer::{LogError, LogWriter};
 pub use node::{Node, Status};
 pub use snapshot_receiver::{IncomingDb, ReceivedDbGuard, ReceivedDbs, SnapshotReceiver};

@@ -161,6 +161,12 @@ impl MemberDir {
         Ok(())
     }
 
+    /// The number of segments that hold the log from `index` on; all of them if it begins later.
+    pub fn segments_since(&self, disk: &dyn Disk, index: u64) -> Result<usize, WalError> {
+        let (segments, _) = names::list(disk, &self.wal_dir)?;
+        Ok(names::from_index(&segments, index).unwrap_or(&segments).len())
+    }
+
     /// Removes the oldest files of a kind, except the newest `keep` (0 = keep all). Stops at the first segment that is
     /// still locked. Returns the removed paths.
     pub fn purge(&self, disk: &dyn Disk, kind: FileKind, keep: usize) -> Result<Vec<PathBuf>, WalError> {

@@ -6,6 +6,7 @@ use super::applier::ApplierMessage;
 use super::inbox::{DriverMessage, DriverQueue, Inbox};
 use super::log_writer::LogMessage;
 use super::monitor::heartbeats::HeartbeatMonitor;
+use super::old_log::OldLogMessage;
 use super::replies::{PendingReplies, Reply};
 use crate::monitor::v2_stats::V2Stats;
 use ::peer::Transport;
@@ -51,7 +52,7 @@ pub struct DriverLinks {
     pub log: Arc<Combiner<LogMessage>>,
     /// Woken after the driver's turns, like `log`.
     pub applier: Arc<Combiner<ApplierMessage>>,
-    pub purge: Sender<()>,
+    pub old_log: Sender<OldLogMessage>,
     pub pending_replies: Arc<PendingReplies>,
     pub status: Arc<SharedStatus>,
     pub phase: watch::Sender<Phase>,
@@ -222,7 +223,8 @@ fn carry_out(action: Action, links: &DriverLinks, replies: &mut Vec<(Ticket, Rep
         Action::Reply(ticket, outcome) => replies.push((ticket, Reply::Node(outcome))),
         Action::ReadReady(tickets) => replies.extend(tickets.into_iter().map(|ticket| (ticket, Reply::ReadReady))),
         Action::Published => drop(links.phase.send_replace(Phase::Ready)),
-        Action::Purge => drop(links.purge.send(())),
+        Action::ReadLog(request) => drop(links.old_log.send(OldLogMessage::ReadLog(request))),
+        Action::Purge { needed } => drop(links.old_log.send(OldLogMessage::Purge { needed })),
         Action::Send(messages) if outgoing.is_empty() => *outgoing = messages,
         Action::Send(messages) => outgoing.extend(messages),
         Action::SendSnapshot(message) => drop(links.applier.push(ApplierMessage::SendSnapshot(message))),

@@ -19,6 +19,7 @@ pub mod leader_jobs;
 pub mod limits;
 mod log_writer;
 pub mod monitor;
+mod old_log;
 mod outbox;
 pub mod pins;
 pub mod replies;

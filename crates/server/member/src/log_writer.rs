@@ -1,4 +1,4 @@
-//! The log writer, and the purger of old log segments and snapshots.
+//! The log writer.
 //!
 //! The log writer starts with the next batch right after a sync. A pause that lets more entries gather would save 8 %
 //! of the processor time with 100 clients, but cost 8 % with 1000, and delay every put.
@@ -7,16 +7,13 @@ use super::applier::ApplierMessage;
 use super::inbox::Inbox;
 use super::monitor::request_text::op_of;
 use bytes::Bytes;
-use node::boot::Purger;
 use node::{Event, LogBatch, LogWriter};
 use proto::raftpb::EntryType;
 use runtime::combiner::{Combiner, Next, Runner, Worker};
 use state::KeyRequest;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
-use telemetry::logging::lines;
 use telemetry::metrics::Op;
 
 /// Entries and bytes that the log writer applies itself if the applier is idle: for so few that costs less than
@@ -161,15 +158,4 @@ fn is_quickly_applied(messages: &[ApplierMessage]) -> bool {
         ApplierMessage::Durable { .. } => true,
         _ => false,
     })
-}
-
-/// Removes old log segments and snapshots, and returns free memory to the system, each time a message arrives.
-pub fn purge(purger: Purger, rounds: Receiver<()>) {
-    while rounds.recv().is_ok() {
-        match purger.purge() {
-            Ok(paths) => paths.iter().for_each(|path| lines::purged(path)),
-            Err(failure) => tracing::warn!(error = %failure, "failed to purge old files"),
-        }
-        profile::heap::release_free_memory();
-    }
 }

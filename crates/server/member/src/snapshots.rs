@@ -37,8 +37,6 @@ pub struct SendSettings {
     pub timeout: SnapshotTimeout,
     /// Clients have a pace of their own, so that their snapshots don't hold up a member.
     pub pace: SnapshotPace,
-    /// See [`node::Node::entries_kept_while_sending`].
-    pub entries_kept: u64,
     pub state: StateReader,
 }
 
@@ -46,8 +44,6 @@ pub struct SendSettings {
 pub struct SnapshotReader {
     chunks: SnapshotChunks,
     size: u64,
-    /// The index of the last entry in the database.
-    index: u64,
     until: Instant,
     sending: Arc<SendSettings>,
     /// Counts as a held view in the metrics.
@@ -57,24 +53,14 @@ pub struct SnapshotReader {
 impl SnapshotReader {
     pub fn new(source: &mvcc::SnapshotSource, pins: &Arc<Pins>, sending: Arc<SendSettings>) -> SnapshotReader {
         let age_max = sending.timeout.for_bytes(source.len());
-        let (size, index, until) = (source.len(), source.last().index, Instant::now() + age_max);
-        SnapshotReader { chunks: source.stream(), size, index, until, sending, _pin: pins.mark() }
+        let (size, until) = (source.len(), Instant::now() + age_max);
+        SnapshotReader { chunks: source.stream(), size, until, sending, _pin: pins.mark() }
     }
 
     fn pause_after(&self, bytes: usize) {
-        let SendSettings { pace, entries_kept, state, .. } = &*self.sending;
-        let applied = state.view().applied_entry().index;
-        let sent = self.size - self.chunks.remaining();
-        if is_ahead_of_log((sent, self.size), (applied.saturating_sub(self.index), *entries_kept)) {
-            std::thread::sleep(pace.pause(bytes, applied, Instant::now()));
-        }
+        let applied = self.sending.state.view().applied_entry().index;
+        std::thread::sleep(self.sending.pace.pause(bytes, applied, Instant::now()));
     }
-}
-
-/// Whether a transfer is fast enough to end before half of the kept entries are used up. The other half is for the
-/// time in which the receiver installs the database.
-fn is_ahead_of_log((sent, size): (u64, u64), (appended, kept): (u64, u64)) -> bool {
-    u128::from(sent) * u128::from(kept / 2) >= u128::from(appended) * u128::from(size)
 }
 
 impl SnapshotSource for SnapshotReader {
@@ -165,14 +151,6 @@ impl Drop for SnapshotWriter {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_transfer_hurries_if_the_log_would_outrun_it() {
-        let quarter = (4 << 30, 16 << 30);
-        assert!(is_ahead_of_log(quarter, (12_500, 100_000)));
-        assert!(!is_ahead_of_log(quarter, (12_501, 100_000)));
-        assert!(is_ahead_of_log(quarter, (12_501, u64::MAX)));
-    }
 
     #[test]
     fn a_large_database_leaves_space_for_the_log() {

@@ -9,7 +9,7 @@ use super::context::{
 use super::database_check;
 use super::driver::{self, Driver, Phase, SharedStatus};
 use super::inbox::Queues;
-use super::log_writer::{self, LogTask};
+use super::log_writer::LogTask;
 use super::monitor::apply_observer::{ApplyObserver, Times};
 use super::monitor::gauges::Gauges;
 use super::replies::PendingReplies;
@@ -85,7 +85,8 @@ impl Member {
         let (phase, phase_seen) = watch::channel(Phase::Starting);
         let (leader, leader_seen) = watch::channel(0);
         let version = options::version(config.compat_version);
-        let BootedMember { node, log_writer, mut applier, purger, reader, ids, member_id, cluster_id, .. } = booted;
+        let BootedMember { node, log_writer, mut applier, reader, ids, member_id, cluster_id, .. } = booted;
+        let (log_reader, purger, wal_dir) = (booted.log_reader, booted.purger, booted.dir.wal().to_owned());
         let (checking, check_ends) = mpsc::channel();
         if booted.is_unchecked {
             let (reader, key_index) = (reader.clone(), booted.dir.key_index());
@@ -107,12 +108,12 @@ impl Member {
 
         let (archiver, archive) = archive.map(|archive| archiver::prepare(archive, ids.next(), clock)).unzip();
         let (to_committer, commit_queue) = mpsc::channel();
-        let (to_purger, purge_queue) = mpsc::channel();
+        let (to_old_log, old_log_queue) = mpsc::channel();
         let status = SharedStatus::new(node.status());
         let driver_links = driver::DriverLinks {
             log: to_log.clone(),
             applier: to_applier.clone(),
-            purge: to_purger,
+            old_log: to_old_log,
             pending_replies: pending_replies.clone(),
             status: status.clone(),
             phase,
@@ -125,7 +126,6 @@ impl Member {
             v2_stats,
         };
         let pace = SnapshotPace::new(config.overload.snapshot_bytes_per_second);
-        let entries_kept = node.entries_kept_while_sending();
         let applier_links = applier::ApplierLinks {
             inbox: inbox.clone(),
             pending_replies: pending_replies.clone(),
@@ -144,7 +144,7 @@ impl Member {
             v2: super::v2::V2Watchers::default(),
             members: reader.view().members().clone(),
             last_reported: AppliedBatch::default(),
-            sending: Arc::new(SendSettings { timeout, pace, entries_kept, state: reader.clone() }),
+            sending: Arc::new(SendSettings { timeout, pace, state: reader.clone() }),
             archive,
         };
         let committer_applier = to_applier.clone();
@@ -154,7 +154,8 @@ impl Member {
         let (applier_combiner, task) = (to_applier.clone(), Box::new(ApplierTask::new(applier, applier_links)));
         let applier_thread = spawn("applier", move || applier_combiner.serve(task, clock, || ()))?;
         spawn("committer", move || committer::run(commit_queue, committer_applier, committer_metrics))?;
-        spawn("purger", move || log_writer::purge(purger, purge_queue))?;
+        let old_log_inbox = inbox.clone();
+        spawn("purger", move || crate::old_log::run(log_reader, &purger, &wal_dir, &old_log_inbox, old_log_queue))?;
         let driver_combiner = driver_queue.combiner.clone();
         let driver = Box::new(Driver::new(node, driver_queue, driver_links));
         let driver = spawn("driver", move || driver_combiner.serve(driver, clock, || downstream.wake()))?;

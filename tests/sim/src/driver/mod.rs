@@ -21,6 +21,7 @@ use crate::simulation::{MemberEvent, SimEvent, Simulation};
 const UNSYNCED_SLACK: usize = 2 << 20;
 /// Interval for checking a stalled disk or a paused member again.
 const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+const LOG_READ_TIME: Duration = Duration::from_millis(3);
 /// The shortest interval between two wake-ups of an applier.
 const APPLIER_PAUSE: Duration = Duration::from_micros(500);
 /// The most committed but unapplied entries: the limit for proposals, and the entries that raft returns beyond it.
@@ -155,6 +156,7 @@ impl Simulation {
                 }
             }
             MemberEvent::Versions => self.report_versions(member),
+            MemberEvent::ReadLog(read) => self.read_log(member, read),
         }
         self.step(member);
     }
@@ -255,8 +257,12 @@ impl Simulation {
             Action::FetchVersions => {
                 self.schedule_member_event(member, Duration::from_millis(20), MemberEvent::Versions)
             }
-            Action::Purge => {
-                let purged = self.hosts[member].running.as_ref().map(|running| running.booted.purger.purge());
+            Action::ReadLog(read) => self.schedule_member_event(member, LOG_READ_TIME, MemberEvent::ReadLog(read)),
+            Action::Purge { needed } => {
+                let purged = self.hosts[member]
+                    .running
+                    .as_ref()
+                    .map(|running| running.booted.purger.purge(needed, self.options.free_bytes));
                 if let Some(Err(_)) = purged {
                     self.disk_failed(member);
                 }

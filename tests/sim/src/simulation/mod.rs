@@ -31,6 +31,7 @@ pub enum MemberEvent {
     JobDone,
     Hashed { index: u64, text: String },
     Versions,
+    ReadLog(node::LogRead),
 }
 
 /// The events of the simulation.

@@ -32,6 +32,7 @@ use crate::applier::{Applier, ApplierOptions, fill_applied, lease_changes};
 use crate::config::Config;
 use crate::event::{AppliedBatch, Now};
 use crate::ids::RequestIds;
+use crate::log_reader::LogReader;
 use crate::log_writer::LogWriter;
 use crate::node::{InitialLog, Node, NodeInit};
 use crate::snapshot_receiver::SnapshotReceiver;
@@ -134,13 +135,28 @@ pub struct Purger {
     dir: MemberDir,
     wals_max: usize,
     snapshots_max: usize,
+    segment_bytes: u64,
 }
 
 impl Purger {
-    /// Removes surplus files and returns their paths. Each kind of file is counted separately.
-    pub fn purge(&self) -> Result<Vec<PathBuf>, wal::WalError> {
+    /// Removes surplus files and returns their paths. Each kind of file is counted separately. The entries from `needed`
+    /// on stay, unless they take more space than is left on their disk.
+    pub fn purge(&self, needed: Option<u64>, free_bytes: u64) -> Result<Vec<PathBuf>, wal::WalError> {
+        let mut wals_kept = self.wals_max;
+        if let Some(index) = needed.filter(|_| self.wals_max > 0) {
+            let segments = self.dir.segments_since(self.disk.as_ref(), index)?;
+            if segments.saturating_sub(self.wals_max) as u64 * self.segment_bytes <= free_bytes {
+                // one more, because a new one may begin meanwhile
+                wals_kept = wals_kept.max(segments + 1);
+            } else {
+                tracing::warn!(
+                    "free-bytes" = free_bytes,
+                    "too little space to keep the log for the receiver of a snapshot"
+                );
+            }
+        }
         let mut removed = Vec::new();
-        for (kind, keep) in [(FileKind::Snap, self.snapshots_max), (FileKind::Wal, self.wals_max)] {
+        for (kind, keep) in [(FileKind::Snap, self.snapshots_max), (FileKind::Wal, wals_kept)] {
             removed.extend(self.dir.purge(self.disk.as_ref(), kind, keep)?);
         }
         Ok(removed)
@@ -151,6 +167,7 @@ impl Purger {
 pub struct BootedMember {
     pub node: Node,
     pub log_writer: LogWriter,
+    pub log_reader: LogReader,
     pub applier: Applier,
     pub purger: Purger,
     pub reader: StateReader,
@@ -286,11 +303,13 @@ fn assemble(
         node,
         log_writer: LogWriter::new(wal, snap_files, durable_commit, options.wal_segment_bytes, options.unsafe_no_fsync),
         applier: Applier::new(state, applier_options, snapshot_index, durable_commit, now),
+        log_reader: LogReader::new(options.disk.clone(), dir.wal().to_owned()),
         purger: Purger {
             disk: options.disk,
             dir: dir.clone(),
             wals_max: options.wals_max,
             snapshots_max: options.snapshots_max,
+            segment_bytes: options.wal_segment_bytes,
         },
         reader,
         ids,

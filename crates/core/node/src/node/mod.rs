@@ -6,6 +6,7 @@
 //! the end of the leader's process.
 
 mod autopilot_steps;
+mod backlog;
 mod leader_failover;
 mod leader_tasks;
 mod leases;
@@ -84,6 +85,7 @@ pub struct Node {
     members: Arc<Vec<Member>>,
     snapshot_index: u64,
     snapshots: SnapshotThrottle,
+    backlogs: BTreeMap<u64, backlog::Backlog>,
 
     batch: Vec<(Proposal, Duration)>,
     next_round: pace::NextRound,
@@ -205,6 +207,7 @@ impl Node {
             members: applied.members.clone().unwrap_or_default(),
             snapshot_index: applied.index,
             snapshots: SnapshotThrottle::default(),
+            backlogs: BTreeMap::new(),
             batch: Vec::new(),
             next_round: pace::NextRound::default(),
             proposals: Proposals::new(timeout),
@@ -276,6 +279,7 @@ impl Node {
             Event::RemovedFromCluster => self.end(Action::Stopped { removed: true }),
             Event::Unreachable { peer } => self.core.report_unreachable(peer),
             Event::SnapshotReport { peer, failed } => self.snapshot_reported(peer, failed, at),
+            Event::LogRead { peer, entries } => self.log_read(peer, entries),
             Event::PeerProcessEnded { peer } => self.peer_process_ended(peer, at),
             Event::PeerActivity { peer, connected } => self.peer_activity(peer, connected, at),
             Event::PeerShortcuts { peer, are_agreed } => self.core.set_shortcuts(peer, are_agreed),
@@ -395,6 +399,7 @@ impl Node {
                 self.propose_batch();
                 self.core.step_peer(message);
             }
+            MessageType::MsgAppResp => self.step_append_response(message),
             _ => self.core.step_peer(message),
         }
     }

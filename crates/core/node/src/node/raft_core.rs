@@ -269,10 +269,16 @@ impl RaftCore {
 
     /// Whether raft sends nothing to the peer until the result of a snapshot is reported.
     pub fn needs_snapshot(&self, peer: u64) -> bool {
-        let progress = self.raft.status().progress;
-        progress
-            .get(&peer)
-            .is_some_and(|progress| matches!(progress.state, raft::tracker::ProgressState::Snapshot { .. }))
+        let progress = self.raft.progress(peer);
+        progress.is_some_and(|progress| matches!(progress.state, raft::tracker::ProgressState::Snapshot { .. }))
+    }
+
+    pub fn matched_by(&self, peer: u64) -> Option<u64> {
+        self.raft.progress(peer).map(|progress| progress.matched)
+    }
+
+    pub fn send_committed(&mut self, peer: u64, previous: (u64, u64), entries: Vec<Entry>) {
+        self.raft.send_committed(peer, previous, entries);
     }
 
     /// Whether raft returns more committed entries only after the current ones are applied.

@@ -132,22 +132,11 @@ impl Node {
         snapshots.into_iter().for_each(|snapshot| self.send_snapshot(snapshot));
     }
 
-    /// See [`crate::Config::entries_kept_while_sending`].
-    pub fn entries_kept_while_sending(&self) -> u64 {
-        self.config.entries_kept_while_sending()
-    }
-
-    /// Compacts the in-memory log. Keeps more entries after a snapshot that is being sent, so that its receiver does
-    /// not immediately need another one.
-    fn compact(&mut self, now: Duration) {
-        let is_sending = self.snapshots.keep_log(now);
-        let keep = if is_sending { self.entries_kept_while_sending() } else { self.config.catch_up_entries.max(1) };
+    /// Compacts the in-memory log.
+    fn compact(&mut self) {
+        let keep = self.config.catch_up_entries.max(1);
         self.core.compact(keep, keep.min(COMPACTION_SLACK_MAX));
-        self.core.compact_applied(if is_sending {
-            self.config.sending_log_bytes_max
-        } else {
-            self.config.log_bytes_max
-        });
+        self.core.compact_applied(self.config.log_bytes_max);
         if self.is_leader() {
             self.core.compact_replicated(REPLICATED_BYTES_MAX);
         }
@@ -318,11 +307,12 @@ impl Node {
         if version_changed {
             self.timers.check_versions_now();
         }
-        self.compact(now);
+        self.compact();
         if outdated {
             // Older entries would crash joining members of the cluster version: after a downgrade the one that
             // raised the version, after an upgrade v2 requests.
             self.core.compact(1, 0);
+            self.end_backlogs("the cluster version has changed");
         }
         self.respond_to_lease_calls(now);
         self.check_conf_changes(now);
@@ -377,6 +367,7 @@ impl Node {
         if was_leader && !is_leader {
             self.lessor.demote();
             self.snapshots.clear();
+            self.backlogs.clear();
             self.leadership_lost(now);
         }
         if self.leader != 0 && self.leader != leader_before {

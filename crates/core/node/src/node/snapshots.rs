@@ -1,4 +1,4 @@
-//! Limits how often snapshots are sent to peers, and how long the log after a snapshot is kept.
+//! Limits how often snapshots are sent to peers.
 //!
 //! Raft requests another snapshot as soon as the last one is reported, successful or not. A peer that cannot install
 //! it, or whose log hangs afterwards, would be sent the whole database at the rate of heartbeats. So the delay before
@@ -12,8 +12,6 @@ use proto::raftpb::Message;
 use super::Node;
 use crate::action::Action;
 
-/// How long the log after a snapshot is kept after its receiver got it.
-const KEPT_AFTER: Duration = Duration::from_secs(30);
 /// The delay between the first snapshot to a peer and the next one. Doubles each time.
 const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
@@ -24,8 +22,6 @@ const FORGOTTEN_AFTER: Duration = Duration::from_secs(60);
 struct PeerSnapshots {
     /// Whether a snapshot is being sent.
     under_way: bool,
-    /// Until then, the peer may need the log after its last snapshot.
-    kept_until: Option<Duration>,
     /// When the last snapshot ended, and the number of consecutive ones.
     ended: Duration,
     in_a_row: u32,
@@ -63,12 +59,11 @@ impl SnapshotThrottle {
     }
 
     /// Records the end of sending a snapshot.
-    pub fn ended(&mut self, peer: u64, failed: bool, now: Duration) {
+    pub fn ended(&mut self, peer: u64, now: Duration) {
         let peer = self.peers.entry(peer).or_default();
         peer.under_way = false;
         peer.ended = now;
         peer.in_a_row = peer.in_a_row.saturating_add(1);
-        peer.kept_until = (!failed).then_some(now + KEPT_AFTER);
     }
 
     /// Delayed snapshots that may now be sent and that the peer still waits for.
@@ -84,18 +79,6 @@ impl SnapshotThrottle {
             }
         }
         due
-    }
-
-    /// Whether a peer may need more of the log than usual.
-    pub fn keep_log(&self, now: Duration) -> bool {
-        self.peers.values().any(|peer| peer.under_way || peer.kept_until.is_some_and(|until| now < until))
-    }
-
-    /// Stops keeping the log for the peers that have got their snapshot, and have caught up since.
-    pub fn release_log(&mut self, has_caught_up: impl Fn(u64) -> bool) {
-        for (id, peer) in &mut self.peers {
-            peer.kept_until.take_if(|_| has_caught_up(*id));
-        }
     }
 
     /// Called when this member is no longer leader.
@@ -115,22 +98,33 @@ impl Node {
     }
 
     pub(super) fn send_snapshot(&mut self, message: Message) {
-        if let Some(message) = self.snapshots.request(message, self.now) {
-            self.actions.push_back(Action::SendSnapshot(Box::new(message)));
+        if !self.send_backlog(message.to)
+            && let Some(message) = self.snapshots.request(message, self.now)
+        {
+            self.begin_transfer(message);
         }
     }
 
+    fn begin_transfer(&mut self, message: Message) {
+        self.begin_backlog(&message);
+        self.actions.push_back(Action::SendSnapshot(Box::new(message)));
+    }
+
     pub(super) fn snapshot_reported(&mut self, peer: u64, failed: bool, now: Duration) {
-        self.snapshots.ended(peer, failed, now);
+        self.snapshots.ended(peer, now);
         self.core.report_snapshot(peer, failed);
+        if failed {
+            self.backlogs.remove(&peer);
+        } else {
+            self.begin_catch_up(peer);
+        }
     }
 
     pub(super) fn check_snapshots(&mut self, now: Duration) {
-        // half of the usual entries stay as a margin
-        let near = self.applied.index.saturating_sub(self.config.catch_up_entries / 2);
-        self.snapshots.release_log(|peer| self.core.matched().get(&peer).is_none_or(|matched| *matched >= near));
-        let due = self.snapshots.due(now, |peer| self.core.needs_snapshot(peer));
-        self.actions.extend(due.into_iter().map(|message| Action::SendSnapshot(Box::new(message))));
+        self.check_backlogs();
+        for message in self.snapshots.due(now, |peer| self.core.needs_snapshot(peer)) {
+            self.begin_transfer(message);
+        }
     }
 }
 
@@ -154,7 +148,7 @@ mod tests {
             for message in snapshots.request(to(2), now).into_iter().chain(snapshots.due(now, |_| true)) {
                 assert_eq!(message.to, 2);
                 sent.push(second);
-                snapshots.ended(2, second % 2 == 0, now);
+                snapshots.ended(2, now);
             }
         }
         assert_eq!(sent, [0, 1, 3, 7, 15, 25, 35, 45, 55, 65, 75, 85, 95, 105, 115]);
@@ -166,13 +160,7 @@ mod tests {
     fn one_that_is_no_longer_wanted_does_not_go() {
         let mut snapshots = SnapshotThrottle::default();
         assert!(snapshots.request(to(2), SEC).is_some());
-        assert!(snapshots.keep_log(SEC * 50), "under way");
-        snapshots.ended(2, false, SEC * 50);
-        assert!(snapshots.keep_log(SEC * 79) && !snapshots.keep_log(SEC * 80));
-        snapshots.release_log(|_| false);
-        assert!(snapshots.keep_log(SEC * 50));
-        snapshots.release_log(|peer| peer == 2);
-        assert!(!snapshots.keep_log(SEC * 50), "it has caught up");
+        snapshots.ended(2, SEC * 50);
         assert!(snapshots.request(to(2), SEC * 50).is_none());
         assert!(snapshots.due(SEC * 51, |_| false).is_empty());
         assert!(snapshots.due(SEC * 52, |_| true).is_empty());

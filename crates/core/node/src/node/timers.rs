@@ -139,7 +139,7 @@ impl Node {
             self.sync_v2(now);
         }
         if due(&mut self.timers.purge, at, self.config.purge_interval) {
-            self.actions.push_back(Action::Purge);
+            self.actions.push_back(Action::Purge { needed: self.first_of_backlogs() });
         }
         self.check_compaction(at);
         self.expire_requests(at);

@@ -1,18 +1,22 @@
 //! Messages from the leader to other members: appends, snapshots, heartbeats.
 
-use proto::raftpb::MessageType;
+use proto::raftpb::{Entry, MessageType};
 
 use super::{Raft, message};
 use crate::error::StorageError;
 use crate::log::{EntryId, snapshot_id};
 use crate::sizes::payload_sizes;
 use crate::storage::Storage;
-use crate::tracker::ProgressState;
+use crate::tracker::{Progress, ProgressState};
 
 impl<S: Storage> Raft<S> {
     /// The other members in ascending order.
     pub(super) fn peers(&self) -> impl Iterator<Item = u64> + use<'_, S> {
         self.progress.keys().copied().filter(|&id| id != self.id)
+    }
+
+    pub(crate) fn progress_of(&self, id: u64) -> Option<&Progress> {
+        self.progress.get(&id).filter(|_| self.role.is_leader())
     }
 
     pub(super) fn broadcast_append(&mut self) {
@@ -63,6 +67,30 @@ impl<S: Storage> Raft<S> {
         append.entries = entries;
         self.send_merged(append);
         true
+    }
+
+    /// See [`crate::RawNode::send_committed`].
+    pub(crate) fn send_committed(&mut self, to: u64, prev: EntryId, entries: Vec<Entry>) {
+        if !self.progress_of(to).is_some_and(|progress| matches!(progress.state, ProgressState::Snapshot { .. })) {
+            return;
+        }
+        let last = prev.index + entries.len() as u64;
+        assert!(last <= self.log.committed(), "entry {last} is not committed");
+        assert!(entries.iter().map(|entry| entry.index).eq(prev.index + 1..=last), "a gap after {}", prev.index);
+        let mut append = message(MessageType::MsgApp, to);
+        append.index = prev.index;
+        append.log_term = prev.term;
+        append.commit = last;
+        append.entries = entries;
+        self.send(append);
+        // By the time of the acknowledgement, the next entries may be compacted too.
+        let reaches_storage = last > prev.index && last + 1 >= self.log.first_index();
+        if reaches_storage && let Some(progress) = self.progress.get_mut(&to) {
+            progress.become_replicate();
+            progress.next = progress.next.max(last + 1);
+            progress.sent_commit(last);
+            while self.maybe_send_append(to, false) {}
+        }
     }
 
     fn maybe_send_snapshot(&mut self, to: u64) -> bool {

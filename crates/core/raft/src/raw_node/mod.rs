@@ -11,9 +11,10 @@ use proto::raftpb::{ConfState, Entry, HardState, Message, MessageType};
 use crate::config::Config;
 use crate::core::{Raft, is_local_thread};
 use crate::error::{ConfChangeError, Error};
-use crate::log::Appliable;
+use crate::log::{Appliable, EntryId};
 use crate::status::{BasicStatus, Status};
 use crate::storage::Storage;
+use crate::tracker::Progress;
 use crate::{LOCAL_APPEND_THREAD, LOCAL_APPLY_THREAD};
 
 pub use bootstrap::Peer;
@@ -266,6 +267,18 @@ impl<S: Storage> RawNode<S> {
     /// Reports the result of sending a snapshot to `id`. Mandatory, because nothing else is sent to it before.
     pub fn report_snapshot(&mut self, id: u64, status: SnapshotStatus) {
         self.raft.report_snapshot(id, status);
+    }
+
+    /// Sends committed entries, which follow the one with this index and term, in place of a requested snapshot. Once
+    /// they reach the entries in the storage, replication resumes without a report. Has no effect unless
+    /// the member waits for a snapshot.
+    pub fn send_committed(&mut self, to: u64, (index, term): (u64, u64), entries: Vec<Entry>) {
+        self.raft.send_committed(to, EntryId { term, index }, entries);
+    }
+
+    /// The progress of a member. Only known on a leader.
+    pub fn progress(&self, id: u64) -> Option<&Progress> {
+        self.raft.progress_of(id)
     }
 
     /// Makes a follower forget its leader, so that it can grant votes immediately. Has no effect on a leader, or with

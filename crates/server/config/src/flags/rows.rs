@@ -56,7 +56,7 @@ flags! {
     FAIR_SHARE_REQUESTS: Uint { name: "fair-share-requests", default: "128", since: "own", key: Key::Same, status: Supported, section: Section::Member,
         help: "Writes, and linearizable ranges, that one caller may have in progress while other callers are active.\nFurther ones wait. 0 means no limit." },
     SNAPSHOT_SEND_RATE: Text { name: "snapshot-send-rate", default: "128MiB", since: "own", key: Key::Same, status: Supported, section: Section::Member,
-        help: "Bytes per second at which snapshots are sent while clients write: to all clients together, and to all\nother members together. A member that could not catch up at this rate gets its snapshot faster.\nAt least 16MiB; 0 means no limit." },
+        help: "Bytes per second at which snapshots are sent while clients write: to all clients together, and to all\nother members together.\nAt least 16MiB; 0 means no limit." },
     GRPC_KEEPALIVE_MIN_TIME: Duration { name: "grpc-keepalive-min-time", default: "5s", since: "3.3", key: Key::Same, status: Supported, section: Section::Member,
         help: "Minimum interval between the pings of a client." },
     GRPC_KEEPALIVE_INTERVAL: Duration { name: "grpc-keepalive-interval", default: "2h", since: "3.3", key: Key::Same, status: Supported, section: Section::Member,

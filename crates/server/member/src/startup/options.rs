@@ -81,9 +81,7 @@ fn options_in(config: &Config, disk: Arc<dyn Disk>, found: Bootstrap) -> Result<
 
 pub fn node_config(config: &Config) -> Result<node::Config, StartError> {
     let defaults = node::Config::default();
-    let quarter_of_memory = ledger::process_bytes().map(|bytes| to_usize(bytes / 4));
     Ok(node::Config {
-        sending_log_bytes_max: quarter_of_memory.unwrap_or(defaults.sending_log_bytes_max).max(defaults.log_bytes_max),
         name: config.name.clone(),
         client_urls: config.advertise_client_urls.iter().map(ToString::to_string).collect(),
         heartbeat: config.heartbeat_interval,

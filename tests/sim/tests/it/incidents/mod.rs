@@ -1,5 +1,6 @@
 //! Reproductions of historical bugs of etcd.
 
+mod backlog;
 mod leases;
 mod snapshots;
 mod store;

@@ -358,7 +358,9 @@ impl ScriptRunner {
                 Action::FetchVersions => "ask-versions".into(),
                 Action::Published => "published".into(),
                 Action::SendSnapshot(message) => format!("snapshot to {}", message.to),
-                Action::Purge => "purge".into(),
+                Action::ReadLog(read) => format!("read log {}..={} for {}", read.first, read.applied.0, read.peer),
+                Action::Purge { needed: None } => "purge".into(),
+                Action::Purge { needed: Some(index) } => format!("purge before {index}"),
                 Action::Stopped { removed } => format!("stopped removed={removed}"),
                 Action::Failed(why) => format!("failed: {why}"),
             };

@@ -145,8 +145,8 @@ impl Member {
             Action::ReadReady(tickets) => self.reads.extend(tickets),
             Action::Send(messages) => self.sent.extend(messages),
             Action::Stopped { .. } => self.stopped = true,
-            Action::Purge => {
-                let purged = self.booted.purger.purge();
+            Action::Purge { needed } => {
+                let purged = self.booted.purger.purge(needed, u64::MAX);
                 self.got(purged);
             }
             other => self.actions.push(format!("{other:?}")),
