@@ -1,6 +1,8 @@
 //! Sends a snapshot in the steps of [`crate::wire::pieces`].
 
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
@@ -30,11 +32,15 @@ impl<'a> Transfer<'a> {
     }
 
     pub async fn send(self, message: Bytes, database: Box<dyn SnapshotSource>) -> Result<(), String> {
-        let (sender, mut frames) = mpsc::channel(1);
-        let reader = tokio::task::spawn_blocking(move || read_frames(message, database, &sender));
+        let (sender, mut frames) = mpsc::channel::<Bytes>(1);
+        let limit = Arc::new(FrameLimit::default());
+        let readers_limit = limit.clone();
+        let reader = tokio::task::spawn_blocking(move || read_frames(message, database, &readers_limit, &sender));
         let mut number = 0;
         while let Some(frame) = frames.recv().await {
+            let (bytes, began) = (frame.len(), Instant::now());
             self.deliver(Step::Piece(number), frame, StatusCode::ACCEPTED).await?;
+            limit.delivered(bytes, began.elapsed());
             number += 1;
         }
         if let Err(error) = reader.await.map_err(io::Error::other).flatten() {
@@ -88,9 +94,44 @@ fn is_from_a_cut(status: StatusCode) -> bool {
     matches!(status.as_u16(), 408 | 502..=504)
 }
 
+/// A frame should take about this long: well within the timeouts of a request, and well above a round trip.
+const FRAME_TIME: Duration = Duration::from_secs(2);
+const FRAME_BYTES_MIN: usize = 128 << 10;
+
+/// The compressed bytes that the link carries in [`FRAME_TIME`].
+#[derive(Default)]
+struct FrameLimit(AtomicUsize);
+
+impl FrameLimit {
+    fn delivered(&self, bytes: usize, took: Duration) {
+        let carried = (bytes as f64 * FRAME_TIME.div_duration_f64(took)) as usize;
+        if took > FRAME_TIME {
+            self.0.store(carried, Ordering::Relaxed);
+        } else {
+            // a small frame shows only the round trip
+            self.0.fetch_max(carried, Ordering::Relaxed);
+        }
+    }
+
+    /// Halves the piece until its frames are within the limit.
+    fn compress(&self, piece: &[u8], send: &mut dyn FnMut(Bytes) -> io::Result<()>) -> io::Result<()> {
+        let frame = pieces::compress(piece)?;
+        if frame.len() <= self.0.load(Ordering::Relaxed).max(FRAME_BYTES_MIN) {
+            return send(frame);
+        }
+        drop(frame);
+        piece.chunks(piece.len().div_ceil(2)).try_for_each(|half| self.compress(half, send))
+    }
+}
+
 /// Ends early if nobody takes the frames.
-fn read_frames(message: Bytes, mut database: Box<dyn SnapshotSource>, frames: &mpsc::Sender<Bytes>) -> io::Result<()> {
-    let send = |piece: &[u8]| frames.blocking_send(pieces::compress(piece)?).map_err(io::Error::other);
+fn read_frames(
+    message: Bytes,
+    mut database: Box<dyn SnapshotSource>,
+    limit: &FrameLimit,
+    frames: &mpsc::Sender<Bytes>,
+) -> io::Result<()> {
+    let send = |piece: &[u8]| limit.compress(piece, &mut |frame| frames.blocking_send(frame).map_err(io::Error::other));
     // The message goes first and alone: the receiver may refuse it.
     message.chunks(PIECE_BYTES).try_for_each(send)?;
     let mut piece = Vec::new();
@@ -106,4 +147,29 @@ fn read_frames(message: Bytes, mut database: Box<dyn SnapshotSource>, frames: &m
     send(&piece)?;
     super::snapshot::log_read(database.size());
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frames_follow_the_speed_of_the_link() {
+        let (limit, mut random) = (FrameLimit::default(), testkit::Rng(1));
+        let piece: Vec<u8> = (0..100_000).flat_map(|_| random.next_u64().to_le_bytes()).collect();
+        let frames = || {
+            let mut parts = Vec::new();
+            limit
+                .compress(&piece, &mut |frame| pieces::decompress(&frame).map(|part| parts.push(part)))
+                .expect("valid");
+            assert!(parts.concat() == piece);
+            parts.len()
+        };
+        assert_eq!(frames(), 8, "an unknown link may be slow");
+        limit.delivered(100_000, Duration::from_millis(100));
+        limit.delivered(10, Duration::from_millis(100));
+        assert_eq!(frames(), 1);
+        limit.delivered(800_000, Duration::from_secs(6));
+        assert_eq!(frames(), 4);
+    }
 }
