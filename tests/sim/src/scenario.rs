@@ -124,7 +124,7 @@ impl Scenario {
     pub fn segments(&self, member: usize) -> usize {
         let host = &self.simulation.hosts[member];
         let running = host.running.as_ref().unwrap_or_else(|| panic!("m{member} does not run"));
-        running.booted.dir.segments_since(&host.disk, 0).expect("a readable disk")
+        running.booted.dir.segments_around(&host.disk, 0).expect("a readable disk").1
     }
 
     /// The number of installed snapshots.

@@ -161,15 +161,27 @@ impl MemberDir {
         Ok(())
     }
 
-    /// The number of segments that hold the log from `index` on; all of them if it begins later.
-    pub fn segments_since(&self, disk: &dyn Disk, index: u64) -> Result<usize, WalError> {
+    /// The number of segments that end before `index`, and that of the others.
+    pub fn segments_around(&self, disk: &dyn Disk, index: u64) -> Result<(usize, usize), WalError> {
         let (segments, _) = names::list(disk, &self.wal_dir)?;
-        Ok(names::from_index(&segments, index).unwrap_or(&segments).len())
+        let later = names::from_index(&segments, index).unwrap_or(&segments).len();
+        Ok((segments.len() - later, later))
     }
 
     /// Removes the oldest files of a kind, except the newest `keep` (0 = keep all). Stops at the first segment that is
     /// still locked. Returns the removed paths.
     pub fn purge(&self, disk: &dyn Disk, kind: FileKind, keep: usize) -> Result<Vec<PathBuf>, WalError> {
+        self.purge_at_most(disk, kind, keep, usize::MAX)
+    }
+
+    /// Like [`MemberDir::purge`], but removes at most `count` files.
+    pub fn purge_at_most(
+        &self,
+        disk: &dyn Disk,
+        kind: FileKind,
+        keep: usize,
+        count: usize,
+    ) -> Result<Vec<PathBuf>, WalError> {
         let dir = match kind {
             FileKind::Snap | FileKind::SnapDb => self.snap(),
             FileKind::Wal => self.wal_dir.clone(),
@@ -180,7 +192,7 @@ impl MemberDir {
         }
         let mut names = disk.list(&dir).context("list", &dir)?;
         names.retain(|name| name.ends_with(kind.suffix()));
-        let surplus = names.len().saturating_sub(keep);
+        let surplus = names.len().saturating_sub(keep).min(count);
         for name in &names[..surplus] {
             let path = dir.join(name);
             let file = disk.open(&path, Open::Write).context("open", &path)?;

@@ -12,7 +12,7 @@ pub enum OldLogMessage {
     Purge { needed: Option<u64> },
 }
 
-/// A purge also returns free memory to the system.
+/// A purge also returns free memory to the system, except the frequent ones while a peer needs the log.
 pub fn run(mut reader: LogReader, purger: &Purger, wal_dir: &Path, inbox: &Inbox, queue: Receiver<OldLogMessage>) {
     for message in queue {
         match message {
@@ -25,8 +25,8 @@ pub fn run(mut reader: LogReader, purger: &Purger, wal_dir: &Path, inbox: &Inbox
                 }
                 if needed.is_none() {
                     reader.clear();
+                    profile::heap::release_free_memory();
                 }
-                profile::heap::release_free_memory();
             }
         }
     }

@@ -138,27 +138,30 @@ pub struct Purger {
     segment_bytes: u64,
 }
 
+/// The space in which the log can grow between two purges, and preallocate its next segment.
+const RESERVED_SEGMENTS: usize = 4;
+
 impl Purger {
     /// Removes surplus files and returns their paths. Each kind of file is counted separately. The entries from `needed`
-    /// on stay, unless they take more space than is left on their disk.
+    /// on stay, unless they and a reserve take more space than is left on their disk.
     pub fn purge(&self, needed: Option<u64>, free_bytes: u64) -> Result<Vec<PathBuf>, wal::WalError> {
-        let mut wals_kept = self.wals_max;
+        let (disk, mut removable) = (self.disk.as_ref(), usize::MAX);
         if let Some(index) = needed.filter(|_| self.wals_max > 0) {
-            let segments = self.dir.segments_since(self.disk.as_ref(), index)?;
-            if segments.saturating_sub(self.wals_max) as u64 * self.segment_bytes <= free_bytes {
-                // one more, because a new one may begin meanwhile
-                wals_kept = wals_kept.max(segments + 1);
+            let (earlier, later) = self.dir.segments_around(disk, index)?;
+            let surplus = later.saturating_sub(self.wals_max);
+            let wanted_bytes = (surplus + RESERVED_SEGMENTS) as u64 * self.segment_bytes;
+            if surplus == 0 || wanted_bytes <= free_bytes {
+                removable = earlier;
             } else {
                 tracing::warn!(
                     "free-bytes" = free_bytes,
-                    "too little space to keep the log for the receiver of a snapshot"
+                    "wanted-free-bytes" = wanted_bytes,
+                    "too little space to keep the log for the receiver of a snapshot; it will need another one"
                 );
             }
         }
-        let mut removed = Vec::new();
-        for (kind, keep) in [(FileKind::Snap, self.snapshots_max), (FileKind::Wal, wals_kept)] {
-            removed.extend(self.dir.purge(self.disk.as_ref(), kind, keep)?);
-        }
+        let mut removed = self.dir.purge(disk, FileKind::Snap, self.snapshots_max)?;
+        removed.extend(self.dir.purge_at_most(disk, FileKind::Wal, self.wals_max, removable)?);
         Ok(removed)
     }
 }

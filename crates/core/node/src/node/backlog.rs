@@ -12,10 +12,12 @@ use super::Node;
 use crate::action::Action;
 use crate::log_reader::LogRead;
 
-/// A peer that gets no nearer in this time, plus that for the installation, loses its backlog.
+/// A peer that takes no entry in this time, plus that for the installation, loses its backlog.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// The installation reads the whole database. It may take this many times as long as the transfer.
 const INSTALL_FACTOR: u32 = 2;
+/// So often a peer may have got no nearer. Its lag counts entries, which hides the progress through large ones.
+const SETBACKS_MAX: u32 = 10;
 
 #[derive(Debug)]
 pub(super) struct Backlog {
@@ -31,8 +33,10 @@ struct CatchUp {
     stage: Stage,
     /// Until then the peer may stall, even if it has all entries.
     installed_at: Duration,
-    /// The peer must lack fewer than `lag` entries at `review_at`, and so on after each `period`.
+    /// The peer's last entry at the previous review, and how many it lacked.
+    matched: u64,
     lag: u64,
+    setbacks: u32,
     review_at: Duration,
     period: Duration,
 }
@@ -64,6 +68,8 @@ impl Node {
         backlog.catch_up = Some(CatchUp {
             stage: Stage::Idle,
             installed_at: self.now + install_time,
+            matched: self.core.matched_by(peer).unwrap_or(0),
+            setbacks: 0,
             lag: self.applied.index.saturating_sub(backlog.start.0),
             review_at: self.now + period,
             period,
@@ -73,7 +79,12 @@ impl Node {
     /// Takes raft's request for a snapshot, if the peer has a backlog to get instead.
     pub(super) fn send_backlog(&mut self, peer: u64) -> bool {
         let Some(Backlog { start, catch_up: Some(catch_up), .. }) = self.backlogs.get_mut(&peer) else { return false };
-        tracing::info!("remote-peer-id" = format!("{peer:x}"), "sending the entries since the snapshot from disk");
+        tracing::info!(
+            "remote-peer-id" = format!("{peer:x}"),
+            "snapshot-index" = start.0,
+            "applied-index" = self.applied.index,
+            "sending the entries since the snapshot from disk"
+        );
         catch_up.stage = Stage::Sent { last: *start, probe_at: self.now };
         self.advance_backlog(peer);
         true
@@ -101,7 +112,9 @@ impl Node {
     pub(super) fn log_read(&mut self, peer: u64, mut entries: Vec<Entry>) {
         let catch_up = self.backlogs.get_mut(&peer).and_then(|backlog| backlog.catch_up.as_mut());
         let Some(catch_up) = catch_up.filter(|catch_up| catch_up.stage == Stage::Reading) else { return };
-        let [previous, .., last] = &entries[..] else { return self.end_backlog(peer, "the log on disk lacks them") };
+        let [previous, .., last] = &entries[..] else {
+            return self.end_backlog(peer, "they were purged, or cannot be read");
+        };
         catch_up.stage = Stage::Sent { last: (last.index, last.term), probe_at: self.now + self.config.heartbeat };
         self.core.send_committed(peer, (previous.index, previous.term), entries.split_off(1));
     }
@@ -138,10 +151,14 @@ impl Node {
         if is_near && self.now >= catch_up.installed_at {
             self.backlogs.remove(&peer);
         } else if self.now >= catch_up.review_at {
-            if lag >= catch_up.lag {
+            if matched <= catch_up.matched {
+                return self.end_backlog(peer, "the member takes none");
+            }
+            catch_up.setbacks += u32::from(lag >= catch_up.lag);
+            if catch_up.setbacks == SETBACKS_MAX {
                 return self.end_backlog(peer, "the member takes them more slowly than new ones come");
             }
-            (catch_up.lag, catch_up.review_at) = (lag, self.now + catch_up.period);
+            (catch_up.matched, catch_up.lag, catch_up.review_at) = (matched, lag, self.now + catch_up.period);
         }
     }
 

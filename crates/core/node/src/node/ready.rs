@@ -250,6 +250,10 @@ impl Node {
     pub(super) fn snapshot_saved(&mut self, record: SnapshotRecord) {
         self.snapshot_index = self.snapshot_index.max(record.index);
         self.submit(LogBatch { snapshot_record: Some(record), sync: true, ..LogBatch::default() }, Vec::new());
+        // About one record comes for each segment. The timer would be too late for a burst that fills the disk.
+        if let needed @ Some(_) = self.first_of_backlogs() {
+            self.actions.push_back(Action::Purge { needed });
+        }
     }
 
     /// Takes a result of the applier. Sends responses to conf changes after raft has adopted them.
