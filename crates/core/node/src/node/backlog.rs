@@ -143,7 +143,10 @@ impl Node {
     }
 
     fn review_backlog(&mut self, peer: u64) {
-        let Some(matched) = self.core.matched_by(peer) else { return drop(self.backlogs.remove(&peer)) };
+        let Some(matched) = self.core.matched_by(peer) else {
+            self.backlogs.remove(&peer);
+            return;
+        };
         let Some(Backlog { catch_up: Some(catch_up), .. }) = self.backlogs.get_mut(&peer) else { return };
         let lag = self.applied.index.saturating_sub(matched);
         // half of the entries in memory stay as a margin
