@@ -12,7 +12,7 @@ pub enum OldLogMessage {
     Purge { needed: Option<u64> },
 }
 
-/// A purge also returns free memory to the system, except the frequent ones while a peer needs the log.
+/// A purge also returns free memory to the system, except while a peer needs the log: purges are frequent then.
 pub fn run(mut reader: LogReader, purger: &Purger, wal_dir: &Path, inbox: &Inbox, queue: Receiver<OldLogMessage>) {
     for message in queue {
         match message {

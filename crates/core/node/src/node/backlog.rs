@@ -16,7 +16,8 @@ use crate::log_reader::LogRead;
 const PATIENCE: Duration = Duration::from_secs(30);
 /// The installation reads the whole database. It may take this many times as long as the transfer.
 const INSTALL_FACTOR: u32 = 2;
-/// So often a peer may have got no nearer. Its lag counts entries, which hides the progress through large ones.
+/// The backlog ends after this many reviews at which the lag has not shrunk. One would be too few: the lag counts
+/// entries, which hides the progress through large ones.
 const SETBACKS_MAX: u32 = 10;
 
 #[derive(Debug)]
