@@ -388,3 +388,21 @@ async fn client_of(socket: &std::path::Path) -> tonic::transport::Channel {
     let url = format!("unix://{}", socket.display());
     tonic::transport::Endpoint::from_shared(url).expect("a URL").connect().await.expect("connected")
 }
+
+#[tokio::test]
+async fn a_purge_goes_on_until_all_surplus_segments_are_gone() {
+    let scratch = TempDir::new("purge");
+    let data = scratch.path().join("m1.etcd");
+    let server = Server::start(&data, &[]).await;
+    let mut kv = server.kv().await;
+    put(&mut kv, "a", b"1".to_vec()).await.expect("put");
+    server.stop();
+    let segment = |sequence: u64| data.join(format!("member/wal/{sequence:016x}-0000000000000000.wal"));
+    std::fs::rename(segment(0), segment(7)).expect("the first segment");
+    // More than the periodic purges alone would remove before the test gives up.
+    (0..7).for_each(|sequence| std::fs::write(segment(sequence), "").expect("an old segment"));
+
+    let server = Server::start(&data, &["--max-wals=2"]).await;
+    until("the purge", async || (server.log().matches("\"msg\":\"purged\"").count() == 6).then_some(())).await;
+    assert_eq!((0..8).filter(|sequence| segment(*sequence).exists()).collect::<Vec<_>>(), [6, 7]);
+}

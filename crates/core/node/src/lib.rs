@@ -22,6 +22,7 @@ mod lessor;
 mod log_reader;
 mod log_writer;
 mod node;
+mod purger;
 mod requests;
 pub mod restore;
 mod snapshot_receiver;
@@ -31,8 +32,7 @@ pub use applier::{
     Applier, ApplierError, ApplierOutput, CommitJob, CommitResult, Observer, ReadySnapshot, SnapshotTo, V2WatchEvent,
 };
 pub use boot::{
-    BootError, BootNote, BootOptions, BootedMember, ExistingCluster, InitialMember, JoinedCluster, NewCluster, Purger,
-    boot,
+    BootError, BootNote, BootOptions, BootedMember, ExistingCluster, InitialMember, JoinedCluster, NewCluster, boot,
 };
 pub use config::{AutoCompaction, Config};
 pub use event::{
@@ -42,4 +42,5 @@ pub use ids::{RequestIds, cluster_id, member_id};
 pub use log_reader::{LogRead, LogReader};
 pub use log_writer::{LogError, LogWriter};
 pub use node::{Node, Status};
+pub use purger::{Purged, Purger};
 pub use snapshot_receiver::{IncomingDb, ReceivedDbGuard, ReceivedDbs, SnapshotReceiver};

@@ -3,7 +3,8 @@
 use crate::inbox::Inbox;
 use node::{LogRead, LogReader, Purger};
 use std::path::Path;
-use std::sync::mpsc::Receiver;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::{Duration, Instant};
 use telemetry::logging::lines;
 
 /// See the actions of these names in [`node::Action`].
@@ -14,20 +15,39 @@ pub enum OldLogMessage {
 
 /// A purge also returns free memory to the system, except while a peer needs the log: purges are frequent then.
 pub fn run(mut reader: LogReader, purger: &Purger, wal_dir: &Path, inbox: &Inbox, queue: Receiver<OldLogMessage>) {
-    for message in queue {
-        match message {
-            OldLogMessage::ReadLog(request) => inbox.send(reader.read(request)),
-            OldLogMessage::Purge { needed } => {
-                let free_bytes = rustix::fs::statvfs(wal_dir).map_or(u64::MAX, |disk| disk.f_bavail * disk.f_frsize);
-                match purger.purge(needed, free_bytes) {
-                    Ok(paths) => paths.iter().for_each(|path| lines::purged(path)),
-                    Err(failure) => tracing::warn!(error = %failure, "failed to purge old files"),
-                }
+    let mut first_needed = None;
+    let mut purge_at: Option<Instant> = None;
+    loop {
+        if purge_at.is_some_and(|at| at <= Instant::now()) {
+            purge_at = purge(purger, wal_dir, first_needed).map(|pause| Instant::now() + pause);
+        }
+        let timeout = purge_at.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()));
+        match queue.recv_timeout(timeout) {
+            Ok(OldLogMessage::ReadLog(request)) => inbox.send(reader.read(request)),
+            Ok(OldLogMessage::Purge { needed }) => {
+                (first_needed, purge_at) = (needed, Some(Instant::now()));
                 if needed.is_none() {
                     reader.clear();
                     profile::heap::release_free_memory();
                 }
             }
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return,
+        }
+    }
+}
+
+/// Returns [`node::Purged::pause`].
+fn purge(purger: &Purger, wal_dir: &Path, needed: Option<u64>) -> Option<Duration> {
+    let free_bytes = rustix::fs::statvfs(wal_dir).map_or(u64::MAX, |disk| disk.f_bavail * disk.f_frsize);
+    match purger.purge(needed, free_bytes) {
+        Ok(purged) => {
+            purged.paths.iter().for_each(|path| lines::purged(path));
+            purged.pause
+        }
+        Err(failure) => {
+            tracing::warn!(error = %failure, "failed to purge old files");
+            None
         }
     }
 }

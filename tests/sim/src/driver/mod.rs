@@ -258,13 +258,14 @@ impl Simulation {
                 self.schedule_member_event(member, Duration::from_millis(20), MemberEvent::Versions)
             }
             Action::ReadLog(read) => self.schedule_member_event(member, LOG_READ_TIME, MemberEvent::ReadLog(read)),
+            // Without the pauses, segments go as early as they can.
             Action::Purge { needed } => {
-                let purged = self.hosts[member]
-                    .running
-                    .as_ref()
-                    .map(|running| running.booted.purger.purge(needed, self.options.free_bytes));
-                if let Some(Err(_)) = purged {
-                    self.disk_failed(member);
+                while let Some(running) = &self.hosts[member].running {
+                    match running.booted.purger.purge(needed, self.options.free_bytes) {
+                        Ok(purged) if purged.pause.is_some() => {}
+                        Ok(_) => break,
+                        Err(_) => return self.disk_failed(member),
+                    }
                 }
             }
             Action::Stopped { removed } => self.stopped(member, removed),

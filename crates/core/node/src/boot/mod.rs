@@ -20,7 +20,7 @@ use disk::Disk;
 use proto::raftpb::HardState;
 use state::quota::Quota;
 use state::{State, StateOptions, StateReader};
-use wal::{FileKind, MemberDir, SnapFiles, Wal};
+use wal::{MemberDir, SnapFiles, Wal};
 
 pub use self::bootstrap::NewCluster;
 pub(crate) use self::bootstrap::{bootstrap_entries, find_own_member, initial_members};
@@ -35,6 +35,7 @@ use crate::ids::RequestIds;
 use crate::log_reader::LogReader;
 use crate::log_writer::LogWriter;
 use crate::node::{InitialLog, Node, NodeInit};
+use crate::purger::Purger;
 use crate::snapshot_receiver::SnapshotReceiver;
 
 /// A member of the initial cluster.
@@ -123,46 +124,6 @@ impl BootOptions {
             indexed_bytes_min: self.indexed_bytes_min,
             ..StateOptions::new(self.disk.clone(), dir.db(), member_id)
         }
-    }
-}
-
-/// Removes old log segments and snapshot files. Runs on any thread; blocks on the disk. Unlike in etcd, databases
-/// received with snapshots are not counted, because one that waits to be installed may be the only one that matches
-/// the log. They are removed when they are installed or obsolete, and their number is limited ([`crate::IncomingDb`]).
-#[derive(Clone)]
-pub struct Purger {
-    disk: Arc<dyn Disk>,
-    dir: MemberDir,
-    wals_max: usize,
-    snapshots_max: usize,
-    segment_bytes: u64,
-}
-
-/// The space in which the log can grow between two purges, and preallocate its next segment.
-const RESERVED_SEGMENTS: usize = 4;
-
-impl Purger {
-    /// Removes surplus files and returns their paths. Each kind of file is counted separately. The entries from `needed`
-    /// on stay, unless they and a reserve take more space than is left on their disk.
-    pub fn purge(&self, needed: Option<u64>, free_bytes: u64) -> Result<Vec<PathBuf>, wal::WalError> {
-        let (disk, mut removable) = (self.disk.as_ref(), usize::MAX);
-        if let Some(index) = needed.filter(|_| self.wals_max > 0) {
-            let (earlier, later) = self.dir.segments_around(disk, index)?;
-            let surplus = later.saturating_sub(self.wals_max);
-            let wanted_bytes = (surplus + RESERVED_SEGMENTS) as u64 * self.segment_bytes;
-            if surplus == 0 || wanted_bytes <= free_bytes {
-                removable = earlier;
-            } else {
-                tracing::warn!(
-                    "free-bytes" = free_bytes,
-                    "wanted-free-bytes" = wanted_bytes,
-                    "too little space to keep the log for the receiver of a snapshot; it will need another one"
-                );
-            }
-        }
-        let mut removed = self.dir.purge(disk, FileKind::Snap, self.snapshots_max)?;
-        removed.extend(self.dir.purge_at_most(disk, FileKind::Wal, self.wals_max, removable)?);
-        Ok(removed)
     }
 }
 

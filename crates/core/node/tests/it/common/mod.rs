@@ -146,8 +146,9 @@ impl Member {
             Action::Send(messages) => self.sent.extend(messages),
             Action::Stopped { .. } => self.stopped = true,
             Action::Purge { needed } => {
-                let purged = self.booted.purger.purge(needed, u64::MAX);
-                self.got(purged);
+                while self.got(self.booted.purger.purge(needed, u64::MAX)).is_some_and(|purged| purged.pause.is_some())
+                {
+                }
             }
             other => self.actions.push(format!("{other:?}")),
         }

@@ -1,0 +1,141 @@
+//! Removal of old log segments and snapshot files.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use disk::Disk;
+use wal::{FileKind, MemberDir, WalError};
+
+/// The space in which the log can grow between two purges, and preallocate its next segment.
+const RESERVED_SEGMENTS: usize = 4;
+/// The pause is this time divided by the number of segments that wait, so removal keeps up with any rate of writes.
+const SPREAD: Duration = Duration::from_secs(10);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// Removes old log segments and snapshot files. Runs on any thread; blocks on the disk. Unlike in etcd, databases
+/// received with snapshots are not counted, because one that waits to be installed may be the only one that matches
+/// the log. They are removed when they are installed or obsolete, and their number is limited ([`crate::IncomingDb`]).
+#[derive(Clone)]
+pub struct Purger {
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) dir: MemberDir,
+    pub(crate) wals_max: usize,
+    pub(crate) snapshots_max: usize,
+    pub(crate) segment_bytes: u64,
+}
+
+/// The result of [`Purger::purge`].
+#[derive(Debug)]
+pub struct Purged {
+    pub paths: Vec<PathBuf>,
+    /// Set if more segments wait: the time until the next call.
+    pub pause: Option<Duration>,
+}
+
+impl Purger {
+    /// Removes surplus files. Each kind of file is counted separately. The entries from `needed` on stay, unless they
+    /// and a reserve take more space than is left on their disk.
+    ///
+    /// A disk that discards many segments at once serves no sync meanwhile. So a call removes only one, as long as the
+    /// log and the reserve would fit into the free space.
+    pub fn purge(&self, needed: Option<u64>, free_bytes: u64) -> Result<Purged, WalError> {
+        let disk = self.disk.as_ref();
+        let mut paths = self.dir.purge(disk, FileKind::Snap, self.snapshots_max)?;
+        if self.wals_max == 0 {
+            return Ok(Purged { paths, pause: None });
+        }
+        let (earlier, later) = self.dir.segments_around(disk, needed.unwrap_or(u64::MAX))?;
+        let segments = earlier + later;
+        let surplus = segments.saturating_sub(self.segments_to_keep(later, free_bytes));
+        let count = if self.bytes_with_reserve(segments) <= free_bytes { surplus.min(1) } else { surplus };
+        let removed = self.dir.purge_at_most(disk, FileKind::Wal, self.wals_max, count)?;
+        // A locked segment holds back all later ones.
+        let waiting = if removed.len() < count { 0 } else { surplus - count };
+        let pause = SPREAD.checked_div(u32::try_from(waiting).unwrap_or(u32::MAX));
+        paths.extend(removed);
+        Ok(Purged { paths, pause: pause.map(|pause| pause.min(PAUSE_MAX)) })
+    }
+
+    fn segments_to_keep(&self, needed_segments: usize, free_bytes: u64) -> usize {
+        if needed_segments > self.wals_max {
+            let wanted_bytes = self.bytes_with_reserve(needed_segments - self.wals_max);
+            if wanted_bytes <= free_bytes {
+                return needed_segments;
+            }
+            tracing::warn!(
+                "free-bytes" = free_bytes,
+                "wanted-free-bytes" = wanted_bytes,
+                "too little space to keep the log for the receiver of a snapshot; it will need another one"
+            );
+        }
+        self.wals_max
+    }
+
+    fn bytes_with_reserve(&self, segments: usize) -> u64 {
+        (segments + RESERVED_SEGMENTS) as u64 * self.segment_bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use disk::{Lock, MemDisk, Open};
+
+    use super::*;
+
+    /// Segment `n` begins with the entry `10 * n`.
+    fn segment(n: u64) -> PathBuf {
+        format!("/d/member/wal/{n:016x}-{:016x}.wal", 10 * n).into()
+    }
+
+    fn purger(segments: u64) -> Purger {
+        let (disk, dir) = (Arc::new(MemDisk::new(1)), MemberDir::new(Path::new("/d"), None));
+        dir.prepare(disk.as_ref()).unwrap();
+        disk.create_dir_all(dir.wal(), 0o700).unwrap();
+        for n in 0..segments {
+            disk.open(&segment(n), Open::Create { mode: 0o600 }).unwrap();
+        }
+        Purger { disk, dir, wals_max: 5, snapshots_max: 5, segment_bytes: 100 }
+    }
+
+    /// The number of removed files, and the pause in milliseconds.
+    fn step(purger: &Purger, needed: Option<u64>, free_bytes: u64) -> (usize, Option<u128>) {
+        let purged = purger.purge(needed, free_bytes).unwrap();
+        (purged.paths.len(), purged.pause.map(|pause| pause.as_millis()))
+    }
+
+    #[test]
+    fn segments_go_one_by_one_and_faster_if_many_wait() {
+        let few = purger(7);
+        assert_eq!([(); 3].map(|()| step(&few, None, u64::MAX)), [(1, Some(1000)), (1, None), (0, None)]);
+        assert_eq!(step(&purger(206), None, u64::MAX), (1, Some(50)));
+    }
+
+    #[test]
+    fn all_go_at_once_if_space_is_short() {
+        assert_eq!(step(&purger(10), None, 1400), (1, Some(1000)));
+        assert_eq!(step(&purger(10), None, 1399), (5, None));
+    }
+
+    #[test]
+    fn needed_segments_stay_while_they_fit() {
+        assert_eq!(step(&purger(10), Some(15), u64::MAX), (1, None));
+        assert_eq!(step(&purger(10), Some(25), 700), (2, None));
+        assert_eq!(step(&purger(10), Some(25), 699), (5, None));
+    }
+
+    #[test]
+    fn a_locked_segment_ends_the_purge() {
+        let purger = purger(10);
+        let held = purger.disk.open(&segment(1), Open::Write).unwrap();
+        assert!(held.try_lock(Lock::OpenFileDescription).unwrap());
+        assert_eq!([(); 2].map(|()| step(&purger, None, u64::MAX)), [(1, Some(1000)), (0, None)]);
+    }
+
+    #[test]
+    fn without_a_limit_all_stay() {
+        assert_eq!(step(&Purger { wals_max: 0, ..purger(10) }, None, 0), (0, None));
+    }
+}
