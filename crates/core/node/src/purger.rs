@@ -9,7 +9,7 @@ use wal::{FileKind, MemberDir, WalError};
 
 /// The space in which the log can grow between two purges, and preallocate its next segment.
 const RESERVED_SEGMENTS: usize = 4;
-/// The pause is this time divided by the number of segments that wait, so removal keeps up with any rate of writes.
+/// The pause is this time divided by the number of segments that wait, so removal speeds up with the writes.
 const SPREAD: Duration = Duration::from_secs(10);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
