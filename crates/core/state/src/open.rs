@@ -60,8 +60,14 @@ pub(crate) fn open(options: StateOptions, occasion: Occasion) -> Result<State> {
     }
     let snapshot_index = options.v2_snapshot.as_ref().map_or(0, |snapshot| snapshot.index);
     let mut tables = load(&mut store, &options, occasion)?;
-    versions::check_storage(tables.versions.storage, config.release)?;
-    versions::check_own(tables.versions.cluster, config.release)?;
+    let storage = versions::check_storage(tables.versions.storage, config.release);
+    let cluster = versions::check_own(tables.versions.cluster, config.release);
+    // A newer cluster stops a running member with the same error, whether an entry or a snapshot shows it.
+    if occasion == Occasion::Snapshot {
+        cluster.and(storage)?
+    } else {
+        storage.and(cluster)?
+    }
     // 3.4 stores no term. Until the next entry, the state has to report the snapshot's.
     let term = options.v2_snapshot.as_ref().map_or(0, |snapshot| snapshot.term);
     let applied = EntryId { term, index: snapshot_index };

@@ -303,3 +303,19 @@ fn databases_that_raft_passes_over_make_room() {
     assert_eq!(arrive(&member, 2004).unwrap_err().kind(), std::io::ErrorKind::ResourceBusy);
     assert_eq!(waiting(&member), 4);
 }
+
+#[test]
+fn the_snapshot_of_a_newer_cluster_is_refused_for_the_cluster_version() {
+    let at = |compat| options(Arc::new(MemDisk::new(1)), node::Config { compat, ..config() });
+    let mut ahead = Member::start(at(Version::V3_7)).unwrap();
+    ahead.wait(Duration::from_secs(10));
+    assert_eq!(ahead.booted.reader.view().versions().storage, Some(Version::V3_7));
+    let (message, bytes) = sent(&mut ahead);
+    let snapshot = Arc::new(message.snapshot.unwrap());
+    let mut older = boot(at(Version::V3_6), NOW).unwrap();
+    let mut receiving = older.snapshot_receiver.begin(snapshot.metadata.as_ref().unwrap().index).unwrap();
+    receiving.write(&bytes).unwrap();
+    drop(receiving.finish().unwrap());
+    let error = older.applier.apply(ApplyBatch { snapshot: Some(snapshot), entries: Vec::new() }, NOW).err().unwrap();
+    assert!(error.to_string().ends_with("3.6.0 runs here, the cluster is at 3.7.0"), "{error}");
+}
