@@ -91,7 +91,12 @@ pub async fn run(binary: &Path, cycles: u64, seed: u64, port: u16) -> Result<Str
 async fn write(url: String, name: String, progress: watch::Sender<Progress>) -> Acknowledged {
     let mut acknowledged = Acknowledged::new();
     let Ok(mut kv) = KvClient::connect(url).await else { return acknowledged };
+    let mut receiver = progress.subscribe();
     for count in 0.. {
+        // A compaction takes time for each key. Unlimited writes meanwhile would make the cycles grow exponentially.
+        if receiver.wait_for(|done| done.writes < WRITES.end || done.compactions > 0).await.is_err() {
+            break;
+        }
         let key = format!("{name}/{count:06}");
         let Some(revision) = put(&mut kv, &key).await else { break };
         acknowledged.insert(key, revision);
