@@ -50,6 +50,7 @@ async fn one_snapshot_suffices_for(program: &OsStr) {
     assert_eq!(hash(&leader.channel().await, revision).await, hash(&connected(own).await, revision).await);
     assert_eq!(count("etcd_network_snapshot_send_success"), 1, "{}", leader.log());
     leader.writes("sending the entries since the snapshot from disk").await;
+    leader.writes("the receiver of the snapshot has caught up").await;
 }
 
 #[tokio::test]

@@ -82,7 +82,7 @@ impl Node {
         let Some(Backlog { start, catch_up: Some(catch_up), .. }) = self.backlogs.get_mut(&peer) else { return false };
         tracing::info!(
             "remote-peer-id" = format!("{peer:x}"),
-            "snapshot-index" = start.0,
+            "kept-from-index" = start.0,
             "applied-index" = self.applied.index,
             "sending the entries since the snapshot from disk"
         );
@@ -153,6 +153,7 @@ impl Node {
         // half of the entries in memory stay as a margin
         let is_near = self.core.log_term(matched.saturating_sub(lag)).is_some() && !self.core.needs_snapshot(peer);
         if is_near && self.now >= catch_up.installed_at {
+            tracing::info!("remote-peer-id" = format!("{peer:x}"), "the receiver of the snapshot has caught up");
             self.backlogs.remove(&peer);
         } else if self.now >= catch_up.review_at {
             if matched <= catch_up.matched {
