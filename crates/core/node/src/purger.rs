@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use disk::Disk;
-use wal::{FileKind, MemberDir, WalError};
+use wal::{MemberDir, WalError};
 
 /// The space in which the log can grow between two purges, and preallocate its next segment.
 const RESERVED_SEGMENTS: usize = 4;
@@ -25,7 +25,7 @@ pub struct Purger {
     pub(crate) segment_bytes: u64,
 }
 
-/// The result of [`Purger::purge`].
+/// The result of [`Purger::purge_segments`].
 #[derive(Debug)]
 pub struct Purged {
     pub paths: Vec<PathBuf>,
@@ -34,26 +34,29 @@ pub struct Purged {
 }
 
 impl Purger {
-    /// Removes surplus files. Each kind of file is counted separately. The entries from `needed` on stay, unless they
-    /// and a reserve take more space than is left on their disk.
+    /// Removes surplus snapshot files, and returns their paths.
+    pub fn purge_snapshots(&self) -> Result<Vec<PathBuf>, WalError> {
+        self.dir.purge_snapshots(self.disk.as_ref(), self.snapshots_max)
+    }
+
+    /// Removes surplus segments. The entries from `needed` on stay, unless they and a reserve take more space than is
+    /// left on their disk.
     ///
     /// A disk that discards many segments at once serves no sync meanwhile. So a call removes only one, as long as the
     /// log and the reserve would fit into the free space.
-    pub fn purge(&self, needed: Option<u64>, free_bytes: u64) -> Result<Purged, WalError> {
+    pub fn purge_segments(&self, needed: Option<u64>, free_bytes: u64) -> Result<Purged, WalError> {
         let disk = self.disk.as_ref();
-        let mut paths = self.dir.purge(disk, FileKind::Snap, self.snapshots_max)?;
         if self.wals_max == 0 {
-            return Ok(Purged { paths, pause: None });
+            return Ok(Purged { paths: Vec::new(), pause: None });
         }
         let (earlier, later) = self.dir.segments_around(disk, needed.unwrap_or(u64::MAX))?;
         let segments = earlier + later;
         let surplus = segments.saturating_sub(self.segments_to_keep(later, free_bytes));
         let count = if self.bytes_with_reserve(segments) <= free_bytes { surplus.min(1) } else { surplus };
-        let removed = self.dir.purge_at_most(disk, FileKind::Wal, self.wals_max, count)?;
+        let paths = self.dir.purge_segments(disk, self.wals_max, count)?;
         // A locked segment holds back all later ones.
-        let waiting = if removed.len() < count { 0 } else { surplus - count };
+        let waiting = if paths.len() < count { 0 } else { surplus - count };
         let pause = SPREAD.checked_div(u32::try_from(waiting).unwrap_or(u32::MAX));
-        paths.extend(removed);
         Ok(Purged { paths, pause: pause.map(|pause| pause.min(PAUSE_MAX)) })
     }
 
@@ -102,7 +105,7 @@ mod tests {
 
     /// The number of removed files, and the pause in milliseconds.
     fn step(purger: &Purger, needed: Option<u64>, free_bytes: u64) -> (usize, Option<u128>) {
-        let purged = purger.purge(needed, free_bytes).unwrap();
+        let purged = purger.purge_segments(needed, free_bytes).unwrap();
         (purged.paths.len(), purged.pause.map(|pause| pause.as_millis()))
     }
 
@@ -127,11 +130,17 @@ mod tests {
     }
 
     #[test]
-    fn a_locked_segment_ends_the_purge() {
+    fn a_locked_segment_ends_the_purge_and_is_an_error_once_the_next_is_free() {
         let purger = purger(10);
-        let held = purger.disk.open(&segment(1), Open::Write).unwrap();
-        assert!(held.try_lock(Lock::OpenFileDescription).unwrap());
+        let [_held, next] = [1, 2].map(|n| {
+            let file = purger.disk.open(&segment(n), Open::Write).unwrap();
+            assert!(file.try_lock(Lock::OpenFileDescription).unwrap());
+            file
+        });
         assert_eq!([(); 2].map(|()| step(&purger, None, u64::MAX)), [(1, Some(1000)), (0, None)]);
+        drop(next);
+        let error = purger.purge_segments(None, u64::MAX).unwrap_err();
+        assert!(matches!(&error, WalError::Locked { file } if *file == segment(1)), "{error}");
     }
 
     #[test]

@@ -23,7 +23,7 @@ mod tail;
 
 pub use error::WalError;
 pub use log::{InitialRecords, Options, SEGMENT_BYTES, Wal};
-pub use member::{FileKind, MemberDir, PreparedDir};
+pub use member::{MemberDir, PreparedDir};
 pub use names::exists;
 pub use open::{Contents, Opened, Repaired, Thinning, read_all, repair, valid_snapshot_records, verify};
 pub use snap::{LoadedSnapshot, SnapFiles};

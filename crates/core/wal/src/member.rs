@@ -1,8 +1,9 @@
 //! The directory of a member: paths, modes, clean-up at the start, and purging.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use disk::{Disk, Lock, Open};
+use disk::{Disk, File, Lock, Open};
 
 use crate::error::Context;
 use crate::open::lock_file;
@@ -25,24 +26,6 @@ pub struct PreparedDir {
     pub open_modes: Vec<(PathBuf, u32)>,
     /// Removed leftovers of an earlier process.
     pub removed: Vec<PathBuf>,
-}
-
-/// The kinds of files that are purged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FileKind {
-    Snap,
-    SnapDb,
-    Wal,
-}
-
-impl FileKind {
-    fn suffix(self) -> &'static str {
-        match self {
-            FileKind::Snap => ".snap",
-            FileKind::SnapDb => ".snap.db",
-            FileKind::Wal => ".wal",
-        }
-    }
 }
 
 impl MemberDir {
@@ -168,45 +151,53 @@ impl MemberDir {
         Ok((segments.len() - later, later))
     }
 
-    /// Removes the oldest files of a kind, except the newest `keep` (0 = keep all). Stops at the first segment that is
-    /// still locked. Returns the removed paths.
-    pub fn purge(&self, disk: &dyn Disk, kind: FileKind, keep: usize) -> Result<Vec<PathBuf>, WalError> {
-        self.purge_at_most(disk, kind, keep, usize::MAX)
-    }
-
-    /// Like [`MemberDir::purge`], but removes at most `count` files.
-    pub fn purge_at_most(
-        &self,
-        disk: &dyn Disk,
-        kind: FileKind,
-        keep: usize,
-        count: usize,
-    ) -> Result<Vec<PathBuf>, WalError> {
-        let dir = match kind {
-            FileKind::Snap | FileKind::SnapDb => self.snap(),
-            FileKind::Wal => self.wal_dir.clone(),
-        };
-        let mut removed = Vec::new();
-        if keep == 0 {
-            return Ok(removed);
-        }
-        let mut names = disk.list(&dir).context("list", &dir)?;
-        names.retain(|name| name.ends_with(kind.suffix()));
-        let surplus = names.len().saturating_sub(keep).min(count);
-        for name in &names[..surplus] {
-            let path = dir.join(name);
-            let file = disk.open(&path, Open::Write).context("open", &path)?;
-            if !file.try_lock(Lock::OpenFileDescription).context("lock", &path)? {
-                break;
-            }
-            disk.remove_file(&path).context("remove", &path)?;
-            removed.push(path);
+    /// Removes the snapshot files except the newest `keep` (0 = keep all). Returns the removed paths.
+    pub fn purge_snapshots(&self, disk: &dyn Disk, keep: usize) -> Result<Vec<PathBuf>, WalError> {
+        let dir = self.snap();
+        let mut files = disk.list(&dir).context("list", &dir)?;
+        files.retain(|name| name.strip_suffix(".snap").and_then(names::parse_pair).is_some());
+        let removed: Vec<PathBuf> = surplus(&files, keep).iter().map(|name| dir.join(name)).collect();
+        for path in &removed {
+            disk.remove_file(path).context("remove", path)?;
         }
         if !removed.is_empty() {
             disk.sync_dir(&dir).context("sync", &dir)?;
         }
         Ok(removed)
     }
+
+    /// Removes up to `count` of the oldest segments, except the newest `keep` (0 = keep all), and stops at a locked
+    /// one. Returns the removed paths, or `Locked` if another program evidently holds the oldest.
+    pub fn purge_segments(&self, disk: &dyn Disk, keep: usize, count: usize) -> Result<Vec<PathBuf>, WalError> {
+        let (segments, _) = names::list(disk, &self.wal_dir)?;
+        let paths: Vec<PathBuf> =
+            surplus(&segments, keep).iter().map(|name| self.wal_dir.join(name.file_name())).collect();
+        let mut removed = Vec::new();
+        for path in paths.iter().take(count) {
+            let Some(_lock) = try_lock(disk, path)? else { break };
+            disk.remove_file(path).context("remove", path)?;
+            removed.push(path.clone());
+        }
+        if !removed.is_empty() {
+            disk.sync_dir(&self.wal_dir).context("sync", &self.wal_dir)?;
+        } else if let [oldest, next, ..] = &paths[..] {
+            // The log releases its segments from the oldest on, possibly right now: hence this order.
+            if count > 0 && try_lock(disk, next)?.is_some() && try_lock(disk, oldest)?.is_none() {
+                return Err(WalError::Locked { file: oldest.clone() });
+            }
+        }
+        Ok(removed)
+    }
+}
+
+/// All but the last `keep`; none for 0.
+fn surplus<T>(files: &[T], keep: usize) -> &[T] {
+    if keep == 0 { &[] } else { &files[..files.len().saturating_sub(keep)] }
+}
+
+fn try_lock(disk: &dyn Disk, path: &Path) -> Result<Option<Arc<dyn File>>, WalError> {
+    let file = disk.open(path, Open::Write).context("open", path)?;
+    Ok(file.try_lock(Lock::OpenFileDescription).context("lock", path)?.then_some(file))
 }
 
 /// Writes and removes a file, to detect an unwritable directory immediately.

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 use telemetry::logging::lines;
+use wal::WalError;
 
 /// See the actions of these names in [`node::Action`].
 pub enum OldLogMessage {
@@ -40,14 +41,11 @@ pub fn run(mut reader: LogReader, purger: &Purger, wal_dir: &Path, inbox: &Inbox
 /// Returns [`node::Purged::pause`].
 fn purge(purger: &Purger, wal_dir: &Path, needed: Option<u64>) -> Option<Duration> {
     let free_bytes = rustix::fs::statvfs(wal_dir).map_or(u64::MAX, |disk| disk.f_bavail * disk.f_frsize);
-    match purger.purge(needed, free_bytes) {
-        Ok(purged) => {
-            purged.paths.iter().for_each(|path| lines::purged(path));
-            purged.pause
-        }
-        Err(failure) => {
-            tracing::warn!(error = %failure, "failed to purge old files");
-            None
-        }
-    }
+    let warn = |failure: WalError| tracing::warn!(error = %failure, "failed to purge old files");
+    // A failure with the small files must not let the log fill the disk.
+    let snapshots = purger.purge_snapshots().map_err(warn).unwrap_or_default();
+    snapshots.iter().for_each(|path| lines::purged(path));
+    let segments = purger.purge_segments(needed, free_bytes).map_err(warn).ok()?;
+    segments.paths.iter().for_each(|path| lines::purged(path));
+    segments.pause
 }

@@ -261,7 +261,9 @@ impl Simulation {
             // Without the pauses, segments go as early as they can.
             Action::Purge { needed } => {
                 while let Some(running) = &self.hosts[member].running {
-                    match running.booted.purger.purge(needed, self.options.free_bytes) {
+                    let purger = &running.booted.purger;
+                    match purger.purge_snapshots().and_then(|_| purger.purge_segments(needed, self.options.free_bytes))
+                    {
                         Ok(purged) if purged.pause.is_some() => {}
                         Ok(_) => break,
                         Err(_) => return self.disk_failed(member),

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use crate::common::*;
 use disk::{Disk, Lock, MemDisk, Open, RealDisk};
-use wal::{FileKind, MemberDir, Options, SnapFiles, Wal, WalError};
+use wal::{MemberDir, Options, SnapFiles, Wal, WalError};
 
 fn names(paths: &[PathBuf]) -> Vec<&str> {
     paths.iter().map(|path| path.file_name().unwrap().to_str().unwrap()).collect()
@@ -106,7 +106,7 @@ fn an_unwritable_directory_is_detected() {
 }
 
 #[test]
-fn purging_removes_the_oldest_files_up_to_a_locked_one() {
+fn the_oldest_snapshot_files_are_purged_despite_locks_and_foreign_files() {
     let disk = MemDisk::new(1);
     let dir = MemberDir::new(Path::new("/d"), None);
     dir.prepare(&disk).unwrap();
@@ -115,15 +115,15 @@ fn purging_removes_the_oldest_files_up_to_a_locked_one() {
         write(&disk, &dir.snap().join(format!("{index:016x}.snap.db")), b"x");
     }
     write(&disk, &dir.db(), b"x");
-    assert_eq!(dir.purge(&disk, FileKind::Snap, 0).unwrap().len(), 0);
-    assert_eq!(dir.purge(&disk, FileKind::Snap, 5).unwrap().len(), 2);
-    let held = disk.open(&dir.snap().join("0000000000000002.snap.db"), Open::Write).unwrap();
+    write(&disk, &dir.snap().join("backup.snap"), b"x");
+    let oldest = ["0000000000000001-0000000000000001.snap", "0000000000000001-0000000000000002.snap"];
+    let held = disk.open(&dir.snap().join(oldest[0]), Open::Write).unwrap();
     assert!(held.try_lock(Lock::OpenFileDescription).unwrap());
-    let removed = dir.purge(&disk, FileKind::SnapDb, 5).unwrap();
-    assert_eq!(names(&removed), ["0000000000000001.snap.db"]);
-    assert_eq!(disk.list(&dir.snap()).unwrap().len(), 5 + 6 + 1);
+    assert_eq!(dir.purge_snapshots(&disk, 0).unwrap().len(), 0);
+    assert_eq!(names(&dir.purge_snapshots(&disk, 5).unwrap()), oldest);
+    assert_eq!(disk.list(&dir.snap()).unwrap().len(), 5 + 7 + 2);
     let files = SnapFiles::new(shared(&disk), &dir.snap());
-    assert_eq!(files.release_dbs_before(6).unwrap().len(), 4);
+    assert_eq!(files.release_dbs_before(6).unwrap().len(), 5);
 }
 
 #[test]
@@ -138,10 +138,11 @@ fn segments_are_purged_only_once_released() {
     wal.sync().unwrap();
     wal.prepare_next().unwrap();
     assert_eq!(disk.list(dir.wal()).unwrap().len(), 7);
-    assert_eq!(dir.purge(&disk, FileKind::Wal, 1).unwrap().len(), 0);
+    assert_eq!(dir.purge_segments(&disk, 1, usize::MAX).unwrap().len(), 0);
     wal.save_snapshot(&record(7, 1)).unwrap();
     wal.release_to(7);
-    let removed = dir.purge(&disk, FileKind::Wal, 1).unwrap();
+    write(&disk, &dir.wal().join("0.wal"), b"not a segment");
+    let removed = dir.purge_segments(&disk, 1, usize::MAX).unwrap();
     assert_eq!(removed.len(), 3);
     drop(wal);
     let opened = Wal::open(shared(&disk), dir.wal(), &record(7, 1), Options::default()).unwrap();

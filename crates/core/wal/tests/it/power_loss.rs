@@ -9,7 +9,7 @@ use proto::raftpb::{self, Entry, HardState};
 use proto::walpb;
 use testkit::Rng;
 use testkit::events::{Events, happened, happened_if};
-use wal::{FileKind, InitialRecords, MemberDir, Options, SnapFiles, Wal, WalError, valid_snapshot_records};
+use wal::{InitialRecords, MemberDir, Options, SnapFiles, Wal, WalError, valid_snapshot_records};
 
 const OPTIONS: Options = Options { segment_bytes: 6000 };
 
@@ -99,8 +99,8 @@ impl Run {
             10 => self.take_snapshot(disk, wal),
             _ => {
                 wal.prepare_next()?;
-                self.dir.purge(disk, FileKind::Wal, 2)?;
-                self.dir.purge(disk, FileKind::Snap, 2)?;
+                self.dir.purge_segments(disk, 2, usize::MAX)?;
+                self.dir.purge_snapshots(disk, 2)?;
                 Ok(())
             }
         }

@@ -146,9 +146,9 @@ impl Member {
             Action::Send(messages) => self.sent.extend(messages),
             Action::Stopped { .. } => self.stopped = true,
             Action::Purge { needed } => {
-                while self.got(self.booted.purger.purge(needed, u64::MAX)).is_some_and(|purged| purged.pause.is_some())
-                {
-                }
+                let purger = self.booted.purger.clone();
+                self.got(purger.purge_snapshots());
+                while self.got(purger.purge_segments(needed, u64::MAX)).is_some_and(|purged| purged.pause.is_some()) {}
             }
             other => self.actions.push(format!("{other:?}")),
         }
