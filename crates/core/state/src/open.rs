@@ -60,13 +60,12 @@ pub(crate) fn open(options: StateOptions, occasion: Occasion) -> Result<State> {
     }
     let snapshot_index = options.v2_snapshot.as_ref().map_or(0, |snapshot| snapshot.index);
     let mut tables = load(&mut store, &options, occasion)?;
-    let storage = versions::check_storage(tables.versions.storage, config.release);
-    let cluster = versions::check_own(tables.versions.cluster, config.release);
-    // A newer cluster stops a running member with the same error, whether an entry or a snapshot shows it.
     if occasion == Occasion::Snapshot {
-        cluster.and(storage)?
+        versions::check_own(tables.versions.cluster, config.release)?;
+        versions::check_received_storage(&tables.versions, config.release)?;
     } else {
-        storage.and(cluster)?
+        versions::check_storage(tables.versions.storage, config.release)?;
+        versions::check_own(tables.versions.cluster, config.release)?;
     }
     // 3.4 stores no term. Until the next entry, the state has to report the snapshot's.
     let term = options.v2_snapshot.as_ref().map_or(0, |snapshot| snapshot.term);

@@ -304,18 +304,38 @@ fn databases_that_raft_passes_over_make_room() {
     assert_eq!(waiting(&member), 4);
 }
 
-#[test]
-fn the_snapshot_of_a_newer_cluster_is_refused_for_the_cluster_version() {
+/// A new member of 3.6 after it has installed a snapshot of 3.7 of the state after `before`.
+fn install_at_3_6(before: impl FnOnce(&mut Member)) -> Result<BootedMember, node::ApplierError> {
     let at = |compat| options(Arc::new(MemDisk::new(1)), node::Config { compat, ..config() });
     let mut ahead = Member::start(at(Version::V3_7)).unwrap();
     ahead.wait(Duration::from_secs(10));
     assert_eq!(ahead.booted.reader.view().versions().storage, Some(Version::V3_7));
+    before(&mut ahead);
     let (message, bytes) = sent(&mut ahead);
     let snapshot = Arc::new(message.snapshot.unwrap());
     let mut older = boot(at(Version::V3_6), NOW).unwrap();
     let mut receiving = older.snapshot_receiver.begin(snapshot.metadata.as_ref().unwrap().index).unwrap();
     receiving.write(&bytes).unwrap();
     drop(receiving.finish().unwrap());
-    let error = older.applier.apply(ApplyBatch { snapshot: Some(snapshot), entries: Vec::new() }, NOW).err().unwrap();
+    older.applier.apply(ApplyBatch { snapshot: Some(snapshot), entries: Vec::new() }, NOW).map(|_| older)
+}
+
+#[test]
+fn the_snapshot_of_a_newer_cluster_is_refused_for_the_cluster_version() {
+    let error = install_at_3_6(|_| ()).err().unwrap();
     assert!(error.to_string().ends_with("3.6.0 runs here, the cluster is at 3.7.0"), "{error}");
+}
+
+#[test]
+fn a_downgraded_member_migrates_a_snapshot_that_its_sender_has_not_yet() {
+    let mut older = install_at_3_6(|ahead| {
+        let set = DowngradeInfoSetRequest { enabled: true, ver: "3.6.0".into() };
+        ahead.call(InternalRaftRequest { downgrade_info_set: Some(set), ..Default::default() }).unwrap();
+        let set = ClusterVersionSetRequest { ver: "3.6.0".into() };
+        ahead.call(InternalRaftRequest { cluster_version_set: Some(set), ..Default::default() }).unwrap();
+    })
+    .unwrap();
+    assert_eq!(older.reader.view().versions().storage, Some(Version::V3_7));
+    older.applier.wake(NOW).unwrap();
+    assert_eq!(older.reader.view().versions().storage, Some(Version::V3_6));
 }

@@ -1,6 +1,6 @@
 //! The schema version of the database: which releases can read it, and migration between versions.
 
-use super::Version;
+use super::{Version, Versions};
 use crate::error::{Error, Result};
 use crate::state::State;
 
@@ -13,6 +13,13 @@ pub(crate) fn check_storage(storage: Option<Version>, own: Version) -> Result<()
         }
         Some(_) | None => Ok(()),
     }
+}
+
+/// In a downgrade, a snapshot can be sent before its sender has migrated its storage. The receiver then does that, so
+/// it accepts every schema that [`State::migrate_storage`] knows.
+pub(crate) fn check_received_storage(received: &Versions, own: Version) -> Result<()> {
+    let can_migrate = received.cluster >= Some(Version::V3_5) && received.storage <= Some(Version::V3_7);
+    if can_migrate { Ok(()) } else { check_storage(received.storage, own) }
 }
 
 /// The result of a migration request.
