@@ -224,9 +224,13 @@ impl Host {
         self.incarnation += 1;
         self.last_contact.clear();
         let mut booted = boot(self.boot_options(options, cluster), self.member_time(now))?;
-        if booted.is_unchecked {
-            // Only a failing disk is an error, and then the member ends soon anyway.
-            assert_eq!(booted.applier.find_damage().ok().flatten(), None, "a start from the key index file");
+        // Only a failing disk is an error, and then the member ends soon anyway.
+        if booted.is_unchecked && matches!(booted.applier.find_damage(), Ok(Some(_))) {
+            // An injected short read looks like damage.
+            self.disk.hold_faults(true);
+            let damage = booted.applier.find_damage().expect("a readable database");
+            assert_eq!(damage, None, "a start from the key index file");
+            self.disk.hold_faults(false);
         }
         assert_eq!(booted.member_id, self.id, "the id must follow from URLs and token");
         self.running = Some(Running::new(booted));

@@ -103,7 +103,11 @@ impl Simulation {
         }
     }
 
-    pub fn read_log(&mut self, member: usize, read: node::LogRead) {
+    pub fn read_log(&mut self, member: usize, mut read: node::LogRead) {
+        if self.closing {
+            // In the small batches of the simulation, the entries of a flood take one round trip each.
+            read.bytes = 256 << 10;
+        }
         let Some(running) = &mut self.hosts[member].running else { return };
         let event = running.booted.log_reader.read(read);
         self.statistics.counts.one(crate::event_counts::EventKind::BacklogRead);

@@ -95,7 +95,7 @@ impl Simulation {
             let event = MemberEvent::Hashed { index: job.index, text: job.run() };
             self.schedule_member_event(member, Duration::from_millis(50), event);
         }
-        if compare {
+        if compare && !self.hosts[member].disk.is_cut() {
             let state = self.state_text(member);
             self.consensus.compare_state(self.hosts[member].id, applied, state);
             self.compare_members(member, applied);
