@@ -1,9 +1,9 @@
 //! The `ETCDCTL_*` environment variables: one for each global flag.
 
-use cli::Values;
 use cli::exit::Exit;
+use cli::{Flag, Values};
 
-use crate::etcdctl::global_flags::{self, PASSWORD};
+use crate::etcdctl::global_flags::{self, AUTH_JWT_TOKEN, PASSWORD, PASSWORD_FILE, USER};
 use crate::log;
 use crate::variables::{API_VERSION, PREFIX, flag_variable};
 
@@ -11,8 +11,12 @@ use crate::variables::{API_VERSION, PREFIX, flag_variable};
 pub const WATCH_KEY: &str = "ETCDCTL_WATCH_KEY";
 pub const WATCH_RANGE_END: &str = "ETCDCTL_WATCH_RANGE_END";
 
-/// Applies the variables to the flags. Fails if a flag is set in both ways. As in etcd, an invalid value is ignored,
-/// and an unknown or empty variable causes a warning.
+/// If it is `true`, the other variables are defaults that flags replace. It is for an environment that the caller can't
+/// change, such as that of a container without a shell.
+const PREFER_FLAGS: &str = "ETCDCTL_PREFER_FLAGS";
+
+/// Applies the variables to the flags. As in etcd, a flag that is set in both ways is an error (but see
+/// [`PREFER_FLAGS`]), an invalid value is ignored, and an unknown or empty variable causes a warning.
 pub fn apply(flags: &Values, is_watch: bool) -> Result<Values, Exit> {
     let mut values = flags.clone();
     let mut left: Vec<(String, String)> = std::env::vars_os()
@@ -20,6 +24,11 @@ pub fn apply(flags: &Values, is_watch: bool) -> Result<Values, Exit> {
         .filter(|(name, _)| name.starts_with(PREFIX) && name != API_VERSION)
         .collect();
     left.sort();
+    if let Some(at) = left.iter().position(|(name, value)| name == PREFER_FLAGS && value == "true") {
+        left.remove(at);
+        let replaced = replaced_variables(flags, &left);
+        left.retain(|(name, _)| !replaced.contains(name));
+    }
     for flag in global_flags::FLAGS {
         let variable = flag_variable(flag.name);
         let Some(at) = left.iter().position(|(name, value)| *name == variable && !value.is_empty()) else { continue };
@@ -41,6 +50,17 @@ pub fn apply(flags: &Values, is_watch: bool) -> Result<Values, Exit> {
         }
     }
     Ok(values)
+}
+
+/// The names of the variables that the command line replaces. Another user gets none of the variables' credentials.
+fn replaced_variables(flags: &Values, variables: &[(String, String)]) -> Vec<String> {
+    let user_variable = flag_variable(USER.flag.name);
+    let is_other_user =
+        flags.is_given(USER) && variables.iter().any(|(name, user)| *name == user_variable && user != flags.get(USER));
+    let credentials = [PASSWORD.flag.name, PASSWORD_FILE.flag.name, AUTH_JWT_TOKEN.flag.name];
+    let is_replaced =
+        |flag: &&Flag| flags.given_text(flag).is_some() || (is_other_user && credentials.contains(&flag.name));
+    global_flags::FLAGS.iter().filter(is_replaced).map(|flag| flag_variable(flag.name)).collect()
 }
 
 /// Removes quotes and carriage returns that an environment file has left around a value. Not for passwords, which may
