@@ -73,6 +73,7 @@ pub const COMMAND: Command = Command {
             ..Command::DEFAULT
         },
         upkeep::CAN_STOP,
+        upkeep::READY,
         upkeep::REPLACE,
     ],
     ..Command::DEFAULT

@@ -1,7 +1,8 @@
-//! The commands that keep a cluster whole: `autopilot`, `member can-stop` and `member replace`.
+//! The commands that keep a cluster whole: `autopilot`, `member can-stop`, `member ready` and `member replace`.
 
 mod can_stop;
 mod members;
+mod ready;
 mod replace;
 mod settings;
 mod status;
@@ -9,6 +10,7 @@ mod status;
 use cli::Command;
 
 pub use self::can_stop::COMMAND as CAN_STOP;
+pub use self::ready::COMMAND as READY;
 pub use self::replace::COMMAND as REPLACE;
 
 pub const AUTOPILOT: Command = Command {

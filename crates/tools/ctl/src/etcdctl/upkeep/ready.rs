@@ -1,0 +1,45 @@
+//! `member ready`
+
+use autopilot::name_of;
+use cli::exit::Exit;
+use cli::{Command, Invocation, print};
+use serde_json::json;
+
+use super::members::Cluster;
+use crate::archive::wants_json;
+use crate::etcdctl::context;
+
+pub const COMMAND: Command = Command {
+    name: "ready",
+    short: "Says whether all voters are ready",
+    long: "Says whether all voters are ready.\n\nThe exit code is 0 only if each voter makes a linearizable read and is \
+           not stopping.\nUnlike `endpoint health`, it passes during the alarm NOSPACE and beside a learner.",
+    example: "  @NAME@ member ready && ./restart-one-by-one",
+    generation: 1,
+    run: Some(run),
+    ..Command::DEFAULT
+};
+
+fn run(invocation: &Invocation) -> Result<(), Exit> {
+    if !invocation.args.is_empty() {
+        return Err(Exit::bad_args("member ready accepts no arguments"));
+    }
+    context::run(invocation, async |ctx| {
+        let is_json = wants_json(ctx.printer.format)?;
+        let rows = Cluster::new(ctx)?.readiness().await?;
+        let failures: Vec<String> = rows
+            .iter()
+            .filter_map(|row| Some((row.member.as_ref()?, &row.error)))
+            .filter(|(member, error)| !member.is_learner && !error.is_empty())
+            .map(|(member, error)| format!("{} is not ready: {error}", name_of(member)))
+            .collect();
+        let is_ready = failures.is_empty();
+        let reason = if is_ready { "All voters are ready".to_owned() } else { failures.join("; ") };
+        if is_json {
+            print(&format!("{}\n", json!({"ready": is_ready, "reason": reason})))?;
+        } else if is_ready {
+            print(&format!("{reason}\n"))?;
+        }
+        if is_ready { Ok(()) } else { Err(Exit::error(reason)) }
+    })
+}
