@@ -8,13 +8,13 @@ imagePullSecrets: []
 # The number of voting members. Change it with `helm upgrade`, not with `kubectl scale`.
 replicas: 3
 
-# These three can't be changed later. The name of the StatefulSet and the Service; by default that of the release.
+# These three can't be changed later. The name of the StatefulSet and the Service; by default that of the release. A subchart needs it.
 fullnameOverride: ""
 # The label app.kubernetes.io/name; by default "quorate".
 nameOverride: ""
 clusterDomain: cluster.local
 
-# The volume of each member. Without a class, the default class applies.
+# The volume of each member. Without a class, the default class applies. A change needs the steps in "Larger volumes" of the manual.
 storage:
   size: 8Gi
   className: ""
@@ -69,9 +69,9 @@ autopilot:
   liftNospace: false
 
 hooks:
-  # Before an upgrade: refuse it if a member is down.
+  # Before an upgrade: refuse it if a member is down or cut off.
   check: true
-  # Before an upgrade or a rollback: store the size, and remove the members beyond it.
+  # Before an upgrade or a rollback, and after an installation over old volumes: store the size, and remove the members beyond it.
   resize: true
 
 # The console listens on port 2383 of each pod's loopback address, for `kubectl port-forward`.
@@ -99,8 +99,9 @@ service:
   type: ClusterIP
   annotations: {}
 
-# Whether members on different nodes are `preferred` or `required`. Different zones are always preferred. `affinity` replaces both rules.
+# Whether members on different nodes are `preferred` or `required`. Different zones are always preferred.
 antiAffinity: preferred
+# It applies beside these rules. Only a `podAntiAffinity` in it replaces the two preferences; `required` always holds.
 affinity: {}
 topologySpreadConstraints: []
 resources:
@@ -109,6 +110,8 @@ podAnnotations: {}
 # Further flags of the members, for example [--auto-compaction-retention=1h].
 extraArgs: []
 
+# The resources of the Jobs that run etcdctl, in place of small built-in ones. A restore gets those of a member.
+jobResources: {}
 # Annotations of the pods of the Jobs, for example to keep a sidecar out of them.
 jobAnnotations: {}
 

@@ -16,11 +16,25 @@ securityContext: {{ toJson .Values.podSecurityContext }}
 image: {{ required "image is required: build one as docs/helm.md says" .Values.image | quote }}
 imagePullPolicy: {{ .Values.imagePullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
-resources: {{ toJson .Values.resources }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* The affinity of the members, as JSON. A podAntiAffinity in the values replaces the preferences, but never the requirement. */}}
+{{- define "quorate.affinity" -}}
+{{- $members := dict "matchLabels" (include "quorate.memberSelector" . | fromYaml) }}
+{{- $byNode := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $members }}
+{{- $byZone := dict "topologyKey" "topology.kubernetes.io/zone" "labelSelector" $members }}
+{{- $preferred := list (dict "weight" 100 "podAffinityTerm" $byNode) (dict "weight" 50 "podAffinityTerm" $byZone) }}
+{{- $affinity := deepCopy (.Values.affinity | default dict) }}
+{{- $apart := $affinity.podAntiAffinity | default (dict "preferredDuringSchedulingIgnoredDuringExecution" $preferred) }}
+{{- if eq .Values.antiAffinity "required" }}
+{{- $required := "requiredDuringSchedulingIgnoredDuringExecution" }}
+{{- $apart = set $apart $required (append (get $apart $required | default list) $byNode) }}
+{{- end }}
+{{- set $affinity "podAntiAffinity" $apart | toJson }}
 {{- end }}
 
 {{- define "quorate.claim" -}}
@@ -114,6 +128,15 @@ app.kubernetes.io/component: job
 {{- end }}
 {{- end }}
 
+{{/* The arguments of etcdctl that make the pods of `replicas` the voters, as a JSON list. */}}
+{{- define "quorate.resize" -}}
+{{- $kept := list }}
+{{- range until (int .Values.replicas) }}
+{{- $kept = append $kept (printf "%s-%d" (include "quorate.name" $) .) }}
+{{- end }}
+{{- list "autopilot" "set-size" (toString .Values.replicas) (print "--keep=" (join "," $kept)) "--wait=2m" | toJson }}
+{{- end }}
+
 {{/* The pod of a Job that runs etcdctl. Takes the context, the restart policy, and the arguments of each container by its name. */}}
 {{- define "quorate.etcdctlPod" -}}
 {{- $ := first . -}}
@@ -123,10 +146,14 @@ metadata:
 spec:
   {{- include "quorate.pod" $ | nindent 2 }}
   restartPolicy: {{ index . 1 }}
+  {{- /* As process 1, etcdctl ignores SIGTERM. It must not go on removing members after its Job is deleted. */}}
+  terminationGracePeriodSeconds: 1
   containers:
     {{- range $name, $arguments := last . }}
     - name: {{ $name }}
       {{- include "quorate.container" $ | nindent 6 }}
+      {{- /* It must fit beside members that fill their nodes. A ResourceQuota may demand the limits. */}}
+      resources: {{ $.Values.jobResources | default (fromYaml "{requests: {cpu: 10m, memory: 32Mi}, limits: {cpu: 500m, memory: 128Mi}}") | toJson }}
       command: [etcdctl, --dial-timeout=10s, --command-timeout=10s]
       args: {{ toJson $arguments }}
       env:

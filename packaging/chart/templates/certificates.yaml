@@ -30,13 +30,15 @@ spec:
   usages: [digital signature, server auth, client auth]
   privateKey: {algorithm: ECDSA, size: 256}
 {{- else }}
-{{- /* Each side has its own authority, which upgrades keep. The certificate is signed anew if its names change. */}}
+{{- /* Each side has its own authority, which upgrades and later installations keep. The certificate is signed anew if its names change. */}}
 {{- $old := lookup "v1" "Secret" $.Release.Namespace (print $name $suffix) }}
 apiVersion: v1
 kind: Secret
 metadata:
   {{- include "quorate.metadata" (list $ $suffix) | nindent 2 }}
   annotations:
+    # The volumes outlive the release, and so must the authority that its clients trust.
+    helm.sh/resource-policy: keep
     quorate/hosts: {{ join "," $hosts | quote }}
 type: kubernetes.io/tls
 {{- if eq (dig "metadata" "annotations" "quorate/hosts" "" $old) (join "," $hosts) }}

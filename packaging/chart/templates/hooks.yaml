@@ -12,15 +12,13 @@ metadata:
 spec:
   backoffLimit: 1
   activeDeadlineSeconds: 240
-  {{- /* `endpoint health` would also refuse the upgrade that raises the quota after an alarm. */}}
-  template: {{- include "quorate.etcdctlPod" (list . "Never" (dict "check" (list "endpoint" "status" "--cluster"))) | nindent 4 }}
+  {{- /* Members must answer clients, and be in touch with their peers. `endpoint health` would also refuse the upgrade that raises the
+  quota after an alarm. */}}
+  {{- $checks := dict "check" (list "endpoint" "status" "--cluster") "ready" (list "member" "ready") }}
+  template: {{- include "quorate.etcdctlPod" (list . "Never" $checks) | nindent 4 }}
 {{- end }}
 {{- if .Values.hooks.resize }}
-{{- $kept := list }}
-{{- range until (int .Values.replicas) }}
-{{- $kept = append $kept (printf "%s-%d" (include "quorate.name" $) .) }}
-{{- end }}
-{{- $resize := list "autopilot" "set-size" (toString .Values.replicas) (print "--keep=" (join "," $kept)) "--wait=2m" }}
+{{- $resize := include "quorate.resize" . | fromJsonArray }}
 ---
 # Members must leave the cluster before their pods stop.
 apiVersion: batch/v1

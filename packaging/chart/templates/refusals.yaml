@@ -1,7 +1,14 @@
-{{- /* Values that contradict each other or the running release. values.schema.json checks each value alone. */}}
+{{- /* Values that contradict each other. values.schema.json checks each value alone. */}}
 {{- $name := include "quorate.name" . }}
 {{- if not (regexMatch "^[a-z]([-a-z0-9]{0,45}[a-z0-9])?$" $name) }}
 {{- fail "the name must begin with a letter, and have at most 47 letters, digits and hyphens: set fullnameOverride" }}
+{{- end }}
+
+{{- /* A parent chart may name its objects after the release too. Another default would rename the releases that exist. */}}
+{{- if not (or .Chart.IsRoot .Values.fullnameOverride) }}
+{{- if not (and .Release.IsUpgrade (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-size"))) }}
+{{- fail (printf "a subchart needs fullnameOverride, such as %s-etcd; if it already runs or has volumes as %s, set that name" $name $name) }}
+{{- end }}
 {{- end }}
 
 {{- with .Values.tls }}
@@ -41,20 +48,5 @@
 {{- range .Values.extraArgs }}
 {{- if regexMatch "^--(name|data-dir|join|cluster-size|config-file|initial-cluster.*|initial-advertise-peer-urls|discovery.*)(=|$)" . }}
 {{- fail (printf "extraArgs can't have %s: the chart decides how members find their cluster" .) }}
-{{- end }}
-{{- end }}
-
-{{- if .Release.IsUpgrade }}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-{{- range $argument := (first .spec.template.spec.containers).args }}
-{{- range $side, $tls := pick $.Values.tls "client" "peer" }}
-{{- if hasPrefix (printf "--listen-%s-urls=%s://" $side (ternary "http" "https" $tls.enabled)) $argument }}
-{{- fail (printf "tls.%s.enabled can't change in a running release (is --reuse-values or a file of values missing?)" $side) }}
-{{- end }}
-{{- end }}
-{{- end }}
-{{- end }}
-{{- if and .Values.restore.url (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-size")).data }}
-{{- fail "only `helm install` restores, and this release is running" }}
 {{- end }}
 {{- end }}

@@ -2,10 +2,8 @@
 {{- if and .Values.restore.url .Release.IsInstall }}
 {{- $name := include "quorate.name" . }}
 {{- $peerUrl := printf "%s://%s-0.%s:2380" (include "quorate.peerScheme" .) $name (include "quorate.domain" .) }}
-{{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
-{{- if regexMatch (printf "^data-%s-[0-9]+$" $name) .metadata.name }}
-{{- fail (printf "a restore needs new volumes, but the claim %s exists: delete the old claims, or use another name" .metadata.name) }}
-{{- end }}
+{{- range include "quorate.claims" . | fromJsonArray }}
+{{- fail (printf "a restore needs new volumes, but the claim data-%s-%s exists: delete the old claims, or use another name" $name .) }}
 {{- end }}
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -43,6 +41,8 @@ spec:
       containers:
         - name: restore
           {{- include "quorate.container" . | nindent 10 }}
+          {{- /* It builds the database of a member, and ends before the members start. */}}
+          resources: {{ toJson .Values.resources }}
           command: [etcdutl, archive, restore]
           args:
             - {{ quote .Values.restore.url }}
@@ -74,15 +74,4 @@ spec:
       volumes:
         - {name: data, persistentVolumeClaim: {claimName: data-{{ $name }}-0}}
         {{- include "quorate.volumes" (list . "archive") | trim | nindent 8 }}
----
-# The restored keys have the size and the token of the old release. This is no hook, because `helm install --wait` would run it only
-# after all pods have joined.
-{{- $size := list "autopilot" "set-size" (toString .Values.replicas) }}
-{{- $token := list "put" "/quorate/cluster/token" (include "quorate.token" .) }}
-apiVersion: batch/v1
-kind: Job
-metadata: {{- include "quorate.metadata" (list . "-adopt") | nindent 2 }}
-spec:
-  backoffLimit: 40
-  template: {{- include "quorate.etcdctlPod" (list . "OnFailure" (dict "size" $size "token" $token)) | nindent 4 }}
 {{- end }}

@@ -41,22 +41,11 @@ spec:
       {{- with .Values.topologySpreadConstraints }}
       topologySpreadConstraints: {{ toJson . }}
       {{- end }}
-      {{- if .Values.affinity }}
-      affinity: {{ toJson .Values.affinity }}
-      {{- else }}
-      affinity:
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - {weight: 100, podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {{ $members }}}}
-            - {weight: 50, podAffinityTerm: {topologyKey: topology.kubernetes.io/zone, labelSelector: {{ $members }}}}
-          {{- if eq .Values.antiAffinity "required" }}
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - {topologyKey: kubernetes.io/hostname, labelSelector: {{ $members }}}
-          {{- end }}
-      {{- end }}
+      affinity: {{ include "quorate.affinity" . }}
       containers:
         - name: etcd
           {{- include "quorate.container" . | nindent 10 }}
+          resources: {{ toJson .Values.resources }}
           command: [etcd]
           args:
             - --name=$(POD_NAME)
@@ -125,6 +114,8 @@ spec:
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: ETCDCTL_ENDPOINTS, value: "{{ $client }}://$(POD_NAME).{{ $domain }}:2379"}
+            {{- /* `kubectl exec` can't unset a variable, and etcdctl refuses a flag beside its variable. */}}
+            - {name: ETCDCTL_PREFER_FLAGS, value: "true"}
             {{- include "quorate.etcdctlEnv" . | trim | nindent 12 }}
           ports:
             - {name: client, containerPort: 2379}
