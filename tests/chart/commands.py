@@ -1,6 +1,7 @@
 """Running programs, and checking what they say."""
 
 import json
+import shutil
 import subprocess
 from collections.abc import Mapping
 from pathlib import Path
@@ -12,6 +13,9 @@ Object = dict[str, Any]
 ROOT = Path(__file__).resolve().parents[2]
 CHART = ROOT / "packaging/chart"
 HELM = {major: CACHE / f"helm-{major}/bin/helm" for major in (3, 4)}
+KUBERNETES = CACHE / "kubernetes/bin"
+IMAGE_FLAG = "--set=image=localhost/quorate:1"
+TLS_FLAG = "--set=tls.client.enabled=true,tls.peer.enabled=true"
 
 
 def run(*words: Word, stdin: str = "", variables: Mapping[str, str] | None = None) -> str:
@@ -30,9 +34,26 @@ def refused(reason: str, *words: Word, stdin: str = "") -> None:
         raise Failed(f"{words} was not refused with {reason!r}: exit code {done.returncode}, {done.stderr}")
 
 
-def start(log: Path, *words: Word, variables: Mapping[str, str] | None = None) -> subprocess.Popen[bytes]:
+def render(*flags: str, major: int = 4, chart: Path = CHART) -> dict[str, Object]:
+    """The objects of the release `db` in the namespace `shop`, by kind and name."""
+    text = run(HELM[major], "template", "db", chart, "--namespace=shop", IMAGE_FLAG, *flags)
+    # kubectl reads YAML for us.
+    lines = run(KUBERNETES / "kubectl", "patch", "--local", "-f-", "--type=merge", "-p={}", '-o=jsonpath={@}{"\\n"}', stdin=text)
+    return {f"{each['kind']}/{each['metadata']['name']}": each for each in map(json.loads, lines.splitlines())}
+
+
+def parent_chart(folder: Path) -> Path:
+    """Creates an application that has our chart as a subchart."""
+    parent = folder / "application"
+    shutil.copytree(CHART, parent / "charts/quorate")
+    (parent / "Chart.yaml").write_text("{apiVersion: v2, name: application, version: 1.0.0}")
+    (parent / "values.yaml").write_text("quorate: {image: 'localhost/quorate:1'}")
+    return parent
+
+
+def start(log: Path, *words: Word, variables: Mapping[str, str] | None = None, group: int | None = None) -> subprocess.Popen[bytes]:
     with open(log, "ab") as file:
-        return subprocess.Popen(list(map(str, words)), stdin=subprocess.DEVNULL, stdout=file, stderr=file, env=variables)
+        return subprocess.Popen(list(map(str, words)), stdin=subprocess.DEVNULL, stdout=file, stderr=file, env=variables, group=group)
 
 
 def expect(what: str, actual: object, expected: object) -> None:

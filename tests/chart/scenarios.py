@@ -70,6 +70,14 @@ def scale() -> None:
     release.check("roll back to 1", 1, writer)
     expect("the first container, which scaling must not restart", release.containers()[0], first)
     expect("the certificate", release.client_tls("tls.crt"), certificate)
+    authority = release.client_tls("ca.crt")
+    uninstall(release, writer)
+
+    # The volumes have the size 1, and the client still trusts the first authority.
+    release.install(values("scale"))
+    release.expect_keys(set(writer.acknowledged), 2)
+    writer = release.start_writer(authority)
+    release.check("install again with 3", 3, writer)
     uninstall(release, writer)
 
 
@@ -119,6 +127,7 @@ def restore() -> None:
         release.expect_keys(archived, pod)
     writer = release.start_writer(release.client_tls("ca.crt"))
     members = release.check("restore", 3, writer)
+    expect("the token", release.etcdctl("get", "/quorate/cluster/token", "--print-value-only").strip(), "restored.default")
     release.etcdctl("archive", "status", "--wait=1m")
     release.upgrade("restore.url=")
     expect("the members", release.check("upgrade after a restore", 3, writer), members)
