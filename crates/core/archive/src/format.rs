@@ -153,7 +153,7 @@ pub struct Manifest {
     pub stored_bytes: u64,
     #[prost(uint64, tag = "7")]
     pub(crate) parts: u64,
-    /// The two settings on which the effect of an entry depends.
+    /// Only earlier releases read this when they restore.
     #[prost(int64, tag = "8")]
     pub(crate) lease_ttl_secs_min: i64,
     #[prost(bool, tag = "9")]

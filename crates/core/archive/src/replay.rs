@@ -178,7 +178,6 @@ impl<'a> Replay<'a> {
         let position = snapshot.position;
         let state = State::open(StateOptions {
             v2_snapshot: Some(V2Snapshot { index: position.index, term: position.term, json: Bytes::new() }),
-            lease_ttl_secs_min: snapshot.lease_ttl_secs_min,
             lease_checkpoint_persist: snapshot.lease_checkpoint_persist,
             ..StateOptions::new(workspace.disk.clone(), &workspace.file, 0)
         })?;

@@ -1,8 +1,11 @@
 //! The rules by which a cluster keeps its size and places its leader (docs/autopilot.md). No clock, no network: `node`
 //! passes in what it has seen, and carries out at most one [`Step`] of each round.
 //!
-//! [`Autopilot`] remembers for how long things have lasted. `membership` and `leadership` decide by that alone.
+//! [`Autopilot`] remembers for how long things have lasted. `membership` and `leadership` decide by that alone,
+//! and `brake` holds back a step that repeats. `stored` has the settings, and `comparison` judges differing member lists.
 
+mod brake;
+pub mod comparison;
 mod leadership;
 mod membership;
 pub mod readiness;
@@ -15,7 +18,7 @@ mod tests;
 use std::time::Duration;
 
 use proto::etcdserverpb::Member;
-pub use round::{Autopilot, Contact, Inputs, RaftView, dead_members};
+pub use round::{Autopilot, Contact, Inputs, RaftView, dead_members, heard_members};
 
 /// The time between two rounds.
 pub const INTERVAL: Duration = Duration::from_secs(1);
@@ -65,7 +68,7 @@ impl Options {
 }
 
 /// Each names a member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {
     Promote(u64),
     Remove(u64),
@@ -90,6 +93,8 @@ struct Seen {
     stays_learner: bool,
     /// `None` unless it answers, keeps up with the log, and is not stopping.
     healthy_for: Option<Duration>,
+    /// Whether it has just answered a heartbeat.
+    is_heard: bool,
     silent_for: Duration,
     /// `None` if it has not told in this round.
     priority: Option<u64>,

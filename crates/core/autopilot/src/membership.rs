@@ -1,7 +1,7 @@
 //! Who gets a vote, and who is removed.
 //!
 //! A promotion adds a healthy voter, so it can't cost a majority. A voter is removed only above the size, and only if the
-//! healthy ones of the rest are a majority.
+//! healthy ones of the rest are a majority. It must be dead, unless an operator has asked for fewer voters.
 
 use std::time::Duration;
 
@@ -11,6 +11,8 @@ pub(crate) struct Membership<'a> {
     pub options: &'a Options,
     pub members: &'a [Seen],
     pub size: Option<usize>,
+    /// Whether an operator has asked for this size while all present voters were voters.
+    pub may_shrink: bool,
     /// For how long there have been more voters than the size.
     pub surplus_for: Duration,
 }
@@ -49,9 +51,19 @@ impl Membership<'_> {
         let followers = self.voters().filter(|voter| !voter.is_leader);
         let voter = followers.max_by_key(|voter| (voter.silent_for, voter.healthy_for.is_none(), rank(&voter.name)))?;
         let (name, why) = (&voter.name, format!("there are {} voters, and the size is {size}", self.voters().count()));
-        let left = self.options.dead_after.saturating_sub(self.surplus_for.max(voter.silent_for));
+        if !self.may_shrink && voter.silent_for.is_zero() {
+            let voters = self.voters().count();
+            notes.push(format!(
+                "Removes no living voter, although {why}. `etcdctl autopilot set-size {size}` allows that, and \
+                 `etcdctl autopilot set-size {voters}` keeps them all."
+            ));
+            return None;
+        }
+        let waited = if self.may_shrink { self.surplus_for.max(voter.silent_for) } else { voter.silent_for };
+        let left = self.options.dead_after.saturating_sub(waited);
         if !left.is_zero() {
-            notes.push(format!("Will remove {name} in {}: {why}.", seconds(left)));
+            let condition = if self.may_shrink { "" } else { " if it stays silent" };
+            notes.push(format!("Will remove {name} in {}{condition}: {why}.", seconds(left)));
             return None;
         }
         // Unhealthy voters go first, so this follows from the majority of all.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use proto::etcdserverpb::Member;
 use proto::quoratepb::{AutopilotStatusResponse, MemberHealth, MemberReport};
 
+use crate::brake::{Brake, Held};
 use crate::leadership::Leadership;
 use crate::membership::Membership;
 use crate::stored::Stored;
@@ -14,6 +15,7 @@ use crate::syncs::Syncs;
 use crate::{DEFAULT_PRIORITY, Decision, Options, Seen, Step, name_of};
 
 const DEAD: &str = "dead";
+const SILENT: &str = "silent";
 const HANDOVER_INTERVAL: Duration = Duration::from_secs(60);
 /// After a longer time without a round, this member may have been the silent one.
 const GAP_MAX: Duration = Duration::from_secs(5);
@@ -47,6 +49,8 @@ pub struct RaftView<'a> {
     pub contacts: BTreeMap<u64, Contact>,
     /// Whether a change of members or of the leader is in progress.
     pub is_changing: bool,
+    /// Whether the members' lists differ, and none has a majority.
+    pub is_disputed: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -67,6 +71,10 @@ pub struct Autopilot {
     after_own_handover: Duration,
     after_any_handover: Duration,
     status: AutopilotStatusResponse,
+    brake: Brake,
+    /// What the brake has stopped in the last round.
+    stopped_steps: Vec<String>,
+    steps_taken: u64,
 }
 
 /// Rounds without a gap under one leader. Nothing has lasted for longer than its period.
@@ -94,18 +102,58 @@ impl Autopilot {
         let RaftView { now, term, leader, committed, .. } = *raft;
         self.note_reports(raft, inputs);
         let period = self.period.take().filter(|period| period.lasts(term, leader, now));
+        self.release_brake(raft, inputs, period.is_none());
         let mut period =
             period.unwrap_or_else(|| Period { term, leader, began: now, due_index: committed, ..Period::default() });
         let decision = if leader == raft.own {
             self.lead(options, raft, inputs, &mut period)
         } else {
-            self.follow(options, raft, inputs).filter(|_| now >= period.began + options.stable_after)
+            let decision = self.follow(options, raft, inputs).filter(|_| now >= period.began + options.stable_after);
+            self.unless_held(decision, now, &mut Vec::new())
         };
         self.period = Some(Period { last_round: now, due_index: committed, ..period });
         if matches!(decision, Some(Decision { step: Step::MoveLeader(_), .. })) {
             self.note_handover(now);
         }
+        if let Some(Decision { step, .. }) = decision {
+            self.brake.note_taken(step, now);
+            self.steps_taken += 1;
+        }
         decision
+    }
+
+    pub fn steps_taken(&self) -> u64 {
+        self.steps_taken
+    }
+
+    /// The steps that were repeated without success, each as a message for the operator.
+    pub fn stopped_steps(&self) -> &[String] {
+        &self.stopped_steps
+    }
+
+    fn release_brake(&mut self, raft: &RaftView<'_>, inputs: &Inputs, is_new_period: bool) {
+        self.stopped_steps.clear();
+        let is_paused = inputs.stored.as_ref().is_ok_and(|stored| stored.is_paused);
+        self.brake.forget(|step| match step {
+            _ if is_paused => true,
+            Step::MoveLeader(target) => target == raft.leader,
+            // The change may only have been lost with the leadership.
+            Step::Promote(_) | Step::Remove(_) => is_new_period,
+            // It counts as failed if the alarm comes back.
+            Step::LiftNoSpace(_) => false,
+        });
+    }
+
+    fn unless_held(&mut self, decision: Option<Decision>, now: Duration, notes: &mut Vec<String>) -> Option<Decision> {
+        match self.brake.holds(decision.as_ref()?, now) {
+            None => return decision,
+            Some(Held::Waits(note)) => notes.push(note),
+            Some(Held::Stopped(note)) => {
+                notes.push(note.clone());
+                self.stopped_steps.push(note);
+            }
+        }
+        None
     }
 
     /// `None` unless the leader has just had a round.
@@ -165,16 +213,21 @@ impl Autopilot {
         period.healthy_since.retain(|id, _| raft.has_member(*id));
         let members: Vec<Seen> =
             raft.members.iter().map(|member| self.see(member, options, raft, inputs, period)).collect();
-        let Stored { size, is_paused, .. } = inputs.stored.clone().unwrap_or_default();
+        let Stored { size, is_paused, shrinks_from, .. } = inputs.stored.clone().unwrap_or_default();
         let has_surplus = size.is_some_and(|size| members.iter().filter(|member| !member.is_learner).count() > size);
         period.surplus_since = has_surplus.then(|| period.surplus_since.unwrap_or(raft.now));
         let surplus_for = raft.now - period.surplus_since.unwrap_or(raft.now);
 
         let (mut notes, wait) = (Vec::new(), self.after_any_handover.saturating_sub(raft.now));
-        let mut decision = Leadership { options, members: &members, wait }.decide(&mut notes);
+        let handover = Leadership { options, members: &members, wait }.decide(&mut notes);
+        let mut decision = self.unless_held(handover, raft.now, &mut notes);
         if decision.is_none() && options.is_enabled && inputs.stored.is_ok() {
-            decision = Membership { options, members: &members, size, surplus_for }.decide(&mut notes);
-            decision = decision.or_else(|| lift_no_space(options, raft, inputs, &mut notes));
+            let may_shrink = members.iter().all(|member| member.is_learner || shrinks_from.contains(&member.id));
+            let change = Membership { options, members: &members, size, may_shrink, surplus_for }.decide(&mut notes);
+            decision = self.unless_held(change, raft.now, &mut notes).or_else(|| {
+                let lift = lift_no_space(options, raft, inputs, &mut notes);
+                self.unless_held(lift, raft.now, &mut notes)
+            });
         }
         let may_run = |(member, seen): &(&Member, &Seen)| seen.silent_for.is_zero() || member.name.is_empty();
         for (member, seen) in raft.members.iter().zip(&members).filter(may_run) {
@@ -185,17 +238,20 @@ impl Autopilot {
         let obstacle = match &inputs.stored {
             Err(invalid) => Some(format!("Does nothing, because {invalid}.")),
             Ok(_) if is_paused => Some("Does nothing until `etcdctl autopilot resume`.".to_owned()),
+            Ok(_) if raft.is_disputed => {
+                Some("Does nothing, because the members' lists of members differ; see `etcdctl doctor`.".to_owned())
+            }
             Ok(_) => raft.is_changing.then(|| "Waits for the change that is in progress.".to_owned()),
         };
         let delay = if obstacle.is_some() { "Afterwards: " } else { "" };
         let next = decision.iter().map(|decision| format!("{delay}{}", decision.reason));
         self.status = AutopilotStatusResponse {
-            header: None,
             enabled: options.is_enabled,
             paused: is_paused,
             size: size.unwrap_or(0) as i64,
             members: members.iter().map(|member| self.health(member, options, inputs)).collect(),
             notes: obstacle.iter().cloned().chain(next).chain(notes).collect(),
+            ..AutopilotStatusResponse::default()
         };
         decision.filter(|_| obstacle.is_none())
     }
@@ -230,6 +286,7 @@ impl Autopilot {
             is_learner: member.is_learner,
             stays_learner: options.stays_learner(member),
             healthy_for,
+            is_heard: answers,
             silent_for: if answers { Duration::ZERO } else { now - heard_at.unwrap_or_default().max(known_since) },
             priority: inputs.reports.contains_key(&id).then(|| self.priority(id)),
             sync: self.syncs.get(&id).and_then(|syncs| syncs.usual(now)),
@@ -248,7 +305,7 @@ impl Autopilot {
             None if member.silent_for >= options.dead_after => DEAD,
             None if inputs.report(member.id).is_some_and(|report| report.stopping) => "stopping",
             None if member.silent_for.is_zero() && inputs.reports.contains_key(&member.id) => "behind",
-            None => "silent",
+            None => SILENT,
         };
         MemberHealth {
             id: member.id,
@@ -257,6 +314,7 @@ impl Autopilot {
             state: state.to_owned(),
             priority: self.priority(member.id),
             sync_us: member.sync.map_or(0, |sync| sync.as_micros().max(1) as u64),
+            heard: member.is_heard,
         }
     }
 }
@@ -270,6 +328,12 @@ impl RaftView<'_> {
 /// The members that a leader with this status would replace.
 pub fn dead_members(status: &AutopilotStatusResponse) -> Vec<u64> {
     status.members.iter().filter(|member| status.enabled && member.state == DEAD).map(|member| member.id).collect()
+}
+
+/// The members from which a leader with this status has just heard. Earlier releases only tell the state.
+pub fn heard_members(status: &AutopilotStatusResponse) -> Vec<u64> {
+    let is_heard = |member: &&MemberHealth| member.heard || ![SILENT, DEAD].contains(&member.state.as_str());
+    status.members.iter().filter(is_heard).map(|member| member.id).collect()
 }
 
 fn lift_no_space(options: &Options, raft: &RaftView<'_>, inputs: &Inputs, notes: &mut Vec<String>) -> Option<Decision> {

@@ -5,6 +5,8 @@ use proto::etcdserverpb::Member;
 use proto::quoratepb::{MemberReadiness, MemberReport};
 
 use crate::Step::{LiftNoSpace, MoveLeader, Promote, Remove};
+use crate::comparison::Standing::{Disputed, Outvoted, Trusted};
+use crate::comparison::{Compared, Comparison};
 use crate::stored::{self, Stored};
 use crate::{Autopilot, Contact, Inputs, Options, RaftView, Step, readiness};
 
@@ -24,6 +26,9 @@ struct Cluster {
     unreachable: Vec<u64>,
     etcd: Vec<u64>,
     no_space: Vec<u64>,
+    is_disputed: bool,
+    /// Whether steps have no effect.
+    drops_steps: bool,
     leader: u64,
     secs: u64,
 }
@@ -76,11 +81,13 @@ impl Cluster {
                 members: &self.members,
                 contacts: self.contacts.clone(),
                 is_changing: false,
+                is_disputed: self.is_disputed,
             };
             steps.extend(pilot.round(&self.options, &raft, &inputs).map(|decision| decision.step));
         }
         assert!(steps.len() <= 1, "{steps:?}");
         match *steps.first()? {
+            _ if self.drops_steps => {}
             Promote(id) => self.members.iter_mut().for_each(|member| member.is_learner &= member.id != id),
             Remove(id) => self.members.retain(|member| member.id != id),
             MoveLeader(id) => self.leader = id,
@@ -107,13 +114,14 @@ fn a_spare_is_promoted_before_a_dead_voter_is_removed() {
 #[test]
 fn a_dead_voter_stays_without_a_ready_spare_a_majority_or_permission() {
     type Change = fn(&mut Cluster);
-    let cases: [(Change, &str); 7] = [
+    let cases: [(Change, &str); 8] = [
         (|cluster| cluster.unreachable = vec![4], "m4 does not answer at its peer URL"),
         (|cluster| cluster.behind = vec![4], "no replacement is ready"),
         (|cluster| cluster.report(4).stopping = true, "no replacement is ready"),
         (|cluster| cluster.options.permanent_learners = vec!["m4".into()], "no replacement is ready"),
         (|cluster| cluster.behind = vec![3], "no majority"),
         (|cluster| cluster.stored.is_paused = true, "resume`. Afterwards: Promotes m4"),
+        (|cluster| cluster.is_disputed = true, "lists of members differ"),
         (|cluster| cluster.options.is_enabled = false, ""),
     ];
     for (change, note) in cases {
@@ -141,8 +149,66 @@ fn a_leader_that_was_paused_counts_anew() {
 #[test]
 fn surplus_voters_go_by_health_and_then_by_number() {
     let mut cluster = Cluster { behind: vec![2], ..Cluster::new(10, 0) };
-    cluster.stored.size = Some(7);
+    cluster.stored.resize(7, (1..=10).collect());
     assert_eq!(cluster.run(100), [(30, Remove(2)), (31, Remove(10)), (32, Remove(9))]);
+}
+
+#[test]
+fn a_living_voter_goes_only_if_an_operator_has_asked_these_very_voters_to_shrink() {
+    for shrinks_from in [vec![], vec![11, 12, 13, 14], vec![1, 2, 3]] {
+        let mut cluster = Cluster { behind: vec![2], ..Cluster::new(4, 0) };
+        cluster.stored = Stored { size: Some(1), shrinks_from, ..Stored::default() };
+        assert_eq!(cluster.run(100), []);
+        assert!(cluster.notes().contains("`etcdctl autopilot set-size 1` allows that"), "{}", cluster.notes());
+        cluster.down = vec![2];
+        assert_eq!(cluster.run(100), [(29, Remove(2))]);
+    }
+}
+
+#[test]
+fn a_step_without_effect_slows_down_and_stops_until_a_pause() {
+    type Change = fn(&mut Cluster);
+    let cases: [(Change, [u64; 5]); 3] = [
+        (|cluster| cluster.stored.size = Some(4), [10, 12, 16, 24, 40]),
+        (|cluster| cluster.report(3).priority = 9, [10, 70, 130, 190, 250]),
+        (|cluster| (cluster.no_space, cluster.options.lifts_no_space) = (vec![2], true), [0, 2, 6, 14, 30]),
+    ];
+    for (change, seconds) in cases {
+        let mut cluster = Cluster { drops_steps: true, ..Cluster::new(3, 1) };
+        (1..=4).for_each(|id| cluster.report(id).has_room = true);
+        change(&mut cluster);
+        assert_eq!(Vec::from_iter(cluster.run(3000).into_iter().map(|(second, _)| second)), seconds);
+        assert!(cluster.notes().contains("Has stopped this step after 5 attempts"), "{}", cluster.notes());
+        assert_eq!(cluster.pilots[&1].stopped_steps().len(), 1);
+        cluster.stored.is_paused = true;
+        cluster.run(1);
+        cluster.stored.is_paused = false;
+        assert_eq!(cluster.run(1).len(), 1);
+    }
+}
+
+#[test]
+fn only_a_list_that_differs_from_a_majority_s_is_outvoted() {
+    let list = |voters, learners| Cluster::new(voters, learners).members;
+    let differs = |voters, learners| Compared::Differs(list(voters, learners));
+    let standing = |own: Vec<Member>, results: Vec<(u64, Compared)>| Comparison::default().update(1, &own, results);
+    assert_eq!(standing(list(3, 0), vec![]), Trusted);
+    assert_eq!(standing(list(3, 0), vec![(2, Compared::Equal), (3, differs(3, 1))]), Trusted);
+    assert_eq!(standing(list(3, 0), vec![(3, differs(3, 1))]), Disputed);
+    assert_eq!(standing(list(3, 0), vec![(2, differs(3, 2)), (3, differs(3, 1))]), Disputed);
+    assert_eq!(standing(list(3, 0), vec![(2, differs(3, 1)), (3, differs(3, 1))]), Outvoted);
+    // The voters that only this member knows give it a majority of its own, which is the danger.
+    let split = vec![(2, differs(3, 0)), (3, differs(3, 0)), (4, Compared::Equal), (5, Compared::Equal)];
+    assert_eq!(standing(list(5, 0), split.clone()), Outvoted);
+
+    let mut comparison = Comparison::default();
+    let own = list(3, 1);
+    comparison.update(1, &own, split);
+    assert_eq!(comparison.update(1, &own, []), Outvoted, "a partition must change nothing");
+    assert_eq!(comparison.update(1, &own, [(2, differs(3, 2))]), Outvoted);
+    assert_eq!(comparison.update(1, &own, [(2, Compared::Equal)]), Trusted);
+    let text = "this member has the members [m1, m2, m3, m4 (learner)], but m3 has [m1, m2, m3]";
+    assert_eq!(comparison.describe(&own).as_deref(), Some(text));
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //! the metrics all use it; they differ only in whom they can ask. docs/doctor.md lists the findings.
 
 mod cluster;
+mod conflicts;
 pub mod facts;
 mod finding;
 mod load;
@@ -23,8 +24,16 @@ use proto::quoratepb::{ClusterFacts, Diagnosis, Finding};
 use serde_json::{Value, json};
 
 /// Causes come before what follows from them.
-const RULES: [fn(&Cluster<'_>, &mut Vec<Finding>); 7] =
-    [members::check, network::check, space::check, records::check, setup::check, load::check, services::check];
+const RULES: [fn(&Cluster<'_>, &mut Vec<Finding>); 8] = [
+    conflicts::check,
+    members::check,
+    network::check,
+    space::check,
+    records::check,
+    setup::check,
+    load::check,
+    services::check,
+];
 
 pub fn diagnose(facts: &ClusterFacts) -> Diagnosis {
     let (cluster, mut findings) = (Cluster::of(facts), Vec::new());

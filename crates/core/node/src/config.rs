@@ -29,6 +29,7 @@ pub struct Config {
     pub pre_vote: bool,
     /// Whether to refuse membership changes that endanger the quorum.
     pub strict_reconfig: bool,
+    /// The limit that this member writes into the additions of learners while it leads.
     pub learners_max: usize,
     /// Applied entries between two snapshot files.
     pub snapshot_count: u64,
@@ -105,8 +106,7 @@ impl Config {
         Duration::from_secs(5) + self.election * 2
     }
 
-    /// The smallest TTL of a lease in seconds: one and a half election timeouts in whole ticks, rounded up. Must be
-    /// the same on all members.
+    /// The smallest TTL of a lease in seconds: one and a half election timeouts in whole ticks, rounded up.
     pub fn lease_ttl_min_secs(&self) -> i64 {
         let ticks = self.election_ticks().saturating_mul(3) / 2;
         let nanos = self.heartbeat.as_nanos().saturating_mul(ticks as u128);

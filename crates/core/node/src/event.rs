@@ -96,6 +96,9 @@ pub enum Event {
     Versions(Vec<VersionReport>),
     /// Runs one round of the autopilot.
     Autopilot(Box<autopilot::Inputs>),
+    /// The result of a comparison with the other members. `reads_learner_limit` has those that have answered, each with
+    /// that field of its report; it is false for a member of etcd.
+    Compared { standing: autopilot::comparison::Standing, reads_learner_limit: Vec<(u64, bool)> },
     /// Stops cleanly: transfers leadership if possible, and syncs all entries.
     Stop,
 }

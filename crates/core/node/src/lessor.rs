@@ -64,6 +64,7 @@ pub(crate) struct Lessor {
     ends: BinaryHeap<Reverse<(Duration, i64)>>,
     checkpoints: BinaryHeap<Reverse<(Duration, i64)>>,
     checkpoint_interval: Option<Duration>,
+    ttl_secs_min: i64,
     primary: bool,
 }
 
@@ -79,8 +80,14 @@ impl Lessor {
             ends: BinaryHeap::new(),
             checkpoints: BinaryHeap::new(),
             checkpoint_interval,
+            ttl_secs_min: 0,
             primary: false,
         }
+    }
+
+    /// A lease must outlast an election by this member's timeouts, whichever member has granted it.
+    pub fn with_ttl_min(self, ttl_secs_min: i64) -> Self {
+        Self { ttl_secs_min, ..self }
     }
 
     /// Replaces all leases after a snapshot has replaced the state.
@@ -99,7 +106,7 @@ impl Lessor {
             LeaseChange::Granted { id, ttl_secs } => {
                 let (ends, queued_for) = (None, Duration::MAX);
                 let lease = LeaseTimer {
-                    ttl_secs,
+                    ttl_secs: ttl_secs.max(self.ttl_secs_min),
                     remaining_secs: 0,
                     checkpointing: false,
                     ends,

@@ -25,11 +25,13 @@ mod node;
 mod purger;
 mod requests;
 pub mod restore;
+mod settings;
 mod snapshot_receiver;
 
 pub use action::{Action, ApplyBatch, LeaseTime, LogBatch, NodeResponse, Role, SnapshotRecord};
 pub use applier::{
-    Applier, ApplierError, ApplierOutput, CommitJob, CommitResult, Observer, ReadySnapshot, SnapshotTo, V2WatchEvent,
+    Applier, ApplierError, ApplierOutput, CommitJob, CommitResult, LearnerQuestion, Observer, ReadySnapshot,
+    SnapshotTo, V2WatchEvent,
 };
 pub use boot::{
     BootError, BootNote, BootOptions, BootedMember, ExistingCluster, InitialMember, JoinedCluster, NewCluster, boot,
@@ -43,4 +45,5 @@ pub use log_reader::{LogRead, LogReader};
 pub use log_writer::{LogError, LogWriter};
 pub use node::{Node, Status};
 pub use purger::{Purged, Purger};
+pub use settings::SettingsReader;
 pub use snapshot_receiver::{IncomingDb, ReceivedDbGuard, ReceivedDbs, SnapshotReceiver};

@@ -101,7 +101,11 @@ fn load(store: &mut Store, options: &StateOptions, occasion: Occasion) -> Result
                 members.set_attributes(member.id, member.attributes());
             }
         }
-        (MembershipSource::Tree { index: snapshot_index }, members, tree.view().cluster_version()?)
+        (
+            MembershipSource::Tree { index: snapshot_index, stored: stored.members },
+            members,
+            tree.view().cluster_version()?,
+        )
     } else {
         // A tree without a valid membership is not the source. It starts empty and is corrected after it has caught
         // up.
@@ -124,6 +128,7 @@ fn load(store: &mut Store, options: &StateOptions, occasion: Occasion) -> Result
         source,
         buckets_stale: by_tree,
         hashes: Default::default(),
+        admitted_learner_index: 0,
     };
     if !by_tree && consistent <= snapshot_index {
         v2::follow(&mut tables.tree, &tables.members, tables.versions.cluster);

@@ -41,12 +41,8 @@ pub struct StateOptions {
     pub compat_version: Version,
     /// Database size above which writes fail with NoSpace.
     pub quota: Quota,
-    /// The smallest TTL of a granted lease, in seconds.
-    pub lease_ttl_secs_min: i64,
     /// Whether to store lease checkpoints also below cluster version 3.6.
     pub lease_checkpoint_persist: bool,
-    /// The most learners at the same time (`--max-learners`).
-    pub learners_max: usize,
     /// Memory for cached pages of the database, in bytes.
     pub cache_bytes: usize,
 }
@@ -64,9 +60,7 @@ impl StateOptions {
             snapshot_conf_state: None,
             compat_version: Version::V3_7,
             quota: Quota::default(),
-            lease_ttl_secs_min: crate::lease::TTL_SECS_MIN_DEFAULT,
             lease_checkpoint_persist: false,
-            learners_max: 1,
             cache_bytes: 64 << 20,
         }
     }

@@ -7,7 +7,7 @@ use mvcc::{
     CommitJob, Committed, EntryId, EventBatch, PendingWrites, ShrinkJob, Shrunk, SnapshotSource, Store, SweepProgress,
     SweepStage,
 };
-use proto::raftpb::{ConfState, Entry};
+use proto::raftpb::{ConfState, Entry, EntryType};
 
 use crate::applied::{ApplyResult, Effect, ResponseMode};
 use crate::apply::{ApplyContext, EntryResult, v2};
@@ -171,6 +171,21 @@ impl State {
     /// apply computes the hash itself.
     pub fn set_password_hash(&mut self, index: u64, text: String) {
         self.tables.hashes.insert(index, text);
+    }
+
+    /// The learner that the next entry adds, if the log does not say whether it is admitted. It is refused unless
+    /// [`State::admit_learner`] comes first.
+    pub fn undecided_learner(&self, entry: &Entry) -> Option<members::UndecidedLearner> {
+        if entry.entry_type != EntryType::EntryConfChange as i32 || entry.index <= self.consistent().index {
+            return None;
+        }
+        let Command::ConfChange(change) = decode(entry).ok()?.command else { return None };
+        self.tables.members.undecided_learner(&change, self.tables.versions.cluster)
+    }
+
+    /// Notes that the cluster has admitted the [`State::undecided_learner`] of the entry at this index.
+    pub fn admit_learner(&mut self, index: u64) {
+        self.tables.admitted_learner_index = index;
     }
 
     /// Makes all applied entries visible to readers. Returns the events since the last call.

@@ -31,6 +31,8 @@ pub(crate) struct Tables {
     pub buckets_stale: bool,
     /// Precomputed password hashes for coming entries, by index.
     pub hashes: BTreeMap<u64, String>,
+    /// The index of the last entry for which the cluster has said that it admitted a further learner.
+    pub admitted_learner_index: u64,
 }
 
 impl Tables {
@@ -48,17 +50,18 @@ impl Tables {
     }
 }
 
-/// Configuration that apply depends on. Must be the same on all members, except the member id, which is only used to
-/// detect this member's removal.
+/// The local settings that apply can see. They may differ between members and between starts, so none of them may change
+/// keys, leases, users, alarms or members. `tests/it/local_settings.rs` checks that.
 #[derive(Clone, Debug)]
 pub(crate) struct ApplyConfig {
+    /// Only detects this member's removal.
     pub member_id: u64,
-    /// The release that this member reports.
+    /// The release that this member reports. It decides the form of responses and of the file's metadata.
     pub release: Version,
+    /// Only changes the response. The alarm that follows is an entry of its own.
     pub quota: Quota,
-    pub lease_ttl_secs_min: i64,
+    /// Only decides whether a lease has its remaining or its full time after a restart.
     pub lease_checkpoint_persist: bool,
-    pub learners_max: usize,
 }
 
 impl ApplyConfig {
@@ -67,9 +70,7 @@ impl ApplyConfig {
             member_id: options.member_id,
             release: options.compat_version.minor_line(),
             quota: options.quota,
-            lease_ttl_secs_min: options.lease_ttl_secs_min,
             lease_checkpoint_persist: options.lease_checkpoint_persist,
-            learners_max: options.learners_max,
         }
     }
 }

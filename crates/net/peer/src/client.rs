@@ -14,7 +14,7 @@ use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use proto::quoratepb::MemberReport;
 use state::Version;
 
-use crate::config::Dialing;
+use crate::config::{Dialing, Identity};
 use crate::host::{HashKv, HashKvError, LeaseError, PromoteError};
 use crate::wire::{BatchClient, HttpClient, HttpError, HttpRequest, PeerUrl, headers, json, time};
 
@@ -90,6 +90,44 @@ impl PeerClient {
         let cluster = headers::read_id(response.headers(), headers::CLUSTER_ID);
         let cluster = cluster.ok_or_else(|| malformed("it has no X-Etcd-Cluster-ID".to_owned()))?;
         Ok(MemberList { cluster, members: json::read_members(response.body()).map_err(malformed)? })
+    }
+
+    /// Like [`PeerClient::members`], once the member has applied all that is committed now. It must belong to `cluster`,
+    /// and have version 3.5 or later.
+    pub async fn current_members(
+        &self,
+        url: &str,
+        cluster: u64,
+        timeout: Duration,
+    ) -> Result<Vec<Member>, RequestError> {
+        // The one request between members for which etcd too makes a linearizable read.
+        expect_ok(url, self.get(url, "/downgrade/enabled", Bytes::new(), HeaderMap::new(), timeout).await?)?;
+        let list = self.members(url, timeout).await?;
+        if list.cluster != cluster {
+            return Err(RequestError::Malformed { url: url.to_owned(), reason: "it is of another cluster".to_owned() });
+        }
+        Ok(list.members)
+    }
+
+    /// Returns whether the member at `url` counts `id` as removed. etcd tells that only by how it refuses a stream. The
+    /// request names no receiver, so it opens none.
+    pub(crate) async fn has_removed(
+        &self,
+        url: &str,
+        own: &Identity,
+        id: u64,
+        timeout: Duration,
+    ) -> Result<bool, RequestError> {
+        let mut headers = headers::sender_headers(own);
+        headers.remove(headers::PEER_URLS);
+        let response = self.get(url, &format!("/raft/stream/message/{id:x}"), Bytes::new(), headers, timeout).await?;
+        match response.status() {
+            StatusCode::GONE => Ok(true),
+            StatusCode::NOT_FOUND => Ok(false),
+            status => {
+                Err(RequestError::Status { url: url.to_owned(), status: status.as_u16(), body: quote(response.body()) })
+            }
+        }
     }
 
     /// Returns the versions of the member at `url`.

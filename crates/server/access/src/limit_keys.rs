@@ -2,7 +2,7 @@
 //! on only root may change them. This is checked before the proposal, since members of etcd would apply the entry anyway.
 
 use super::Credentials;
-use autopilot::stored::{self, Stored};
+use autopilot::stored;
 use member::failure::Failure;
 use member::handle::MemberHandle;
 use mvcc::Image;
@@ -57,7 +57,7 @@ impl Credentials {
 
 fn writes_limits(op: KvRequest<'_>) -> bool {
     match op {
-        KvRequest::Put(put) => rules::is_limit_key(&put.key) || stored::KEYS.contains(&&put.key[..]),
+        KvRequest::Put(put) => rules::is_limit_key(&put.key) || stored::is_setting(&put.key),
         KvRequest::Delete(delete) => {
             [PREFIX, stored::PREFIX].iter().any(|prefix| overlaps(prefix, &delete.key, &delete.range_end))
         }
@@ -68,20 +68,22 @@ fn writes_limits(op: KvRequest<'_>) -> bool {
 /// A wider range may be deleted by anyone with the permission, as in etcd, as long as it holds no guarded key.
 fn needs_root(keys: &Image, op: KvRequest<'_>) -> bool {
     let (key, range_end) = op.keys();
-    if rules::has_only_limit_keys(key, range_end) || (range_end.is_empty() && stored::KEYS.contains(&key)) {
+    if rules::has_only_limit_keys(key, range_end) || (range_end.is_empty() && stored::is_setting(key)) {
         return true;
     }
     let is_before_end = |other: &[u8]| range_end == [0] || other < range_end;
+    let is_in_range = |other: &[u8]| key <= other && is_before_end(other);
     let limits_end = if is_before_end(PREFIX_END) { PREFIX_END } else { range_end };
     (overlaps(PREFIX, key, range_end) && keys.count(key.max(PREFIX), limits_end) > 0)
-        || stored::KEYS.into_iter().any(|name| key <= name && is_before_end(name) && keys.key_meta(name).is_some())
+        || stored::KEYS.into_iter().any(|name| is_in_range(name) && keys.key_meta(name).is_some())
+        || keys.keys(stored::RECORDS, stored::RECORDS_END).any(|(name, _)| is_in_range(name))
 }
 
 fn check_setting(put: &PutRequest) -> Result<(), String> {
     if put.lease != 0 {
         return Err("a setting can't have a lease".to_owned());
     }
-    if put.ignore_value { Ok(()) } else { Stored::default().set(&put.key, &put.value) }
+    if put.ignore_value { Ok(()) } else { stored::validate(&put.key, &put.value) }
 }
 
 fn check_put(keys: &Image, put: &PutRequest) -> Result<(), String> {

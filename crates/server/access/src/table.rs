@@ -35,6 +35,8 @@ pub const PATHS: &[(&str, Audience)] = &[
     ("/can-stop", Audience::ClientsAndMetrics),
     ("/metrics", Audience::ClientsAndMetrics),
     ("/version", Audience::Clients),
+    // The IDs of cluster, member and leader.
+    ("/quorate/identity", Audience::Clients),
     // `raft.status` and the command line, without its passwords.
     ("/debug/vars", Audience::Clients),
     // Only with `--enable-pprof` or at log level `debug`. Addresses and names of functions, no data.

@@ -18,7 +18,7 @@ pub use latest::Latest;
 use member::context::MemberContext;
 use net::security::CertificateFile;
 use peer::PeerClient;
-use proto::quoratepb::{CertificateFacts, ClusterFacts, LinkFacts, MemberFacts, ServiceFacts, Setting};
+use proto::quoratepb::{CertificateFacts, ClusterFacts, ConflictFacts, LinkFacts, MemberFacts, ServiceFacts, Setting};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -39,6 +39,8 @@ pub struct Doctor {
     all: Latest<ClusterFacts>,
     /// Set by the thread of the service registry, if there is one.
     pub services: watch::Sender<Option<ServiceFacts>>,
+    /// Set by whatever finds a conflict.
+    pub conflicts: watch::Sender<ConflictFacts>,
 }
 
 impl Doctor {
@@ -61,6 +63,7 @@ impl Doctor {
             links: Latest::default(),
             all: Latest::default(),
             services: watch::Sender::default(),
+            conflicts: watch::Sender::default(),
         })
     }
 

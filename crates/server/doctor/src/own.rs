@@ -49,6 +49,7 @@ impl Doctor {
             slow_watchers: recent.slow_watchers as i64,
             invalid_limit_keys: member.sharing.rules.current().invalid_keys() as i64,
             services: self.services.borrow().clone(),
+            conflicts: Some(self.conflicts.borrow().clone()),
         }
     }
 

@@ -10,7 +10,10 @@ use super::replies::{PendingReplies, Reply};
 use crate::snapshots::{SendSettings, SnapshotReader};
 use ::peer::Transport;
 use auth::Guard;
-use node::{AppliedBatch, Applier, ApplierOutput, ApplyBatch, CommitJob, CommitResult, Event, Now, SnapshotTo, Ticket};
+use node::{
+    AppliedBatch, Applier, ApplierOutput, ApplyBatch, CommitJob, CommitResult, Event, LearnerQuestion, Now, SnapshotTo,
+    Ticket,
+};
 use overload::holdings::LeaseOwners;
 use overload::rules::SharedRules;
 use proto::raftpb::Message;
@@ -25,6 +28,7 @@ use std::sync::mpsc::Sender;
 use std::time::Duration;
 use telemetry::logging::lines::{self, MemberLine};
 use telemetry::metrics::Metrics;
+use tokio::sync::watch;
 
 /// An item of the applier's queue.
 pub enum ApplierMessage {
@@ -47,6 +51,11 @@ pub enum ApplierMessage {
     V2(super::v2::WatchCommand),
     /// A hashed password: the index of its entry, and the hash.
     Hashed(u64, String),
+    /// The answer to the [`LearnerQuestion`] with this index.
+    LearnerDecided {
+        index: u64,
+        is_admitted: bool,
+    },
     /// Commits everything and ends.
     Stop,
 }
@@ -81,6 +90,7 @@ pub struct ApplierLinks {
     pub last_reported: AppliedBatch,
     pub sending: Arc<SendSettings>,
     pub archive: Option<ArchiveFeed>,
+    pub learner_question: watch::Sender<Option<LearnerQuestion>>,
 }
 
 /// The worker of the applier's combiner. It ends after [`ApplierMessage::Stop`] and the last commit.
@@ -159,6 +169,7 @@ fn handle(applier: &mut Applier, message: ApplierMessage, now: Now) -> ApplierOu
         ApplierMessage::Snapshot(ticket) => applier.snapshot(ticket, now),
         ApplierMessage::SendSnapshot(message) => applier.send_snapshot(*message, now),
         ApplierMessage::Hashed(index, text) => applier.hashed(index, text, now),
+        ApplierMessage::LearnerDecided { index, is_admitted } => applier.learner_decided(index, is_admitted, now),
         ApplierMessage::Stop => applier.stop(now),
         // `take` has handled these.
         ApplierMessage::V2(_) => Ok(ApplierOutput::default()),
@@ -222,6 +233,9 @@ fn deliver_output(output: &mut ApplierOutput, links: &mut ApplierLinks, pending_
                 links.transport.send_snapshot(*message, Box::new(source));
             }
         }
+    }
+    if let Some(question) = output.question.take() {
+        links.learner_question.send_replace(Some(question));
     }
     let commit = output.job.take().map(Job::Commit);
     let hash = output.hash.take().map(Job::Hash);

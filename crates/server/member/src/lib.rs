@@ -16,6 +16,7 @@ pub mod failure;
 pub mod handle;
 pub mod inbox;
 pub mod leader_jobs;
+mod learner_questions;
 pub mod limits;
 mod log_writer;
 pub mod monitor;

@@ -11,6 +11,8 @@ pub struct Limits {
     pub request_bytes_max: usize,
     pub txn_ops_max: usize,
     pub election_timeout: Duration,
+    /// A grant of a shorter lease is raised to this before it is proposed.
+    pub lease_ttl_secs_min: i64,
     /// How long a request may wait for the consensus of the cluster.
     pub request_timeout: Duration,
     /// An applied request or a local read that takes longer is logged.
@@ -27,7 +29,13 @@ const REQUEST_OVERHEAD_BYTES: usize = 512 * 1024;
 
 impl Limits {
     pub(crate) fn of(config: &Config) -> Limits {
+        let timing = node::Config {
+            heartbeat: config.heartbeat_interval,
+            election: config.election_timeout,
+            ..Default::default()
+        };
         Limits {
+            lease_ttl_secs_min: timing.lease_ttl_min_secs(),
             request_bytes_max: usize::try_from(config.max_request_bytes).unwrap_or(usize::MAX),
             txn_ops_max: usize::try_from(config.max_txn_ops).unwrap_or(usize::MAX),
             election_timeout: config.election_timeout,

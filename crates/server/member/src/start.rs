@@ -126,6 +126,14 @@ impl Member {
             v2_stats,
         };
         let pace = SnapshotPace::new(config.overload.snapshot_bytes_per_second);
+        let (learner_question, questions) = watch::channel(None);
+        transport.spawn(Box::pin(crate::learner_questions::answer(crate::learner_questions::Links {
+            member_id,
+            questions,
+            leader: leader_seen.clone(),
+            transport: transport.clone(),
+            applier: to_applier.clone(),
+        })));
         let applier_links = applier::ApplierLinks {
             inbox: inbox.clone(),
             pending_replies: pending_replies.clone(),
@@ -146,6 +154,7 @@ impl Member {
             last_reported: AppliedBatch::default(),
             sending: Arc::new(SendSettings { timeout, pace, state: reader.clone() }),
             archive,
+            learner_question,
         };
         let committer_applier = to_applier.clone();
         let committer_metrics = metrics.clone();

@@ -1,4 +1,4 @@
-//! Notifies the service manager that the server is ready (`sd_notify`), over the socket named in `NOTIFY_SOCKET`.
+//! Notifies the service manager that the server is ready, or why not (`sd_notify`), over the socket named in `NOTIFY_SOCKET`.
 
 use std::ffi::OsStr;
 use std::io;
@@ -14,6 +14,15 @@ pub fn ready() {
     lines::notifying();
     let outcome = std::env::var_os("NOTIFY_SOCKET").map_or(Ok(()), |path| send(&path, b"READY=1"));
     lines::notified(outcome.err().map(|e| go_io_text(&e)).as_deref());
+}
+
+/// Sets the line that `systemctl status` shows. An empty one clears it.
+pub fn status(text: &str) {
+    let Some(path) = std::env::var_os("NOTIFY_SOCKET") else { return };
+    // A line end would begin another assignment, and the text may quote other machines.
+    let line = text.replace(char::is_control, " ");
+    // The log has the same text, and `ready` reports a socket that does not work.
+    let _unsent = send(&path, format!("STATUS={line}").as_bytes());
 }
 
 /// A name that starts with `@` denotes an abstract socket, which has no file.

@@ -6,17 +6,16 @@ use config::{Config, Gate};
 use member::handle::MemberHandle;
 use member::leader_jobs;
 use peer::Transport;
+use std::sync::Arc;
+use upkeep::Upkeep;
 
 /// Starts the jobs that the configuration asks for. They run on the thread of the peer protocol, and end with it.
-pub fn start(config: &Config, handle: &MemberHandle, transport: &Transport) {
+pub fn start(config: &Config, handle: &MemberHandle, upkeep: &Arc<Upkeep>, transport: &Transport) {
     if let Some(interval) = config.corrupt_check_time {
         let job = HashCheck::new(handle.shared.identity.member_id, interval);
         transport.spawn(Box::pin(leader_jobs::run(job, handle.clone())));
     }
-    if let Some(size) = config.upkeep.size {
-        let job = StoreSettings { size, token: config.initial_cluster_token.clone() };
-        transport.spawn(Box::pin(leader_jobs::run(job, handle.clone())));
-    }
+    transport.spawn(Box::pin(leader_jobs::run(StoreSettings { upkeep: upkeep.clone() }, handle.clone())));
     if let Some(password_file) = config.upkeep.root_password_file.clone().filter(|_| config.upkeep.enables_auth) {
         transport.spawn(Box::pin(leader_jobs::run(EnableAuth { password_file }, handle.clone())));
     }

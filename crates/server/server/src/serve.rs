@@ -128,10 +128,9 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     let spans = config.tracing.as_ref().map(Exporter::start).transpose().map_err(ServeError::Tracing)?;
     let mut first_start = None;
     if let Some(join) = join.as_ref().filter(|_| !options::has_log(config)) {
-        // Refused connections tell the others at once that the member which ran here is gone.
-        drop(listeners.peers);
         listeners.clients.append(&mut listeners.metrics);
-        first_start = Some(join.enter(listeners.clients, &dialing, archive.clone())?);
+        let peers = peer_listeners(listeners.peers, &security);
+        first_start = Some(join.enter(listeners.clients, peers, &dialing, archive.clone())?);
         listeners = Listeners::bind(config, &security)?;
     }
     let booted = match open::open(config, first_start, &dialing, &metrics, clock) {
@@ -189,7 +188,7 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     let tracer = spans.as_ref().map(|spans| spans.tracer.clone());
     let console = security.console.map(|tls| console::Shared::new(config, tls));
     let doctor = Doctor::new(config, &member.shared, &activity, security.certificate_files);
-    let upkeep = upkeep::Upkeep::new(config, &member.shared);
+    let upkeep = upkeep::Upkeep::new(config, &member.shared, &doctor);
     let http = HttpServices {
         console,
         activity,
@@ -208,9 +207,13 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     let running = Running { handle: for_peers.clone(), doctor, upkeep, service_checks };
     let peering = prepared.start(running, peer_batches)?;
     if let Some(join) = join {
-        peering.transport().spawn(Box::pin(join.follow_up(for_peers.clone())));
+        peering.transport().spawn(Box::pin(join.follow_up(
+            for_peers.clone(),
+            http.upkeep.clone(),
+            member.phase.clone(),
+        )));
     }
-    crate::jobs::start(config, &for_peers, peering.transport());
+    crate::jobs::start(config, &for_peers, &http.upkeep, peering.transport());
     lines::now_serving(config, member.shared.identity.member_id);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let dispatcher = Dispatcher::new(threads.connection_queues(), &limits, &member.shared);
@@ -227,6 +230,18 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     let ended = ended?;
     lines::closing(config, true);
     Ok(ended)
+}
+
+/// The listeners at which a member that waits to join hears who calls its peer URLs.
+fn peer_listeners(bound: Vec<(Bound, bool)>, security: &Security) -> Vec<OpenListener> {
+    let open = |(bound, is_secured): (Bound, bool)| {
+        let tls = match security.peers.clone().filter(|_| is_secured) {
+            Some(acceptor) => ListenerTls::Secured(TlsListener { acceptor, names_callers: false }),
+            None => ListenerTls::Plain,
+        };
+        OpenListener { kind: Listener::Http, tls, bound }
+    };
+    bound.into_iter().map(open).collect()
 }
 
 /// Ends the client threads, and then the listeners for peers, which `runtime` has.

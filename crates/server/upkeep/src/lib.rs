@@ -1,25 +1,28 @@
-//! Gathers what the autopilot's rounds and `can-stop` need from the other members, through their peer URLs. It decides
-//! nothing. The work runs on the thread of the peer protocol, and never between a request and its answer.
+//! Gathers what the autopilot's rounds, `can-stop` and the comparison of member lists need from the other members,
+//! through their peer URLs. It decides nothing. The work runs on the thread of the peer protocol, and never between a request and its answer.
 
+mod comparison;
+mod conflicts;
 mod readiness;
 
-use autopilot::stored::{self, Stored};
+use autopilot::stored::{LeaderFlags, Stored};
 use autopilot::{Inputs, name_of};
 use config::Config;
-use doctor::Latest;
+use doctor::{Doctor, Latest};
 use futures_util::future::{join_all, select_ok};
 use member::context::MemberContext;
 use member::handle::MemberHandle;
-use node::Event;
+use node::{Event, SettingsReader};
 use peer::PeerClient;
-use proto::etcdserverpb::{AlarmType, Member};
-use proto::quoratepb::{AutopilotStatusResponse, MemberReadiness, MemberReport};
+use proto::etcdserverpb::{AlarmType, Member, TxnRequest};
+use proto::quoratepb::{AutopilotStatusResponse, ConflictFacts, MemberReadiness, MemberReport};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
+use telemetry::metrics::AutopilotScrape;
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
 /// So many rounds follow the last request of a member that wants them.
@@ -30,6 +33,13 @@ pub struct Upkeep {
     /// Its own connections: forwarded calls must not make a member look silent.
     peers: PeerClient,
     options: autopilot::Options,
+    leader_flags: LeaderFlags,
+    settings: Mutex<SettingsReader>,
+    conflicts: watch::Sender<ConflictFacts>,
+    /// Whether the addresses of `--join` have not been checked since the start.
+    awaits_address_check: AtomicBool,
+    /// For the metrics.
+    last_report: watch::Sender<MemberReport>,
     rounds_requested: AtomicU32,
     /// Set as soon as the process is asked to end. The node learns it only after the clients have gone.
     is_stopping: AtomicBool,
@@ -39,11 +49,20 @@ pub struct Upkeep {
 }
 
 impl Upkeep {
-    pub fn new(config: &Config, member: &Arc<MemberContext>) -> Arc<Upkeep> {
+    pub fn new(config: &Config, member: &Arc<MemberContext>, doctor: &Doctor) -> Arc<Upkeep> {
         Arc::new(Upkeep {
             member: member.clone(),
             peers: PeerClient::new(member.settings.dialing.clone()),
             options: config.upkeep.autopilot.clone(),
+            leader_flags: LeaderFlags {
+                has_autopilot: config.upkeep.autopilot.is_enabled,
+                size: config.upkeep.size,
+                token: config.initial_cluster_token.clone(),
+            },
+            settings: Mutex::new(SettingsReader::new(member.identity.cluster_id)),
+            conflicts: doctor.conflicts.clone(),
+            awaits_address_check: AtomicBool::new(!config.upkeep.join_urls.is_empty()),
+            last_report: watch::Sender::default(),
             rounds_requested: AtomicU32::new(0),
             is_stopping: AtomicBool::new(false),
             running: OnceLock::new(),
@@ -62,6 +81,8 @@ impl Upkeep {
                 ticks.tick().await;
                 let is_requested =
                     self.rounds_requested.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok();
+                // Also without rounds, so that this member remembers the settings.
+                let _invalid = self.stored();
                 if is_requested || self.options.wants_rounds() {
                     self.member.notify(Event::Autopilot(Box::new(self.inputs().await)));
                 }
@@ -69,6 +90,7 @@ impl Upkeep {
         };
         tokio::select! {
             () = rounds => {}
+            () = self.compare_forever(&handle) => {}
             () = handle.stopped() => self.is_stopping.store(true, Relaxed),
         }
     }
@@ -87,7 +109,7 @@ impl Upkeep {
         report.has_room = self.member.settings.quota.fits(bytes, bytes / 4);
         if self.member.published.status.get().leader == report.id {
             // An operator who has just changed a setting must see it, also before the next round.
-            let Stored { size, is_paused, .. } = stored_in(&self.member).unwrap_or_default();
+            let Stored { size, is_paused, .. } = self.stored().unwrap_or_default();
             let first = self
                 .options
                 .wants_rounds()
@@ -97,8 +119,48 @@ impl Upkeep {
                 .get_or_insert(AutopilotStatusResponse { notes: Vec::from_iter(first), ..Default::default() });
             (status.enabled, status.paused, status.size) =
                 (self.options.is_enabled, is_paused, size.unwrap_or(0) as i64);
+            status.max_learners = report.max_learners;
+            status.rewrites_settings = self.settings_repair().is_some();
         }
+        self.note_stopped_steps(&report.stopped_steps);
+        self.last_report.send_replace(report.clone());
         Some(report)
+    }
+
+    /// The settings in effect.
+    pub fn stored(&self) -> Result<Stored, String> {
+        let mut settings = self.settings();
+        settings.read(self.member.published.reader.view().kv()).map(|(_, resolved)| resolved.stored)
+    }
+
+    /// What this member must propose, if it leads, so that the keys show the settings in effect.
+    pub fn settings_repair(&self) -> Option<TxnRequest> {
+        let mut settings = self.settings();
+        let view = self.member.published.reader.view();
+        // The autopilot's status names an invalid setting.
+        let (keys, resolved) = settings.read(view.kv()).ok()?;
+        // An alarm refuses the write.
+        let may_write = view.alarms().all().is_empty();
+        keys.repair(&resolved, &self.leader_flags, view.members().voters().count()).filter(|_| may_write)
+    }
+
+    /// Views are taken under this lock, so that the reader gets them in order.
+    fn settings(&self) -> MutexGuard<'_, SettingsReader> {
+        self.settings.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn scrape(&self) -> AutopilotScrape {
+        let stored = self.stored().unwrap_or_default();
+        let report = self.last_report.borrow().clone();
+        AutopilotScrape {
+            is_enabled: self.options.is_enabled,
+            is_paused: stored.is_paused,
+            size: stored.size.unwrap_or(0),
+            voters: self.member.published.reader.view().members().voters().count(),
+            steps: report.steps,
+            members: report.status.unwrap_or_default().members,
+            conflicts: self.conflicts.borrow().clone(),
+        }
     }
 
     /// The leader's status, or why there is none. `None` while the member starts or stops.
@@ -124,7 +186,7 @@ impl Upkeep {
         let reports = members.iter().zip(reports).filter_map(|(member, report)| Some((member.id, report.ok()?.1)));
         let view = self.member.published.reader.view();
         let no_space = view.alarms().of_type(AlarmType::Nospace as i32).iter().map(|alarm| alarm.member_id).collect();
-        Inputs { stored: stored_in(&self.member), reports: reports.collect(), no_space }
+        Inputs { stored: self.stored(), reports: reports.collect(), no_space }
     }
 
     fn members(&self) -> Vec<Member> {
@@ -152,10 +214,4 @@ impl Upkeep {
         }
         select_ok(member.peer_urls.iter().map(|url| Box::pin(attempt(url)))).await.map(|(found, _others)| found)
     }
-}
-
-pub fn stored_in(member: &MemberContext) -> Result<Stored, String> {
-    let view = member.published.reader.view();
-    let pairs: Result<Vec<_>, _> = stored::KEYS.iter().filter_map(|key| view.kv().get_kv(key, 0).transpose()).collect();
-    Stored::read(&pairs.map_err(|error| error.to_string())?, member.identity.cluster_id)
 }

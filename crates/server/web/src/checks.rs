@@ -70,11 +70,15 @@ pub(super) async fn run(context: &Context, set: CheckSet, uri: &Uri) -> Response
             }
         }
     }
-    // Not a named check, so that the list stays etcd's.
-    if set.endpoint == "readyz" && !set.single && context.status.awaits_authentication() {
-        let failure = "[-]authentication failed: it is not on yet";
-        report.push_str(&format!("{failure}\n"));
-        failures.push(failure.to_owned());
+    // No named checks, so that the list stays etcd's.
+    if set.endpoint == "readyz" && !set.single {
+        let authentication =
+            context.status.awaits_authentication().then(|| ("authentication", "it is not on yet".to_owned()));
+        for (name, why) in authentication.into_iter().chain(context.status.why_unready()) {
+            let failure = format!("[-]{name} failed: {why}");
+            report.push_str(&format!("{failure}\n"));
+            failures.push(failure);
+        }
     }
     if failures.is_empty() {
         let verbose = !parameters(uri, "verbose").is_empty();

@@ -50,6 +50,9 @@ async fn reason(context: &Context, excluded: &[String], serializable: bool) -> O
     if !serializable && let Err(why) = status.check_forwarding().await {
         return Some(format!("LEADER UNREACHABLE: {why}"));
     }
+    if !serializable && let Some((_, why)) = status.why_unready() {
+        return Some(format!("NOT READY: {why}"));
+    }
     let read = if serializable { Read::Serializable } else { Read::Linearizable };
     let why = status.probe(read).await.err()?;
     logging::warn("serving /health false; Range fails", &[("error", (&why).into())]);

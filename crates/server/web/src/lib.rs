@@ -37,6 +37,9 @@ use httpserver::ConnectionState;
 use member::handle::on_reader_thread;
 use telemetry::metrics::{self, Metrics};
 
+/// Tells members with `--join` whose address this is. They may have no login in this cluster.
+pub const IDENTITY_PATH: &str = "/quorate/identity";
+
 /// What the HTTP endpoints need from the member.
 pub trait Status: Send + Sync + 'static {
     fn has_leader(&self) -> bool;
@@ -57,6 +60,14 @@ pub trait Status: Send + Sync + 'static {
     /// Whether authentication was asked for, and is still off.
     fn awaits_authentication(&self) -> bool {
         false
+    }
+    /// Why clients should use other members although this one works, with a name for the check.
+    fn why_unready(&self) -> Option<(&'static str, String)> {
+        None
+    }
+    /// The response to [`IDENTITY_PATH`], as JSON.
+    fn identity(&self) -> String {
+        "{}".to_owned()
     }
     /// The response to `/version`.
     fn versions(&self) -> Versions;
@@ -223,6 +234,9 @@ async fn route(context: &Context, method: &Method, uri: &Uri, headers: &HeaderMa
     };
     match path {
         "/version" if version => get_only(method, || versions(context)),
+        IDENTITY_PATH if version => {
+            get_only(method, || with_type(StatusCode::OK, "application/json", context.status.identity()))
+        }
         "/metrics" if metrics => metrics_page(context, headers).await,
         "/health" if health && method == Method::GET => health::health(context, uri).await,
         "/can-stop" if health && method == Method::GET => health::can_stop(context).await,

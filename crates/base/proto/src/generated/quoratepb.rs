@@ -448,6 +448,8 @@ pub struct MemberFacts {
     pub invalid_limit_keys: i64,
     #[prost(message, optional, tag = "24")]
     pub services: ::core::option::Option<ServiceFacts>,
+    #[prost(message, optional, tag = "25")]
+    pub conflicts: ::core::option::Option<ConflictFacts>,
 }
 /// Nested message and enum types in `MemberFacts`.
 pub mod member_facts {
@@ -484,6 +486,24 @@ pub mod member_facts {
             }
         }
     }
+}
+/// What keeps a member from trusting its cluster, or its autopilot from acting. Each text is empty if all is well.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ConflictFacts {
+    /// How its list of members differs from that of others at the same index.
+    #[prost(string, tag = "1")]
+    pub membership: ::prost::alloc::string::String,
+    /// Whether a majority has the other list, so that this member does not lead.
+    #[prost(bool, tag = "2")]
+    pub membership_outvoted: bool,
+    /// Which other cluster the addresses of --join lead to.
+    #[prost(string, tag = "3")]
+    pub other_cluster: ::prost::alloc::string::String,
+    /// Whether that cluster holds more of them, so that this member is not ready.
+    #[prost(bool, tag = "4")]
+    pub outnumbered: bool,
+    #[prost(string, repeated, tag = "5")]
+    pub stopped_steps: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The result of an attempt to reach another member's peer URL.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -763,6 +783,12 @@ pub struct AutopilotStatusResponse {
     /// What it will do next, or why not.
     #[prost(string, repeated, tag = "6")]
     pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// How many learners may join by themselves: the leader's --max-learners. 0 if a member may apply another limit.
+    #[prost(uint64, tag = "7")]
+    pub max_learners: u64,
+    /// Whether the keys under /quorate/cluster/ differ from the settings in effect, so that the leader will rewrite them.
+    #[prost(bool, tag = "8")]
+    pub rewrites_settings: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberHealth {
@@ -781,6 +807,9 @@ pub struct MemberHealth {
     /// The usual duration of its log's syncs; 0 if it is unknown.
     #[prost(uint64, tag = "6")]
     pub sync_us: u64,
+    /// Whether it has just answered the leader's heartbeats.
+    #[prost(bool, tag = "7")]
+    pub heard: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadinessRequest {}
@@ -824,4 +853,16 @@ pub struct MemberReport {
     /// Only of a leader.
     #[prost(message, optional, tag = "9")]
     pub status: ::core::option::Option<AutopilotStatusResponse>,
+    /// Whether it takes the limit of learners from the log, and not from its own flag.
+    #[prost(bool, tag = "10")]
+    pub reads_learner_limit: bool,
+    /// The steps of its autopilot since its start.
+    #[prost(uint64, tag = "11")]
+    pub steps: u64,
+    /// The steps that its autopilot has given up, because they were repeated without success.
+    #[prost(string, repeated, tag = "12")]
+    pub stopped_steps: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// As in AutopilotStatusResponse.
+    #[prost(uint64, tag = "13")]
+    pub max_learners: u64,
 }

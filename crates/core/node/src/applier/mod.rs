@@ -8,6 +8,7 @@ mod commit;
 mod effects;
 mod entry_summary;
 mod install;
+mod learner_question;
 mod observer;
 mod step_size;
 mod v2;
@@ -30,6 +31,7 @@ pub use self::commit::{CommitJob, CommitResult};
 use self::effects::DelayedReplies;
 use self::entry_summary::summarize;
 pub(crate) use self::install::lease_changes;
+pub use self::learner_question::LearnerQuestion;
 pub use self::observer::Observer;
 use self::step_size::StepSize;
 pub use self::v2::V2WatchEvent;
@@ -67,6 +69,8 @@ pub struct ApplierOutput {
     pub job: Option<CommitJob>,
     /// Run on another thread, and pass the result to [`Applier::hashed`]. Entries wait for it.
     pub hash: Option<HashJob>,
+    /// Ask the other members, and pass the answer to [`Applier::learner_decided`]. Entries wait for it.
+    pub question: Option<LearnerQuestion>,
     /// Requested snapshots that are ready to be streamed.
     pub snapshots: Vec<ReadySnapshot>,
 }
@@ -90,6 +94,8 @@ pub enum SnapshotTo {
 pub(crate) struct ApplierOptions {
     /// What the member reports as its version.
     pub release: Version,
+    /// Only for a [`LearnerQuestion`] that nobody else can answer.
+    pub learners_max: usize,
     pub ids: Arc<RequestIds>,
     /// The options for opening another state after a snapshot was received.
     pub state: StateOptions,
@@ -130,6 +136,7 @@ pub struct Applier {
     queue: VecDeque<QueueItem>,
     /// The index of the entry that waits for its password hash.
     hashing: Option<u64>,
+    asked: learner_question::Asked,
     commits: CommitScheduler,
     delayed_replies: DelayedReplies,
     sweep_at: Option<Duration>,
@@ -162,6 +169,7 @@ impl Applier {
             options,
             queue: VecDeque::new(),
             hashing: None,
+            asked: learner_question::Asked::default(),
             delayed_replies: DelayedReplies::default(),
             // resumes an interrupted compaction
             sweep_at: Some(now.monotonic),
@@ -327,6 +335,9 @@ impl Applier {
         };
         if self.hashing.is_some() || self.state.pending().full {
             self.commits.commit_soon_if(self.state.pending().full);
+            return Ok(Err(QueueItem::Entry(entry)));
+        }
+        if self.awaits_answer(&entry, out) {
             return Ok(Err(QueueItem::Entry(entry)));
         }
         let summary = summarize(&entry);

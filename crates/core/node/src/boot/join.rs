@@ -31,6 +31,8 @@ pub struct ExistingCluster {
     pub resolved: BTreeMap<String, String>,
     /// Why a name could not be resolved.
     pub resolve_error: Option<String>,
+    /// Whether the member has just added itself with `--join`. Its own `--max-learners` must not end it now.
+    pub has_admitted_it: bool,
 }
 
 /// The identity of this member in the running cluster.
@@ -177,7 +179,9 @@ pub(super) fn join(
     options.check_joining()?;
     let joined = existing.match_members(&options.initial_cluster, &options.node.name)?;
     existing.check_versions(options.node.compat)?;
-    existing.check_learners(options.node.learners_max)?;
+    if !existing.has_admitted_it {
+        existing.check_learners(options.node.learners_max)?;
+    }
     if existing.cluster_id == 0 || joined.member_id == 0 {
         let reason = "the cluster ID or the member ID is 0".to_owned();
         return Err(BootError::PeerUrlsInvalid { cluster: existing.text(), reason });

@@ -116,9 +116,7 @@ impl BootOptions {
         StateOptions {
             compat_version: self.node.compat.minor_line(),
             quota: Quota::from_flag(self.quota_backend_bytes),
-            lease_ttl_secs_min: self.node.lease_ttl_min_secs(),
             lease_checkpoint_persist: self.node.lease_checkpoint_persist,
-            learners_max: self.node.learners_max,
             cache_bytes: self.backend_cache_bytes,
             index_path: Some(dir.key_index()),
             indexed_bytes_min: self.indexed_bytes_min,
@@ -235,6 +233,7 @@ fn assemble(
     let durable_commit = hard_state.commit;
     let request_timeout = options.node.request_timeout();
     let release = options.node.compat;
+    let learners_max = options.node.learners_max;
     let (snapshot_count, snapshot_bytes) = (options.node.snapshot_count, options.node.log_bytes_max);
     let snapshot_receiver = SnapshotReceiver::new(options.disk.clone(), dir.clone());
     let start = NodeInit {
@@ -252,6 +251,7 @@ fn assemble(
     let node = Node::new(start, now).map_err(BootError::Log)?;
     let applier_options = ApplierOptions {
         release,
+        learners_max,
         ids: ids.clone(),
         state: state_options,
         snap_files: Arc::new(SnapFiles::new(options.disk.clone(), &dir.snap())),

@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Answer, FirstStart, Offer, RECOVER, Step};
+use super::{Answer, FirstStart, Offer, RECOVER, Step, Survey};
 use crate::boot::InitialMember;
 use crate::ids::{cluster_id, member_id};
 
@@ -45,9 +45,16 @@ impl Founding {
 }
 
 /// The next step if no address leads to a member with data.
-pub(super) fn decide(own: &Offer, answers: &[(String, Answer)]) -> Step {
+pub(super) fn decide(own: &Offer, survey: &Survey) -> Step {
+    if let Some(call) = survey.calls.first() {
+        return Step::Wait(format!(
+            "members of the cluster {:x} call this member's peer URL, so it founds no other one; add them to --join, or \
+             stop them; {RECOVER}",
+            call.cluster_id
+        ));
+    }
     let (mut offers, mut silent) = (Vec::new(), Vec::new());
-    for (address, answer) in answers {
+    for (address, answer) in &survey.answers {
         match answer {
             Answer::Empty(offer) => offers.push(offer),
             other => silent.push(format!("{address}: {other}")),
@@ -56,7 +63,8 @@ pub(super) fn decide(own: &Offer, answers: &[(String, Answer)]) -> Step {
     if !silent.is_empty() {
         silent.sort();
         return Step::Wait(format!(
-            "not all addresses answer ({}); start the other members, or correct --join; {RECOVER}",
+            "not all addresses answer ({}); start the other members, or take the address of a machine that is gone out \
+             of --join or its DNS name; {RECOVER}",
             silent.join("; ")
         ));
     }
@@ -88,7 +96,15 @@ pub(super) fn decide(own: &Offer, answers: &[(String, Answer)]) -> Step {
         return Step::Wait(format!("a new cluster needs exactly {size} members, but the addresses lead to {names:?}"));
     }
     if let Some(lost) = own.agreed.iter().flat_map(|agreed| &agreed.0).find(|earlier| !founding.accounts_for(earlier)) {
-        return Step::Wait(format!("a founding has begun with {:?}, to which no address leads now", lost.name));
+        return Step::Wait(format!(
+            "a founding has begun with {:?}, to which no address leads now; start it, or an empty machine at {}. If it is \
+             gone for good, stop the other founders, delete join.json in their data directories, and start them again",
+            lost.name,
+            lost.peer_urls.join(",")
+        ));
+    }
+    if !survey.has_listened {
+        return Step::Wait("it listens whether members of an earlier cluster call its peer URL".to_owned());
     }
     match offers.iter().find(|offer| offer.agreed.as_ref() != Some(&founding)) {
         _ if own.agreed.as_ref() != Some(&founding) => Step::Agree(founding),

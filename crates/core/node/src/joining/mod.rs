@@ -3,18 +3,35 @@
 //!
 //! A member without a log never takes an ID from the list of members: an earlier disk may have voted with it. It starts
 //! only with the ID that its own addition has returned, or that follows from a founding which this disk has agreed to.
+//!
+//! `addresses` judges, while the member runs, whether they lead to another cluster too.
 
+pub mod addresses;
 mod founding;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use autopilot::stored::Stored;
 use autopilot::{Options, name_of};
 use proto::etcdserverpb::Member;
+use proto::quoratepb::AutopilotStatusResponse;
 use serde::{Deserialize, Serialize};
 
 pub use self::founding::{Founder, Founding};
 use crate::boot::{ExistingCluster, InitialMember};
+
+/// Members call each peer at least once a second. A call counts for this long, and after listening for this long without
+/// one, a member knows that nobody calls.
+pub const CALL_WINDOW: Duration = Duration::from_secs(2);
+/// After removing so many earlier members without getting to its start, a member stops.
+const REMOVALS_MAX: u32 = 4;
+/// A member that was removed so often within [`REJOIN_WINDOW`] waits before it joins again.
+const RECENT_SET_ASIDES_MAX: usize = 3;
+const REJOIN_WINDOW: Duration = Duration::from_secs(3600);
+/// With so many old data directories it stops.
+const SET_ASIDES_MAX: usize = 10;
 
 /// What a member without a log keeps on its disk. It must be gone before the member sends its first message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +43,8 @@ pub struct Record {
     pub agreed: Vec<Founding>,
     /// The folder with the data of this member, which was removed.
     pub set_aside: Option<String>,
+    /// How many earlier members it has removed.
+    pub removals: u32,
 }
 
 /// What a member without a log tells the others.
@@ -36,6 +55,9 @@ pub struct Offer {
     pub token: String,
     pub agreed: Option<Founding>,
     pub was_removed: bool,
+    /// The IP addresses of its own host name. Those of one family may be silent, because it listens on the other.
+    #[serde(default)]
+    pub own_addresses: Vec<std::net::IpAddr>,
 }
 
 /// What an address has answered.
@@ -49,6 +71,7 @@ pub enum Answer {
     /// A member, and the result of linearizable reads through it.
     Member {
         cluster_id: u64,
+        member_id: u64,
         read: Result<ClusterView, String>,
     },
 }
@@ -63,12 +86,48 @@ impl std::fmt::Display for Answer {
     }
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct ClusterView {
     pub members: Vec<Member>,
     pub stored: Stored,
+    /// Whether the leader is about to rewrite the keys of the settings, so that the token may be wrong or missing.
+    pub rewrites_settings: bool,
     /// Those whom the autopilot would replace. Their places count as free.
     pub dead: Vec<u64>,
+    pub leader: u64,
+    /// Those from whom the leader has just heard, if it tells.
+    pub heard: Vec<u64>,
+    /// The leader's `--max-learners`; `None` if a member may apply another limit.
+    pub learners_max: Option<usize>,
+}
+
+impl ClusterView {
+    /// `status` is the leader's, or the default if it has none.
+    pub fn new(members: Vec<Member>, stored: Stored, leader: u64, status: &AutopilotStatusResponse) -> ClusterView {
+        ClusterView {
+            members,
+            // The keys may be a copy, or deleted, until the leader has rewritten them. Its status is not affected.
+            stored: if status.members.is_empty() && status.size == 0 && !status.paused {
+                stored
+            } else {
+                Stored { size: Some(status.size as usize).filter(|size| *size > 0), is_paused: status.paused, ..stored }
+            },
+            rewrites_settings: status.rewrites_settings,
+            dead: autopilot::dead_members(status),
+            leader,
+            heard: autopilot::heard_members(status),
+            learners_max: Some(status.max_learners as usize).filter(|max| *max > 0),
+        }
+    }
+}
+
+/// A request of a member that has arrived at the peer URL of one that waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PeerCall {
+    pub cluster_id: u64,
+    pub from: u64,
+    /// The member that the caller expects there.
+    pub to: u64,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -77,6 +136,12 @@ pub struct Survey {
     pub answers: Vec<(String, Answer)>,
     /// The clusters that run at the peer URLs of agreed foundings. A member serves no clients before it has a majority.
     pub founded: Vec<u64>,
+    /// Those of the last [`CALL_WINDOW`].
+    pub calls: Vec<PeerCall>,
+    /// Whether the member has listened for calls during all of that time.
+    pub has_listened: bool,
+    /// The ages of the folders with data that it has set aside.
+    pub set_aside_ages: Vec<Duration>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,7 +152,7 @@ pub enum Step {
     /// Add this to the record, durably, before the offer shows it.
     Agree(Founding),
     Found(Founding),
-    /// Remove the member that this one was on an earlier disk, unless it still answers.
+    /// Remove the member that this one was on an earlier disk, and count that in the record.
     Remove(u64),
     AddLearner,
 }
@@ -125,6 +190,7 @@ impl Joiner {
             token: self.token.clone(),
             agreed: record.agreed.last().cloned(),
             was_removed: record.set_aside.is_some(),
+            own_addresses: Vec::new(),
         }
     }
 
@@ -137,7 +203,7 @@ impl Joiner {
                         "{address} does not take this member for root ({why}); check --root-password-file or --join-cert-file"
                     ));
                 }
-                Answer::Member { cluster_id, read } => members.push((address, *cluster_id, read)),
+                Answer::Member { cluster_id, read, .. } => members.push((address, *cluster_id, read)),
                 Answer::Nothing(_) | Answer::Empty(_) => {}
             }
         }
@@ -147,22 +213,30 @@ impl Joiner {
             return Step::Refuse(format!("{address} leads to the cluster {id:x}, but {source} {wanted:x}"));
         }
         let own = self.offer(record);
-        let runs = |id: u64| survey.founded.contains(&id) || members.iter().any(|(_, found, _)| *found == id);
+        let runs = |id: u64| {
+            survey.founded.contains(&id)
+                || members.iter().any(|(_, found, _)| *found == id)
+                || survey.calls.iter().any(|call| call.cluster_id == id)
+        };
         let is_begun = |founding: &&Founding| founding.0.contains(&own.founder) && runs(founding.cluster_id());
         if let Some(founding) = record.agreed.iter().find(is_begun) {
             return Step::Found(founding.clone());
         }
         match (survey.cluster(), members.first()) {
-            (Some((_, cluster)), _) => self.enter(cluster, own.was_removed),
+            (Some((_, cluster)), _) => self.enter(cluster, record, survey),
             (None, Some((address, _, Err(why)))) => {
                 Step::Wait(format!("no majority of the cluster answers ({address}: {why}); {RECOVER}"))
             }
-            (None, _) => founding::decide(&own, &survey.answers),
+            (None, _) => founding::decide(&own, survey),
         }
     }
 
-    fn enter(&self, cluster: &ClusterView, was_removed: bool) -> Step {
-        let ClusterView { members, stored, dead } = cluster;
+    fn enter(&self, cluster: &ClusterView, record: &Record, survey: &Survey) -> Step {
+        let ClusterView { members, stored, dead, .. } = cluster;
+        let was_removed = record.set_aside.is_some();
+        if cluster.rewrites_settings {
+            return Step::Wait("the leader is storing the settings of the cluster".to_owned());
+        }
         if let Some(token) = stored.token.as_ref().filter(|token| *token != self.token.trim()) {
             let own = &self.token;
             return Step::Refuse(format!(
@@ -189,7 +263,7 @@ impl Joiner {
             return Step::Wait("changes of members are paused until `etcdctl autopilot resume`".to_owned());
         }
         if let Some(earlier) = members.iter().find(|member| is_own(member)) {
-            return Step::Remove(earlier.id);
+            return replace(earlier, cluster, record, survey);
         }
         let taken =
             members.iter().filter(|member| !self.autopilot.stays_learner(member) && !dead.contains(&member.id)).count();
@@ -197,11 +271,29 @@ impl Joiner {
             let remedy = format!("`etcdctl autopilot set-size {}` makes one", taken + 1);
             return Step::Wait(format!("this member was removed, and no place is free; {remedy}"));
         }
-        let learners: Vec<String> = members.iter().filter(|member| member.is_learner).map(name_of).collect();
-        if learners.len() >= self.learners_max {
-            return Step::Wait(format!("--max-learners allows no learner beside {}", learners.join(", ")));
+        if let Some(why) = why_not_rejoin(&survey.set_aside_ages).filter(|_| was_removed) {
+            return Step::Wait(why);
         }
-        Step::AddLearner
+        self.why_no_learner(cluster).map_or(Step::AddLearner, Step::Wait)
+    }
+
+    fn why_no_learner(&self, cluster: &ClusterView) -> Option<String> {
+        let learners: Vec<String> = cluster.members.iter().filter(|member| member.is_learner).map(name_of).collect();
+        let names = learners.join(", ");
+        match cluster.learners_max {
+            _ if learners.len() >= self.learners_max => {
+                Some(format!("--max-learners allows no learner beside {names}"))
+            }
+            Some(max) if learners.len() >= max => {
+                Some(format!("--max-learners of the leader allows no learner beside {names}"))
+            }
+            None if !learners.is_empty() => Some(format!(
+                "the --max-learners of a member is unknown, because it runs etcd or an earlier Quorate, or has not \
+                 answered; so no learner joins by itself beside {names}. Promote or remove that learner, or upgrade, \
+                 start or remove that member"
+            )),
+            _ => None,
+        }
     }
 
     /// After the cluster has added this member with this ID.
@@ -212,6 +304,7 @@ impl Joiner {
             peer_urls: member.peer_urls.clone(),
         };
         let members = existing.members.iter().map(initial).collect();
+        let existing = ExistingCluster { has_admitted_it: true, ..existing };
         FirstStart { members, token: self.token.clone(), existing: Some(existing) }
     }
 
@@ -224,6 +317,55 @@ impl Joiner {
         let ahead = members.iter().filter(|other| !other.is_learner || (is_spare(other) && other.id < id)).count();
         let has_place = stored.size.or(self.size).is_none_or(|size| ahead < size);
         has_place && !stored.is_paused && members.iter().any(|member| member.id == id && is_spare(member))
+    }
+}
+
+/// A name and a peer URL don't prove that this machine has taken the member's place: a twin has both. The proof is that
+/// the leader looks for that member here, and does not hear from it.
+fn replace(earlier: &Member, cluster: &ClusterView, record: &Record, survey: &Survey) -> Step {
+    let id = earlier.id;
+    let name = name_of(earlier);
+    let urls = earlier.peer_urls.join(",");
+    let is_it = |answer: &Answer| matches!(answer, Answer::Member { member_id, .. } if *member_id == id);
+    if let Some((address, _)) = survey.answers.iter().find(|(_, answer)| is_it(answer)) {
+        return Step::Refuse(format!(
+            "a living member has the name {name} and the peer URL {urls}; it answers at {address}. Give this machine a \
+             name and a peer URL of its own"
+        ));
+    }
+    if cluster.heard.contains(&id) || cluster.leader == id {
+        return Step::Wait(format!(
+            "the member {name} at {urls} has the same name and peer URL, and the leader still hears from it; if it runs \
+             on another machine, give this one a name and a peer URL of its own"
+        ));
+    }
+    if !survey.calls.iter().any(|call| call.from == cluster.leader && call.to == id) {
+        return Step::Wait(format!(
+            "the member {name} has the same name and peer URL, but the leader's calls to {urls} don't arrive here; make \
+             that URL lead to this machine, or give this machine a name and a peer URL of its own"
+        ));
+    }
+    if record.removals >= REMOVALS_MAX {
+        return Step::Wait(format!(
+            "this member has been added {} times without getting to its start, and has stopped trying; look for the cause \
+             in its log, then run `etcdctl member remove {id:x}`",
+            record.removals
+        ));
+    }
+    Step::Remove(id)
+}
+
+fn why_not_rejoin(set_aside_ages: &[Duration]) -> Option<String> {
+    let remedy = "find out what removes it, then delete the folders removed-* in its data directory";
+    let recent = set_aside_ages.iter().filter(|age| **age < REJOIN_WINDOW).count();
+    if set_aside_ages.len() >= SET_ASIDES_MAX {
+        Some(format!("this member was removed {} times, and has stopped joining again; {remedy}", set_aside_ages.len()))
+    } else if recent >= RECENT_SET_ASIDES_MAX {
+        Some(format!(
+            "this member was removed {recent} times in the last hour, and waits before it joins again; {remedy}"
+        ))
+    } else {
+        None
     }
 }
 

@@ -1,4 +1,4 @@
-//! Single decisions. `sim --autopilot` runs them together, under faults.
+//! Single decisions. `sim --operator` runs them together, under faults.
 
 use super::*;
 
@@ -27,24 +27,30 @@ fn view(voters: &[u64], learners: &[u64]) -> ClusterView {
         let Joiner { name, peer_urls, .. } = joiner(id);
         Member { id, name, peer_urls, is_learner: learners.contains(&id), ..Member::default() }
     };
-    ClusterView {
-        members: voters.iter().chain(learners).map(member).collect(),
-        stored: Stored::default(),
-        dead: Vec::new(),
-    }
+    ClusterView { members: voters.iter().chain(learners).map(member).collect(), leader: 2, ..ClusterView::default() }
 }
 
 fn member(view: ClusterView) -> Answer {
-    Answer::Member { cluster_id: 7, read: Ok(view) }
+    Answer::Member { cluster_id: 7, member_id: 2, read: Ok(view) }
 }
 
 fn survey(answers: &[Answer]) -> Survey {
-    Survey { answers: answers.iter().map(|answer| ("a".to_owned(), answer.clone())).collect(), founded: Vec::new() }
+    let answers: Vec<_> = answers.iter().map(|answer| ("a".to_owned(), answer.clone())).collect();
+    let has_cluster = answers.iter().any(|(_, answer)| matches!(answer, Answer::Member { .. }));
+    Survey { answers, has_listened: true, calls: Vec::from_iter(has_cluster.then_some(CALL)), ..Survey::default() }
 }
+
+/// The leader looks for the member 1 at this machine.
+const CALL: PeerCall = PeerCall { cluster_id: 7, from: 2, to: 1 };
 
 #[track_caller]
 fn expect(record: &Record, answers: &[Answer], kind: &str, words: &str) {
-    let step = format!("{:?}", joiner(1).decide(record, &survey(answers)));
+    expect_of(record, &survey(answers), kind, words);
+}
+
+#[track_caller]
+fn expect_of(record: &Record, survey: &Survey, kind: &str, words: &str) {
+    let step = format!("{:?}", joiner(1).decide(record, survey));
     assert!(step.starts_with(kind) && step.contains(words), "{step}");
 }
 
@@ -56,7 +62,11 @@ fn only_exactly_so_many_empty_members_found_a_cluster() {
     with(&[], "Wait", "exactly 3");
     with(&[empty(3), empty(4)], "Wait", "exactly 3");
     with(&[empty(3), Answer::Nothing("refused".into())], "Wait", "refused");
-    with(&[empty(3), Answer::Member { cluster_id: 7, read: Err("no leader".into()) }], "Wait", "etcdutl recover");
+    with(
+        &[empty(3), Answer::Member { cluster_id: 7, member_id: 2, read: Err("no leader".into()) }],
+        "Wait",
+        "etcdutl recover",
+    );
     let third = joiner(3).offer(&record(3));
     with(&[Answer::Empty(Offer { was_removed: true, ..third.clone() })], "Wait", "earlier cluster");
     with(&[Answer::Empty(Offer { size: Some(5), ..third.clone() })], "Wait", "--cluster-size=5");
@@ -72,7 +82,7 @@ fn an_agreement_binds_until_each_founder_is_accounted_for() {
     let with = |third, kind, words| expect(&agreed(1), &[one.clone(), two.clone(), third], kind, words);
     with(empty(3), "Wait", "has not agreed");
     with(three, "Found", "disk3");
-    with(empty(4), "Wait", "a founding has begun");
+    with(empty(4), "Wait", "delete join.json");
     with(Answer::Empty(joiner(3).offer(&record(9))), "Agree", "disk9");
     let begun = Survey { founded: vec![founding.cluster_id()], ..survey(&[Answer::Nothing("silent".into())]) };
     assert_eq!(joiner(1).decide(&agreed(1), &begun), Step::Found(founding.clone()));
@@ -92,7 +102,7 @@ fn a_joiner_removes_only_its_own_earlier_member() {
     with(|cluster| cluster.members[0].peer_urls = vec!["http://other:1".into()], "Refuse", "same name");
     with(|cluster| cluster.stored.token = Some("other".into()), "Refuse", "token");
     with(|cluster| cluster.stored.is_paused = true, "Wait", "paused");
-    let other = Answer::Member { cluster_id: 8, read: Err(String::new()) };
+    let other = Answer::Member { cluster_id: 8, member_id: 9, read: Err(String::new()) };
     expect(&record(1), &[member(view(&[1, 2], &[])), other], "Refuse", "cluster 8");
 }
 
@@ -105,4 +115,96 @@ fn places_are_counted() {
     expect(&removed, &[member(view(&[2, 3], &[]))], "AddLearner", "");
     expect(&removed, &[member(ClusterView { dead: vec![4], ..view(&[2, 3, 4], &[]) })], "AddLearner", "");
     assert_eq!([1, 3, 4].map(|id| joiner(id).wants_vote(id, &view(&[1, 2], &[3, 4]))), [false, true, false]);
+}
+
+#[test]
+fn nothing_is_founded_while_members_of_a_cluster_call() {
+    let all = || survey(&[1, 2, 3].map(empty));
+    expect_of(&record(1), &Survey { has_listened: false, ..all() }, "Wait", "listens");
+    expect_of(&record(1), &Survey { calls: vec![CALL], ..all() }, "Wait", "members of the cluster 7 call");
+}
+
+#[test]
+fn an_earlier_member_is_removed_only_if_the_leader_looks_for_it_here_and_misses_it() {
+    let cluster = || view(&[1, 2, 3], &[]);
+    let called = |calls| Survey { calls, ..survey(&[member(cluster())]) };
+    for calls in [vec![], vec![PeerCall { from: 3, ..CALL }], vec![PeerCall { to: 4, ..CALL }]] {
+        expect_of(&record(1), &called(calls), "Wait", "don't arrive here");
+    }
+    expect(&record(1), &[member(ClusterView { heard: vec![1], ..cluster() })], "Wait", "still hears");
+    let itself = Answer::Member { cluster_id: 7, member_id: 1, read: Err(String::new()) };
+    expect(&record(1), &[member(cluster()), itself], "Refuse", "a living member");
+    expect(&Record { removals: REMOVALS_MAX, ..record(1) }, &[member(cluster())], "Wait", "has stopped trying");
+}
+
+#[test]
+fn a_second_learner_joins_only_within_a_limit_that_all_members_apply() {
+    let step = |own, leaders| {
+        let cluster = ClusterView { learners_max: leaders, ..view(&[2], &[3]) };
+        Joiner { learners_max: own, ..joiner(1) }.decide(&record(1), &survey(&[member(cluster)]))
+    };
+    let joins = [(2, Some(2)), (2, None), (2, Some(1)), (1, Some(2))]
+        .map(|(own, leaders)| step(own, leaders) == Step::AddLearner);
+    assert_eq!(joins, [true, false, false, false]);
+}
+
+#[test]
+fn a_member_that_is_removed_again_and_again_waits_and_then_stops() {
+    let removed = Record { set_aside: Some("folder".into()), ..record(1) };
+    let aged = |minutes: &[u64]| Survey {
+        set_aside_ages: minutes.iter().map(|minutes| Duration::from_secs(60 * minutes)).collect(),
+        ..survey(&[member(view(&[2, 3], &[]))])
+    };
+    expect_of(&removed, &aged(&[0, 5, 61]), "AddLearner", "");
+    expect_of(&removed, &aged(&[0, 5, 59]), "Wait", "in the last hour");
+    expect_of(&removed, &aged(&[999; 10]), "Wait", "has stopped joining");
+}
+
+/// Each URL is a word, with a letter for each address: `o` is the own cluster, `x` another, `-` silent and `e` empty.
+/// Returns whether the member is outnumbered, or `None` if there is nothing to report.
+fn judge(check: &mut addresses::AddressCheck, urls: &str, secs: u64) -> Option<bool> {
+    use addresses::{Identity, Reply};
+    let mut member_id = 0;
+    let mut reply = |letter| {
+        member_id += 1;
+        let reply = match letter {
+            'o' => Reply::Member(Identity { cluster_id: 1, member_id, leader: 1 }),
+            'x' => Reply::Member(Identity { cluster_id: 2, member_id, leader: 1 }),
+            'f' => Reply::Member(Identity { cluster_id: 1, member_id: 100 + member_id, leader: 102 }),
+            'e' => Reply::Empty,
+            _ => Reply::Silent,
+        };
+        (format!("a{member_id}"), reply)
+    };
+    let urls: Vec<_> = urls.split(' ').map(|url| Some(url.chars().map(&mut reply).collect())).collect();
+    let members = state::members::Membership::new([], 101..110);
+    check.update(1, &members, &urls, Duration::from_secs(secs)).map(|other| other.is_outnumbered)
+}
+
+#[test]
+fn only_a_minority_of_the_addresses_is_outnumbered() {
+    let cases = [
+        ("ooo", None),
+        ("o-e", None),
+        ("oxx", Some(true)),
+        ("o x x", Some(true)),
+        // `f` are former members that go on under a leader of their own.
+        ("off", Some(true)),
+        ("oox", Some(false)),
+        ("ox-", Some(false)),
+        ("o - x", Some(false)),
+        ("ooo xxxxx", Some(false)),
+        ("xxx", Some(false)),
+    ];
+    for (urls, verdict) in cases {
+        assert_eq!(judge(&mut Default::default(), urls, 0), verdict, "{urls}");
+    }
+}
+
+#[test]
+fn restarts_and_ties_do_not_make_an_outnumbered_member_ready() {
+    let mut check = Default::default();
+    let steps = [("oxx", 0), ("o--", 50), ("ox-", 200), ("oxe", 201), ("oox", 202), ("oxx", 203), ("o--", 300)];
+    let verdicts = steps.map(|(urls, secs)| judge(&mut check, urls, secs));
+    assert_eq!(verdicts, [Some(true), Some(true), Some(true), Some(true), Some(false), Some(true), None]);
 }

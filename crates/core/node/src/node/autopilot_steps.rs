@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use autopilot::comparison::Standing;
 use autopilot::{Contact, Decision, Inputs, RaftView, Step};
 use bytes::Bytes;
 use proto::quoratepb::MemberReport;
@@ -20,13 +21,19 @@ impl Node {
         // After a change of members, the plan of the last round is void.
         let ids = || self.members.iter().map(|member| member.id);
         let status = status.filter(|status| status.members.iter().map(|member| member.id).eq(ids()));
+        let priority = self.config.autopilot.priority.unwrap_or(autopilot::DEFAULT_PRIORITY);
         MemberReport {
             id: self.id,
-            priority: self.config.autopilot.priority.unwrap_or(autopilot::DEFAULT_PRIORITY),
+            // So nobody hands it the leadership.
+            priority: if self.standing == Standing::Outvoted { 0 } else { priority },
             stopping: self.stopping.is_some(),
             disk_hangs: self.disk_delay(self.now) >= self.config.election,
             handover_wait_ms: self.autopilot.handover_wait(self.now).as_millis() as u64,
             status: status.filter(|_| self.is_leader()).cloned(),
+            reads_learner_limit: true,
+            max_learners: self.agreed_learner_limit().unwrap_or(0) as u64,
+            steps: self.autopilot.steps_taken(),
+            stopped_steps: self.autopilot.stopped_steps().to_vec(),
             ..MemberReport::default()
         }
     }
@@ -48,6 +55,7 @@ impl Node {
             contacts,
             // Before an entry of its own term is applied, a leader may not know the newest members and settings.
             is_changing: has_changes || self.applied.term != self.core.term() || self.stopping.is_some(),
+            is_disputed: self.standing != Standing::Trusted,
         };
         if let Some(Decision { step, reason }) = self.autopilot.round(&self.config.autopilot, &raft, inputs) {
             tracing::info!("local-member-id" = %format_args!("{:x}", self.id), reason, "autopilot takes a step");
@@ -55,7 +63,7 @@ impl Node {
         }
     }
 
-    /// A step that fails is decided again in a later round.
+    /// A step that fails is decided again in a later round, until the autopilot's brake stops it.
     fn take_step(&mut self, step: Step, now: Duration) {
         self.propose_batch();
         match step {

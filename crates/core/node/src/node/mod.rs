@@ -7,6 +7,7 @@
 
 mod autopilot_steps;
 mod backlog;
+mod compared;
 mod leader_failover;
 mod leader_tasks;
 mod leases;
@@ -105,6 +106,10 @@ pub struct Node {
     autopilot: autopilot::Autopilot,
     /// When each member has last answered a heartbeat. Only rounds of the autopilot add members.
     heard_at: BTreeMap<u64, Option<Duration>>,
+    /// What the comparisons of the members' lists say about this member's.
+    standing: autopilot::comparison::Standing,
+    /// For each member that has answered, whether it takes the limit of learners from the log.
+    reads_learner_limit: BTreeMap<u64, bool>,
     /// Conf changes that wait for the applier.
     changes: Vec<PendingConfChange>,
     publication: Publication,
@@ -188,7 +193,7 @@ impl Node {
         let timeout = config.request_timeout();
         let core = RaftCore::new(id, &config, log, hard_state, applied.index, seed)?;
         let checkpoints = config.lease_checkpoint.then_some(config.lease_checkpoint_interval);
-        let mut lessor = Lessor::new(checkpoints);
+        let mut lessor = Lessor::new(checkpoints).with_ttl_min(config.lease_ttl_min_secs());
         lessor.reset(&applied.leases, now.monotonic);
         let mut node = Self {
             id,
@@ -222,6 +227,8 @@ impl Node {
             disk_handover: None,
             autopilot: autopilot::Autopilot::default(),
             heard_at: BTreeMap::new(),
+            standing: autopilot::comparison::Standing::default(),
+            reads_learner_limit: BTreeMap::new(),
             changes: Vec::new(),
             publication: Publication::default(),
             version_discovery: VersionDiscovery::default(),
@@ -285,6 +292,7 @@ impl Node {
             Event::PeerShortcuts { peer, are_agreed } => self.core.set_shortcuts(peer, are_agreed),
             Event::Versions(reports) => self.versions_reported(&reports, at),
             Event::Autopilot(inputs) => self.autopilot_round(&inputs, at),
+            Event::Compared { standing, reads_learner_limit } => self.compared(standing, reads_learner_limit),
             Event::Stop => self.stop(at),
         }
     }

@@ -169,6 +169,10 @@ impl RaftCore {
         self.raft.forget_leader();
     }
 
+    pub fn set_barred(&mut self, is_barred: bool) {
+        self.raft.set_barred(is_barred);
+    }
+
     pub fn transfer_leader(&mut self, target: u64) {
         self.raft.transfer_leader(target);
     }

@@ -20,9 +20,18 @@ pub(super) enum Campaign {
 }
 
 impl<S: Storage> Raft<S> {
-    /// Whether this member can become leader: it is a voter in its own configuration, and has no pending snapshot.
+    /// Whether this member can become leader: it is a voter in its own configuration, has no pending snapshot, and is not
+    /// barred.
     pub(super) fn is_promotable(&self) -> bool {
-        self.progress.get(&self.id).is_some_and(|own| !own.is_learner) && !self.log.has_unstable_snapshot()
+        let is_voter = self.progress.get(&self.id).is_some_and(|own| !own.is_learner);
+        is_voter && !self.log.has_unstable_snapshot() && !self.is_barred
+    }
+
+    pub(crate) fn set_barred(&mut self, is_barred: bool) {
+        self.is_barred = is_barred;
+        if is_barred && !matches!(self.role, Role::Follower) {
+            self.become_follower(self.term, NONE);
+        }
     }
 
     /// Starts a campaign after an election timeout.

@@ -63,6 +63,8 @@ pub(crate) struct Raft<S> {
     /// The index of the received snapshot that contained the configuration; 0 = none. Later entries may have changed
     /// it since.
     restored_index: u64,
+    /// See [`crate::RawNode::set_barred`].
+    is_barred: bool,
 
     /// Ticks since the last election timeout, or since this member last heard from its leader or granted a vote.
     election_elapsed: usize,
@@ -103,6 +105,7 @@ impl<S: Storage> Raft<S> {
             is_learner: false,
             shortcuts: BTreeSet::new(),
             restored_index: 0,
+            is_barred: false,
             election_elapsed: 0,
             heartbeat_elapsed: 0,
             randomized_election_timeout: 0,

@@ -288,6 +288,11 @@ impl<S: Storage> RawNode<S> {
         result.expect("this local message is never refused");
     }
 
+    /// A barred member steps down and does not campaign. It still votes and appends.
+    pub fn set_barred(&mut self, is_barred: bool) {
+        self.raft.set_barred(is_barred);
+    }
+
     /// The complete status.
     pub fn status(&self) -> Status {
         let is_leader = self.raft.role().is_leader();

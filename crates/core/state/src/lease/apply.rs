@@ -11,7 +11,8 @@ use crate::versions::Version;
 type LeaseResult = std::result::Result<ApplyResponse, ClientError>;
 
 impl ApplyContext<'_, '_> {
-    /// Silently raises the TTL to the minimum.
+    /// The minimum that follows from the election timeout is a local setting, so it does not count here. The member that
+    /// proposes a grant raises the TTL to it, and so does the leader when it times the lease.
     pub(crate) fn lease_grant(&mut self, r: pb::LeaseGrantRequest) -> LeaseResult {
         if r.id == 0 {
             return Err(ClientError::LeaseNotFound);
@@ -22,7 +23,7 @@ impl ApplyContext<'_, '_> {
         if self.tables.leases.leases().get(r.id).is_some() {
             return Err(ClientError::LeaseExist);
         }
-        let ttl_secs = r.ttl.max(self.config.lease_ttl_secs_min);
+        let ttl_secs = r.ttl.max(1);
         let lease = Lease { id: r.id, ttl_secs, ..Lease::default() };
         persist::write_lease(self.txn, &lease);
         self.tables.leases.insert(lease);
@@ -45,7 +46,7 @@ impl ApplyContext<'_, '_> {
     }
 
     /// Ignores unknown leases. The remaining TTL is stored only from cluster version 3.6 on, or with the corresponding
-    /// flag.
+    /// flag. A reset is always stored: an earlier start may have had the flag, and its value would end the lease early.
     pub(crate) fn lease_checkpoint(&mut self, r: pb::LeaseCheckpointRequest) -> ApplyResponse {
         let persist =
             self.config.lease_checkpoint_persist || self.tables.versions.cluster.is_some_and(|v| v >= Version::V3_6);
@@ -53,7 +54,7 @@ impl ApplyContext<'_, '_> {
             let Some(lease) = self.tables.leases.checkpoint(id, remaining_ttl).cloned() else {
                 continue;
             };
-            if persist {
+            if persist || remaining_ttl == 0 {
                 persist::write_lease(self.txn, &lease);
             }
             self.effects.push(Effect::LeaseCheckpointed { id, remaining_secs: remaining_ttl });

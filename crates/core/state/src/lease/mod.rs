@@ -8,8 +8,6 @@ use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 use proto::leasepb;
 
-/// The smallest TTL with default timing: ceil(1.5 x election timeout).
-pub const TTL_SECS_MIN_DEFAULT: i64 = 2;
 /// The largest TTL of a grant, in seconds.
 pub const TTL_SECS_MAX: i64 = 9_000_000_000;
 

@@ -6,7 +6,8 @@ use proto::errors::ClientError;
 use proto::membershippb;
 use proto::raftpb::ConfChange;
 
-use super::{Attributes, ConfChangeRules, MemberChange, MembershipSource};
+use super::learner_limit::change_rules;
+use super::{Attributes, MemberChange, MembershipSource};
 use crate::applied::{ApplyResponse, Effect};
 use crate::apply::{ApplyContext, EntryResult, persist, v2};
 use crate::tables::{ApplyConfig, Tables};
@@ -18,17 +19,8 @@ impl From<membershippb::Attributes> for Attributes {
     }
 }
 
-/// How the members of a cluster of this version check a change. 3.4 and 3.5 always allow exactly one learner.
-fn change_rules(config: &ApplyConfig, cluster: Option<Version>) -> ConfChangeRules {
-    let is_below = |version| cluster.is_some_and(|cluster| cluster < version);
-    ConfChangeRules {
-        learners_max: if is_below(Version::V3_6) { 1 } else { config.learners_max },
-        update_sets_role: is_below(Version::V3_5),
-    }
-}
-
 /// Replays an old conf change. Returns the effects that are still needed: raft has to learn about changes that its
-/// configuration does not contain yet.
+/// configuration does not contain yet. The buckets show whether a further learner was admitted.
 pub(crate) fn replay_conf_change(
     tables: &mut Tables,
     config: &ApplyConfig,
@@ -36,8 +28,9 @@ pub(crate) fn replay_conf_change(
     change: &ConfChange,
 ) -> Vec<Effect> {
     match &mut tables.source {
-        MembershipSource::Tree { .. } => {
-            let checked = tables.members.check(change, change_rules(config, tables.versions.cluster));
+        MembershipSource::Tree { stored, .. } => {
+            let rules = change_rules(change, tables.versions.cluster, stored.has_had(change.node_id));
+            let checked = tables.members.check(change, rules);
             let mut effects = to_raft(tables, index, change, checked.is_ok());
             if let Ok(member_change) = &checked {
                 Arc::make_mut(&mut tables.members).apply(member_change);
@@ -51,7 +44,8 @@ pub(crate) fn replay_conf_change(
             // A tree without a valid version is not the source of membership; it is corrected after the state has
             // caught up.
             let cluster = tables.tree.view().cluster_version().ok().flatten();
-            if let Ok(member_change) = behind.check(change, change_rules(config, cluster)) {
+            let rules = change_rules(change, cluster, tables.members.has_had(change.node_id));
+            if let Ok(member_change) = behind.check(change, rules) {
                 behind.apply(&member_change);
                 v2::change_member(&mut tables.tree, &member_change, behind);
             }
@@ -78,7 +72,9 @@ fn follow_up_effects(change: &MemberChange, config: &ApplyConfig) -> impl Iterat
 impl ApplyContext<'_, '_> {
     /// Passes a refused change to raft too, without a node id, because raft waits for it.
     pub(crate) fn conf_change(&mut self, change: &ConfChange) -> EntryResult {
-        let checked = self.tables.members.check(change, change_rules(self.config, self.tables.versions.cluster));
+        let is_admitted = self.tables.admitted_learner_index == self.index;
+        let checked =
+            self.tables.members.check(change, change_rules(change, self.tables.versions.cluster, is_admitted));
         self.effects.extend(to_raft(self.tables, self.index, change, checked.is_ok()));
         let member_change = checked?;
         let removed = Arc::make_mut(&mut self.tables.members).apply(&member_change);

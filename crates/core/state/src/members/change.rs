@@ -7,7 +7,7 @@ use proto::raftpb::{ConfChange, ConfChangeType, ConfState};
 
 use super::{ChangeContext, Member, Membership};
 
-/// Parameters of the check that depend on flags and the cluster version (docs/compatibility/membership.md).
+/// Parameters of the check that depend on the entry and the cluster version (docs/compatibility/membership.md).
 #[derive(Clone, Copy, Debug)]
 pub struct ConfChangeRules {
     /// The most learners after the change.

@@ -3,6 +3,7 @@
 mod apply;
 mod change;
 mod json;
+mod learner_limit;
 mod source;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,6 +15,7 @@ pub use apply::refusal_text;
 pub(crate) use apply::{replay_attributes, replay_conf_change, replay_recorded_attributes};
 pub use change::{ConfChangeRules, MemberChange};
 pub use json::{Attributes, ChangeContext, RaftAttributes};
+pub use learner_limit::{UndecidedLearner, with_learner_limit};
 pub(crate) use source::MembershipSource;
 
 /// A member. Its serialised form is used in buckets and conf changes.

@@ -4,8 +4,9 @@
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum MembershipSource {
     /// Below cluster version 3.6: the v2 tree of the raft snapshot. The log after the snapshot is replayed into it,
-    /// even if the backend already contains these entries. The buckets are rewritten from it.
-    Tree { index: u64 },
+    /// even if the backend already contains these entries. The buckets are rewritten from it. `stored` is what they
+    /// held at the start.
+    Tree { index: u64, stored: super::Membership },
     /// From 3.6 on: the buckets as of the consistent index. Entries up to it only change the v2 tree. `behind` is the
     /// tree's own membership until it has caught up.
     Buckets { index: u64, behind: Option<super::Membership> },
@@ -15,7 +16,7 @@ impl MembershipSource {
     /// The membership at open contains the conf changes up to this index.
     pub(crate) fn index(&self) -> u64 {
         match self {
-            MembershipSource::Tree { index } | MembershipSource::Buckets { index, .. } => *index,
+            MembershipSource::Tree { index, .. } | MembershipSource::Buckets { index, .. } => *index,
         }
     }
 

@@ -5,6 +5,7 @@
 mod common;
 mod fuzz_decoders;
 mod generate;
+mod local_settings;
 mod readers;
 mod reference;
 mod replay;

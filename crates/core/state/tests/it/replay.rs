@@ -174,7 +174,7 @@ fn txn(rng: &mut StdRng, depth: usize) -> pb::TxnRequest {
     pb::TxnRequest { compare: vec![compare], success: ops(rng), failure: ops(rng) }
 }
 
-fn entry(rng: &mut StdRng, members: &Membership) -> (EntryType, Vec<u8>) {
+pub fn entry(rng: &mut StdRng, members: &Membership) -> (EntryType, Vec<u8>) {
     if rng.random_bool(0.08) {
         return (EntryType::EntryConfChange, conf_change(rng, members).encode_to_vec());
     }

@@ -1,5 +1,6 @@
 //! The transport: a handle for other threads, and the task that executes its commands.
 
+mod admission;
 mod inbox;
 mod peers;
 

@@ -34,6 +34,11 @@ impl TransportContext {
         self.peer(id).filter(|peer| peer.is_member())
     }
 
+    /// The URLs of all peers, remotes included.
+    pub fn all_urls(&self) -> Vec<String> {
+        self.peers().values().flat_map(|peer| peer.urls().to_strings()).collect()
+    }
+
     pub fn status(&self) -> Vec<PeerStatus> {
         let peers = self.peers();
         let members = peers.values().filter(|peer| peer.is_member());

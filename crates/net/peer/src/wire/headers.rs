@@ -34,6 +34,11 @@ pub(crate) fn sender_headers(identity: &Identity) -> HeaderMap {
     headers
 }
 
+/// The cluster, the sender and the receiver of a request for a stream.
+pub fn stream_request_ids(headers: &HeaderMap) -> Option<[u64; 3]> {
+    Some([read_id(headers, CLUSTER_ID)?, read_id(headers, SERVER_FROM)?, read_id(headers, RAFT_TO)?])
+}
+
 /// Encodes an ID.
 pub(crate) fn id(id: u64) -> HeaderValue {
     HeaderValue::from_str(&format!("{id:x}")).unwrap_or_else(|_| HeaderValue::from_static("0"))

@@ -4,6 +4,7 @@ use activity::Activity;
 use doctor::Doctor;
 use member::handle::MemberHandle;
 use node::Role;
+use node::joining::addresses::Identity;
 use proto::errors::ClientError;
 use proto::etcdserverpb::AlarmType;
 use state::Version;
@@ -73,6 +74,16 @@ impl Status for MemberStatus {
 
     fn awaits_authentication(&self) -> bool {
         self.enables_auth && !self.handle.view().auth().is_enabled()
+    }
+
+    fn why_unready(&self) -> Option<(&'static str, String)> {
+        self.upkeep.why_unready()
+    }
+
+    fn identity(&self) -> String {
+        let own = self.handle.shared.identity;
+        let leader = self.handle.shared.published.status.get().leader;
+        serde_json::json!(Identity { cluster_id: own.cluster_id, member_id: own.member_id, leader }).to_string()
     }
 
     fn versions(&self) -> Versions {
@@ -165,6 +176,7 @@ impl MemberStatus {
             gates: Some(shared.settings.gates.clone()),
             prefixes: Some(shared.prefix_metrics()),
             callers: Some(CallerMetrics(if shared.shows_prefixes() { holdings } else { Vec::new() })),
+            autopilot: Some(self.upkeep.scrape()),
             diagnosis: self.doctor.last_facts().map(|facts| DiagnosisScrape {
                 diagnosis: diagnosis::diagnose(&facts),
                 certificates: doctor::certificates_of(&facts, shared.identity.member_id).to_vec(),

@@ -1,8 +1,8 @@
 //! Takes the steps of a member without a log, until it has founded a cluster or was added to one.
 
 use super::survey::{Found, is_denial};
-use super::waiting::Waiting;
-use super::{Join, PAUSE, WaitLog, record};
+use super::waiting::{PeerCalls, Waiting};
+use super::{Join, WaitLog, pause_after, record};
 use crate::clients::http1;
 use crate::serve::{OpenListener, ServeError};
 use client::methods;
@@ -10,9 +10,10 @@ use futures_util::future::join_all;
 use member::archiver::Destination;
 use member::startup::{joining, options};
 use node::boot::ExistingCluster;
-use node::joining::{FirstStart, Founding, Record, Step};
+use node::joining::{FirstStart, Founding, Offer, Record, Step};
 use peer::{Dialing, PeerClient};
 use proto::etcdserverpb::{Member, MemberAddRequest, MemberRemoveRequest};
+use runtime::service_manager;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use telemetry::logging;
@@ -23,6 +24,8 @@ enum Halt {
     /// It has made progress, so the next one follows at once.
     Again,
     Wait(String),
+    /// The cluster has not taken a change.
+    Retry(String),
     Fail(ServeError),
 }
 
@@ -36,7 +39,7 @@ impl From<client::Error> for Halt {
     fn from(error: client::Error) -> Halt {
         match is_denial(&error) {
             true => refuse(format!("only root may change the members: {error}")),
-            false => Halt::Wait(format!("the cluster does not take the change yet: {error}")),
+            false => Halt::Retry(format!("the cluster does not take the change yet: {error}")),
         }
     }
 }
@@ -49,6 +52,7 @@ struct Entry<'a> {
     join: &'a Join,
     record: Record,
     waiting: Arc<Waiting>,
+    calls: Arc<PeerCalls>,
     peers: PeerClient,
     archive: Option<Destination>,
 }
@@ -58,6 +62,7 @@ impl Join {
     pub(crate) fn enter(
         &self,
         listeners: Vec<OpenListener>,
+        peer_listeners: Vec<OpenListener>,
         dialing: &Dialing,
         archive: Option<Destination>,
     ) -> Result<FirstStart, ServeError> {
@@ -79,7 +84,11 @@ impl Join {
             for OpenListener { tls, bound, .. } in listeners {
                 tokio::spawn(http1::accept(bound.listen()?, tls, waiting.clone(), permits.clone(), stop.clone()));
             }
-            Entry { join: self, record, waiting, peers: PeerClient::new(dialing.clone()), archive }.run().await
+            let calls = Arc::new(PeerCalls::new());
+            for OpenListener { tls, bound, .. } in peer_listeners {
+                tokio::spawn(http1::accept(bound.listen()?, tls, calls.clone(), permits.clone(), stop.clone()));
+            }
+            Entry { join: self, record, waiting, calls, peers: PeerClient::new(dialing.clone()), archive }.run().await
         });
         // Drops the listeners, but waits for no lookup that hangs.
         runtime.shutdown_background();
@@ -89,19 +98,31 @@ impl Join {
 
 impl Entry<'_> {
     async fn run(mut self) -> Result<FirstStart, ServeError> {
-        let (mut log, mut turn) = (WaitLog::default(), 0);
+        let mut log = WaitLog::default();
+        let mut turn = 0;
+        let mut failures = 0;
         loop {
-            match self.attempt(turn).await {
-                Ok(start) => return Ok(start),
-                Err(Halt::Fail(error)) => return Err(error),
-                Err(Halt::Again) => {}
-                Err(Halt::Wait(reason)) => {
-                    log.note("waiting to join", &reason);
-                    self.waiting.reason.send_replace(reason);
-                    turn += 1;
-                    tokio::time::sleep(PAUSE).await;
+            // In each turn, since the name may resolve only later.
+            let own_addresses = self.join.own_addresses().await;
+            self.waiting.offer.send_modify(|offer| offer.own_addresses = own_addresses);
+            let reason;
+            (reason, failures) = match self.attempt(turn).await {
+                Ok(start) => {
+                    service_manager::status("");
+                    return Ok(start);
                 }
+                Err(Halt::Fail(error)) => return Err(error),
+                Err(Halt::Again) => continue,
+                Err(Halt::Wait(reason)) => (reason, 0),
+                Err(Halt::Retry(reason)) => (reason, failures + 1),
+            };
+            log.note("waiting to join", &reason);
+            if *self.waiting.reason.borrow() != reason {
+                service_manager::status(&format!("Waiting to join: {reason}"));
             }
+            self.waiting.reason.send_replace(reason);
+            turn += 1;
+            tokio::time::sleep(pause_after(failures)).await;
         }
     }
 
@@ -110,6 +131,9 @@ impl Entry<'_> {
         let founded = self.clusters_at(founders.flat_map(|founder| &founder.peer_urls));
         let (mut found, founded) = tokio::join!(self.join.survey(&self.join.config.upkeep.join_urls, turn), founded);
         found.survey.founded = founded;
+        found.survey.calls = self.calls.recent();
+        found.survey.has_listened = self.calls.has_listened();
+        found.survey.set_aside_ages = record::set_aside_ages(&self.join.config);
         match self.join.joiner.decide(&self.record, &found.survey) {
             Step::Wait(reason) => Err(Halt::Wait(reason)),
             Step::Refuse(cause) => Err(refuse(cause)),
@@ -134,7 +158,8 @@ impl Entry<'_> {
 
     fn save(&self) -> Result<(), ServeError> {
         record::write(&self.join.config, &self.record)?;
-        self.waiting.offer.send_replace(self.join.joiner.offer(&self.record));
+        let own_addresses = self.waiting.offer.borrow().own_addresses.clone();
+        self.waiting.offer.send_replace(Offer { own_addresses, ..self.join.joiner.offer(&self.record) });
         Ok(())
     }
 
@@ -158,7 +183,7 @@ impl Entry<'_> {
     async fn change_members(&mut self, found: &Found, earlier: Option<u64>) -> Result<FirstStart, Halt> {
         let joiner = &self.join.joiner;
         let (cluster_id, view, client) = found.cluster().ok_or_else(|| Halt::Wait("no member answers".to_owned()))?;
-        // This process does not listen there yet.
+        // This process answers there with an error.
         if !self.clusters_at(joiner.peer_urls.iter()).await.is_empty() {
             return Err(refuse(format!("a living member has the peer URL {}", joiner.peer_urls.join(","))));
         }
@@ -177,6 +202,8 @@ impl Entry<'_> {
             client.call(&methods::MEMBER_REMOVE, MemberRemoveRequest { id }).await?;
             let message = "removed the member with this name and these peer URLs, since its data is not here";
             logging::warn(message, &[("removed-member-id", format!("{id:x}").into())]);
+            self.record.removals += 1;
+            self.save()?;
             return Err(Halt::Again);
         }
         let request = MemberAddRequest { peer_urls: joiner.peer_urls.clone(), is_learner: true };

@@ -1,25 +1,30 @@
 //! What `--join` does while the member serves: a learner asks for its vote, and a member that hears from no leader asks
 //! whether it was removed. One whose address seems wrong says so.
 
-use super::{Join, PAUSE, WaitLog};
+use super::{Join, WaitLog, pause_after};
 use client::methods;
 use config::Url;
+use member::driver::Phase;
 use member::handle::MemberHandle;
 use node::Event;
 use node::joining::ClusterView;
 use proto::etcdserverpb::MemberPromoteRequest;
+use std::sync::Arc;
 use telemetry::logging;
+use tokio::sync::watch;
+use upkeep::Upkeep;
 
 /// The question of a removal costs a login, so only every so many turns have it.
 const TURNS_PER_QUESTION: usize = 10;
 
 impl Join {
     /// Ends when the process is asked to.
-    pub(crate) async fn follow_up(self, handle: MemberHandle) {
+    pub(crate) async fn follow_up(self, handle: MemberHandle, upkeep: Arc<Upkeep>, phase: watch::Receiver<Phase>) {
         let turns = async {
             let mut log = WaitLog::default();
+            let mut failures = 0;
             for turn in 1_usize.. {
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(pause_after(failures)).await;
                 let (leader, is_due) =
                     (handle.shared.published.status.get().leader, turn.is_multiple_of(TURNS_PER_QUESTION));
                 // A learner never campaigns, so it keeps the name of a leader that has long forgotten it.
@@ -31,16 +36,21 @@ impl Join {
                 }
                 if !is_current && is_due {
                     self.check_membership(&handle).await;
-                } else if is_current
-                    && !is_voter
-                    && let Err(reason) = self.ask_for_vote(&handle, leader, turn).await
-                {
+                }
+                let asked = if is_current && !is_voter {
+                    self.ask_for_vote(&handle, &upkeep, leader, turn).await
+                } else {
+                    Ok(())
+                };
+                failures = if asked.is_ok() { 0 } else { failures + 1 };
+                if let Err(reason) = asked {
                     log.note("waiting to become a voter", &reason);
                 }
             }
         };
         tokio::select! {
             () = turns => {}
+            () = self.look_for_other_clusters(&handle, &upkeep, phase) => {}
             () = handle.stopped() => {}
         }
     }
@@ -68,10 +78,16 @@ impl Join {
         }
     }
 
-    async fn ask_for_vote(&self, handle: &MemberHandle, leader: u64, turn: usize) -> Result<(), String> {
+    async fn ask_for_vote(
+        &self,
+        handle: &MemberHandle,
+        upkeep: &Upkeep,
+        leader: u64,
+        turn: usize,
+    ) -> Result<(), String> {
         let id = handle.shared.identity.member_id;
-        let (members, stored) = (handle.view().members().to_proto(), upkeep::stored_in(&handle.shared)?);
-        let known = ClusterView { members, stored, dead: Vec::new() };
+        let members = handle.view().members().to_proto();
+        let known = ClusterView { members, stored: upkeep.stored()?, ..ClusterView::default() };
         if !self.joiner.wants_vote(id, &known) {
             return Ok(());
         }

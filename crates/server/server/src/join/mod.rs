@@ -1,10 +1,12 @@
 //! `--join`: the requests and files behind the steps of `node::joining`.
 //!
 //! `entry` runs before a member without a log starts, and `follow_up` while it serves. `survey` asks the addresses, and
-//! `waiting` answers such questions. `record` has the files, and `setup` the leader's jobs in a new cluster.
+//! `waiting` answers such questions. `other_clusters` keeps asking whose addresses they are. `record` has the files, and
+//! `setup` the leader's jobs for the cluster's settings.
 
 mod entry;
 mod follow_up;
+mod other_clusters;
 pub mod record;
 pub(crate) mod setup;
 mod survey;
@@ -21,6 +23,8 @@ use telemetry::logging;
 
 /// The time between two attempts.
 const PAUSE: Duration = Duration::from_millis(500);
+/// After a change that the cluster has refused, it doubles up to this.
+const PAUSE_MAX: Duration = Duration::from_secs(4);
 /// The log repeats an unchanged reason after this time.
 const REPEAT_AFTER: Duration = Duration::from_secs(30);
 
@@ -72,6 +76,11 @@ impl Join {
     fn has_moved(&self, own: &Member) -> bool {
         own.peer_urls.iter().all(|url| !self.joiner.peer_urls.contains(url))
     }
+}
+
+/// The time before the next attempt, after so many changes in a row have failed.
+fn pause_after(failures: u32) -> Duration {
+    PAUSE.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1))).min(PAUSE_MAX)
 }
 
 /// Read for each use, so that the password can change while the member runs.

@@ -10,7 +10,7 @@ use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::{Path, PathBuf};
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 use telemetry::logging;
 
 fn path_of(config: &Config) -> PathBuf {
@@ -77,6 +77,15 @@ pub fn note_removal(config: &Config) -> Result<(), ServeError> {
     let names = (UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()..).map(|secs| format!("{SET_ASIDE}{secs}"));
     let set_aside = names.into_iter().find(|name| !config.data_dir.join(name).exists());
     write(config, &Record { set_aside, ..Record::default() })
+}
+
+/// How long ago each of the folders with the data of a removed member was made, by its name.
+pub(super) fn set_aside_ages(config: &Config) -> Vec<Duration> {
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+    // A directory that does not exist yet has none.
+    let names = fs::read_dir(&config.data_dir).into_iter().flatten().flatten().map(|entry| entry.file_name());
+    let times = names.filter_map(|name| name.to_str()?.strip_prefix(SET_ASIDE)?.parse().ok());
+    times.map(|secs| now.saturating_sub(Duration::from_secs(secs))).collect()
 }
 
 /// The new folder is a data directory itself. It lies within the old one, which may be a mount point.

@@ -1,24 +1,24 @@
 //! The leader's jobs that bring flags into the replicated state. Each can be repeated, and interrupted anywhere.
 
-use autopilot::stored::{self, Stored};
 use grpc::auth::AuthService;
 use member::handle::MemberHandle;
 use member::leader_jobs::LeaderJob;
-use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::*;
 use state::command::Caller;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 use telemetry::logging;
 use telemetry::metrics::Op;
 use tonic::Request;
+use upkeep::Upkeep;
 
 const ROOT: &str = "root";
 
-/// Stores `--cluster-size` and the token, unless the cluster has them.
+/// Stores `--cluster-size` and the token unless the cluster has them, and undoes what a copy or a deletion has done to the
+/// keys of the settings.
 pub struct StoreSettings {
-    pub size: usize,
-    pub token: String,
+    pub upkeep: Arc<Upkeep>,
 }
 
 impl LeaderJob for StoreSettings {
@@ -27,49 +27,34 @@ impl LeaderJob for StoreSettings {
     }
 
     async fn step(&mut self, handle: &MemberHandle) {
-        // The view first, so that the comparison sees any later change.
-        let (view, Ok(known)) = (handle.view(), upkeep::stored_in(&handle.shared)) else { return };
-        let pairs = match known {
-            _ if !view.alarms().all().is_empty() => return,
-            Stored { token: None, .. } => {
-                vec![
-                    (stored::TOKEN, self.token.clone()),
-                    (stored::ID, format!("{:x}", handle.shared.identity.cluster_id)),
-                ]
-            }
-            // The flag of one member must not shrink a cluster that it has joined.
-            Stored { size: None, .. } => {
-                vec![(stored::SIZE, self.size.max(view.members().voters().count()).to_string())]
-            }
-            Stored { .. } => return,
-        };
-        let root = Caller { username: ROOT.into(), auth_revision: view.auth().revision() };
-        let caller = if view.auth().is_enabled() { root } else { Caller::default() };
-        let (key, value) = pairs[0].clone();
-        let is_unchanged = Compare {
-            key: key.into(),
-            result: CompareResult::Less as i32,
-            target: CompareTarget::Mod as i32,
-            target_union: Some(TargetUnion::ModRevision(view.revision() + 1)),
-            ..Compare::default()
-        };
-        drop(view);
-        let put = |(key, value): (&'static [u8], String)| {
-            let put = PutRequest { key: key.into(), value: value.into(), ..PutRequest::default() };
-            RequestOp { request: Some(request_op::Request::RequestPut(put)) }
-        };
-        let txn = TxnRequest {
-            compare: vec![is_unchanged],
-            success: pairs.into_iter().map(put).collect(),
-            failure: Vec::new(),
-        };
-        let key = ("key", String::from_utf8_lossy(key).into_owned().into());
+        if self.upkeep.settings_repair().is_none() {
+            return;
+        }
+        // A new leader may not have applied the newest settings yet, and no comparison sees their deletion.
+        let Some(txn) = handle.read_index().await.ok().and_then(|()| self.upkeep.settings_repair()) else { return };
+        let users = handle.view().auth().clone();
+        let root = Caller { username: ROOT.into(), auth_revision: users.revision() };
+        let caller = if users.is_enabled() { root } else { Caller::default() };
+        let writes = txn.success.clone();
         match handle.propose_as(Op::Txn, caller, |entry: &mut InternalRaftRequest| entry.txn = Some(txn)).await {
-            Ok(_) => logging::info("proposed a setting that the cluster lacked", &[key, ("value", value.into())]),
+            Ok(_) => writes.iter().for_each(log_write),
             Err(error) => {
-                logging::warn("failed to store a setting of the cluster", &[key, ("error", error.to_string().into())])
+                logging::warn("failed to store a setting of the cluster", &[("error", error.to_string().into())])
             }
         }
+    }
+}
+
+fn log_write(op: &RequestOp) {
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned().into();
+    match &op.request {
+        Some(request_op::Request::RequestPut(PutRequest { key, value, .. })) => {
+            logging::info("proposed a setting that the cluster lacked", &[("key", text(key)), ("value", text(value))]);
+        }
+        Some(request_op::Request::RequestDeleteRange(DeleteRangeRequest { key, .. })) => {
+            logging::info("proposed to delete a setting that is not this cluster's own", &[("key", text(key))]);
+        }
+        _ => {}
     }
 }
 

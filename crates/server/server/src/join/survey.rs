@@ -2,7 +2,7 @@
 
 use super::waiting::OFFER_PATH;
 use super::{Join, read_password};
-use autopilot::stored::{self, Stored};
+use autopilot::stored::{self, SettingKeys};
 use client::{Client, Credentials, methods};
 use config::Url;
 use futures_util::future::join_all;
@@ -11,15 +11,29 @@ use proto::errors::ClientError;
 use proto::etcdserverpb::{MemberListRequest, RangeRequest, StatusRequest};
 use proto::quoratepb::AutopilotStatusRequest;
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// One address of a URL.
+pub(super) struct Target {
+    pub address: String,
+    ip: Option<IpAddr>,
+    tls: Option<tls::Settings>,
+}
+
+impl Target {
+    pub fn connector(&self, protocols: &[&[u8]]) -> Result<Option<tls::Connector>, String> {
+        let connector = self.tls.as_ref().map(|tls| tls::Connector::new(tls, protocols));
+        connector.transpose().map_err(|error| error.to_string())
+    }
+}
+
 struct Asked {
     address: String,
-    is_ipv6: bool,
+    ip: Option<IpAddr>,
     answer: Answer,
     client: Option<Client>,
 }
@@ -47,7 +61,7 @@ impl Join {
         let first = turn.checked_rem(asked.len()).unwrap_or(0);
         asked.rotate_left(first);
         let (answers, clients) = asked.into_iter().map(|asked| ((asked.address, asked.answer), asked.client)).unzip();
-        Found { survey: Survey { answers, founded: Vec::new() }, clients }
+        Found { survey: Survey { answers, ..Survey::default() }, clients }
     }
 
     /// For an answer that needs no other member.
@@ -59,40 +73,67 @@ impl Join {
         client.until(Some(Instant::now() + self.config.request_timeout()))
     }
 
-    async fn ask_url(&self, url: &Url) -> Vec<Asked> {
+    /// The IP addresses of this member's own host names.
+    pub(super) async fn own_addresses(&self) -> Vec<IpAddr> {
+        let urls = self.config.advertise_client_urls.iter().chain(&self.config.initial_advertise_peer_urls);
+        let resolved = join_all(urls.map(|url| self.targets(url))).await;
+        let addresses: BTreeSet<IpAddr> =
+            resolved.into_iter().flatten().flatten().filter_map(|target| target.ip).collect();
+        addresses.into_iter().collect()
+    }
+
+    /// All addresses that a URL stands for.
+    pub(super) async fn targets(&self, url: &Url) -> Result<Vec<Target>, String> {
+        let tls = |server_name: &str| {
+            url.is_tls().then(|| tls::Settings { server_name: server_name.to_owned(), ..self.tls.clone() })
+        };
         if url.socket_path().is_some() {
-            return vec![self.ask(url, None).await];
+            return Ok(vec![Target { address: url.to_string(), ip: None, tls: tls("") }]);
         }
         let found = timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host(&url.authority)).await;
-        let addresses: BTreeSet<SocketAddr> = match found.unwrap_or_else(|late| Err(late.into())) {
-            Ok(addresses) => addresses.collect(),
-            Err(error) => {
-                let answer = Answer::Nothing(error.to_string());
-                return vec![Asked { address: url.to_string(), is_ipv6: false, answer, client: None }];
+        let found = found.unwrap_or_else(|late| Err(late.into())).map_err(|error| error.to_string())?;
+        let target = |socket: SocketAddr| Target {
+            address: format!("{}://{socket}", url.scheme),
+            ip: Some(socket.ip()),
+            tls: tls(url.host()),
+        };
+        Ok(found.collect::<BTreeSet<_>>().into_iter().map(target).collect())
+    }
+
+    /// A client that logs in as root if the member asks for that.
+    pub(super) fn client_of(&self, target: &Target) -> Result<Client, String> {
+        let password = self.config.upkeep.root_password_file.as_deref().map(read_password).transpose()?;
+        let config = client::Config {
+            endpoints: vec![target.address.clone()],
+            tls: target.connector(&[b"h2"])?,
+            credentials: password.map(|password| Credentials { user: "root".to_owned(), password }),
+            ..client::Config::default()
+        };
+        Client::new(config).map_err(|error| error.to_string())
+    }
+
+    async fn ask_url(&self, url: &Url) -> Vec<Asked> {
+        let targets = match self.targets(url).await {
+            Ok(targets) => targets,
+            Err(why) => {
+                return vec![Asked { address: url.to_string(), ip: None, answer: Answer::Nothing(why), client: None }];
             }
         };
-        let mut asked = join_all(addresses.into_iter().map(|address| self.ask(url, Some(address)))).await;
-        // Names such as `localhost` have addresses of both families, and members often listen on one.
-        let answering = asked.iter().filter(|asked| !matches!(asked.answer, Answer::Nothing(_)));
-        let families: Vec<bool> = answering.map(|asked| asked.is_ipv6).collect();
-        asked.retain(|asked| families.is_empty() || families.contains(&asked.is_ipv6));
+        let mut asked = join_all(targets.into_iter().map(|target| self.ask(target))).await;
+        let second_addresses: Vec<IpAddr> = asked.iter().filter_map(|one| second_address(one, &asked)).collect();
+        asked.retain(|one| one.ip.is_none_or(|ip| !second_addresses.contains(&ip)));
         asked
     }
 
-    async fn ask(&self, url: &Url, socket: Option<SocketAddr>) -> Asked {
-        let address = socket.map_or_else(|| url.to_string(), |socket| format!("{}://{socket}", url.scheme));
-        let server_name = socket.map_or("", |_| url.host()).to_owned();
-        let tls = url.is_tls().then(|| tls::Settings { server_name, ..self.tls.clone() });
-        let (answer, client) = self.answer_of(&address, tls).await.unwrap_or_else(|why| (Answer::Nothing(why), None));
-        Asked { address, is_ipv6: socket.is_some_and(|socket| socket.is_ipv6()), answer, client }
+    async fn ask(&self, target: Target) -> Asked {
+        let (answer, client) = self.answer_of(&target).await.unwrap_or_else(|why| (Answer::Nothing(why), None));
+        Asked { address: target.address, ip: target.ip, answer, client }
     }
 
-    async fn answer_of(&self, address: &str, tls: Option<tls::Settings>) -> Result<(Answer, Option<Client>), String> {
-        let connector = |protocols: &[&[u8]]| {
-            tls.as_ref().map(|tls| tls::Connector::new(tls, protocols)).transpose().map_err(|error| error.to_string())
-        };
-        let for_http1 = connector(&[])?;
-        let page = timeout(self.answer_timeout(), client::http1::page(address, OFFER_PATH, for_http1.as_ref())).await;
+    async fn answer_of(&self, target: &Target) -> Result<(Answer, Option<Client>), String> {
+        let for_http1 = target.connector(&[])?;
+        let page =
+            timeout(self.answer_timeout(), client::http1::page(&target.address, OFFER_PATH, for_http1.as_ref())).await;
         match page.map_err(|_| "no response; a member serves no clients until it has found a majority")? {
             Ok(page) if page.status().is_success() => {
                 let offer = serde_json::from_slice(page.body()).map_err(|_| "something else than a member answers")?;
@@ -102,14 +143,7 @@ impl Join {
             // A listener that is only for gRPC closes the connection.
             Ok(_) | Err(_) => {}
         }
-        let password = self.config.upkeep.root_password_file.as_deref().map(read_password).transpose()?;
-        let config = client::Config {
-            endpoints: vec![address.to_owned()],
-            tls: connector(&[b"h2"])?,
-            credentials: password.map(|password| Credentials { user: "root".to_owned(), password }),
-            ..client::Config::default()
-        };
-        let client = Client::new(config).map_err(|error| error.to_string())?;
+        let client = self.client_of(target)?;
         match ask_member(&self.timed(&client)).await {
             Ok(answer) => Ok((answer, Some(client))),
             Err(error) if is_denial(&error) => Ok((Answer::Denied(error.to_string()), None)),
@@ -119,31 +153,46 @@ impl Join {
     }
 }
 
+/// A silent address, if it is known to belong to a machine that has answered in the other address family. Members often
+/// listen on one family only. Any other silent address may be a member with data.
+fn second_address(silent: &Asked, all: &[Asked]) -> Option<IpAddr> {
+    let ip = silent.ip.filter(|_| matches!(silent.answer, Answer::Nothing(_)))?;
+    let is_same_machine = |other: &Asked| match (other.ip, &other.answer) {
+        (Some(other_ip), Answer::Empty(offer)) if other_ip.is_ipv6() != ip.is_ipv6() => {
+            offer.own_addresses.contains(&ip) || (ip.is_loopback() && other_ip.is_loopback())
+        }
+        _ => false,
+    };
+    all.iter().any(is_same_machine).then_some(ip)
+}
+
 async fn ask_member(client: &Client) -> Result<Answer, client::Error> {
     let status = client.call(&methods::STATUS, StatusRequest {}).await?;
     let read = match (status.leader, status.is_learner) {
         (0, _) => Err("it has no leader".to_owned()),
         (_, true) => Err("it is a learner".to_owned()),
-        _ => match read_cluster(client).await {
+        _ => match read_cluster(client, status.leader).await {
             Err(error) if is_denial(&error) => return Err(error),
             read => read.unwrap_or_else(|error| Err(error.to_string())),
         },
     };
-    Ok(Answer::Member { cluster_id: status.header.unwrap_or_default().cluster_id, read })
+    let header = status.header.unwrap_or_default();
+    Ok(Answer::Member { cluster_id: header.cluster_id, member_id: header.member_id, read })
 }
 
 /// The range comes first, because it makes the list linearizable also in etcd 3.4.
-async fn read_cluster(client: &Client) -> Result<Result<ClusterView, String>, client::Error> {
+async fn read_cluster(client: &Client, leader: u64) -> Result<Result<ClusterView, String>, client::Error> {
     let range = RangeRequest { key: stored::PREFIX.into(), range_end: stored::PREFIX_END.into(), ..Default::default() };
     let keys = client.call(&methods::RANGE, range).await?;
-    let stored = Stored::read(&keys.kvs, keys.header.unwrap_or_default().cluster_id);
+    let header = keys.header.unwrap_or_default();
+    let resolved = SettingKeys::of_range(header.cluster_id, header.revision, &keys.kvs).resolve(None);
     let members = client.call(&methods::MEMBER_LIST, MemberListRequest { linearizable: true }).await?.members;
     if members.is_empty() || members.iter().any(|member| member.peer_urls.is_empty()) {
         return Ok(Err("it is a proxy, which hides the members".to_owned()));
     }
     // Members of etcd have no such call.
     let status = client.call(&methods::AUTOPILOT_STATUS, AutopilotStatusRequest {}).await.unwrap_or_default();
-    Ok(stored.map(|stored| ClusterView { members, stored, dead: autopilot::dead_members(&status) }))
+    Ok(resolved.map(|resolved| ClusterView::new(members, resolved.stored, leader, &status)))
 }
 
 pub(super) fn is_denial(error: &client::Error) -> bool {

@@ -5,6 +5,7 @@
 //! start, so it must be updated somewhere; a test searches the sources for its name.
 
 mod archive;
+mod autopilot;
 mod callers;
 mod diagnosis;
 mod grpc;
@@ -26,6 +27,7 @@ use std::fmt::Write as _;
 use primitives::{buckets, cells, text};
 
 pub use self::archive::ArchiveScrape;
+pub use self::autopilot::AutopilotScrape;
 pub use callers::CallerMetrics;
 pub use cells::{Counter, Histogram};
 pub use diagnosis::DiagnosisScrape;

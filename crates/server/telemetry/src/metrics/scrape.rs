@@ -30,6 +30,7 @@ macro_rules! gauges {
             /// The statistics of the v2 store.
             pub v2: Option<V2Store>,
             pub archive: Option<super::ArchiveScrape>,
+            pub autopilot: Option<super::AutopilotScrape>,
             pub diagnosis: Option<super::DiagnosisScrape>,
         }
 
@@ -115,6 +116,7 @@ impl Scrape {
         self.callers.iter().for_each(|callers| callers.render(page));
         self.prefixes.iter().for_each(|prefixes| prefixes.render(page));
         self.archive.iter().for_each(|archive| archive.render(page));
+        self.autopilot.iter().for_each(|autopilot| autopilot.render(page));
         self.diagnosis.iter().for_each(|diagnosis| diagnosis.render(page));
         self.v2.iter().for_each(|store| store.render(page));
     }

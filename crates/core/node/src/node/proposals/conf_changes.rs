@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use autopilot::comparison::Standing;
 use prost::Message as _;
 use proto::errors::ClientError;
 use proto::raftpb::{ConfChange, ConfChangeType, EntryType, Message};
@@ -110,6 +111,10 @@ impl Node {
             ConfChangeOrigin::Local(change) if !waits => {
                 match self.validate_conf_change(&change, now.checked_sub(CONNECTED_FOR)) {
                     Ok(()) => self.send_conf_change(change, waiting.since),
+                    Err(error) if self.standing != Standing::Trusted => {
+                        tracing::warn!("refused a change of membership, because the members' lists of members differ");
+                        self.fail(change.id, error);
+                    }
                     Err(error) => {
                         log_refusal(self.id, &change, error);
                         self.fail(change.id, error);
@@ -136,12 +141,23 @@ impl Node {
     fn step_forwarded(&mut self, message: Message, now: Duration) {
         let refusal = conf_changes(&message).find_map(|change| self.validate_conf_change(&change, Some(now)).err());
         match refusal {
-            None => self.core.step_peer(message),
+            None => self.core.step_peer(self.with_learner_limits(message)),
             Some(error) => {
                 let (id, from) = (self.id, message.from);
                 tracing::warn!("{id:x} dropped a change of membership that {from:x} passed on: {}", error.text());
             }
         }
+    }
+
+    fn with_learner_limits(&self, mut message: Message) -> Message {
+        for entry in message.entries.iter_mut().filter(|entry| entry.entry_type == EntryType::EntryConfChange as i32) {
+            let Ok(change) = ConfChange::decode(entry.data.clone()) else { continue };
+            let limited = self.with_learner_limit(change.clone());
+            if limited != change {
+                entry.data = limited.to_entry_data();
+            }
+        }
+        message
     }
 
     fn validate_conf_change(&self, change: &ConfChange, connected_by: Option<Duration>) -> Result<(), ClientError> {
@@ -158,6 +174,7 @@ impl Node {
         match self.stopping {
             Some(_) => Err(ClientError::Stopped),
             None if self.is_queue_full() => Err(ClientError::RequestTooManyRequests),
+            None if self.standing != Standing::Trusted => Err(ClientError::Unhealthy),
             None => rules.check(change),
         }
     }
@@ -167,7 +184,7 @@ impl Node {
     fn send_conf_change(&mut self, change: ConfChange, started: Duration) {
         // keeps the order in the log: earlier proposals come first
         self.propose_batch();
-        match self.core.propose_conf_change(&change) {
+        match self.core.propose_conf_change(&self.with_learner_limit(change.clone())) {
             Ok(()) => self.proposals.change_sent(change.id),
             Err(_) if self.core.leader() == 0 => self.proposals.hold(HeldRequest::Change(change), started),
             Err(_) => {

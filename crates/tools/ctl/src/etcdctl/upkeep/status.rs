@@ -50,7 +50,7 @@ fn as_text(status: &AutopilotStatusResponse) -> String {
     let size = if status.size > 0 { format!("The size is {}", status.size) } else { "No size is set".to_owned() };
     let mut text = format!("The autopilot is {state}. {size}.\n");
     let row = |member: &MemberHealth| {
-        let MemberHealth { id, name, role, state, priority, sync_us } = member.clone();
+        let MemberHealth { id, name, role, state, priority, sync_us, .. } = member.clone();
         let sync = if sync_us > 0 { format!("{:.1?}", Duration::from_micros(sync_us)) } else { "-".to_owned() };
         vec![name, format!("{id:x}"), role, state, priority.to_string(), sync]
     };
@@ -65,7 +65,7 @@ fn as_text(status: &AutopilotStatusResponse) -> String {
 
 fn as_json(status: &AutopilotStatusResponse) -> Value {
     let member = |member: &MemberHealth| {
-        let MemberHealth { id, name, role, state, priority, sync_us } = member;
+        let MemberHealth { id, name, role, state, priority, sync_us, .. } = member;
         let sync_us = Some(sync_us).filter(|micros| **micros > 0);
         json!({"id": format!("{id:x}"), "name": name, "role": role, "state": state, "priority": priority, "sync_us": sync_us})
     };

@@ -1,0 +1,97 @@
+//! What follows if members have different member lists at the same index.
+//!
+//! That must never happen, but members of etcd and of earlier releases cause it if their `--max-learners` differ. Two
+//! lists can have two majorities, and both would take writes in a partition.
+
+use std::collections::BTreeMap;
+
+use proto::etcdserverpb::Member;
+
+use crate::{majority, name_of};
+
+/// What a comparison with another member has shown.
+#[derive(Clone, Debug)]
+pub enum Compared {
+    Equal,
+    /// Its list, at an index at which this member had another one.
+    Differs(Vec<Member>),
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Standing {
+    /// No member is known to differ, or a majority has this member's list.
+    #[default]
+    Trusted,
+    /// Lists differ, and none has a majority. No change of members is proposed.
+    Disputed,
+    /// A majority has another list. This member must not lead.
+    Outvoted,
+}
+
+/// The last result for each member. A silent member keeps it, since a partition is when it matters.
+#[derive(Debug, Default)]
+pub struct Comparison {
+    results: BTreeMap<u64, Compared>,
+    standing: Standing,
+}
+
+/// The members with their roles, which is all that majorities depend on.
+pub fn roles(members: &[Member]) -> BTreeMap<u64, bool> {
+    members.iter().map(|member| (member.id, member.is_learner)).collect()
+}
+
+impl Comparison {
+    pub fn update(
+        &mut self,
+        own_id: u64,
+        own: &[Member],
+        results: impl IntoIterator<Item = (u64, Compared)>,
+    ) -> Standing {
+        self.results.extend(results);
+        self.results.retain(|id, _| own.iter().any(|member| member.id == *id));
+        let shares_own = |id: u64| id == own_id || matches!(self.results.get(&id), Some(Compared::Equal));
+        let is_outvoted = self.differing().any(|(_, list)| {
+            has_majority(list, |id| self.differing().any(|(holder, held)| holder == id && roles(held) == roles(list)))
+        });
+        self.standing = if is_outvoted {
+            Standing::Outvoted
+        } else if self.differing().next().is_none() || has_majority(own, shares_own) {
+            Standing::Trusted
+        } else if self.standing == Standing::Outvoted {
+            // While the majority changes its members, some results are older than others.
+            Standing::Outvoted
+        } else {
+            Standing::Disputed
+        };
+        self.standing
+    }
+
+    /// How the lists differ; `None` if none does.
+    pub fn describe(&self, own: &[Member]) -> Option<String> {
+        let name = |id: u64| own.iter().find(|member| member.id == id).map_or_else(|| format!("{id:x}"), name_of);
+        let others: Vec<String> =
+            self.differing().map(|(id, list)| format!("{} has {}", name(id), text(list))).collect();
+        (!others.is_empty())
+            .then(|| format!("this member has the members {}, but {}", text(own), others.join(", and ")))
+    }
+
+    fn differing(&self) -> impl Iterator<Item = (u64, &[Member])> {
+        self.results.iter().filter_map(|(id, result)| match result {
+            Compared::Equal => None,
+            Compared::Differs(list) => Some((*id, &list[..])),
+        })
+    }
+}
+
+/// Whether a majority of the list's own voters has it.
+fn has_majority(list: &[Member], has_it: impl Fn(u64) -> bool) -> bool {
+    let voters = || list.iter().filter(|member| !member.is_learner);
+    voters().filter(|voter| has_it(voter.id)).count() >= majority(voters().count())
+}
+
+fn text(list: &[Member]) -> String {
+    let with_role = |member: &Member| name_of(member) + if member.is_learner { " (learner)" } else { "" };
+    let mut names: Vec<String> = list.iter().map(with_role).collect();
+    names.sort();
+    format!("[{}]", names.join(", "))
+}

@@ -1,0 +1,148 @@
+//! Finds the settings in effect.
+//!
+//! They are those of this cluster's newest record. A later write to the size or the pause alone counts too, since that is
+//! how earlier releases of `etcdctl autopilot` change them. But a copy or a deletion of a range also touches the record,
+//! the ID or the token, and from that moment on nothing counts until the record has been written again.
+
+use std::cmp::Reverse;
+
+use proto::mvccpb::KeyValue;
+use serde::{Deserialize, Serialize};
+
+use super::{ID, KEYS, PAUSED, RECORDS, SIZE, SIZE_MAX, Stored, TOKEN, is_setting, parse_id, record_key};
+
+/// A put or a deletion.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Change {
+    pub key: Vec<u8>,
+    pub revision: i64,
+    /// `None` for a deletion.
+    pub value: Option<Vec<u8>>,
+}
+
+/// The keys of the settings at one revision.
+#[derive(Clone, Debug)]
+pub struct SettingKeys {
+    pub(super) cluster_id: u64,
+    pub(super) revision: i64,
+    /// In the order of their revisions. The last change of each key is its present state.
+    changes: Vec<Change>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    /// The revision that its writer had read. An old record that is copied back has a lower one than its successors.
+    pub(super) based_on: i64,
+    #[serde(flatten)]
+    pub(super) stored: Stored,
+    /// The revision at which it was written.
+    #[serde(skip)]
+    written_at: i64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Resolved {
+    pub stored: Stored,
+    /// `None` if the cluster has none yet.
+    pub record: Option<Record>,
+}
+
+impl Record {
+    pub(super) fn encode(stored: &Stored, based_on: i64) -> Vec<u8> {
+        let record = Record { based_on, stored: stored.clone(), written_at: 0 };
+        serde_json::to_vec(&record).expect("numbers and strings can always be encoded")
+    }
+
+    pub(super) fn parse(value: &[u8]) -> Result<Record, String> {
+        let is_valid = |record: &Record| record.stored.size.is_none_or(|size| (1..=SIZE_MAX).contains(&size));
+        let record = serde_json::from_slice(value).ok().filter(is_valid);
+        record.ok_or_else(|| "only `etcdctl autopilot` and the leader write this key".to_owned())
+    }
+}
+
+impl SettingKeys {
+    /// `changes` has at least the last put of each key that exists, and as much history as is known.
+    pub fn new(cluster_id: u64, revision: i64, mut changes: Vec<Change>) -> SettingKeys {
+        changes.retain(|change| is_setting(&change.key));
+        changes.sort_by_key(|change| change.revision);
+        // A key without any change may have been deleted at a revision that is compacted.
+        for key in KEYS.map(<[u8]>::to_vec).into_iter().chain([record_key(cluster_id)]) {
+            if changes.iter().all(|change| change.key != key) {
+                changes.push(Change { key, revision, value: None });
+            }
+        }
+        SettingKeys { cluster_id, revision, changes }
+    }
+
+    /// From the response to a range over [`super::PREFIX`].
+    pub fn of_range(cluster_id: u64, revision: i64, pairs: &[KeyValue]) -> SettingKeys {
+        let put = |pair: &KeyValue| Change {
+            key: pair.key.to_vec(),
+            revision: pair.mod_revision,
+            value: Some(pair.value.to_vec()),
+        };
+        SettingKeys::new(cluster_id, revision, pairs.iter().map(put).collect())
+    }
+
+    /// `remembered` is the record of an earlier call. It outlasts a deletion that is compacted at once.
+    pub fn resolve(&self, remembered: Option<&Record>) -> Result<Resolved, String> {
+        let newest = |record: &Record| (record.based_on, Reverse(record.written_at));
+        match self.own_records().chain(remembered.cloned()).max_by_key(newest) {
+            Some(record) => Ok(Resolved { stored: self.after(&record), record: Some(record) }),
+            None => Ok(Resolved { stored: self.without_record()?, record: None }),
+        }
+    }
+
+    fn own_records(&self) -> impl Iterator<Item = Record> {
+        let key = record_key(self.cluster_id);
+        self.changes.iter().filter(move |change| change.key == key).filter_map(|change| {
+            let record = Record::parse(change.value.as_ref()?).ok()?;
+            // Otherwise it comes from a future that a restore has given up.
+            (record.based_on < change.revision).then_some(Record { written_at: change.revision, ..record })
+        })
+    }
+
+    fn after(&self, record: &Record) -> Stored {
+        let later = || self.changes.iter().filter(|change| change.revision > record.written_at);
+        let is_disturbance = |change: &&Change| match &change.key[..] {
+            SIZE | PAUSED => false,
+            ID | TOKEN => change.value.is_some() || record.stored.token.is_some(),
+            _ => true,
+        };
+        let disturbed_at = later().find(is_disturbance).map_or(i64::MAX, |change| change.revision);
+        let mut stored = record.stored.clone();
+        for change in later().filter(|change| change.revision < disturbed_at && !record.stored.has_received_copy) {
+            // Members of etcd let invalid values through. They change nothing, and are overwritten.
+            let _invalid = stored.set(&change.key, change.value.as_deref());
+        }
+        stored.has_received_copy |= later().filter(is_disturbance).any(|change| change.value.is_some());
+        stored
+    }
+
+    /// The settings of a cluster that an earlier release has led, or that was restored from a snapshot.
+    fn without_record(&self) -> Result<Stored, String> {
+        let mut stored = Stored::default();
+        for key in [SIZE, PAUSED] {
+            let invalid = |why| format!("the key {} is invalid: {why}", gotext::quote_bytes(key));
+            stored.set(key, self.value(key)).map_err(invalid)?;
+        }
+        let token = self.value(TOKEN).filter(|_| !self.has_foreign_id());
+        stored.token = token.map(|token| String::from_utf8_lossy(token).trim().to_owned());
+        Ok(stored)
+    }
+
+    pub(super) fn value(&self, key: &[u8]) -> Option<&[u8]> {
+        self.changes.iter().rfind(|change| change.key == key)?.value.as_deref()
+    }
+
+    pub(super) fn has_foreign_id(&self) -> bool {
+        self.value(ID).is_some_and(|id| parse_id(id) != Ok(self.cluster_id))
+    }
+
+    /// The keys of the records of other clusters.
+    pub(super) fn foreign_records(&self) -> impl Iterator<Item = &[u8]> {
+        let own = record_key(self.cluster_id);
+        let keys = self.changes.iter().map(|change| &change.key[..]);
+        keys.filter(move |key| key.starts_with(RECORDS) && *key != own && self.value(key).is_some())
+    }
+}

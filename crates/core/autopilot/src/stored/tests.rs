@@ -1,0 +1,218 @@
+use std::collections::BTreeMap;
+
+use proto::etcdserverpb::TxnRequest;
+use proto::etcdserverpb::request_op::Request;
+
+use super::*;
+
+type Write = (Vec<u8>, Option<Vec<u8>>);
+
+/// The keys of a cluster with their history, and what its leader remembers.
+struct Cluster {
+    id: u64,
+    revision: i64,
+    history: Vec<Change>,
+    remembered: Option<Record>,
+    flags: LeaderFlags,
+    voters: usize,
+}
+
+impl Cluster {
+    fn empty(id: u64, size: usize) -> Cluster {
+        let flags = LeaderFlags { has_autopilot: true, size: Some(size), token: format!("token-{id}") };
+        Cluster { id, revision: 1, history: Vec::new(), remembered: None, flags, voters: size }
+    }
+
+    fn new(id: u64, size: usize) -> Cluster {
+        let mut cluster = Cluster::empty(id, size);
+        cluster.repair();
+        cluster
+    }
+
+    fn write(&mut self, writes: impl IntoIterator<Item = Write>) {
+        self.revision += 1;
+        let present = self.pairs();
+        // As in the store, the deletion of a missing key is no change.
+        let changes = writes.into_iter().filter(|(key, value)| value.is_some() || present.contains_key(key));
+        self.history.extend(changes.map(|(key, value)| Change { key, revision: self.revision, value }));
+    }
+
+    fn put(&mut self, key: &[u8], value: &str) {
+        self.write([(key.to_vec(), Some(value.into()))]);
+    }
+
+    fn commit(&mut self, txn: Option<TxnRequest>) {
+        let write = |request| match request {
+            Request::RequestPut(put) => (put.key.to_vec(), Some(put.value.to_vec())),
+            Request::RequestDeleteRange(delete) => (delete.key.to_vec(), None),
+            other => panic!("{other:?}"),
+        };
+        self.write(txn.into_iter().flat_map(|txn| txn.success).filter_map(|op| op.request).map(write));
+    }
+
+    fn pairs(&self) -> BTreeMap<Vec<u8>, Vec<u8>> {
+        let last: BTreeMap<_, _> =
+            self.history.iter().map(|change| (change.key.clone(), change.value.clone())).collect();
+        last.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
+    }
+
+    fn delete_all(&mut self) {
+        self.write(self.pairs().into_keys().map(|key| (key, None)));
+    }
+
+    fn compact(&mut self) {
+        let last: BTreeMap<_, _> = self.history.drain(..).map(|change| (change.key.clone(), change)).collect();
+        self.history = last.into_values().filter(|change| change.value.is_some()).collect();
+        self.history.sort_by_key(|change| change.revision);
+    }
+
+    fn read(&mut self) -> (SettingKeys, Resolved) {
+        let keys = SettingKeys::new(self.id, self.revision, self.history.clone());
+        let resolved = keys.resolve(self.remembered.as_ref()).unwrap();
+        self.remembered.clone_from(&resolved.record);
+        (keys, resolved)
+    }
+
+    fn stored(&mut self) -> Stored {
+        self.read().1.stored
+    }
+
+    fn size_and_pause(&mut self) -> (Option<usize>, bool) {
+        let stored = self.stored();
+        (stored.size, stored.is_paused)
+    }
+
+    fn repair(&mut self) {
+        let (keys, resolved) = self.read();
+        self.commit(keys.repair(&resolved, &self.flags, self.voters));
+        let (keys, resolved) = self.read();
+        assert_eq!(keys.repair(&resolved, &self.flags, self.voters), None, "one repair must be enough");
+    }
+
+    fn command(&mut self, change: impl Fn(&mut Stored)) {
+        let (keys, resolved) = self.read();
+        let mut stored = resolved.stored.clone();
+        change(&mut stored);
+        self.commit(keys.rewrite(&resolved, &stored));
+        self.read();
+    }
+}
+
+/// Random commands, copies, deletions, compactions and restarts, against what the operator has asked for.
+#[test]
+fn only_commands_change_the_settings() {
+    for seed in 1..300_u64 {
+        let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let mut below = |bound: u64| {
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            (state >> 33) % bound
+        };
+        let mut own = Cluster::new(1, 3);
+        let mut other = Cluster::new(2, 1);
+        let mut wanted = (Some(3), false);
+        let mut export = own.pairs();
+        for step in 0..40 {
+            match below(10) {
+                0 => {
+                    wanted = (Some(3 + below(3) as usize), below(2) == 0);
+                    own.command(|stored| (stored.size, stored.is_paused) = wanted);
+                }
+                1 => {
+                    let (size, is_paused) = (Some(1 + below(7) as usize), below(2) == 0);
+                    other.command(|stored| (stored.size, stored.is_paused) = (size, is_paused));
+                }
+                // etcd's make-mirror puts one key at a time, and the leader may act between any two.
+                2 | 3 => {
+                    for (key, value) in if below(2) == 0 { other.pairs() } else { export.clone() } {
+                        own.write([(key, Some(value))]);
+                        if below(3) == 0 {
+                            own.repair();
+                        }
+                    }
+                }
+                4 => own.delete_all(),
+                5 => own.compact(),
+                6 => export = own.pairs(),
+                7 => {
+                    own.repair();
+                    own.remembered = None;
+                }
+                _ => own.repair(),
+            }
+            assert_eq!(own.size_and_pause(), wanted, "seed {seed}, step {step}");
+            assert_eq!(own.stored().token.as_deref(), Some("token-1"), "seed {seed}, step {step}");
+        }
+        own.repair();
+        let mut pairs = own.pairs();
+        assert!(pairs.remove(&record_key(1)).is_some());
+        let size = wanted.0.unwrap().to_string();
+        let shown =
+            [(ID, "1"), (SIZE, &size), (TOKEN, "token-1")].into_iter().chain(wanted.1.then_some((PAUSED, "true")));
+        assert_eq!(pairs, shown.map(|(key, value)| (key.to_vec(), value.into())).collect(), "seed {seed}");
+    }
+}
+
+#[test]
+fn the_commands_of_earlier_releases_work_until_settings_are_copied_here() {
+    let mut cluster = Cluster::new(1, 3);
+    cluster.put(PAUSED, "true");
+    cluster.put(SIZE, "5");
+    cluster.delete_all();
+    cluster.remembered = None;
+    assert_eq!(cluster.size_and_pause(), (Some(5), true));
+    cluster.repair();
+    cluster.write([(PAUSED.to_vec(), None)]);
+    assert_eq!(cluster.size_and_pause(), (Some(5), false));
+    cluster.put(ID, "2");
+    cluster.repair();
+    cluster.put(SIZE, "1");
+    assert_eq!(cluster.size_and_pause(), (Some(5), false));
+}
+
+#[test]
+fn a_cluster_of_an_earlier_release_keeps_its_settings() {
+    let mut cluster = Cluster::empty(1, 3);
+    for (key, value) in [(SIZE, "1"), (PAUSED, "true"), (ID, "1"), (TOKEN, "old")] {
+        cluster.put(key, value);
+    }
+    cluster.repair();
+    assert_eq!(
+        cluster.stored(),
+        Stored { size: Some(1), is_paused: true, token: Some("old".into()), ..Stored::default() }
+    );
+}
+
+#[test]
+fn a_restored_cluster_has_its_own_token_and_never_fewer_voters() {
+    let mut source = Cluster::new(1, 5);
+    source.command(|stored| stored.resize(1, vec![1, 2, 3, 4, 5]));
+    for (size_flag, voters, size) in [(None, 3, 3), (Some(3), 1, 3), (None, 1, 1)] {
+        let mut restored =
+            Cluster { revision: source.revision, history: source.history.clone(), voters, ..Cluster::empty(2, 1) };
+        restored.flags.size = size_flag;
+        assert_eq!(restored.stored().shrinks_from, []);
+        restored.repair();
+        assert_eq!(restored.stored(), Stored { size: Some(size), token: Some("token-2".into()), ..Stored::default() });
+    }
+}
+
+#[test]
+fn a_confirmation_ends_with_its_purpose_or_with_a_plain_write() {
+    let mut cluster = Cluster::new(1, 3);
+    cluster.command(|stored| stored.resize(2, vec![1, 2, 3]));
+    cluster.repair();
+    assert_eq!(cluster.stored().shrinks_from, [1, 2, 3]);
+    cluster.put(SIZE, "1");
+    assert_eq!(cluster.stored().shrinks_from, []);
+    cluster.command(|stored| stored.resize(2, vec![1, 2, 3]));
+    cluster.voters = 2;
+    cluster.repair();
+    assert_eq!(cluster.stored().shrinks_from, []);
+}
+
+#[test]
+fn a_cluster_without_the_flags_gets_no_keys() {
+    let mut cluster = Cluster { flags: LeaderFlags::default(), ..Cluster::empty(1, 3) };
+    cluster.repair();
+    assert_eq!(cluster.pairs(), BTreeMap::new());
+}

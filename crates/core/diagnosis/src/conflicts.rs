@@ -1,0 +1,71 @@
+//! Member lists that differ, a second cluster behind `--join`, and steps that the autopilot has given up.
+
+use proto::quoratepb::{ConflictFacts, Finding};
+
+use crate::cluster::Cluster;
+use crate::finding::{Parts, critical, shown, warning};
+
+pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
+    let all = || cluster.reporting().filter_map(|facts| Some((facts.id, facts.conflicts.as_ref()?)));
+    let differing = || all().filter(|(_, conflicts)| !conflicts.membership.is_empty());
+    let outvoted = || differing().filter(|(_, conflicts)| conflicts.membership_outvoted);
+    findings.extend(outvoted().map(|(id, conflicts)| wrong_list(cluster, id, conflicts)));
+    // Members of etcd don't compare themselves, so then only the others tell.
+    if let Some((id, conflicts)) = differing().next().filter(|_| outvoted().next().is_none()) {
+        findings.push(different_lists(cluster, id, conflicts));
+    }
+    let seeing_other = all().filter(|(_, conflicts)| !conflicts.other_cluster.is_empty());
+    if let Some((id, conflicts)) = seeing_other.max_by_key(|(_, conflicts)| conflicts.outnumbered) {
+        findings.push(other_cluster(cluster, id, conflicts));
+    }
+    for (id, conflicts) in all() {
+        findings.extend(conflicts.stopped_steps.iter().map(|step| {
+            warning("autopilot-stopped", format!("The autopilot of {} has given up a step", cluster.name(id)))
+                .because(shown(step.as_bytes()))
+                .so("The cluster stays as it is until somebody acts.")
+                .remedy("Remove the cause. Then pause the autopilot for a few seconds, and resume it.")
+                .of(id)
+        }));
+    }
+}
+
+fn evidence(cluster: &Cluster<'_>, id: u64, text: &str) -> String {
+    format!("{} says: {}.", cluster.name(id), shown(text.as_bytes()))
+}
+
+fn wrong_list(cluster: &Cluster<'_>, id: u64, conflicts: &ConflictFacts) -> Finding {
+    let name = cluster.name(id);
+    critical("members-differ", format!("{name} has another list of members than the majority"))
+        .because(evidence(cluster, id, &conflicts.membership))
+        .so("It is not ready and does not lead, since its list could give the cluster a second majority.")
+        .remedy(format!(
+            "Stop {name}, and move its data directory away. Then start it with --join, or replace it with `etcdctl \
+             member replace` at another member."
+        ))
+        .of(id)
+}
+
+fn different_lists(cluster: &Cluster<'_>, id: u64, conflicts: &ConflictFacts) -> Finding {
+    critical("members-differ", "Members have different lists of members")
+        .because(evidence(cluster, id, &conflicts.membership))
+        .so("In a partition, both sides could take writes. Unless a majority has one list, no member can be added or removed.")
+        .remedy(
+            "Start all members. If a majority has one list, replace the other members, one at a time. Otherwise stop all, \
+             and use `etcdutl recover` (docs/recovery.md).",
+        )
+}
+
+fn other_cluster(cluster: &Cluster<'_>, id: u64, conflicts: &ConflictFacts) -> Finding {
+    let consequence = if conflicts.outnumbered {
+        "The other cluster holds more of the addresses, so the members of this one are not ready."
+    } else {
+        "Clients that use these addresses may read and write the data of the other cluster."
+    };
+    critical("two-clusters", "The addresses of --join lead to another cluster")
+        .because(evidence(cluster, id, &conflicts.other_cluster))
+        .so(consequence)
+        .remedy(
+            "If an address is wrong, correct --join or its DNS name. Otherwise decide which data to keep, and save a \
+             snapshot of the other cluster. Then stop all of its members, move their data directories away, and start them.",
+        )
+}

@@ -1,0 +1,72 @@
+//! Publishes conflicts: in the log when they change, in the facts for `doctor`, and in the member's readiness.
+
+use crate::Upkeep;
+use autopilot::comparison::Standing;
+use node::joining::addresses::OtherCluster;
+use std::sync::atomic::Ordering::Relaxed;
+use telemetry::logging;
+
+impl Upkeep {
+    /// Why clients should use other members, with the name of the check.
+    pub fn why_unready(&self) -> Option<(&'static str, String)> {
+        let conflicts = self.conflicts.borrow();
+        if conflicts.membership_outvoted {
+            Some(("membership", format!("{}; `etcdctl doctor` has the remedy", conflicts.membership)))
+        } else if conflicts.outnumbered {
+            Some(("join", format!("{}; `etcdctl doctor` has the remedy", conflicts.other_cluster)))
+        } else if self.awaits_address_check.load(Relaxed) {
+            Some(("join", "the addresses of --join have not been checked yet".to_owned()))
+        } else {
+            None
+        }
+    }
+
+    /// Takes the result of a check of the addresses of `--join`.
+    pub fn note_other_cluster(&self, other: Option<OtherCluster>) {
+        let found = other.map(|other| (other.is_outnumbered, other.evidence)).unwrap_or_default();
+        let mut is_new = false;
+        self.conflicts.send_modify(|conflicts| {
+            is_new = found.0 != conflicts.outnumbered || found.1 != conflicts.other_cluster;
+            (conflicts.outnumbered, conflicts.other_cluster) = found.clone();
+        });
+        self.awaits_address_check.store(false, Relaxed);
+        match found {
+            _ if !is_new => {}
+            (_, evidence) if evidence.is_empty() => logging::info("--join leads to no other cluster any more", &[]),
+            (true, evidence) => report("not ready, because another cluster holds most addresses of --join", evidence),
+            (false, evidence) => report("found another cluster behind --join", evidence),
+        }
+    }
+
+    pub(crate) fn note_membership(&self, standing: Standing, difference: Option<String>) {
+        let difference = difference.unwrap_or_default();
+        let is_outvoted = standing == Standing::Outvoted;
+        let mut is_new = false;
+        self.conflicts.send_modify(|conflicts| {
+            is_new = is_outvoted != conflicts.membership_outvoted || difference != conflicts.membership;
+            conflicts.membership_outvoted = is_outvoted;
+            conflicts.membership.clone_from(&difference);
+        });
+        let message = match standing {
+            _ if !is_new => return,
+            _ if difference.is_empty() => return logging::info("the members' lists of members agree again", &[]),
+            Standing::Trusted => "another member has a wrong list of members",
+            Standing::Disputed => "refusing changes of membership, because no list of members has a majority",
+            Standing::Outvoted => "not ready and not leading, because a majority has another list of members",
+        };
+        report(message, difference);
+    }
+
+    pub(crate) fn note_stopped_steps(&self, steps: &[String]) {
+        let mut known = Vec::new();
+        self.conflicts.send_modify(|conflicts| known = std::mem::replace(&mut conflicts.stopped_steps, steps.to_vec()));
+        // The texts have times in them, so only their number tells that one is new.
+        if steps.len() > known.len() {
+            report("autopilot has stopped a step", steps.join(" "));
+        }
+    }
+}
+
+fn report(message: &str, evidence: String) {
+    logging::error(message, &[("reason", evidence.into()), ("remedy", "Run `etcdctl doctor`.".into())]);
+}
