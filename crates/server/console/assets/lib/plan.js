@@ -26,7 +26,10 @@ export const tooMuch = () =>
     `The console takes at most ${count(KEYS_MAX)} keys and ${size(BYTES_MAX)} at a time. For more, use etcdctl export and import.`,
   );
 
-/** All keys of a range, at the cluster's newest revision. @param {KeyRange} range @param {AbortSignal} signal */
+/** Whether the key belongs to a cluster's own settings, which are never copied. @param {Bytes} key */
+export const isSetting = (key) => /^\/quorate\/cluster\/(size$|token$|id$|paused$|confirmed\/)/.test(key);
+
+/** All keys of a range but the cluster's settings, at the cluster's newest revision. @param {KeyRange} range @param {AbortSignal} signal */
 export async function readAll(range, signal) {
   /** @type {Entry[]} */
   const entries = [];
@@ -41,7 +44,7 @@ export async function readAll(range, signal) {
     if (!page.more) break;
     [key, limit] = [`${entries.at(-1)?.key}\0`, pageBytes < 1 << 20 ? Math.min(PAGE_KEYS, 4 * limit) : limit];
   }
-  return { entries, revision };
+  return { entries: entries.filter(({ key }) => !isSetting(key)), revision };
 }
 
 /** Those of the keys that exist. It needs no right to read others. @param {Bytes[]} keys @param {AbortSignal} signal */

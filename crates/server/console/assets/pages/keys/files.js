@@ -4,7 +4,7 @@ import { escaped, prefixRange } from "../../lib/bytes.js";
 import { readFile, writeYaml } from "../../lib/convert.js";
 import { count, plural } from "../../lib/format.js";
 import { writeKeys } from "../../lib/keyfile.js";
-import { BYTES_MAX, KEYS_MAX, readAll, readEach, tooMuch } from "../../lib/plan.js";
+import { BYTES_MAX, KEYS_MAX, isSetting, readAll, readEach, tooMuch } from "../../lib/plan.js";
 import { etcdctl } from "../../lib/shell.js";
 import { h, update } from "../../ui/dom.js";
 import { download } from "../../ui/download.js";
@@ -78,6 +78,7 @@ export function importKeys(start, context) {
       prunes: prune.checked,
       signal: dialog.signal,
     });
+    for (const key of [...wanted.keys()].filter(isSetting)) wanted.delete(key);
     if (wanted.size > KEYS_MAX) throw tooMuch();
     if (!wanted.size) throw new Error("The file has no keys.");
     if (wanted.has("")) throw new Error("The file has an empty name, which needs a prefix.");

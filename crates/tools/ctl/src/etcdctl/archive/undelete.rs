@@ -82,6 +82,10 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             view.kv().range(&RangeQuery { key, range_end, ..RangeQuery::default() }).map_err(Exit::error)?;
         let (mut job, mut batch, mut bytes) = (Undelete { writes, is_json, ..Undelete::default() }, Vec::new(), 0);
         while let Some(kv) = range.next_kv().map_err(Exit::error)? {
+            // An old pause, or the settings of another cluster, must not come back.
+            if autopilot::stored::is_setting(&kv.key) {
+                continue;
+            }
             if kv.lease != 0 && !flags.get(LEASED) {
                 job.leased += 1;
                 continue;

@@ -5,6 +5,7 @@ use std::io::{self, BufWriter, IsTerminal, Seek, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use autopilot::stored::is_setting;
 use cli::exit::{BROKEN_PIPE, Exit};
 use cli::{Command, Invocation};
 use gotext::quote_bytes;
@@ -32,7 +33,7 @@ pub const COMMAND: Command = Command {
     short: "Writes the keys with a prefix to a file or folder",
     long: "Writes the keys with a prefix to a file, a folder or standard output, all as of one revision.\n\n\
            The prefix itself is left out of the keys. 'import' restores every key and value byte for byte, under any\n\
-           prefix. Leases and history are not exported.",
+           prefix. Leases, history and the cluster's own settings under /quorate/cluster/ are not exported.",
     example: concat!(
         "  @NAME@ export /app/\n",
         "  @NAME@ export /app/ app.json\n",
@@ -121,6 +122,9 @@ async fn export(mut pages: Pages<'_>, output: &mut Output, arguments: &Arguments
     let mut progress = if is_shown { ProgressLine::plain() } else { ProgressLine::default() };
     let (mut keys, mut leased) = (0, 0);
     while let Some(pair) = pages.next().await? {
+        if is_setting(&pair.key) {
+            continue;
+        }
         let key = pair.key.strip_prefix(&arguments.prefix[..]);
         let key = key.ok_or_else(|| Exit::error("the endpoint has sent a key without the prefix"))?;
         output.write(key, &pair.value).map_err(|error| failed(path, error))?;

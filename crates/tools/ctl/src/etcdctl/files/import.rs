@@ -2,6 +2,7 @@
 
 use std::io;
 
+use autopilot::stored::is_setting;
 use cli::exit::Exit;
 use cli::{Command, Invocation, Values};
 use gotext::quote_bytes;
@@ -179,7 +180,7 @@ async fn compare(
     let prunes = pruning.is_some();
     let mut note = async |mut change: Change| {
         if let (Change::Delete(old), Some(gaps)) = (&change, pruning)
-            && old.key.strip_prefix(&arguments.prefix[..]).is_some_and(|key| gaps.hides(key))
+            && (is_setting(&old.key) || old.key.strip_prefix(&arguments.prefix[..]).is_some_and(|key| gaps.hides(key)))
         {
             return Ok(());
         }
@@ -191,6 +192,13 @@ async fn compare(
     };
     while let Some(entry) = entries.next_entry().map_err(|error| arguments.invalid(error))? {
         let key = [&arguments.prefix[..], &entry.key].concat();
+        if is_setting(&key) {
+            cli::errln!(
+                "Warning: {} is left out; `etcdctl autopilot` changes the settings of a cluster.",
+                quote_bytes(&key)
+            );
+            continue;
+        }
         if !prunes {
             pages.skip_to(&key);
         }

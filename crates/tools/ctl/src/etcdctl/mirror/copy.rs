@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use autopilot::stored::is_setting;
 use bytes::Bytes;
 use client::methods;
 use proto::etcdserverpb::RangeRequest;
@@ -40,7 +41,8 @@ impl Mirror {
         let mut batch = Batch::default();
         let mut written = at.clone();
         for pair in pairs {
-            let change = [Change::Put(self.mapping.key(&pair.key), pair.value.clone())];
+            let Some(key) = self.mapping.copied_key(&pair.key) else { continue };
+            let change = [Change::Put(key, pair.value.clone())];
             if !batch.can_add(&change, self.destination.ops_max) {
                 self.destination.write(&mut batch, &written).await?;
             }
@@ -67,7 +69,7 @@ impl Mirror {
         let mut batch = Batch::default();
         loop {
             let (keys, more) = self.destination.keys(first, end.clone(), PAGE_KEYS_MAX).await?;
-            for key in keys.iter().filter(|key| !wanted.contains(*key)) {
+            for key in keys.iter().filter(|key| !wanted.contains(*key) && !is_setting(key)) {
                 let change = [Change::Delete(key.clone())];
                 if !batch.can_add(&change, self.destination.ops_max) {
                     self.destination.write(&mut batch, &at).await?;

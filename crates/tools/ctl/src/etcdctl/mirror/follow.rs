@@ -65,7 +65,7 @@ impl Mirror {
 
     fn change(&self, event: &Event) -> Option<Change> {
         let kv = event.kv.as_ref()?;
-        let key = self.mapping.key(&kv.key);
+        let key = self.mapping.copied_key(&kv.key)?;
         let is_delete = event.event_type == EventType::Delete as i32;
         Some(if is_delete { Change::Delete(key) } else { Change::Put(key, kv.value.clone()) })
     }

@@ -1,5 +1,6 @@
 //! Maps keys of the source to keys of the destination.
 
+use autopilot::stored::is_setting;
 use bytes::Bytes;
 
 use crate::etcdctl::key_range::{ZERO_KEY, prefix_range};
@@ -31,6 +32,11 @@ impl Mapping {
     pub fn key(&self, key: &[u8]) -> Bytes {
         let rest = key.strip_prefix(&self.from[..]).unwrap_or(key);
         [&self.to[..], rest].concat().into()
+    }
+
+    /// Like [`Mapping::key`]; `None` if that is a setting of the destination cluster, which a mirror must not change.
+    pub fn copied_key(&self, key: &[u8]) -> Option<Bytes> {
+        Some(self.key(key)).filter(|key| !is_setting(key))
     }
 
     /// The destination range of the source keys from `from` up to, but not including, `to`, or up to the end.

@@ -1,16 +1,21 @@
 //! `autopilot pause`, `resume` and `set-size`, which write the keys under `/quorate/cluster/`.
 
 use std::collections::BTreeSet;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use autopilot::{name_of, rank, stored};
+use autopilot::stored::{self, Resolved, SettingKeys, Stored};
+use autopilot::{name_of, rank};
 use cli::exit::Exit;
 use cli::{Command, Invocation, print};
 use client::{Client, methods};
-use proto::etcdserverpb::{DeleteRangeRequest, Member, PutRequest, RangeRequest};
+use proto::errors::ClientError;
+use proto::etcdserverpb::{DeleteRangeRequest, Member, RangeRequest};
+use proto::quoratepb::{AutopilotStatusRequest, AutopilotStatusResponse};
 
 use super::members::{Cluster, Halt, WAIT, persist};
 use crate::etcdctl::context::{self, Context};
+
+const REWRITE_WAIT: Duration = Duration::from_millis(100);
 
 cli::flags! {
     SIZE_FLAGS:
@@ -41,32 +46,43 @@ pub const SET_SIZE: Command = Command {
     ..Command::DEFAULT
 };
 
-fn put(key: &'static [u8], value: impl ToString) -> PutRequest {
-    PutRequest { key: key.into(), value: value.to_string().into(), ..PutRequest::default() }
-}
-
 fn pause(invocation: &Invocation) -> Result<(), Exit> {
     if !invocation.args.is_empty() {
         return Err(Exit::bad_args("autopilot pause accepts no arguments"));
     }
     context::run_with_login(invocation, async |ctx| {
         ctx.refuse_namespace(stored::PREFIX).await?;
-        ctx.timed_client().call(&methods::PUT, put(stored::PAUSED, true)).await?;
+        change_settings(&ctx.timed_client(), |stored| stored.is_paused = true).await?;
         print("Paused\n")
     })
 }
 
-/// A deletion, because that works on a full database too.
 fn resume(invocation: &Invocation) -> Result<(), Exit> {
     if !invocation.args.is_empty() {
         return Err(Exit::bad_args("autopilot resume accepts no arguments"));
     }
     context::run_with_login(invocation, async |ctx| {
         ctx.refuse_namespace(stored::PREFIX).await?;
-        let request = DeleteRangeRequest { key: stored::PAUSED.into(), ..DeleteRangeRequest::default() };
-        ctx.timed_client().call(&methods::DELETE_RANGE, request).await?;
+        let client = ctx.timed_client();
+        match change_settings(&client, |stored| stored.is_paused = false).await {
+            Err(error) if error.known() == Some(ClientError::NoSpace) => {
+                if !resume_by_deletion(&client).await? {
+                    return Err(error.into());
+                }
+            }
+            changed => changed?,
+        }
         print("Resumed\n")
     })
+}
+
+/// A full database still takes a deletion. Returns whether that has ended the pause; after a copy it does not.
+async fn resume_by_deletion(client: &Client) -> Result<bool, client::Error> {
+    let request = DeleteRangeRequest { key: stored::PAUSED.into(), ..DeleteRangeRequest::default() };
+    client.call(&methods::DELETE_RANGE, request).await?;
+    // The leader may apply the deletion a moment after the member that has answered.
+    tokio::time::sleep(REWRITE_WAIT).await;
+    Ok(!leader_status(client).await.paused)
 }
 
 fn set_size(invocation: &Invocation) -> Result<(), Exit> {
@@ -82,9 +98,14 @@ fn set_size(invocation: &Invocation) -> Result<(), Exit> {
     context::run(invocation, async |ctx| {
         if names.is_empty() {
             ctx.refuse_namespace(stored::PREFIX).await?;
-            store_size(&ctx.timed_client(), size).await?;
-            let members = Cluster::new(ctx)?.members().await.unwrap_or_default();
-            if members.iter().filter(|member| !member.is_learner).count() > size {
+            let members = match Cluster::new(ctx)?.members().await {
+                // A proxy hides them. The size is stored all the same, but allows no removal.
+                Err(client::Error::BadEndpoint(_)) => Vec::new(),
+                members => members?,
+            };
+            let voters: Vec<u64> = members.iter().filter(|member| !member.is_learner).map(|member| member.id).collect();
+            change_settings(&ctx.timed_client(), |stored| stored.resize(size, voters.clone())).await?;
+            if voters.len() > size {
                 cli::errln!("There are more voters. Only --keep, or a leader with --autopilot, removes them.");
             }
         } else {
@@ -94,15 +115,49 @@ fn set_size(invocation: &Invocation) -> Result<(), Exit> {
     })
 }
 
-/// Writes only a change, so that a repetition works on a full database too.
-async fn store_size(client: &Client, size: usize) -> Result<(), client::Error> {
-    let wanted = put(stored::SIZE, size);
-    let found =
-        client.call(&methods::RANGE, RangeRequest { key: wanted.key.clone(), ..RangeRequest::default() }).await?;
-    if found.kvs.iter().all(|pair| pair.value != wanted.value) {
-        client.call(&methods::PUT, wanted).await?;
+/// Members of etcd, and those under a leader that runs etcd, have none. Then nobody rewrites the keys.
+async fn leader_status(client: &Client) -> AutopilotStatusResponse {
+    client.call(&methods::AUTOPILOT_STATUS, AutopilotStatusRequest {}).await.unwrap_or_default()
+}
+
+/// The keys, and the settings that they show. It waits while the leader has to undo a copy or a deletion.
+async fn read_settings(client: &Client) -> Result<(SettingKeys, Result<Resolved, String>), client::Error> {
+    loop {
+        let range =
+            RangeRequest { key: stored::PREFIX.into(), range_end: stored::PREFIX_END.into(), ..Default::default() };
+        let found = client.call(&methods::RANGE, range).await?;
+        // If it has rewritten them since the range, the transaction fails.
+        let status = leader_status(client).await;
+        if !status.rewrites_settings {
+            let header = found.header.unwrap_or_default();
+            let keys = SettingKeys::of_range(header.cluster_id, header.revision, &found.kvs);
+            let resolved = keys.resolve(None).map(|mut resolved| {
+                // A leader can't restore deleted keys in a full database.
+                resolved.stored.is_paused |= status.paused && resolved.record.is_none();
+                resolved
+            });
+            return Ok((keys, resolved));
+        }
+        tokio::time::sleep(REWRITE_WAIT).await;
     }
-    Ok(())
+}
+
+/// Writes the keys together with the record that binds them to this cluster. It writes only a change, so that a
+/// repetition works on a full database too. The client's deadline ends the attempts.
+async fn change_settings(client: &Client, change: impl Fn(&mut Stored)) -> Result<(), client::Error> {
+    loop {
+        let (keys, resolved) = read_settings(client).await?;
+        // An invalid value is overwritten.
+        let is_valid = resolved.is_ok();
+        let resolved = resolved.unwrap_or_default();
+        let mut stored = resolved.stored.clone();
+        change(&mut stored);
+        let is_in_effect = is_valid && stored == resolved.stored;
+        let Some(txn) = keys.rewrite(&resolved, &stored).filter(|_| !is_in_effect) else { return Ok(()) };
+        if client.call(&methods::TXN, txn).await?.succeeded {
+            return Ok(());
+        }
+    }
 }
 
 async fn keep_only(ctx: &Context, size: usize, names: &BTreeSet<&str>, deadline: Instant) -> Result<(), Exit> {
@@ -124,7 +179,9 @@ async fn keep_only(ctx: &Context, size: usize, names: &BTreeSet<&str>, deadline:
             )));
         }
         // First, or a removed member would find its place free.
-        store_size(&cluster.timed(), size).await?;
+        // It allows the autopilot no removal, since that would not know which members are to stay.
+        let resize = |stored: &mut Stored| stored.resize(size, Vec::new());
+        change_settings(&cluster.timed(), resize).await?;
         // A learner without a name may be one of those that are still to come.
         Ok(leaving.into_iter().filter(|member| !member.name.is_empty() || voters.len() >= size).collect::<Vec<_>>())
     })
