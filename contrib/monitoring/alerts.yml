@@ -200,6 +200,46 @@ groups:
           summary: The diagnosis has a warning.
           description: 'Members of {{ $labels.job }} have up to {{ $value }} such findings; etcdctl doctor prints them with their remedies.'
 
+      - alert: quorateMemberListsDiffer
+        expr: quorate_membership_differs{job=~".*etcd.*"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Members have different lists of members.
+          description: '{{ $labels.instance }} of {{ $labels.job }} and another member disagree on who the members are.'
+
+      - alert: quorateTwoClusters
+        expr: quorate_join_other_cluster{job=~".*etcd.*"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Two clusters share one set of addresses.
+          description: 'The addresses in --join of {{ $labels.instance }} of {{ $labels.job }} lead to another cluster.'
+
+      - alert: quorateAutopilotStopped
+        expr: quorate_autopilot_stopped_steps{job=~".*etcd.*"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The autopilot has given up a step.
+          description: '{{ $labels.instance }} of {{ $labels.job }} has repeated a step without success.'
+
+      - alert: quorateAutopilotPaused
+        expr: min without (instance) (quorate_autopilot_paused{job=~".*etcd.*"}) == 1
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: The autopilot has been paused for a day.
+          description: 'Lost members of {{ $labels.job }} are not replaced.'
+
+      - alert: quorateVotersDifferFromSize
+        expr: quorate_autopilot_voters{job=~".*etcd.*"} != (quorate_autopilot_size > 0)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster does not have the wanted number of voters.
+          description: '{{ $labels.instance }} of {{ $labels.job }} knows {{ $value }} voters, and the size is another number.'
+
       - alert: quorateArchiveBehind
         expr: max without (instance) (quorate_archive_lag_seconds{job=~".*etcd.*"}) > 60
         for: 2m
