@@ -1,0 +1,169 @@
+"""Scenarios that check what members say and do in a conflict, beyond the outcomes that the operator test checks."""
+
+import json
+import socket
+import subprocess
+from functools import partial
+
+from cluster import Cluster, expect, fetch
+from harness import Failed, eventually
+from scenarios import AUTOPILOT, scenario
+
+
+def listed(c: Cluster, member: int) -> list[str]:
+    """The peer URLs in the list of one member."""
+    members = json.loads(c.ctl("member", "list", "-w", "json", at=[member]))["members"]
+    return sorted(each["peerURLs"][0] for each in members)
+
+
+def add_learner(c: Cluster, learner: int, through: int) -> bool:
+    """Whether the limit of learners has admitted it. Other refusals pass."""
+
+    def attempt() -> str:
+        words = c.command("member", "add", f"m{learner}", "--learner", f"--peer-urls={c.peer_url(learner)}", at=[through])
+        done = subprocess.run(words, capture_output=True, text=True, env={}, check=False)
+        return "added" if done.returncode == 0 else "refused" if "too many learner" in done.stderr else ""
+
+    return eventually("an answer", attempt) == "added"
+
+
+def page(c: Cluster, member: int, path: str) -> str:
+    return fetch(f"{c.urls(member)}/{path}")[1]
+
+
+def await_page(c: Cluster, member: int, path: str, words: str) -> None:
+    eventually(f"/{path} of m{member} has {words!r}", lambda: words in page(c, member, path), tolerated=(OSError,))
+
+
+def findings(c: Cluster, member: int) -> list[str]:
+    done = subprocess.run(c.command("doctor", "-w", "json", at=[member]), capture_output=True, text=True, env={}, check=False)
+    return [finding["kind"] for finding in json.loads(done.stdout)["findings"]]
+
+
+@scenario
+def a_wrong_list_of_members_does_not_lead(c: Cluster) -> None:
+    """Members of etcd with different limits make the lists differ. Then Quorate takes over their directories."""
+    everybody = [1, 2, 3]
+    for member in everybody:
+        c.launch(member, f"--max-learners={2 if member == 1 else 1}", among=everybody, release="3.7")
+    await_page(c, 1, "version", '"storage":"3.7.0"')
+    expect([add_learner(c, learner, through=2) for learner in (4, 5)], [True, False])
+    eventually("m1 has a member more", lambda: len(listed(c, 1)) == len(listed(c, 2)) + 1)
+    for member in (2, 3, 1):
+        c.servers[member].stop()
+        c.launch(member, "--leader-priority=9" if member == 1 else "--leader-priority=1", among=everybody).ready()
+    await_page(c, 1, "readyz", "[-]membership failed")
+    await_page(c, 2, "metrics", "quorate_membership_differs 1")
+    expect([fetch(f"{c.urls(member)}/health")[0] for member in everybody], [503, 200, 200])
+    eventually("doctor names it", lambda: "members-differ" in findings(c, 2))
+    # m1 now has the newest log of a majority, and the only one that could be elected without it is m2.
+    c.kill(3)
+    eventually("a put", lambda: c.ctl("put", "k", "v", at=[2]), tolerated=(Failed,))
+    expect(c.leader(), "m2")
+    c.servers[3].start()
+    c.wipe(1)
+    c.ctl("member", "remove", f"{c.members()['()']:x}", at=[2])
+    c.join(1)
+    c.await_members("m1 m2 m3")
+    await_page(c, 1, "readyz", "ok")
+    await_page(c, 2, "metrics", "quorate_membership_differs 0")
+
+
+def follows_etcd(c: Cluster, etcd_max: int, own_max: int) -> None:
+    """The log has a second learner that is gone again, and one that stays, or that was refused twice."""
+    c.launch(1, f"--max-learners={etcd_max}", among=[1], release="3.7").ready()
+    await_page(c, 1, "version", '"etcdcluster":"3.7.0"')
+    is_admitted = etcd_max > 1
+    expect([add_learner(c, learner, through=1) for learner in (4, 5)], [True, is_admitted])
+    for learner in json.loads(c.ctl("member", "list", "-w", "json"))["members"]:
+        if learner.get("isLearner"):
+            c.ctl("member", "remove", f"{learner['ID']:x}")
+    c.join(2, f"--max-learners={own_max}").await_line(f'decided whether a learner is admitted.*"admitted":{json.dumps(is_admitted)}')
+    c.await_members("m1 m2")
+    for leader in ("m1", "m2"):
+        eventually(f"{leader} leads", partial(c.ctl, "move-leader", f"{c.members()[leader]:x}"), tolerated=(Failed,))
+        expect([add_learner(c, learner, through=2) for learner in (6, 7)], [True, is_admitted])
+        expect(listed(c, 2), listed(c, 1))
+        for learner in json.loads(c.ctl("member", "list", "-w", "json", at=[2]))["members"]:
+            if learner.get("isLearner"):
+                c.ctl("member", "remove", f"{learner['ID']:x}", at=[2])
+
+
+@scenario
+def a_lower_limit_follows_etcd(c: Cluster) -> None:
+    follows_etcd(c, etcd_max=2, own_max=1)
+
+
+@scenario
+def a_higher_limit_follows_etcd(c: Cluster) -> None:
+    follows_etcd(c, etcd_max=1, own_max=2)
+    expect(add_learner(c, 8, through=2), True)
+    c.join(3, "--max-learners=2").await_line("the --max-learners of a member is unknown")
+
+
+@scenario
+def settings_outlast_copies_and_deletions(c: Cluster) -> None:
+    def settings() -> dict[str, str]:
+        lines = c.ctl("get", "--prefix", "/quorate/cluster/", at=[1]).splitlines()
+        return {key: value for key, value in zip(lines[::2], lines[1::2]) if "/confirmed/" not in key}
+
+    c.found(*AUTOPILOT)
+    c.launch(6, f"--join={c.urls(6)}", "--cluster-size=1", "--initial-cluster-token=other").ready()
+    eventually("the other size", lambda: c.ctl("get", "/quorate/cluster/size", at=[6]))
+    c.ctl("put", "/zone", "copied", at=[6])
+    c.ctl("autopilot", "set-size", "5", at=[1])
+    c.ctl("autopilot", "pause", at=[1])
+    before = settings()
+    expect("quorate" in c.ctl("export", "", at=[1]), False)
+    (c.folder / "all.yaml").write_text("/quorate/cluster/size: 1\n/a: b\n")
+    expect("1 to add, 0 to change, 0 to delete" in c.ctl("import", "", f"{c.folder}/all.yaml", "--prune", "--force", at=[1]), True)
+    for folder in (c.ours, c.references["3.7"]):
+        c.ctl("del", "/zone", at=[1])
+        written = c.ctl("get", "--prefix", "/quorate/", "-w", "fields", at=[1]).count('"Version" : 1\n')
+        with subprocess.Popen([folder / "etcdctl", f"--endpoints={c.urls(6)}", "make-mirror", c.urls(1)], stdout=subprocess.DEVNULL) as mirror:
+            try:
+                eventually("the last key is mirrored", lambda: c.ctl("get", "/zone", at=[1]))
+            finally:
+                mirror.kill()
+        if folder == c.ours:
+            expect(c.ctl("get", "--prefix", "/quorate/", "-w", "fields", at=[1]).count('"Version" : 1\n'), written)
+        expect("is paused. The size is 5" in c.ctl("autopilot", "status", at=[1]), True)
+        eventually("the keys show the settings", lambda: settings() == before)
+    revision = json.loads(c.ctl("del", "--prefix", "/", "-w", "json", at=[1]))["header"]["revision"]
+    c.ctl("compaction", "--physical", str(revision), at=[1])
+    expect("is paused. The size is 5" in c.ctl("autopilot", "status", at=[1]), True)
+    eventually("the keys are back", lambda: settings() == before)
+    c.ctl("autopilot", "resume", at=[1])
+    for series in ("enabled 1", "paused 0", "size 5", "voters 3"):
+        await_page(c, 2, "metrics", f"quorate_autopilot_{series}")
+
+
+@scenario
+def a_member_that_is_called_founds_nothing_and_tells_systemd(c: Cluster) -> None:
+    c.found()
+    c.wipe(3)
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notify:
+        notify.bind(f"\0quorate-notify-{c.number}")
+        notify.settimeout(120)
+        c.launch(3, f"--join={c.urls(3)}", "--cluster-size=1", NOTIFY_SOCKET=f"@quorate-notify-{c.number}")
+        while not notify.recv(4096).startswith(b"STATUS=Waiting to join: members of the cluster"):
+            pass
+    expect((c.folder / "m3/member").exists(), False)
+
+
+@scenario
+def the_smaller_of_two_clusters_is_not_ready(c: Cluster) -> None:
+    c.found()
+    c.wipe(3)
+    c.ctl("member", "remove", f"{c.members()['m3']:x}")
+    c.launch(3, among=[3]).ready().stop()
+    c.join(3).ready()
+    expect(fetch(f"{c.urls(3)}/readyz")[0], 503)
+    await_page(c, 3, "readyz", "[-]join failed: --join leads to another cluster")
+    await_page(c, 1, "metrics", "quorate_join_other_cluster 1")
+    expect([fetch(f"{c.urls(member)}/readyz")[0] for member in (1, 2, 3)], [200, 200, 503])
+    expect(["two-clusters" in findings(c, member) for member in (1, 3)], [True, True])
+    c.wipe(3)
+    c.servers[3].start()
+    await_page(c, 1, "metrics", "quorate_join_other_cluster 0")
+    c.await_members("m1 m2 m3")
