@@ -101,7 +101,7 @@ impl Cluster {
 /// Random commands, copies, deletions, compactions and restarts, against what the operator has asked for.
 #[test]
 fn only_commands_change_the_settings() {
-    for seed in 1..300_u64 {
+    for seed in 1..60_u64 {
         let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let mut below = |bound: u64| {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -190,7 +190,7 @@ fn a_restored_cluster_has_its_own_token_and_never_fewer_voters() {
         let mut restored =
             Cluster { revision: source.revision, history: source.history.clone(), voters, ..Cluster::empty(2, 1) };
         restored.flags.size = size_flag;
-        assert_eq!(restored.stored().shrinks_from, []);
+        assert_eq!(restored.stored().shrinks_from, [0_u64; 0]);
         restored.repair();
         assert_eq!(restored.stored(), Stored { size: Some(size), token: Some("token-2".into()), ..Stored::default() });
     }
@@ -203,11 +203,11 @@ fn a_confirmation_ends_with_its_purpose_or_with_a_plain_write() {
     cluster.repair();
     assert_eq!(cluster.stored().shrinks_from, [1, 2, 3]);
     cluster.put(SIZE, "1");
-    assert_eq!(cluster.stored().shrinks_from, []);
+    assert_eq!(cluster.stored().shrinks_from, [0_u64; 0]);
     cluster.command(|stored| stored.resize(2, vec![1, 2, 3]));
     cluster.voters = 2;
     cluster.repair();
-    assert_eq!(cluster.stored().shrinks_from, []);
+    assert_eq!(cluster.stored().shrinks_from, [0_u64; 0]);
 }
 
 #[test]

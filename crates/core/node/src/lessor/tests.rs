@@ -119,3 +119,12 @@ fn a_checkpoint_of_others_is_cleared_even_where_none_are_made() {
     assert_eq!(lessor.renew(1, at(1)), Ok(Renewed { ttl_secs: 1000, clear_checkpoint: true }));
     assert_eq!(lessor.time_left(1, at(1)).unwrap().left_secs, 1000);
 }
+
+#[test]
+fn a_lease_lasts_at_least_as_long_as_this_leader_s_minimum() {
+    let mut lessor = Lessor::new(None).with_ttl_min(7);
+    lessor.promote(at(0), at(0));
+    lessor.apply(granted(1, 2), at(0));
+    assert!(lessor.expired(at(6), 0).is_empty());
+    assert_eq!(lessor.expired(at(7), 0), [1]);
+}

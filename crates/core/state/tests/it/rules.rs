@@ -1,12 +1,8 @@
 //! Rules that docs/compatibility refers to.
 
-use crate::common;
 use crate::common::Machine;
-use prost::Message;
 use proto::errors::ClientError;
 use proto::etcdserverpb::{self as pb, AlarmType, request_op::Request};
-use proto::raftpb::{ConfChange, ConfChangeType, Entry, EntryType};
-use state::members::{ChangeContext, Member};
 use state::{ApplyError, ApplyResponse, Effect, ResponseMode, Version};
 
 fn as_user(name: &str, request: pb::InternalRaftRequest) -> pb::InternalRaftRequest {

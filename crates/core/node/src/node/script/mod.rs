@@ -10,6 +10,7 @@ mod text;
 
 use std::fmt::Write as _;
 
+use autopilot::comparison::Standing;
 use bytes::Bytes;
 use proto::etcdserverpb::{InternalRaftRequest, Member, V2Request};
 use proto::raftpb::{ConfChange, ConfChangeType, EntryType, HardState, MessageType, Snapshot, SnapshotMetadata};
@@ -89,7 +90,9 @@ impl ScriptRunner {
             seed: 7,
         };
         let now = Now { monotonic: Duration::ZERO, unix_millis: 0 };
-        let node = Node::new(start, now).expect("a sound start");
+        let mut node = Node::new(start, now).expect("a sound start");
+        // Leases of one second keep the scripts short.
+        node.lessor = Lessor::new(None);
         Self { node, now: Duration::ZERO, batches: VecDeque::new(), commit, to_apply: VecDeque::new(), applied }
     }
 
@@ -166,6 +169,14 @@ impl ScriptRunner {
                     Some(VersionReport { member, server: arg.values.first().map(|text| version(text)) })
                 });
                 self.handle(Event::Versions(reports.collect()));
+            }
+            "compared" => {
+                let standing = match case.value("list") {
+                    Some("outvoted") => Standing::Outvoted,
+                    Some("disputed") => Standing::Disputed,
+                    _ => Standing::Trusted,
+                };
+                self.handle(Event::Compared { standing, reads_learner_limit: Vec::new() });
             }
             "corrupt" => self.handle(Event::RaiseCorrupt { member: case.parsed("member").unwrap_or(0) }),
             "told-removed" => self.handle(Event::RemovedFromCluster),
