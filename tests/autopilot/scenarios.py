@@ -169,6 +169,7 @@ def nothing_is_founded_beside_a_survivor_or_over_an_archive(c: Cluster) -> None:
     for member in (2, 3):
         c.servers[member].start()
     c.servers[2].await_line("no majority of the cluster answers.*etcdutl recover")
+    c.servers[1].await_line("this member has no leader.*etcdutl recover")
     expect([fetch(f"{c.urls(2)}/{path}")[0] for path in ("livez", "readyz")], [200, 503])
     c.wipe(1)
     c.servers[1].start()

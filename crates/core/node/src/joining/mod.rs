@@ -369,6 +369,9 @@ fn why_not_rejoin(set_aside_ages: &[Duration]) -> Option<String> {
     }
 }
 
+/// What a member with data says if no address leads to a majority.
+pub const NO_MAJORITY: &str =
+    "no majority of the cluster answers; start the other voters, or if they are lost for good, use `etcdutl recover`";
 const RECOVER: &str = "if a cluster has lost its majority for good, use `etcdutl recover`";
 
 impl Survey {

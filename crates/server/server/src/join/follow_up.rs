@@ -7,7 +7,7 @@ use config::Url;
 use member::driver::Phase;
 use member::handle::MemberHandle;
 use node::Event;
-use node::joining::ClusterView;
+use node::joining::{ClusterView, NO_MAJORITY};
 use proto::etcdserverpb::MemberPromoteRequest;
 use std::sync::Arc;
 use telemetry::logging;
@@ -35,7 +35,7 @@ impl Join {
                     log.note("the other members may not reach this one", &reason);
                 }
                 if !is_current && is_due {
-                    self.check_membership(&handle).await;
+                    self.check_membership(&handle, &mut log).await;
                 }
                 let asked = if is_current && !is_voter {
                     self.ask_for_vote(&handle, &upkeep, leader, turn).await
@@ -70,9 +70,11 @@ impl Join {
     }
 
     /// Peers tell a removed member too, but its log may name none of the present ones.
-    async fn check_membership(&self, handle: &MemberHandle) {
+    async fn check_membership(&self, handle: &MemberHandle, log: &mut WaitLog) {
         let (own, found) = (handle.shared.identity, self.survey(&self.config.upkeep.join_urls, 0).await);
-        let Some((cluster_id, view, _)) = found.cluster() else { return };
+        let Some((cluster_id, view, _)) = found.cluster() else {
+            return log.note("this member has no leader", NO_MAJORITY);
+        };
         if cluster_id == own.cluster_id && view.members.iter().all(|member| member.id != own.member_id) {
             handle.shared.notify(Event::RemovedFromCluster);
         }
