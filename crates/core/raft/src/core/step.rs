@@ -84,7 +84,14 @@ impl<S: Storage> Raft<S> {
                     // a pre-vote is only a question and does not change the term
                     return true;
                 }
+                // Only a granted vote restarts the wait for a leader. Otherwise a member with a stale log and a
+                // shorter timeout could keep all others from campaigning for ever, as it can in etcd.
+                let waited =
+                    (!self.role.is_leader()).then_some((self.election_elapsed, self.randomized_election_timeout));
                 self.follow_message_term(message, NONE);
+                if let Some(waited) = waited {
+                    (self.election_elapsed, self.randomized_election_timeout) = waited;
+                }
             }
             // A granted pre-vote contains the term that this member has asked about. A refusal contains the
             // sender's own term.

@@ -256,3 +256,17 @@ fn the_same_seed_gives_the_same_timeouts_within_their_range() {
     }
     assert!(first.iter().all(|ticks| (10..20).contains(ticks)));
 }
+
+#[test]
+fn refused_votes_do_not_delay_a_campaign() {
+    let ticks = config(1).election_ticks as u64;
+    let mut raw = RawNode::new(config(1), storage(&[1, 2, 3])).expect("a valid configuration");
+    let has_campaigned = (0..2 * ticks).any(|tick| {
+        let msg_type = MessageType::MsgVote as i32;
+        let stale = Message { msg_type, from: 2, to: 1, term: 2 + tick, log_term: 1, index: 4, ..Default::default() };
+        raw.step_peer(stale).expect("a valid request");
+        raw.tick();
+        raw.basic_status().soft_state.role == RoleName::Candidate
+    });
+    assert!(has_campaigned);
+}
