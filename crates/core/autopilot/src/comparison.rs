@@ -51,7 +51,9 @@ impl Comparison {
         self.results.retain(|id, _| own.iter().any(|member| member.id == *id));
         let shares_own = |id: u64| id == own_id || matches!(self.results.get(&id), Some(Compared::Equal));
         let is_outvoted = self.differing().any(|(_, list)| {
-            has_majority(list, |id| self.differing().any(|(holder, held)| holder == id && roles(held) == roles(list)))
+            let holders = || self.differing().filter(|(_, held)| roles(held) == roles(list)).map(|(holder, _)| holder);
+            // One member alone is a majority if it has been forced into a new cluster. It must not stop the others.
+            holders().count() > 1 && has_majority(list, |id| holders().any(|holder| holder == id))
         });
         self.standing = if is_outvoted {
             Standing::Outvoted

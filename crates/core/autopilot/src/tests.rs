@@ -197,6 +197,8 @@ fn only_a_list_that_differs_from_a_majority_s_is_outvoted() {
     assert_eq!(standing(list(3, 0), vec![(3, differs(3, 1))]), Disputed);
     assert_eq!(standing(list(3, 0), vec![(2, differs(3, 2)), (3, differs(3, 1))]), Disputed);
     assert_eq!(standing(list(3, 0), vec![(2, differs(3, 1)), (3, differs(3, 1))]), Outvoted);
+    let forced = Compared::Differs(list(3, 0).split_off(2));
+    assert_eq!(standing(list(3, 0), vec![(2, Compared::Equal), (3, forced)]), Trusted);
     // The voters that only this member knows give it a majority of its own, which is the danger.
     let split = vec![(2, differs(3, 0)), (3, differs(3, 0)), (4, Compared::Equal), (5, Compared::Equal)];
     assert_eq!(standing(list(5, 0), split.clone()), Outvoted);

@@ -284,9 +284,9 @@ impl Joiner {
             _ if learners.len() >= self.learners_max => {
                 Some(format!("--max-learners allows no learner beside {names}"))
             }
-            Some(max) if learners.len() >= max => {
-                Some(format!("--max-learners of the leader allows no learner beside {names}"))
-            }
+            Some(max) if learners.len() >= max => Some(format!(
+                "the leader's --max-learners, or a cluster version below 3.6, allows no learner beside {names}"
+            )),
             None if !learners.is_empty() => Some(format!(
                 "the --max-learners of a member is unknown, because it runs etcd or an earlier Quorate, or has not \
                  answered; so no learner joins by itself beside {names}. Promote or remove that learner, or upgrade, \

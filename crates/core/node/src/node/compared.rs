@@ -3,6 +3,7 @@
 use autopilot::comparison::Standing;
 use proto::etcdserverpb::Member;
 use proto::raftpb::ConfChange;
+use state::Version;
 
 use super::Node;
 
@@ -17,7 +18,9 @@ impl Node {
 
     /// The limit up to which learners may join by themselves; `None` if a member may apply another one.
     pub(super) fn agreed_learner_limit(&self) -> Option<usize> {
-        self.members.iter().all(|member| self.reads_limit(member)).then_some(self.config.learners_max)
+        let allows_only_one = self.applied.cluster_version.is_some_and(|version| version < Version::V3_6);
+        let limit = if allows_only_one { 1 } else { self.config.learners_max };
+        self.members.iter().all(|member| self.reads_limit(member)).then_some(limit)
     }
 
     /// Writes a leader's limit into the addition of a learner. Beside a member that goes by its own flag the entry stays
