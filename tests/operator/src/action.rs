@@ -17,7 +17,8 @@ pub const MACHINES_MAX: Machine = 8;
 pub enum Action {
     /// Starts the server with `--join`, unless it runs. A service manager starts it again if it ends by itself.
     Start(Machine),
-    /// Starts the empty ones of these machines with this program and `--initial-cluster`.
+    /// Installs a program on these machines and starts it, etcd with `--initial-cluster`. It has no effect after the
+    /// first start.
     Bootstrap(Program, Machines),
     /// Restarts the server with `--force-new-cluster`, and then with its usual flags.
     Force(Machine),
@@ -30,7 +31,8 @@ pub enum Action {
     Upgrade(Machine),
     /// Gives the first machine the host name of the second, from its next start on.
     Rename(Machine, Machine),
-    /// Kills the servers whose directories it touches, and changes the directories.
+    /// Kills the servers whose directories it touches, and changes the directories. A machine that loses its own
+    /// directory gets the current release.
     Disk(DiskChange),
     /// Lets the name in `--join` lead to these machines.
     Dns(Machines),

@@ -144,4 +144,14 @@ impl MemberState {
     pub fn voters(&self) -> BTreeSet<u64> {
         self.members.iter().filter(|(_, member)| !member.is_learner).map(|(id, _)| *id).collect()
     }
+
+    /// Such as `[m1 m2 (m4)]`, with the learners in parentheses.
+    pub fn member_names(&self) -> String {
+        let mut members: Vec<&Member> = self.members.values().collect();
+        members.sort_by_key(|member| member.host);
+        let name = |member: &Member| {
+            if member.is_learner { format!("(m{})", member.host) } else { format!("m{}", member.host) }
+        };
+        format!("[{}]", members.into_iter().map(name).collect::<Vec<_>>().join(" "))
+    }
 }

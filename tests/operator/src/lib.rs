@@ -2,23 +2,34 @@
 //!
 //! This crate has no clock, files, processes or dependencies. A [`Backend`] provides the machines and the time, so the
 //! same actions and checks run in the simulation and on real processes.
+//!
+//! | to add | change |
+//! |---|---|
+//! | something that operators do | a function and its row in `generator/tasks.rs` |
+//! | a step that no [`Action`] has | its variant, its text in `text.rs`, and its arm in `runner/perform.rs` |
+//! | a check | a function and its row in `checks/mod.rs` |
+//! | a destructive action | a variant of `Harm` in `record/harm.rs`, with the promises that it ends |
 
 mod action;
 mod backend;
+mod checks;
+mod events;
+mod flags;
+mod generator;
+mod record;
+mod runner;
+mod shrink;
+mod text;
 
 pub use action::{Action, Command, DiskChange, Flags, MACHINES_MAX, Machine, Machines, Program, Signal, Source, Tool};
 pub use backend::{
     Backend, ClientEvent, DEAD_AFTER, LEASE_TTL, Member, MemberState, Network, Observation, Outcome, STABLE_AFTER,
     Setup, StartMode,
 };
-
-/// What a backend can do, beyond the actions that all must support.
-#[derive(Clone, Debug, Default)]
-pub struct Abilities {
-    /// The flags that may vary, each with values that are harmless on their own.
-    pub flags: Vec<(String, Vec<String>)>,
-    /// The programs other than the current one.
-    pub programs: Vec<Program>,
-    /// The names of tasks that the generator must leave out.
-    pub unsupported_tasks: Vec<&'static str>,
-}
+pub use checks::Failure;
+pub use events::{Counts, expected_events};
+pub use flags::{FlagType, flag_values};
+pub use generator::{Abilities, generate};
+pub use runner::{Report, run};
+pub use shrink::shrink;
+pub use text::{format_actions, parse_actions};

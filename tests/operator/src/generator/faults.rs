@@ -1,0 +1,42 @@
+//! Puts partitions, pauses and kills between any two actions, also in the middle of a task.
+
+use super::rng::Rng;
+use crate::action::{Action, Machine, Machines, Signal};
+
+/// Inserts faults at or after the position `first`. Each ends a few actions later.
+pub(super) fn insert(actions: &mut Vec<Action>, first: usize, machines: &Machines, rng: &mut Rng) {
+    for _ in 0..rng.pick(&[0, 0, 1, 1, 2, 4]) {
+        let position = rng.between(first, actions.len());
+        let Some(victim) = recently_started(&actions[..position], rng) else { continue };
+        let (begin, end) = match rng.between(1, 3) {
+            1 => {
+                let others = rng.between(0, 2);
+                let mut side = rng.some(machines, others);
+                side.insert(victim);
+                (Action::Partition(side), Action::Partition(Machines::new()))
+            }
+            2 => (Action::Signal(Signal::Freeze, victim), Action::Signal(Signal::Thaw, victim)),
+            _ => (Action::Signal(Signal::Kill, victim), Action::Start(victim)),
+        };
+        // The longest time exceeds `DEAD_AFTER`, so that the autopilot acts.
+        let lasting = Action::Wait(rng.pick(&[0, 500, 2500, 8000]));
+        let delay = Action::Wait(100 * rng.between(0, 12) as u64);
+        let end_position = (position + rng.between(0, 5)).min(actions.len());
+        actions.splice(end_position..end_position, [lasting, end]);
+        actions.splice(position..position, [delay, begin]);
+    }
+}
+
+/// Prefers the machine that was started last, since it is most likely in the middle of something.
+fn recently_started(actions: &[Action], rng: &mut Rng) -> Option<Machine> {
+    let mut started = Vec::new();
+    for action in actions {
+        match action {
+            Action::Start(machine) => started.push(*machine),
+            Action::Bootstrap(_, machines) => started.extend(machines),
+            _ => {}
+        }
+    }
+    let last = *started.last()?;
+    Some(if rng.percent(35) { last } else { rng.pick(&started) })
+}

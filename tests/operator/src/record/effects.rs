@@ -1,0 +1,80 @@
+//! How commands and destructive actions change what a cluster has promised.
+
+use std::time::Duration;
+
+use super::{ClusterRecord, Disk, Harm, Inheritance, Record};
+use crate::action::{Command, Program};
+use crate::backend::{MemberState, Outcome};
+
+impl Record {
+    /// `via` is the state of the member that got the command, from just before.
+    pub fn note_command(&mut self, via: &MemberState, command: &Command, outcome: Outcome, now: Duration) {
+        let changes_keys = matches!(command, Command::DeleteAll | Command::CopyKeys { .. });
+        let has_older_member = !self.select(|record| record.program != Program::Current).is_empty();
+        let has_older_process = self.machines.values().any(|record| record.runs(Program::Previous));
+        if changes_keys && (has_older_member || has_older_process) {
+            self.harms.insert(Harm::SettingsExposed);
+        }
+        let Some(cluster) = self.clusters.get_mut(&via.cluster) else { return };
+        match command {
+            Command::SetSize(size) => {
+                cluster.sizes.set(*size, outcome);
+                cluster.has_stored_size |= outcome == Outcome::Done;
+                cluster.size_asked_min = Some(cluster.size_asked_min.map_or(*size, |lowest| lowest.min(*size)));
+            }
+            Command::Pause => cluster.pauses.set(true, outcome),
+            Command::Resume => cluster.pauses.set(false, outcome),
+            Command::Remove(host) => {
+                let named = via.members.iter().filter(|(_, member)| member.host == *host);
+                cluster.removals.extend(named.map(|(id, _)| *id));
+            }
+            Command::SaveSnapshot if outcome == Outcome::Done => {
+                let mut writes = cluster.writes.clone();
+                writes.keep_up_to(via.revision);
+                // The snapshot may have a copied size that the leader has not corrected yet.
+                let mut sizes = cluster.sizes.values();
+                sizes.extend(via.size);
+                self.snapshot = Some(Inheritance { writes, sizes });
+            }
+            Command::DeleteAll => cluster.writes.note_deletion(now, outcome),
+            Command::SaveSnapshot | Command::CopyKeys { .. } => {}
+        }
+    }
+
+    /// Notes that a copy of a member runs on another machine, and has at least this revision.
+    pub fn duplicate(&mut self, cluster: u64, revision: i64) {
+        self.harms.insert(Harm::Duplicated);
+        if let Some(cluster) = self.clusters.get_mut(&cluster) {
+            cluster.writes.keep_up_to(revision);
+        }
+    }
+
+    /// Notes that a machine gets this older copy of its directory.
+    pub fn roll_back(&mut self, backup: &Disk) {
+        // A copy from before the first start is just an empty directory.
+        if backup.first_started_at.is_none() && backup.restored.is_none() {
+            return;
+        }
+        self.harms.insert(Harm::RolledBack);
+        for (id, cluster) in &mut self.clusters {
+            match &backup.owner {
+                Some(owner) if owner.cluster == *id => cluster.writes.keep_up_to(owner.revision),
+                Some(_) => {}
+                None => cluster.writes.keep_up_to(0),
+            }
+        }
+    }
+}
+
+impl ClusterRecord {
+    /// Notes that the cluster goes on from one member, which has at least this revision.
+    pub fn rewind(&mut self, revision: i64) {
+        self.writes.keep_up_to(revision);
+        self.leases.clear();
+        self.removals.extend(self.latest.members.keys());
+        self.latest.applied_index = 0;
+        // The member may have missed the last commands.
+        self.sizes.doubt_all();
+        self.pauses.doubt_all();
+    }
+}
