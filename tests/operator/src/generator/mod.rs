@@ -38,6 +38,8 @@ impl Abilities {
 /// The actions so far, and the state that the operator expects after them.
 struct Plan {
     rng: Rng,
+    /// Flags have their own numbers, so that a new flag changes no other choice of a seed.
+    flags_rng: Rng,
     actions: Vec<Action>,
     size: usize,
     /// The machines that should run. There is at least one.
@@ -83,9 +85,19 @@ impl Plan {
         let mut rng = Rng(seed);
         let size = rng.pick(&[1, 3, 3, 3, 3, 3, 3, 5]);
         let share_percent = rng.pick(&[0, 20, 60, 60]);
-        let flags = abilities.flags.iter().filter(|_| rng.percent(share_percent)).cloned().collect();
+        let mut flags_rng = Rng(!seed);
+        let flags = abilities.flags.iter().filter(|_| flags_rng.percent(share_percent)).cloned().collect();
         let first: Machines = (1..=size as Machine).collect();
-        Plan { rng, actions: Vec::new(), size, running: first.clone(), listed: first.clone(), used: first, flags }
+        Plan {
+            rng,
+            flags_rng,
+            actions: Vec::new(),
+            size,
+            running: first.clone(),
+            listed: first.clone(),
+            used: first,
+            flags,
+        }
     }
 
     /// Founds the first cluster.
@@ -147,8 +159,8 @@ impl Plan {
     fn draw_flags(&mut self) -> Flags {
         let mut drawn = Flags::new();
         for (name, values) in &self.flags {
-            if self.rng.percent(70) {
-                drawn.insert(name.clone(), self.rng.pick(values));
+            if self.flags_rng.percent(70) {
+                drawn.insert(name.clone(), self.flags_rng.pick(values));
             }
         }
         drawn

@@ -1,0 +1,121 @@
+//! The operator's commands, and the staging cluster from which keys are copied.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::PathBuf;
+use std::process::{Child, Stdio};
+use std::time::Duration;
+
+use operator::{Command, Machine, Program, Tool};
+
+use super::{LOOK_TIMEOUT, Processes, READ_TIMEOUT};
+use crate::network::{CLIENT_PORT, STAGING, url};
+use crate::server::Server;
+use crate::tools::{poll, wait_for};
+use crate::{BoxError, flags};
+
+const COMMAND_MAX: Duration = Duration::from_secs(15);
+/// Nothing disturbs the staging cluster, so only a broken test meets this limit.
+const STAGING_MAX: Duration = Duration::from_secs(120);
+
+impl Processes {
+    /// Returns whether the command has succeeded.
+    pub(super) fn run_command(&mut self, via: Machine, command: &Command) -> Result<bool, BoxError> {
+        match command {
+            Command::SetSize(size) => self.etcdctl(via, &["autopilot", "set-size", &size.to_string()]),
+            Command::Pause => self.etcdctl(via, &["autopilot", "pause"]),
+            Command::Resume => self.etcdctl(via, &["autopilot", "resume"]),
+            Command::Remove(host) => {
+                let members = self.gateway(via, READ_TIMEOUT).members().into_iter().flatten();
+                match members.filter(|(_, member)| member.host == *host).map(|(id, _)| id).next() {
+                    Some(id) => self.etcdctl(via, &["member", "remove", &format!("{id:x}")]),
+                    None => Ok(false),
+                }
+            }
+            // The command renames its file at the end, so a failure leaves an earlier snapshot as it is.
+            Command::SaveSnapshot => self.etcdctl(via, &["snapshot", "save", &self.saved_snapshot().to_string_lossy()]),
+            Command::DeleteAll => self.etcdctl(via, &["del", "--prefix", ""]),
+            Command::CopyKeys { tool, is_paused } => {
+                let _staging = self.start_staging(if *is_paused { "pause" } else { "resume" })?;
+                match tool {
+                    Tool::Mirror => self.mirror(Program::Current, via),
+                    Tool::EtcdMirror => self.mirror(Program::Etcd37, via),
+                    Tool::Import => {
+                        let file = format!("export-{}.yaml", self.next_serial());
+                        self.insist(&["export", "", &file])?;
+                        self.etcdctl(via, &["import", "", &file])
+                    }
+                }
+            }
+        }
+    }
+
+    pub(super) fn saved_snapshot(&self) -> PathBuf {
+        self.files.join("saved.db")
+    }
+
+    pub(super) fn snapshot_of_staging(&self) -> Result<PathBuf, BoxError> {
+        let _staging = self.start_staging("pause")?;
+        self.insist(&["snapshot", "save", "staging.db"])?;
+        Ok(self.files.join("staging.db"))
+    }
+
+    /// What `etcdctl autopilot status` prints. Its errors are left out, because they are not the member's advice.
+    pub(super) fn autopilot_status(&self, via: Machine) -> Result<String, BoxError> {
+        let file = self.files.join("status.txt");
+        let mut status = self.prepare(Program::Current, via, &["autopilot", "status"])?;
+        wait_for(&mut status.stdout(File::create(&file)?).spawn()?, COMMAND_MAX)?;
+        Ok(fs::read_to_string(file)?)
+    }
+
+    /// Starts the staging cluster for as long as the result lives, and pauses or resumes its autopilot.
+    fn start_staging(&self, pause_command: &str) -> Result<Server, BoxError> {
+        let mut arguments = self.identity(STAGING, STAGING);
+        arguments.extend(flags::autopilot());
+        arguments.push(format!("--join={}", url(STAGING, CLIENT_PORT)));
+        arguments.extend(["--cluster-size=1", "--initial-cluster-token=staging"].map(str::to_owned));
+        let server = self.launch(STAGING, Program::Current, &arguments)?;
+        let gateway = self.gateway(STAGING, READ_TIMEOUT);
+        if !poll(STAGING_MAX, || gateway.state().is_some_and(|state| state.is_ready && state.size == Some(1))) {
+            return Err("the staging cluster does not start".into());
+        }
+        self.insist(&["put", "staging/key", "value"])?;
+        self.insist(&["autopilot", pause_command])?;
+        Ok(server)
+    }
+
+    /// Mirrors the staging cluster until its last key has arrived.
+    fn mirror(&mut self, program: Program, to: Machine) -> Result<bool, BoxError> {
+        let last_key = self.next_serial().to_string();
+        self.insist(&["put", &format!("~last/{last_key}"), "value"])?;
+        let destination = self.gateway(to, LOOK_TIMEOUT);
+        let mut mirror = self.spawn(program, STAGING, &["make-mirror", &destination.address.to_string()])?;
+        let has_arrived = || destination.read_folder("~last/").is_some_and(|keys| keys.contains_key(&last_key));
+        poll(COMMAND_MAX, || has_arrived() || !matches!(mirror.try_wait(), Ok(None)));
+        wait_for(&mut mirror, Duration::ZERO)?;
+        Ok(has_arrived())
+    }
+
+    /// Runs a command against the staging cluster until it succeeds.
+    fn insist(&self, words: &[&str]) -> Result<(), BoxError> {
+        let has_succeeded = poll(STAGING_MAX, || matches!(self.etcdctl(STAGING, words), Ok(true)));
+        if has_succeeded { Ok(()) } else { Err(format!("the staging cluster refuses {words:?}").into()) }
+    }
+
+    fn etcdctl(&self, via: Machine, words: &[&str]) -> Result<bool, BoxError> {
+        Ok(wait_for(&mut self.spawn(Program::Current, via, words)?, COMMAND_MAX)?.success())
+    }
+
+    fn spawn(&self, program: Program, via: Machine, words: &[&str]) -> Result<Child, BoxError> {
+        Ok(self.prepare(program, via, words)?.spawn()?)
+    }
+
+    fn prepare(&self, program: Program, via: Machine, words: &[&str]) -> Result<std::process::Command, BoxError> {
+        let mut log = File::options().create(true).append(true).open(self.logs.join("etcdctl.log"))?;
+        writeln!(log, "==== {:.1?} at machine {via}: {}", self.began.elapsed(), words.join(" "))?;
+        let mut command = std::process::Command::new(self.programs.path(program, "etcdctl"));
+        command.arg(format!("--endpoints={}", self.loopback.address(via, CLIENT_PORT))).args(words);
+        command.env_clear().current_dir(&self.files).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        Ok(command)
+    }
+}

@@ -1,0 +1,212 @@
+//! The machines of one run, as processes in its namespaces.
+//!
+//! The trait has no errors, because faults of the servers are observations. If the test's own means fail, such as a
+//! mount or a copy, the run panics.
+
+mod commands;
+mod disks;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use operator::{
+    Backend, ClientEvent, Command, DiskChange, Machine, Machines, Network, Observation, Outcome, Program, Setup,
+    Signal, StartMode,
+};
+
+use crate::clients::{self, Clients};
+use crate::gateway::Gateway;
+use crate::network::{CLIENT_PORT, CLUSTER_NAME, Loopback, PEER_PORT, url};
+use crate::options::Programs;
+use crate::server::Server;
+use crate::tools::succeed;
+use crate::{BoxError, flags};
+
+/// A member that takes longer to answer counts as waiting.
+const LOOK_TIMEOUT: Duration = Duration::from_millis(1500);
+/// For reads whose failure would count against the member.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// The clients pause for this long at each look, which begins when the writes on their way have been applied.
+const QUIET: Duration = Duration::from_millis(200);
+const WRITE_DURATION: Duration = Duration::from_millis(40);
+
+pub struct Processes {
+    programs: Programs,
+    logs: PathBuf,
+    /// A file system in memory with a limited size, for everything but the logs. It ends with the namespaces.
+    files: PathBuf,
+    began: Instant,
+    loopback: Loopback,
+    clients: Clients,
+    servers: BTreeMap<Machine, Server>,
+    /// The members of etcd that have founded the first cluster.
+    bootstrapped: Machines,
+    /// Members of Quorate must keep to the version of etcd 3.5 once that has run.
+    has_etcd_35: bool,
+    /// The last number that has made a token or a key unique.
+    serial: u64,
+}
+
+impl Processes {
+    pub fn new(programs: Programs, folder: &Path) -> Result<Processes, BoxError> {
+        let files = folder.join("files");
+        fs::create_dir(&files)?;
+        succeed(std::process::Command::new("mount").args(["-t", "tmpfs", "-o", "size=3g", "tmpfs"]).arg(&files))?;
+        let loopback = Loopback::new(&files)?;
+        let began = Instant::now();
+        Ok(Processes {
+            programs,
+            logs: folder.to_owned(),
+            files,
+            began,
+            loopback,
+            clients: Clients::start(began),
+            servers: BTreeMap::new(),
+            bootstrapped: Machines::new(),
+            has_etcd_35: false,
+            serial: 0,
+        })
+    }
+
+    fn data_dir(&self, machine: Machine) -> PathBuf {
+        self.files.join(format!("m{machine}"))
+    }
+
+    fn gateway(&self, machine: Machine, timeout: Duration) -> Gateway {
+        Gateway { address: self.loopback.address(machine, CLIENT_PORT), timeout }
+    }
+
+    fn next_serial(&mut self) -> u64 {
+        self.serial += 1;
+        self.serial
+    }
+
+    /// The name, the directory and the URLs.
+    fn identity(&self, machine: Machine, host: Machine) -> Vec<String> {
+        vec![
+            format!("--name=m{host}"),
+            format!("--data-dir={}", self.data_dir(machine).display()),
+            format!("--listen-client-urls=http://{}", self.loopback.address(machine, CLIENT_PORT)),
+            format!("--listen-peer-urls=http://{}", self.loopback.address(machine, PEER_PORT)),
+            format!("--advertise-client-urls={}", url(host, CLIENT_PORT)),
+            format!("--initial-advertise-peer-urls={}", url(host, PEER_PORT)),
+        ]
+    }
+
+    fn arguments(&self, machine: Machine, setup: &Setup) -> Vec<String> {
+        let mut arguments = self.identity(machine, setup.host);
+        let is_etcd = setup.program.is_etcd();
+        match setup.mode {
+            StartMode::ForceNewCluster => arguments.push("--force-new-cluster".to_owned()),
+            StartMode::Join { cluster_size } if !is_etcd => {
+                arguments.push(format!("--join=http://{CLUSTER_NAME}:{CLIENT_PORT}"));
+                arguments.push(format!("--cluster-size={cluster_size}"));
+            }
+            // A restart needs it too, since etcd may have been killed before it had written anything.
+            StartMode::Join { .. } | StartMode::Bootstrap(_) => arguments.push(initial_cluster(&self.bootstrapped)),
+        }
+        if !is_etcd {
+            arguments.extend(flags::autopilot());
+            arguments.extend(self.has_etcd_35.then(|| "--compat-version=3.5".to_owned()));
+        }
+        flags::append(&mut arguments, &setup.flags);
+        arguments
+    }
+
+    fn launch(&self, machine: Machine, program: Program, arguments: &[String]) -> Result<Server, BoxError> {
+        let log = self.logs.join(format!("machine-{machine}.log"));
+        Server::start(machine, &self.programs.path(program, "etcd"), arguments, &self.loopback.hosts_file(machine), log)
+    }
+}
+
+fn initial_cluster(machines: &Machines) -> String {
+    let members: Vec<String> =
+        machines.iter().map(|machine| format!("m{machine}={}", url(*machine, PEER_PORT))).collect();
+    format!("--initial-cluster={}", members.join(","))
+}
+
+fn look_at(server: &mut Server, gateway: Gateway) -> Result<Observation, BoxError> {
+    let state = if server.is_frozen { None } else { gateway.state() };
+    if state.as_ref().is_some_and(|state| state.is_ready) {
+        server.note_ready()?;
+    }
+    Ok(server.end()?.or(state.map(Observation::Member)).unwrap_or(Observation::Waiting))
+}
+
+impl Backend for Processes {
+    fn now(&self) -> Duration {
+        self.began.elapsed()
+    }
+
+    fn wait(&mut self, duration: Duration) {
+        std::thread::sleep(duration);
+    }
+
+    fn start(&mut self, machine: Machine, setup: &Setup) {
+        if let StartMode::Bootstrap(machines) = &setup.mode {
+            self.bootstrapped = machines.clone();
+        }
+        self.has_etcd_35 |= setup.program == Program::Etcd35;
+        self.loopback.set_host(machine, setup.host).expect("the hosts files are written");
+        let server = self.launch(machine, setup.program, &self.arguments(machine, setup)).expect("the server starts");
+        self.servers.insert(machine, server);
+        self.clients.add(machine, self.loopback.address(machine, CLIENT_PORT));
+    }
+
+    fn signal(&mut self, machine: Machine, signal: Signal) {
+        self.servers.get_mut(&machine).expect("the server was started").signal(signal).expect("the signal is sent");
+        if matches!(signal, Signal::Stop | Signal::Kill) {
+            self.servers.remove(&machine);
+            self.clients.remove(machine);
+        }
+    }
+
+    fn change_disk(&mut self, change: &DiskChange) {
+        self.change_directories(change).expect("the directories are changed");
+    }
+
+    fn set_network(&mut self, network: &Network) {
+        self.loopback.set(network).expect("the network is changed");
+    }
+
+    fn command(&mut self, via: Machine, command: &Command) -> Outcome {
+        let has_succeeded = self.run_command(via, command).expect("the command runs");
+        if has_succeeded { Outcome::Done } else { Outcome::Unknown }
+    }
+
+    fn observe(&mut self) -> BTreeMap<Machine, Observation> {
+        self.clients.hold_back(QUIET);
+        std::thread::sleep(WRITE_DURATION);
+        let gateways: Vec<Gateway> = self.servers.keys().map(|machine| self.gateway(*machine, LOOK_TIMEOUT)).collect();
+        std::thread::scope(|scope| {
+            let mut looks = Vec::new();
+            for ((machine, server), gateway) in self.servers.iter_mut().zip(gateways) {
+                looks.push((*machine, scope.spawn(move || look_at(server, gateway).expect("the log can be read"))));
+            }
+            looks.into_iter().map(|(machine, look)| (machine, look.join().expect("no look panics"))).collect()
+        })
+    }
+
+    fn take_client_events(&mut self) -> Vec<ClientEvent> {
+        self.clients.take_events()
+    }
+
+    fn read_keys(&mut self, via: Machine) -> Option<BTreeSet<u64>> {
+        clients::read_keys(self.gateway(via, READ_TIMEOUT))
+    }
+
+    fn messages(&mut self, machine: Machine) -> String {
+        let mut messages = Vec::new();
+        let gateway = self.gateway(machine, LOOK_TIMEOUT);
+        if let Some((_, readiness)) = gateway.request("GET", "/readyz", "") {
+            messages.push(readiness);
+        }
+        if gateway.state().is_some() {
+            messages.push(self.autopilot_status(machine).expect("etcdctl runs"));
+        }
+        messages.extend(self.servers[&machine].warnings().expect("the log can be read"));
+        messages.join("\n")
+    }
+}

@@ -1,0 +1,130 @@
+//! Runs many seeds side by side, and reports and shortens those that fail.
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
+
+use operator::{Abilities, Action, Program, expected_events, format_actions, generate, shrink};
+
+use crate::isolated::{self, Counts, Verdict};
+use crate::options::{Extent, Options};
+use crate::{BoxError, flags};
+
+/// Even a few seeds have tested nothing without these.
+const BASIC_EVENTS: [&str; 6] = [
+    "cluster founded",
+    "write acknowledged",
+    "lease renewed",
+    "members compared",
+    "writes checked",
+    "settings checked",
+];
+
+#[derive(Default)]
+struct Totals {
+    seeds: usize,
+    failed_seeds: Vec<u64>,
+    counts: Counts,
+}
+
+/// Returns whether all seeds have passed, and the expected events have happened.
+pub fn run_seeds(options: &Options) -> Result<bool, BoxError> {
+    let abilities = Abilities { flags: flags::choices()?, programs: options.programs.others(), ..Abilities::default() };
+    let began = Instant::now();
+    let seeds_taken = AtomicU64::new(0);
+    let totals = Mutex::new(Totals::default());
+    let work = || -> Result<(), BoxError> {
+        loop {
+            let number = seeds_taken.fetch_add(1, Ordering::Relaxed);
+            let is_over = match options.extent {
+                Extent::Seeds(count) => number >= count,
+                Extent::Time(duration) => began.elapsed() >= duration,
+            };
+            if is_over {
+                return Ok(());
+            }
+            let seed = options.first_seed + number;
+            let verdict = run_and_report(options, &format!("seed {seed}"), &generate(seed, &abilities))?;
+            totals.lock().expect("no worker panics").add(seed, verdict);
+        }
+    };
+    std::thread::scope(|scope| {
+        let workers: Vec<_> = (0..options.jobs).map(|_| scope.spawn(work)).collect();
+        workers.into_iter().try_for_each(|worker| worker.join().expect("no worker panics"))
+    })?;
+    let expected = match options.extent {
+        Extent::Seeds(_) => BASIC_EVENTS.to_vec(),
+        Extent::Time(_) => expected_events(&abilities),
+    };
+    Ok(totals.into_inner().expect("no worker panics").report(&expected))
+}
+
+pub fn replay(options: &Options, actions: &[Action]) -> Result<bool, BoxError> {
+    let lacks = |program: &Program| !options.programs.has(*program);
+    if actions.iter().any(|action| matches!(action, Action::Bootstrap(program, _) if lacks(program))) {
+        return Err("the actions need a program that no option names".into());
+    }
+    let verdict = run_and_report(options, "replay", actions)?;
+    println!("{}", verdict.trace);
+    Ok(verdict.failure.is_none())
+}
+
+/// Prints the result at once, and after a failure also a shorter list of actions.
+pub fn run_and_report(options: &Options, title: &str, actions: &[Action]) -> Result<Verdict, BoxError> {
+    let began = Instant::now();
+    let run = isolated::Run::new(title)?;
+    let verdict = run.perform(&options.programs, actions)?;
+    let secs = began.elapsed().as_secs();
+    let Some((check, detail)) = &verdict.failure else {
+        println!("ok     {title}: {} actions, {secs} s", actions.len());
+        return Ok(verdict);
+    };
+    let actions = &actions[..verdict.actions_begun];
+    println!(
+        "FAILED {title} after {secs} s: it does not hold that {check}: {detail}\n  logs: {}\n  --replay '{}'",
+        run.keep_logs().display(),
+        format_actions(actions),
+    );
+    if !options.shrink_for.is_zero() {
+        let shortened = shorten(options, actions, check);
+        let lengths = format!("{} of {} actions", shortened.len(), actions.len());
+        println!("{title} also fails with {lengths}:\n  --replay '{}'", format_actions(&shortened));
+    }
+    Ok(verdict)
+}
+
+fn shorten(options: &Options, actions: &[Action], check: &str) -> Vec<Action> {
+    let deadline = Instant::now() + options.shrink_for;
+    shrink(actions.to_vec(), usize::MAX, |candidate| {
+        if Instant::now() > deadline {
+            return false;
+        }
+        match isolated::Run::new("shrink").and_then(|run| run.perform(&options.programs, candidate)) {
+            Ok(verdict) => verdict.failure.is_some_and(|(broken, _)| broken == check),
+            Err(error) => {
+                println!("a shorter list could not run: {error}");
+                false
+            }
+        }
+    })
+}
+
+impl Totals {
+    fn add(&mut self, seed: u64, verdict: Verdict) {
+        self.seeds += 1;
+        self.failed_seeds.extend(verdict.failure.map(|_| seed));
+        for (event, count) in verdict.counts {
+            *self.counts.entry(event).or_default() += count;
+        }
+    }
+
+    fn report(&self, expected: &[&str]) -> bool {
+        self.counts.iter().for_each(|(event, count)| println!("{count:8} {event}"));
+        let missing: Vec<_> = expected.iter().filter(|event| !self.counts.contains_key(**event)).collect();
+        if !missing.is_empty() {
+            println!("FAILED: these events have never happened: {missing:?}");
+        }
+        println!("{} seeds, of which these have failed: {:?}", self.seeds, self.failed_seeds);
+        missing.is_empty() && self.failed_seeds.is_empty()
+    }
+}

@@ -1,0 +1,128 @@
+//! The writer and the lease holder. Each machine has a thread for both, so a member that hangs delays no other.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use operator::{ClientEvent, LEASE_TTL, MACHINES_MAX, Machine};
+use serde_json::json;
+
+use crate::gateway::{Gateway, number};
+
+const KEYS: &str = "load/";
+const WRITE_INTERVAL: Duration = Duration::from_millis(200);
+const WRITES_PER_RENEWAL: u64 = 8;
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+#[derive(Clone)]
+pub struct Clients {
+    began: Instant,
+    shared: Arc<Mutex<Shared>>,
+}
+
+#[derive(Default)]
+struct Shared {
+    /// The machines whose servers run.
+    addresses: BTreeMap<Machine, SocketAddr>,
+    /// Nothing is sent before this time.
+    quiet_until: Duration,
+    keys_used: u64,
+    /// By cluster.
+    leases: BTreeMap<u64, i64>,
+    events: Vec<ClientEvent>,
+}
+
+/// The numbers of the keys that the writer has put.
+pub fn read_keys(gateway: Gateway) -> Option<BTreeSet<u64>> {
+    gateway.read_folder(KEYS)?.keys().map(|key| key.parse().ok()).collect()
+}
+
+impl Clients {
+    /// The threads end with the process.
+    pub fn start(began: Instant) -> Clients {
+        let clients = Clients { began, shared: Arc::default() };
+        for machine in 1..=MACHINES_MAX {
+            let clients = clients.clone();
+            std::thread::spawn(move || clients.work(machine));
+        }
+        clients
+    }
+
+    pub fn add(&self, machine: Machine, address: SocketAddr) {
+        self.shared().addresses.insert(machine, address);
+    }
+
+    pub fn remove(&self, machine: Machine) {
+        self.shared().addresses.remove(&machine);
+    }
+
+    /// Sends nothing for a moment, so that the members reach the same index.
+    pub fn hold_back(&self, duration: Duration) {
+        self.shared().quiet_until = self.began.elapsed() + duration;
+    }
+
+    pub fn take_events(&self) -> Vec<ClientEvent> {
+        std::mem::take(&mut self.shared().events)
+    }
+
+    fn shared(&self) -> MutexGuard<'_, Shared> {
+        self.shared.lock().expect("no client panics")
+    }
+
+    fn work(&self, machine: Machine) {
+        for turn in u64::from(machine).. {
+            std::thread::sleep(WRITE_INTERVAL);
+            let quiet_until = self.shared().quiet_until;
+            std::thread::sleep(quiet_until.saturating_sub(self.began.elapsed()));
+            let Some(address) = self.shared().addresses.get(&machine).copied() else { continue };
+            let gateway = Gateway { address, timeout: TIMEOUT };
+            let Some(cluster) = self.write(gateway) else { continue };
+            if turn.is_multiple_of(WRITES_PER_RENEWAL) {
+                let event = self.keep_lease(gateway, cluster);
+                self.shared().events.extend(event);
+            }
+        }
+    }
+
+    /// Returns the cluster that has acknowledged the write.
+    fn write(&self, gateway: Gateway) -> Option<u64> {
+        let key = {
+            let mut shared = self.shared();
+            shared.keys_used += 1;
+            shared.keys_used
+        };
+        let sent_at = self.began.elapsed();
+        let header = &gateway.put(&format!("{KEYS}{key}"))?["header"];
+        let cluster = number(&header["cluster_id"]);
+        self.shared().events.push(ClientEvent::Written {
+            cluster,
+            key,
+            revision: number(&header["revision"]),
+            sent_at,
+        });
+        Some(cluster)
+    }
+
+    fn keep_lease(&self, gateway: Gateway, cluster: u64) -> Option<ClientEvent> {
+        let sent_at = self.began.elapsed();
+        let held = self.shared().leases.get(&cluster).copied();
+        let Some(lease) = held else {
+            let granted = gateway.call("lease/grant", json!({"TTL": LEASE_TTL.as_secs()}))?;
+            let cluster = number(&granted["header"]["cluster_id"]);
+            let lease = number(&granted["ID"]);
+            self.shared().leases.insert(cluster, lease);
+            return Some(ClientEvent::Renewed { cluster, lease, sent_at });
+        };
+        let renewal = &gateway.call("lease/keepalive", json!({"ID": lease.to_string()}))?["result"];
+        // The response is an error, or the machine has another cluster by now.
+        if number::<u64>(&renewal["header"]["cluster_id"]) != cluster {
+            return None;
+        }
+        if number::<i64>(&renewal["TTL"]) > 0 {
+            return Some(ClientEvent::Renewed { cluster, lease, sent_at });
+        }
+        self.shared().leases.remove(&cluster);
+        Some(ClientEvent::Expired { cluster, lease, answered_at: self.began.elapsed() })
+    }
+}

@@ -1,0 +1,44 @@
+//! The operator test on real processes. `--help` describes the options, and docs/testing.md the test.
+//!
+//! The program starts itself once for each run, in new namespaces. So all runs have the same addresses and names, and
+//! no server outlives its run.
+
+mod backend;
+mod campaign;
+mod clients;
+mod flags;
+mod gateway;
+mod isolated;
+mod network;
+mod options;
+mod server;
+mod tools;
+mod upgrade;
+
+use std::process::ExitCode;
+
+use options::{Mode, Options};
+
+type BoxError = Box<dyn std::error::Error + Send + Sync>;
+
+fn main() -> ExitCode {
+    match run() {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::FAILURE,
+        Err(error) => {
+            eprintln!("the test cannot run: {error}");
+            ExitCode::from(2)
+        }
+    }
+}
+
+/// Returns whether the test has passed.
+fn run() -> Result<bool, BoxError> {
+    let options = Options::parse()?;
+    match &options.mode {
+        Mode::Seeds => campaign::run_seeds(&options),
+        Mode::Replay(actions) => campaign::replay(&options, actions),
+        Mode::Upgrade => upgrade::run(&options),
+        Mode::Inside(folder) => isolated::run_inside(&options.programs, folder).map(|()| true),
+    }
+}

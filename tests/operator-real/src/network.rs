@@ -1,0 +1,141 @@
+//! Addresses, names and partitions on the loopback interface of a run's namespace.
+
+use std::fmt::Write as _;
+use std::fs;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use operator::{MACHINES_MAX, Machine, Network};
+
+use crate::BoxError;
+use crate::tools::succeed;
+
+pub const CLIENT_PORT: u16 = 2379;
+pub const PEER_PORT: u16 = 2380;
+/// The name in `--join`.
+pub const CLUSTER_NAME: &str = "etcd.cluster.test";
+/// The machine of the staging cluster.
+pub const STAGING: Machine = MACHINES_MAX + 1;
+/// All versions of a hosts file have this length, so that one write replaces the content.
+const HOSTS_LEN: usize = 1024;
+
+pub struct Loopback {
+    folder: PathBuf,
+    network: Network,
+    /// The machine whose host name each machine has, by its number. The number 0 is the operator's computer.
+    hosts: Vec<Machine>,
+}
+
+pub fn host_name(machine: Machine) -> String {
+    format!("m{machine}.cluster.test")
+}
+
+pub fn url(machine: Machine, port: u16) -> String {
+    format!("http://{}:{port}", host_name(machine))
+}
+
+/// The reverse of [`url`].
+pub fn machine_in(url: &str) -> Option<Machine> {
+    url.strip_prefix("http://m")?.split('.').next()?.parse().ok()
+}
+
+/// The group ID of a machine's server, by which the firewall knows its connections.
+pub fn group(machine: Machine) -> u32 {
+    5000 + u32::from(machine)
+}
+
+fn ipv4(machine: Machine) -> Ipv4Addr {
+    Ipv4Addr::new(127, 0, 1, machine)
+}
+
+fn ipv6(machine: Machine) -> Ipv6Addr {
+    Ipv6Addr::new(0xfd00, 0, 0, 0, 0, 0, 0, machine.into())
+}
+
+impl Loopback {
+    pub fn new(folder: &Path) -> Result<Loopback, BoxError> {
+        succeed(Command::new("ip").args(["link", "set", "lo", "up"]))?;
+        for machine in 1..=MACHINES_MAX {
+            succeed(Command::new("ip").args([
+                "address",
+                "add",
+                &format!("{}/128", ipv6(machine)),
+                "dev",
+                "lo",
+                "nodad",
+            ]))?;
+        }
+        let loopback =
+            Loopback { folder: folder.to_owned(), network: Network::default(), hosts: (0..=STAGING).collect() };
+        loopback.write_hosts_files()?;
+        loopback.write_rules()?;
+        succeed(Command::new("mount").arg("--bind").arg(loopback.hosts_file(0)).arg("/etc/hosts"))?;
+        // The C library is to ask no name server, and to return all addresses of a name.
+        for (name, text) in [("nsswitch.conf", "hosts: files\n"), ("host.conf", "multi on\n")] {
+            fs::write(folder.join(name), text)?;
+            succeed(Command::new("mount").arg("--bind").arg(folder.join(name)).arg(Path::new("/etc").join(name)))?;
+        }
+        Ok(loopback)
+    }
+
+    pub fn address(&self, machine: Machine, port: u16) -> SocketAddr {
+        let has_ipv6 = self.network.ipv6.contains(&machine);
+        SocketAddr::new(if has_ipv6 { IpAddr::V6(ipv6(machine)) } else { IpAddr::V4(ipv4(machine)) }, port)
+    }
+
+    /// What the machine has as `/etc/hosts`.
+    pub fn hosts_file(&self, machine: Machine) -> PathBuf {
+        self.folder.join(format!("hosts-{machine}"))
+    }
+
+    pub fn set(&mut self, network: &Network) -> Result<(), BoxError> {
+        let earlier = std::mem::replace(&mut self.network, network.clone());
+        if earlier.cut_off != network.cut_off {
+            self.write_rules()?;
+        }
+        self.write_hosts_files()
+    }
+
+    /// Lets a machine resolve the host name of `host` to itself.
+    pub fn set_host(&mut self, machine: Machine, host: Machine) -> Result<(), BoxError> {
+        self.hosts[usize::from(machine)] = host;
+        self.write_hosts_files()
+    }
+
+    fn write_hosts_files(&self) -> Result<(), BoxError> {
+        for (reader, own_host) in (0..).zip(&self.hosts) {
+            let mut text = "127.0.0.1 localhost\n".to_owned();
+            for host in 1..=STAGING {
+                let machine = if host == *own_host { reader } else { host };
+                writeln!(text, "{} {}", self.address(machine, 0).ip(), host_name(host))?;
+            }
+            for machine in &self.network.listed {
+                writeln!(text, "{} {CLUSTER_NAME}", self.address(*machine, 0).ip())?;
+            }
+            // The file is mounted, so it must change in place.
+            let file = fs::File::options().write(true).create(true).truncate(false).open(self.hosts_file(reader))?;
+            file.write_all_at(format!("{text:HOSTS_LEN$}\n").as_bytes(), 0)?;
+        }
+        Ok(())
+    }
+
+    /// All connections have local addresses at both ends. So each is marked with the machine that opens it, and a
+    /// partition drops its packets in both directions by that mark and its destination.
+    fn write_rules(&self) -> Result<(), BoxError> {
+        let mut rules = String::new();
+        for from in 1..=MACHINES_MAX {
+            writeln!(rules, "ct state new meta skgid {} ct mark set {from}", group(from))?;
+            let is_cut_off = |machine: &Machine| self.network.cut_off.contains(machine);
+            for to in (1..=MACHINES_MAX).filter(|to| is_cut_off(to) != is_cut_off(&from)) {
+                writeln!(rules, "ct mark {from} ct original ip daddr {} drop", ipv4(to))?;
+                writeln!(rules, "ct mark {from} ct original ip6 daddr {} drop", ipv6(to))?;
+            }
+        }
+        let file = self.folder.join("rules.nft");
+        let chain = format!("chain output {{\ntype filter hook output priority 0;\n{rules}}}");
+        fs::write(&file, format!("flush ruleset\ntable inet partition {{\n{chain}\n}}\n"))?;
+        succeed(Command::new("nft").arg("-f").arg(file))
+    }
+}

@@ -1,0 +1,116 @@
+//! The server process of one machine, and its log.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use operator::{Machine, Observation, Signal};
+use rustix::process::{self, Pid};
+
+use crate::BoxError;
+use crate::network::group;
+use crate::tools::wait_for;
+
+/// After this time a service manager kills a server that doesn't stop.
+const STOP_MAX: Duration = Duration::from_secs(20);
+/// How Rust, Go and etcd's logger begin the report of a panic.
+const PANIC_MARKS: [&str; 3] = ["panicked at", "panic: ", r#""level":"panic""#];
+const WARNING_MARKS: [&str; 3] = [r#""level":"warn""#, r#""level":"error""#, r#""level":"fatal""#];
+
+/// It is killed when dropped.
+pub struct Server {
+    child: Child,
+    /// All processes of a machine append to this file.
+    log: PathBuf,
+    /// The position in the log at which this process began.
+    log_begin: u64,
+    /// The position at which the member was last ready. Earlier warnings are out of date.
+    log_current: u64,
+    pub is_frozen: bool,
+}
+
+impl Server {
+    pub fn start(
+        machine: Machine,
+        program: &Path,
+        arguments: &[String],
+        hosts: &Path,
+        log: PathBuf,
+    ) -> Result<Server, BoxError> {
+        let mut output = File::options().create(true).append(true).open(&log)?;
+        writeln!(output, "==== {} {}", program.display(), arguments.join(" "))?;
+        let log_begin = output.metadata()?.len();
+        let child = Command::new("unshare")
+            .args(["--mount", "sh", "-c", r#"mount --bind "$0" /etc/hosts && exec "$@""#])
+            .args([hosts, program])
+            .args(arguments)
+            .env_clear()
+            .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
+            .gid(group(machine))
+            .stdin(Stdio::null())
+            .stdout(output.try_clone()?)
+            .stderr(output)
+            .spawn()?;
+        Ok(Server { child, log, log_begin, log_current: log_begin, is_frozen: false })
+    }
+
+    pub fn signal(&mut self, signal: Signal) -> Result<(), BoxError> {
+        // The ID of a process that was waited for may belong to another one.
+        if self.child.try_wait()?.is_some() {
+            return Ok(());
+        }
+        let number = match signal {
+            Signal::Stop => process::Signal::TERM,
+            Signal::Kill => process::Signal::KILL,
+            Signal::Freeze => process::Signal::STOP,
+            Signal::Thaw => process::Signal::CONT,
+        };
+        process::kill_process(Pid::from_child(&self.child), number)?;
+        self.is_frozen = signal == Signal::Freeze;
+        if signal == Signal::Stop {
+            wait_for(&mut self.child, STOP_MAX)?;
+        }
+        Ok(())
+    }
+
+    /// How the process has ended, if it has.
+    pub fn end(&mut self) -> Result<Option<Observation>, BoxError> {
+        let Some(status) = self.child.try_wait()? else { return Ok(None) };
+        let log = self.log_from(self.log_begin)?;
+        let panic = log.lines().find(|line| PANIC_MARKS.iter().any(|mark| line.contains(mark)));
+        Ok(Some(match (panic, status.signal()) {
+            (Some(line), _) => Observation::Crashed(line.chars().take(400).collect()),
+            (None, Some(_)) => Observation::Crashed(status.to_string()),
+            (None, None) => Observation::Ended,
+        }))
+    }
+
+    pub fn note_ready(&mut self) -> Result<(), BoxError> {
+        self.log_current = fs::metadata(&self.log)?.len();
+        Ok(())
+    }
+
+    /// The last warnings and errors since the member was ready.
+    pub fn warnings(&self) -> Result<Vec<String>, BoxError> {
+        let log = self.log_from(self.log_current)?;
+        let is_warning = |line: &&str| WARNING_MARKS.iter().any(|mark| line.contains(mark));
+        let mut last: Vec<String> = log.lines().rev().filter(is_warning).take(12).map(str::to_owned).collect();
+        last.reverse();
+        Ok(last)
+    }
+
+    fn log_from(&self, position: u64) -> Result<String, BoxError> {
+        Ok(String::from_utf8_lossy(&fs::read(&self.log)?[usize::try_from(position)?..]).into_owned())
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        if let Err(error) = self.child.kill().and_then(|()| self.child.wait()) {
+            eprintln!("cannot end a server: {error}");
+        }
+    }
+}
