@@ -90,10 +90,12 @@ impl Gateway {
         let later = self.call("maintenance/status", json!({}))?;
         let revision = number(&status["header"]["revision"]);
         let has_same_revision = number::<i64>(&later["header"]["revision"]) == revision;
+        // Without a majority the answer takes seconds, during which no other member would be looked at.
+        let impatient = Gateway { timeout: self.timeout / 2, ..*self };
         Some(MemberState {
             cluster: number(&status["header"]["cluster_id"]),
             id: number(&status["header"]["member_id"]),
-            is_ready: self.request("GET", "/readyz", "").is_some_and(|(status, _)| status == 200),
+            is_ready: impatient.request("GET", "/readyz", "").is_some_and(|(status, _)| status == 200),
             applied_index,
             is_consistent: has_same_revision && number::<u64>(&later["raftAppliedIndex"]) == applied_index,
             members,

@@ -59,8 +59,10 @@ impl Runner<'_> {
         let is_decided = self.wait_until(RECOVERY_MAX, |runner| {
             is_whole = runner.record.clusters.keys().any(|cluster| runner.is_whole(*cluster));
             let is_stuck = runner.changed_at + STUCK_AFTER <= runner.now();
-            let has_outcome = is_whole || (is_stuck && runner.unavailable().is_none() && runner.is_explained());
-            has_outcome && !runner.checker.has_objections()
+            if runner.checker.has_objections() {
+                return false;
+            }
+            is_whole || (is_stuck && runner.unavailable().is_none() && runner.is_explained())
         })?;
         if is_decided || is_whole {
             return Ok(is_whole);
