@@ -79,6 +79,7 @@ impl Machine {
     pub fn expand(&self, command: &str) -> String {
         let mut command = command.replace("{cache}", &quoted(&self.cache));
         command = command.replace("{xtask}", &quoted(&self.target.join("debug/xtask")));
+        command = command.replace("{previous}", &format!("--previous {}", quoted(&self.cache.join("previous"))));
         for build in Build::ALL {
             command = command.replace(build.placeholder(), &quoted(&self.programs(build)));
         }

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `{debug}`, `{checked}`, `{release}`, `{static}`, `{arm64}` | the folder with the programs of that [`Build`] |
 //! | `{3.4}`, `{3.5.1}`, `{3.5}`, `{3.6}`, `{3.7}` | `--reference VERSION=DIR` for that release of etcd |
+//! | `{previous}` | `--previous DIR` for the last release of Quorate |
 //! | `{cache}` | the folder that `tests/install` fills |
 //! | `{xtask}` | this program |
 
@@ -144,7 +145,8 @@ impl Suite {
         let builds = Build::ALL.map(|build| (build.placeholder(), Need::Built(build)));
         let references = REFERENCES.map(|reference| (reference.placeholder, Need::Installed(reference.part)));
         let mut needs = self.needs.to_vec();
-        for (placeholder, need) in builds.into_iter().chain(references) {
+        let previous = ("{previous}", Need::Installed("previous"));
+        for (placeholder, need) in builds.into_iter().chain(references).chain([previous]) {
             // A build may name the folder that it fills.
             let is_own = matches!(need, Need::Built(build) if build.row() == self.name);
             if form.command.contains(placeholder) && !is_own && !needs.contains(&need) {

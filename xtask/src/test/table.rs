@@ -19,7 +19,7 @@ fn builds() -> Vec<Suite> {
         // There are no examples. Asking for them makes Cargo resolve the features of `cargo test`, and reuse its build.
         suite("build-debug", "the programs of all suites that don't measure speed or memory compile")
             .needs(&[Registry, CargoLock])
-            .short(700, Percent(200), "cargo build --locked --bins --examples -p quorate -p e2e -p sim"),
+            .short(700, Percent(200), "cargo build --locked --bins --examples -p quorate -p e2e -p sim -p operator-real"),
         // In full, the longest suites wait for this build, so it doesn't yield to the others.
         suite("build-release", "the optimised programs compile")
             .needs(&[Registry])
@@ -28,7 +28,7 @@ fn builds() -> Vec<Suite> {
         suite("build-checked", "the programs of the long forms compile").needs(&[Registry]).full(
             600,
             Percent(120),
-            "cargo build --profile checked --locked -p quorate -p e2e -p sim",
+            "cargo build --profile checked --locked -p quorate -p e2e -p sim -p operator-real",
         ),
         suite("build-static", "the programs link statically")
             .needs(&[Registry, Built(Build::Release), Program("readelf")])
@@ -275,6 +275,13 @@ fn faults() -> Vec<Suite> {
             .needs(&[Program("cc"), Program("openssl")])
             .short(100, Percent(80), "tests/autopilot/run --ours {debug} {3.5} {3.7}")
             .full(250, Alone, "tests/autopilot/run --ours {checked} {3.5} {3.7} --full"),
+        suite("operator", "real clusters keep their promises under a careless operator, also beside etcd")
+            .needs(&[Root, Program("nft"), Program("setpriv")])
+            .short(110, Percent(80), "{debug}/operator-real --ours {debug} {3.5} {3.7} --seeds 8 --jobs 4")
+            .full(3700, Percent(100), "{checked}/operator-real --ours {checked} {3.5} {3.7} {previous} --minutes 60"),
+        suite("operator-upgrade", "a rolling upgrade from the last release keeps writes, members, size and pause")
+            .needs(&[Root, Program("nft"), Program("setpriv")])
+            .full(100, Percent(40), "{checked}/operator-real --ours {checked} {3.7} {previous} --upgrade"),
         suite("archive", "archives in MinIO and Azurite restore after faults; a lost majority is recovered")
             .needs(&[Installed("stores"), Program("curl"), Program("openssl")])
             .short(150, Percent(60), "tests/archive/run --ours {debug} {3.7}")
