@@ -16,7 +16,7 @@ pub enum FlagType<'a> {
 
 /// The flags that never vary, by the reason. A `*` at either end of a pattern stands for any text.
 const EXCLUDED: [(&str, &[&str]); 7] = [
-    ("it names addresses or files", &["*-urls", "*-file", "*-dir", "cors", "host-whitelist"]),
+    ("it names addresses or files", &["*-urls", "*-file", "*-dir", "audit-*", "cors", "host-whitelist"]),
     ("actions set it", &["name", "join*", "cluster-size", "initial-cluster*", "force-new-cluster", "compat-version"]),
     ("the checks rely on it", &["autopilot", "autopilot-*", "permanent-learners", "enable-grpc-gateway", "*log*"]),
     ("it needs certificates or users", &["*tls*", "*cert*", "cipher-suites", "enable-auth", "auth-token"]),
