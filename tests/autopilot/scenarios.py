@@ -12,12 +12,19 @@ from harness import Failed, eventually
 
 Scenario = Callable[[Cluster], None]
 SCENARIOS: list[Scenario] = []
+ONLY_IN_FULL: list[Scenario] = []
 AUTOPILOT = ["--autopilot", "--autopilot-dead-after=8s", "--autopilot-stable-after=1s"]
 
 
 def scenario(function: Scenario) -> Scenario:
     SCENARIOS.append(function)
     return function
+
+
+def measurement(function: Scenario) -> Scenario:
+    """The operator test covers what it does. Only the long form enforces its limits on time."""
+    ONLY_IN_FULL.append(function)
+    return scenario(function)
 
 
 @scenario
@@ -48,22 +55,22 @@ def slow_disk_outranks_priority(c: Cluster) -> None:
         await_leader("m1", 120)
 
 
-@scenario
+@measurement
 def disks_are_wiped_in_turn(c: Cluster) -> None:
     c.found()
     with c.writing(2):
-        for turn in range(20 if c.is_full else 3):
+        for turn in range(20):
             c.wipe_and_await(turn % 3 + 1)
 
 
 def beside_etcd(c: Cluster, release: str) -> None:
-    """Two joiners come at once. Then their disks are wiped, and the member of etcd leaves."""
+    """Two joiners come at once. The long form wipes their disks. Then the member of etcd leaves."""
     c.launch(1, among=[1], release=release).ready()
     for member in (2, 3):
         c.join(member)
     c.await_members("m1 m2 m3")
     with c.writing(5):
-        for turn in range(20 if c.is_full else 1):
+        for turn in range(20 if c.is_full else 0):
             member = 2 + turn % 2
             if turn % 4 == 3:
                 eventually("the next to be wiped leads", partial(c.ctl, "move-leader", f"{c.members()[f'm{member}']:x}"), tolerated=(Failed,))
@@ -74,7 +81,7 @@ def beside_etcd(c: Cluster, release: str) -> None:
         c.await_members("m2 m3")
 
 
-@scenario
+@measurement
 def beside_etcd_3_5(c: Cluster) -> None:
     beside_etcd(c, "3.5")
 
