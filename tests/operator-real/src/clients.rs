@@ -11,8 +11,8 @@ use serde_json::json;
 use crate::gateway::{Gateway, number};
 
 const KEYS: &str = "load/";
-const WRITE_INTERVAL: Duration = Duration::from_millis(200);
-const WRITES_PER_RENEWAL: u64 = 8;
+const WRITE_INTERVAL: Duration = Duration::from_millis(350);
+const WRITES_PER_RENEWAL: u64 = 5;
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone)]
