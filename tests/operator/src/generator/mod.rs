@@ -84,7 +84,7 @@ impl Plan {
     fn new(seed: u64, abilities: &Abilities) -> Plan {
         let mut rng = Rng(seed);
         let size = rng.pick(&[1, 3, 3, 3, 3, 3, 3, 5]);
-        let share_percent = rng.pick(&[0, 20, 60, 60]);
+        let share_percent = rng.pick(&[0, 25, 75, 100]);
         let mut flags_rng = Rng(!seed);
         let flags = abilities.flags.iter().filter(|_| flags_rng.percent(share_percent)).cloned().collect();
         let first: Machines = (1..=size as Machine).collect();
@@ -103,7 +103,7 @@ impl Plan {
     /// Founds the first cluster.
     fn deploy(&mut self, program: Program) {
         let first = self.running.clone();
-        let ipv6 = match self.rng.between(1, 6) {
+        let ipv6 = match self.rng.between(1, 4) {
             1 => first.clone(),
             2 => self.unused(),
             3 => self.rng.some(&(1..=MACHINES_MAX).collect(), 4),
@@ -175,7 +175,7 @@ impl Plan {
     /// Starts machines whose configuration may differ from that of the others.
     fn provision(&mut self, machines: &Machines) {
         for machine in self.rng.shuffled(machines) {
-            if !self.flags.is_empty() && self.rng.percent(60) {
+            if !self.flags.is_empty() && self.rng.percent(75) {
                 let flags = self.draw_flags();
                 self.push(Action::Flags(*machine, flags));
             }

@@ -21,7 +21,7 @@ pub(super) const TASKS: [Task; 18] = [
     Task { name: "clone", weight: 1, plan: clone_machine },
     Task { name: "swap", weight: 1, plan: swap_disks },
     Task { name: "roll back", weight: 1, plan: roll_back },
-    Task { name: "twin", weight: 2, plan: start_twin },
+    Task { name: "twin", weight: 3, plan: start_twin },
     Task { name: "dns", weight: 2, plan: change_dns },
     Task { name: "redeploy", weight: 4, plan: redeploy },
     Task { name: "pause", weight: 1, plan: pause_autopilot },
@@ -221,7 +221,7 @@ fn change_dns(plan: &mut Plan) {
 fn redeploy(plan: &mut Plan) {
     let old = plan.running.clone();
     let size = plan.rng.pick(&[1, 1, 3]);
-    let mut new = if plan.rng.percent(50) { plan.new_machines(size) } else { Machines::new() };
+    let mut new = if plan.rng.percent(60) { plan.new_machines(size) } else { Machines::new() };
     if new.len() < size {
         new = (1..=size as Machine).collect();
     }
