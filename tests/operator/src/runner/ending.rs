@@ -20,7 +20,7 @@ const ATTEMPT_MAX: Duration = Duration::from_secs(30);
 const ATTEMPTS: usize = 5;
 
 /// A message names a remedy if it has one of these: a command, or an instruction about flags or directories.
-const REMEDIES: [&str; 10] = [
+const REMEDIES: [&str; 11] = [
     "etcdctl ",
     "etcdutl ",
     "with --join",
@@ -29,6 +29,7 @@ const REMEDIES: [&str; 10] = [
     "needs an empty one",
     "the directory away",
     "needs exactly",
+    "a peer URL of its own",
     "another address leads to",
     "this member is not among them",
 ];
