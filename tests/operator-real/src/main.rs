@@ -11,6 +11,7 @@ mod gateway;
 mod isolated;
 mod network;
 mod options;
+mod overload;
 mod server;
 mod tools;
 mod upgrade;

@@ -1,5 +1,6 @@
 //! The server process of one machine, and its log.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
@@ -93,11 +94,16 @@ impl Server {
         Ok(())
     }
 
-    /// The last warnings and errors since the member was ready.
+    /// The last warnings and errors since the member was ready, one of each kind.
     pub fn warnings(&self) -> Result<Vec<String>, BoxError> {
         let log = self.log_from(self.log_current)?;
         let is_warning = |line: &&str| WARNING_MARKS.iter().any(|mark| line.contains(mark));
-        let mut last: Vec<String> = log.lines().rev().filter(is_warning).take(12).map(str::to_owned).collect();
+        let mut messages = BTreeSet::new();
+        let is_new = |line: &&str| {
+            messages.insert(line.split(r#""msg":""#).nth(1).and_then(|it| it.split('"').next()).map(str::to_owned))
+        };
+        let mut last: Vec<String> =
+            log.lines().rev().filter(is_warning).filter(is_new).take(12).map(str::to_owned).collect();
         last.reverse();
         Ok(last)
     }

@@ -19,6 +19,11 @@ pub trait Backend {
     /// The time since the run began.
     fn now(&self) -> Duration;
 
+    /// For how much of that time the computer was too busy to let servers work. No deadline for a recovery counts it.
+    fn overloaded_for(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Lets time pass. Meanwhile a writer puts new keys through all running members, and a lease holder keeps one
     /// lease alive in each cluster. No partition affects these two clients.
     fn wait(&mut self, duration: Duration);

@@ -20,6 +20,7 @@ use crate::clients::{self, Clients};
 use crate::gateway::Gateway;
 use crate::network::{CLIENT_PORT, CLUSTER_NAME, Loopback, PEER_PORT, url};
 use crate::options::Programs;
+use crate::overload::Overload;
 use crate::server::Server;
 use crate::tools::succeed;
 use crate::{BoxError, flags};
@@ -38,6 +39,7 @@ pub struct Processes {
     /// A file system in memory with a limited size, for everything but the logs. It ends with the namespaces.
     files: PathBuf,
     began: Instant,
+    overload: Overload,
     loopback: Loopback,
     clients: Clients,
     servers: BTreeMap<Machine, Server>,
@@ -61,6 +63,7 @@ impl Processes {
             logs: folder.to_owned(),
             files,
             began,
+            overload: Overload::new()?,
             loopback,
             clients: Clients::start(began),
             servers: BTreeMap::new(),
@@ -140,6 +143,10 @@ impl Backend for Processes {
         self.began.elapsed()
     }
 
+    fn overloaded_for(&self) -> Duration {
+        self.overload.total()
+    }
+
     fn wait(&mut self, duration: Duration) {
         std::thread::sleep(duration);
     }
@@ -177,6 +184,7 @@ impl Backend for Processes {
     }
 
     fn observe(&mut self) -> BTreeMap<Machine, Observation> {
+        self.overload.sample().expect("the load can be read");
         self.clients.hold_back(QUIET);
         std::thread::sleep(WRITE_DURATION);
         let gateways: Vec<Gateway> = self.servers.keys().map(|machine| self.gateway(*machine, LOOK_TIMEOUT)).collect();

@@ -107,12 +107,11 @@ impl Checker {
             let mut evidence = Evidence { record, look, events: Vec::new(), undecided: Vec::new() };
             for Objection { subject, detail } in (check.find)(&mut evidence) {
                 let key = (check.name, subject);
-                let since = earlier.get(&key).copied();
-                let stands_for = since.map_or(Duration::ZERO, |since| look.began_at.saturating_sub(since));
-                if stands_for >= check.patience {
+                let since = earlier.get(&key).copied().unwrap_or(look.working_time);
+                if look.working_time >= since + check.patience {
                     return Err(Failure { check: check.name, detail });
                 }
-                self.0.insert(key, since.unwrap_or(look.ended_at));
+                self.0.insert(key, since);
             }
             for subject in evidence.undecided {
                 let key = (check.name, subject);

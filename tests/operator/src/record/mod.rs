@@ -37,6 +37,8 @@ pub(crate) struct Record {
 pub(crate) struct Look {
     pub began_at: Duration,
     pub ended_at: Duration,
+    /// The time without that in which the computer was overloaded.
+    pub working_time: Duration,
     pub observations: BTreeMap<Machine, Observation>,
     pub client_events: Vec<ClientEvent>,
 }

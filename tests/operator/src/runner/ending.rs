@@ -46,7 +46,7 @@ impl Runner<'_> {
         } else {
             self.tidy_up()?;
         }
-        self.wait_until(RECOVERY_MAX, |runner| !runner.checker.has_objections())?;
+        self.wait_patiently(RECOVERY_MAX, |runner| !runner.checker.has_objections())?;
         self.check_writes_at_last()
     }
 
@@ -57,7 +57,7 @@ impl Runner<'_> {
     /// Returns whether a cluster is whole.
     fn await_recovery_or_remedy(&mut self) -> Result<bool, Failure> {
         let mut is_whole = false;
-        let is_decided = self.wait_until(RECOVERY_MAX, |runner| {
+        let is_decided = self.wait_patiently(RECOVERY_MAX, |runner| {
             is_whole = runner.record.clusters.keys().any(|cluster| runner.is_whole(*cluster));
             let is_stuck = runner.changed_at + STUCK_AFTER <= runner.now();
             if runner.checker.has_objections() {
@@ -145,7 +145,7 @@ impl Runner<'_> {
         };
         for _ in 0..ATTEMPTS {
             self.repair(cluster)?;
-            if self.wait_until(ATTEMPT_MAX, |runner| runner.is_whole(cluster))? {
+            if self.wait_patiently(ATTEMPT_MAX, |runner| runner.is_whole(cluster))? {
                 self.record.count("whole after tidying up");
                 return Ok(());
             }
@@ -186,9 +186,9 @@ impl Runner<'_> {
     }
 
     fn check_writes_at_last(&mut self) -> Result<(), Failure> {
-        let deadline = self.now() + RECOVERY_MAX;
+        let deadline = self.working_time() + RECOVERY_MAX;
         while !self.check_writes()? {
-            if self.now() > deadline {
+            if self.working_time() > deadline {
                 return Err(Failure { check: "a ready member serves reads", detail: self.all_messages() });
             }
             self.step(RECOVERY_MAX)?;

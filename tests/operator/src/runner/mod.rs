@@ -23,6 +23,7 @@ const START_MAX: Duration = Duration::from_secs(6);
 const SETTLE_MAX: Duration = Duration::from_secs(12);
 /// The first cluster gets more time, because a run without it tests little.
 const FOUNDING_MAX: Duration = Duration::from_secs(40);
+const OVERLOAD_MAX: Duration = Duration::from_secs(600);
 
 pub struct Report {
     pub counts: Counts,
@@ -76,7 +77,8 @@ impl Runner<'_> {
         let began_at = self.now();
         let observations = self.backend.observe();
         let client_events = self.backend.take_client_events();
-        let look = Look { began_at, ended_at: self.now(), observations, client_events };
+        let working_time = self.working_time();
+        let look = Look { began_at, ended_at: self.now(), working_time, observations, client_events };
         for (machine, observation) in &look.observations {
             self.note_change(*machine, observation);
         }
@@ -144,6 +146,22 @@ impl Runner<'_> {
                 return Ok(false);
             }
         }
+    }
+
+    /// The time for deadlines whose expiry is a failure. It stands still during an overload, but not for ever.
+    fn working_time(&self) -> Duration {
+        self.now().saturating_sub(self.backend.overloaded_for().min(OVERLOAD_MAX))
+    }
+
+    /// Like `wait_until`, with a limit in working time.
+    fn wait_patiently(&mut self, limit: Duration, mut is_met: impl FnMut(&mut Self) -> bool) -> Result<bool, Failure> {
+        let deadline = self.working_time() + limit;
+        while self.working_time() < deadline {
+            if self.wait_until(LOOK_INTERVAL, &mut is_met)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     fn settle(&mut self) -> Result<(), Failure> {

@@ -8,6 +8,9 @@ use crate::backend::{Observation, Outcome, Setup, StartMode};
 use crate::checks::Failure;
 use crate::record::{Disk, Harm, Inheritance, MachineRecord, Process};
 
+/// The operator waits this long for a member that can take a command.
+const RETRY_FOR: Duration = Duration::from_secs(5);
+
 impl Runner<'_> {
     pub(super) fn perform(&mut self, action: &Action) -> Result<(), Failure> {
         self.note(action);
@@ -231,11 +234,14 @@ impl Runner<'_> {
     }
 
     fn command(&mut self, command: &Command) -> Result<(), Failure> {
-        self.look()?;
         let is_suitable = |record: &MachineRecord| {
             let is_voter = record.state().is_some_and(|state| state.voters().contains(&state.id));
             record.is_listed() && record.is_ready() && is_voter
         };
+        self.look()?;
+        if self.record.select(is_suitable).is_empty() {
+            self.wait_until(RETRY_FOR, |runner| !runner.record.select(is_suitable).is_empty())?;
+        }
         let candidates: Vec<Machine> = self.record.select(is_suitable).into_iter().collect();
         if candidates.is_empty() {
             self.note("    no member is ready for it");
