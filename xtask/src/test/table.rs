@@ -19,7 +19,11 @@ fn builds() -> Vec<Suite> {
         // There are no examples. Asking for them makes Cargo resolve the features of `cargo test`, and reuse its build.
         suite("build-debug", "the programs of all suites that don't measure speed or memory compile")
             .needs(&[Registry, CargoLock])
-            .short(700, Percent(200), "cargo build --locked --bins --examples -p quorate -p e2e -p sim -p operator-real"),
+            .short(
+                700,
+                Percent(200),
+                "cargo build --locked --bins --examples -p quorate -p e2e -p sim -p operator-real",
+            ),
         // In full, the longest suites wait for this build, so it doesn't yield to the others.
         suite("build-release", "the optimised programs compile")
             .needs(&[Registry])
@@ -367,8 +371,15 @@ fn users() -> Vec<Suite> {
             .short(330, Percent(90), "tests/kubernetes/run --ours {debug} {3.5} {3.6}")
             .full(500, Percent(100), "tests/kubernetes/run --ours {checked} {3.5} {3.6} {3.7} --full"),
         suite("chart-render", "the Helm chart refuses wrong values; its commands and the Compose file's form clusters")
-            .needs(&[Root, Installed("helm"), Installed("kubernetes"), Program("curl"), Program("openssl")])
-            .short(30, Percent(50), "tests/chart/render --ours {debug}"),
+            .needs(&[
+                Root,
+                Installed("helm"),
+                Installed("kubernetes"),
+                Program("curl"),
+                Program("nft"),
+                Program("openssl"),
+            ])
+            .short(70, Percent(60), "tests/chart/render --ours {debug}"),
         suite("chart", "on a real node, the Helm chart scales, upgrades, repairs and restores without losing a write")
             .needs(&[Root, Installed("helm"), Installed("kubernetes"), Installed("containerd"), Installed("stores")])
             .full(500, Percent(70), "tests/chart/run --ours {debug} {3.6}"),
