@@ -25,6 +25,8 @@ use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
+/// Of `--initial-cluster-token`.
+const DEFAULT_TOKEN: &str = "etcd-cluster";
 /// So many rounds follow the last request of a member that wants them.
 const ROUNDS_ON_REQUEST: u32 = 10;
 
@@ -58,6 +60,7 @@ impl Upkeep {
                 has_autopilot: config.upkeep.autopilot.is_enabled,
                 size: config.upkeep.size,
                 token: config.initial_cluster_token.clone(),
+                joins_with_token: !config.upkeep.join_urls.is_empty() && config.initial_cluster_token != DEFAULT_TOKEN,
             },
             settings: Mutex::new(SettingsReader::new(member.identity.cluster_id)),
             conflicts: doctor.conflicts.clone(),

@@ -18,6 +18,8 @@ pub struct LeaderFlags {
     /// `--cluster-size`
     pub size: Option<usize>,
     pub token: String,
+    /// Whether it has `--join` and a token other than the default, so that the token is meant to keep others out.
+    pub joins_with_token: bool,
 }
 
 impl SettingKeys {
@@ -35,7 +37,7 @@ impl SettingKeys {
             stored.size = stored.size.max(flags.size).map(|size| size.max(voters));
         }
         let had_token = self.has_foreign_id() && !stored.has_received_copy;
-        if stored.token.is_none() && (flags.size.is_some() || had_token) {
+        if stored.token.is_none() && (flags.size.is_some() || flags.joins_with_token || had_token) {
             stored.token = Some(flags.token.trim().to_owned());
         }
         if stored.size.is_none_or(|size| voters <= size) {

@@ -19,7 +19,12 @@ struct Cluster {
 
 impl Cluster {
     fn empty(id: u64, size: usize) -> Cluster {
-        let flags = LeaderFlags { has_autopilot: true, size: Some(size), token: format!("token-{id}") };
+        let flags = LeaderFlags {
+            has_autopilot: true,
+            size: Some(size),
+            token: format!("token-{id}"),
+            ..LeaderFlags::default()
+        };
         Cluster { id, revision: 1, history: Vec::new(), remembered: None, flags, voters: size }
     }
 
@@ -194,6 +199,17 @@ fn a_restored_cluster_has_its_own_token_and_never_fewer_voters() {
         restored.repair();
         assert_eq!(restored.stored(), Stored { size: Some(size), token: Some("token-2".into()), ..Stored::default() });
     }
+}
+
+#[test]
+fn a_cluster_that_is_restored_from_etcd_stores_a_token_only_if_its_members_join_with_one() {
+    let tokens = [false, true].map(|joins_with_token| {
+        let mut cluster = Cluster::empty(1, 3);
+        cluster.flags = LeaderFlags { size: None, joins_with_token, ..cluster.flags };
+        cluster.repair();
+        cluster.stored().token
+    });
+    assert_eq!(tokens, [None, Some("token-1".to_owned())]);
 }
 
 #[test]
