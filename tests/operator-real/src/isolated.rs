@@ -24,7 +24,7 @@ pub struct Verdict {
     pub actions_begun: usize,
 }
 
-/// The folder of a run. It is removed when this is dropped.
+/// The folder of a run. It is removed when this is dropped, unless `QUORATE_KEEP` is set.
 pub struct Run {
     folder: PathBuf,
 }
@@ -73,7 +73,7 @@ impl Run {
 
 impl Drop for Run {
     fn drop(&mut self) {
-        let is_kept = self.folder.as_os_str().is_empty();
+        let is_kept = self.folder.as_os_str().is_empty() || std::env::var_os("QUORATE_KEEP").is_some();
         if !is_kept && let Err(error) = fs::remove_dir_all(&self.folder) {
             eprintln!("cannot remove {}: {error}", self.folder.display());
         }

@@ -46,7 +46,7 @@ impl Runner<'_> {
         } else {
             self.tidy_up()?;
         }
-        self.wait_patiently(RECOVERY_MAX, |runner| !runner.checker.has_objections())?;
+        self.await_checks()?;
         self.check_writes_at_last()
     }
 

@@ -23,6 +23,8 @@ const START_MAX: Duration = Duration::from_secs(6);
 const SETTLE_MAX: Duration = Duration::from_secs(12);
 /// The first cluster gets more time, because a run without it tests little.
 const FOUNDING_MAX: Duration = Duration::from_secs(40);
+/// Longer than the patience of any check.
+const DECISION_MAX: Duration = Duration::from_secs(60);
 const OVERLOAD_MAX: Duration = Duration::from_secs(600);
 
 pub struct Report {
@@ -175,7 +177,16 @@ impl Runner<'_> {
             let is_quiet = runner.changed_at + QUIET <= now && runner.record.select(is_starting).is_empty();
             is_quiet && !runner.record.select(MachineRecord::is_ready).is_empty()
         })?;
+        self.await_checks()?;
         self.check_writes().map(drop)
+    }
+
+    /// Lets the checks decide their objections, which the next action might hide.
+    fn await_checks(&mut self) -> Result<(), Failure> {
+        if self.checker.has_objections() {
+            self.wait_patiently(DECISION_MAX, |runner| !runner.checker.has_objections())?;
+        }
+        Ok(())
     }
 
     /// Reads the keys of each cluster that has a ready member. Returns whether all reads have succeeded.
