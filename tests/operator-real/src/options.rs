@@ -73,7 +73,9 @@ fn command() -> Command {
     let count = |name, help| option(name, "N", help).value_parser(value_parser!(NonZeroU64));
     Command::new("operator-real")
         .about("Lets a careless operator work on clusters of real processes, and checks what they promise")
-        .after_help("Needs root, ip, nft, setpriv and unshare. The logs of a failed run stay in TMPDIR, and with QUORATE_KEEP=1 all.")
+        .after_help(
+            "Needs root, ip, nft and setpriv. A failed run leaves its logs in TMPDIR; with QUORATE_KEEP=1 all do.",
+        )
         .args([
             option("ours", "DIR", "The folder with Quorate's etcd, etcdctl and etcdutl").required(true),
             option("reference", "VERSION=DIR", "The folder with etcd 3.7, which is required, or 3.5")

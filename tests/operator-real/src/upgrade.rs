@@ -19,7 +19,7 @@ pub fn run(options: &Options) -> Result<bool, BoxError> {
         let before = format!("dns 1,2,3; bootstrap previous 1,2,3; settle; wait 3000; {setting}; cluster-size 5");
         let restarts =
             order.map(|machine| format!("stop {machine}; upgrade {machine}; start {machine}; settle; wait 3000"));
-        // The wait gives the autopilot the time for a removal. Settings of the last release must survive a deletion too.
+        // The autopilot gets the time for a removal. Settings of the last release must survive a deletion too.
         let after = "wait 10000; settle; delete-all; settle";
         let actions = parse_actions(&format!("{before}; {}; {after}", restarts.join("; ")))?;
         let verdict = run_and_report(options, title, &actions)?;

@@ -93,7 +93,7 @@ pub(super) fn foreign_settings(evidence: &mut Evidence) -> Vec<Objection> {
         events.push("settings checked");
         if !is_size_right || !pauses.contains(&state.is_paused) {
             let detail = format!(
-                "machine {machine} has the size {:?} and the pause {}, but the operator expects {sizes:?} and {pauses:?}",
+                "machine {machine} has the size {:?} and the pause {}, in place of {sizes:?} and {pauses:?}",
                 state.size, state.is_paused
             );
             objections.push(Objection { subject: machine.to_string(), detail });

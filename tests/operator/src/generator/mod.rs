@@ -220,10 +220,10 @@ mod tests {
     #[test]
     fn the_seeds_have_every_kind_of_action() {
         let text = text_of_many_seeds(&Abilities::sample());
-        let kinds = "start, bootstrap previous, bootstrap etcd-3.5, bootstrap etcd-3.7, force, stop, kill, freeze, thaw, \
-            flags, cluster-size, upgrade, rename, wipe, clone, swap, backup, roll-back, restore saved, restore staging, \
-            dns, ipv6, partition, set-size, pause, resume, remove, save, delete-all, copy mirror, copy etcd-mirror, \
-            copy import, wait, settle";
+        let kinds = "start, bootstrap previous, bootstrap etcd-3.5, bootstrap etcd-3.7, force, stop, kill, freeze, \
+            thaw, flags, cluster-size, upgrade, rename, wipe, clone, swap, backup, roll-back, restore saved, \
+            restore staging, dns, ipv6, partition, set-size, pause, resume, remove, save, delete-all, copy mirror, \
+            copy etcd-mirror, copy import, wait, settle";
         for kind in kinds.split(", ") {
             assert!(text.contains(&format!("; {kind}")), "{kind}");
         }
