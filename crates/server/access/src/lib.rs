@@ -11,6 +11,8 @@ mod limit_keys;
 mod proposals;
 mod quotas;
 pub mod table;
+mod void_settings;
 
 pub use credentials::Credentials;
 pub use ledger::CallerId;
+pub use void_settings::refuse_void_setting;

@@ -14,7 +14,7 @@ use self::throttle::Origin;
 use crate::call::admission::admit;
 use crate::call::slow_log::Details;
 use crate::call::unary::Reply;
-use access::Credentials;
+use access::{Credentials, refuse_void_setting};
 use activity::describe;
 use httpserver::ConnectionState;
 use member::Operations;
@@ -172,7 +172,8 @@ impl KvService {
         peer: Arc<ConnectionState>,
     ) -> impl Future<Output = Result<Reply<PutResponse>, Status>> + Send + 'static {
         let began = Instant::now();
-        let credentials = admit(&self.handle, &request);
+        let credentials = refuse_void_setting(&self.handle, &request.get_ref().key, request.metadata())
+            .and_then(|()| admit(&self.handle, &request));
         let request = Box::new(request.into_inner());
         async move {
             let credentials = credentials?;
@@ -192,6 +193,9 @@ impl KvService {
         peer: &Arc<ConnectionState>,
     ) -> Result<Reply<DeleteRangeResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
+        if request.get_ref().range_end.is_empty() {
+            refuse_void_setting(&self.handle, &request.get_ref().key, request.metadata())?;
+        }
         let request = request.into_inner();
         checks::delete_range(&request).map_err(status)?;
         let began = Instant::now();

@@ -7,7 +7,7 @@ use autopilot::stored::{self, Resolved, SettingKeys, Stored};
 use autopilot::{name_of, rank};
 use cli::exit::Exit;
 use cli::{Command, Invocation, print};
-use client::{Client, methods};
+use client::{Client, Code, methods};
 use proto::errors::ClientError;
 use proto::etcdserverpb::{DeleteRangeRequest, Member, RangeRequest};
 use proto::quoratepb::{AutopilotStatusRequest, AutopilotStatusResponse};
@@ -79,7 +79,10 @@ fn resume(invocation: &Invocation) -> Result<(), Exit> {
 /// A full database still takes a deletion. Returns whether that has ended the pause; after a copy it does not.
 async fn resume_by_deletion(client: &Client) -> Result<bool, client::Error> {
     let request = DeleteRangeRequest { key: stored::PAUSED.into(), ..DeleteRangeRequest::default() };
-    client.call(&methods::DELETE_RANGE, request).await?;
+    match client.call(&methods::DELETE_RANGE, request).await {
+        Err(error) if error.code() == Code::FailedPrecondition => return Ok(false),
+        deleted => deleted?,
+    };
     // The leader may apply the deletion a moment after the member that has answered.
     tokio::time::sleep(REWRITE_WAIT).await;
     Ok(!leader_status(client).await.paused)
