@@ -141,6 +141,24 @@ def settings_outlast_copies_and_deletions(c: Cluster) -> None:
 
 
 @scenario
+def settings_that_are_deleted_in_a_full_database_outlast_a_restart(c: Cluster) -> None:
+    c.launch(1, *AUTOPILOT, among=[1]).ready()
+    c.ctl("autopilot", "set-size", "5")
+    c.ctl("autopilot", "pause")
+    copy = c.servers[1].dir / "member/settings.json"
+    eventually("the member has a copy", lambda: '"is_paused":true' in copy.read_text(), tolerated=(OSError,))
+    alarm = {"action": "ACTIVATE", "alarm": "NOSPACE", "memberID": c.members()["m1"]}
+    expect(fetch(f"{c.urls(1)}/v3/maintenance/alarm", alarm)[0], 200)
+    c.ctl("compaction", "--physical", str(c.read("del", "--prefix", "/")["header"]["revision"]))
+    c.servers[1].stop()
+    c.servers[1].start()
+    c.await_note("is paused. The size is 5")
+    expect("space exceeded" in c.ctl("autopilot", "resume", status=1), True)
+    c.ctl("alarm", "disarm")
+    eventually("the keys are back", lambda: c.ctl("get", "/quorate/cluster/paused"))
+
+
+@scenario
 def a_member_that_is_called_founds_nothing_and_tells_systemd(c: Cluster) -> None:
     c.found()
     c.wipe(3)

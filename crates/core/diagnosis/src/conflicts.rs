@@ -55,17 +55,23 @@ fn different_lists(cluster: &Cluster<'_>, id: u64, conflicts: &ConflictFacts) ->
         )
 }
 
+/// The remedy discards data only in the cluster that is asked, names its members, and never does so in one that serves.
 fn other_cluster(cluster: &Cluster<'_>, id: u64, conflicts: &ConflictFacts) -> Finding {
-    let consequence = if conflicts.outnumbered {
-        "The other cluster holds more of the addresses, so the members of this one are not ready."
-    } else {
-        "Clients that use these addresses may read and write the data of the other cluster."
-    };
-    critical("two-clusters", "The addresses of --join lead to another cluster")
-        .because(evidence(cluster, id, &conflicts.other_cluster))
-        .so(consequence)
-        .remedy(
-            "If an address is wrong, correct --join or its DNS name. Otherwise decide which data to keep, and save a \
-             snapshot of the other cluster. Then stop all of its members, move their data directories away, and start them.",
-        )
+    let finding = critical("two-clusters", "The addresses of --join lead to another cluster").because(evidence(
+        cluster,
+        id,
+        &conflicts.other_cluster,
+    ));
+    if !conflicts.outnumbered {
+        return finding.so("Clients that use these addresses may read and write the data of the other cluster.").remedy(
+            "If an address is wrong, correct --join or its DNS name. Otherwise stop the members of the cluster that you \
+             don't want, and keep their data directories. `etcdctl doctor` at their addresses lists them.",
+        );
+    }
+    let names = cluster.names(cluster.members.iter().map(|member| member.id));
+    finding.so("The other cluster holds more of the addresses, so the members of this one are not ready.").remedy(format!(
+        "If an address is wrong, correct --join or its DNS name. If the data here is what you need, stop the members at \
+         the other cluster's addresses. If not, save a snapshot here, and stop {names} of this cluster. Move their data \
+         directories away, and start them, so that they join the other cluster."
+    ))
 }

@@ -21,6 +21,16 @@ impl SettingsReader {
         SettingsReader { cluster_id, remembered: None }
     }
 
+    /// Continues with what [`SettingsReader::to_file`] has returned before a restart.
+    pub fn from_file(cluster_id: u64, file: &[u8]) -> SettingsReader {
+        SettingsReader { cluster_id, remembered: Record::from_file(file, cluster_id) }
+    }
+
+    /// What it remembers. During the alarm NOSPACE, deleted keys stay away for long enough to meet a restart.
+    pub fn to_file(&self) -> Option<Vec<u8>> {
+        self.remembered.as_ref().map(|record| record.to_file(self.cluster_id))
+    }
+
     /// `keys` must not be older than in an earlier call.
     pub fn read(&mut self, keys: &Image) -> Result<(SettingKeys, Resolved), String> {
         let changes = self.changes(keys).map_err(|error| error.to_string())?;

@@ -4,6 +4,7 @@
 mod comparison;
 mod conflicts;
 mod readiness;
+mod settings_file;
 
 use autopilot::stored::{LeaderFlags, Stored};
 use autopilot::{Inputs, name_of};
@@ -16,6 +17,8 @@ use node::{Event, SettingsReader};
 use peer::PeerClient;
 use proto::etcdserverpb::{AlarmType, Member, TxnRequest};
 use proto::quoratepb::{AutopilotStatusResponse, ConflictFacts, MemberReadiness, MemberReport};
+use settings_file::SettingsFile;
+use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -37,6 +40,7 @@ pub struct Upkeep {
     options: autopilot::Options,
     leader_flags: LeaderFlags,
     settings: Mutex<SettingsReader>,
+    data_dir: PathBuf,
     conflicts: watch::Sender<ConflictFacts>,
     /// Whether the addresses of `--join` have not been checked since the start.
     awaits_address_check: AtomicBool,
@@ -52,6 +56,8 @@ pub struct Upkeep {
 
 impl Upkeep {
     pub fn new(config: &Config, member: &Arc<MemberContext>, doctor: &Doctor) -> Arc<Upkeep> {
+        let settings =
+            SettingsReader::from_file(member.identity.cluster_id, SettingsFile::open(&config.data_dir).content());
         Arc::new(Upkeep {
             member: member.clone(),
             peers: PeerClient::new(member.settings.dialing.clone()),
@@ -62,7 +68,8 @@ impl Upkeep {
                 token: config.initial_cluster_token.clone(),
                 joins_with_token: !config.upkeep.join_urls.is_empty() && config.initial_cluster_token != DEFAULT_TOKEN,
             },
-            settings: Mutex::new(SettingsReader::new(member.identity.cluster_id)),
+            settings: Mutex::new(settings),
+            data_dir: config.data_dir.clone(),
             conflicts: doctor.conflicts.clone(),
             awaits_address_check: AtomicBool::new(!config.upkeep.join_urls.is_empty()),
             last_report: watch::Sender::default(),
@@ -84,8 +91,6 @@ impl Upkeep {
                 ticks.tick().await;
                 let is_requested =
                     self.rounds_requested.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok();
-                // Also without rounds, so that this member remembers the settings.
-                let _invalid = self.stored();
                 if is_requested || self.options.wants_rounds() {
                     self.member.notify(Event::Autopilot(Box::new(self.inputs().await)));
                 }
@@ -93,8 +98,21 @@ impl Upkeep {
         };
         tokio::select! {
             () = rounds => {}
+            () = self.remember_settings() => {}
             () = self.compare_forever(&handle) => {}
             () = handle.stopped() => self.is_stopping.store(true, Relaxed),
+        }
+    }
+
+    /// Never ends. It runs apart from the rounds, which must go on while the disk hangs.
+    async fn remember_settings(&self) {
+        let mut file = SettingsFile::open(&self.data_dir);
+        loop {
+            let content = self.stored().ok().and_then(|_| self.settings().to_file());
+            if let Some(content) = content {
+                file.save(content).await;
+            }
+            tokio::time::sleep(autopilot::INTERVAL).await;
         }
     }
 

@@ -53,9 +53,23 @@ impl Record {
         serde_json::to_vec(&record).expect("numbers and strings can always be encoded")
     }
 
+    /// For a file of the member that has read it.
+    pub fn to_file(&self, cluster_id: u64) -> Vec<u8> {
+        serde_json::to_vec(&(cluster_id, self.written_at, self)).expect("numbers and strings can always be encoded")
+    }
+
+    /// `None` if the file is damaged, or of another cluster.
+    pub fn from_file(file: &[u8], cluster_id: u64) -> Option<Record> {
+        let (id, written_at, record): (u64, i64, Record) = serde_json::from_slice(file).ok()?;
+        (id == cluster_id && record.is_valid()).then_some(Record { written_at, ..record })
+    }
+
+    fn is_valid(&self) -> bool {
+        self.stored.size.is_none_or(|size| (1..=SIZE_MAX).contains(&size))
+    }
+
     pub(super) fn parse(value: &[u8]) -> Result<Record, String> {
-        let is_valid = |record: &Record| record.stored.size.is_none_or(|size| (1..=SIZE_MAX).contains(&size));
-        let record = serde_json::from_slice(value).ok().filter(is_valid);
+        let record = serde_json::from_slice(value).ok().filter(Record::is_valid);
         record.ok_or_else(|| "only `etcdctl autopilot` and the leader write this key".to_owned())
     }
 }
@@ -87,6 +101,8 @@ impl SettingKeys {
     /// `remembered` is the record of an earlier call. It outlasts a deletion that is compacted at once.
     pub fn resolve(&self, remembered: Option<&Record>) -> Result<Resolved, String> {
         let newest = |record: &Record| (record.based_on, Reverse(record.written_at));
+        // A member may have ended before its database had the record. It will apply that entry again.
+        let remembered = remembered.filter(|record| record.written_at <= self.revision);
         match self.own_records().chain(remembered.cloned()).max_by_key(newest) {
             Some(record) => Ok(Resolved { stored: self.after(&record), record: Some(record) }),
             None => Ok(Resolved { stored: self.without_record()?, record: None }),
