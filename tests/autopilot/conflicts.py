@@ -159,6 +159,35 @@ def settings_that_are_deleted_in_a_full_database_outlast_a_restart(c: Cluster) -
 
 
 @scenario
+def settings_are_restored_under_a_leader_that_runs_etcd(c: Cluster) -> None:
+    c.launch(1, among=[1], release="3.7").ready()
+    c.join(2)
+    c.await_members("m1 m2")
+    c.ctl("autopilot", "pause", at=[1])
+    await_page(c, 2, "metrics", "quorate_autopilot_paused 1")
+    c.ctl("del", "--prefix", "/", at=[1])
+    eventually("the keys are back", lambda: c.ctl("get", "/quorate/cluster/paused", at=[1]))
+    c.ctl("autopilot", "resume", at=[1])
+    await_page(c, 2, "metrics", "quorate_autopilot_paused 0")
+
+
+@scenario
+def a_majority_does_not_follow_a_forced_member(c: Cluster) -> None:
+    c.found()
+    c.servers[3].ready().stop()
+    eventually("a put", lambda: c.ctl("put", "k", "only on m1 and m2"), tolerated=(Failed,))
+    c.launch(3, "--force-new-cluster", among=[3]).ready()
+    for member in (1, 2):
+        c.expect_refusal(c.servers[member], "started with --force-new-cluster")
+    c.wipe(3)
+    for member in (1, 2):
+        c.servers[member].start()
+    c.join(3)
+    c.await_members("m1 m2 m3")
+    expect(c.ctl("get", "k", "--print-value-only", at=[1]).strip(), "only on m1 and m2")
+
+
+@scenario
 def a_member_that_is_called_founds_nothing_and_tells_systemd(c: Cluster) -> None:
     c.found()
     c.wipe(3)

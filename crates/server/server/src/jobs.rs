@@ -1,6 +1,6 @@
-//! The list of the leader's jobs.
+//! The list of the leader's jobs, and the one that a follower may take over.
 
-use crate::join::setup::{EnableAuth, StoreSettings};
+use crate::join::setup::{EnableAuth, store_settings};
 use crate::peers::corruption::{CompactionCheck, HashCheck};
 use config::{Config, Gate};
 use member::handle::MemberHandle;
@@ -15,7 +15,7 @@ pub fn start(config: &Config, handle: &MemberHandle, upkeep: &Arc<Upkeep>, trans
         let job = HashCheck::new(handle.shared.identity.member_id, interval);
         transport.spawn(Box::pin(leader_jobs::run(job, handle.clone())));
     }
-    transport.spawn(Box::pin(leader_jobs::run(StoreSettings { upkeep: upkeep.clone() }, handle.clone())));
+    transport.spawn(Box::pin(store_settings(handle.clone(), upkeep.clone())));
     if let Some(password_file) = config.upkeep.root_password_file.clone().filter(|_| config.upkeep.enables_auth) {
         transport.spawn(Box::pin(leader_jobs::run(EnableAuth { password_file }, handle.clone())));
     }

@@ -111,7 +111,7 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     let archive = config.archive.as_ref().map(Destination::open).transpose().map_err(ServeError::Config)?;
     let clock = Clock::start();
     let security = Security::open(config, !options::has_log(config))?;
-    let join = Join::open(config)?;
+    let join = Join::open(config)?.map(Arc::new);
     let mut listeners = Listeners::bind(config, &security)?;
     let limits = ConnectionLimits::measure().map_err(ServeError::Config)?.within_memory(ledger::process_bytes());
     let (services, limits) = services::Services::open(config, limits).map_err(ServeError::Config)?;
@@ -206,7 +206,7 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     let (doctor, upkeep) = (http.doctor.clone(), http.upkeep.clone());
     let running = Running { handle: for_peers.clone(), doctor, upkeep, service_checks };
     let peering = prepared.start(running, peer_batches)?;
-    if let Some(join) = join {
+    if let Some(join) = join.clone() {
         peering.transport().spawn(Box::pin(join.follow_up(
             for_peers.clone(),
             http.upkeep.clone(),
@@ -220,6 +220,7 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     let ended = runtime.block_on(run(config, listeners, &member, dispatcher, &threads, &peering, &for_peers));
     let joined = stop_listening(config, threads, runtime, &ended);
     // A leader transfers its leadership over the peer connections, so they close last.
+    let shared = member.shared.clone();
     member.stop();
     peering.stop();
     http.activity.stop();
@@ -229,7 +230,10 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     joined?;
     let ended = ended?;
     lines::closing(config, true);
-    Ok(ended)
+    match join {
+        Some(join) if ended == Ended::Removed => join.confirm_removal(&shared),
+        _ => Ok(ended),
+    }
 }
 
 /// The listeners at which a member that waits to join hears who calls its peer URLs.

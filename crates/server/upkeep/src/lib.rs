@@ -165,6 +165,11 @@ impl Upkeep {
         keys.repair(&resolved, &self.leader_flags, view.members().voters().count()).filter(|_| may_write)
     }
 
+    /// Whether the cluster has had a record of its settings, as of the last read.
+    pub fn has_settings_record(&self) -> bool {
+        self.settings().to_file().is_some()
+    }
+
     /// Views are taken under this lock, so that the reader gets them in order.
     fn settings(&self) -> MutexGuard<'_, SettingsReader> {
         self.settings.lock().unwrap_or_else(PoisonError::into_inner)

@@ -12,7 +12,7 @@ use state::members::Membership;
 
 /// The time between two checks.
 pub const INTERVAL: Duration = Duration::from_secs(3);
-/// A silent address counts as before for this long, so that a restart changes nothing.
+/// An address that is silent or has no leader counts as before for this long, so that a restart changes nothing.
 const REMEMBERED_FOR: Duration = Duration::from_secs(60);
 
 /// What a running member says about itself.
@@ -101,13 +101,16 @@ impl AddressCheck {
 
     fn note(&mut self, urls: &[UrlReplies], now: Duration) {
         self.seen.retain(|(position, address), (_, at)| {
-            let is_still_silent = |(asked, reply): &(String, Reply)| asked == address && matches!(reply, Reply::Silent);
+            let is_still_silent = |(asked, reply): &(String, Reply)| {
+                asked == address && matches!(reply, Reply::Silent | Reply::Member(Identity { leader: 0, .. }))
+            };
             let is_unanswered = urls[*position].as_ref().is_none_or(|replies| replies.iter().any(is_still_silent));
             is_unanswered && now < *at + REMEMBERED_FOR
         });
         for (position, replies) in urls.iter().enumerate() {
             for (address, reply) in replies.iter().flatten() {
-                if let Reply::Member(seen) = reply {
+                // The remains of a cluster that has lost its majority must not outnumber its successor.
+                if let Reply::Member(seen @ Identity { leader: 1.., .. }) = reply {
                     self.seen.insert((position, address.clone()), (*seen, now));
                 }
             }

@@ -4,10 +4,12 @@
 //! A member without a log never takes an ID from the list of members: an earlier disk may have voted with it. It starts
 //! only with the ID that its own addition has returned, or that follows from a founding which this disk has agreed to.
 //!
-//! `addresses` judges, while the member runs, whether they lead to another cluster too.
+//! `addresses` judges, while the member runs, whether they lead to another cluster too. `removal` judges whether a member
+//! that was told of its removal may give up its data.
 
 pub mod addresses;
 mod founding;
+pub mod removal;
 #[cfg(test)]
 mod tests;
 

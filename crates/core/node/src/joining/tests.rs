@@ -171,6 +171,7 @@ fn judge(check: &mut addresses::AddressCheck, urls: &str, secs: u64) -> Option<b
             'o' => Reply::Member(Identity { cluster_id: 1, member_id, leader: 1 }),
             'x' => Reply::Member(Identity { cluster_id: 2, member_id, leader: 1 }),
             'f' => Reply::Member(Identity { cluster_id: 1, member_id: 100 + member_id, leader: 102 }),
+            'n' => Reply::Member(Identity { cluster_id: 2, member_id, leader: 0 }),
             'e' => Reply::Empty,
             _ => Reply::Silent,
         };
@@ -186,6 +187,8 @@ fn only_a_minority_of_the_addresses_is_outnumbered() {
     let cases = [
         ("ooo", None),
         ("o-e", None),
+        // `n` are members of another cluster that have no leader.
+        ("onn", None),
         ("oxx", Some(true)),
         ("o x x", Some(true)),
         // `f` are former members that go on under a leader of their own.
@@ -204,7 +207,21 @@ fn only_a_minority_of_the_addresses_is_outnumbered() {
 #[test]
 fn restarts_and_ties_do_not_make_an_outnumbered_member_ready() {
     let mut check = Default::default();
-    let steps = [("oxx", 0), ("o--", 50), ("ox-", 200), ("oxe", 201), ("oox", 202), ("oxx", 203), ("o--", 300)];
+    let steps = [("oxx", 0), ("on-", 50), ("ox-", 200), ("oxe", 201), ("oox", 202), ("oxx", 203), ("o--", 300)];
     let verdicts = steps.map(|(urls, secs)| judge(&mut check, urls, secs));
     assert_eq!(verdicts, [Some(true), Some(true), Some(true), Some(true), Some(false), Some(true), None]);
+}
+
+#[test]
+fn the_word_of_a_forced_member_sets_no_data_aside() {
+    use removal::Verdict::{Confirmed, Disputed, Unknown};
+    let own =
+        state::members::Membership::new([1, 2, 3].map(|id| state::members::Member { id, ..Default::default() }), []);
+    let judge = |cluster_id, voters: &[u64], size| {
+        let cluster = ClusterView { stored: Stored { size, ..Stored::default() }, ..view(voters, &[9]) };
+        removal::judge(1, cluster_id, &own, &survey(&[member(cluster)]))
+    };
+    assert_eq!([judge(7, &[3], Some(3)), judge(7, &[3], None)], [Disputed; 2]);
+    assert_eq!([judge(7, &[3], Some(1)), judge(7, &[2, 3], Some(3)), judge(7, &[4, 5], None)], [Confirmed; 3]);
+    assert_eq!([judge(7, &[1, 2, 3], Some(3)), judge(8, &[2, 3, 4], Some(3))], [Unknown; 2]);
 }

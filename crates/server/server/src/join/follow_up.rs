@@ -19,7 +19,12 @@ const TURNS_PER_QUESTION: usize = 10;
 
 impl Join {
     /// Ends when the process is asked to.
-    pub(crate) async fn follow_up(self, handle: MemberHandle, upkeep: Arc<Upkeep>, phase: watch::Receiver<Phase>) {
+    pub(crate) async fn follow_up(
+        self: Arc<Self>,
+        handle: MemberHandle,
+        upkeep: Arc<Upkeep>,
+        phase: watch::Receiver<Phase>,
+    ) {
         let turns = async {
             let mut log = WaitLog::default();
             let mut failures = 0;

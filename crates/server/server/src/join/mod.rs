@@ -1,13 +1,14 @@
 //! `--join`: the requests and files behind the steps of `node::joining`.
 //!
 //! `entry` runs before a member without a log starts, and `follow_up` while it serves. `survey` asks the addresses, and
-//! `waiting` answers such questions. `other_clusters` keeps asking whose addresses they are. `record` has the files, and
-//! `setup` the leader's jobs for the cluster's settings.
+//! `waiting` answers such questions. `other_clusters` keeps asking whose addresses they are. `removal` has a removal confirmed. `record` has the files, and
+//! `setup` the jobs for the cluster's settings.
 
 mod entry;
 mod follow_up;
 mod other_clusters;
 pub mod record;
+mod removal;
 pub(crate) mod setup;
 mod survey;
 mod waiting;

@@ -79,6 +79,20 @@ pub fn note_removal(config: &Config) -> Result<(), ServeError> {
     write(config, &Record { set_aside, ..Record::default() })
 }
 
+/// An empty file. It lies with the data, and goes when that is moved away.
+fn dispute_of(config: &Config) -> PathBuf {
+    config.data_dir.join("member").join("disputed-removal")
+}
+
+pub(super) fn is_removal_disputed(config: &Config) -> bool {
+    dispute_of(config).exists()
+}
+
+pub(super) fn note_disputed_removal(config: &Config) -> Result<(), ServeError> {
+    let path = dispute_of(config);
+    File::create(&path).and_then(|_| sync_parent(&path)).map_err(failed("cannot write", &path))
+}
+
 /// How long ago each of the folders with the data of a removed member was made, by its name.
 pub(super) fn set_aside_ages(config: &Config) -> Vec<Duration> {
     let now = UNIX_EPOCH.elapsed().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The leader's jobs that bring flags into the replicated state. Each can be repeated, and interrupted anywhere.
+//! The jobs that bring flags into the replicated state. Each can be repeated, and interrupted anywhere.
 
 use grpc::auth::AuthService;
 use member::handle::MemberHandle;
@@ -14,34 +14,35 @@ use tonic::Request;
 use upkeep::Upkeep;
 
 const ROOT: &str = "root";
+/// After so many turns, a follower restores the settings. Its leader then runs etcd or an earlier release.
+const FOLLOWER_WAIT_TURNS: u32 = 4;
 
 /// Stores `--cluster-size` and the token unless the cluster has them, and undoes what a copy or a deletion has done to the
-/// keys of the settings.
-pub struct StoreSettings {
-    pub upkeep: Arc<Upkeep>,
+/// keys of the settings. Never ends.
+pub async fn store_settings(handle: MemberHandle, upkeep: Arc<Upkeep>) {
+    let mut due_turns = 0;
+    loop {
+        tokio::time::sleep(super::PAUSE).await;
+        due_turns = if upkeep.settings_repair().is_some() { due_turns + 1 } else { 0 };
+        let is_leader = handle.shared.published.status.get().leader == handle.shared.identity.member_id;
+        let stands_in = due_turns > FOLLOWER_WAIT_TURNS && upkeep.has_settings_record();
+        if (is_leader && due_turns > 0) || stands_in {
+            repair_settings(&handle, &upkeep).await;
+        }
+    }
 }
 
-impl LeaderJob for StoreSettings {
-    fn interval(&self) -> Duration {
-        super::PAUSE
-    }
-
-    async fn step(&mut self, handle: &MemberHandle) {
-        if self.upkeep.settings_repair().is_none() {
-            return;
-        }
-        // A new leader may not have applied the newest settings yet, and no comparison sees their deletion.
-        let Some(txn) = handle.read_index().await.ok().and_then(|()| self.upkeep.settings_repair()) else { return };
-        let users = handle.view().auth().clone();
-        let root = Caller { username: ROOT.into(), auth_revision: users.revision() };
-        let caller = if users.is_enabled() { root } else { Caller::default() };
-        let writes = txn.success.clone();
-        match handle.propose_as(Op::Txn, caller, |entry: &mut InternalRaftRequest| entry.txn = Some(txn)).await {
-            Ok(_) => writes.iter().for_each(log_write),
-            Err(error) => {
-                logging::warn("failed to store a setting of the cluster", &[("error", error.to_string().into())])
-            }
-        }
+/// Several members may do this at once: the transaction fails if the keys have changed.
+async fn repair_settings(handle: &MemberHandle, upkeep: &Upkeep) {
+    // This member may not have applied the newest settings yet, and no comparison sees their deletion.
+    let Some(txn) = handle.read_index().await.ok().and_then(|()| upkeep.settings_repair()) else { return };
+    let users = handle.view().auth().clone();
+    let root = Caller { username: ROOT.into(), auth_revision: users.revision() };
+    let caller = if users.is_enabled() { root } else { Caller::default() };
+    let writes = txn.success.clone();
+    match handle.propose_as(Op::Txn, caller, |entry: &mut InternalRaftRequest| entry.txn = Some(txn)).await {
+        Ok(_) => writes.iter().for_each(log_write),
+        Err(error) => logging::warn("failed to store a setting of the cluster", &[("error", error.to_string().into())]),
     }
 }
 

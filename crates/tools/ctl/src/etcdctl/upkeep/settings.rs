@@ -52,7 +52,7 @@ fn pause(invocation: &Invocation) -> Result<(), Exit> {
     }
     context::run_with_login(invocation, async |ctx| {
         ctx.refuse_namespace(stored::PREFIX).await?;
-        change_settings(&ctx.timed_client(), |stored| stored.is_paused = true).await?;
+        change_settings(&Cluster::new(ctx)?.timed(), |stored| stored.is_paused = true).await?;
         print("Paused\n")
     })
 }
@@ -63,7 +63,7 @@ fn resume(invocation: &Invocation) -> Result<(), Exit> {
     }
     context::run_with_login(invocation, async |ctx| {
         ctx.refuse_namespace(stored::PREFIX).await?;
-        let client = ctx.timed_client();
+        let client = Cluster::new(ctx)?.timed();
         match change_settings(&client, |stored| stored.is_paused = false).await {
             Err(error) if error.known() == Some(ClientError::NoSpace) => {
                 if !resume_by_deletion(&client).await? {
@@ -107,7 +107,7 @@ fn set_size(invocation: &Invocation) -> Result<(), Exit> {
                 members => members?,
             };
             let voters: Vec<u64> = members.iter().filter(|member| !member.is_learner).map(|member| member.id).collect();
-            change_settings(&ctx.timed_client(), |stored| stored.resize(size, voters.clone())).await?;
+            change_settings(&Cluster::new(ctx)?.timed(), |stored| stored.resize(size, voters.clone())).await?;
             if voters.len() > size {
                 cli::errln!("There are more voters. Only --keep, or a leader with --autopilot, removes them.");
             }

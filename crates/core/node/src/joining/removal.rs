@@ -1,0 +1,43 @@
+//! Whether a member that a peer has called removed may set its data aside, and join again.
+//!
+//! One peer's word is enough to stop, as in etcd. But a member that was started with `--force-new-cluster` says the same
+//! to all others, although they may have writes that it lacks. If they followed it, those writes would leave the cluster.
+
+use state::members::Membership;
+
+use super::Survey;
+
+/// What the operator must do after [`Verdict::Disputed`].
+pub const DISPUTED: &str = "a member says that this one was removed, but too few voters stand behind that; probably it was \
+    started with --force-new-cluster, and lacks writes that this member has. So the data stays where it is. To go on with \
+    this data, stop that member, and start this one again. To give it up, move this data directory away";
+/// The same if the verdict stays [`Verdict::Unknown`].
+pub const UNCONFIRMED: &str = "a member says that this one was removed, but no address of --join leads to a majority that \
+    confirms it. So the data stays where it is. Correct --join, or move this data directory away to join as a new member";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Confirmed,
+    /// The member remembers this durably, because empty machines may join the forced member and make it look large.
+    Disputed,
+    /// Ask again.
+    Unknown,
+}
+
+/// `own` is the member's own list. If that shows the removal, no verdict is needed.
+pub fn judge(own_id: u64, cluster_id: u64, own: &Membership, survey: &Survey) -> Verdict {
+    let views = survey.answers.iter().filter_map(|(_, answer)| match answer {
+        super::Answer::Member { cluster_id: found, read: Ok(view), .. } if *found == cluster_id => Some(view),
+        _ => None,
+    });
+    let mut disowning = views.filter(|view| view.members.iter().all(|member| member.id != own_id));
+    let Some(view) = disowning.next() else { return Verdict::Unknown };
+    let voters = view.members.iter().filter(|member| !member.is_learner).count();
+    // A forced member is alone, and keeps the size of the old cluster.
+    let has_shrunk = view.stored.size.is_some_and(|size| size <= voters);
+    if has_shrunk || voters >= autopilot::majority(own.voters().count()) {
+        Verdict::Confirmed
+    } else {
+        Verdict::Disputed
+    }
+}
