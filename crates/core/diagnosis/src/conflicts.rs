@@ -71,7 +71,7 @@ fn other_cluster(cluster: &Cluster<'_>, id: u64, conflicts: &ConflictFacts) -> F
     let names = cluster.names(cluster.members.iter().map(|member| member.id));
     finding.so("The other cluster holds more of the addresses, so the members of this one are not ready.").remedy(format!(
         "If an address is wrong, correct --join or its DNS name. If the data here is what you need, stop the members at \
-         the other cluster's addresses. If not, save a snapshot here, and stop {names} of this cluster. Move their data \
+         the other cluster's addresses; this cluster is ready 30 s later. If not, save a snapshot here, and stop {names} of this cluster. Move their data \
          directories away, and start them, so that they join the other cluster."
     ))
 }

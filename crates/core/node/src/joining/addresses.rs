@@ -1,7 +1,7 @@
 //! Whether the addresses of `--join` lead to another cluster too. Clients use the same addresses, so at most one of the
 //! clusters should be ready.
 //!
-//! Each URL has one vote, for the cluster with the most members behind it. So one wrong URL can't outvote a right one,
+//! Between two clusters, each URL has one vote, for the one with more members behind it. So one wrong URL can't outvote a right one,
 //! however many addresses its host name has.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +13,7 @@ use state::members::Membership;
 /// The time between two checks.
 pub const INTERVAL: Duration = Duration::from_secs(3);
 /// An address that is silent or has no leader counts as before for this long, so that a restart changes nothing.
-const REMEMBERED_FOR: Duration = Duration::from_secs(60);
+const REMEMBERED_FOR: Duration = Duration::from_secs(30);
 
 /// What a running member says about itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,18 +77,21 @@ impl AddressCheck {
             addresses.entry(side_of(seen)).or_default().insert(address);
             by_url[*position].entry(side_of(seen)).or_default().insert(seen.member_id);
         }
-        let votes = |side: Side| by_url.iter().filter(|sides| has_most(sides, side)).count();
+        // How many more votes a cluster has than the own one, between these two alone.
+        let lead = |id: u64| {
+            by_url.iter().map(|sides| count(sides, Side::Other(id)).cmp(&count(sides, Side::Own)) as i64).sum::<i64>()
+        };
         let others = addresses.keys().filter_map(|side| match side {
             Side::Own => None,
             Side::Other(id) => Some(*id),
         });
-        let Some(other) = others.max_by_key(|id| (votes(Side::Other(*id)), addresses[&Side::Other(*id)].len())) else {
+        let Some(other) = others.max_by_key(|id| (lead(*id), addresses[&Side::Other(*id)].len())) else {
             self.is_outnumbered = false;
             return None;
         };
         // A cluster to which no address leads can't be mistaken for the other one. That, and a tie, change nothing.
-        if addresses.contains_key(&Side::Own) && votes(Side::Own) != votes(Side::Other(other)) {
-            self.is_outnumbered = votes(Side::Own) < votes(Side::Other(other));
+        if addresses.contains_key(&Side::Own) && lead(other) != 0 {
+            self.is_outnumbered = lead(other) > 0;
         }
         let list = |side: Side| Vec::from_iter(addresses.get(&side).into_iter().flatten().copied()).join(", ");
         let evidence = format!(
@@ -118,7 +121,6 @@ impl AddressCheck {
     }
 }
 
-fn has_most(sides: &BTreeMap<Side, BTreeSet<u64>>, side: Side) -> bool {
-    let count = sides.get(&side).map_or(0, BTreeSet::len);
-    count > 0 && sides.iter().all(|(other, members)| *other == side || members.len() < count)
+fn count(sides: &BTreeMap<Side, BTreeSet<u64>>, side: Side) -> usize {
+    sides.get(&side).map_or(0, BTreeSet::len)
 }

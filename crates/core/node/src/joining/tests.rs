@@ -193,6 +193,7 @@ fn only_a_minority_of_the_addresses_is_outnumbered() {
         ("o x x", Some(true)),
         // `f` are former members that go on under a leader of their own.
         ("off", Some(true)),
+        ("offxx", Some(true)),
         ("oox", Some(false)),
         ("ox-", Some(false)),
         ("o - x", Some(false)),
@@ -207,7 +208,7 @@ fn only_a_minority_of_the_addresses_is_outnumbered() {
 #[test]
 fn restarts_and_ties_do_not_make_an_outnumbered_member_ready() {
     let mut check = Default::default();
-    let steps = [("oxx", 0), ("on-", 50), ("ox-", 200), ("oxe", 201), ("oox", 202), ("oxx", 203), ("o--", 300)];
+    let steps = [("oxx", 0), ("on-", 20), ("ox-", 200), ("oxe", 201), ("oox", 202), ("oxx", 203), ("o--", 300)];
     let verdicts = steps.map(|(urls, secs)| judge(&mut check, urls, secs));
     assert_eq!(verdicts, [Some(true), Some(true), Some(true), Some(true), Some(false), Some(true), None]);
 }
