@@ -15,6 +15,7 @@ mod console;
 mod flags;
 mod gates;
 mod load;
+pub mod member_options;
 mod number;
 mod overload;
 mod prefix_metrics;

@@ -45,17 +45,7 @@ impl Join {
         }
         let tls = net::security::for_joining(config).map_err(|why| ServeError::Config(format!("--join: {why}")))?;
         record::finish_setting_aside(config)?;
-        let mut peer_urls: Vec<String> = config.initial_advertise_peer_urls.iter().map(ToString::to_string).collect();
-        peer_urls.sort();
-        let joiner = Joiner {
-            name: config.name.clone(),
-            peer_urls,
-            size: own.size,
-            token: config.initial_cluster_token.clone(),
-            cluster_id: own.cluster_id,
-            learners_max: config.max_learners as usize,
-            autopilot: own.autopilot.clone(),
-        };
+        let joiner = config::member_options::joiner(config);
         Ok(Some(Join { config: config.clone(), joiner, tls }))
     }
 
