@@ -21,7 +21,9 @@ pub fn check() -> Result<(), BoxError> {
         wrong.extend(later.map(|(other, _)| format!("{name} uses {other}")));
         if PURE.iter().any(|folder| path.starts_with(folder)) {
             pure += 1;
-            let reached = dependencies(name, &[])?;
+            // The simulation parses real command lines. `config` does no I/O for that, but has types of crates that do.
+            let exempt: &[&str] = if *name == "sim" { &["--prune", "config"] } else { &[] };
+            let reached = dependencies(name, exempt)?;
             let forbidden = FORBIDDEN.iter().filter(|other| reached.contains(**other));
             wrong.extend(forbidden.map(|other| format!("{name} reaches {other}")));
         }

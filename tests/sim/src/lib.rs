@@ -11,6 +11,7 @@ mod coverage;
 mod driver;
 mod event_counts;
 mod faults;
+mod machines;
 mod maintenance;
 mod member;
 mod messages;
@@ -22,17 +23,16 @@ mod rng;
 mod scenario;
 mod schedule;
 mod simulation;
-mod unattended;
 mod watcher;
 
+pub use self::operator::Change;
 pub use check::WatchFilter;
 pub use coverage::Coverage;
 pub use event_counts::{EventCounts, EventKind};
-pub use operator::Change;
+pub use machines::{MACHINE_EVENTS, abilities, run_actions};
 pub use options::{EntryKind, InjectedBug, Options};
 pub use scenario::{Call, CallResult, Scenario};
 use simulation::Simulation;
-pub use unattended::{UNATTENDED_EVENTS, run_unattended};
 
 /// The result of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,8 +53,10 @@ pub fn run(options: Options) -> Report {
 
 /// Like [`run`], but returns a failed check as an error. The panic hook still prints its message.
 pub fn try_run(options: Options) -> Result<Report, String> {
-    std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| run(options))).map_err(|panic| {
-        let text = panic.downcast_ref::<String>().cloned();
-        text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned())).unwrap_or_default()
-    })
+    std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| run(options))).map_err(|panic| panic_text(&*panic))
+}
+
+fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
+    let text = panic.downcast_ref::<String>().cloned();
+    text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned())).unwrap_or_default()
 }

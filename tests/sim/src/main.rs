@@ -1,22 +1,24 @@
 //! `cargo run -p sim -- --seeds N --from S` runs many seeds. `--seed S` runs one and prints a summary. `--soak
 //! [--steps N] [--seed S]` executes one long run of a million or the given number of steps, and prints its progress. With
 //! `--archive`, the members of `--seed` and `--seeds` keep a continuous archive; with `--tamper`, in a store that also
-//! loses objects. With `--autopilot`, they found, join and repair their cluster themselves. Seeds also fail if they lack
-//! events that so many of them should have ([`Coverage`]).
+//! loses objects. With `--operator`, machines with `--join` go through the operator test; `--actions` replaces the list
+//! that the seed would give. Seeds also fail if they lack events that so many of them should have ([`Coverage`]).
 
-use std::collections::BTreeMap;
+mod operator_test;
+
 use std::process::ExitCode;
 
 use sim::{Coverage, EventKind, Options, try_run};
 
 /// The default number of steps of a soak test.
 const SOAK_STEPS: u64 = 1_000_000;
-/// So many seeds with `--autopilot` have every kind of event.
-const COVERING_SEEDS: u64 = 30;
+
+fn value<'a>(args: &'a [String], name: &str) -> Option<&'a String> {
+    args.get(args.iter().position(|arg| arg == name)? + 1)
+}
 
 fn number(args: &[String], name: &str) -> Option<u64> {
-    let at = args.iter().position(|arg| arg == name)?;
-    args.get(at + 1)?.parse().ok()
+    value(args, name)?.parse().ok()
 }
 
 /// Validates the arguments, so that a typo does not silently start another kind of run.
@@ -24,7 +26,10 @@ fn check(args: &[String]) -> Result<(), String> {
     let mut rest = args.iter();
     while let Some(arg) = rest.next() {
         match arg.as_str() {
-            "--soak" | "--archive" | "--tamper" | "--autopilot" => {}
+            "--soak" | "--archive" | "--tamper" | "--operator" => {}
+            "--actions" if args.iter().any(|arg| arg == "--operator") => {
+                operator::parse_actions(rest.next().ok_or("--actions wants a list")?)?;
+            }
             "--seed" | "--seeds" | "--from" | "--steps" => {
                 let value = rest.next().ok_or(format!("{arg} wants a number"))?;
                 value.parse::<u64>().map_err(|_| format!("{arg} wants a number, not {value}"))?;
@@ -39,7 +44,7 @@ fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     if let Err(reason) = check(&args) {
         eprintln!(
-            "{reason}; usage: sim [--archive | --tamper | --autopilot] ([--seeds N] [--from S] | --seed S) | --soak [--steps N] [--seed S]"
+            "{reason}; usage: sim [--archive | --tamper | --operator [--actions LIST]] ([--seeds N] [--from S] | --seed S) | --soak [--steps N] [--seed S]"
         );
         return ExitCode::from(2);
     }
@@ -51,28 +56,11 @@ fn main() -> ExitCode {
         Some(seed) => (seed, 1),
         None => (number(&args, "--from").unwrap_or(1), number(&args, "--seeds").unwrap_or(100)),
     };
-    if args.iter().any(|arg| arg == "--autopilot") { unattended(from, count) } else { seeds(from, count, archive) }
-}
-
-fn unattended(from: u64, count: u64) -> ExitCode {
-    let (mut total, mut failed) = (BTreeMap::from(sim::UNATTENDED_EVENTS.map(|event| (event, 0))), Vec::new());
-    for seed in from..from + count {
-        match std::panic::catch_unwind(|| sim::run_unattended(seed)) {
-            Ok(counts) => counts.into_iter().for_each(|(event, times)| *total.entry(event).or_default() += times),
-            Err(_) => {
-                println!("seed {seed}: FAILED\n  replay: cargo run -p sim -- --autopilot --seed {seed}");
-                failed.push(seed);
-            }
-        }
+    if args.iter().any(|arg| arg == "--operator") {
+        let actions = value(&args, "--actions").map(|list| operator::parse_actions(list).expect("it was checked"));
+        return operator_test::run(from..from + count, actions);
     }
-    let is_covered =
-        count < COVERING_SEEDS || (total.values().all(|times| *times > 0) && total["majority lost"] < count / 4);
-    println!("what happened in them: {total:?}");
-    if !is_covered {
-        println!("FAILED: an event has never happened, or too many clusters have lost their majority");
-    }
-    println!("{count} seeds from {from}: {} failed {failed:?}", failed.len());
-    if count > 0 && failed.is_empty() && is_covered { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    seeds(from, count, archive)
 }
 
 fn soak(seed: u64, steps: u64) -> ExitCode {

@@ -134,11 +134,6 @@ pub struct Host {
     pub lifecycle: Lifecycle,
     /// Whether the member joins an existing cluster.
     pub joins: bool,
-    /// How `--join` has settled its first start.
-    pub first_start: Option<node::joining::FirstStart>,
-    /// Whether no machine runs this member: none has taken its ID yet, or its disk is lost.
-    pub is_orphan: bool,
-    pub autopilot: autopilot::Options,
     pub paused_until: Option<Duration>,
     pub sync_stalled_until: Duration,
     /// The speed of the clock in thousandths of true time.
@@ -182,9 +177,6 @@ impl Host {
             running: None,
             lifecycle: Lifecycle::Active,
             joins: false,
-            first_start: None,
-            is_orphan: false,
-            autopilot: autopilot::Options::default(),
             paused_until: None,
             sync_stalled_until: Duration::ZERO,
             clock_permille: rng.between(1000 - options.drift_permille, 1000 + options.drift_permille),
@@ -263,13 +255,12 @@ impl Host {
             lease_checkpoint_interval: checkpoints.unwrap_or(defaults.lease_checkpoint_interval),
             lease_checkpoint_persist: options.persist_checkpoints,
             compat: self.compat,
-            autopilot: self.autopilot.clone(),
             ..defaults
         };
         let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
         BootOptions {
             initial_cluster: cluster.members,
-            initial_cluster_token: self.first_start.as_ref().map_or(TOKEN, |start| &start.token).to_owned(),
+            initial_cluster_token: TOKEN.to_owned(),
             join: cluster.existing,
             wal_segment_bytes: 64 << 10,
             indexed_bytes_min: 32 << 10,

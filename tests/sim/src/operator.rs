@@ -52,7 +52,7 @@ pub enum Change {
 
 impl Change {
     /// The conf change. `now_secs` determines the id of a new member.
-    fn request(&self, ticket: u64, now_secs: i64) -> ConfChange {
+    pub(crate) fn request(&self, ticket: u64, now_secs: i64) -> ConfChange {
         let (kind, node_id, context) = match self {
             Change::Add { peer_url, as_learner } => {
                 let peer_urls = vec![peer_url.clone()];
@@ -249,7 +249,7 @@ impl Simulation {
                 let index = self.hosts.len();
                 let member = InitialMember { name: format!("m{index}"), peer_urls };
                 let host = Host::new(id, member, &self.options, &mut self.rng);
-                self.hosts.push(Host { joins: true, is_orphan: self.options.is_unattended, ..host });
+                self.hosts.push(Host { joins: true, ..host });
                 self.host_by_id.insert(id, index);
                 let delay = Duration::from_millis(self.rng.between(10, 1500));
                 self.schedule.after(delay, SimEvent::Restart { member: index });

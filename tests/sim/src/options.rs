@@ -103,8 +103,6 @@ pub struct Options {
     pub archive: bool,
     /// Whether its store also loses, hides and misplaces objects.
     pub tampers: bool,
-    /// Whether machines with `--join` start the members, in place of the operator.
-    pub is_unattended: bool,
     pub injected_bug: Option<InjectedBug>,
 }
 
@@ -156,7 +154,6 @@ impl Options {
             refused_connections: more.permille(700),
             archive: false,
             tampers: false,
-            is_unattended: false,
             injected_bug: None,
         }
     }
@@ -164,27 +161,6 @@ impl Options {
     /// The same with an archive, and with more time for its faults.
     pub fn with_archive(self) -> Self {
         Self { archive: true, faults_for: self.faults_for + Duration::from_secs(10), ..self }
-    }
-
-    /// A run that begins without members, and has no operator.
-    pub(crate) fn unattended(seed: u64) -> Self {
-        let Self { loss_permille, duplicate_permille, delay_max, drift_permille, snapshot_count, learners_max, .. } =
-            Self::of_seed(seed);
-        Self {
-            is_unattended: true,
-            faults_for: Duration::from_secs(40),
-            fault_gap_max: Duration::from_secs(4 + seed % 11),
-            clients: 1,
-            strict_reconfig: true,
-            refused_connections: true,
-            loss_permille,
-            duplicate_permille,
-            delay_max,
-            drift_permille,
-            snapshot_count,
-            learners_max,
-            ..Self::scripted(seed, 0)
-        }
     }
 
     /// A long run with a given number of events.
@@ -242,7 +218,6 @@ impl Options {
             refused_connections: false,
             archive: false,
             tampers: false,
-            is_unattended: false,
             injected_bug: None,
         }
     }

@@ -36,8 +36,6 @@ pub struct Consensus {
     /// State hashes by applied index, with the first member that reported them.
     hashes: BTreeMap<u64, (u64, String)>,
     pub hashes_compared: u64,
-    /// When a leader has proposed the last committed change of members.
-    pub last_change_written_at: Duration,
 }
 
 fn seen(entry: &Entry) -> CommittedEntry {
@@ -53,7 +51,6 @@ impl Consensus {
             model,
             hashes: BTreeMap::new(),
             hashes_compared: 0,
-            last_change_written_at: Duration::ZERO,
         }
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use mvcc::HashRule;
-use node::{ApplierOutput, ApplyBatch, Event};
+use node::{ApplierOutput, ApplyBatch, Event, LearnerQuestion};
 use state::v2::ListOptions;
 
 use crate::member::Task;
@@ -12,6 +12,8 @@ use crate::simulation::{MemberEvent, Simulation};
 
 /// States are compared at multiples of this index.
 const COMPARE_EVERY: u64 = 32;
+/// The interval at which a member asks the others whether they have admitted a learner.
+const QUESTION_INTERVAL: Duration = Duration::from_millis(50);
 /// The users and roles in the simulation.
 const AUTH_NAMES: [&str; 4] = ["root", "user", "ann", "bob"];
 
@@ -95,6 +97,10 @@ impl Simulation {
             let event = MemberEvent::Hashed { index: job.index, text: job.run() };
             self.schedule_member_event(member, Duration::from_millis(50), event);
         }
+        if let Some(question) = output.question {
+            let event = MemberEvent::Question { question, asked_at: self.schedule.now() };
+            self.schedule_member_event(member, QUESTION_INTERVAL, event);
+        }
         if compare && !self.hosts[member].disk.is_cut() {
             let state = self.state_text(member);
             self.consensus.compare_state(self.hosts[member].id, applied, state);
@@ -106,6 +112,28 @@ impl Simulation {
         }
         for snapshot in output.snapshots {
             self.send_snapshot(member, snapshot);
+        }
+    }
+
+    /// Any reachable member that has applied the entry knows the answer.
+    pub(super) fn answer_question(&mut self, member: usize, question: LearnerQuestion, asked_at: Duration) {
+        let now = self.schedule.now();
+        let local = self.hosts[member].member_time(now);
+        let answer_of = |peer: usize| {
+            let view = self.hosts[peer].running.as_ref()?.booted.reader.view();
+            let is_reachable = self.network.passes(member, peer) && self.network.passes(peer, member);
+            let has_applied = view.applied_entry().index >= question.index;
+            (is_reachable && has_applied).then(|| view.members().has_had(question.learner))
+        };
+        let answer = (0..self.hosts.len()).find_map(answer_of);
+        let Some(running) = &mut self.hosts[member].running else { return };
+        let status = running.booted.node.status();
+        match answer.or_else(|| question.own_answer(status.id, status.leader, now - asked_at)) {
+            Some(is_admitted) => {
+                let output = running.booted.applier.learner_decided(question.index, is_admitted, local);
+                self.deliver_output(member, output);
+            }
+            None => self.schedule_member_event(member, QUESTION_INTERVAL, MemberEvent::Question { question, asked_at }),
         }
     }
 

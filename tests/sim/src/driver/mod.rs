@@ -38,9 +38,6 @@ fn is_version(error: &BootError) -> bool {
 
 impl Simulation {
     pub fn start_member(&mut self, member: usize) {
-        if self.hosts[member].is_orphan {
-            return;
-        }
         let now = self.schedule.now();
         let upgraded = self.options.upgrades && self.hosts[member].incarnation > 0 && self.rng.permille(300);
         let Some(cluster) = self.cluster_info(member) else { return self.schedule_restart(member) };
@@ -100,9 +97,6 @@ impl Simulation {
     /// The information about the cluster that a starting member needs; `None` if no member can provide it.
     fn cluster_info(&self, member: usize) -> Option<Cluster> {
         let host = &self.hosts[member];
-        if let Some(start) = host.first_start.clone() {
-            return Some(Cluster { members: start.members, existing: start.existing });
-        }
         if !host.needs_cluster_info() {
             return Some(Cluster { members: self.initial_members.clone(), existing: None });
         }
@@ -155,6 +149,7 @@ impl Simulation {
                     self.deliver_output(member, output);
                 }
             }
+            MemberEvent::Question { question, asked_at } => self.answer_question(member, question, asked_at),
             MemberEvent::Versions => self.report_versions(member),
             MemberEvent::ReadLog(read) => self.read_log(member, read),
         }
@@ -346,10 +341,6 @@ impl Simulation {
                     self.leases.revoked(id, request, proposed, self.consensus.leader_of(entry.term));
                 }
             }
-        }
-        if entry.entry_type() == proto::raftpb::EntryType::EntryConfChange {
-            self.consensus.last_change_written_at =
-                self.consensus.written_at(entry.index, entry.term).unwrap_or_default();
         }
         for event in self.consensus.model.members.take_events() {
             self.membership_changed(event);

@@ -70,7 +70,6 @@ pub struct Model {
     pub members: Members,
     /// The effects of the last entry on leases.
     lease_events: Vec<LeaseEvent>,
-    lease_ttl_secs_min: i64,
     pub changes: Vec<Change>,
     /// Active alarms by type and member.
     pub alarms: BTreeSet<(i32, u64)>,
@@ -88,7 +87,7 @@ pub struct Model {
 
 impl Model {
     /// Minimum TTL and maximum number of learners are settings shared by all members.
-    pub fn new(lease_ttl_secs_min: i64, learners_max: usize) -> Self {
+    pub fn new(learners_max: usize) -> Self {
         Self {
             index: 0,
             revision: 1,
@@ -97,7 +96,6 @@ impl Model {
             leases: BTreeMap::new(),
             members: Members::new(learners_max),
             lease_events: Vec::new(),
-            lease_ttl_secs_min,
             changes: Vec::new(),
             alarms: BTreeSet::new(),
             was_corrupt: false,
@@ -200,7 +198,7 @@ impl Model {
                 self.compacted = compaction.revision;
             }
         } else if let Some(grant) = request.lease_grant {
-            let ttl_secs = grant.ttl.max(self.lease_ttl_secs_min);
+            let ttl_secs = grant.ttl;
             if let std::collections::btree_map::Entry::Vacant(place) = self.leases.entry(grant.id) {
                 place.insert(ModelLease { ttl_secs, keys: BTreeSet::new() });
                 self.lease_events.push(LeaseEvent::Granted { id: grant.id, ttl_secs });

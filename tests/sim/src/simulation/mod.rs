@@ -30,6 +30,7 @@ pub enum MemberEvent {
     ApplierDone,
     JobDone,
     Hashed { index: u64, text: String },
+    Question { question: node::LearnerQuestion, asked_at: Duration },
     Versions,
     ReadLog(node::LogRead),
 }
@@ -82,8 +83,6 @@ pub enum SimEvent {
         member: usize,
     },
     Heal,
-    /// Only lets the time advance.
-    Idle,
     Flood {
         member: usize,
         left: u32,
@@ -200,7 +199,6 @@ impl Simulation {
             delay_max: options.delay_max,
             ..Network::default()
         };
-        let ttl_min = node::Config::default().lease_ttl_min_secs();
         Self {
             host_by_id: hosts.iter().enumerate().map(|(index, host)| (host.id, index)).collect(),
             clients: (0..options.clients).map(|n| Client::new(n, rng.fork())).collect(),
@@ -211,7 +209,7 @@ impl Simulation {
             initial_members,
             hosts,
             network,
-            consensus: Consensus::new(Model::new(ttl_min, options.learners_max)),
+            consensus: Consensus::new(Model::new(options.learners_max)),
             history: History::default(),
             leases: LeaseCheck::new(options.drift_permille),
             archiving: options.archive.then(|| Archiving::new(options.seed, options.tampers)),
@@ -292,7 +290,6 @@ impl Simulation {
                     self.start_member(member);
                 }
             }
-            SimEvent::Idle => {}
             SimEvent::Heal => self.network.heal(),
             SimEvent::Flood { member, left } => self.flood(member, left),
             SimEvent::DiskFreed { member } => self.free_disk(member),

@@ -36,3 +36,12 @@ fn archives_restore_to_what_the_clusters_had() {
     let coverage = run_seeds(1, |seed| Options::of_seed(seed).with_archive(), "--archive ");
     assert!(coverage.archive_counts["restore"] > 0, "nothing was restored");
 }
+
+#[test]
+fn the_same_seed_gives_the_same_run_of_the_operator_test() {
+    let actions = operator::generate(1, &sim::abilities());
+    let [first, second] = [(); 2].map(|()| sim::run_actions(1, &actions));
+    assert_eq!(first.trace, second.trace);
+    assert_eq!(first.counts, second.counts);
+    assert!(first.counts["states compared"] > 0, "no cluster has worked: {:?}", first.trace);
+}

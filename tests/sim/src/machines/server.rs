@@ -1,0 +1,110 @@
+//! The start of a process, in the order of the server's `serve`.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use config::{Config, member_options};
+use node::joining::{FirstStart, Record};
+use node::{BootError, BootOptions, BootedMember};
+use operator::Machine;
+
+use super::member::Member;
+use super::requests::Response;
+use super::tasks::Tasks;
+use super::transport::DIAL_INTERVAL;
+use super::world::Pid;
+
+/// The real size would only cost time.
+const SEGMENT_BYTES: u64 = 64 << 10;
+
+impl Tasks {
+    pub fn start_server(&self, machine: Machine, host: Machine, config: Rc<Config>) -> Pid {
+        let pid = self.world().add_process(machine, host, config.clone());
+        let tasks = self.clone();
+        self.spawn(Some(pid), async move {
+            if let Err(cause) = tasks.serve(pid, config).await {
+                tasks.world().fail(pid, cause);
+            }
+        });
+        pid
+    }
+
+    /// Replaces a process by a new one with the same arguments.
+    pub fn start_anew(&self, pid: Pid) {
+        let arguments = self.world().process(pid).map(|process| (process.host, process.config.clone()));
+        let Some((host, config)) = arguments else { return };
+        self.world().kill(pid.machine);
+        self.start_server(pid.machine, host, config);
+    }
+
+    async fn serve(&self, pid: Pid, config: Rc<Config>) -> Response<()> {
+        let joins = !config.upkeep.join_urls.is_empty();
+        let has_log = self.world().directory(pid.machine).has_log();
+        let first_start = if joins && !has_log { Some(self.enter(pid, &config).await?) } else { None };
+        let booted = match self.boot(pid, &config, first_start) {
+            Ok(booted) => booted,
+            Err(BootError::Removed) => {
+                self.world().leave_cluster(pid);
+                return Ok(());
+            }
+            Err(error) => return Err(error.to_string()),
+        };
+        if joins {
+            refuse_copy(&config, &booted)?;
+        }
+        self.world().directory(pid.machine).record = Record::default();
+        self.world().process(pid).expect("it runs this task").member = Some(Member::new(booted, &config));
+        self.world().dial_peers(pid);
+        self.world().flush(pid);
+        self.spawn_job(pid, &config, Tasks::keep_dialing);
+        self.start_upkeep(pid, &config);
+        if joins {
+            self.spawn_job(pid, &config, Tasks::follow_up);
+            self.spawn_job(pid, &config, Tasks::look_for_other_clusters);
+        }
+        Ok(())
+    }
+
+    /// A job ends with an error only if its member has stopped.
+    pub fn spawn_job(
+        &self,
+        pid: Pid,
+        config: &Rc<Config>,
+        job: impl AsyncFnOnce(&Tasks, Pid, &Config) -> Response<()> + 'static,
+    ) {
+        let tasks = self.clone();
+        let config = config.clone();
+        self.spawn(Some(pid), async move { drop(job(&tasks, pid, &config).await) });
+    }
+
+    fn boot(&self, pid: Pid, config: &Config, first_start: Option<FirstStart>) -> Result<BootedMember, BootError> {
+        let mut world = self.world();
+        let disk = Arc::new(world.directory(pid.machine).disk.clone());
+        let options = member_options::boot_options(config, disk, world.rng.next()).expect("the flags were checked");
+        let mut options = BootOptions { wal_segment_bytes: SEGMENT_BYTES, ..options };
+        if let Some(start) = first_start {
+            options.initial_cluster = start.members;
+            options.initial_cluster_token = start.token;
+            options.join = start.existing;
+        }
+        node::boot(options, world.processes[&pid.machine].clock.read(world.schedule.now()))
+    }
+
+    async fn keep_dialing(&self, pid: Pid, _: &Config) -> Response<()> {
+        loop {
+            self.sleep(DIAL_INTERVAL).await;
+            self.world().dial_peers(pid);
+        }
+    }
+}
+
+fn refuse_copy(config: &Config, booted: &BootedMember) -> Response<()> {
+    let joiner = member_options::joiner(config);
+    let stored = booted.reader.view().stored_member(booted.member_id).expect("a readable database");
+    let Some(own) = stored else { return Ok(()) };
+    let has_other_name = !own.name.is_empty() && own.name != joiner.name;
+    if has_other_name && own.peer_urls != joiner.peer_urls {
+        return Err(format!("the data directory belongs to the member {}; a new member needs an empty one", own.name));
+    }
+    Ok(())
+}
