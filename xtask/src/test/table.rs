@@ -227,9 +227,9 @@ fn faults() -> Vec<Suite> {
         suite("sim-tamper", "what an archive calls restorable restores, although its store loses and hides objects")
             .short(50, Background, "{debug}/sim --tamper --from 20001 --seeds 15")
             .full(1500, Background, "{checked}/sim --tamper --from 20001 --seeds 500"),
-        suite("sim-autopilot", "simulated machines found one cluster and keep it whole, while they lose their disks")
-            .short(40, Background, "{debug}/sim --autopilot --from 31 --seeds 30")
-            .full(500, Background, "{checked}/sim --autopilot --seeds 2000"),
+        suite("sim-operator", "simulated clusters keep their promises under a careless operator")
+            .short(40, Background, "{debug}/sim --operator --seeds 30")
+            .full(600, Background, "{checked}/sim --operator --seeds 2000"),
         suite("sim-soak", "a simulated cluster keeps its promises for a long time").full(
             300,
             Background,
