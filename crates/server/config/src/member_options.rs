@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use autopilot::stored::LeaderFlags;
 use disk::Disk;
 use node::BootOptions;
 use node::joining::Joiner;
@@ -13,6 +14,8 @@ use crate::{Compat, Config};
 
 /// An interval that never ends, but can be added to a time.
 const NEVER: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+/// Of `--initial-cluster-token`.
+const DEFAULT_TOKEN: &str = "etcd-cluster";
 /// Size of the backend's page cache.
 const CACHE_BYTES: usize = 32 << 20;
 /// The defaults of settings whose value 0 means the default.
@@ -88,6 +91,15 @@ pub fn joiner(config: &Config) -> Joiner {
         cluster_id: config.upkeep.cluster_id,
         learners_max: config.max_learners as usize,
         autopilot: config.upkeep.autopilot.clone(),
+    }
+}
+
+pub fn leader_flags(config: &Config) -> LeaderFlags {
+    LeaderFlags {
+        has_autopilot: config.upkeep.autopilot.is_enabled,
+        size: config.upkeep.size,
+        token: config.initial_cluster_token.clone(),
+        joins_with_token: !config.upkeep.join_urls.is_empty() && config.initial_cluster_token != DEFAULT_TOKEN,
     }
 }
 

@@ -28,8 +28,6 @@ use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
-/// Of `--initial-cluster-token`.
-const DEFAULT_TOKEN: &str = "etcd-cluster";
 /// So many rounds follow the last request of a member that wants them.
 const ROUNDS_ON_REQUEST: u32 = 10;
 
@@ -62,12 +60,7 @@ impl Upkeep {
             member: member.clone(),
             peers: PeerClient::new(member.settings.dialing.clone()),
             options: config.upkeep.autopilot.clone(),
-            leader_flags: LeaderFlags {
-                has_autopilot: config.upkeep.autopilot.is_enabled,
-                size: config.upkeep.size,
-                token: config.initial_cluster_token.clone(),
-                joins_with_token: !config.upkeep.join_urls.is_empty() && config.initial_cluster_token != DEFAULT_TOKEN,
-            },
+            leader_flags: config::member_options::leader_flags(config),
             settings: Mutex::new(settings),
             data_dir: config.data_dir.clone(),
             conflicts: doctor.conflicts.clone(),

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use autopilot::Inputs;
 use autopilot::comparison::{Compared, Comparison, Standing, roles};
-use autopilot::stored::{LeaderFlags, Stored};
-use config::Config;
+use autopilot::stored::Stored;
+use config::{Config, member_options};
 use node::{Event, LearnerQuestion, SettingsReader, Status};
 use proto::etcdserverpb::{InternalRaftRequest, Member, TxnRequest};
 use proto::quoratepb::{AutopilotStatusResponse, MemberReport};
@@ -111,12 +111,7 @@ impl Tasks {
         let view = self.view(pid).ok()?;
         let config = self.world().process(pid)?.config.clone();
         let (keys, resolved) = self.world().member(pid)?.upkeep.settings.read(view.kv()).ok()?;
-        let flags = LeaderFlags {
-            has_autopilot: config.upkeep.autopilot.is_enabled,
-            size: config.upkeep.size,
-            token: config.initial_cluster_token.clone(),
-        };
-        keys.repair(&resolved, &flags, view.members().voters().count())
+        keys.repair(&resolved, &member_options::leader_flags(&config), view.members().voters().count())
     }
 
     async fn store_settings(&self, pid: Pid, _: &Config) -> Response<()> {
