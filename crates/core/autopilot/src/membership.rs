@@ -96,9 +96,11 @@ impl Membership<'_> {
                 let left = seconds(self.options.stable_after - healthy_for);
                 notes.push(format!("Will promote {} if it stays healthy for {left} more: {why}.", spare.name));
             }
-            None if self.size.is_some() || self.spares().next().is_some() => {
-                notes.push(format!("Waits for a healthy learner: {why}."));
-            }
+            None if self.spares().next().is_some() => notes.push(format!("Waits for a healthy learner: {why}.")),
+            None if self.size.is_some() => notes.push(format!(
+                "Waits for a healthy learner: {why}. Start a member with --join, or lower the size with `etcdctl autopilot \
+                 set-size`."
+            )),
             None => {}
         }
         None
