@@ -173,6 +173,15 @@ fn a_step_that_costs_the_majority_is_found() {
 }
 
 #[test]
+fn a_learner_that_joins_again_and_again_is_found() {
+    let rejoin = |report: &mut Report| {
+        let id = report.now.as_secs();
+        report.change(&[1, 2, 3], |state| state.members.extend([(id, Member { host: 4, is_learner: true })]));
+    };
+    assert_eq!(failed_check("", rejoin), Some("automatic steps that repeat come to an end"));
+}
+
+#[test]
 fn a_forgotten_pause_is_found() {
     assert_eq!(failed_check("pause", |_| {}), Some("only the operator changes size and pause"));
 }

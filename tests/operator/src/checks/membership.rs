@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Evidence, Objection};
-use crate::action::Program;
+use crate::action::{Machine, Program};
 use crate::backend::MemberState;
 use crate::record::{ClusterRecord, MachineRecord};
 
@@ -14,6 +14,8 @@ const HEALTHY_AFTER: Duration = Duration::from_secs(3);
 const UNOBSERVED_MAX: Duration = Duration::from_millis(2500);
 /// A leader must know of a loss after this time.
 const NOTICED_AFTER: Duration = Duration::from_secs(10);
+/// A machine joins at most four times in a row, and its twin counts under the same name.
+const JOINS_MAX: usize = 8;
 
 pub(super) fn healthy_voters_removed(evidence: &mut Evidence) -> Vec<Objection> {
     let Evidence { record, look, .. } = evidence;
@@ -65,6 +67,19 @@ pub(super) fn majorities_lost(evidence: &mut Evidence) -> Vec<Objection> {
         }
     }
     objections
+}
+
+pub(super) fn endless_joins(evidence: &mut Evidence) -> Vec<Objection> {
+    // The last release has no such limit.
+    if evidence.record.programs.contains(&Program::Previous) {
+        return Vec::new();
+    }
+    let additions = evidence.record.clusters.values().flat_map(|cluster| &cluster.additions);
+    let objection = |(host, count): (&Machine, &usize)| Objection {
+        subject: host.to_string(),
+        detail: format!("m{host} has joined {count} times since the operator's last action"),
+    };
+    additions.filter(|(_, count)| **count > JOINS_MAX).map(objection).collect()
 }
 
 /// The known clusters whose voters have changed since the last look, with their new state.

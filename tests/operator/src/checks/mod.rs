@@ -38,7 +38,7 @@ struct Check {
 
 const AT_ONCE: Duration = Duration::ZERO;
 
-const CHECKS: [Check; 8] = [
+const CHECKS: [Check; 9] = [
     Check { name: "no server crashes", promise: Promise::Unconditional, patience: AT_ONCE, find: crashes },
     Check {
         name: "members agree at equal indexes",
@@ -70,6 +70,12 @@ const CHECKS: [Check; 8] = [
         promise: Promise::OneHistory,
         patience: AT_ONCE,
         find: membership::majorities_lost,
+    },
+    Check {
+        name: "automatic steps that repeat come to an end",
+        promise: Promise::Unconditional,
+        patience: AT_ONCE,
+        find: membership::endless_joins,
     },
     Check {
         name: "only the operator changes size and pause",

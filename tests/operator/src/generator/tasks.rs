@@ -197,7 +197,7 @@ fn start_twin(plan: &mut Plan) {
     if plan.rng.percent(30) {
         plan.list_also(&[twin].into());
     }
-    plan.wait(1000, 4000);
+    plan.wait(3000, 7000);
     plan.provision(&[twin].into());
     plan.wait(2000, 8000);
     if plan.rng.percent(50) {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::action::Machine;
 use crate::backend::{MemberState, Outcome};
 
 #[derive(Clone, Debug, Default)]
@@ -19,6 +20,8 @@ pub(crate) struct ClusterRecord {
     pub size_asked_min: Option<usize>,
     /// The members that the operator has tried to remove.
     pub removals: BTreeSet<u64>,
+    /// The members that were added since the operator's last action, by their host names.
+    pub additions: BTreeMap<Machine, usize>,
     pub writes: Writes,
     /// When each lease was last renewed, by the time of the request.
     pub leases: BTreeMap<i64, Duration>,

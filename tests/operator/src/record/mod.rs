@@ -7,6 +7,7 @@ mod effects;
 mod harm;
 mod machine;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -179,8 +180,11 @@ impl Record {
             }
             cluster.has_stored_size = state.size.is_some_and(|size| cluster.sizes.values().contains(&size));
         }
-        for id in state.members.keys() {
-            cluster.heard_at.entry(*id).or_insert(look.ended_at);
+        for (id, member) in &state.members {
+            if let Entry::Vacant(unknown) = cluster.heard_at.entry(*id) {
+                unknown.insert(look.ended_at);
+                *cluster.additions.entry(member.host).or_default() += 1;
+            }
         }
         cluster.latest = state.clone();
         voters.difference(&voters_before).for_each(|_| self.count("voter added"));

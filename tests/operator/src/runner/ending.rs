@@ -15,6 +15,8 @@ use crate::record::{MachineRecord, Promise};
 const RECOVERY_MAX: Duration = Duration::from_secs(120);
 /// After this time without a change, no automatic step is still to come.
 const STUCK_AFTER: Duration = DEAD_AFTER.saturating_add(Duration::from_secs(4));
+/// A cluster whose members change more often than this is not whole, even if it is so at some moments.
+const CALM_AFTER: Duration = Duration::from_secs(5);
 /// The time between two attempts of the operator to tidy up.
 const ATTEMPT_MAX: Duration = Duration::from_secs(30);
 const ATTEMPTS: usize = 5;
@@ -58,7 +60,8 @@ impl Runner<'_> {
     fn await_recovery_or_remedy(&mut self) -> Result<bool, Failure> {
         let mut is_whole = false;
         let is_decided = self.wait_patiently(RECOVERY_MAX, |runner| {
-            is_whole = runner.record.clusters.keys().any(|cluster| runner.is_whole(*cluster));
+            let is_calm = runner.membership_changed_at + CALM_AFTER <= runner.now();
+            is_whole = is_calm && runner.record.clusters.keys().any(|cluster| runner.is_whole(*cluster));
             let is_stuck = runner.changed_at + STUCK_AFTER <= runner.now();
             if runner.checker.has_objections() {
                 return false;

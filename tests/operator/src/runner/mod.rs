@@ -45,6 +45,7 @@ pub fn run(backend: &mut impl Backend, actions: &[Action]) -> Report {
         trace: Vec::new(),
         summaries: BTreeMap::new(),
         changed_at: Duration::ZERO,
+        membership_changed_at: Duration::ZERO,
     };
     let mut actions_begun = 0;
     let performed = actions.iter().try_for_each(|action| {
@@ -64,6 +65,7 @@ struct Runner<'a> {
     summaries: BTreeMap<Machine, String>,
     /// When the operator last did something, or a member last changed.
     changed_at: Duration,
+    membership_changed_at: Duration,
 }
 
 impl Runner<'_> {
@@ -87,7 +89,13 @@ impl Runner<'_> {
         for (event, count) in self.checker.check(&self.record, &look)? {
             *self.record.counts.entry(event).or_default() += count;
         }
+        let memberships =
+            |record: &Record| -> Vec<_> { record.clusters.values().map(|it| it.latest.members.clone()).collect() };
+        let before = memberships(&self.record);
         self.record.update(look);
+        if memberships(&self.record) != before {
+            self.membership_changed_at = self.now();
+        }
         Ok(())
     }
 

@@ -40,6 +40,7 @@ impl Runner<'_> {
             Action::Settle => return self.settle(),
         }
         self.changed_at = self.now();
+        self.record.clusters.values_mut().for_each(|cluster| cluster.additions.clear());
         Ok(())
     }
 
