@@ -53,7 +53,9 @@ pub(super) fn ready_minorities(evidence: &mut Evidence) -> Vec<Objection> {
     for (machine, state) in look.members().filter(|(machine, state)| state.is_ready && has_join(record, *machine)) {
         let own_at_most = record.listed_members_at_most(state.cluster);
         let others = look.newest().into_keys().filter(|cluster| *cluster != state.cluster);
-        let foreign = others.map(answering).max().unwrap_or(0);
+        // What is left of a cluster without a leader outnumbers nobody.
+        let serves = |cluster: &u64| look.members().any(|(_, other)| other.cluster == *cluster && other.is_ready);
+        let foreign = others.filter(serves).map(answering).max().unwrap_or(0);
         let is_outnumbered = answering(state.cluster) > 0 && foreign > own_at_most;
         if is_outnumbered {
             let detail = format!(
@@ -64,6 +66,15 @@ pub(super) fn ready_minorities(evidence: &mut Evidence) -> Vec<Objection> {
         }
     }
     objections
+}
+
+pub(super) fn data_given_up(evidence: &mut Evidence) -> Vec<Objection> {
+    let objection = |(machine, state): (Machine, &MemberState)| {
+        let earlier_id = evidence.record.ids_before_force.get(&machine).filter(|id| **id != state.id)?;
+        let detail = format!("machine {machine} was {earlier_id:x}, and is now one of {}", state.member_names());
+        Some(Objection { subject: machine.to_string(), detail })
+    };
+    evidence.look.members().filter_map(objection).collect()
 }
 
 fn has_join(record: &Record, machine: Machine) -> bool {

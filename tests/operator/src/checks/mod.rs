@@ -38,7 +38,7 @@ struct Check {
 
 const AT_ONCE: Duration = Duration::ZERO;
 
-const CHECKS: [Check; 9] = [
+const CHECKS: [Check; 10] = [
     Check { name: "no server crashes", promise: Promise::Unconditional, patience: AT_ONCE, find: crashes },
     Check {
         name: "members agree at equal indexes",
@@ -58,6 +58,12 @@ const CHECKS: [Check; 9] = [
         promise: Promise::Unconditional,
         patience: Duration::from_secs(30),
         find: clusters::ready_minorities,
+    },
+    Check {
+        name: "no member gives up its data for a lone forced member",
+        promise: Promise::Unconditional,
+        patience: AT_ONCE,
+        find: clusters::data_given_up,
     },
     Check {
         name: "only the operator removes a healthy voter",

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::{ClusterRecord, Disk, Harm, Inheritance, Record};
-use crate::action::{Command, Program};
+use super::{ClusterRecord, Disk, Harm, Inheritance, MachineRecord, Record};
+use crate::action::{Action, Command, Program};
 use crate::backend::{MemberState, Outcome};
 
 impl Record {
@@ -39,6 +39,31 @@ impl Record {
             Command::DeleteAll => cluster.writes.note_deletion(now, outcome),
             Command::SaveSnapshot | Command::CopyKeys { .. } => {}
         }
+    }
+
+    /// Keeps `ids_before_force` up to date. It is called before the action.
+    pub fn track_forced_cluster(&mut self, action: &Action) {
+        let may_change_members = match action {
+            Action::Start(machine) => !self.ids_before_force.contains_key(machine),
+            Action::Disk(_) | Action::Command(_) | Action::Force(_) | Action::Rename(..) => true,
+            _ => false,
+        };
+        if may_change_members {
+            self.ids_before_force.clear();
+        }
+        if matches!(action, Action::Force(_)) && self.is_plain_cluster() {
+            let ids = self.machines.iter().filter_map(|(machine, record)| Some((*machine, record.state()?.id)));
+            self.ids_before_force = ids.collect();
+        }
+    }
+
+    /// Whether all running servers are ready voters of the only cluster, and no removal can be under way.
+    fn is_plain_cluster(&self) -> bool {
+        let is_untouched = |cluster: &ClusterRecord| cluster.size_asked_min.is_none() && cluster.removals.is_empty();
+        let is_odd = |record: &MachineRecord| record.process.is_some() && !record.is_ready();
+        let has_one_cluster = self.clusters.len() == 1 && self.clusters.values().all(is_untouched);
+        let all_are_current = self.programs.iter().all(|program| *program == Program::Current);
+        has_one_cluster && all_are_current && self.harms.is_empty() && self.select(is_odd).is_empty()
     }
 
     /// Notes that a copy of a member runs on another machine, and has at least this revision.

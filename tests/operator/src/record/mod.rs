@@ -26,6 +26,8 @@ pub(crate) struct Record {
     /// The last snapshot that was saved.
     pub snapshot: Option<Inheritance>,
     pub harms: BTreeSet<Harm>,
+    /// The members at the time of a `--force-new-cluster`, for as long as nothing else can have removed them.
+    pub ids_before_force: BTreeMap<Machine, u64>,
     /// The programs that were ever started.
     pub programs: BTreeSet<Program>,
     /// When the last look at the machines began.
@@ -71,6 +73,7 @@ impl Record {
             cluster_size: 3,
             snapshot: None,
             harms: BTreeSet::new(),
+            ids_before_force: BTreeMap::new(),
             programs: BTreeSet::new(),
             looked_at: Duration::ZERO,
             counts: Counts::new(),

@@ -52,7 +52,12 @@ pub fn run(backend: &mut impl Backend, actions: &[Action]) -> Report {
         actions_begun += 1;
         runner.perform(action)
     });
-    let failure = performed.and_then(|()| runner.end()).err();
+    let mut failure = performed.and_then(|()| runner.end()).err();
+    let overloaded_for = runner.backend.overloaded_for();
+    if let Some(failure) = failure.as_mut().filter(|_| overloaded_for > OVERLOAD_MAX) {
+        let warning = format!("(the computer was overloaded for {overloaded_for:.0?}, which may be the cause) ");
+        failure.detail.insert_str(0, &warning);
+    }
     Report { counts: runner.record.counts, failure, trace: runner.trace, actions_begun }
 }
 

@@ -14,6 +14,7 @@ const RETRY_FOR: Duration = Duration::from_secs(5);
 impl Runner<'_> {
     pub(super) fn perform(&mut self, action: &Action) -> Result<(), Failure> {
         self.note(action);
+        self.record.track_forced_cluster(action);
         let has_begun = !self.record.programs.is_empty();
         match action {
             Action::Start(machine) => self.start(*machine),
