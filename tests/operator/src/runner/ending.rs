@@ -94,13 +94,17 @@ impl Runner<'_> {
     /// A cluster that should serve but doesn't: a majority runs, and no other cluster has more of the addresses.
     fn unavailable(&self) -> Option<u64> {
         let record = &self.record;
+        let serves = |cluster: &u64| !record.select(|it| it.has_data_of(*cluster) && it.is_ready()).is_empty();
         let should_serve = |cluster: &u64| {
             let own = record.select(|it| it.is_listed() && it.has_data_of(*cluster) && it.state().is_some()).len();
             let mut others = record.clusters.keys().filter(|other| *other != cluster);
-            let is_outnumbered = others.any(|other| record.listed_members_at_most(*other) > own);
+            // A cluster that was outnumbered stays unready in a tie, so that only the other one serves.
+            let is_outnumbered = others.any(|other| {
+                let foreign = record.listed_members_at_most(*other);
+                foreign > own || (foreign == own && own > 0 && serves(other))
+            });
             record.has_majority(*cluster, |home| home.process.is_some()) && !is_outnumbered
         };
-        let serves = |cluster: &u64| !record.select(|it| it.has_data_of(*cluster) && it.is_ready()).is_empty();
         let unavailable = record.clusters.keys().copied().filter(should_serve).find(|cluster| !serves(cluster));
         unavailable.filter(|_| record.promises(Promise::OneHistory))
     }
