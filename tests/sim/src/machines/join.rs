@@ -184,6 +184,10 @@ impl Tasks {
         if pid.machine == STAGING { vec![STAGING] } else { self.world().network.listed.iter().copied().collect() }
     }
 
+    pub async fn survey_listed(&self, from: Pid) -> Survey {
+        self.survey(from, self.listed(from), 0).await.survey
+    }
+
     async fn survey(&self, from: Pid, mut machines: Vec<Machine>, turn: usize) -> Found {
         if machines.is_empty() {
             self.sleep(Duration::from_millis(1)).await;

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use config::Config;
-use node::joining::Record;
 use node::{Action, ApplierError, ApplierOutput, ApplyBatch, BootedMember, CommitJob, Event, LogRead, Now, SnapshotTo};
 use operator::Observation;
 use proto::raftpb::Message;
 
+use super::removal::Reported;
 use super::transport::Connections;
 use super::upkeep::Upkeep;
-use super::world::{Directory, Pid, Work, World};
+use super::world::{Pid, Work, World};
 use crate::scenario::CallResult;
 
 /// The shortest interval between two wake-ups.
@@ -54,10 +54,10 @@ pub enum ApplierTask {
 }
 
 impl Member {
-    pub fn new(booted: BootedMember, config: &Config) -> Member {
+    pub fn new(booted: BootedMember, config: &Config, settings: &[u8]) -> Member {
         Member {
             connections: Connections::new(&booted, config.force_new_cluster),
-            upkeep: Upkeep::new(booted.cluster_id, config),
+            upkeep: Upkeep::new(booted.cluster_id, config, settings),
             booted,
             results: BTreeMap::new(),
             saved_snapshot: None,
@@ -274,20 +274,8 @@ impl World {
     fn stopped(&mut self, pid: Pid, is_removed: bool) {
         let Some((_, now)) = self.member_now(pid) else { return };
         let Some(member) = self.process(pid).and_then(|process| process.member.take()) else { return };
+        let reported = Reported::of(&member.booted);
         member.close(now).expect("a stop in good order");
-        if is_removed { self.leave_cluster(pid) } else { self.exit(pid, Observation::Ended) }
-    }
-
-    /// A removed member with `--join` sets its data aside, and starts anew by itself.
-    pub fn leave_cluster(&mut self, pid: Pid) {
-        if self.process(pid).is_some_and(|process| process.config.upkeep.join_urls.is_empty()) {
-            return self.exit(pid, Observation::Ended);
-        }
-        let record = Record { set_aside: Some("removed".to_owned()), ..Record::default() };
-        let mut set_aside_at = std::mem::take(&mut self.directory(pid.machine).set_aside_at);
-        set_aside_at.push(self.schedule.now());
-        *self.directory(pid.machine) = Directory { record, set_aside_at, ..Directory::empty(self.rng.next()) };
-        self.schedule.after(Duration::ZERO, (Some(pid), Work::StartAnew));
-        self.count("data set aside");
+        if is_removed { self.stopped_as_removed(pid, reported) } else { self.exit(pid, Observation::Ended) }
     }
 }

@@ -11,6 +11,7 @@ mod compare;
 mod flags;
 mod join;
 mod member;
+mod removal;
 mod requests;
 mod server;
 mod tasks;
@@ -27,12 +28,13 @@ pub use self::flags::abilities;
 use crate::panic_text;
 
 /// What many seeds must have had, beside the runner's events.
-pub const MACHINE_EVENTS: [&str; 7] = [
+pub const MACHINE_EVENTS: [&str; 8] = [
     "data set aside",
     "earlier member removed",
     "founder agreed again",
     "learner questioned",
     "power failure",
+    "removal disputed",
     "snapshot installed",
     "states compared",
 ];

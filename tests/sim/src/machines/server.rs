@@ -53,7 +53,11 @@ impl Tasks {
             refuse_copy(&config, &booted)?;
         }
         self.world().directory(pid.machine).record = Record::default();
-        self.world().process(pid).expect("it runs this task").member = Some(Member::new(booted, &config));
+        if config.force_new_cluster {
+            self.world().forced.insert(booted.member_id);
+        }
+        let member = Member::new(booted, &config, &self.world().directory(pid.machine).settings);
+        self.world().process(pid).expect("it runs this task").member = Some(member);
         self.world().dial_peers(pid);
         self.world().flush(pid);
         self.spawn_job(pid, &config, Tasks::keep_dialing);

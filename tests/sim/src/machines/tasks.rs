@@ -115,6 +115,9 @@ impl Tasks {
                 // It fails only if the member has stopped.
                 self.spawn(owner, async move { drop(tasks.answer_question(pid, question).await) });
             }
+            (Some(pid), Work::ConfirmRemoval(reported)) => {
+                self.spawn(owner, self.clone().confirm_removal(pid, *reported));
+            }
             (Some(pid), Work::StartAnew) => self.start_anew(pid),
             (None, _) => unreachable!("the work of a process has an owner"),
         }

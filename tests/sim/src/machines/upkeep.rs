@@ -1,5 +1,5 @@
 //! What a running member asks its peers, as in the server's crate `upkeep`: their reports for the autopilot, their lists
-//! of members, and whether they have admitted a learner. Also the leader's repair of the settings.
+//! of members, and whether they have admitted a learner. Also the repair of the settings.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -18,6 +18,7 @@ use super::tasks::{Tasks, join_all};
 use super::world::Pid;
 
 const SETTINGS_INTERVAL: Duration = Duration::from_millis(500);
+const FOLLOWER_WAIT_TURNS: u32 = 4;
 const PROBE_INTERVAL: Duration = Duration::from_millis(400);
 const QUESTION_PAUSE: Duration = Duration::from_millis(100);
 const COMPARISON_INTERVAL: Duration = Duration::from_secs(2);
@@ -34,9 +35,10 @@ pub struct Upkeep {
 }
 
 impl Upkeep {
-    pub fn new(cluster_id: u64, config: &Config) -> Upkeep {
+    pub fn new(cluster_id: u64, config: &Config, settings_file: &[u8]) -> Upkeep {
+        let settings = SettingsReader::from_file(cluster_id, settings_file);
         let holds_addresses = config.upkeep.join_urls.is_empty();
-        Upkeep { settings: SettingsReader::new(cluster_id), has_read: false, is_outvoted: false, holds_addresses }
+        Upkeep { settings, has_read: false, is_outvoted: false, holds_addresses }
     }
 
     pub fn is_ready(&self) -> bool {
@@ -114,14 +116,22 @@ impl Tasks {
         keys.repair(&resolved, &member_options::leader_flags(&config), view.members().voters().count())
     }
 
+    /// It also keeps the member's copy of them.
     async fn store_settings(&self, pid: Pid, _: &Config) -> Response<()> {
+        let mut due_turns = 0;
         loop {
             self.sleep(SETTINGS_INTERVAL).await;
-            let leads = || self.status(pid).is_ok_and(|status| status.leader == status.id);
-            let is_due = leads() && self.settings_repair(pid).is_some();
-            if is_due && self.current_view(pid, REQUEST_TIMEOUT).await.is_ok() && leads() {
+            due_turns = if self.settings_repair(pid).is_some() { due_turns + 1 } else { 0 };
+            let file = self.world().member(pid).ok_or(NO_MEMBER)?.upkeep.settings.to_file();
+            let stands_in = due_turns > FOLLOWER_WAIT_TURNS && file.is_some();
+            if let Some(file) = file {
+                self.world().directory(pid.machine).settings = file;
+            }
+            let Status { id, leader, .. } = self.status(pid)?;
+            let is_due = (leader == id && due_turns > 0) || stands_in;
+            if is_due && self.current_view(pid, REQUEST_TIMEOUT).await.is_ok() {
                 let Some(txn) = self.settings_repair(pid) else { continue };
-                // The next step tries again.
+                // The next turn tries again.
                 drop(self.propose(pid, InternalRaftRequest { txn: Some(txn), ..Default::default() }).await);
             }
         }

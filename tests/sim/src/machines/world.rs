@@ -1,6 +1,6 @@
 //! The machines, their directories and processes, and the network between them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
@@ -13,6 +13,7 @@ use operator::{ClientEvent, Machine, Network, Observation};
 
 use super::compare::Comparison;
 use super::member::{Member, MemberWork};
+use super::removal::Reported;
 use crate::member::UNIX_MILLIS_AT_START;
 use crate::rng::Rng;
 use crate::schedule::Schedule;
@@ -34,6 +35,8 @@ pub struct World {
     logs: BTreeMap<Machine, Log>,
     pub client_events: Vec<ClientEvent>,
     pub comparison: Comparison,
+    /// The members that have ever started with `--force-new-cluster`.
+    pub forced: BTreeSet<u64>,
     /// How often things have happened that the runner can't see.
     pub counts: BTreeMap<&'static str, u64>,
     starts: u32,
@@ -55,15 +58,22 @@ pub enum Work {
     Resume(u64),
     Member(MemberWork),
     Answer(LearnerQuestion),
+    /// A peer has said that the member was removed.
+    ConfirmRemoval(Box<Reported>),
     StartAnew,
 }
 
+#[derive(Clone)]
 pub struct Directory {
     pub disk: MemDisk,
     /// The file `join.json`, which the server replaces atomically and durably.
     pub record: Record,
     /// When the data of removed members was set aside in it.
     pub set_aside_at: Vec<Duration>,
+    /// The file `member/settings.json`.
+    pub settings: Vec<u8>,
+    /// Whether the file `member/disputed-removal` exists.
+    pub is_removal_disputed: bool,
 }
 
 pub struct Process {
@@ -103,11 +113,17 @@ impl Clock {
 
 impl Directory {
     pub fn empty(seed: u64) -> Directory {
-        Directory { disk: MemDisk::new(seed), record: Record::default(), set_aside_at: Vec::new() }
+        Directory {
+            disk: MemDisk::new(seed),
+            record: Record::default(),
+            set_aside_at: Vec::new(),
+            settings: Vec::new(),
+            is_removal_disputed: false,
+        }
     }
 
     pub fn copy(&self, seed: u64) -> Directory {
-        Directory { disk: self.disk.fork(seed), record: self.record.clone(), set_aside_at: self.set_aside_at.clone() }
+        Directory { disk: self.disk.fork(seed), ..self.clone() }
     }
 
     pub fn has_log(&self) -> bool {
@@ -130,6 +146,7 @@ impl World {
             exits: BTreeMap::new(),
             logs: BTreeMap::new(),
             client_events: Vec::new(),
+            forced: BTreeSet::new(),
             comparison: Comparison::default(),
             counts: BTreeMap::new(),
             starts: 0,
