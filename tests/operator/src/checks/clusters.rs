@@ -3,6 +3,7 @@
 //! An operator can always bring two clusters together, by old volumes or a restore. So the promise has two parts:
 //! members found no cluster if they can know of another one, and a cluster that is outnumbered is not ready.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Evidence, Objection};
@@ -47,7 +48,9 @@ pub(super) fn ready_minorities(evidence: &mut Evidence) -> Vec<Objection> {
     }
     let answering = |cluster: u64| {
         let listed = look.members().filter(|(machine, _)| record.network.listed.contains(machine));
-        listed.filter(|(_, state)| state.cluster == cluster).count()
+        // A twin with a copy of the directory is the same member.
+        let ids = listed.filter(|(_, state)| state.cluster == cluster).map(|(_, state)| state.id);
+        ids.collect::<BTreeSet<u64>>().len()
     };
     let mut objections = Vec::new();
     for (machine, state) in look.members().filter(|(machine, state)| state.is_ready && has_join(record, *machine)) {

@@ -88,6 +88,10 @@ impl Writes {
         self.deleted_before = self.deleted_before.max(Some(ended_at));
     }
 
+    pub fn keep_sent_before(&mut self, time: Duration) {
+        self.acknowledged.retain(|_, write| write.sent_at < time);
+    }
+
     pub fn keep_up_to(&mut self, revision: i64) {
         self.acknowledged.retain(|_, write| write.revision <= revision);
     }

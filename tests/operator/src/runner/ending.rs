@@ -29,7 +29,7 @@ const REMEDIES: [&str; 11] = [
     "correct --join",
     "check that",
     "needs an empty one",
-    "the directory away",
+    "directory away",
     "needs exactly",
     "a peer URL of its own",
     "another address leads to",

@@ -11,6 +11,9 @@ use crate::record::{Disk, Harm, Inheritance, MachineRecord, Process};
 /// The operator waits this long for a member that can take a command.
 const RETRY_FOR: Duration = Duration::from_secs(5);
 
+/// A member applies entries before its commit index is durable, and `--force-new-cluster` drops all beyond that index.
+const COMMIT_INDEX_DURABLE_AFTER: Duration = Duration::from_secs(2);
+
 impl Runner<'_> {
     pub(super) fn perform(&mut self, action: &Action) -> Result<(), Failure> {
         self.note(action);
@@ -97,6 +100,7 @@ impl Runner<'_> {
     }
 
     fn force(&mut self, machine: Machine) -> Result<(), Failure> {
+        let stops_cleanly = self.record.machines[&machine].state().is_some();
         self.signal(machine, Signal::Stop);
         self.look()?;
         let own = self.record.machines[&machine].disk.owner.clone();
@@ -109,6 +113,10 @@ impl Runner<'_> {
         }
         if let Some(cluster) = self.record.clusters.get_mut(&owner.cluster) {
             cluster.rewind(owner.revision);
+            if !stops_cleanly {
+                let heard_at = cluster.heard_at.get(&owner.id).copied().unwrap_or_default();
+                cluster.writes.keep_sent_before(heard_at.saturating_sub(COMMIT_INDEX_DURABLE_AFTER));
+            }
         }
         self.start_in_mode(machine, StartMode::ForceNewCluster);
         let is_alone =
