@@ -281,7 +281,7 @@ fn faults() -> Vec<Suite> {
             .full(250, Alone, "tests/autopilot/run --ours {checked} {3.5} {3.7} --full"),
         suite("operator", "real clusters keep their promises under a careless operator, also beside etcd")
             .needs(&[Root, Program("nft"), Program("setpriv")])
-            .short(110, Percent(80), "{debug}/operator-real --ours {debug} {3.5} {3.7} --from 40 --seeds 6")
+            .short(120, Percent(60), "{debug}/operator-real --ours {debug} {3.5} {3.7} --from 40 --seeds 6 --jobs 4")
             .full(3700, Percent(100), "{checked}/operator-real --ours {checked} {3.5} {3.7} {previous} --minutes 60"),
         suite("operator-upgrade", "a rolling upgrade from the last release keeps writes, members, size and pause")
             .needs(&[Root, Program("nft"), Program("setpriv")])
