@@ -2,7 +2,7 @@
 //! since members are expected to be down, frozen or without a majority.
 
 use std::collections::BTreeMap;
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::str::FromStr;
 use std::time::Duration;
@@ -35,16 +35,21 @@ pub fn number<T: FromStr + Default>(value: &Value) -> T {
 }
 
 impl Gateway {
-    /// The status and the body. With HTTP/1.0 the body has no chunks, and ends with the connection.
+    /// The status and the body. With HTTP/1.0 the body has no chunks.
     pub fn request(&self, method: &str, path: &str, body: &str) -> Option<(u16, String)> {
         let mut stream = TcpStream::connect_timeout(&self.address, self.timeout).ok()?;
         stream.set_read_timeout(Some(self.timeout)).ok()?;
         let head = format!("{method} {path} HTTP/1.0\r\nHost: {}\r\nContent-Length: {}", self.address, body.len());
         stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).ok()?;
-        let mut response = String::new();
-        stream.read_to_string(&mut response).ok()?;
-        let (head, body) = response.split_once("\r\n\r\n")?;
-        Some((head.split(' ').nth(1)?.parse().ok()?, body.to_owned()))
+        let mut reader = BufReader::new(stream);
+        let lines = reader.by_ref().lines().map_while(Result::ok);
+        let head: Vec<String> = lines.take_while(|line| !line.is_empty()).map(|line| line.to_lowercase()).collect();
+        let status = head.first()?.split(' ').nth(1)?.parse().ok()?;
+        // At its peer URL, etcd often keeps the connection open for seconds after the body.
+        let length = head.iter().find_map(|line| line.strip_prefix("content-length:")?.trim().parse().ok());
+        let mut body = String::new();
+        reader.take(length.unwrap_or(u64::MAX)).read_to_string(&mut body).ok()?;
+        Some((status, body))
     }
 
     pub fn call(&self, path: &str, request: Value) -> Option<Value> {
