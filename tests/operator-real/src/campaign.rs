@@ -10,7 +10,7 @@ use crate::isolated::{self, Counts, Verdict};
 use crate::options::{Extent, Options};
 use crate::{BoxError, flags};
 
-/// Even a few seeds have tested nothing without these.
+/// Several seeds have tested nothing without these.
 const BASIC_EVENTS: [&str; 6] = [
     "cluster founded",
     "write acknowledged",
@@ -53,6 +53,8 @@ pub fn run_seeds(options: &Options) -> Result<bool, BoxError> {
         workers.into_iter().try_for_each(|worker| worker.join().expect("no worker panics"))
     })?;
     let expected = match options.extent {
+        // A single seed may have one member, or only members of etcd.
+        Extent::Seeds(..5) => vec!["write acknowledged"],
         Extent::Seeds(_) => BASIC_EVENTS.to_vec(),
         Extent::Time(_) => expected_events(&abilities),
     };
