@@ -153,6 +153,7 @@ def settings_that_are_deleted_in_a_full_database_outlast_a_restart(c: Cluster) -
     c.servers[1].stop()
     c.servers[1].start()
     c.await_note("is paused. The size is 5")
+    expect("the size is 5, but the voters are only 1" in c.ctl("member", "ready", status=1), True)
     expect("space exceeded" in c.ctl("autopilot", "resume", status=1), True)
     c.ctl("alarm", "disarm")
     eventually("the keys are back", lambda: c.ctl("get", "/quorate/cluster/paused"))

@@ -35,7 +35,7 @@ pub const PATHS: &[(&str, Audience)] = &[
     ("/can-stop", Audience::ClientsAndMetrics),
     ("/metrics", Audience::ClientsAndMetrics),
     ("/version", Audience::Clients),
-    // The IDs of cluster, member and leader.
+    // The IDs of cluster, member, leader and removed members.
     ("/quorate/identity", Audience::Clients),
     // `raft.status` and the command line, without its passwords.
     ("/debug/vars", Audience::Clients),

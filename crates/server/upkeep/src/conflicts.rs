@@ -21,6 +21,13 @@ impl Upkeep {
         }
     }
 
+    /// For the autopilot's status, which must not read as if all were well.
+    pub(crate) fn conflict_note(&self) -> Option<String> {
+        let conflicts = self.conflicts.borrow();
+        let conflict = [&conflicts.membership, &conflicts.other_cluster].into_iter().find(|text| !text.is_empty())?;
+        Some(format!("The leader sees a conflict: {conflict}. Run `etcdctl doctor`."))
+    }
+
     /// Takes the result of a check of the addresses of `--join`.
     pub fn note_other_cluster(&self, other: Option<OtherCluster>) {
         let found = other.map(|other| (other.is_outnumbered, other.evidence)).unwrap_or_default();

@@ -133,6 +133,7 @@ impl Upkeep {
                 .get_or_insert(AutopilotStatusResponse { notes: Vec::from_iter(first), ..Default::default() });
             (status.enabled, status.paused, status.size) =
                 (self.options.is_enabled, is_paused, size.unwrap_or(0) as i64);
+            status.notes.extend(self.conflict_note());
             status.max_learners = report.max_learners;
             status.rewrites_settings = self.settings_repair().is_some();
         }

@@ -314,7 +314,7 @@ impl Tasks {
             };
             let replies = join_all(self.listed(pid).into_iter().map(&ask)).await;
             let urls = [Some(replies).filter(|replies| !replies.is_empty())];
-            let other = check.update(self.cluster_id(pid)?, self.view(pid)?.members(), &urls, self.now());
+            let other = check.update(&self.identity(pid)?, &urls, self.now());
             let is_outnumbered = other.as_ref().is_some_and(|other| other.is_outnumbered);
             self.world().member(pid).ok_or(NO_MEMBER)?.upkeep.holds_addresses = !is_outnumbered;
             self.world().report_conflict(pid, "another cluster", other.map(|other| other.evidence));
@@ -327,7 +327,12 @@ impl Tasks {
             return Ok(Reply::Empty);
         }
         self.require_published(pid).await?;
+        Ok(Reply::Member(self.identity(pid)?))
+    }
+
+    fn identity(&self, pid: Pid) -> Response<Identity> {
         let Status { id: member_id, leader, .. } = self.status(pid)?;
-        Ok(Reply::Member(Identity { cluster_id: self.cluster_id(pid)?, member_id, leader }))
+        let removed = self.view(pid)?.members().removed().collect();
+        Ok(Identity { cluster_id: self.cluster_id(pid)?, member_id, leader, removed })
     }
 }

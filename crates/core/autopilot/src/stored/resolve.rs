@@ -142,6 +142,8 @@ impl SettingKeys {
             let invalid = |why| format!("the key {} is invalid: {why}", gotext::quote_bytes(key));
             stored.set(key, self.value(key)).map_err(invalid)?;
         }
+        let mut foreign = self.foreign_records().filter_map(|key| Record::parse(self.value(key)?).ok());
+        stored.is_paused &= !foreign.any(|record| record.stored.is_paused);
         let token = self.value(TOKEN).filter(|_| !self.has_foreign_id());
         stored.token = token.map(|token| String::from_utf8_lossy(token).trim().to_owned());
         Ok(stored)

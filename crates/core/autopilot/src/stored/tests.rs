@@ -191,6 +191,7 @@ fn a_cluster_of_an_earlier_release_keeps_its_settings() {
 fn a_restored_cluster_has_its_own_token_and_never_fewer_voters() {
     let mut source = Cluster::new(1, 5);
     source.command(|stored| stored.resize(1, vec![1, 2, 3, 4, 5]));
+    source.command(|stored| stored.is_paused = true);
     for (size_flag, voters, size) in [(None, 3, 3), (Some(3), 1, 3), (None, 1, 1)] {
         let mut restored =
             Cluster { revision: source.revision, history: source.history.clone(), voters, ..Cluster::empty(2, 1) };

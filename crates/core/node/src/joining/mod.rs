@@ -224,6 +224,12 @@ impl Joiner {
         if let Some(founding) = record.agreed.iter().find(is_begun) {
             return Step::Found(founding.clone());
         }
+        if let Some((one, other)) = survey.split() {
+            return Step::Wait(format!(
+                "{one} does not list the member at {other}, so they may be two clusters with one ID, as after \
+                 --force-new-cluster; stop one of them, or correct --join"
+            ));
+        }
         match (survey.cluster(), members.first()) {
             (Some((_, cluster)), _) => self.enter(cluster, record, survey),
             (None, Some((address, _, Err(why)))) => {
@@ -377,6 +383,20 @@ pub const NO_MAJORITY: &str =
 const RECOVER: &str = "if a cluster has lost its majority for good, use `etcdutl recover`";
 
 impl Survey {
+    /// Two addresses that both have a majority, of which the first does not list the member at the second.
+    fn split(&self) -> Option<(&str, &str)> {
+        let confirmed = || {
+            self.answers.iter().filter_map(|(address, answer)| match answer {
+                Answer::Member { member_id, read: Ok(view), .. } => Some((address.as_str(), *member_id, view)),
+                _ => None,
+            })
+        };
+        confirmed().find_map(|(one, _, view)| {
+            let (other, ..) = confirmed().find(|(_, id, _)| view.members.iter().all(|member| member.id != *id))?;
+            Some((one, other))
+        })
+    }
+
     /// The first answer that a majority has confirmed, with its position.
     pub fn cluster(&self) -> Option<(usize, &ClusterView)> {
         self.answers.iter().enumerate().find_map(|(position, (_, answer))| match answer {

@@ -168,18 +168,21 @@ fn judge(check: &mut addresses::AddressCheck, urls: &str, secs: u64) -> Option<b
     let mut reply = |letter| {
         member_id += 1;
         let reply = match letter {
-            'o' => Reply::Member(Identity { cluster_id: 1, member_id, leader: 1 }),
-            'x' => Reply::Member(Identity { cluster_id: 2, member_id, leader: 1 }),
-            'f' => Reply::Member(Identity { cluster_id: 1, member_id: 100 + member_id, leader: 102 }),
-            'n' => Reply::Member(Identity { cluster_id: 2, member_id, leader: 0 }),
+            'o' => Reply::Member(Identity { cluster_id: 1, member_id, leader: 1, removed: Vec::new() }),
+            'x' => Reply::Member(Identity { cluster_id: 2, member_id, leader: 1, removed: Vec::new() }),
+            'f' => {
+                Reply::Member(Identity { cluster_id: 1, member_id: 100 + member_id, leader: 102, removed: Vec::new() })
+            }
+            'c' => Reply::Member(Identity { cluster_id: 1, member_id: 2, leader: 2, removed: vec![1] }),
+            'n' => Reply::Member(Identity { cluster_id: 2, member_id, leader: 0, removed: Vec::new() }),
             'e' => Reply::Empty,
             _ => Reply::Silent,
         };
         (format!("a{member_id}"), reply)
     };
     let urls: Vec<_> = urls.split(' ').map(|url| Some(url.chars().map(&mut reply).collect())).collect();
-    let members = state::members::Membership::new([], 101..110);
-    check.update(1, &members, &urls, Duration::from_secs(secs)).map(|other| other.is_outnumbered)
+    let own = Identity { cluster_id: 1, member_id: 1, leader: 1, removed: (101..110).collect() };
+    check.update(&own, &urls, Duration::from_secs(secs)).map(|other| other.is_outnumbered)
 }
 
 #[test]
@@ -195,6 +198,7 @@ fn only_a_minority_of_the_addresses_is_outnumbered() {
         ("off", Some(true)),
         ("offxx", Some(true)),
         ("oox", Some(false)),
+        ("ooo x x", Some(false)),
         ("ox-", Some(false)),
         ("o - x", Some(false)),
         ("ooo xxxxx", Some(false)),
@@ -225,4 +229,17 @@ fn the_word_of_a_forced_member_sets_no_data_aside() {
     assert_eq!([judge(7, &[3], Some(3)), judge(7, &[3], None)], [Disputed; 2]);
     assert_eq!([judge(7, &[3], Some(1)), judge(7, &[2, 3], Some(3)), judge(7, &[4, 5], None)], [Confirmed; 3]);
     assert_eq!([judge(7, &[1, 2, 3], Some(3)), judge(8, &[2, 3, 4], Some(3))], [Unknown; 2]);
+}
+
+#[test]
+fn a_forced_clone_is_another_cluster_once_it_has_lasted() {
+    let mut check = Default::default();
+    let steps = [("ooc", 0), ("ooc", 9), ("ooc", 10), ("ooo", 11), ("ooc", 12), ("oo-", 30)];
+    assert_eq!(steps.map(|(urls, secs)| judge(&mut check, urls, secs)), [None, None, Some(false), None, None, None]);
+}
+
+#[test]
+fn nobody_joins_while_two_clusters_with_one_id_answer() {
+    let clone = Answer::Member { cluster_id: 7, member_id: 3, read: Ok(view(&[3], &[])) };
+    expect(&record(1), &[clone, member(view(&[2, 3, 4], &[]))], "Wait", "two clusters with one ID");
 }

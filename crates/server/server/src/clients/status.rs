@@ -1,10 +1,10 @@
 //! The member's status for health checks and metrics.
 
+use crate::join::other_clusters::identity_of;
 use activity::Activity;
 use doctor::Doctor;
 use member::handle::MemberHandle;
 use node::Role;
-use node::joining::addresses::Identity;
 use proto::errors::ClientError;
 use proto::etcdserverpb::AlarmType;
 use state::Version;
@@ -81,9 +81,7 @@ impl Status for MemberStatus {
     }
 
     fn identity(&self) -> String {
-        let own = self.handle.shared.identity;
-        let leader = self.handle.shared.published.status.get().leader;
-        serde_json::json!(Identity { cluster_id: own.cluster_id, member_id: own.member_id, leader }).to_string()
+        serde_json::json!(identity_of(&self.handle)).to_string()
     }
 
     fn versions(&self) -> Versions {

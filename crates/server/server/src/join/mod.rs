@@ -6,7 +6,7 @@
 
 mod entry;
 mod follow_up;
-mod other_clusters;
+pub(crate) mod other_clusters;
 pub mod record;
 mod removal;
 pub(crate) mod setup;

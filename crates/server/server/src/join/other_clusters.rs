@@ -21,6 +21,16 @@ const LISTENING_AFTER: Duration = Duration::from_millis(50);
 /// By address. They are kept, since each new one would log in.
 type Clients = BTreeMap<String, Client>;
 
+/// What this member tells at [`web::IDENTITY_PATH`].
+pub(crate) fn identity_of(handle: &MemberHandle) -> Identity {
+    Identity {
+        cluster_id: handle.shared.identity.cluster_id,
+        member_id: handle.shared.identity.member_id,
+        leader: handle.shared.published.status.get().leader,
+        removed: handle.view().members().removed().collect(),
+    }
+}
+
 impl Join {
     /// Never ends.
     pub(super) async fn look_for_other_clusters(
@@ -40,13 +50,7 @@ impl Join {
             let asked = join_all(urls.iter().map(|url| self.identify_all(url, &clients))).await;
             let (replies, used): (Vec<UrlReplies>, Vec<Clients>) = asked.into_iter().unzip();
             clients = used.into_iter().flatten().collect();
-            let members = handle.view().members().clone();
-            upkeep.note_other_cluster(check.update(
-                handle.shared.identity.cluster_id,
-                &members,
-                &replies,
-                began.elapsed(),
-            ));
+            upkeep.note_other_cluster(check.update(&identity_of(handle), &replies, began.elapsed()));
             tokio::time::sleep(INTERVAL).await;
         }
     }
@@ -79,7 +83,12 @@ impl Join {
         let client = known.get(&target.address).cloned().or_else(|| self.client_of(target).ok())?;
         let status = client.call(&methods::STATUS, StatusRequest {}).await.ok()?;
         let header = status.header?;
-        let identity = Identity { cluster_id: header.cluster_id, member_id: header.member_id, leader: status.leader };
+        let identity = Identity {
+            cluster_id: header.cluster_id,
+            member_id: header.member_id,
+            leader: status.leader,
+            removed: Vec::new(),
+        };
         Some((Reply::Member(identity), Some(client)))
     }
 }

@@ -6,6 +6,7 @@ use cli::{Command, Invocation, print};
 use serde_json::json;
 
 use super::members::Cluster;
+use super::settings::leader_status;
 use crate::archive::wants_json;
 use crate::etcdctl::context;
 
@@ -26,13 +27,20 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     }
     context::run(invocation, async |ctx| {
         let is_json = wants_json(ctx.printer.format)?;
-        let rows = Cluster::new(ctx)?.readiness().await?;
-        let failures: Vec<String> = rows
+        let cluster = Cluster::new(ctx)?;
+        let rows = cluster.readiness().await?;
+        let mut failures: Vec<String> = rows
             .iter()
             .filter_map(|row| Some((row.member.as_ref()?, &row.error)))
             .filter(|(member, error)| !member.is_learner && !error.is_empty())
             .map(|(member, error)| format!("{} is not ready: {error}", name_of(member)))
             .collect();
+        let voters = rows.iter().filter_map(|row| row.member.as_ref()).filter(|member| !member.is_learner).count();
+        let size = leader_status(&cluster.timed()).await.size as usize;
+        // A voter that is missing altogether is in no row. It matters if the others can't do without one more.
+        if voters < size.min(3) {
+            failures.push(format!("the size is {size}, but the voters are only {voters}"));
+        }
         let is_ready = failures.is_empty();
         let reason = if is_ready { "All voters are ready".to_owned() } else { failures.join("; ") };
         if is_json {

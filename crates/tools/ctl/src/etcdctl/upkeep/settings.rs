@@ -119,7 +119,7 @@ fn set_size(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 /// Members of etcd, and those under a leader that runs etcd, have none. Then nobody rewrites the keys.
-async fn leader_status(client: &Client) -> AutopilotStatusResponse {
+pub(super) async fn leader_status(client: &Client) -> AutopilotStatusResponse {
     client.call(&methods::AUTOPILOT_STATUS, AutopilotStatusRequest {}).await.unwrap_or_default()
 }
 
