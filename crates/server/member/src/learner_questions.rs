@@ -45,7 +45,7 @@ async fn find_answer(links: &Links, question: LearnerQuestion) -> (bool, &'stati
         }
         let leader = *links.leader.borrow();
         if let Some(is_admitted) = question.own_answer(links.member_id, leader, began.elapsed()) {
-            return (is_admitted, "this member, since no other member has answered");
+            return (is_admitted, "--max-learners, since no other member has answered");
         }
         tokio::time::sleep(PAUSE).await;
     }

@@ -23,13 +23,14 @@ pub struct LearnerQuestion {
 }
 
 impl LearnerQuestion {
-    /// The answer if this member must stop waiting for another member's. `leader` is 0 if there is none.
+    /// The answer by this member's own `--max-learners`, if it must stop waiting for another member's. `leader` is 0 if
+    /// there is none.
     pub fn own_answer(&self, own_id: u64, leader: u64, waited: Duration) -> Option<bool> {
-        match leader {
-            // Several members may decide at once, so no flag counts. etcd's default refuses the learner too.
-            0 => (waited >= LEADERLESS_PATIENCE).then_some(false),
-            leader => (leader == own_id && waited >= LEADER_PATIENCE).then_some(self.fits_own_limit),
-        }
+        let is_due = match leader {
+            0 => waited >= LEADERLESS_PATIENCE,
+            leader => leader == own_id && waited >= LEADER_PATIENCE,
+        };
+        is_due.then_some(self.fits_own_limit)
     }
 }
 
