@@ -1,7 +1,7 @@
 //! Whether an entry may add a learner beside others.
 //!
 //! etcd decides that at apply by each member's own `--max-learners`, and its log does not record the result. Members whose
-//! flags differ then get different member lists. Here no flag counts at apply:
+//! flags differ then get different member lists. This crate reads no flag at apply:
 //!
 //! - A leader writes its limit into the entry, if all members read it there.
 //! - For any other such entry, the applier asks the cluster what became of it ([`crate::State::undecided_learner`]).
