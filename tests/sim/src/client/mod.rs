@@ -180,11 +180,8 @@ impl Simulation {
         self.handle(member, Event::Propose(Proposal { ticket, data, kind: ProposalKind::Client }));
     }
 
-    /// Proposes a request with a ticket. Like the server, it raises the TTL of a new lease to the minimum.
-    pub fn propose(&mut self, member: usize, ticket: u64, mut request: InternalRaftRequest) {
-        if let Some(grant) = &mut request.lease_grant {
-            grant.ttl = grant.ttl.max(node::Config::default().lease_ttl_min_secs());
-        }
+    /// Proposes a request with a ticket.
+    pub fn propose(&mut self, member: usize, ticket: u64, request: InternalRaftRequest) {
         let header = Some(RequestHeader { id: ticket, ..request.header.clone().unwrap_or_default() });
         let data = Bytes::from(InternalRaftRequest { header, ..request }.encode_to_vec());
         self.handle(member, Event::Propose(Proposal { ticket, data, kind: ProposalKind::Client }));

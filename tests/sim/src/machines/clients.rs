@@ -80,7 +80,8 @@ impl Tasks {
     }
 
     async fn grant(&self, via: Pid, id: i64, ttl_secs: i64) -> Response<()> {
-        let ttl = self.inspect(via, |booted| booted.node.config().lease_ttl_min_secs().max(ttl_secs))?;
+        let ttl_secs_min = self.inspect(via, |booted| booted.node.config().lease_ttl_min_secs())?;
+        let ttl = state::lease::proposed_ttl(ttl_secs, ttl_secs_min);
         let lease_grant = Some(LeaseGrantRequest { id, ttl });
         self.propose(via, InternalRaftRequest { lease_grant, ..Default::default() }).await.map(drop)
     }

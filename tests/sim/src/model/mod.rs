@@ -17,6 +17,9 @@ use crate::event_counts::{EventCounts, EventKind};
 
 pub use self::members::{Members, MembershipEvent, member_line};
 
+/// The clients propose a TTL as it is, like members of etcd.
+const LEASE_TTL_SECS_MIN: i64 = 2;
+
 /// The value of a key at some revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
@@ -86,7 +89,7 @@ pub struct Model {
 }
 
 impl Model {
-    /// Minimum TTL and maximum number of learners are settings shared by all members.
+    /// The maximum number of learners is a setting that all members share.
     pub fn new(learners_max: usize) -> Self {
         Self {
             index: 0,
@@ -198,7 +201,7 @@ impl Model {
                 self.compacted = compaction.revision;
             }
         } else if let Some(grant) = request.lease_grant {
-            let ttl_secs = grant.ttl;
+            let ttl_secs = grant.ttl.max(LEASE_TTL_SECS_MIN);
             if let std::collections::btree_map::Entry::Vacant(place) = self.leases.entry(grant.id) {
                 place.insert(ModelLease { ttl_secs, keys: BTreeSet::new() });
                 self.lease_events.push(LeaseEvent::Granted { id: grant.id, ttl_secs });

@@ -11,8 +11,6 @@ use crate::versions::Version;
 type LeaseResult = std::result::Result<ApplyResponse, ClientError>;
 
 impl ApplyContext<'_, '_> {
-    /// The minimum that follows from the election timeout is a local setting, so it does not count here. The member that
-    /// proposes a grant raises the TTL to it, and so does the leader when it times the lease.
     pub(crate) fn lease_grant(&mut self, r: pb::LeaseGrantRequest) -> LeaseResult {
         if r.id == 0 {
             return Err(ClientError::LeaseNotFound);
@@ -23,7 +21,7 @@ impl ApplyContext<'_, '_> {
         if self.tables.leases.leases().get(r.id).is_some() {
             return Err(ClientError::LeaseExist);
         }
-        let ttl_secs = r.ttl.max(1);
+        let ttl_secs = super::granted_ttl(r.ttl);
         let lease = Lease { id: r.id, ttl_secs, ..Lease::default() };
         persist::write_lease(self.txn, &lease);
         self.tables.leases.insert(lease);

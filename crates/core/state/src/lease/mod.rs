@@ -8,8 +8,26 @@ use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 use proto::leasepb;
 
+/// The smallest TTL with default timing: ceil(1.5 x election timeout).
+const TTL_SECS_MIN_DEFAULT: i64 = 2;
 /// The largest TTL of a grant, in seconds.
 pub const TTL_SECS_MAX: i64 = 9_000_000_000;
+/// Stands for one second in a log entry. Members of etcd raise it to their own minimum, like any TTL that is too short.
+const TTL_OF_ONE_SECOND: i64 = i64::MIN;
+
+/// The TTL that a member writes into the log, with the minimum that follows from its election timeout.
+pub fn proposed_ttl(requested_secs: i64, ttl_secs_min: i64) -> i64 {
+    match requested_secs.max(ttl_secs_min) {
+        ..TTL_SECS_MIN_DEFAULT => TTL_OF_ONE_SECOND,
+        ttl_secs => ttl_secs,
+    }
+}
+
+/// The TTL of the lease that a log entry grants. Members of etcd and of earlier releases propose a TTL as it was
+/// requested, and each raises it to its own minimum. No flag may count here, so the default minimum does.
+fn granted_ttl(proposed: i64) -> i64 {
+    if proposed == TTL_OF_ONE_SECOND { 1 } else { proposed.max(TTL_SECS_MIN_DEFAULT) }
+}
 
 /// A lease with its keys in key order.
 #[derive(Clone, Debug, Default, PartialEq)]

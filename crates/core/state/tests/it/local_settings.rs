@@ -142,3 +142,16 @@ fn a_stored_checkpoint_is_reset_also_without_the_flag_that_has_stored_it() {
     }
     assert_eq!(remaining, [5, 0]);
 }
+
+#[test]
+fn a_lease_gets_the_minimum_ttl_of_the_member_that_proposes_it() {
+    let mut machine = at_version("3.6.0");
+    let cases = [(1, 1, 1), (-5, 1, 1), (2, 1, 2), (1, 2, 2), (i64::MIN, 2, 2), (3, 8, 8), (9, 8, 9)];
+    for (id, (requested, minimum, granted)) in (1..).zip(cases) {
+        let lease_grant = Some(pb::LeaseGrantRequest { id, ttl: state::lease::proposed_ttl(requested, minimum) });
+        machine.request(pb::InternalRaftRequest { lease_grant, ..Default::default() });
+        machine.state.publish();
+        let stored = machine.state.reader().view().leases().get(id).map(|lease| lease.ttl_secs);
+        assert_eq!(stored, Some(granted), "{requested} s at a minimum of {minimum} s");
+    }
+}

@@ -25,7 +25,7 @@ pub async fn grant_counted(origin: Origin<'_>, request: LeaseGrantRequest) -> Re
     let max = sharing.rules.count_max(&caller, |limit| limit.leases);
     let counted = sharing.overload.leases.begin_grant(request.id, &caller, max);
     let counted = counted.ok_or_else(|| origin.refuse_more("leases", max))?;
-    let ttl = request.ttl.max(origin.handle.shared.settings.limits.lease_ttl_secs_min);
+    let ttl = state::lease::proposed_ttl(request.ttl, origin.handle.shared.settings.limits.lease_ttl_secs_min);
     let fill = |entry: &mut InternalRaftRequest| entry.lease_grant = Some(LeaseGrantRequest { ttl, ..request });
     let outcome = origin.credentials.propose(origin.handle, Op::LeaseGrant, fill).await;
     if !outcome.as_ref().is_err_and(Failure::is_undecided) {
