@@ -56,6 +56,7 @@ def a_wrong_list_of_members_does_not_lead(c: Cluster) -> None:
     await_page(c, 2, "metrics", "quorate_membership_differs 1")
     expect([fetch(f"{c.urls(member)}/health")[0] for member in everybody], [503, 200, 200])
     eventually("doctor names it", lambda: "members-differ" in findings(c, 2))
+    expect([fetch(f"{c.urls(member)}/can-stop")[0] for member in everybody], [200, 503, 503])
     # m1 now has the newest log of a majority, and the only one that could be elected without it is m2.
     c.kill(3)
     eventually("a put", lambda: c.ctl("put", "k", "v", at=[2]), tolerated=(Failed,))

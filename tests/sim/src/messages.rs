@@ -25,6 +25,9 @@ impl Simulation {
             })
             .collect();
         self.handle(member, Event::Versions(reports));
+        // As beside members of etcd, so that additions of learners carry no limit and the appliers have to ask.
+        let reads_learner_limit = self.hosts.iter().map(|host| (host.id, false)).collect();
+        self.handle(member, Event::Compared { standing: Default::default(), reads_learner_limit });
     }
 
     pub fn send(&mut self, from: usize, message: Message) {

@@ -31,6 +31,7 @@ impl Upkeep {
         match self.report_of(member).await? {
             (_, Some(report)) if report.stopping => Err("it is stopping".to_owned()),
             (_, Some(report)) if report.disk_hangs => Err("its disk hangs".to_owned()),
+            (_, Some(report)) if report.outvoted => Err("its list of members differs from the majority's".to_owned()),
             (None, _) => has_read.then_some(()).ok_or_else(|| NO_READ.to_owned()),
             (Some(url), _) => {
                 let list = self.peers.members(url, self.timeout()).await.map_err(|error| error.to_string())?;

@@ -865,4 +865,7 @@ pub struct MemberReport {
     /// As in AutopilotStatusResponse.
     #[prost(uint64, tag = "13")]
     pub max_learners: u64,
+    /// Whether a majority has another list of members than it has.
+    #[prost(bool, tag = "14")]
+    pub outvoted: bool,
 }

@@ -297,7 +297,7 @@ impl Joiner {
             )),
             None if !learners.is_empty() => Some(format!(
                 "the --max-learners of a member is unknown, because it runs etcd or an earlier Quorate, or has not \
-                 answered; so no learner joins by itself beside {names}. Promote or remove that learner, or upgrade, \
+                 answered, like a learner that was never started; so no learner joins by itself beside {names}. Promote or remove that learner, or upgrade, \
                  start or remove that member"
             )),
             _ => None,

@@ -160,7 +160,7 @@ fn a_member_that_is_removed_again_and_again_waits_and_then_stops() {
     expect_of(&removed, &aged(&[999; 10]), "Wait", "has stopped joining");
 }
 
-/// Each URL is a word, with a letter for each address: `o` is the own cluster, `x` another, `-` silent and `e` empty.
+/// Each URL is a word, with a letter for each address: `o` is the own cluster, `x` and `y` are others, `-` silent and `e` empty.
 /// Returns whether the member is outnumbered, or `None` if there is nothing to report.
 fn judge(check: &mut addresses::AddressCheck, urls: &str, secs: u64) -> Option<bool> {
     use addresses::{Identity, Reply};
@@ -170,6 +170,7 @@ fn judge(check: &mut addresses::AddressCheck, urls: &str, secs: u64) -> Option<b
         let reply = match letter {
             'o' => Reply::Member(Identity { cluster_id: 1, member_id, leader: 1, removed: Vec::new() }),
             'x' => Reply::Member(Identity { cluster_id: 2, member_id, leader: 1, removed: Vec::new() }),
+            'y' => Reply::Member(Identity { cluster_id: 3, member_id, leader: 1, removed: Vec::new() }),
             'f' => {
                 Reply::Member(Identity { cluster_id: 1, member_id: 100 + member_id, leader: 102, removed: Vec::new() })
             }
@@ -215,6 +216,13 @@ fn restarts_and_ties_do_not_make_an_outnumbered_member_ready() {
     let steps = [("oxx", 0), ("on-", 20), ("ox-", 200), ("oxe", 201), ("oox", 202), ("oxx", 203), ("o--", 300)];
     let verdicts = steps.map(|(urls, secs)| judge(&mut check, urls, secs));
     assert_eq!(verdicts, [Some(true), Some(true), Some(true), Some(true), Some(false), Some(true), None]);
+}
+
+#[test]
+fn two_outnumbered_clusters_do_not_keep_each_other_unready_when_the_third_has_gone() {
+    let mut check = Default::default();
+    assert_eq!(judge(&mut check, "oyxx", 0), Some(true));
+    assert_eq!(judge(&mut check, "oyee", 3), Some(false));
 }
 
 #[test]

@@ -26,6 +26,7 @@ impl Node {
             id: self.id,
             // So nobody hands it the leadership.
             priority: if self.standing == Standing::Outvoted { 0 } else { priority },
+            outvoted: self.standing == Standing::Outvoted,
             stopping: self.stopping.is_some(),
             disk_hangs: self.disk_delay(self.now) >= self.config.election,
             handover_wait_ms: self.autopilot.handover_wait(self.now).as_millis() as u64,

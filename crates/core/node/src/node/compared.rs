@@ -1,6 +1,7 @@
 //! What the node does with the results of comparing itself with the other members.
 
 use autopilot::comparison::Standing;
+use proto::errors::ClientError;
 use proto::etcdserverpb::Member;
 use proto::raftpb::ConfChange;
 use state::Version;
@@ -9,6 +10,7 @@ use super::Node;
 
 impl Node {
     pub(super) fn compared(&mut self, standing: Standing, reads_learner_limit: Vec<(u64, bool)>) {
+        self.own_flag_member_answers = reads_learner_limit.iter().any(|(_, reads_it)| !reads_it);
         self.reads_learner_limit.extend(reads_learner_limit);
         self.reads_learner_limit.retain(|id, _| self.members.iter().any(|member| member.id == *id));
         self.standing = standing;
@@ -23,17 +25,35 @@ impl Node {
         self.members.iter().all(|member| self.reads_limit(member)).then_some(limit)
     }
 
-    /// Writes a leader's limit into the addition of a learner. Beside a member that goes by its own flag the entry stays
-    /// as it is, so that the others ask that member for the result, and follow it.
+    /// Writes a leader's limit into the addition of a learner. While a member answers that goes by its own flag, the
+    /// entry stays as it is, so that the others ask that member for the result, and follow it. Without such a member,
+    /// nobody could answer that question.
     pub(super) fn with_learner_limit(&self, change: ConfChange) -> ConfChange {
-        let is_limited = self.config.learners_max == 0 || self.members.iter().any(|member| member.is_learner);
-        // A member that has never run has applied nothing, and can't be asked.
-        let all_read_it = self.members.iter().all(|member| member.name.is_empty() || self.reads_limit(member));
-        if self.core.is_leader() && is_limited && all_read_it {
+        let is_limited = self.config.learners_max == 0 || self.learner_count() > 0;
+        if self.core.is_leader() && is_limited && !self.own_flag_member_answers {
             state::members::with_learner_limit(change, self.config.learners_max)
         } else {
             change
         }
+    }
+
+    /// Refuses a further learner while a voter is down that may go by its own flag, and no such member can be asked. That
+    /// voter could decide differently from all others when it returns.
+    pub(super) fn check_further_learner(&self, change: &ConfChange) -> Result<(), ClientError> {
+        let is_further = state::members::adds_learner(change) && self.learner_count() > 0;
+        let is_unknown_and_down = |member: &Member| !self.reads_limit(member) && !self.peers.is_active(member.id);
+        let misses_voter = self.members.iter().filter(|member| !member.is_learner).any(is_unknown_and_down);
+        if !is_further || !misses_voter || self.own_flag_member_answers || !self.config.strict_reconfig {
+            Ok(())
+        } else if self.learner_count() >= self.config.learners_max {
+            Err(ClientError::TooManyLearners)
+        } else {
+            Err(ClientError::Unhealthy)
+        }
+    }
+
+    fn learner_count(&self) -> usize {
+        self.members.iter().filter(|member| member.is_learner).count()
     }
 
     fn reads_limit(&self, member: &Member) -> bool {

@@ -110,6 +110,8 @@ pub struct Node {
     standing: autopilot::comparison::Standing,
     /// For each member that has answered, whether it takes the limit of learners from the log.
     reads_learner_limit: BTreeMap<u64, bool>,
+    /// Whether a member that takes it from its own flag has answered in the last comparison.
+    own_flag_member_answers: bool,
     /// Conf changes that wait for the applier.
     changes: Vec<PendingConfChange>,
     publication: Publication,
@@ -229,6 +231,7 @@ impl Node {
             heard_at: BTreeMap::new(),
             standing: autopilot::comparison::Standing::default(),
             reads_learner_limit: BTreeMap::new(),
+            own_flag_member_answers: false,
             changes: Vec::new(),
             publication: Publication::default(),
             version_discovery: VersionDiscovery::default(),

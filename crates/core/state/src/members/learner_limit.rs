@@ -3,7 +3,7 @@
 //! etcd decides that at apply by each member's own `--max-learners`, and its log does not record the result. Members whose
 //! flags differ then get different member lists. This crate reads no flag at apply:
 //!
-//! - A leader writes its limit into the entry, if all members read it there.
+//! - A leader writes its limit into the entry, unless it can follow a member that goes by its own flag.
 //! - For any other such entry, the applier asks the cluster what became of it ([`crate::State::undecided_learner`]).
 
 use proto::errors::ClientError;
@@ -31,7 +31,7 @@ pub fn with_learner_limit(change: ConfChange, learners_max: usize) -> ConfChange
     ConfChange { context: context.into(), ..change }
 }
 
-fn adds_learner(change: &ConfChange) -> bool {
+pub fn adds_learner(change: &ConfChange) -> bool {
     change.change_type == ConfChangeType::ConfChangeAddLearnerNode as i32
 }
 

@@ -15,7 +15,7 @@ pub use apply::refusal_text;
 pub(crate) use apply::{replay_attributes, replay_conf_change, replay_recorded_attributes};
 pub use change::{ConfChangeRules, MemberChange};
 pub use json::{Attributes, ChangeContext, RaftAttributes};
-pub use learner_limit::{UndecidedLearner, with_learner_limit};
+pub use learner_limit::{UndecidedLearner, adds_learner, with_learner_limit};
 pub(crate) use source::MembershipSource;
 
 /// A member. Its serialised form is used in buckets and conf changes.

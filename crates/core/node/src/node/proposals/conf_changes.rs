@@ -175,7 +175,7 @@ impl Node {
             Some(_) => Err(ClientError::Stopped),
             None if self.is_queue_full() => Err(ClientError::RequestTooManyRequests),
             None if self.standing != Standing::Trusted => Err(ClientError::Unhealthy),
-            None => rules.check(change),
+            None => rules.check(change).and_then(|()| self.check_further_learner(change)),
         }
     }
 

@@ -77,6 +77,8 @@ impl ScriptRunner {
             compat: version(case.value("compat").unwrap_or("3.7.0")),
             unsynced_bytes_max: case.parsed("bytes").unwrap_or(1000),
             catch_up_entries: case.parsed("catch-up").unwrap_or(5000),
+            learners_max: case.parsed("max-learners").unwrap_or(1),
+            autopilot: autopilot::Options { is_enabled: case.arg("autopilot").is_some(), ..Default::default() },
             ..Config::default()
         };
         let start = NodeInit {
@@ -94,6 +96,16 @@ impl ScriptRunner {
         // Leases of one second keep the scripts short.
         node.lessor = Lessor::new(None);
         Self { node, now: Duration::ZERO, batches: VecDeque::new(), commit, to_apply: VecDeque::new(), applied }
+    }
+
+    /// Prints the refusal of a learner, or the context with which it would be proposed.
+    fn add_learner(&self, ticket: u64) -> String {
+        let change_type = ConfChangeType::ConfChangeAddLearnerNode as i32;
+        let change = ConfChange { id: ticket, change_type, node_id: 9, context: r#"{"id":9}"#.into() };
+        match self.node.check_further_learner(&change) {
+            Ok(()) => format!("{}\n", String::from_utf8_lossy(&self.node.with_learner_limit(change).context)),
+            Err(error) => format!("{error:?}\n"),
+        }
     }
 
     fn now(&self) -> Now {
@@ -141,6 +153,7 @@ impl ScriptRunner {
                 };
                 self.handle(Event::ProposeConfChange(change));
             }
+            "add-learner" => return self.add_learner(ticket),
             "passed-removal" => self.passed_removal(case),
             "give-up" => self.handle(Event::CancelConfChange { ticket }),
             "connected" => {
@@ -176,7 +189,9 @@ impl ScriptRunner {
                     Some("disputed") => Standing::Disputed,
                     _ => Standing::Trusted,
                 };
-                self.handle(Event::Compared { standing, reads_learner_limit: Vec::new() });
+                let answers = |key, reads_it| case.parsed_list(key).into_iter().map(move |id: u64| (id, reads_it));
+                let reads_learner_limit = answers("read-limit", true).chain(answers("own-flag", false)).collect();
+                self.handle(Event::Compared { standing, reads_learner_limit });
             }
             "corrupt" => self.handle(Event::RaiseCorrupt { member: case.parsed("member").unwrap_or(0) }),
             "told-removed" => self.handle(Event::RemovedFromCluster),
