@@ -386,9 +386,18 @@ fn users() -> Vec<Suite> {
         suite("console", "the console works in a browser and passes axe; its modules have the right types")
             .needs(&[Installed("console"), Program("chromium")])
             .short(265, Percent(60), "tests/console/run --ours {debug}"),
-        suite("packages", "the archive, the image and the packages install and run, also over Debian's etcd and back")
-            .needs(&[Root, Disk, Installed("packages"), Installed("etcd-3.4"), Program("rpmbuild"), Program("buildah")])
-            .short(55, Percent(80), "XTASK={xtask} tests/packages/run --ours {static}"),
+        suite("packages", "the archive, the image and the packages install and run, also over etcd and earlier ones")
+            .needs(&[
+                Root,
+                Disk,
+                Installed("packages"),
+                Installed("etcd-3.4"),
+                Program("rpmbuild"),
+                Program("buildah"),
+                Program("dpkg-scanpackages"),
+            ])
+            .short(75, Percent(80), "XTASK={xtask} tests/packages/run --ours {static}")
+            .full(95, Percent(80), "XTASK={xtask} tests/packages/run --ours {static} --full"),
         suite("arm64", "packages and an image are made for arm64, whose server replaces members of etcd and back")
             .needs(&[Root, Disk, Program("rpmbuild"), Program("buildah"), Program("setpriv")])
             .full(400, Percent(120), "XTASK={xtask} tests/arm64/run --ours {arm64} {3.7} {debug}/e2e"),
