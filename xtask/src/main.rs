@@ -4,14 +4,13 @@
 //! - `codegen [--check]`: writes the Rust code of `proto/*.proto` into the crates that hold it, or checks that it is
 //!   fresh. No system protoc is used.
 //! - `features`: checks that the tests of one crate use the libraries that the tests of all have compiled.
-//! - `licences [--texts]`: checks the licences of all packages, or writes the texts of those that are linked into the programs.
+//! - `notices`: prints the licence texts of the packages that are linked into the programs.
 //! - `layers`: checks the direction of dependencies between the crates.
 //! - `links`: checks the relative links of the documentation.
 
 mod cargo;
 mod features;
 mod layers;
-mod licences;
 mod links;
 mod notices;
 mod test;
@@ -21,8 +20,7 @@ use std::process::ExitCode;
 /// Any error that ends the program.
 type BoxError = Box<dyn std::error::Error>;
 
-const USAGE: &str =
-    "usage: cargo xtask test [NAME...] | codegen [--check] | features | licences [--texts] | links | layers";
+const USAGE: &str = "usage: cargo xtask test [NAME...] | codegen [--check] | features | notices | links | layers";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -35,8 +33,7 @@ fn main() -> ExitCode {
         },
         ["codegen"] | ["codegen", "--check"] => codegen(&words[1..]),
         ["features"] => features::check(),
-        ["licences"] => licences::check(),
-        ["licences", "--texts"] => notices::write(),
+        ["notices"] => notices::write(),
         ["links"] => links::check(),
         ["layers"] => layers::check(),
         _ => Err(USAGE.into()),

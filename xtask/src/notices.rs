@@ -5,8 +5,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::BoxError;
-use crate::licences::metadata;
+use crate::{BoxError, cargo};
 
 /// What the released programs are built from.
 const ROOTS: [&str; 1] = ["quorate"];
@@ -15,7 +14,9 @@ const BEGINNINGS: [&str; 6] = ["LICENSE", "LICENCE", "COPYING", "COPYRIGHT", "NO
 
 /// Writes each text once, under the packages that come with it, to standard output.
 pub fn write() -> Result<(), BoxError> {
-    let metadata = metadata(TARGETS.map(|target| ["--filter-platform", target]).as_flattened())?;
+    let mut arguments = vec!["metadata", "--format-version", "1", "--locked"];
+    arguments.extend(TARGETS.iter().flat_map(|target| ["--filter-platform", target]));
+    let metadata: Value = serde_json::from_str(&cargo::output(&arguments)?)?;
     let linked = linked(&metadata)?;
     let mut texts: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for package in metadata["packages"].as_array().into_iter().flatten() {

@@ -79,11 +79,16 @@ fn source() -> Vec<Suite> {
             Percent(70),
             "{xtask} layers",
         ),
-        suite("licences", "all dependencies have permitted licences").needs(&[Registry]).short(
-            5,
-            Percent(60),
-            "{xtask} licences",
-        ),
+        suite("dependencies", "the licences, sources and duplicates of all dependencies are those that deny.toml permits")
+            .needs(&[Registry, Installed("release-tools")])
+            .short(
+                5,
+                Percent(60),
+                "{cache}/release-tools/bin/cargo-deny --locked check --deny warnings licenses sources bans",
+            ),
+        suite("advisories", "no dependency has a known vulnerability, if the database of advisories can be downloaded")
+            .needs(&[Registry, Installed("release-tools")])
+            .short(5, Percent(60), "packaging/advisories"),
         suite("links", "the links of the documentation lead somewhere").short(5, Percent(50), "{xtask} links"),
         suite("python", "typed Python code has no errors").needs(&[Installed("python")]).short(
             30,
@@ -105,11 +110,11 @@ fn source() -> Vec<Suite> {
              ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,clumsy,drill,released,sharing}/{*.py,run}
              ruff check --no-cache --ignore E402 tests/services/{*.py,run,cost}",
         ),
-        suite("shellcheck", "the scripts that run the tests have no warnings").needs(&[Program("shellcheck")]).short(
+        suite("shellcheck", "the scripts that run the tests and make a release have no warnings").needs(&[Program("shellcheck")]).short(
             5,
             Percent(90),
             "shellcheck .ci/run xtask/src/test/*.sh tests/{environment,install,harness.sh,console/install} \\
-             tests/{arm64,fuzz,sanitizer}/run packaging/architecture",
+             tests/{arm64,fuzz,sanitizer}/run packaging/{advisories,architecture,version}",
         ),
     ]
 }

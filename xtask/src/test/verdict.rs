@@ -5,6 +5,9 @@ use std::time::Duration;
 
 /// A suite that leaves out a part of its checks prints a line with this word.
 const SKIP_MARK: &str = "SKIPPED";
+/// A suite prints a line with these words if a check needs a service on the internet that can't be reached. No
+/// installation fixes that, so a strict run reports it but doesn't fail.
+const UNCHECKED_MARK: &str = "NOT CHECKED";
 const TAIL_LINES: usize = 40;
 const TAIL_LINE_CHARS_MAX: usize = 400;
 
@@ -17,17 +20,23 @@ pub enum End {
 #[derive(Debug, PartialEq, Eq)]
 pub enum Verdict {
     Passed,
+    Unchecked(String),
     Skipped(String),
     Failed(String),
 }
 
 impl Verdict {
     fn of(end: End, log: &str) -> Verdict {
-        match (end, log.lines().find(|line| line.contains(SKIP_MARK))) {
-            (End::TimedOut, _) => Verdict::Failed("timed out".to_owned()),
-            (End::Exited(0), None) => Verdict::Passed,
-            (End::Exited(0), Some(line)) => Verdict::Skipped(line.trim_matches(['*', ' ']).to_owned()),
-            (End::Exited(status), _) => Verdict::Failed(format!("exit status {status}")),
+        let line_with = |mark: &str| {
+            let line = log.lines().find(|line| line.contains(mark));
+            line.map(|line| line.trim_matches(['*', ' ']).to_owned())
+        };
+        match (end, line_with(SKIP_MARK), line_with(UNCHECKED_MARK)) {
+            (End::TimedOut, _, _) => Verdict::Failed("timed out".to_owned()),
+            (End::Exited(0), Some(line), _) => Verdict::Skipped(line),
+            (End::Exited(0), None, Some(line)) => Verdict::Unchecked(line),
+            (End::Exited(0), None, None) => Verdict::Passed,
+            (End::Exited(status), _, _) => Verdict::Failed(format!("exit status {status}")),
         }
     }
 
@@ -35,7 +44,7 @@ impl Verdict {
     pub fn strict(self) -> Verdict {
         match self {
             Verdict::Skipped(reason) => Verdict::Failed(format!("may not be skipped: {reason}")),
-            Verdict::Passed | Verdict::Failed(_) => self,
+            Verdict::Passed | Verdict::Unchecked(_) | Verdict::Failed(_) => self,
         }
     }
 }
@@ -69,6 +78,7 @@ impl fmt::Display for Outcome {
     fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
         let (word, reason) = match &self.verdict {
             Verdict::Passed => ("ok", None),
+            Verdict::Unchecked(reason) => ("unknown", Some(reason)),
             Verdict::Skipped(reason) => ("skipped", Some(reason)),
             Verdict::Failed(reason) => ("FAILED", Some(reason)),
         };
@@ -86,6 +96,7 @@ pub struct Counts {
     passed: usize,
     pub failed: usize,
     skipped: usize,
+    unchecked: usize,
 }
 
 impl Counts {
@@ -96,6 +107,7 @@ impl Counts {
                 Verdict::Passed => counts.passed += 1,
                 Verdict::Failed(_) => counts.failed += 1,
                 Verdict::Skipped(_) => counts.skipped += 1,
+                Verdict::Unchecked(_) => counts.unchecked += 1,
             }
         }
         counts
@@ -104,7 +116,11 @@ impl Counts {
 
 impl fmt::Display for Counts {
     fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
-        write!(out, "suites: {} passed, {} failed, {} skipped", self.passed, self.failed, self.skipped)
+        write!(out, "suites: {} passed, {} failed, {} skipped", self.passed, self.failed, self.skipped)?;
+        if self.unchecked > 0 {
+            write!(out, ", {} not checked", self.unchecked)?;
+        }
+        Ok(())
     }
 }
 
@@ -130,6 +146,17 @@ mod tests {
     fn a_strict_run_fails_only_skips_in_addition() {
         assert_eq!(Verdict::Passed.strict(), Verdict::Passed);
         assert_eq!(Verdict::Skipped("why".to_owned()).strict(), Verdict::Failed("may not be skipped: why".to_owned()));
+    }
+
+    #[test]
+    fn a_missing_service_is_reported_but_fails_no_run_and_hides_nothing() {
+        let log = "NOT CHECKED: no database\n";
+        let outcome = ran(End::Exited(0), log);
+        assert!(outcome.to_string().ends_with("NOT CHECKED: no database"), "{outcome}");
+        assert_eq!(Counts::of(&[outcome]).to_string(), "suites: 0 passed, 0 failed, 0 skipped, 1 not checked");
+        assert!(matches!(Verdict::of(End::Exited(0), log).strict(), Verdict::Unchecked(_)));
+        assert!(matches!(Verdict::of(End::Exited(1), log), Verdict::Failed(_)));
+        assert!(matches!(Verdict::of(End::Exited(0), &format!("{log}SKIPPED")), Verdict::Skipped(_)));
     }
 
     #[test]
