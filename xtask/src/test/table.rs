@@ -89,6 +89,16 @@ fn source() -> Vec<Suite> {
         suite("advisories", "no dependency has a known vulnerability, if the database of advisories can be downloaded")
             .needs(&[Registry, Installed("release-tools")])
             .short(5, Percent(60), "packaging/advisories"),
+        suite("workflows", "the GitHub workflows pass actionlint, and their commands are scripts of this repository")
+            .needs(&[Installed("release-tools"), Program("shellcheck")])
+            .short(
+                2,
+                Percent(60),
+                "{cache}/release-tools/bin/actionlint .github/workflows/*.yml
+                 sed -n 's/^[ -]*run: *//p' .github/workflows/*.yml | while read -r script _; do
+                   [ -x \"$script\" ] || { echo \"$script is not a script of this repository\" && exit 1; }
+                 done",
+            ),
         suite("links", "the links of the documentation lead somewhere").short(5, Percent(50), "{xtask} links"),
         suite("python", "typed Python code has no errors").needs(&[Installed("python")]).short(
             30,
@@ -114,7 +124,8 @@ fn source() -> Vec<Suite> {
             5,
             Percent(90),
             "shellcheck .ci/run xtask/src/test/*.sh tests/{environment,install,harness.sh,console/install} \\
-             tests/{arm64,fuzz,sanitizer}/run packaging/{advisories,architecture,version}",
+             tests/{arm64,fuzz,sanitizer}/run tests/packages/publish \\
+             packaging/{advisories,architecture,build,publish,release,sbom,version}",
         ),
     ]
 }
@@ -396,6 +407,7 @@ fn users() -> Vec<Suite> {
                 Root,
                 Disk,
                 Installed("packages"),
+                Installed("release-tools"),
                 Installed("etcd-3.4"),
                 Program("rpmbuild"),
                 Program("buildah"),
@@ -403,9 +415,24 @@ fn users() -> Vec<Suite> {
             ])
             .short(75, Percent(80), "XTASK={xtask} tests/packages/run --ours {static}")
             .full(95, Percent(80), "XTASK={xtask} tests/packages/run --ours {static} --full"),
+        suite("publish", "a release is published only with the right tag and checksums, for both architectures")
+            .needs(&[Root, Disk, Program("buildah")])
+            .short(5, Percent(60), "tests/packages/publish"),
         suite("arm64", "packages and an image are made for arm64, whose server replaces members of etcd and back")
-            .needs(&[Root, Disk, Program("rpmbuild"), Program("buildah"), Program("setpriv")])
-            .full(400, Percent(120), "XTASK={xtask} tests/arm64/run --ours {arm64} {3.7} {debug}/e2e"),
+            .needs(&[
+                Root,
+                Disk,
+                Installed("release-tools"),
+                Program("rpmbuild"),
+                Program("buildah"),
+                Program("setpriv"),
+            ])
+            .full(
+                400,
+                Percent(120),
+                "XTASK={xtask} tests/arm64/run --ours {arm64} {3.7} {debug}/e2e
+                 QUORATE_ARCH=arm64 packaging/sbom | grep -o 'pkg:deb/debian/libc6[^\"]*'",
+            ),
         suite("arm64-core", "the tests of the crates in crates/core pass on arm64").needs(&[Registry]).full(
             700,
             Background,
