@@ -157,6 +157,7 @@ impl Event<'_> {
         out.optional("error", Some(self.error).filter(|error| !error.is_empty()));
         out.json("duration_us", self.duration.as_micros());
         self.results.iter().for_each(|(name, value)| out.json(name, value));
+        // In a short line, keys are cut earlier, so that one long key leaves room for the others.
         let key_bytes_max = KEY_BYTES_MAX.min(bytes_max / 32);
         let bytes_max = bytes_max.saturating_sub(RESERVED_BYTES);
         out.keys(&self.keys_by_importance(), key_bytes_max, bytes_max);

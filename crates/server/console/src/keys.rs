@@ -1,5 +1,7 @@
 //! `/api/children`, `/api/history` and `/api/deleted`: one level of the tree of keys, the changes of one key, and the
 //! deleted keys of a range. All read this member's key index, like a serializable range.
+//!
+//! Revisions are sent as JSON numbers, so a browser rounds those above 2^53.
 
 use super::{Caller, Console, base64};
 use base64::Engine;
