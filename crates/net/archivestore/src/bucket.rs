@@ -1,4 +1,19 @@
 //! An archive in object storage. One thread drives the connections; callers wait for it.
+//!
+//! An archive needs a write that creates an object only if it is absent, and reads and listings that show every
+//! completed write. The three services document both:
+//!
+//! - S3 takes `If-None-Match: *` and responds with 412 if the object exists. Directory buckets list in no order.
+//!   <https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-writes.html>
+//!   <https://docs.aws.amazon.com/AmazonS3/latest/userguide/Welcome.html#ConsistencyModel>
+//! - Google takes `x-goog-if-generation-match: 0` and responds with 412. The emulators fake-gcs-server 1.56 and
+//!   gcp-storage-emulator 2026.7 lack this in the XML API, so they can't serve as tests.
+//!   <https://cloud.google.com/storage/docs/generations-preconditions>
+//!   <https://cloud.google.com/storage/docs/consistency>
+//! - Azure takes `If-None-Match: *` and responds with 412, or with 409 `BlobAlreadyExists`. Older versions of its API
+//!   can't list after a name.
+//!   <https://learn.microsoft.com/rest/api/storageservices/specifying-conditional-headers-for-blob-service-operations>
+//!   <https://learn.microsoft.com/azure/storage/blobs/concurrency-manage>
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};

@@ -1,7 +1,7 @@
 //! Folders and object storage as the place of an archive, and the sources of its key. This crate does not know what the objects contain.
 //!
-//! No error text contains credentials. `docs/object-storage.md` lists the URLs, the variables, and what is assumed of
-//! each service.
+//! No error text contains credentials. `docs/object-storage.md` lists the URLs and the variables; `bucket` says what is
+//! assumed of each service.
 
 mod bucket;
 mod credentials;

@@ -1,4 +1,7 @@
 //! The names of services, in the forms of Consul.
+//!
+//! The target of an SRV record is `HEX.addr`, whose digits spell the address. In the form of RFC 2782, the label
+//! `service` may be left out.
 
 use super::{Found, Name, Options, Question, address_record, below, host_name, is_asked_for};
 use crate::{Host, Instance, InstanceId};

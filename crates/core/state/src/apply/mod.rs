@@ -2,6 +2,9 @@
 //!
 //! The checks run in the same order as in etcd: permission to manage users, CORRUPT alarm, NOSPACE alarm, permissions
 //! on keys, quota. The request is then executed; it fails, if at all, before its first write.
+//!
+//! In etcd 3.4 and 3.5 only the alarm that was raised last has an effect, and early releases check no permissions after
+//! an alarm. Both last until a restart, so they depend on more than the state, and no cluster version copies them.
 
 pub(crate) mod persist;
 pub(crate) mod v2;

@@ -63,6 +63,7 @@ impl ApplyContext<'_, '_> {
 
     fn put_checked(&mut self, r: &pb::PutRequest) -> Result<pb::PutResponse> {
         let (mut value, mut lease) = (r.value.clone(), r.lease);
+        // The key is missing if an earlier operation of the transaction has deleted it. etcd stops then.
         if (r.ignore_value || r.ignore_lease)
             && let Some(kv) = self.txn.get_kv(&r.key)?
         {

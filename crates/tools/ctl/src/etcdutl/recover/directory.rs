@@ -1,4 +1,6 @@
 //! A data directory as a source: its database with its whole log applied, in memory.
+//!
+//! Entries after the commit index are applied too, as a new leader would apply them.
 
 use std::collections::BTreeMap;
 use std::io::Write;
