@@ -23,7 +23,8 @@ impl Leadership<'_> {
     /// Adds to `notes` what is not due yet, or can't be done.
     pub fn decide(&self, notes: &mut Vec<String>) -> Option<Decision> {
         let leader = self.members.iter().find(|member| member.is_leader)?;
-        let healthy = || self.eligible().filter(|voter| !voter.is_leader && voter.healthy_for.is_some());
+        let is_able = |voter: &&Seen| !voter.is_leader && voter.healthy_for.is_some() && self.reaches_all(voter);
+        let healthy = || self.eligible().filter(is_able);
         let quick = || healthy().filter(|voter| !self.is_slow(voter, DOUBTFUL_FACTOR));
         if leader.priority == Some(0) {
             let Some(target) = best(quick()).or_else(|| best(healthy())) else {
@@ -52,6 +53,11 @@ impl Leadership<'_> {
 
     fn eligible(&self) -> impl Iterator<Item = &Seen> {
         self.members.iter().filter(|member| !member.is_learner && member.priority > Some(0))
+    }
+
+    /// Under a leader that lacks a link, the member at its other end would be cut off.
+    fn reaches_all(&self, voter: &Seen) -> bool {
+        self.members.iter().all(|other| other.is_learner || !other.is_heard || !voter.disconnected.contains(&other.id))
     }
 
     /// Whether it is slower than at least half of the others that could lead.

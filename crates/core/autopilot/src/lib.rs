@@ -18,6 +18,7 @@ mod tests;
 use std::time::Duration;
 
 use proto::etcdserverpb::Member;
+use proto::quoratepb::MemberReport;
 pub use round::{Autopilot, Contact, Inputs, RaftView, dead_members, heard_members};
 
 /// The time between two rounds.
@@ -95,10 +96,19 @@ struct Seen {
     healthy_for: Option<Duration>,
     /// Whether it has just answered a heartbeat.
     is_heard: bool,
+    /// Zero also while only other members have a connection with it.
     silent_for: Duration,
+    /// The members with which it has no connection, as far as it tells.
+    disconnected: Vec<u64>,
     /// `None` if it has not told in this round.
     priority: Option<u64>,
     sync: Option<Duration>,
+}
+
+/// The members with which the sender of a report has no connection, as far as it tells.
+pub fn disconnected(report: &MemberReport, members: &[Member]) -> Vec<u64> {
+    let Some(links) = &report.links else { return Vec::new() };
+    members.iter().map(|member| member.id).filter(|id| *id != report.id && !links.connected.contains(id)).collect()
 }
 
 pub fn majority(voters: usize) -> usize {

@@ -12,7 +12,7 @@ use crate::leadership::Leadership;
 use crate::membership::Membership;
 use crate::stored::Stored;
 use crate::syncs::Syncs;
-use crate::{DEFAULT_PRIORITY, Decision, Options, Seen, Step, name_of};
+use crate::{DEFAULT_PRIORITY, Decision, Options, Seen, Step, disconnected, name_of};
 
 const DEAD: &str = "dead";
 const SILENT: &str = "silent";
@@ -33,6 +33,16 @@ pub struct Inputs {
 impl Inputs {
     fn report(&self, id: u64) -> Option<&MemberReport> {
         self.reports.get(&id)?.as_ref()
+    }
+
+    /// Whether another member has a connection with this one, while the leader has none. Then a link is broken, and the
+    /// member is not dead. One that is connected with the leader too, and still silent, hangs.
+    fn is_cut_off_only_from(&self, leader: u64, id: u64) -> bool {
+        let reaches = |from: u64| {
+            let links = self.report(from).and_then(|report| report.links.as_ref());
+            links.is_some_and(|links| links.connected.contains(&id))
+        };
+        !reaches(leader) && self.reports.keys().any(|other| reaches(*other))
     }
 }
 
@@ -86,6 +96,7 @@ struct Period {
     last_round: Duration,
     /// The commit index of the last round, which a healthy member has by now.
     due_index: u64,
+    /// From when on the silence of a member counts at the earliest.
     known_since: BTreeMap<u64, Duration>,
     healthy_since: BTreeMap<u64, Duration>,
     surplus_since: Option<Duration>,
@@ -266,6 +277,9 @@ impl Autopilot {
     ) -> Seen {
         let (id, now, is_leader) = (member.id, raft.now, member.id == raft.own);
         let Contact { heard_at, matched } = raft.contacts.get(&id).copied().unwrap_or_default();
+        if inputs.is_cut_off_only_from(raft.own, id) {
+            period.known_since.insert(id, now);
+        }
         let known_since = *period.known_since.entry(id).or_insert(now);
         let answers = is_leader || heard_at.is_some_and(|at| now <= at + raft.election_timeout);
         // Heartbeats are not enough: the last may be a timeout old, and they also pass if only the member can connect.
@@ -288,6 +302,7 @@ impl Autopilot {
             healthy_for,
             is_heard: answers,
             silent_for: if answers { Duration::ZERO } else { now - heard_at.unwrap_or_default().max(known_since) },
+            disconnected: inputs.report(id).map(|report| disconnected(report, raft.members)).unwrap_or_default(),
             priority: inputs.reports.contains_key(&id).then(|| self.priority(id)),
             sync: self.syncs.get(&id).and_then(|syncs| syncs.usual(now)),
         }

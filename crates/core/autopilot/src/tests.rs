@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use proto::etcdserverpb::Member;
-use proto::quoratepb::{MemberReadiness, MemberReport};
+use proto::quoratepb::{MemberLinks, MemberReadiness, MemberReport};
 
 use crate::Step::{LiftNoSpace, MoveLeader, Promote, Remove};
 use crate::comparison::Standing::{Disputed, Outvoted, Trusted};
@@ -266,7 +266,7 @@ fn a_member_can_go_if_the_ready_others_are_a_majority() {
     let verdicts = |voters, down: &[u64], id| {
         let row = |member: Member| {
             let error = if down.contains(&member.id) { "down" } else { "" }.to_owned();
-            MemberReadiness { member: Some(member), error }
+            MemberReadiness { member: Some(member), error, disconnected: Vec::new() }
         };
         let rows: Vec<_> = Cluster::new(voters, 1).members.into_iter().map(row).collect();
         (readiness::can_stop(&rows, id).is_ok(), readiness::can_remove(&rows, id).is_ok())
@@ -277,6 +277,46 @@ fn a_member_can_go_if_the_ready_others_are_a_majority() {
     );
     assert_eq!([verdicts(3, &[2], 1), verdicts(1, &[], 1), verdicts(3, &[], 9)], [(false, false); 3]);
     assert_eq!([verdicts(2, &[], 1), verdicts(4, &[2], 1)], [(false, true); 2]);
+}
+
+#[test]
+fn voters_without_a_link_are_no_majority() {
+    let rows = |voters, down: u64| {
+        let row = |member: Member| MemberReadiness {
+            error: if member.id == down { "down" } else { "" }.to_owned(),
+            disconnected: if member.id == 2 { vec![3] } else { Vec::new() },
+            member: Some(member),
+        };
+        Cluster::new(voters, 0).members.into_iter().map(row).collect::<Vec<_>>()
+    };
+    let refusal = "m1 cannot stop: 2 other voters are ready, but m2 and m3 have no connection with each other";
+    assert_eq!(readiness::can_stop(&rows(3, 0), 1), Err(refusal.to_owned()));
+    assert_eq!([1, 2, 3].map(|id| readiness::can_remove(&rows(3, 0), id).is_ok()), [false, true, true]);
+    assert!(readiness::can_stop(&rows(5, 5), 1).is_ok(), "m4 can lead m2 and m3");
+    let can_stay = |kept: [u64; 2]| readiness::can_stay(&rows(5, 5), |member| kept.contains(&member.id)).is_ok();
+    assert_eq!([[1, 2], [2, 3], [1, 5]].map(can_stay), [true, false, false]);
+}
+
+#[test]
+fn a_voter_that_other_members_reach_is_not_dead() {
+    let mut cluster = Cluster::new(3, 1);
+    cluster.down = vec![2];
+    cluster.report(1).links = Some(MemberLinks { connected: vec![3, 4] });
+    cluster.report(3).links = Some(MemberLinks { connected: vec![1, 2, 4] });
+    assert_eq!(cluster.run(100), []);
+    // With a connection to the leader too, it must hang.
+    cluster.report(1).links = Some(MemberLinks { connected: vec![2, 3, 4] });
+    assert_eq!(cluster.run(100), [(29, Promote(4)), (30, Remove(2))]);
+}
+
+#[test]
+fn a_voter_that_lacks_a_link_does_not_get_the_leadership() {
+    let mut cluster = Cluster::new(3, 0);
+    cluster.report(3).priority = 9;
+    cluster.report(3).links = Some(MemberLinks { connected: vec![1] });
+    assert_eq!(cluster.run(100), []);
+    cluster.report(3).links = Some(MemberLinks { connected: vec![1, 2] });
+    assert_eq!(cluster.run(100), [(0, MoveLeader(3))]);
 }
 
 #[test]

@@ -7,6 +7,7 @@ use member::handle::MemberHandle;
 use node::Event;
 use proto::etcdserverpb::Member;
 use state::Version;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -19,11 +20,16 @@ impl Upkeep {
     pub(crate) async fn compare_forever(&self, handle: &MemberHandle) {
         let own_id = self.member.identity.member_id;
         let mut comparison = Comparison::default();
+        let mut own = OwnList::of(handle);
         for turn in 0.. {
             tokio::time::sleep(if turn < FIRST_TURNS { FIRST_INTERVAL } else { INTERVAL }).await;
+            let present = OwnList::of(handle);
+            if !present.has_members_of(&own) {
+                own = present;
+            }
             let members = self.members();
             let others = members.iter().filter(|member| member.id != own_id);
-            let answers = join_all(others.map(|other| self.ask_for_comparison(other, handle))).await;
+            let answers = join_all(others.map(|other| self.ask_for_comparison(other, &own, handle))).await;
             let answers: Vec<Answer> = answers.into_iter().flatten().collect();
             let reads_learner_limit = answers.iter().map(|answer| (answer.id, answer.reads_learner_limit)).collect();
             let results = answers.into_iter().filter_map(|answer| Some((answer.id, answer.compared?)));
@@ -34,35 +40,62 @@ impl Upkeep {
         }
     }
 
-    async fn ask_for_comparison(&self, other: &Member, handle: &MemberHandle) -> Option<Answer> {
+    async fn ask_for_comparison(&self, other: &Member, own: &OwnList, handle: &MemberHandle) -> Option<Answer> {
         let (url, report) = self.report_of(other).await.ok()?;
+        let is_caught_up = report.as_ref().is_some_and(|report| report.applied_index >= own.since_index.max(1));
         Some(Answer {
             id: other.id,
             reads_learner_limit: report.is_some_and(|report| report.reads_learner_limit),
-            compared: self.compare(url?, handle).await,
+            compared: self.compare(url?, is_caught_up, own, handle).await,
         })
     }
 
     /// `None` if nothing is known, for example because the members have changed meanwhile.
-    async fn compare(&self, url: &str, handle: &MemberHandle) -> Option<Compared> {
+    ///
+    /// One of the two members may only be behind. But if the other one has applied an index at which this member had its
+    /// list, and this member still has that list after a linearizable read, both lists are of the same index. No change
+    /// is ever undone.
+    async fn compare(&self, url: &str, is_caught_up: bool, own: &OwnList, handle: &MemberHandle) -> Option<Compared> {
         let cluster_id = self.member.identity.cluster_id;
         let list = self.peers.members(url, self.timeout()).await.ok().filter(|list| list.cluster == cluster_id)?;
-        let before = handle.view().members().clone();
-        if roles(&list.members) == roles(&before.to_proto()) {
+        if roles(&list.members) == own.roles {
             return Some(Compared::Equal);
         }
-        // Members of 3.4 can't show that they are current.
-        handle.view().versions().cluster.filter(|version| *version >= Version::V3_5)?;
-        // One of the two may only be behind. But a list that is read between two equal ones of this member, each side
-        // after a linearizable read, is of an index at which this member had the same one. No change is ever undone.
-        let current = self.peers.current_members(url, cluster_id, self.timeout()).await.ok()?;
+        let current = if is_caught_up {
+            // A member with a wrong list may be unable to make a linearizable read.
+            list.members
+        } else {
+            // Members of 3.4 can't show that they are current.
+            handle.view().versions().cluster.filter(|version| *version >= Version::V3_5)?;
+            self.peers.current_members(url, cluster_id, self.timeout()).await.ok()?
+        };
         timeout(self.timeout(), handle.read_index()).await.ok()?.ok()?;
-        let after = handle.view().members().clone();
-        let own = roles(&after.to_proto());
-        if own != roles(&before.to_proto()) || !after.removed().eq(before.removed()) {
+        if !OwnList::of(handle).has_members_of(own) {
             return None;
         }
-        Some(if roles(&current) == own { Compared::Equal } else { Compared::Differs(current) })
+        Some(if roles(&current) == own.roles { Compared::Equal } else { Compared::Differs(current) })
+    }
+}
+
+/// This member's list, and an index at which it had that list.
+struct OwnList {
+    roles: BTreeMap<u64, bool>,
+    removed: Vec<u64>,
+    since_index: u64,
+}
+
+impl OwnList {
+    fn of(handle: &MemberHandle) -> OwnList {
+        let view = handle.view();
+        OwnList {
+            roles: roles(&view.members().to_proto()),
+            removed: view.members().removed().collect(),
+            since_index: view.applied_entry().index,
+        }
+    }
+
+    fn has_members_of(&self, other: &OwnList) -> bool {
+        self.roles == other.roles && self.removed == other.removed
     }
 }
 

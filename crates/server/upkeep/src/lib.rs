@@ -120,6 +120,7 @@ impl Upkeep {
         let (syncs, bytes) = (&self.member.metrics.wal_fsync, view.kv().expected_size());
         (report.syncs, report.syncs_us) = (syncs.counts().iter().sum(), (syncs.sum() * 1e6) as u64);
         report.stopping |= self.is_stopping.load(Relaxed);
+        report.applied_index = view.applied_entry().index;
         report.has_room = self.member.settings.quota.fits(bytes, bytes / 4);
         if self.member.published.status.get().leader == report.id {
             // An operator who has just changed a setting must see it, also before the next round.

@@ -827,6 +827,9 @@ pub struct MemberReadiness {
     /// Empty if the member has just made a linearizable read, and is not stopping.
     #[prost(string, tag = "2")]
     pub error: ::prost::alloc::string::String,
+    /// The members with which it says that it has no connection.
+    #[prost(uint64, repeated, tag = "3")]
+    pub disconnected: ::prost::alloc::vec::Vec<u64>,
 }
 /// What members tell each other for the autopilot.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -868,4 +871,16 @@ pub struct MemberReport {
     /// Whether a majority has another list of members than it has.
     #[prost(bool, tag = "14")]
     pub outvoted: bool,
+    /// Earlier releases don't tell.
+    #[prost(message, optional, tag = "15")]
+    pub links: ::core::option::Option<MemberLinks>,
+    /// Every list of members that it sends later is at least of this index. 0 from earlier releases.
+    #[prost(uint64, tag = "16")]
+    pub applied_index: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MemberLinks {
+    /// The other members with which it has a connection.
+    #[prost(uint64, repeated, tag = "1")]
+    pub connected: ::prost::alloc::vec::Vec<u64>,
 }

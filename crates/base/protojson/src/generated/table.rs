@@ -3007,6 +3007,14 @@ pub static MESSAGES: &[Message] = &[
                 oneof: None,
             },
             Field { number: 2, name: "error", camel: "error", kind: FieldType::String, repeated: false, oneof: None },
+            Field {
+                number: 3,
+                name: "disconnected",
+                camel: "disconnected",
+                kind: FieldType::Uint64,
+                repeated: true,
+                oneof: None,
+            },
         ],
     },
     Message {

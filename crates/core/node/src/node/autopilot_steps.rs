@@ -6,7 +6,7 @@ use std::time::Duration;
 use autopilot::comparison::Standing;
 use autopilot::{Contact, Decision, Inputs, RaftView, Step};
 use bytes::Bytes;
-use proto::quoratepb::MemberReport;
+use proto::quoratepb::{MemberLinks, MemberReport};
 use proto::raftpb::{ConfChange, ConfChangeType};
 use state::members::{ChangeContext, Member};
 
@@ -27,6 +27,7 @@ impl Node {
             // So nobody hands it the leadership.
             priority: if self.standing == Standing::Outvoted { 0 } else { priority },
             outvoted: self.standing == Standing::Outvoted,
+            links: Some(MemberLinks { connected: ids().filter(|id| self.peers.is_active(*id)).collect() }),
             stopping: self.stopping.is_some(),
             disk_hangs: self.disk_delay(self.now) >= self.config.election,
             handover_wait_ms: self.autopilot.handover_wait(self.now).as_millis() as u64,

@@ -145,7 +145,7 @@ impl<'a> Cluster<'a> {
         let (cluster_id, _) = self.status().await?;
         let row = |member: Member| async move {
             let error = self.client_of(&member, cluster_id).await.err().unwrap_or_default();
-            MemberReadiness { member: Some(member), error }
+            MemberReadiness { member: Some(member), error, disconnected: Vec::new() }
         };
         Ok(join_all(self.members().await?.into_iter().map(row)).await)
     }

@@ -181,6 +181,9 @@ async fn keep_only(ctx: &Context, size: usize, names: &BTreeSet<&str>, deadline:
                 voters.join(", ")
             )));
         }
+        if costs_voter {
+            autopilot::readiness::can_stay(&cluster.readiness().await?, stays).map_err(Halt::Wait)?;
+        }
         // First, or a removed member would find its place free.
         // It allows the autopilot no removal, since that would not know which members are to stay.
         let resize = |stored: &mut Stored| stored.resize(size, Vec::new());
