@@ -1,7 +1,9 @@
 """Scenarios that check what members say and do in a conflict, beyond the outcomes that the operator test checks."""
 
 import json
+import shutil
 import socket
+import subprocess
 import subprocess
 from functools import partial
 
@@ -218,3 +220,44 @@ def the_smaller_of_two_clusters_is_not_ready(c: Cluster) -> None:
     c.servers[3].start()
     await_page(c, 1, "metrics", "quorate_join_other_cluster 0")
     c.await_members("m1 m2 m3")
+
+
+@scenario
+def a_copy_of_a_living_member_does_not_start(c: Cluster) -> None:
+    c.found()
+    c.servers[3].ready().stop()
+    shutil.copytree(c.folder / "m3", c.folder / "m4")
+    c.servers[3].start()
+    c.servers[3].ready()
+    c.expect_refusal(c.join(4, "--name=m3"), "must first be stopped there")
+
+
+@scenario
+def copies_of_a_single_member_are_reported(c: Cluster) -> None:
+    join = [f"--join={c.urls(1, 2)}", "--name=m1"]
+    c.launch(1, among=[1]).ready().stop()
+    shutil.copytree(c.folder / "m1", c.folder / "m2")
+    c.launch(2, *join).ready()
+    c.launch(1, *join).ready()
+    for member in (1, 2):
+        await_page(c, member, "metrics", "quorate_join_other_cluster 1")
+
+
+@scenario
+def a_restore_with_the_old_ids_removes_no_living_voter(c: Cluster) -> None:
+    everybody = [1, 2, 3]
+    for member in everybody:
+        c.launch(member, among=everybody)
+    c.await_members("m1 m2 m3")
+    c.ctl("autopilot", "set-size", "1")
+    snapshot = c.folder / "snapshot.db"
+    c.ctl("snapshot", "save", str(snapshot), at=[1])
+    cluster = ",".join(f"m{member}={c.peer_url(member)}" for member in everybody)
+    for member in everybody:
+        c.wipe(member)
+        flags = [f"--name=m{member}", f"--initial-cluster={cluster}", f"--initial-advertise-peer-urls={c.peer_url(member)}"]
+        restore = [c.ours / "etcdutl", "snapshot", "restore", snapshot, f"--data-dir={c.folder}/m{member}", *flags]
+        subprocess.run(restore, check=True, capture_output=True)
+    for member in everybody:
+        c.join(member, "--autopilot")
+    c.await_note("Removes no living voter")

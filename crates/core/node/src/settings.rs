@@ -14,16 +14,20 @@ const FOREIGN_RECORDS_MAX: usize = 64;
 pub struct SettingsReader {
     cluster_id: u64,
     remembered: Option<Record>,
+    /// Until the first read of a member that has no file of settings. If its keys have a record all the same, they come from
+    /// a snapshot, which may have been restored with the old IDs. The operator may have withdrawn a request in it since.
+    may_be_restored: bool,
 }
 
 impl SettingsReader {
     pub fn new(cluster_id: u64) -> SettingsReader {
-        SettingsReader { cluster_id, remembered: None }
+        SettingsReader { cluster_id, remembered: None, may_be_restored: false }
     }
 
     /// Continues with what [`SettingsReader::to_file`] has returned before a restart.
     pub fn from_file(cluster_id: u64, file: &[u8]) -> SettingsReader {
-        SettingsReader { cluster_id, remembered: Record::from_file(file, cluster_id) }
+        let remembered = Record::from_file(file, cluster_id);
+        SettingsReader { cluster_id, may_be_restored: remembered.is_none(), remembered }
     }
 
     /// What it remembers. During the alarm NOSPACE, deleted keys stay away for long enough to meet a restart.
@@ -35,6 +39,9 @@ impl SettingsReader {
     pub fn read(&mut self, keys: &Image) -> Result<(SettingKeys, Resolved), String> {
         let changes = self.changes(keys).map_err(|error| error.to_string())?;
         let settings = SettingKeys::new(self.cluster_id, keys.revision(), changes);
+        if std::mem::take(&mut self.may_be_restored) {
+            self.remembered = settings.resolve(None)?.record.map(Record::without_shrinking);
+        }
         let resolved = settings.resolve(self.remembered.as_ref())?;
         self.remembered.clone_from(&resolved.record);
         Ok((settings, resolved))

@@ -144,7 +144,7 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
         }
         opened => opened?,
     };
-    join.iter().try_for_each(|join| join.refuse_copy(&booted))?;
+    join.iter().try_for_each(|join| join.refuse_copy(&booted, &dialing))?;
     join::record::remove(config)?;
     if !booted.fresh && config.gates.enabled(config::Gate::InitialCorruptCheck) {
         corruption::check_before_serving(&booted, &dialing)?;

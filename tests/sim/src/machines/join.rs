@@ -333,6 +333,6 @@ impl Tasks {
     fn identity(&self, pid: Pid) -> Response<Identity> {
         let Status { id: member_id, leader, .. } = self.status(pid)?;
         let removed = self.view(pid)?.members().removed().collect();
-        Ok(Identity { cluster_id: self.cluster_id(pid)?, member_id, leader, removed })
+        Ok(Identity { cluster_id: self.cluster_id(pid)?, member_id, leader, removed, process: 0 })
     }
 }

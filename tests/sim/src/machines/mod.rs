@@ -28,11 +28,10 @@ pub use self::flags::abilities;
 use crate::panic_text;
 
 /// What many seeds must have had, beside the runner's events.
-pub const MACHINE_EVENTS: [&str; 8] = [
+pub const MACHINE_EVENTS: [&str; 7] = [
     "data set aside",
     "earlier member removed",
     "founder agreed again",
-    "learner questioned",
     "power failure",
     "removal disputed",
     "snapshot installed",

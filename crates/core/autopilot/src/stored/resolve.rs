@@ -64,6 +64,12 @@ impl Record {
         (id == cluster_id && record.is_valid()).then_some(Record { written_at, ..record })
     }
 
+    /// The same settings, without the permission to remove living voters.
+    pub fn without_shrinking(mut self) -> Record {
+        self.stored.shrinks_from.clear();
+        self
+    }
+
     fn is_valid(&self) -> bool {
         self.stored.size.is_none_or(|size| (1..=SIZE_MAX).contains(&size))
     }

@@ -25,6 +25,9 @@ pub struct Identity {
     pub leader: u64,
     /// The members that it counts as removed. Members of etcd don't tell.
     pub removed: Vec<u64>,
+    /// Random at each start, so that a member can tell a copy of its data directory from itself. 0 if it doesn't tell.
+    #[serde(default)]
+    pub process: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -48,7 +51,7 @@ pub struct OtherCluster {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Side {
     Own,
-    /// It has this ID, which is the own one if a member has been forced into a new cluster.
+    /// It has this ID, which is the own one if a member has been forced into a new cluster, or has been copied.
     Other(u64),
 }
 
@@ -100,8 +103,10 @@ impl AddressCheck {
         }
         let list = |side: Side| Vec::from_iter(addresses.get(&side).into_iter().flatten().copied()).join(", ");
         let name = if other == own.cluster_id { "with the same ID".to_owned() } else { format!("{other:x}") };
+        let is_copy = other == own.cluster_id && members[&Side::Other(other)].contains(&own.member_id);
+        let what = if is_copy { "a copy of this member" } else { "another cluster" };
         let evidence = format!(
-            "--join leads to another cluster, {name}, at [{}], and to this member's cluster {:x} at [{}]",
+            "--join leads to {what}, {name}, at [{}], and to this member's cluster {:x} at [{}]",
             list(Side::Other(other)),
             own.cluster_id,
             list(Side::Own)
@@ -140,7 +145,8 @@ impl Sighting {
         // A leader that was really removed steps down at once.
         let has_own_leader = is_disowned && own.removed.contains(&other.leader);
         let is_split_off = has_own_leader || disowned_since.is_some_and(|since| now >= since + SPLIT_AFTER);
-        let is_own = other.cluster_id == own.cluster_id && !is_split_off;
+        let is_copy = other.member_id == own.member_id && ![0, own.process].contains(&other.process);
+        let is_own = other.cluster_id == own.cluster_id && !is_split_off && !is_copy;
         let side = if is_own { Side::Own } else { Side::Other(other.cluster_id) };
         Sighting { member_id: other.member_id, side, at: now, disowned_since }
     }

@@ -8,8 +8,8 @@ use state::members::Membership;
 use super::Survey;
 
 /// What the operator must do after [`Verdict::Disputed`].
-pub const DISPUTED: &str = "a member says that this one was removed, but too few voters stand behind that; probably it was \
-    started with --force-new-cluster, and lacks writes that this member has. So the data stays where it is. To go on with \
+pub const DISPUTED: &str = "a member says that this one was removed, but too few of the voters that it knows stand behind that; \
+    probably that member was started with --force-new-cluster, and lacks writes that this member has. So the data stays where it is. To go on with \
     this data, stop that member, and start this one again. To give it up, move this data directory away";
 /// The same if the verdict stays [`Verdict::Unknown`].
 pub const UNCONFIRMED: &str = "a member says that this one was removed, but no address of --join leads to a majority that \
@@ -33,11 +33,10 @@ pub fn judge(own_id: u64, cluster_id: u64, own: &Membership, survey: &Survey) ->
     let mut disowning = views.filter(|view| view.members.iter().all(|member| member.id != own_id));
     let Some(view) = disowning.next() else { return Verdict::Unknown };
     let voters = view.members.iter().filter(|member| !member.is_learner).count();
-    // A forced member is alone, and keeps the size of the old cluster.
-    let has_shrunk = view.stored.size.is_some_and(|size| size <= voters);
-    if has_shrunk || voters >= autopilot::majority(own.voters().count()) {
-        Verdict::Confirmed
-    } else {
-        Verdict::Disputed
-    }
+    let majority = autopilot::majority(own.voters().count());
+    // A forced member keeps the size of the old cluster.
+    let has_shrunk = view.stored.size.is_some_and(|size| size <= voters && size < own.voters().count());
+    // Empty machines may have joined it. Those whom it has dropped could have gone on without it if they are a majority.
+    let dropped = own.voters().filter(|voter| view.members.iter().all(|member| member.id != voter.id)).count();
+    if has_shrunk || (voters >= majority && dropped < majority) { Verdict::Confirmed } else { Verdict::Disputed }
 }

@@ -168,21 +168,25 @@ fn judge(check: &mut addresses::AddressCheck, urls: &str, secs: u64) -> Option<b
     let mut reply = |letter| {
         member_id += 1;
         let reply = match letter {
-            'o' => Reply::Member(Identity { cluster_id: 1, member_id, leader: 1, removed: Vec::new() }),
-            'x' => Reply::Member(Identity { cluster_id: 2, member_id, leader: 1, removed: Vec::new() }),
-            'y' => Reply::Member(Identity { cluster_id: 3, member_id, leader: 1, removed: Vec::new() }),
-            'f' => {
-                Reply::Member(Identity { cluster_id: 1, member_id: 100 + member_id, leader: 102, removed: Vec::new() })
-            }
-            'c' => Reply::Member(Identity { cluster_id: 1, member_id: 2, leader: 2, removed: vec![1] }),
-            'n' => Reply::Member(Identity { cluster_id: 2, member_id, leader: 0, removed: Vec::new() }),
+            'o' => Reply::Member(Identity { cluster_id: 1, member_id, leader: 1, ..Identity::default() }),
+            'x' => Reply::Member(Identity { cluster_id: 2, member_id, leader: 1, ..Identity::default() }),
+            'y' => Reply::Member(Identity { cluster_id: 3, member_id, leader: 1, ..Identity::default() }),
+            'f' => Reply::Member(Identity {
+                cluster_id: 1,
+                member_id: 100 + member_id,
+                leader: 102,
+                ..Identity::default()
+            }),
+            'c' => Reply::Member(Identity { cluster_id: 1, member_id: 2, leader: 2, removed: vec![1], process: 0 }),
+            't' => Reply::Member(Identity { cluster_id: 1, member_id: 1, leader: 1, removed: Vec::new(), process: 2 }),
+            'n' => Reply::Member(Identity { cluster_id: 2, member_id, leader: 0, ..Identity::default() }),
             'e' => Reply::Empty,
             _ => Reply::Silent,
         };
         (format!("a{member_id}"), reply)
     };
     let urls: Vec<_> = urls.split(' ').map(|url| Some(url.chars().map(&mut reply).collect())).collect();
-    let own = Identity { cluster_id: 1, member_id: 1, leader: 1, removed: (101..110).collect() };
+    let own = Identity { cluster_id: 1, member_id: 1, leader: 1, removed: (101..110).collect(), process: 1 };
     check.update(&own, &urls, Duration::from_secs(secs)).map(|other| other.is_outnumbered)
 }
 
@@ -198,6 +202,9 @@ fn only_a_minority_of_the_addresses_is_outnumbered() {
         // `f` are former members that go on under a leader of their own.
         ("off", Some(true)),
         ("offxx", Some(true)),
+        // `t` runs on a copy of this member's directory.
+        ("ott", Some(false)),
+        ("ooot", Some(false)),
         ("oox", Some(false)),
         ("ooo x x", Some(false)),
         ("ox-", Some(false)),
@@ -235,7 +242,8 @@ fn the_word_of_a_forced_member_sets_no_data_aside() {
         removal::judge(1, cluster_id, &own, &survey(&[member(cluster)]))
     };
     assert_eq!([judge(7, &[3], Some(3)), judge(7, &[3], None)], [Disputed; 2]);
-    assert_eq!([judge(7, &[3], Some(1)), judge(7, &[2, 3], Some(3)), judge(7, &[4, 5], None)], [Confirmed; 3]);
+    assert_eq!(judge(7, &[3, 4, 5], Some(3)), Disputed, "empty machines have joined the forced member");
+    assert_eq!([judge(7, &[3], Some(1)), judge(7, &[2, 3], Some(3)), judge(7, &[2, 3, 4], None)], [Confirmed; 3]);
     assert_eq!([judge(7, &[1, 2, 3], Some(3)), judge(8, &[2, 3, 4], Some(3))], [Unknown; 2]);
 }
 

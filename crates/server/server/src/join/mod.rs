@@ -15,8 +15,10 @@ mod waiting;
 
 use crate::serve::ServeError;
 use config::Config;
+use futures_util::future::join_all;
 use node::boot::{BootError, BootedMember};
 use node::joining::Joiner;
+use peer::{Dialing, PeerClient};
 use proto::etcdserverpb::Member;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -49,19 +51,38 @@ impl Join {
         Ok(Some(Join { config: config.clone(), joiner, tls }))
     }
 
-    /// A cloned machine would take over the ID of its original. A new name or a new address alone is no sign of that.
-    pub fn refuse_copy(&self, booted: &BootedMember) -> Result<(), ServeError> {
+    /// A cloned machine would take over the ID of its original, and vote a second time. A new name or a new address alone
+    /// is no sign of that, unless the original still answers at the old address.
+    pub fn refuse_copy(&self, booted: &BootedMember, dialing: &Dialing) -> Result<(), ServeError> {
         let stored = booted.reader.view().stored_member(booted.member_id).map_err(BootError::State)?;
-        let is_other = |own: &Member| !own.name.is_empty() && own.name != self.joiner.name && self.has_moved(own);
-        let Some(own) = stored.map(|own| own.to_proto()).filter(is_other) else {
+        let Some(own) = stored.map(|own| own.to_proto()).filter(|own| self.has_moved(own)) else {
+            return Ok(());
+        };
+        let is_renamed = !own.name.is_empty() && own.name != self.joiner.name;
+        let rule = if is_renamed {
+            "must keep its name"
+        } else if self.still_answers(&own, dialing)? {
+            "must first be stopped there"
+        } else {
             return Ok(());
         };
         Err(ServeError::Join(format!(
-            "the data directory belongs to the member {} at {}; a new member needs an empty one, and one that moves \
-             must keep its name",
+            "the data directory belongs to the member {} at {}; a new member needs an empty one, and one that moves {rule}",
             own.name,
             own.peer_urls.join(",")
         )))
+    }
+
+    /// This process does not listen yet, so an answer comes from another one.
+    fn still_answers(&self, own: &Member, dialing: &Dialing) -> Result<bool, ServeError> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let reports = runtime.block_on(async {
+            let peers = PeerClient::new(dialing.clone());
+            join_all(own.peer_urls.iter().map(|url| peers.report(url, false, self.answer_timeout()))).await
+        });
+        // Waits for no lookup that hangs.
+        runtime.shutdown_background();
+        Ok(reports.into_iter().flatten().flatten().any(|report| report.id == own.id))
     }
 
     fn has_moved(&self, own: &Member) -> bool {

@@ -10,6 +10,8 @@ use member::handle::MemberHandle;
 use node::joining::addresses::{AddressCheck, INTERVAL, Identity, Reply, UrlReplies};
 use proto::etcdserverpb::StatusRequest;
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -17,6 +19,9 @@ use upkeep::Upkeep;
 
 /// The time in which a member that has become ready opens its client URLs. It must find itself among the addresses.
 const LISTENING_AFTER: Duration = Duration::from_millis(50);
+
+/// See [`Identity::process`]. The keys of a new hasher are random.
+static PROCESS: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(0));
 
 /// By address. They are kept, since each new one would log in.
 type Clients = BTreeMap<String, Client>;
@@ -28,6 +33,7 @@ pub(crate) fn identity_of(handle: &MemberHandle) -> Identity {
         member_id: handle.shared.identity.member_id,
         leader: handle.shared.published.status.get().leader,
         removed: handle.view().members().removed().collect(),
+        process: *PROCESS,
     }
 }
 
@@ -87,7 +93,7 @@ impl Join {
             cluster_id: header.cluster_id,
             member_id: header.member_id,
             leader: status.leader,
-            removed: Vec::new(),
+            ..Identity::default()
         };
         Some((Reply::Member(identity), Some(client)))
     }
