@@ -256,7 +256,7 @@ def a_restore_with_the_old_ids_removes_no_living_voter(c: Cluster) -> None:
     for member in everybody:
         c.wipe(member)
         flags = [f"--name=m{member}", f"--initial-cluster={cluster}", f"--initial-advertise-peer-urls={c.peer_url(member)}"]
-        restore = [c.ours / "etcdutl", "snapshot", "restore", snapshot, f"--data-dir={c.folder}/m{member}", *flags]
+        restore = [f"{c.ours}/etcdutl", "snapshot", "restore", str(snapshot), f"--data-dir={c.folder}/m{member}", *flags]
         subprocess.run(restore, check=True, capture_output=True)
     for member in everybody:
         c.join(member, "--autopilot")
