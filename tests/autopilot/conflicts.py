@@ -4,7 +4,6 @@ import json
 import shutil
 import socket
 import subprocess
-import subprocess
 from functools import partial
 
 from cluster import Cluster, expect, fetch
