@@ -214,7 +214,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Two clusters share one set of addresses.
-          description: 'The addresses in --join of {{ $labels.instance }} of {{ $labels.job }} lead to another cluster.'
+          description: '{{ $labels.instance }} of {{ $labels.job }} shares an address with another cluster.'
 
       - alert: quorateAutopilotStopped
         expr: quorate_autopilot_stopped_steps{job=~".*etcd.*"} > 0

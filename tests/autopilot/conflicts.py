@@ -177,10 +177,16 @@ def settings_are_restored_under_a_leader_that_runs_etcd(c: Cluster) -> None:
 @scenario
 def a_majority_does_not_follow_a_forced_member(c: Cluster) -> None:
     c.found()
+    eventually("m3 knows the settings", (c.folder / "m3/member/settings.json").exists)
     c.servers[3].ready().stop()
     eventually("a put", lambda: c.ctl("put", "k", "only on m1 and m2"), tolerated=(Failed,))
+    c.expect_refusal(c.launch(3, "--force-new-cluster", among=[3]), "would stop a cluster that works")
+    c.ctl("put", "still", "working", at=[1])
+    for member in (1, 2):
+        c.servers[member].stop()
     c.launch(3, "--force-new-cluster", among=[3]).ready()
     for member in (1, 2):
+        c.servers[member].start()
         c.expect_refusal(c.servers[member], "started with --force-new-cluster")
     c.wipe(3)
     for member in (1, 2):
@@ -201,6 +207,29 @@ def a_member_that_is_called_founds_nothing_and_tells_systemd(c: Cluster) -> None
         while not notify.recv(4096).startswith(b"STATUS=Waiting to join: members of the cluster"):
             pass
     expect((c.folder / "m3/member").exists(), False)
+
+
+@scenario
+def a_second_cluster_that_the_first_one_calls_is_reported(c: Cluster) -> None:
+    c.found()
+    old_id = c.members()["m3"]
+    c.wipe(3)
+    c.launch(3, among=[3]).ready()
+    await_page(c, 3, "metrics", "quorate_join_other_cluster 1")
+    expect("two-clusters" in findings(c, 3), True)
+    expect([fetch(f"{c.urls(member)}/readyz")[0] for member in (1, 2, 3)], [200, 200, 200])
+    eventually("the removal", lambda: c.ctl("member", "remove", f"{old_id:x}", at=[1]), tolerated=(Failed,))
+    await_page(c, 3, "metrics", "quorate_join_other_cluster 0")
+
+
+@scenario
+def can_stop_says_whether_it_knows_the_links_of_etcd(c: Cluster) -> None:
+    everybody = [1, 2, 3]
+    for member in everybody:
+        c.launch(member, among=everybody, release="" if member == 1 else "3.7")
+    c.await_members("m1 m2 m3")
+    await_page(c, 1, "can-stop", "a majority is 2; their connections with each other were not checked")
+    expect(c.ctl("member", "can-stop", "m1", "--wait=1m", at=[1]), "m1 can stop: 2 other voters are ready, and a majority is 2\n")
 
 
 @scenario

@@ -26,31 +26,37 @@ pub fn can_stay(members: &[MemberReadiness], stays: impl Fn(&Member) -> bool) ->
 }
 
 fn check(members: &[MemberReadiness], id: u64, verb: &str, removed: usize) -> Result<String, String> {
-    let all = || members.iter().filter_map(|row| Some((row.member.as_ref()?, row.error.as_str())));
-    let (member, _) = all().find(|(member, _)| member.id == id).ok_or_else(|| format!("{id:x} is not a member"))?;
-    let name = name_of(member);
-    if member.is_learner {
+    let row = members.iter().find(|row| id_of(row) == id).ok_or_else(|| format!("{id:x} is not a member"))?;
+    let name = name_in(row);
+    if !is_voter(row) {
         return Ok(format!("{name} can {verb}: it is a learner"));
     }
-    let others = || all().filter(|(other, _)| !other.is_learner && other.id != id);
-    let ready = others().filter(|(_, error)| error.is_empty()).count();
-    let needed = majority(others().count() + 1 - removed);
-    let count = format!("{ready} other {} ready", if ready == 1 { "voter is" } else { "voters are" });
-    if ready >= needed {
-        let voters: Vec<&MemberReadiness> = ready_voters(members).filter(|row| id_of(row) != id).collect();
-        let can_lead = |row: &&MemberReadiness| voters.iter().filter(|other| are_linked(row, other)).count() >= needed;
-        if let Some(link) = broken_link(&voters).filter(|_| !voters.iter().any(can_lead)) {
-            return Err(format!("{name} cannot {verb}: {count}, but {link}"));
-        }
-        return Ok(format!("{name} can {verb}: {count}, and a majority is {needed}"));
+    let others = members.iter().filter(|row| is_voter(row) && id_of(row) != id);
+    let (ready, unready): (Vec<_>, Vec<_>) = others.partition(|row| row.error.is_empty());
+    let needed = majority(ready.len() + unready.len() + 1 - removed);
+    let count = format!("{} other {} ready", ready.len(), if ready.len() == 1 { "voter is" } else { "voters are" });
+    if ready.len() < needed {
+        let causes: String = unready.iter().map(|row| format!("; {}: {}", name_in(row), row.error)).collect();
+        return Err(format!("{name} cannot {verb}: {count}, but a majority is {needed}{causes}"));
     }
-    let cause = |(other, error): (&Member, &str)| format!("; {}: {error}", name_of(other));
-    let causes: String = others().filter(|(_, error)| !error.is_empty()).map(cause).collect();
-    Err(format!("{name} cannot {verb}: {count}, but a majority is {needed}{causes}"))
+    let one_can_lead = |is_linked: fn(&MemberReadiness, &MemberReadiness) -> bool| {
+        ready.iter().any(|leader| ready.iter().filter(|other| is_linked(leader, other)).count() >= needed)
+    };
+    if let Some(link) = broken_link(&ready).filter(|_| !one_can_lead(are_linked)) {
+        return Err(format!("{name} cannot {verb}: {count}, but {link}"));
+    }
+    let unchecked =
+        if one_can_lead(are_known_linked) { "" } else { "; their connections with each other were not checked" };
+    Ok(format!("{name} can {verb}: {count}, and a majority is {needed}{unchecked}"))
 }
 
-fn ready_voters(members: &[MemberReadiness]) -> impl Iterator<Item = &MemberReadiness> {
-    members.iter().filter(|row| row.error.is_empty() && row.member.as_ref().is_some_and(|member| !member.is_learner))
+fn is_voter(row: &MemberReadiness) -> bool {
+    row.member.as_ref().is_some_and(|member| !member.is_learner)
+}
+
+fn are_known_linked(one: &MemberReadiness, other: &MemberReadiness) -> bool {
+    let is_known = one.tells_links || other.tells_links || id_of(one) == id_of(other);
+    is_known && are_linked(one, other)
 }
 
 fn are_linked(one: &MemberReadiness, other: &MemberReadiness) -> bool {

@@ -266,7 +266,7 @@ fn a_member_can_go_if_the_ready_others_are_a_majority() {
     let verdicts = |voters, down: &[u64], id| {
         let row = |member: Member| {
             let error = if down.contains(&member.id) { "down" } else { "" }.to_owned();
-            MemberReadiness { member: Some(member), error, disconnected: Vec::new() }
+            MemberReadiness { member: Some(member), error, ..MemberReadiness::default() }
         };
         let rows: Vec<_> = Cluster::new(voters, 1).members.into_iter().map(row).collect();
         (readiness::can_stop(&rows, id).is_ok(), readiness::can_remove(&rows, id).is_ok())
@@ -285,6 +285,7 @@ fn voters_without_a_link_are_no_majority() {
         let row = |member: Member| MemberReadiness {
             error: if member.id == down { "down" } else { "" }.to_owned(),
             disconnected: if member.id == 2 { vec![3] } else { Vec::new() },
+            tells_links: member.id == 2,
             member: Some(member),
         };
         Cluster::new(voters, 0).members.into_iter().map(row).collect::<Vec<_>>()
@@ -293,6 +294,8 @@ fn voters_without_a_link_are_no_majority() {
     assert_eq!(readiness::can_stop(&rows(3, 0), 1), Err(refusal.to_owned()));
     assert_eq!([1, 2, 3].map(|id| readiness::can_remove(&rows(3, 0), id).is_ok()), [false, true, true]);
     assert!(readiness::can_stop(&rows(5, 5), 1).is_ok(), "m4 can lead m2 and m3");
+    let is_unchecked = |id| readiness::can_stop(&rows(3, 0), id).is_ok_and(|reason| reason.ends_with("not checked"));
+    assert_eq!([2, 3].map(is_unchecked), [true, false], "only m2 tells its links");
     let can_stay = |kept: [u64; 2]| readiness::can_stay(&rows(5, 5), |member| kept.contains(&member.id)).is_ok();
     assert_eq!([[1, 2], [2, 3], [1, 5]].map(can_stay), [true, false, false]);
 }

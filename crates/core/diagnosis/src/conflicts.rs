@@ -1,4 +1,4 @@
-//! Member lists that differ, a second cluster behind `--join`, and steps that the autopilot has given up.
+//! Member lists that differ, a second cluster at the same addresses, and steps that the autopilot has given up.
 
 use proto::quoratepb::{ConflictFacts, Finding};
 
@@ -17,6 +17,8 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     let seeing_other = all().filter(|(_, conflicts)| !conflicts.other_cluster.is_empty());
     if let Some((id, conflicts)) = seeing_other.max_by_key(|(_, conflicts)| conflicts.outnumbered) {
         findings.push(other_cluster(cluster, id, conflicts));
+    } else if let Some((id, conflicts)) = all().find(|(_, conflicts)| !conflicts.strangers.is_empty()) {
+        findings.push(strangers(cluster, id, conflicts));
     }
     for (id, conflicts) in all() {
         findings.extend(conflicts.stopped_steps.iter().map(|step| {
@@ -74,4 +76,17 @@ fn other_cluster(cluster: &Cluster<'_>, id: u64, conflicts: &ConflictFacts) -> F
          the other cluster's addresses; this cluster is ready 30 s later. If not, save a snapshot here, and stop {names} of this cluster. Move their data \
          directories away, and start them, so that they join the other cluster."
     ))
+}
+
+/// Which of the clusters has the wanted data is unknown here, so the remedy discards nothing.
+fn strangers(cluster: &Cluster<'_>, id: u64, conflicts: &ConflictFacts) -> Finding {
+    let name = cluster.name(id);
+    critical("two-clusters", format!("Another cluster expects one of its members at the address of {name}"))
+        .because(evidence(cluster, id, &conflicts.strangers))
+        .so(format!("{name} may have lost its data, and started a second cluster. Clients may then use both."))
+        .remedy(
+            "Compare the data of the two clusters. Stop the members of the cluster that you don't want, and keep their data \
+             directories. If you want both, remove the member with this address from the other cluster.",
+        )
+        .of(id)
 }

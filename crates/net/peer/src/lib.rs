@@ -48,4 +48,4 @@ pub use host::{
 pub use observer::{Observer, Sender};
 pub use transport::{PeerStatus, Transport, TransportTask, VersionsCallback};
 pub use wire::Socket;
-pub use wire::headers::stream_request_ids;
+pub use wire::headers::StreamRequest;

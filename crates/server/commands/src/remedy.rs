@@ -19,6 +19,9 @@ pub fn of(error: &ServeError) -> &'static str {
         }
         ServeError::Config(_) | ServeError::Tracing(_) => FLAGS,
         ServeError::Join(_) => "Correct what the error names (docs/autopilot.md).",
+        ServeError::ForcedBesideMajority { .. } => {
+            "Start without --force-new-cluster. To discard the working cluster, stop all its members first."
+        }
         ServeError::Security(_) => TLS_FILES,
         ServeError::Audit(_) => {
             "Make the destination writable, or correct the policy; `etcdutl audit explain` checks one."

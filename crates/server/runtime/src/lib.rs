@@ -22,6 +22,14 @@ pub fn spawn<T: Send + 'static>(name: &str, work: impl FnOnce() -> T + Send + 's
     thread::Builder::new().name(name.to_owned()).spawn(work)
 }
 
+/// Runs a future on a runtime of its own. Afterwards it drops the tasks of that runtime, and waits for no lookup that hangs.
+pub fn block_on<T>(work: impl Future<Output = T>) -> io::Result<T> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let result = runtime.block_on(work);
+    runtime.shutdown_background();
+    Ok(result)
+}
+
 /// Resolves only if the task panics. A task that ends regularly does so because the member ends.
 pub async fn failed(task: tokio::task::JoinHandle<()>) -> JoinError {
     match task.await {

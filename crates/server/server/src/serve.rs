@@ -55,6 +55,10 @@ pub enum ServeError {
     Audit(String),
     #[error("{0}")]
     Join(String),
+    #[error(
+        "--force-new-cluster would stop a cluster that works: the member at {url} has a majority, and calls this one"
+    )]
+    ForcedBesideMajority { url: String },
     #[error("failed to set up distributed tracing: {0}")]
     Tracing(std::io::Error),
     #[error("failed to start a thread: {0}")]
@@ -131,6 +135,10 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
         listeners.clients.append(&mut listeners.metrics);
         let peers = peer_listeners(listeners.peers, &security);
         first_start = Some(join.enter(listeners.clients, peers, &dialing, archive.clone())?);
+        listeners = Listeners::bind(config, &security)?;
+    } else if join::forcing::needs_check(config) {
+        join::forcing::refuse_beside_majority(config, peer_listeners(listeners.peers, &security), &dialing)?;
+        drop((listeners.clients, listeners.metrics));
         listeners = Listeners::bind(config, &security)?;
     }
     let booted = match open::open(config, first_start, &dialing, &metrics, clock) {
@@ -236,7 +244,7 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     }
 }
 
-/// The listeners at which a member that waits to join hears who calls its peer URLs.
+/// The listeners at which a member that does not run yet hears who calls its peer URLs.
 fn peer_listeners(bound: Vec<(Bound, bool)>, security: &Security) -> Vec<OpenListener> {
     let open = |(bound, is_secured): (Bound, bool)| {
         let tls = match security.peers.clone().filter(|_| is_secured) {

@@ -37,6 +37,7 @@ impl Upkeep {
             let standing = comparison.update(own_id, &members, results);
             self.member.notify(Event::Compared { standing, reads_learner_limit });
             self.note_membership(standing, comparison.describe(&members));
+            self.publish_strangers();
         }
     }
 

@@ -2,8 +2,11 @@
 
 use crate::Upkeep;
 use autopilot::comparison::Standing;
+use node::joining::PeerCall;
 use node::joining::addresses::OtherCluster;
+use node::joining::strangers::Strangers;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{MutexGuard, PoisonError};
 use telemetry::logging;
 
 impl Upkeep {
@@ -24,7 +27,8 @@ impl Upkeep {
     /// For the autopilot's status, which must not read as if all were well.
     pub(crate) fn conflict_note(&self) -> Option<String> {
         let conflicts = self.conflicts.borrow();
-        let conflict = [&conflicts.membership, &conflicts.other_cluster].into_iter().find(|text| !text.is_empty())?;
+        let texts = [&conflicts.membership, &conflicts.other_cluster, &conflicts.strangers];
+        let conflict = texts.into_iter().find(|text| !text.is_empty())?;
         Some(format!("The leader sees a conflict: {conflict}. Run `etcdctl doctor`."))
     }
 
@@ -43,6 +47,28 @@ impl Upkeep {
             (true, evidence) => report("not ready, because another cluster holds most addresses of --join", evidence),
             (false, evidence) => report("found another cluster behind --join", evidence),
         }
+    }
+
+    pub fn note_stranger(&self, request: peer::StreamRequest<'_>) {
+        let peer::StreamRequest { cluster_id, from, to, urls } = request;
+        self.strangers().note(PeerCall { cluster_id, from, to }, urls, self.started_at.elapsed());
+    }
+
+    pub(crate) fn publish_strangers(&self) {
+        let own = self.member.identity;
+        let is_leader = self.member.published.status.get().leader == own.member_id;
+        let found = self.strangers().describe(own.cluster_id, is_leader, self.started_at.elapsed()).unwrap_or_default();
+        if self.conflicts.borrow().strangers == found {
+            return;
+        }
+        self.conflicts.send_modify(|conflicts| conflicts.strangers.clone_from(&found));
+        if !found.is_empty() {
+            report("another cluster expects one of its members at this address", found);
+        }
+    }
+
+    fn strangers(&self) -> MutexGuard<'_, Strangers> {
+        self.strangers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn note_membership(&self, standing: Standing, difference: Option<String>) {

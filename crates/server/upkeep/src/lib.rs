@@ -1,5 +1,6 @@
 //! Gathers what the autopilot's rounds, `can-stop` and the comparison of member lists need from the other members,
-//! through their peer URLs. It decides nothing. The work runs on the thread of the peer protocol, and never between a request and its answer.
+//! through their peer URLs. It decides nothing. The work runs on the thread of the peer protocol, and never between a
+//! request and its answer.
 
 mod comparison;
 mod conflicts;
@@ -13,16 +14,17 @@ use doctor::{Doctor, Latest};
 use futures_util::future::{join_all, select_ok};
 use member::context::MemberContext;
 use member::handle::MemberHandle;
+use node::joining::strangers::Strangers;
 use node::{Event, SettingsReader};
 use peer::PeerClient;
 use proto::etcdserverpb::{AlarmType, Member, TxnRequest};
 use proto::quoratepb::{AutopilotStatusResponse, ConflictFacts, MemberReadiness, MemberReport};
 use settings_file::SettingsFile;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use telemetry::metrics::AutopilotScrape;
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
@@ -30,6 +32,11 @@ use tokio::time::MissedTickBehavior;
 
 /// So many rounds follow the last request of a member that wants them.
 const ROUNDS_ON_REQUEST: u32 = 10;
+
+/// Whether the member with this data directory has seen settings of its cluster, such as a size.
+pub fn has_settings(data_dir: &Path) -> bool {
+    !SettingsFile::open(data_dir).content().is_empty()
+}
 
 pub struct Upkeep {
     member: Arc<MemberContext>,
@@ -42,6 +49,9 @@ pub struct Upkeep {
     conflicts: watch::Sender<ConflictFacts>,
     /// Whether the addresses of `--join` have not been checked since the start.
     awaits_address_check: AtomicBool,
+    strangers: Mutex<Strangers>,
+    /// The origin of the times in `strangers`.
+    started_at: Instant,
     /// For the metrics.
     last_report: watch::Sender<MemberReport>,
     rounds_requested: AtomicU32,
@@ -65,6 +75,8 @@ impl Upkeep {
             data_dir: config.data_dir.clone(),
             conflicts: doctor.conflicts.clone(),
             awaits_address_check: AtomicBool::new(!config.upkeep.join_urls.is_empty()),
+            strangers: Mutex::default(),
+            started_at: Instant::now(),
             last_report: watch::Sender::default(),
             rounds_requested: AtomicU32::new(0),
             is_stopping: AtomicBool::new(false),

@@ -13,7 +13,8 @@ const NO_READ: &str = "it has no leader, or is behind";
 impl Upkeep {
     /// All evidence is younger than this call. `None` while the member starts or stops.
     pub async fn readiness(self: &Arc<Self>) -> Option<Vec<MemberReadiness>> {
-        let (upkeep, (runtime, handle)) = (self.clone(), self.running.get()?.clone());
+        let upkeep = self.clone();
+        let (runtime, handle) = self.running.get()?.clone();
         runtime.spawn(async move { upkeep.readiness.get(Duration::ZERO, upkeep.check_all(&handle)).await }).await.ok()
     }
 
@@ -36,11 +37,17 @@ impl Upkeep {
         let answer = self.report_of(member).await;
         let report = answer.as_ref().ok().and_then(|(_, report)| report.as_ref());
         let disconnected = report.map(|report| autopilot::disconnected(report, members)).unwrap_or_default();
+        let tells_links = report.is_some_and(|report| report.links.is_some());
         let checked = match answer {
             Ok((url, report)) => self.check(url, report, has_read).await,
             Err(why) => Err(why),
         };
-        MemberReadiness { member: Some(member.clone()), error: checked.err().unwrap_or_default(), disconnected }
+        MemberReadiness {
+            member: Some(member.clone()),
+            error: checked.err().unwrap_or_default(),
+            disconnected,
+            tells_links,
+        }
     }
 
     /// `url` is `None` for this member.

@@ -53,6 +53,7 @@ impl Tasks {
             refuse_copy(&config, &booted)?;
         }
         self.world().directory(pid.machine).record = Record::default();
+        // The real server first listens for calls of a working majority. This one behaves as if it had heard none.
         if config.force_new_cluster {
             self.world().forced.insert(booted.member_id);
         }

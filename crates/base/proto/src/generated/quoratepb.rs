@@ -504,6 +504,9 @@ pub struct ConflictFacts {
     pub outnumbered: bool,
     #[prost(string, repeated, tag = "5")]
     pub stopped_steps: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Which members that are not of its cluster keep calling its peer URL.
+    #[prost(string, tag = "6")]
+    pub strangers: ::prost::alloc::string::String,
 }
 /// The result of an attempt to reach another member's peer URL.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -830,6 +833,9 @@ pub struct MemberReadiness {
     /// The members with which it says that it has no connection.
     #[prost(uint64, repeated, tag = "3")]
     pub disconnected: ::prost::alloc::vec::Vec<u64>,
+    /// Whether it has said so. Members of etcd and of earlier releases don't.
+    #[prost(bool, tag = "4")]
+    pub tells_links: bool,
 }
 /// What members tell each other for the autopilot.
 #[derive(Clone, PartialEq, ::prost::Message)]

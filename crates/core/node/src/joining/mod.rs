@@ -5,11 +5,12 @@
 //! only with the ID that its own addition has returned, or that follows from a founding which this disk has agreed to.
 //!
 //! `addresses` judges, while the member runs, whether they lead to another cluster too. `removal` judges whether a member
-//! that was told of its removal may give up its data.
+//! that was told of its removal may give up its data. `strangers` notices members of another cluster that call this one.
 
 pub mod addresses;
 mod founding;
 pub mod removal;
+pub mod strangers;
 #[cfg(test)]
 mod tests;
 

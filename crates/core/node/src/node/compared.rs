@@ -11,11 +11,20 @@ use super::Node;
 impl Node {
     pub(super) fn compared(&mut self, standing: Standing, reads_learner_limit: Vec<(u64, bool)>) {
         self.own_flag_member_answers = reads_learner_limit.iter().any(|(_, reads_it)| !reads_it);
-        self.reads_learner_limit.extend(reads_learner_limit);
+        // Such a member may have answered before it was restarted. The next comparison begins after this one.
+        let reconnected = std::mem::take(&mut self.reconnected);
+        self.reads_learner_limit.extend(reads_learner_limit.into_iter().filter(|(id, _)| !reconnected.contains(id)));
         self.reads_learner_limit.retain(|id, _| self.members.iter().any(|member| member.id == *id));
         self.standing = standing;
         // No hand-over: this member's list can't say who is able to lead. The majority elects a leader by its own.
         self.core.set_barred(standing == Standing::Outvoted);
+    }
+
+    /// A member that connects again may have been restarted with another release.
+    pub(super) fn forget_release_of(&mut self, peer: u64) {
+        if self.reads_learner_limit.remove(&peer).is_some() {
+            self.reconnected.insert(peer);
+        }
     }
 
     /// The limit up to which learners may join by themselves; `None` if a member may apply another one.
@@ -37,13 +46,12 @@ impl Node {
         }
     }
 
-    /// Refuses a further learner while a voter is down that may go by its own flag, and no such member can be asked. That
-    /// voter could decide differently from all others when it returns.
+    /// Refuses a further learner while a voter may go by its own flag, and no such member can be asked. That voter could
+    /// decide differently from all others.
     pub(super) fn check_further_learner(&self, change: &ConfChange) -> Result<(), ClientError> {
         let is_further = state::members::adds_learner(change) && self.learner_count() > 0;
-        let is_unknown_and_down = |member: &Member| !self.reads_limit(member) && !self.peers.is_active(member.id);
-        let misses_voter = self.members.iter().filter(|member| !member.is_learner).any(is_unknown_and_down);
-        if !is_further || !misses_voter || self.own_flag_member_answers || !self.config.strict_reconfig {
+        let has_unknown_voter = self.members.iter().any(|member| !member.is_learner && !self.reads_limit(member));
+        if !is_further || !has_unknown_voter || self.own_flag_member_answers || !self.config.strict_reconfig {
             Ok(())
         } else if self.learner_count() >= self.config.learners_max {
             Err(ClientError::TooManyLearners)

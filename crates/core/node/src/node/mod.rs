@@ -23,7 +23,7 @@ mod snapshots;
 mod timers;
 mod versions;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -110,6 +110,8 @@ pub struct Node {
     standing: autopilot::comparison::Standing,
     /// For each member that has answered, whether it takes the limit of learners from the log.
     reads_learner_limit: BTreeMap<u64, bool>,
+    /// The members that have connected again since the last comparison.
+    reconnected: BTreeSet<u64>,
     /// Whether a member that takes it from its own flag has answered in the last comparison.
     own_flag_member_answers: bool,
     /// Conf changes that wait for the applier.
@@ -231,6 +233,7 @@ impl Node {
             heard_at: BTreeMap::new(),
             standing: autopilot::comparison::Standing::default(),
             reads_learner_limit: BTreeMap::new(),
+            reconnected: BTreeSet::new(),
             own_flag_member_answers: false,
             changes: Vec::new(),
             publication: Publication::default(),

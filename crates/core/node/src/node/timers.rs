@@ -212,6 +212,9 @@ impl Node {
     /// election timeout.
     pub(super) fn peer_activity(&mut self, peer: u64, connected: bool, now: Duration) {
         self.peers.set(peer, connected, now);
+        if connected {
+            self.forget_release_of(peer);
+        }
         let young = self.timers.fast_election_until.is_some_and(|until| now <= until);
         if young && self.leader == 0 && self.peers.active() > 1 {
             self.timers.fast_election_until = None;

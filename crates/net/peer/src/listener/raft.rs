@@ -67,6 +67,12 @@ pub(super) fn with_cluster_id(shared: &TransportContext, response: Response) -> 
 /// Handles `GET /raft/stream/…`. `rest` is the end of the path.
 pub(super) fn stream(context: &RequestContext, request: &HeaderMap, rest: &str) -> Response {
     let shared = &context.shared;
+    if let Some(request) = headers::StreamRequest::read(request) {
+        let is_or_was_member = shared.member(request.from).is_some() || shared.host.is_removed(request.from);
+        if request.cluster_id != shared.config.identity.cluster || !is_or_was_member {
+            shared.host.stranger_called(request);
+        }
+    }
     let response = open_stream(context, request, rest).unwrap_or_else(|error_response| error_response);
     let response =
         response::with_header(response, headers::SERVER_VERSION, headers::version(shared.config.identity.version));

@@ -34,9 +34,26 @@ pub(crate) fn sender_headers(identity: &Identity) -> HeaderMap {
     headers
 }
 
-/// The cluster, the sender and the receiver of a request for a stream.
-pub fn stream_request_ids(headers: &HeaderMap) -> Option<[u64; 3]> {
-    Some([read_id(headers, CLUSTER_ID)?, read_id(headers, SERVER_FROM)?, read_id(headers, RAFT_TO)?])
+/// What the sender of a request for a stream says about itself.
+#[derive(Clone, Copy, Debug)]
+pub struct StreamRequest<'a> {
+    pub cluster_id: u64,
+    pub from: u64,
+    pub to: u64,
+    /// Its own peer URLs, separated by commas.
+    pub urls: &'a str,
+}
+
+impl StreamRequest<'_> {
+    /// `None` for any other request.
+    pub fn read(headers: &HeaderMap) -> Option<StreamRequest<'_>> {
+        Some(StreamRequest {
+            cluster_id: read_id(headers, CLUSTER_ID)?,
+            from: read_id(headers, SERVER_FROM)?,
+            to: read_id(headers, RAFT_TO)?,
+            urls: text(headers, PEER_URLS),
+        })
+    }
 }
 
 /// Encodes an ID.

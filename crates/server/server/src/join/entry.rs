@@ -1,7 +1,8 @@
 //! Takes the steps of a member without a log, until it has founded a cluster or was added to one.
 
+use super::calls::PeerCalls;
 use super::survey::{Found, is_denial};
-use super::waiting::{PeerCalls, Waiting};
+use super::waiting::Waiting;
 use super::{Join, WaitLog, pause_after, record};
 use crate::clients::http1;
 use crate::serve::{OpenListener, ServeError};
@@ -66,7 +67,8 @@ impl Join {
         dialing: &Dialing,
         archive: Option<Destination>,
     ) -> Result<FirstStart, ServeError> {
-        let (config, disk): (_, Arc<dyn disk::Disk>) = (&self.config, Arc::new(disk::RealDisk));
+        let config = &self.config;
+        let disk: Arc<dyn disk::Disk> = Arc::new(disk::RealDisk);
         node::boot::refuse_lost_log(&disk, &config.data_dir, config.wal_dir.as_deref())?;
         let mut record = record::read(config)?.unwrap_or_default();
         if record.nonce.is_empty() {
@@ -77,22 +79,15 @@ impl Join {
             offer,
             reason: watch::Sender::new("it asks the addresses of --join for the first time".to_owned()),
         });
-        let (permits, (_never, stop)) =
-            (net::sockets::connections_max().map_err(ServeError::Config)?, watch::channel(false));
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let entered = runtime.block_on(async {
+        let permits = net::sockets::connections_max().map_err(ServeError::Config)?;
+        let (_never, stop) = watch::channel(false);
+        runtime::block_on(async {
             for OpenListener { tls, bound, .. } in listeners {
                 tokio::spawn(http1::accept(bound.listen()?, tls, waiting.clone(), permits.clone(), stop.clone()));
             }
-            let calls = Arc::new(PeerCalls::new());
-            for OpenListener { tls, bound, .. } in peer_listeners {
-                tokio::spawn(http1::accept(bound.listen()?, tls, calls.clone(), permits.clone(), stop.clone()));
-            }
+            let calls = PeerCalls::listen(peer_listeners)?;
             Entry { join: self, record, waiting, calls, peers: PeerClient::new(dialing.clone()), archive }.run().await
-        });
-        // Drops the listeners, but waits for no lookup that hangs.
-        runtime.shutdown_background();
-        entered
+        })?
     }
 }
 
@@ -227,7 +222,8 @@ impl Entry<'_> {
                 self.peers.downgrade_enabled(url, timeout).await?,
             ))
         };
-        let (mut existing, mut failures) = (ExistingCluster { cluster_id, ..ExistingCluster::default() }, Vec::new());
+        let mut existing = ExistingCluster { cluster_id, ..ExistingCluster::default() };
+        let mut failures = Vec::new();
         for answer in join_all(urls.map(&ask)).await {
             match answer {
                 Ok((id, version, downgrade_enabled)) => {

@@ -1,11 +1,14 @@
 //! `--join`: the requests and files behind the steps of `node::joining`.
 //!
-//! `entry` runs before a member without a log starts, and `follow_up` while it serves. `survey` asks the addresses, and
-//! `waiting` answers such questions. `other_clusters` keeps asking whose addresses they are. `removal` has a removal confirmed. `record` has the files, and
-//! `setup` the jobs for the cluster's settings.
+//! `entry` runs before a member without a log starts, and `follow_up` while it serves. `survey` asks the addresses,
+//! `waiting` answers such questions, and `calls` notes who calls the peer URLs meanwhile. `other_clusters` keeps asking
+//! whose addresses they are. `removal` has a removal confirmed, and `forcing` guards `--force-new-cluster`. `record` has
+//! the files, and `setup` the jobs for the cluster's settings.
 
+mod calls;
 mod entry;
 mod follow_up;
+pub(crate) mod forcing;
 pub(crate) mod other_clusters;
 pub mod record;
 mod removal;
@@ -75,13 +78,10 @@ impl Join {
 
     /// This process does not listen yet, so an answer comes from another one.
     fn still_answers(&self, own: &Member, dialing: &Dialing) -> Result<bool, ServeError> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let reports = runtime.block_on(async {
+        let reports = runtime::block_on(async {
             let peers = PeerClient::new(dialing.clone());
             join_all(own.peer_urls.iter().map(|url| peers.report(url, false, self.answer_timeout()))).await
-        });
-        // Waits for no lookup that hangs.
-        runtime.shutdown_background();
+        })?;
         Ok(reports.into_iter().flatten().flatten().any(|report| report.id == own.id))
     }
 

@@ -21,17 +21,13 @@ impl Join {
         if record::is_removal_disputed(&self.config) {
             return Err(ServeError::Join(DISPUTED.to_owned()));
         }
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let ended = runtime.block_on(async {
+        runtime::block_on(async {
             let mut signals = Signals::listen()?;
             tokio::select! {
                 confirmed = self.await_verdict(member, &own) => confirmed.map(|()| Ended::Removed),
                 signal = signals.caught() => Ok(Ended::By(signal)),
             }
-        });
-        // Waits for no lookup that hangs.
-        runtime.shutdown_background();
-        ended
+        })?
     }
 
     async fn await_verdict(&self, member: &MemberContext, own: &Membership) -> Result<(), ServeError> {

@@ -70,10 +70,9 @@ pub fn check_before_serving(booted: &BootedMember, dialing: &Dialing) -> Result<
     let failed = |failure: mvcc::Error| StartError::Config(format!("failed to hash the data: {failure}"));
     let own = view.kv().hash_kv(0, view.hash_rule()).map_err(failed)?;
     lines::initial_check(booted.member_id, HASH_TIMEOUT);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let peer_client = PeerClient::new(dialing.clone());
     let requester = HashRequester { peer_client: &peer_client, cluster: booted.cluster_id, own: booted.member_id };
-    let peers = runtime.block_on(requester.ask(view.members(), own.hash_revision));
+    let peers = runtime::block_on(requester.ask(view.members(), own.hash_revision))?;
     lines::initial_answers(booted.member_id, &own, &peers);
     let verdict = corruption::initial(booted.member_id, &own, &peers);
     verdict.map_err(|inconsistent| StartError::Config(inconsistent.to_string()))?;

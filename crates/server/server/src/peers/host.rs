@@ -114,6 +114,12 @@ impl ::peer::Host for Host {
         }
     }
 
+    fn stranger_called(&self, request: ::peer::StreamRequest<'_>) {
+        if let Some(running) = self.running.get() {
+            running.upkeep.note_stranger(request);
+        }
+    }
+
     fn is_removed(&self, id: u64) -> bool {
         self.reader.view().members().is_removed(id)
     }

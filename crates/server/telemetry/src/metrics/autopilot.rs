@@ -40,8 +40,8 @@ impl AutopilotScrape {
             ),
             (
                 "quorate_join_other_cluster",
-                "Whether an address of --join leads to another cluster.",
-                usize::from(!conflicts.other_cluster.is_empty()),
+                "Whether an address of --join leads to another cluster, or members of another cluster call this one.",
+                usize::from(!conflicts.other_cluster.is_empty() || !conflicts.strangers.is_empty()),
             ),
         ];
         for (name, help, value) in gauges {

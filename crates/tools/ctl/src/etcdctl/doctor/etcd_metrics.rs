@@ -28,6 +28,11 @@ impl Metrics<'_> {
         u64::from_str_radix(self.series("etcd_server_id").next()?.0.split('"').nth(1)?, 16).ok()
     }
 
+    pub fn is_connected(&self, peer: u64) -> bool {
+        let remote = format!("Remote=\"{peer:x}\"");
+        self.series("etcd_network_active_peers").any(|(labels, value)| labels.contains(&remote) && value > 0)
+    }
+
     /// Adds nothing if the page is that of a proxy or of another member.
     pub fn complete(&self, facts: &mut MemberFacts, members: &[Member]) {
         if self.member_id() != Some(facts.id) {
@@ -37,15 +42,10 @@ impl Metrics<'_> {
             store.quota_bytes = self.value("etcd_server_quota_backend_bytes").unwrap_or(store.quota_bytes).max(0);
             store.compact_revision = self.value("etcd_debugging_mvcc_compact_revision").unwrap_or(0).max(0);
         }
-        let link = |to: u64| {
-            let remote = format!("Remote=\"{to:x}\"");
-            let is_active =
-                self.series("etcd_network_active_peers").any(|(labels, value)| labels.contains(&remote) && value > 0);
-            LinkFacts {
-                to,
-                error: if is_active { "" } else { "it has no connection" }.to_owned(),
-                ..LinkFacts::default()
-            }
+        let link = |to: u64| LinkFacts {
+            to,
+            error: if self.is_connected(to) { "" } else { "it has no connection" }.to_owned(),
+            ..LinkFacts::default()
         };
         facts.links = members.iter().map(|member| member.id).filter(|id| *id != facts.id).map(link).collect();
     }

@@ -15,6 +15,8 @@ use super::context::{self, Context};
 use super::global_flags::{self, ENDPOINTS, USER};
 use crate::print::Format;
 use crate::variables::flag_variable;
+pub(super) use endpoint::metrics_page;
+pub(super) use etcd_metrics::Metrics;
 use survey::Survey;
 
 /// The codes of monitoring plugins.

@@ -12,6 +12,7 @@ use proto::etcdserverpb::{Member, MemberListRequest, MemberRemoveRequest, MoveLe
 use proto::quoratepb::{MemberReadiness, ReadinessRequest};
 
 use crate::etcdctl::context::Context;
+use crate::etcdctl::doctor::{Metrics, metrics_page};
 
 pub const WAIT: TypedFlag<Duration> = TypedFlag::new("wait", "10m", "give up after this time");
 const PAUSE: Duration = Duration::from_millis(500);
@@ -94,7 +95,8 @@ impl<'a> Cluster<'a> {
 
     /// From now on it also uses the client URLs of the members, since its endpoints may be among those that go.
     pub async fn widen(&mut self) -> Result<(), Error> {
-        let (cluster_id, mut config) = (self.status().await?.0, self.client.config().clone());
+        let (cluster_id, _) = self.status().await?;
+        let mut config = self.client.config().clone();
         let members = self.members().await?;
         for client in
             join_all(members.iter().map(|member| self.client_of(member, cluster_id))).await.into_iter().flatten()
@@ -136,8 +138,33 @@ impl<'a> Cluster<'a> {
         Err(failure)
     }
 
-    /// As a member sees it. etcd can't tell, so then each member is asked from here.
+    /// Who is ready, and who is connected with whom.
     pub async fn readiness(&self) -> Result<Vec<MemberReadiness>, Error> {
+        let mut rows = self.reported_readiness().await?;
+        let ids: Vec<u64> = rows.iter().filter_map(|row| Some(row.member.as_ref()?.id)).collect();
+        let untold = rows.iter_mut().filter(|row| row.error.is_empty() && !row.tells_links);
+        join_all(untold.map(|row| self.add_links(row, &ids))).await;
+        Ok(rows)
+    }
+
+    /// Members of etcd and of earlier releases show their connections only in their metrics.
+    async fn add_links(&self, row: &mut MemberReadiness, ids: &[u64]) {
+        let Some(member) = &row.member else { return };
+        for url in &member.client_urls {
+            // Without the page, the verdict says that the connections were not checked.
+            let page = metrics_page(self.ctx, url).await.unwrap_or_default();
+            let metrics = Metrics(&page);
+            if metrics.member_id() == Some(member.id) {
+                row.disconnected =
+                    ids.iter().copied().filter(|id| *id != member.id && !metrics.is_connected(*id)).collect();
+                row.tells_links = true;
+                return;
+            }
+        }
+    }
+
+    /// As a member sees it. etcd can't tell, so then each member is asked from here.
+    async fn reported_readiness(&self) -> Result<Vec<MemberReadiness>, Error> {
         match self.timed().call(&methods::READINESS, ReadinessRequest {}).await {
             Err(error) if error.code() == Code::Unimplemented => {}
             response => return Ok(response?.members),
@@ -145,7 +172,7 @@ impl<'a> Cluster<'a> {
         let (cluster_id, _) = self.status().await?;
         let row = |member: Member| async move {
             let error = self.client_of(&member, cluster_id).await.err().unwrap_or_default();
-            MemberReadiness { member: Some(member), error, disconnected: Vec::new() }
+            MemberReadiness { member: Some(member), error, ..MemberReadiness::default() }
         };
         Ok(join_all(self.members().await?.into_iter().map(row)).await)
     }
@@ -153,7 +180,8 @@ impl<'a> Cluster<'a> {
     /// Removes a member if the rest has a ready majority. A leader first hands over to a member that `stays`: if it
     /// removed itself, the last other voter might never learn of that.
     pub async fn remove(&self, member: &Member, stays: impl Fn(&Member) -> bool) -> Result<(), Halt> {
-        let (rows, name) = (self.readiness().await?, name_of(member));
+        let rows = self.readiness().await?;
+        let name = name_of(member);
         if self.members().await?.iter().all(|present| present.id != member.id) {
             return Ok(());
         }
