@@ -1,8 +1,8 @@
 //! What only the file system knows: when certificates end, and how much room is left.
 
-use crate::latest::Background;
 use net::security::CertificateFile;
 use proto::quoratepb::CertificateFacts;
+use runtime::latest::Background;
 use std::path::PathBuf;
 use std::sync::Arc;
 

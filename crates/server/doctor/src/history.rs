@@ -1,10 +1,10 @@
 //! How much of a large store is history, and under which prefix. That takes a pass over the key index, so a result is
 //! used for a hundred times as long as it took, or until the next compaction.
 
-use crate::latest::Background;
 use bytes::Bytes;
 use mvcc::Image;
 use proto::quoratepb::PrefixUsage;
+use runtime::latest::Background;
 use std::time::Instant;
 
 const REUSE_FACTOR: u32 = 100;

@@ -4,7 +4,6 @@
 
 mod files;
 mod history;
-mod latest;
 mod links;
 mod own;
 mod settings;
@@ -14,11 +13,11 @@ use activity::Activity;
 use bytes::Bytes;
 use config::Config;
 use futures_util::future::join_all;
-pub use latest::Latest;
 use member::context::MemberContext;
 use net::security::CertificateFile;
 use peer::PeerClient;
 use proto::quoratepb::{CertificateFacts, ClusterFacts, ConflictFacts, LinkFacts, MemberFacts, ServiceFacts, Setting};
+use runtime::latest::Latest;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::runtime::Handle;

@@ -14,7 +14,6 @@ mod writer;
 pub use checks::PeerRequests;
 
 use config::{Config, ServicesConfig};
-use doctor::Doctor;
 use member::handle::MemberHandle;
 use net::sockets::ConnectionLimits;
 use std::io;
@@ -32,6 +31,9 @@ pub struct Services {
     sockets_max: usize,
 }
 
+/// Where the registry publishes its facts for a diagnosis.
+pub type FactsSender = tokio::sync::watch::Sender<Option<proto::quoratepb::ServiceFacts>>;
+
 impl Services {
     /// Also returns the limits that are left for the other listeners.
     pub fn open(config: &Config, limits: ConnectionLimits) -> Result<(Services, ConnectionLimits), String> {
@@ -45,7 +47,7 @@ impl Services {
 
     /// Starts the threads, which end when the process is asked to. Nobody else may use `handle`, since what it has
     /// queued ends with them. Returns the way to the checks, if this member runs them.
-    pub fn start(self, handle: MemberHandle, doctor: &Arc<Doctor>) -> io::Result<Option<PeerRequests>> {
+    pub fn start(self, handle: MemberHandle, facts: FactsSender) -> io::Result<Option<PeerRequests>> {
         if self.config == ServicesConfig::default() {
             return Ok(None);
         }
@@ -64,7 +66,7 @@ impl Services {
             }
             None => (None, None),
         };
-        let worker = worker::Worker::new(handle.clone(), doctor.clone(), self.config, zones, checks);
+        let worker = worker::Worker::new(handle.clone(), facts, self.config, zones, checks);
         spawn("services", handle, worker.run())?;
         Ok(requests)
     }

@@ -1,11 +1,11 @@
 //! The loop that keeps the registry in memory current, and hands its changes to checks, DNS and exports.
 
+use crate::FactsSender;
 use crate::checks::Checks;
 use crate::dns::SharedZones;
 use crate::follower::Follower;
 use crate::writer::{BATCH_MAX, Writer};
 use config::ServicesConfig;
-use doctor::Doctor;
 use member::handle::MemberHandle;
 use proto::mvccpb::KeyValue;
 use registry::export::Export;
@@ -27,7 +27,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 pub struct Worker {
     handle: MemberHandle,
-    doctor: Arc<Doctor>,
+    facts: FactsSender,
     follower: Follower,
     readers: Readers,
     writer: Writer,
@@ -51,7 +51,7 @@ struct Readers {
 impl Worker {
     pub fn new(
         handle: MemberHandle,
-        doctor: Arc<Doctor>,
+        facts: FactsSender,
         config: ServicesConfig,
         zones: Option<Arc<SharedZones>>,
         checks: Option<Checks>,
@@ -70,7 +70,7 @@ impl Worker {
             are_facts_stale: true,
             changes: 0,
         };
-        Worker { writer: Writer::new(handle.clone()), handle, doctor, follower, readers, facts_made: None }
+        Worker { writer: Writer::new(handle.clone()), handle, facts, follower, readers, facts_made: None }
     }
 
     pub async fn run(mut self) {
@@ -102,7 +102,7 @@ impl Worker {
         readers.checks.iter_mut().for_each(|checks| checks.tick(&view, &readers.catalog));
         if readers.are_facts_stale && self.facts_made.is_none_or(|made| made.elapsed() >= FACTS_INTERVAL) {
             let facts = readers.catalog.facts(readers.zones.as_ref().map(|zones| zones.read()).as_deref());
-            self.doctor.services.send_replace(Some(facts));
+            self.facts.send_replace(Some(facts));
             (readers.are_facts_stale, self.facts_made) = (false, Some(Instant::now()));
         }
         if readers.changes >= BURST_CHANGES_MIN && self.facts_made.is_some_and(|made| made.elapsed() >= BURST_END) {

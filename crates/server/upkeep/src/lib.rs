@@ -10,7 +10,6 @@ mod settings_file;
 use autopilot::stored::{LeaderFlags, Stored};
 use autopilot::{Inputs, name_of};
 use config::Config;
-use doctor::{Doctor, Latest};
 use futures_util::future::{join_all, select_ok};
 use member::context::MemberContext;
 use member::handle::MemberHandle;
@@ -19,6 +18,7 @@ use node::{Event, SettingsReader};
 use peer::PeerClient;
 use proto::etcdserverpb::{AlarmType, Member, TxnRequest};
 use proto::quoratepb::{AutopilotStatusResponse, ConflictFacts, MemberReadiness, MemberReport};
+use runtime::latest::Latest;
 use settings_file::SettingsFile;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::Relaxed;
@@ -63,7 +63,7 @@ pub struct Upkeep {
 }
 
 impl Upkeep {
-    pub fn new(config: &Config, member: &Arc<MemberContext>, doctor: &Doctor) -> Arc<Upkeep> {
+    pub fn new(config: &Config, member: &Arc<MemberContext>, conflicts: watch::Sender<ConflictFacts>) -> Arc<Upkeep> {
         let settings =
             SettingsReader::from_file(member.identity.cluster_id, SettingsFile::open(&config.data_dir).content());
         Arc::new(Upkeep {
@@ -73,7 +73,7 @@ impl Upkeep {
             leader_flags: config::member_options::leader_flags(config),
             settings: Mutex::new(settings),
             data_dir: config.data_dir.clone(),
-            conflicts: doctor.conflicts.clone(),
+            conflicts,
             awaits_address_check: AtomicBool::new(!config.upkeep.join_urls.is_empty()),
             strangers: Mutex::default(),
             started_at: Instant::now(),
