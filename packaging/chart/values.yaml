@@ -35,7 +35,7 @@ tls:
   issuerRef: {}
   client:
     enabled: false
-    # Clients need a certificate of the same authority.
+    # Clients need a certificate of the same CA.
     requireCertificates: false
     # Further DNS names or IP addresses under which clients reach the cluster.
     extraNames: []

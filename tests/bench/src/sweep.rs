@@ -37,8 +37,8 @@ const SWEEPS: [Sweep; 7] = [
         full: &[1_000_000, 10_000_000],
         measurement: |keys, time| filled(keys, 256, time),
         plots: &[
-            Plot { figure: "range CPU us/op", title: "Processor time per read", unit: "µs" },
-            Plot { figure: "put CPU us/op", title: "Processor time per put", unit: "µs" },
+            Plot { figure: "range CPU us/op", title: "CPU time per read", unit: "µs" },
+            Plot { figure: "put CPU us/op", title: "CPU time per put", unit: "µs" },
             Plot { figure: "resident MiB, started", title: "Memory after the start", unit: "MiB" },
             Plot { figure: "start ms", title: "Time to start", unit: "ms" },
         ],
@@ -50,7 +50,7 @@ const SWEEPS: [Sweep; 7] = [
         full: &[1 << 20],
         measurement: |bytes, time| requests(Operation::Put, 100, bytes, 100, time),
         plots: &[
-            Plot { figure: "server CPU us/op", title: "Processor time per put", unit: "µs" },
+            Plot { figure: "server CPU us/op", title: "CPU time per put", unit: "µs" },
             Plot { figure: "p99 us", title: "Latency of puts (p99)", unit: "µs" },
             Plot { figure: "bytes written/op", title: "Bytes written to disk per put", unit: "bytes" },
         ],
@@ -62,7 +62,7 @@ const SWEEPS: [Sweep; 7] = [
         full: &[5000],
         measurement: |clients, time| requests(Operation::Put, 10_000, 256, clients, time),
         plots: &[
-            Plot { figure: "server CPU us/op", title: "Processor time per put", unit: "µs" },
+            Plot { figure: "server CPU us/op", title: "CPU time per put", unit: "µs" },
             Plot { figure: "requests/s", title: "Puts per second", unit: "puts/s" },
             Plot { figure: "p99 us", title: "Latency of puts (p99)", unit: "µs" },
         ],
@@ -77,7 +77,7 @@ const SWEEPS: [Sweep; 7] = [
             Measurement::Watch(Watch { watchers, streams: watchers.min(10), time })
         },
         plots: &[
-            Plot { figure: "server CPU us/event", title: "Processor time per event and watcher", unit: "µs" },
+            Plot { figure: "server CPU us/event", title: "CPU time per event and watcher", unit: "µs" },
             Plot { figure: "p99 us", title: "Latency of events (p99)", unit: "µs" },
         ],
     },
@@ -92,7 +92,7 @@ const SWEEPS: [Sweep; 7] = [
             Measurement::Requests { load, members: 1, transport: Transport::Plain }
         },
         plots: &[
-            Plot { figure: "server CPU us/op", title: "Processor time per grant of a lease", unit: "µs" },
+            Plot { figure: "server CPU us/op", title: "CPU time per grant of a lease", unit: "µs" },
             Plot { figure: "resident MiB", title: "Memory", unit: "MiB" },
         ],
     },
@@ -103,8 +103,8 @@ const SWEEPS: [Sweep; 7] = [
         full: &[1024, 4096, 16_384],
         measurement: |mib, time| filled(mib * 256, 4096, time),
         plots: &[
-            Plot { figure: "range CPU us/op", title: "Processor time per read", unit: "µs" },
-            Plot { figure: "put CPU us/op", title: "Processor time per put", unit: "µs" },
+            Plot { figure: "range CPU us/op", title: "CPU time per read", unit: "µs" },
+            Plot { figure: "put CPU us/op", title: "CPU time per put", unit: "µs" },
             Plot { figure: "resident MiB, started", title: "Memory after the start", unit: "MiB" },
             Plot { figure: "start ms", title: "Time to start", unit: "ms" },
         ],
@@ -120,7 +120,7 @@ const SWEEPS: [Sweep; 7] = [
             transport: Transport::Plain,
         },
         plots: &[
-            Plot { figure: "server CPU us/op", title: "Processor time of all members per put", unit: "µs" },
+            Plot { figure: "server CPU us/op", title: "CPU time of all members per put", unit: "µs" },
             Plot { figure: "requests/s", title: "Puts per second", unit: "puts/s" },
             Plot { figure: "p99 us", title: "Latency of puts (p99)", unit: "µs" },
         ],

@@ -229,7 +229,7 @@ fn a_folder_keeps_what_is_no_key_and_follows_no_link_outside() {
     symlink("old/100%", root.join("same")).and_then(|()| symlink("nobody@nowhere", root.join(".#lock"))).unwrap();
     assert_eq!(shown(Source::open(&root, None)), "old/100%=x|same=x");
     symlink(&outside, root.join("link")).unwrap();
-    assert_eq!(shown(Source::open(&root, None)), "\"link\": the link leads out of the folder");
+    assert_eq!(shown(Source::open(&root, None)), "\"link\": the link leads out of the directory");
     let keys = ["", "../x", "a", "a/b", "db", "link/secret"];
     write_folder(&root, &keys.map(|key| (key.into(), b"y".to_vec())).into());
     let expected = "% %2E%2E/x .#lock .git/HEAD a/b a%value db/.gitkeep db%value link/secret old/100%~";

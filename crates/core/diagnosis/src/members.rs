@@ -23,7 +23,7 @@ fn no_leader(cluster: &Cluster<'_>) -> Finding {
         "Start the others, or connect them again. Delete no data directory. If they are lost for good, stop the rest, and \
          make a new cluster from what is left with etcdutl recover (docs/recovery.md)."
     } else {
-        "Enough members run, so an election should end within seconds. If it doesn't, mend the network between their peer \
+        "Enough members run, so an election should end within seconds. If it doesn't, fix the network between their peer \
          URLs, and look for a disk that hangs."
     };
     finding.because(format!("Voting members that answer: {up} of {voters}. A leader needs {majority}.")).remedy(remedy)
@@ -58,7 +58,7 @@ fn of_member(cluster: &Cluster<'_>, member: &Member) -> Option<Finding> {
                     facts.applied_index
                 ))
                 .so("Its watchers and serializable reads see old data, and its other calls wait or fail.")
-                .remedy("If it doesn't catch up, check its disk, its processor and the network to it."),
+                .remedy("If it doesn't catch up, check its disk, its CPU and the network to it."),
         );
     }
     member.is_learner.then(|| {
@@ -82,7 +82,7 @@ fn missing(cluster: &Cluster<'_>, member: &Member) -> Finding {
         (warning("member-not-started", format!("{name} was added but has not started")), first, "Or remove it:")
     } else {
         let finding = warning("member-unreachable", format!("{name} cannot be reached"));
-        let first = format!("Start it again on its own data directory, or mend the network to {}.", urls(member));
+        let first = format!("Start it again on its own data directory, or fix the network to {}.", urls(member));
         let second = "Only if its data is lost for good, remove it, and then add a new member:";
         (Finding { critical: !member.is_learner, ..finding }, first, second)
     };

@@ -69,7 +69,7 @@ fn slow_links(cluster: &Cluster<'_>) -> Option<Finding> {
             ))
             .so("Writes may wait for it, and leaders may change without need.")
             .remedy(format!(
-                "Mend the network, or start all members with --heartbeat-interval={0} --election-timeout={1}.",
+                "Fix the network, or start all members with --heartbeat-interval={0} --election-timeout={1}.",
                 round_trip_ms * 3 / 2,
                 round_trip_ms * 3 / 2 * ROUND_TRIPS_PER_TIMEOUT
             ))

@@ -7,7 +7,7 @@ use crate::finding::{Parts, critical, shown, span, warning};
 
 const ARCHIVE_LAG_MS_MAX: i64 = 60_000;
 const ARCHIVE_REMEDY: &str =
-    "Mend the store, or the member's way to it, its credentials or its key. The archive then catches up by itself.";
+    "Fix the store, the network to it, or the member's credentials or key. The archive then catches up by itself.";
 
 pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     archive(cluster, findings);
@@ -47,7 +47,7 @@ fn archive(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     if let Some(facts) = up().find(|facts| facts.archive_lost_objects) {
         let finding = warning("archive-lost", "The store has lost objects of the archive")
             .because(format!("{} has missed some in the last minute; its log names them.", cluster.name(facts.id)))
-            .so("A new snapshot mends the archive, but earlier states may be gone.")
+            .so("A new snapshot repairs the archive, but earlier states may be gone.")
             .remedy("Find what removes them: a lifecycle rule, a job that cleans up, or a share that comes and goes.");
         findings.push(finding);
     }

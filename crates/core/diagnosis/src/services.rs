@@ -17,7 +17,7 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
             .so("DNS and the other lists of healthy instances are empty for such a service.");
         findings.push(
             finding
-                .remedy("Mend the instances or their checks, or deregister them. A user who may read them sees why:")
+                .remedy("Fix the instances or their checks, or deregister them. A user who may read them sees why:")
                 .run(LIST),
         );
     }

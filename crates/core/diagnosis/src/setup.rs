@@ -64,22 +64,22 @@ fn certificate(cluster: &Cluster<'_>, facts: &MemberFacts, file: &CertificateFac
     let title = format!("The certificate {} {when}", shown(file.path.as_bytes()));
     let (name, subject) = (cluster.name(facts.id), shown(file.subject.as_bytes()));
     let end = gotext::format_unix_seconds(file.not_after_ms / 1000);
-    let finding = Finding {
-        critical: left_ms <= 0 || (is_late && left_ms < CRITICAL_MS),
-        ..warning("certificate", title)
-    }
-    .because(format!(
-        "{name} has it in {}. Its subject is \"{subject}\", and its end {end}.",
-        shown(file.flag.as_bytes())
-    ))
-    .so("New connections that rely on it fail from then on.")
-    .remedy(match file.flag.as_str() {
-        flag if flag.ends_with("auto-tls") => "Stop the member, remove this file and its key, and start it again.",
-        flag if flag.ends_with("ca-file") => {
-            "Add a new authority to the file on all members, replace the certificates, and then remove the old one."
-        }
-        _ => "Replace the file and its key. No restart is needed.",
-    });
+    let finding =
+        Finding { critical: left_ms <= 0 || (is_late && left_ms < CRITICAL_MS), ..warning("certificate", title) }
+            .because(format!(
+                "{name} has it in {}. Its subject is \"{subject}\", and its end {end}.",
+                shown(file.flag.as_bytes())
+            ))
+            .so("New connections that rely on it fail from then on.")
+            .remedy(match file.flag.as_str() {
+                flag if flag.ends_with("auto-tls") => {
+                    "Stop the member, remove this file and its key, and start it again."
+                }
+                flag if flag.ends_with("ca-file") => {
+                    "Add a new CA to the file on all members, replace the certificates, and then remove the old one."
+                }
+                _ => "Replace the file and its key. No restart is needed.",
+            });
     Some(finding.of(facts.id))
 }
 

@@ -57,7 +57,7 @@ fn corrupt(cluster: &Cluster<'_>, id: u64) -> Finding {
     let others = || cluster.members.iter().filter(|member| !member.is_learner && member.id != id);
     let others_up = others().filter(|member| cluster.is_up(member.id)).count();
     match id {
-        _ if !cluster.takes_changes() => finding.remedy("That can be mended once the cluster has a leader."),
+        _ if !cluster.takes_changes() => finding.remedy("That can be fixed once the cluster has a leader."),
         0 => finding
             .remedy("Find the member with another hash, replace it, and then lift the alarm. The hashes:")
             .run("etcdctl endpoint hashkv --cluster"),

@@ -38,7 +38,7 @@ impl FolderStore {
         // The receiver is gone after the timeout. Without a thread, the first call reports the mistake.
         drop(std::thread::Builder::new().spawn(move || sender.send(looked_at.exists() && !looked_at.is_dir())));
         if is_file.recv_timeout(FIRST_LOOK_TIMEOUT) == Ok(true) {
-            return Err("it is a file, not a folder".into());
+            return Err("it is a file, not a directory".into());
         }
         Ok(FolderStore { root, mount: Mutex::default() })
     }

@@ -140,16 +140,16 @@ fn plain_path(path: &str) -> Result<PathBuf, String> {
     let advice = if path.starts_with("arn:") {
         "an ARN is not a URL; write s3://BUCKET/PREFIX"
     } else if path[first.len()..].starts_with("//") && !first.is_empty() && !first.starts_with('.') {
-        "a URL has a colon before the two slashes; for a folder of this name, begin with \"./\""
+        "a URL has a colon before the two slashes; for a directory of this name, begin with \"./\""
     } else if ["off", "none", "no", "false", "null", "on", "yes", "true"].contains(&path.to_lowercase().as_str()) {
-        "name a folder or a bucket; to have no archive, leave the flag out or empty"
+        "name a directory or a bucket; to have no archive, leave the flag out or empty"
     } else if path.starts_with('%') {
         "only systemd replaces a specifier; write the whole path"
     } else if path.starts_with('~') {
         "only a shell replaces \"~\"; write the whole path"
     } else if first.contains([':', '\\', '@']) || path.starts_with("//") || is_host {
         "it seems to name another machine; mount its share and write the path of the mount, or write \
-         s3://BUCKET/PREFIX?endpoint=https://HOST; for a folder of this name, begin with \"./\""
+         s3://BUCKET/PREFIX?endpoint=https://HOST; for a directory of this name, begin with \"./\""
     } else {
         return Ok(path.into());
     };

@@ -5,7 +5,7 @@ use server::serve::ServeError;
 
 pub const FLAGS: &str = "Correct the flag, variable or file that the error names; `etcd --help` describes the flags.";
 pub const TLS_FILES: &str =
-    "Check that the files of certificate, key and authorities exist, are readable, and belong together (docs/tls.md).";
+    "Check that the certificate, key and CA files exist, are readable, and belong together (docs/tls.md).";
 const DAMAGED: &str = "Check --data-dir and --wal-dir, and the directory with `etcdutl verify`. If it is damaged and the others \
     have a majority, remove this member and add it again with an empty directory; with --join, just move both directories \
     away. Without a majority, keep the directory and use `etcdutl recover`.";

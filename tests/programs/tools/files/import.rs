@@ -136,7 +136,7 @@ fn a_failed_export_leaves_the_old_files() {
     setup.ok("put p/a old");
     setup.ok("export p/ keys/");
     setup.ok("put p/a new");
-    setup.fails("export p/ keys", 1, "the folder is not empty; --replace");
+    setup.fails("export p/ keys", 1, "the directory is not empty; --replace");
     setup.ok(&format!("put p/{} v", "x".repeat(5000)));
     setup.fails("export p/ keys --replace", 1, "the key is too long for a path; use another format");
     assert_eq!(std::fs::read_dir(setup.path("keys")).unwrap().count(), 1);

@@ -22,7 +22,7 @@ const FILE_BYTES_MAX: u64 = 64 << 20;
 pub fn read(root: &Path, sink: Sink<'_>) -> Result<Gaps> {
     let root = &root.canonicalize()?;
     if !root.is_dir() {
-        return Err(Error::Whole("it is not a folder".into()));
+        return Err(Error::Whole("it is not a directory".into()));
     }
     if root.join(STAGING).exists() {
         return Err(Error::Whole(format!("an export has not finished; run it again, or remove {STAGING}")));
@@ -44,7 +44,7 @@ pub fn read(root: &Path, sink: Sink<'_>) -> Result<Gaps> {
         let failed = |error| Error::of_path(path, io_error_text(&error));
         // Otherwise a link in a repository could copy any file of the machine into the cluster.
         if entry.path_is_symlink() && !entry.path().canonicalize().map_err(failed)?.starts_with(root) {
-            return Err(Error::of_path(path, "the link leads out of the folder"));
+            return Err(Error::of_path(path, "the link leads out of the directory"));
         }
         if entry.file_type().is_dir() {
             continue;
@@ -85,7 +85,7 @@ fn entries_but(
 }
 
 fn walk_error(root: &Path, error: &walkdir::Error) -> Error {
-    let reason = error.io_error().map_or("the link leads to a folder that contains it".to_owned(), io_error_text);
+    let reason = error.io_error().map_or("the link leads to a directory that contains it".to_owned(), io_error_text);
     match error.path().and_then(|path| path.strip_prefix(root).ok()).filter(|_| error.depth() > 0) {
         Some(path) => Error::of_path(path, reason),
         None => Error::Whole(reason),

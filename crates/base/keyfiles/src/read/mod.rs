@@ -77,7 +77,7 @@ impl Source {
     /// Without a format, the beginning decides between the formats of JSON and YAML.
     pub fn of_stream(stream: Box<dyn Read>, format: Option<Format>) -> Result<Source> {
         if format == Some(Format::Folder) {
-            return Err(Error::Whole("it is not a folder".into()));
+            return Err(Error::Whole("it is not a directory".into()));
         }
         Source::new(stream, format, Format::Yaml)
     }

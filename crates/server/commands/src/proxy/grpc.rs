@@ -61,7 +61,7 @@ cli::flags! {
         "key prefix for registering the proxy; the same for all proxies of a group";
     RESOLVER_TTL: i64 = "resolver-ttl", "0", "time to live of the registration in seconds";
     RESPONSE_MEMORY_BUDGET: String = "response-memory-budget", "25%",
-        "memory for all that is held for clients: a size, or a percentage of what the process may use; at most 512MiB";
+        "memory that the proxy may use for clients, at most 512MiB; a size, or a percentage of its memory limit";
     NAMESPACE: String = "namespace", "", "prefix that is added to all keys";
     ENABLE_PPROF: bool = "enable-pprof", "false", "serve profiles of the proxy under /debug/pprof/";
     DATA_DIR: String = "data-dir", "default.proxy", "directory for generated certificates";

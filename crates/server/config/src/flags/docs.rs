@@ -15,7 +15,7 @@ pub fn flags_page() -> String {
          quotes. The words of a flag that only Quorate has may be a list, or one text with commas.\n\nThe command line also accepts the names that etcd 3.2 to 3.6 had for these flags, such as \
          `--experimental-initial-corrupt-check`, and warns with the current name. Variables and files accept them only if \
          `--compat-version` names a release that had them.\n\n\
-         `GOMAXPROCS` sets the number of threads that serve clients; the default is one for each processor.\n",
+         `GOMAXPROCS` sets the number of threads that serve clients; the default is one for each CPU.\n",
     );
     for section in Section::ALL {
         put(&mut out, format_args!("\n## {}\n\n", section.title()));

@@ -35,7 +35,7 @@ function view({
     const purpose = h(
       "p",
       {},
-      "With an archive, the cluster can be restored to a recent revision or moment, even if all members are lost. To keep one, start every member with a folder or a bucket:",
+      "With an archive, the cluster can be restored to a recent revision or moment, even if all members are lost. To keep one, start every member with a directory or a bucket:",
     );
     return h(
       "div",

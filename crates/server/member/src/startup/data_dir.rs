@@ -51,7 +51,7 @@ pub fn identify_data_dir(dir: &Path) -> DataDir {
         DataDir::Both => {
             logging::fatal(
                 "invalid datadir; both member and proxy directories exist",
-                "Move the folder `proxy` away to run a member, or `member` to run a proxy.",
+                "Move the directory `proxy` away to run a member, or `member` to run a proxy.",
                 &[("data-dir", shown())],
             );
         }

@@ -65,9 +65,9 @@ pub const CHANGES: Command = Command {
     name: "changes",
     args_usage: "<url> <prefix>",
     short: "Shows the changes under a prefix between two times or revisions",
-    long: "Shows the changes under a prefix between two times or revisions.\n\nPrints a line for each change after the \
-           first state, up to and including the second: time, revision, PUT or DELETE,\nkey and value. -w json prints an \
-           object on each line.",
+    long: "Shows the changes under a prefix between two times or revisions.\n\n\
+           The range excludes its start and includes its end. Each line shows one change: time, revision, PUT or DELETE,\n\
+           key and value. With -w json, each line is a JSON object.",
     example: "  @NAME@ archive changes s3://backups/etcd /config/ --from-time \"1h ago\"",
     flags: CHANGES_FLAGS,
     args: PositionalArgs::Exactly(2),

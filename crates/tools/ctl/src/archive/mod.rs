@@ -35,8 +35,9 @@ const FUTURE_MAX: Duration = Duration::from_secs(5);
 pub const COMMAND: Command = Command {
     name: "archive",
     short: "Lists, checks, reads and restores a continuous archive",
-    long: "Lists, checks, reads and restores a continuous archive.\n\nThe URL is the one that the members have in \
-           --archive-to: a folder, s3://, gs:// or az://. No member has to run,\nand the archive is never changed.",
+    long: "Lists, checks, reads and restores a continuous archive.\n\n\
+           The URL is the members' value of --archive-to: a directory, s3://, gs:// or az://. These commands need no\n\
+           running member, and never change the archive.",
     is_strict: true,
     subcommands: &[list::COMMAND, verify::COMMAND, restore::COMMAND, history::GET, history::CHANGES, keygen::COMMAND],
     ..Command::DEFAULT

@@ -7,8 +7,8 @@ use cli::{TypedFlag, Values};
 pub const BUMP_REVISION: TypedFlag<u64> = TypedFlag::new(
     "bump-revision",
     "1000000000",
-    "how far to raise the revision, which is then marked as compacted; 0 keeps the revision and the history. Unless this \
-     is given, a cluster of one adds a part that grows with the time",
+    "number to add to the revision, which is then marked as compacted; 0 keeps the revision and the history. Without \
+     this flag, a cluster of one member also adds a number that depends on the clock",
 );
 /// Half of the revisions, which leaves enough for the new cluster.
 const BUMP_MAX: u64 = 1 << 61;

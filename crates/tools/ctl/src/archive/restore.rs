@@ -33,9 +33,9 @@ cli::flags! {
     TO_TIME: String = "to-time", "",
         "time to restore, such as 2026-03-01T14:30:00Z or \"10m ago\" (default: the newest)";
     BUMP_REVISION;
-    FOR_VERSION: String = "for-version", "", "release of etcd that is to restore --snapshot-file: 3.4, 3.5, 3.6 or 3.7";
+    FOR_VERSION: String = "for-version", "", "release of etcd that will restore --snapshot-file: 3.4, 3.5, 3.6 or 3.7";
     MARK_COMPACTED: bool = "mark-compacted", "false",
-        "accepted as by `snapshot restore`; a raised revision is always marked";
+        "has no effect, because a raised revision is always marked as compacted";
     KEY_FILE;
     KEY_COMMAND;
 }
@@ -46,9 +46,9 @@ pub const COMMAND: Command = Command {
     name: "restore",
     args_usage: "<url> --data-dir {output dir} [options]",
     short: "Restores the newest state, a revision or a moment",
-    long: "Restores the newest state, a revision or a moment, to a new data directory or to a snapshot file.\n\nClients \
-           may have seen revisions that the restored state lacks. The revision is therefore raised far above the \
-           newest\narchived one and marked as compacted, so that watchers read everything again.",
+    long: "Restores the newest state, a revision or a moment, to a new data directory or to a snapshot file.\n\n\
+           Clients may have seen revisions that the restored state lacks. So the command raises the revision far above the\n\
+           newest one in the archive, and marks it as compacted. Watchers then read everything again.",
     example: concat!(
         "  @NAME@ archive restore s3://backups/etcd --data-dir restored.etcd --to-time \"10m ago\"\n",
         "  # for one of three members; run it for each of them, with the same revision\n",
@@ -56,7 +56,7 @@ pub const COMMAND: Command = Command {
         "    --initial-cluster-token restored \\\n",
         "    --initial-cluster m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380 \\\n",
         "    --initial-advertise-peer-urls http://10.0.0.1:2380\n",
-        "  # a file for `snapshot restore`, also for that of etcd\n",
+        "  # a file that `snapshot restore` of Quorate or etcd can read\n",
         "  @NAME@ archive restore s3://backups/etcd --snapshot-file backup.db",
     ),
     flags: FLAGS,

@@ -147,7 +147,7 @@ mod tests {
         assert!(words("").contains(&"completion".to_owned()) && !words("").contains(&"migrate".to_owned()));
         assert_eq!(words("snapshot s"), ["save"], "deprecated commands are not offered");
         let described = ask(ETCDUTL.root, "vers").to_text(true);
-        assert_eq!(described, "version\tShows the version of this program\n:4\n");
+        assert_eq!(described, "version\tShows the version of this binary\n:4\n");
         assert_eq!(ask(ETCDUTL.root, "vers").to_text(false), "version\n:4\n");
     }
 

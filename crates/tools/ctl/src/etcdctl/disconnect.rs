@@ -18,9 +18,9 @@ pub const COMMAND: Command = Command {
     name: "disconnect",
     args_usage: "[options] <caller>",
     short: "Closes the connections of a caller",
-    long: "Closes the connections of a user, a name in certificates or an IP address, which frees all that they hold. \
-           The\ncaller can connect again; 'limit set user' keeps it in bounds. If authentication is on, the role root is \
-           required.",
+    long: "Closes the connections of a caller, and frees all that they hold.\n\n\
+           A caller is a user, a name in a certificate, or an IP address. It can connect again, so use 'limit set user' to\n\
+           limit it. If authentication is on, you need the role root.",
     example: "  @NAME@ disconnect --cluster 10.0.0.7",
     flags: FLAGS,
     run: Some(run),

@@ -37,7 +37,7 @@ cli::flags! {
         "bytes written per second on each member, such as 1MB";
     CONCURRENT_REQUESTS: String = "concurrent-requests", "", "requests in progress on each member";
     WHEN_EXCEEDED: String = "when-exceeded", "",
-        "'wait' or 'refuse'; by default as the members' --overload-action says";
+        "'wait' or 'refuse' (default: the members' --overload-action)";
 }
 
 cli::flags! {
@@ -61,7 +61,7 @@ cli::flags! {
 
 pub const COMMAND: Command = Command {
     name: "limit",
-    short: "Sets, lists and removes limits of users and prefixes, and quotas",
+    short: "Manages quotas, and the limits of users and prefixes",
     is_strict: true,
     subcommands: &[
         SET,
@@ -85,13 +85,13 @@ pub const COMMAND: Command = Command {
 
 const SET: Command = Command {
     name: "set",
-    short: "Sets a limit; it replaces all earlier values of that limit",
+    short: "Sets a limit, and replaces all its earlier values",
     is_strict: true,
     subcommands: &[
         Command {
             name: USER.name,
             args_usage: "[options] <name>",
-            short: "Limits a user, a name in certificates or an address; '*' is each caller without its own limit",
+            short: "Limits a user, a name in a certificate, or an address; '*' sets the default for each caller",
             example: "  @NAME@ limit set user backup --read-bytes-per-second=10MiB --concurrent-requests=2",
             flags: USER.flags,
             run: Some(|invocation| set(invocation, &USER)),

@@ -40,7 +40,7 @@ static ROOT: Command = Command {
     short: "A command-line client for etcd clusters",
     long: "A command-line client for etcd clusters.\n\nGlobal flags can also be set by environment variables: ETCDCTL_ \
            and the name of the flag in upper case, with '_' for '-',\nsuch as ETCDCTL_ENDPOINTS. ETCDCTL_API=2 selects \
-           the commands of the v2 API.\nA flag beside its variable is an error, unless ETCDCTL_PREFER_FLAGS=true is set.",
+           the commands of the v2 API.\nIt is an error to set both a flag and its variable, unless ETCDCTL_PREFER_FLAGS=true is set.",
     persistent_flags: global_flags::FLAGS,
     subcommands: &[
         kv::get::COMMAND,
@@ -85,7 +85,7 @@ static ROOT: Command = Command {
 };
 
 const VERSION: Command =
-    Command { name: "version", short: "Shows the version of this program", run: Some(version), ..Command::DEFAULT };
+    Command { name: "version", short: "Shows the version of this binary", run: Some(version), ..Command::DEFAULT };
 
 const OPTIONS: Command =
     Command { name: "options", short: "Lists the global command-line options", run: Some(options), ..Command::DEFAULT };

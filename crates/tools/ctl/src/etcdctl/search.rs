@@ -29,8 +29,8 @@ pub const COMMAND: Command = Command {
     name: "search",
     args_usage: "[options] <pattern> [prefix]",
     short: "Finds text in keys and values",
-    long: "Finds text in keys and values. The server searches one revision, and sends only what matches.\n\n\
-           Each line has a key, and the first match in its value with the text around it.",
+    long: "Finds text in keys and values. The server searches one revision, and sends only the matches.\n\n\
+           Each line shows a key, and the first match in its value with the text around it.",
     example: concat!(
         "  @NAME@ search db.example.com\n",
         "  @NAME@ search -i timeout /app/ --in keys\n",

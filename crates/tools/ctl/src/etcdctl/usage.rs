@@ -9,7 +9,7 @@ use crate::etcdctl::context;
 
 cli::flags! {
     FLAGS:
-    DEPTH: i64 = "depth", "1", "levels below the prefix that get rows; 0 for the total alone";
+    DEPTH: i64 = "depth", "1", "number of levels to show below the prefix; 0 shows only the total";
     LIMIT: i64 = "limit", "100", "maximum number of rows, at most 10000";
     HISTORY: bool = "history", "false", "add a column with the size of earlier revisions";
 }
@@ -18,9 +18,9 @@ pub const COMMAND: Command = Command {
     name: "usage",
     args_usage: "[options] [prefix]",
     short: "Shows keys, bytes, writes and watchers by prefix",
-    long: "Shows keys, bytes, writes and watchers by prefix, the largest first. A level of a prefix ends with '/'.\n\n\
-           Bytes are those of the present keys and values, without history. Writes are puts and deletions in about the\n\
-           last ten seconds. Watchers are those of the member that answers.",
+    long: "Shows keys, bytes, writes and watchers by prefix, the largest first. Each level of a prefix ends with '/'.\n\n\
+           Bytes are the size of the current keys and values, without history. Writes are the puts and deletions of about\n\
+           the last ten seconds. Watchers are counted only on the member that answers.",
     example: concat!(
         "  @NAME@ usage\n",
         "  @NAME@ usage /registry/ --depth 2\n",

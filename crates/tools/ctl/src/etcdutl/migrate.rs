@@ -14,7 +14,7 @@ const CALLER: &str = "etcdutl/migrate.rs";
 
 cli::flags! {
     FLAGS:
-    DATA_DIR: String = "data-dir", "", "data directory; no etcd may use it", required();
+    DATA_DIR: String = "data-dir", "", "data directory of a stopped member", required();
     TARGET_VERSION: String = "target-version", "", "target release as X.Y, at least 3.5", required();
     FORCE: bool = "force", "false", "migrate even if entries in the log require a newer release";
 }
@@ -22,9 +22,9 @@ cli::flags! {
 pub const COMMAND: Command = Command {
     name: "migrate",
     short: "Migrates the storage of a data directory to the version of another release",
-    long: "Migrates the storage of a data directory to the version of another release. No etcd may use the \
-           directory.\n\nA downgrade is refused while the log contains entries that the older release does not \
-           support. Before you stop\nthe member, let it take a snapshot, or run 'etcdctl downgrade enable'.",
+    long: "Migrates the storage of a data directory to the version of another release. The member must not run.\n\n\
+           A downgrade is refused while the log contains entries that the older release does not support. Before you stop\n\
+           the member, let it take a snapshot, or run 'etcdctl downgrade enable'.",
     example: "  # before a downgrade from 3.6 to 3.5\n  @NAME@ migrate --data-dir default.etcd --target-version 3.5",
     flags: FLAGS,
     run: Some(run),

@@ -69,7 +69,7 @@ static ROOT: Command = Command {
             run: Some(offline::hash_kv),
             ..Command::DEFAULT
         },
-        Command { name: "version", short: "Shows the version of this program", run: Some(version), ..Command::DEFAULT },
+        Command { name: "version", short: "Shows the version of this binary", run: Some(version), ..Command::DEFAULT },
         Command {
             name: "backup",
             short: "Copies the data directory of a member, with its v2 keys",
@@ -92,7 +92,7 @@ static ROOT: Command = Command {
 
 cli::flags! {
     DEFRAG_FLAGS:
-    DATA_DIR: String = "data-dir", "", "data directory; no etcd may use it", required();
+    DATA_DIR: String = "data-dir", "", "data directory of a stopped member", required();
 }
 
 const DEFRAG: Command = Command {

@@ -13,17 +13,16 @@ use crate::print::{Format, WRITE_OUT};
 
 cli::flags! {
     FLAGS:
-    DATA_DIR: String = "data-dir", "", "data directory; no etcd may use it", required();
+    DATA_DIR: String = "data-dir", "", "data directory of a stopped member", required();
     WAL_DIR: String = "wal-dir", "", "WAL directory (default: inside the data directory)";
 }
 
 pub const COMMAND: Command = Command {
     name: "verify",
     short: "Checks the log, the snapshot files and the database of a data directory",
-    long: "Checks the log, the snapshot files and the database of a data directory, and whether they are \
-           consistent.\n\nChanges nothing. No etcd may use the directory. Each line of the output reports a result as \
-           good, note (a member can start\nwith it) or problem. The exit code is 1 if there is a problem. -w json \
-           prints a list.",
+    long: "Checks the log, the snapshot files and the database of a data directory, and whether they are consistent.\n\n\
+           The command changes nothing. Stop the member first. Each line of the output is marked as good, note or problem.\n\
+           A note does not keep the member from starting. The exit code is 1 if there is a problem. -w json prints a list.",
     example: "  @NAME@ verify --data-dir default.etcd\n  @NAME@ verify --data-dir default.etcd --wal-dir /fast/wal -w \
               json",
     flags: FLAGS,

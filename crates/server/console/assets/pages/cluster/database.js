@@ -89,7 +89,7 @@ export function downloadSnapshot({ members }) {
 /** @param {Overview} overview */
 export function disarm({ alarms }) {
   const body = [
-    h("p", {}, "Mend the cause first, as the overview describes. Otherwise the alarm comes back."),
+    h("p", {}, "Fix the cause first, as the overview describes. Otherwise the alarm comes back."),
     command("etcdctl alarm disarm"),
   ];
   const run = async () => {

@@ -7,7 +7,7 @@ use cli::Command;
 
 pub const COMMAND: Command = Command {
     name: "archive",
-    short: "Shows the state of the continuous archive, and brings deleted keys back from it",
+    short: "Shows the state of the continuous archive, and restores deleted keys from it",
     is_strict: true,
     subcommands: &[status::COMMAND, undelete::COMMAND],
     ..Command::DEFAULT

@@ -19,14 +19,15 @@ const LAG_MS_MAX: i64 = 60_000;
 
 cli::flags! {
     FLAGS:
-    WAIT: Duration = "wait", "0s", "wait this long for the archive to have everything written so far";
+    WAIT: Duration = "wait", "0s", "wait up to this long until the archive has all earlier writes";
 }
 
 pub const COMMAND: Command = Command {
     name: "status",
     short: "Shows how far the archive is behind",
-    long: "Shows how far the archive is behind.\n\nAsks the member that writes the archive, wherever that is. The exit \
-           code is 1 if the archive is off, fails, lacks a full snapshot, or is more than a minute behind.",
+    long: "Shows how far the archive is behind.\n\n\
+           The command finds the member that writes the archive, and asks it. The exit code is 1 if the archive is off, is\n\
+           failing, has no full snapshot, or is more than a minute behind.",
     example: "  @NAME@ archive status\n  # before risky work: make sure that the present state can be restored\n  @NAME@ \
               archive status --wait 1m",
     flags: FLAGS,

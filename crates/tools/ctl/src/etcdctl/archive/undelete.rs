@@ -28,7 +28,7 @@ cli::flags! {
     AT_REVISION;
     YES: bool = "yes", "false", "write the keys";
     DRY_RUN: bool = "dry-run", "false", "only list the keys, even with --yes";
-    LEASED: bool = "leased", "false", "also put back keys that had a lease, without one";
+    LEASED: bool = "leased", "false", "also restore keys that had a lease; they get no lease";
     KEY_FILE;
     KEY_COMMAND;
     SCRATCH_DIR;
@@ -37,11 +37,10 @@ cli::flags! {
 pub const COMMAND: Command = Command {
     name: "undelete",
     args_usage: "<url> <prefix> --at-time {time} [options]",
-    short: "Puts the deleted keys of a prefix back, as the archive has them",
-    long: "Puts the deleted keys of a prefix back, as the archive has them.\n\nWithout --yes this is a dry run, which \
-           lists the keys and changes nothing. Keys that exist are never touched, so the\ncommand can be repeated. Keys \
-           that had a lease are left out unless --leased is given. `etcdutl archive changes` shows\nwhen keys were \
-           deleted.",
+    short: "Restores the deleted keys of a prefix from the archive",
+    long: "Restores the deleted keys of a prefix from the archive.\n\n\
+           Without --yes, the command only lists the keys. It never changes a key that exists, so you can repeat it. It\n\
+           skips keys that had a lease, unless you give --leased. `etcdutl archive changes` shows when keys were deleted.",
     example: "  @NAME@ archive undelete s3://backups/etcd /config/ --at-time \"15m ago\"\n  @NAME@ archive undelete \
               s3://backups/etcd /config/ --at-revision 4711 --yes",
     flags: FLAGS,

@@ -31,10 +31,10 @@ cli::flags! {
 
 pub const COMMAND: Command = Command {
     name: "doctor",
-    short: "Finds what is wrong with a cluster, and says how to mend it",
-    long: "Finds what is wrong with a cluster, and says how to mend it. It changes nothing.\n\nOne endpoint is enough. The \
-           command needs no leader, and also works with members of etcd. The exit code is 0 without\nfindings, 1 with \
-           warnings, 2 with a critical finding, and 3 if there is no diagnosis.",
+    short: "Finds what is wrong with a cluster, and says how to fix it",
+    long: "Finds what is wrong with a cluster, and says how to fix it. It changes nothing.\n\n\
+           One endpoint is enough. The command needs no leader, and also works with members of etcd. The exit code is 0\n\
+           without findings, 1 with warnings, and 2 with a critical finding. It is 3 if the diagnosis itself fails.",
     example: "  @NAME@ doctor\n  @NAME@ doctor -w json\n  @NAME@ doctor --bundle report.json",
     flags: FLAGS,
     run: Some(run),

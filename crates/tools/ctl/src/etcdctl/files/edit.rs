@@ -20,17 +20,17 @@ use crate::signals::{exit_error, ignore_keyboard};
 
 cli::flags! {
     FLAGS:
-    EXACT: bool = "exact", "false", "keep a line end that the editor adds to the end of the value";
+    EXACT: bool = "exact", "false", "keep a newline that the editor adds to the end of the value";
 }
 
 pub const COMMAND: Command = Command {
     name: "edit",
     args_usage: "[options] <key>",
     short: "Changes a value in an editor",
-    long: "Opens the value of a key in $VISUAL, $EDITOR or vi, and writes it back unless somebody else has changed the\n\
-           key meanwhile. If it can't be written, your text stays in a file. The key keeps its lease.\n\
-           A key that does not exist is created.\n\n\
-           Most editors end a file with a line end. It is removed if the value had none.",
+    long: "Opens the value of a key in $VISUAL, $EDITOR or vi, and writes it back.\n\n\
+           If somebody else has changed the key in the meantime, the write fails. If the write fails, your text stays in a\n\
+           file. The key keeps its lease. A key that does not exist is created.\n\n\
+           Most editors add a newline at the end of a file. The command removes it if the value had none.",
     example: concat!("  @NAME@ edit /app/nginx.conf\n", "  EDITOR='code --wait' @NAME@ edit /app/settings.json"),
     flags: FLAGS,
     generation: 1,

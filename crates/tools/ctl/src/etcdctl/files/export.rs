@@ -21,18 +21,18 @@ use crate::signals::{Signals, exit_soon_after_signal};
 
 cli::flags! {
     FLAGS:
-    FORMAT.with_help("yaml, json, jsonl or folder (default: by the name of the file, else yaml)");
+    FORMAT.with_help("yaml, json, jsonl or folder (default: chosen by the file name, or else yaml)");
     REV: i64 = "rev", "0", "revision to export; 0 for the newest";
-    REPLACE: bool = "replace", "false", "replace the files of a folder that is not empty; hidden files stay";
-    FORCE: bool = "force", "false", "replace a file or folder even if no key has the prefix";
+    REPLACE: bool = "replace", "false", "replace the files of a directory that is not empty; hidden files stay";
+    FORCE: bool = "force", "false", "replace a file or directory even if no key has the prefix";
 }
 
 pub const COMMAND: Command = Command {
     name: "export",
-    args_usage: "[options] <prefix> [file or folder]",
-    short: "Writes the keys with a prefix to a file or folder",
-    long: "Writes the keys with a prefix to a file, a folder or standard output, all as of one revision.\n\n\
-           The prefix itself is left out of the keys. 'import' restores every key and value byte for byte, under any\n\
+    args_usage: "[options] <prefix> [file or directory]",
+    short: "Writes the keys with a prefix to a file or directory",
+    long: "Writes the keys with a prefix to a file, a directory or standard output. All keys are read at one revision.\n\n\
+           The exported keys don't contain the prefix. 'import' restores every key and value byte for byte, under any\n\
            prefix. Leases, history and the cluster's own settings under /quorate/cluster/ are not exported.",
     example: concat!(
         "  @NAME@ export /app/\n",
@@ -50,19 +50,23 @@ const BUFFER_BYTES: usize = 64 << 10;
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     if !(1..=2).contains(&invocation.args.len()) {
-        return Err(Exit::bad_args("export command needs a prefix ('' for all keys), and accepts a file or folder"));
+        return Err(Exit::bad_args("export command needs a prefix ('' for all keys), and accepts a file or directory"));
     }
     let arguments = Arguments::parse(invocation, &Format::WRITTEN)?;
     context::run_with_login(invocation, async |ctx| {
         let format = format(ctx, &arguments)?;
         let path = arguments.path.as_deref();
         if format == Format::Folder && !invocation.flags.get(REPLACE) && path.is_some_and(FolderWriter::has_keys) {
-            return Err(Exit::error("the folder is not empty; --replace removes all its files but the hidden ones"));
+            return Err(Exit::error(
+                "the directory is not empty; --replace removes all its files except the hidden ones",
+            ));
         }
         let pages = Pages::open(ctx, &arguments.prefix, invocation.flags.get(REV)).await?;
         if pages.total == 0 && !invocation.flags.get(FORCE) && path.is_some_and(has_content) {
             let prefix = quote_bytes(&arguments.prefix);
-            return Err(Exit::error(format!("no key begins with {prefix}; to empty the file or folder, add --force")));
+            return Err(Exit::error(format!(
+                "no key begins with {prefix}; to empty the file or directory, add --force"
+            )));
         }
         let mut output = Output::open(path, format).map_err(|error| failed(path, error))?;
         let mut signals = Signals::listen()?;
@@ -110,7 +114,7 @@ fn format(ctx: &Context, arguments: &Arguments) -> Result<Format, Exit> {
         ));
     }
     if format == Format::Folder && arguments.path.is_none() {
-        return Err(Exit::bad_args("--format folder needs the name of a folder"));
+        return Err(Exit::bad_args("--format folder needs the name of a directory"));
     }
     Ok(format)
 }

@@ -18,26 +18,27 @@ use crate::print;
 
 cli::flags! {
     FLAGS:
-    FORMAT.with_help("yaml, json, jsonl, folder, toml, env, etcd or consul (default: by the name and content)");
+    FORMAT.with_help("yaml, json, jsonl, folder, toml, env, etcd or consul (default: chosen by the file name and content)");
     DRY_RUN: bool = "dry-run", "false", "only show the differences; exit with 10 if there are any";
-    PRUNE: bool = "prune", "false", "delete the keys with the prefix that the file lacks";
+    PRUNE: bool = "prune", "false", "delete keys under the prefix that are not in the file";
     DELETE_FIRST: bool = "delete-first", "false", "with --prune, delete before the other changes, to stay within a quota";
     FROM_PREFIX: String = "from-prefix", "", "prefix of the keys in the file, which <prefix> replaces";
-    TRIM: bool = "trim", "false", "remove line ends from the end of each value";
+    TRIM: bool = "trim", "false", "remove newlines from the end of each value";
     DIFF: String = "diff", "values", "how much of the differences to show: values, keys or none";
     REV: i64 = "rev", "0", "revision to compare with, such as that of an export; 0 for the newest";
     MAX_TXN_OPS: u64 = "max-txn-ops", "128", "maximum number of keys in a transaction, as set on the members";
-    FORCE: bool = "force", "false", "allow what is usually a slip, such as a prefix without a separator, or --prune with an empty file";
+    FORCE: bool = "force", "false", "allow a likely mistake, such as a prefix without a separator, or --prune with an empty file";
 }
 
 pub const COMMAND: Command = Command {
     name: "import",
-    args_usage: "[options] <prefix> <file, folder, or - for standard input>",
-    short: "Writes the keys of a file or folder under a prefix",
-    long: "Writes the keys of a file or folder under a prefix. Shows the differences first, and writes only those, in\n\
-           one transaction if they fit. Fails rather than overwrite a key that has changed since the comparison.\n\n\
-           Reads what 'export' writes; nested YAML, JSON and TOML; .env files; and the output of 'get -w json' and\n\
-           'consul kv export'. Values stay the text that was typed.",
+    args_usage: "[options] <prefix> <file, directory, or - for standard input>",
+    short: "Writes the keys of a file or directory under a prefix",
+    long: "Writes the keys of a file or directory under a prefix.\n\n\
+           The command shows the differences first, and writes only those. It uses one transaction if they fit. If a key\n\
+           has changed since the comparison, the command fails and does not overwrite it.\n\n\
+           It reads the files of 'export', nested YAML, JSON and TOML, and .env files. It also reads the output of\n\
+           'get -w json' and 'consul kv export'. Each value is stored as it is written in the file.",
     example: concat!(
         "  @NAME@ import /app/ app.yaml --dry-run\n",
         "  @NAME@ import /app/ config/ --prune\n",
@@ -55,7 +56,7 @@ const HIDDEN_SHOWN_MAX: usize = 5;
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     if invocation.args.len() != 2 {
-        return Err(Exit::bad_args("import command needs a prefix ('' for none), and a file, a folder or -"));
+        return Err(Exit::bad_args("import command needs a prefix ('' for none), and a file, a directory or -"));
     }
     let (flags, arguments) = (&invocation.flags, Arguments::parse(invocation, &Format::READ)?);
     let detail = Detail::parse(flags.get(DIFF))?;

@@ -15,7 +15,7 @@ use crate::print::ServiceView;
 pub const LIST: Command = Command {
     name: "list",
     args_usage: "[service]",
-    short: "Lists the instances of a service, or all that you may read",
+    short: "Lists the instances of one service, or of all services that you may read",
     run: Some(list),
     ..Command::DEFAULT
 };

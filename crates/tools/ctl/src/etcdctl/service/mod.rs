@@ -55,7 +55,7 @@ pub const COMMAND: Command = Command {
         Command {
             name: "heartbeat",
             args_usage: INSTANCE,
-            short: "Lets the TTL check of an instance pass for another TTL",
+            short: "Renews the TTL check of an instance",
             example: "  @NAME@ service heartbeat worker 10.0.0.7:9000",
             run: Some(|invocation| call_for_instance(invocation, &methods::SERVICE_HEARTBEAT, |request| request)),
             ..Command::DEFAULT

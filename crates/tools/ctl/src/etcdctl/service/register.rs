@@ -11,30 +11,30 @@ use crate::print::ServiceView;
 
 cli::flags! {
     INSTANCE_FLAGS:
-    ID: String = "id", "", "ID of the instance; by default it is made of the address";
+    ID: String = "id", "", "ID of the instance (default: derived from the address)";
     TAG: Repeated = "tag", "", "a tag; can be repeated";
     META: Repeated = "meta", "", "metadata as NAME=VALUE; can be repeated";
     WEIGHT: u64 = "weight", "1", "share of the traffic, from 1 to 65535";
     CHECK: Repeated = "check", "", "health check: http:/PATH, https:/PATH, tcp, grpc, grpcs, ttl:DURATION, or a URL";
     INTERVAL: String = "check-interval", "", "time between two checks (default 10s)";
-    TIMEOUT: String = "check-timeout", "", "time for one check (default 2s, or half of a shorter interval)";
+    TIMEOUT: String = "check-timeout", "", "timeout of a check (default 2s, or half of the interval if that is less)";
     FAILURES: u64 = "check-failures", "0", "failures in a row that make the instance critical (default 2)";
-    SUCCESSES: u64 = "check-successes", "0", "successes in a row that make it pass again (default 1)";
+    SUCCESSES: u64 = "check-successes", "0", "successes in a row that make the instance healthy again (default 1)";
     SKIP_VERIFY: bool = "check-tls-skip-verify", "false", "let the check accept any certificate";
-    DEREGISTER_AFTER: String = "deregister-after", "", "remove the instance when it has been critical for so long";
+    DEREGISTER_AFTER: String = "deregister-after", "", "remove the instance when it has been critical for this long";
 }
 
 cli::flags! {
     FLAGS:
     ID; TAG; META; WEIGHT; CHECK; INTERVAL; TIMEOUT; FAILURES; SUCCESSES; SKIP_VERIFY; DEREGISTER_AFTER;
-    LEASE: String = "lease", "0", "ID of a lease (in hexadecimal) with which the instance ends";
+    LEASE: String = "lease", "0", "ID of a lease, in hexadecimal; the instance is removed when the lease ends";
     FILE: String = "file", "", "JSON file with an instance or a list of them, in place of the arguments; - for stdin";
 }
 
 cli::flags! {
     pub(super) RUN_FLAGS:
     ID; TAG; META; WEIGHT; CHECK; INTERVAL; TIMEOUT; FAILURES; SUCCESSES; SKIP_VERIFY;
-    TTL: String = "ttl", "10s", "time for which the instance stays if this program is killed";
+    TTL: String = "ttl", "10s", "how long the instance stays registered if etcdctl is killed";
 }
 
 pub const COMMAND: Command = Command {

@@ -30,9 +30,10 @@ pub const COMMAND: Command = Command {
     args_usage: "[options] <service> <host:port> -- <command> [args]",
     short: "Runs a command, and keeps it registered for as long as it runs",
     long: "Runs a command, and keeps it registered for as long as it runs. The exit code is that of the command.\n\n\
-           SIGTERM and SIGINT remove the instance and are passed on. SIGHUP, SIGQUIT, SIGUSR1 and SIGUSR2 are only\n\
-           passed on. The command starts when it is registered. If the instance is lost later, the command goes on, and\n\
-           is registered again as soon as possible.",
+           The command starts after the instance is registered. If the registration is lost later, the command keeps\n\
+           running, and etcdctl registers it again as soon as possible.\n\n\
+           SIGTERM and SIGINT remove the instance, and are forwarded to the command. SIGHUP, SIGQUIT, SIGUSR1 and SIGUSR2\n\
+           are only forwarded.",
     example: "  @NAME@ service run web 10.0.0.5:8080 --check http:/ -- python3 -m http.server 8080",
     flags: RUN_FLAGS,
     run: Some(run),

@@ -25,8 +25,8 @@ const INTERVAL_MAX: Duration = Duration::from_secs(30);
 cli::flags! {
     FLAGS:
     CLUSTER.with_help("use all endpoints from the cluster member list");
-    INTERVAL: Duration = "interval", "2s", "time between updates, and the least that one report covers";
-    LIMIT: i64 = "limit", "10", "rows of each list (in a terminal, the default is what fits)";
+    INTERVAL: Duration = "interval", "2s", "time between updates; a report covers at least this time";
+    LIMIT: i64 = "limit", "10", "rows in each list; without this flag, a terminal shows as many as fit";
     ONCE: bool = "once", "false", "print one report, also in a terminal";
     SORT: String = "sort", "busy", "column to sort by (busy, calls, errors, received, sent)";
 }
@@ -34,10 +34,12 @@ cli::flags! {
 pub const COMMAND: Command = Command {
     name: "top",
     short: "Shows the busiest callers, prefixes and calls",
-    long: "Shows the busiest callers, prefixes and calls of the last ten seconds, what callers hold now, and the\nlast slow requests.\n\nThe \
-           figures of all endpoints are added up. BUSY is the average number of calls in progress. In a terminal, the \
-           screen is\nrefreshed until you press q; otherwise, and with --once or -w json, one report is printed. If \
-           authentication is on,\nthe role root is required.",
+    long: "Shows the busiest callers, prefixes and calls of the last ten seconds. It also shows what each caller holds now,\n\
+           and the latest slow requests.\n\n\
+           The figures are the sums of all endpoints. BUSY is the average number of calls in progress. If authentication is\n\
+           on, you need the role root.\n\n\
+           In a terminal, the screen is refreshed until you press q. Without a terminal, or with --once or -w json, the\n\
+           command prints one report.",
     example: "  @NAME@ top --cluster\n  @NAME@ top --once --sort sent --limit 5\n  @NAME@ top -w json",
     flags: FLAGS,
     args: PositionalArgs::Exactly(0),

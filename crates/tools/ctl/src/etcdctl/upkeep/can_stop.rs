@@ -12,15 +12,15 @@ use crate::etcdctl::context;
 
 cli::flags! {
     FLAGS:
-    WAIT: Duration = "wait", "0s", "wait this long for a yes";
+    WAIT: Duration = "wait", "0s", "wait up to this long for the answer to be yes";
 }
 
 pub const COMMAND: Command = Command {
     name: "can-stop",
     args_usage: "<name or ID>",
-    short: "Says whether the others are a majority without a member",
-    long: "Says whether the others are a majority without a member.\n\nThe exit code is 0 only if they are. The answer \
-           reserves nothing, so stop one member at a time.",
+    short: "Says whether the cluster keeps its majority if a member stops",
+    long: "Says whether the cluster keeps its majority if a member stops.\n\n\
+           The exit code is 0 only if it does. The command does not lock anything, so stop one member at a time.",
     example: "  @NAME@ member can-stop m2 --wait 5m && ssh m2 systemctl restart etcd",
     flags: FLAGS,
     run: Some(run),

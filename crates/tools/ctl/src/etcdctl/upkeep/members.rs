@@ -13,7 +13,7 @@ use proto::quoratepb::{MemberReadiness, ReadinessRequest};
 
 use crate::etcdctl::context::Context;
 
-pub const WAIT: TypedFlag<Duration> = TypedFlag::new("wait", "10m", "give up after this time");
+pub const WAIT: TypedFlag<Duration> = TypedFlag::new("wait", "10m", "timeout for the whole replacement");
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Why an attempt has not reached its goal.

@@ -15,7 +15,7 @@ pub use self::replace::COMMAND as REPLACE;
 
 pub const AUTOPILOT: Command = Command {
     name: "autopilot",
-    short: "Shows and steers what the cluster does by itself",
+    short: "Shows and controls the automatic changes of members and of the leader",
     is_strict: true,
     subcommands: &[status::COMMAND, settings::PAUSE, settings::RESUME, settings::SET_SIZE],
     ..Command::DEFAULT

@@ -13,8 +13,9 @@ use crate::etcdctl::context;
 pub const COMMAND: Command = Command {
     name: "ready",
     short: "Says whether all voters are ready",
-    long: "Says whether all voters are ready.\n\nThe exit code is 0 only if each voter makes a linearizable read and is \
-           not stopping.\nUnlike `endpoint health`, it passes during the alarm NOSPACE and beside a learner.",
+    long: "Says whether all voters are ready.\n\n\
+           The exit code is 0 only if each voter answers a linearizable read and is not stopping. Unlike `endpoint health`,\n\
+           the command also passes during a NOSPACE alarm, and if the cluster has a learner.",
     example: "  @NAME@ member ready && ./restart-one-by-one",
     generation: 1,
     run: Some(run),

@@ -15,17 +15,18 @@ use crate::etcdctl::context;
 
 cli::flags! {
     FLAGS:
-    NAME: String = "name", "", "name of the new member, if it is another one";
-    PEER_URLS: String = "peer-urls", "", "peer URLs of the new member, if they are other ones";
+    NAME: String = "name", "", "name of the new member (default: that of the old member)";
+    PEER_URLS: String = "peer-urls", "", "peer URLs of the new member (default: those of the old member)";
     WAIT;
 }
 
 pub const COMMAND: Command = Command {
     name: "replace",
     args_usage: "<name or ID> [options]",
-    short: "Replaces a member by a new one with an empty data directory",
-    long: "Replaces a member by a new one with an empty data directory.\n\nAdds a learner, prints its settings, waits until \
-           you have started it, and promotes it. The old member is removed first\nif it is down, and otherwise last.",
+    short: "Replaces a member with a new one that has an empty data directory",
+    long: "Replaces a member with a new one that has an empty data directory.\n\n\
+           The command adds a learner and prints its settings. It waits until you have started the learner, and then\n\
+           promotes it. If the old member is down, the command removes it first. Otherwise it removes it last.",
     example: "  # after a lost disk\n  @NAME@ member replace m2\n  # move to another machine\n  @NAME@ member replace m2 --name \
               m4 --peer-urls http://10.0.0.4:2380",
     flags: FLAGS,

@@ -20,7 +20,7 @@ const REWRITE_WAIT: Duration = Duration::from_millis(100);
 cli::flags! {
     SIZE_FLAGS:
     KEEP: String = "keep", "", "names of the members that stay, separated by commas; all others are removed now";
-    WAIT.with_help("with --keep, give up after this time");
+    WAIT.with_help("timeout for --keep");
 }
 
 pub const PAUSE: Command = Command {
@@ -36,9 +36,10 @@ pub const RESUME: Command =
 pub const SET_SIZE: Command = Command {
     name: "set-size",
     args_usage: "<voters>",
-    short: "Sets how many voters the cluster is to have",
-    long: "Sets how many voters the cluster is to have.\n\nSpares and members that wait with --join take new places. The \
-           autopilot removes surplus voters after\n--autopilot-dead-after; --keep does it at once, and can be repeated after \
+    short: "Sets the number of voters that the cluster should have",
+    long: "Sets the number of voters that the cluster should have.\n\n\
+           If the number grows, spare members and members that wait with --join become voters. If it shrinks, the autopilot\n\
+           removes voters after --autopilot-dead-after. With --keep, the command removes them now. You can repeat it after\n\
            an interruption.",
     example: "  @NAME@ autopilot set-size 5\n  @NAME@ autopilot set-size 3 --keep m1,m2,m3",
     flags: SIZE_FLAGS,

@@ -15,7 +15,7 @@ use crate::print::draw_table;
 
 pub const COMMAND: Command = Command {
     name: "status",
-    short: "Shows what the autopilot will do next, or why not",
+    short: "Shows the autopilot's next step, or why it waits",
     run: Some(run),
     ..Command::DEFAULT
 };

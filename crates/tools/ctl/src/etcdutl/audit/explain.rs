@@ -10,8 +10,8 @@ use crate::etcdctl::key_range::{self, FROM_KEY, PREFIX};
 
 cli::flags! {
     FLAGS:
-    POLICY: String = "policy", "", "file of the policy; without it, the default policy";
-    USER: String = "user", "", "name of the caller; without it, a caller that has none";
+    POLICY: String = "policy", "", "policy file (default: the built-in policy)";
+    USER: String = "user", "", "name of the caller (default: an anonymous caller)";
     OUTCOME: String = "outcome", "ok", "how the call ends: ok, denied or failed";
     PREFIX.with_help("the call names all keys with this prefix");
     FROM_KEY.with_help("the call names all keys from this one on");
@@ -21,8 +21,9 @@ pub const COMMAND: Command = Command {
     name: "explain",
     args_usage: "[options] <method or kind> [key] [range_end]",
     short: "Shows what an audit policy does with a call",
-    long: "Shows whether an audit policy logs a call, in how much detail, and by which of its rules. A call is a method \
-           such as\nPut, or a kind such as write. The command refuses each policy that a member would refuse.",
+    long: "Shows whether an audit policy logs a call, in how much detail, and which rule applies.\n\n\
+           Name the call by a method such as Put, or by a kind such as write. If a member would refuse the policy, the\n\
+           command refuses it too.",
     example: "  @NAME@ audit explain --policy audit.yml --user ann Put /config/mode\n  @NAME@ audit explain --policy \
               audit.yml --outcome denied read /secrets/ --prefix",
     flags: FLAGS,

@@ -15,17 +15,18 @@ const STDIN: &str = "-";
 cli::flags! {
     VERIFY_FLAGS:
     EXPECT: String = "expect", "", "hash of a line that the log must contain";
-    SYSLOG: bool = "syslog", "false", "ignore the text that syslog has put before each line, and the lines of other programs";
+    SYSLOG: bool = "syslog", "false", "ignore syslog's prefix on each line, and the lines of other processes";
 }
 
 pub const COMMAND: Command = Command {
     name: "verify",
     args_usage: "<file>...",
     short: "Finds missing and altered lines in an audit log",
-    long: "Finds missing and altered lines in the audit log of one member, which may be running.\n\nA single file is \
-               checked together with the files that were rotated from it. Unrelated files are checked in the given\norder; - \
-               is the standard input. The exit code is 1 if there is a problem. Keep the last hash in another place, and \
-               pass\nit to --expect the next time: only this shows that the log was not cut or written anew.",
+    long: "Finds missing and altered lines in the audit log of one member. The member may be running.\n\n\
+           If you name one file, the command also checks its rotated files. It checks unrelated files in the order that you\n\
+           give. The name - means standard input. The exit code is 1 if there is a problem.\n\n\
+           Keep the last hash in another place, and pass it to --expect the next time. Only this proves that nobody has\n\
+           truncated or rewritten the log.",
     example: "  @NAME@ audit verify /var/log/etcd/audit.log\n  journalctl -t etcd-audit -o cat | @NAME@ audit verify -",
     flags: VERIFY_FLAGS,
     run: Some(verify),

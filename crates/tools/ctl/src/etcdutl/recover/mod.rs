@@ -36,7 +36,7 @@ cli::flags! {
     ARCHIVE: String = "archive", "", "URL of the cluster's archive";
     KEY_FILE;
     KEY_COMMAND;
-    SKIP_UNREADABLE: bool = "skip-unreadable", "false", "go on without sources that cannot be read";
+    SKIP_UNREADABLE: bool = "skip-unreadable", "false", "skip sources that cannot be read";
     DRY_RUN: bool = "dry-run", "false", "only compare the sources";
     YES: bool = "yes", "false", "do not ask";
     DATA_DIR;
@@ -47,16 +47,17 @@ cli::flags! {
     INITIAL_ADVERTISE_PEER_URLS;
     BUMP_REVISION;
     KEEP_SNAPSHOT: String = "keep-snapshot", "",
-        "also write the chosen state to this new file, to restore the other members";
+        "also save the chosen state in this new snapshot file, for restoring the other members";
 }
 
 pub const COMMAND: Command = Command {
     name: "recover",
     args_usage: "[data directory...] [options]",
     short: "Makes a new cluster from what is left after a majority is lost",
-    long: "Makes a new cluster from what is left after a majority is lost.\n\nCompares data directories, members that \
-           still run, and the archive. Says which has the most and what may be lost, and\nasks before it creates a new \
-           data directory from that one. The sources are never changed.",
+    long: "Makes a new cluster from what is left after a majority is lost.\n\n\
+           The command compares data directories, members that still run, and the archive. It says which source has the\n\
+           most data, and what may be lost. It asks before it creates a new data directory from that source. It never\n\
+           changes the sources.",
     example: concat!(
         "  @NAME@ recover m1.etcd m2.etcd --endpoints 10.0.0.3:2379 --archive s3://backups/etcd --dry-run\n",
         "  @NAME@ recover m1.etcd --archive s3://backups/etcd --name m1 --data-dir m1.new \\\n",
