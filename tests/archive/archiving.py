@@ -8,11 +8,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 import stores
-from cluster import Cluster
 from context import BUMP, Context
-from harness import CACHE, Word
+from harness import CACHE, Word, check, retry
 from history import History
-from processes import Sandbox, check, eventually
+from processes import Sandbox, ask
 from proxy import FAULTS
 
 LAG_SECS_MAX = 10
@@ -34,7 +33,7 @@ class Archive:
         return listing["oldest"]["revision"], listing["newest"]["revision"]
 
     def wait_for(self, revision: int) -> None:
-        eventually(f"revision {revision} in the archive", lambda: self.revisions()[1] >= revision)
+        retry(f"revision {revision} in the archive", lambda: self.revisions()[1] >= revision)
 
     def restore(self, history: History, *words: Word) -> int:
         """Compares the restored state with the model, and returns its revision in the old cluster."""
@@ -47,38 +46,41 @@ class Archive:
         return old_revision
 
 
-def change_leader(cluster: Cluster, times: int, choose: random.Random) -> None:
+def change_leader(sandbox: Sandbox, times: int, choose: random.Random) -> None:
     for turn in range(times):
         if turn % 2:
-            leader = cluster.leader()
-            cluster.move_leader(choose.choice([member for member in cluster.members if member is not leader]))
+            leader = sandbox.leader()
+            sandbox.move_leader(choose.choice([member for member in sandbox.members if member is not leader]))
         else:
-            cluster.kill_leader()
+            sandbox.kill_leader()
         # Some leaders get the time to write, others are replaced while they take over.
         time.sleep(choose.choice([0, 0.5, 2]))
 
 
 def disaster(context: Context, start_store: StartStore, changes: int, outage_secs: int, moments: int) -> str:
-    sandbox, choose = context.sandbox, random.Random(context.options.seed)
+    sandbox = context.sandbox
+    choose = random.Random(context.options.seed)
     store = start_store(sandbox, CACHE, context.options.seed)
     sandbox.run(context.etcdutl, "archive", "keygen", "key")
     archive = Archive(context, store.url, "--key-file", "key")
     flags = ["--archive-to", store.url, "--archive-key-file", "key", "--archive-snapshot-interval", "20s"]
-    cluster = Cluster(sandbox, [(context.etcd, flags)] * 3)
-    history = History(cluster, context.options.seed)
+    sandbox.found([(context.etcd, flags)] * 3)
+    history = History(sandbox, context.options.seed)
     archive.wait_for(2)
-    begin, store.proxy.fault_share = time.time(), FAULT_SHARE
+    begin = time.time()
+    store.proxy.fault_share = FAULT_SHARE
 
-    change_leader(cluster, changes - changes // 3, choose)
-    cluster.leader().call("kv/compaction", {"revision": history.settle()})
-    outage_end, store.proxy.is_away = time.time() + outage_secs, True
-    change_leader(cluster, changes // 3, choose)
+    change_leader(sandbox, changes - changes // 3, choose)
+    ask(sandbox.leader(), "kv/compaction", {"revision": history.settle()})
+    outage_end = time.time() + outage_secs
+    store.proxy.is_away = True
+    change_leader(sandbox, changes // 3, choose)
     time.sleep(max(0, outage_end - time.time()))
     # Whichever member archives the changes of the outage has been killed since it applied them.
-    for member in cluster.members:
+    for member in sandbox.members:
         member.kill()
         member.start()
-        cluster.wait()
+        sandbox.wait()
     store.proxy.is_away = False
     archive.wait_for(history.settle())
 
@@ -88,7 +90,7 @@ def disaster(context: Context, start_store: StartStore, changes: int, outage_sec
     history.stop()
     last = history.settle()
     end = time.time()
-    cluster.destroy()
+    sandbox.destroy()
 
     store.proxy.fault_share = FAULT_SHARE / 3
     newest = archive.restore(history)
@@ -119,17 +121,18 @@ def retention(context: Context, start_store: StartStore) -> str:
     store = start_store(sandbox, CACHE, context.options.seed)
     archive = Archive(context, store.url)
     flags = ["--archive-to", store.url, "--archive-snapshot-interval", "8s", "--archive-retention", "4s"]
-    cluster = Cluster(sandbox, [(context.etcd, flags)])
-    history = History(cluster, context.options.seed)
+    sandbox.found([(context.etcd, flags)])
+    history = History(sandbox, context.options.seed)
     archive.wait_for(2)
-    first_newest, store.proxy.fault_share = archive.revisions()[1], 0.5
-    eventually("every fault", lambda: all(store.proxy.seen[fault] for fault in FAULTS))
+    first_newest = archive.revisions()[1]
+    store.proxy.fault_share = 0.5
+    retry("every fault", lambda: all(store.proxy.seen[fault] for fault in FAULTS))
     store.proxy.fault_share = 0
-    eventually("the retention", lambda: archive.revisions()[0] > first_newest)
+    retry("the retention", lambda: archive.revisions()[0] > first_newest)
     history.stop()
     last = history.settle()
     archive.wait_for(last)
-    cluster.destroy()
+    sandbox.destroy()
     archive.run("verify")
     oldest = archive.revisions()[0]
     check(archive.restore(history, "--to-revision", oldest) == oldest, "the oldest revision was not restored")
@@ -145,33 +148,35 @@ def over_tls(context: Context) -> str:
     url = stores.minio_with_tls(sandbox, CACHE)
     sandbox.refused("certificate", context.etcdutl, "archive", "list", url)
     sandbox.variables["SSL_CERT_FILE"] = "ca.pem"
-    archive, cluster = Archive(context, url), Cluster(sandbox, [(context.etcd, ["--archive-to", url])])
-    history = History(cluster, context.options.seed)
+    archive = Archive(context, url)
+    sandbox.found([(context.etcd, ["--archive-to", url])])
+    history = History(sandbox, context.options.seed)
     archive.wait_for(20)
     history.stop()
     last = history.settle()
     archive.wait_for(last)
-    cluster.destroy()
+    sandbox.destroy()
     check(archive.restore(history) == last, "the newest revision was not restored")
     return f"{last} revisions"
 
 
 def etcd_leads(context: Context) -> str:
     """Each of our members archives in turn behind a leader of etcd, which then restores the plain snapshot file."""
-    sandbox, archive = context.sandbox, Archive(context, f"file://{context.sandbox.directory}/archive")
+    sandbox = context.sandbox
+    archive = Archive(context, f"file://{sandbox.folder}/archive")
     ours = (context.etcd, ["--archive-to", *archive.arguments])
-    cluster = Cluster(sandbox, [(context.reference / "etcd", []), ours, ours])
-    history = History(cluster, context.options.seed)
-    for away in cluster.members[1:]:
-        cluster.move_leader(cluster.members[0])
+    sandbox.found([(context.reference / "etcd", []), ours, ours])
+    history = History(sandbox, context.options.seed)
+    for away in sandbox.members[1:]:
+        sandbox.move_leader(sandbox.members[0])
         away.kill()
         archive.wait_for(history.settle() + 20)
         away.start()
-        cluster.wait()
+        sandbox.wait()
     history.stop()
     last = history.settle()
     archive.wait_for(last)
-    cluster.destroy()
+    sandbox.destroy()
     archive.run("verify")
     archive.run("restore", "--to-revision", last, "--snapshot-file", "plain.db", "--bump-revision", 0)
     sandbox.run(context.reference / "etcdutl", "snapshot", "restore", "plain.db", *context.new_cluster_flags())

@@ -10,9 +10,8 @@ import threading
 import time
 from dataclasses import dataclass
 
-from cluster import Cluster, Json, call
-from harness import Failed
-from processes import NETWORK_ERRORS, check
+from harness import NETWORK_ERRORS, check, encoded
+from processes import Json, Sandbox, ask
 
 LEASE = 7
 WRITERS = 3
@@ -20,10 +19,6 @@ PAUSE_SECS = 0.03
 
 # By key: value, create revision, mod revision, version, lease.
 Keys = dict[str, tuple[str, int, int, int, int]]
-
-
-def encoded(text: str) -> str:
-    return base64.b64encode(text.encode()).decode()
 
 
 def decoded(text: str) -> str:
@@ -70,29 +65,29 @@ class Write:
 
 
 class History:
-    def __init__(self, cluster: Cluster, seed: int) -> None:
-        self.cluster = cluster
+    def __init__(self, sandbox: Sandbox, seed: int) -> None:
+        self.sandbox = sandbox
         self.random = random.Random(seed)
         self.writes: list[Write] = []
         self.by_revision: dict[int, Write] = {}
         self.lock = threading.Lock()
         self.stopped = threading.Event()
-        call(cluster.leader().port, "lease/grant", {"ID": LEASE, "TTL": 36000}, 60)
+        sandbox.leader().call("lease/grant", {"ID": LEASE, "TTL": 36000}, 60)
         self.writers = [threading.Thread(target=self.write, daemon=True) for _ in range(WRITERS)]
         for writer in self.writers:
             writer.start()
 
     def write(self) -> None:
-        while not self.stopped.wait(PAUSE_SECS) and not self.cluster.members[0].sandbox.is_closed:
+        while not self.stopped.wait(PAUSE_SECS) and not self.sandbox.is_closed:
             with self.lock:
                 choose = self.random
                 key, value = f"k/{choose.randrange(300)}", choose.randbytes(choose.choice([4, 40, 2000])).hex()
                 write = Write(len(self.writes), key, value, choose.choice([0, LEASE]), choose.random() < 0.1, time.time())
                 self.writes.append(write)
-                member = choose.choice(self.cluster.members)
+                member = choose.choice(self.sandbox.members)
             try:
-                response = call(member.port, "kv/txn", write.request(), 2)
-            except (Failed, *NETWORK_ERRORS):
+                response = member.call("kv/txn", write.request(), 2)
+            except NETWORK_ERRORS:
                 continue
             with self.lock:
                 write.acknowledged = time.time()
@@ -105,11 +100,11 @@ class History:
 
     def settle(self) -> int:
         """Learns the write of every revision up to the current one, which it returns."""
-        member = self.cluster.leader()
-        newest = int(member.call("kv/range", {"key": encoded("write")})["header"]["revision"])
+        member = self.sandbox.leader()
+        newest = int(ask(member, "kv/range", {"key": encoded("write")})["header"]["revision"])
         for revision in range(2, newest + 1):
             if revision not in self.by_revision:
-                self.learn(keys_of(member.call("kv/range", {"key": encoded("write"), "revision": revision})), revision)
+                self.learn(keys_of(ask(member, "kv/range", {"key": encoded("write"), "revision": revision})), revision)
         return newest
 
     def learn(self, keys: Keys, revision: int) -> None:

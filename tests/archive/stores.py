@@ -7,8 +7,8 @@ import http.client
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness import Word
-from processes import Sandbox, eventually
+from harness import Word, retry
+from processes import Sandbox
 from proxy import Proxy
 
 BUCKET = "backups"
@@ -30,14 +30,14 @@ def start_minio(sandbox: Sandbox, tools: Path, port: int, scheme: str) -> None:
     sandbox.start("minio", words, MINIO_ROOT_USER=ACCOUNT, MINIO_ROOT_PASSWORD=SECRET, MINIO_BROWSER="off", MINIO_UPDATE="off")
     create = ["curl", "-sSf", "-X", "PUT", "--aws-sigv4", "aws:amz:us-east-1:s3", "--user", f"{ACCOUNT}:{SECRET}"]
     create += ["-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--cacert", "ca.pem", f"{scheme}://127.0.0.1:{port}/{BUCKET}"]
-    eventually("MinIO", lambda: sandbox.run(*create) == "")
+    retry("MinIO", lambda: sandbox.run(*create) == "")
     sandbox.variables |= {"AWS_ACCESS_KEY_ID": ACCOUNT, "AWS_SECRET_ACCESS_KEY": SECRET}
 
 
 def minio_with_tls(sandbox: Sandbox, tools: Path) -> str:
     """Returns the archive's URL. The server's certificate is signed by `ca.pem`."""
-    port = sandbox.port()
-    (sandbox.directory / "certs").mkdir()
+    port = sandbox.new_port()
+    (sandbox.folder / "certs").mkdir()
     new = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256".split()
     sandbox.run(*new, "-subj", "/CN=ca", "-keyout", "ca.key", "-out", "ca.pem")
     leaf = "-CA ca.pem -CAkey ca.key -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1".split()
@@ -47,18 +47,18 @@ def minio_with_tls(sandbox: Sandbox, tools: Path) -> str:
 
 
 def minio(sandbox: Sandbox, tools: Path, seed: int) -> Store:
-    port, proxy_port = sandbox.port(), sandbox.port()
+    port, proxy_port = sandbox.new_port(), sandbox.new_port()
     start_minio(sandbox, tools, port, "http")
     url = f"s3://{BUCKET}/etcd/main?endpoint=http://127.0.0.1:{proxy_port}"
     return Store(url, Proxy(proxy_port, port, seed), "AWS_SECRET_ACCESS_KEY", "NoSuchBucket")
 
 
 def azurite(sandbox: Sandbox, tools: Path, seed: int) -> Store:
-    port, proxy_port = sandbox.port(), sandbox.port()
+    port, proxy_port = sandbox.new_port(), sandbox.new_port()
     words: list[Word] = [tools / "azurite/node_modules/.bin/azurite-blob", "--blobHost", "127.0.0.1", "--blobPort", str(port), "--silent"]
     words += ["--inMemoryPersistence", "--disableTelemetry", "--skipApiVersionCheck"]
     sandbox.start("azurite", words, AZURITE_ACCOUNTS=f"{ACCOUNT}:{SECRET}")
-    eventually("Azurite", lambda: create_container(port))
+    retry("Azurite", lambda: create_container(port))
     endpoint = f"http://127.0.0.1:{proxy_port}/{ACCOUNT}"
     sandbox.variables |= {"AZURE_STORAGE_ACCOUNT_NAME": ACCOUNT, "AZURE_STORAGE_ACCOUNT_KEY": SECRET, "AZURE_STORAGE_ENDPOINT": endpoint}
     return Store(f"az://{BUCKET}/etcd/main", Proxy(proxy_port, port, seed), "AZURE_STORAGE_ACCOUNT_KEY", "ContainerNotFound")

@@ -1,21 +1,17 @@
-"""Members on ports of their own, and a writer that checks what they have acknowledged."""
+"""Members that find each other with --join, and a writer that checks what they have acknowledged."""
 
-import base64
 import json
-import shutil
-import subprocess
 import threading
 import time
 import urllib.error
 import urllib.request
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field
-from http.client import HTTPException
 from pathlib import Path
 from typing import Any
 
-from harness import Failed, Server, Word, eventually
+import harness
+from harness import NETWORK_ERRORS, Failed, Server, Word, encoded, eventually
 
 
 def expect(found: object, wanted: object) -> None:
@@ -31,38 +27,14 @@ def fetch(url: str, body: object = None, timeout_secs: float = 30) -> tuple[int,
         return error.code, error.read().decode()
 
 
-@dataclass
-class Cluster:
-    """The members are m1, m2 and so on."""
-
-    ours: Path
-    references: dict[str, Path]
-    folder: Path
-    number: int
-    is_full: bool
-    scheme: str = "http"
-    ctl_flags: list[str] = field(default_factory=list)
-    servers: dict[int, Server] = field(default_factory=dict)
-    figures: list[str] = field(default_factory=list)
-
-    def port(self, member: int) -> int:
-        return 20000 + 100 * self.number + 10 * member
-
-    def urls(self, *members: int) -> str:
-        return ",".join(f"{self.scheme}://127.0.0.1:{self.port(member)}" for member in members)
-
-    def peer_url(self, member: int) -> str:
-        return f"{self.scheme}://127.0.0.1:{self.port(member) + 1}"
+class Cluster(harness.Cluster):
+    def __init__(self, ours: Path, references: dict[str, Path], folder: Path, number: int, is_full: bool) -> None:
+        super().__init__(ours, folder, number, is_full)
+        self.references = references
 
     def launch(self, member: int, *flags: Word, among: Iterable[int] = (), release: str = "", **variables: str) -> Server:
         """`among` is its --initial-cluster, and `release` that of etcd."""
-        program, port = self.references.get(release, self.ours) / "etcd", self.port(member)
-        cluster = ",".join(f"m{each}={self.peer_url(each)}" for each in among)
-        self.servers[member] = Server(
-            program, f"m{member}", self.folder, port, port + 1, "--bcrypt-cost=4", *flags,
-            cluster=cluster, client_scheme=self.scheme, peer_scheme=self.scheme, variables=variables,
-        )
-        return self.servers[member]
+        return self.add(member, self.references.get(release, self.ours) / "etcd", *flags, among=among, variables=variables)
 
     def join(self, member: int, *flags: Word) -> Server:
         return self.launch(member, f"--join={self.urls(1, 2, 3)}", *flags)
@@ -73,14 +45,6 @@ class Cluster:
         self.await_members("m1 m2 m3")
         eventually("the size is stored", lambda: self.ctl("get", "/quorate/cluster/size"), tolerated=(Failed,))
 
-    def kill(self, member: int) -> None:
-        self.servers[member].process.kill()
-        self.servers[member].process.wait()
-
-    def wipe(self, member: int) -> None:
-        self.kill(member)
-        shutil.rmtree(self.servers[member].dir)
-
     def wipe_and_await(self, member: int) -> None:
         """Does nothing but start the same command, and waits for a voter with a new ID."""
         before = self.members()
@@ -89,16 +53,6 @@ class Cluster:
         self.servers[member].ready()
         self.await_members(" ".join(sorted(before)))
         expect([name for name, id in self.members().items() if id != before[name]], [f"m{member}"])
-
-    def command(self, *words: str, at: Iterable[int] = ()) -> list[str]:
-        running = [member for member, server in self.servers.items() if server.process.poll() is None]
-        return [str(self.ours / "etcdctl"), f"--endpoints={self.urls(*at or running)}", "--command-timeout=20s", *self.ctl_flags, *words]
-
-    def ctl(self, *words: str, at: Iterable[int] = (), status: int = 0) -> str:
-        done = subprocess.run(self.command(*words, at=at), capture_output=True, text=True, env={}, check=False, timeout=300)
-        if done.returncode != status:
-            raise Failed(f"etcdctl {' '.join(words)} exits with {done.returncode}: {done.stdout}{done.stderr[-500:]}")
-        return done.stderr if status else done.stdout
 
     def read(self, *words: str) -> Any:
         """Repeats a call that an election can make fail."""
@@ -128,7 +82,7 @@ class Cluster:
         expect(server.process.wait(60), 1)
 
     def measured(self, what: str, secs: float, secs_max: float) -> None:
-        """Only the long form has the processors to itself."""
+        """Only the long form has the CPUs to itself."""
         self.figures.append(f"{what} {secs:.1f} s")
         if self.is_full and secs > secs_max:
             raise Failed(f"{what} {secs:.1f} s, but {secs_max} are allowed")
@@ -136,16 +90,18 @@ class Cluster:
     @contextmanager
     def writing(self, pause_secs_max: float = float("inf")) -> Iterator[None]:
         """Writes new keys through each member. Afterwards all that were acknowledged must be there."""
-        ended, times, keys = threading.Event(), [time.monotonic()], set[str]()
+        ended = threading.Event()
+        times = [time.monotonic()]
+        keys: set[str] = set()
 
         def write(member: int) -> None:
             while not ended.wait(0.05):
-                key = base64.b64encode(f"/load/{member}/{time.monotonic_ns()}".encode()).decode()
+                key = encoded(f"/load/{member}/{time.monotonic_ns()}")
                 try:
                     if fetch(f"{self.urls(member)}/v3/kv/put", {"key": key}, 0.5)[0] == 200:
                         keys.add(key)
                         times.append(time.monotonic())
-                except (OSError, HTTPException):
+                except NETWORK_ERRORS:
                     continue
 
         threads = [threading.Thread(target=write, args=(member,)) for member in self.servers]

@@ -1,6 +1,5 @@
 """A member with little memory and few files, and a client that uses it properly."""
 
-import base64
 import http.client
 import json
 import os
@@ -8,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from calls import BIG
-from harness import Failed, Server
+from harness import Failed, Server, encoded
 
 MEMORY_BYTES, FILES = 512 << 20, 1024
 
@@ -41,21 +40,12 @@ class Cgroup:
         return script
 
 
-def peak_memory(pid: int) -> int:
-    """The most bytes that a process has ever had, with the files that it has mapped."""
-    return 1024 * int(Path(f"/proc/{pid}/status").read_text().split("VmHWM:")[1].split()[0])
-
-
 def own_memory(server: Server) -> int:
     """The bytes of a process without the files that it has mapped."""
     if server.process.poll() is not None:
         raise Failed(f"{server.name} has ended with {server.process.returncode}:\n{server.log.read_text()[-2000:]}")
     status = Path(f"/proc/{server.process.pid}/status").read_text()
     return 1024 * int(status.split("RssAnon:")[1].split()[0])
-
-
-def encoded(data: bytes) -> str:
-    return base64.b64encode(data).decode()
 
 
 class Proper:

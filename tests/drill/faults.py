@@ -13,8 +13,8 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
-from cluster import Cluster, encoded
-from harness import Failed, eventually
+from cluster import Cluster
+from harness import Failed, encoded, eventually
 
 Fault = Callable[[Cluster], None]
 FAULTS: list[Fault] = []
@@ -102,10 +102,10 @@ def leader_killed(c: Cluster) -> None:
 @fault
 def member_frozen(c: Cluster) -> None:
     c.start()
-    c.members[2].process.send_signal(signal.SIGSTOP)
+    c.servers[2].process.send_signal(signal.SIGSTOP)
     c.without_console.add(2)
     c.expect("member-unreachable", "m2 cannot be reached")
-    c.members[2].process.send_signal(signal.SIGCONT)
+    c.servers[2].process.send_signal(signal.SIGCONT)
     c.without_console.clear()
 
 
@@ -113,7 +113,7 @@ def member_frozen(c: Cluster) -> None:
 def member_lost_for_good(c: Cluster) -> None:
     c.start()
     c.kill(3)
-    shutil.rmtree(c.members[3].dir)
+    shutil.rmtree(c.servers[3].dir)
     c.follow(c.expect("member-unreachable", "m3"))
     c.expect("even-voters")
     eventually("the addition", lambda: c.ctl("member", "add", "m3", "--learner", f"--peer-urls={c.peer_url(3)}"), tolerated=(Failed,))
@@ -155,12 +155,13 @@ def majority_killed_with_users(c: Cluster) -> None:
     c.start()
     for words in ["user", "add", "root:pw"], ["user", "grant-role", "root", "root"], ["auth", "enable"]:
         c.ctl(*words)
-    c.flags, c.without_console = ["--user=root:pw"], {1, 2, 3}
+    c.ctl_flags = ["--user=root:pw"]
+    c.without_console = {1, 2, 3}
     for member in (2, 3):
         c.kill(member)
     c.expect("no-leader", "1 of 3")
     for member in (2, 3):
-        c.members[member].start()
+        c.servers[member].start()
 
 
 @fault
@@ -182,7 +183,7 @@ def leader_cut_off(c: Cluster) -> None:
 @fault
 def all_cut_off(c: Cluster) -> None:
     c.start()
-    c.block(*((source, target) for source in c.members for target in c.members if source != target))
+    c.block(*((source, target) for source in c.servers for target in c.servers if source != target))
     c.expect("no-leader", "3 of 3")
     c.unblock()
 
@@ -214,7 +215,7 @@ def link_slow(c: Cluster) -> None:
                     threading.Thread(target=copy, args=pair, daemon=True).start()
 
     threading.Thread(target=accept, daemon=True).start()
-    c.cleanups.append(listener.close)
+    c.callback(listener.close)
     c.peer_urls[3] = f"http://127.0.0.1:{c.port(3, 5)}"
     c.start()
     delay_secs[0] = 0.075
@@ -254,7 +255,7 @@ def disk_hangs(c: Cluster) -> None:
 @fault
 def disk_full(c: Cluster) -> None:
     c.start(before={2: f"mkdir -p {c.folder}/m2; mount -t tmpfs -o size=512M,mode=700 none {c.folder}/m2"})
-    filler = Path(f"/proc/{c.members[2].process.pid}/root{c.folder}/m2/other")
+    filler = Path(f"/proc/{c.servers[2].process.pid}/root{c.folder}/m2/other")
     with filler.open("w") as file:
         os.posix_fallocate(file.fileno(), 0, 200 << 20)
     c.expect("disk-full", "m2")
@@ -310,7 +311,7 @@ def member_corrupt(c: Cluster) -> None:
     c.call("maintenance/alarm", action="ACTIVATE", memberID=int(c.id_of(3), 16), alarm="CORRUPT")
     c.follow(c.expect("corrupt", "m3"))
     c.kill(3)
-    shutil.rmtree(c.members[3].dir)
+    shutil.rmtree(c.servers[3].dir)
     eventually("the addition", lambda: c.ctl("member", "add", "m3", f"--peer-urls={c.peer_url(3)}"), tolerated=(Failed,))
     c.launch(3, "--initial-cluster-state=existing").ready()
 
@@ -358,7 +359,7 @@ def etcd_loses_its_majority(c: Cluster) -> None:
         c.kill(member)
         c.expect(kind, in_metric=False)
     for member in (2, 3):
-        c.members[member].start()
+        c.servers[member].start()
 
 
 @fault

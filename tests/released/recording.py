@@ -8,7 +8,8 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-from programs import Failure, Programs, Server
+from harness import Failed, Server, Word
+from programs import Programs, metrics
 
 ROOT = "--user=root:secret"
 COMPACTED_REVISION = 30
@@ -18,10 +19,10 @@ OLD_REVISION = 60
 def record(programs: Programs, folder: Path) -> None:
     programs.run("etcdutl", "archive", "keygen", folder / "archive.key")
     with programs.server(folder / "stopped", *_archive_and_audit_flags(folder)) as server:
-        _fill(server)
-        _wait_for_archive(server)
-        facts = {"limits": _limits(server), "contents": _contents(server), "surface": sorted(_surface(server))}
-        server.ctl(ROOT, "snapshot", "save", folder / "snapshot.db")
+        _fill(programs)
+        _wait_for_archive(programs)
+        facts = {"limits": _limits(programs), "contents": _contents(programs), "surface": sorted(_surface(programs, server))}
+        programs.ctl(ROOT, "snapshot", "save", folder / "snapshot.db")
         # The files of a process that stands still are those that a kill would leave.
         server.process.send_signal(signal.SIGSTOP)
         os.waitpid(server.process.pid, os.WUNTRACED)
@@ -42,7 +43,7 @@ def check(programs: Programs, folder: Path) -> list[str]:
     for name, step in steps.items():
         try:
             faults.extend(f"{name}: {fault}" for fault in step())
-        except Failure as failure:
+        except Failed as failure:
             faults.append(f"{name}: {failure}")
     return faults
 
@@ -51,7 +52,8 @@ class _Release:
     """The checks of one recording. Each yields the differences that it finds."""
 
     def __init__(self, programs: Programs, folder: Path) -> None:
-        self.programs, self.folder = programs, folder
+        self.programs = programs
+        self.folder = folder
         self.facts = json.loads((folder / "facts.json").read_text())
         # The first release had no archive, no audit log and no limits.
         self.has_archive = "limits" in self.facts
@@ -79,12 +81,12 @@ class _Release:
         flags = _archive_and_audit_flags(self.folder) if self.has_archive else []
         lines_before = self._verify_audit_log() if self.has_archive else 0
         with self.programs.server(self.folder / "stopped", *flags) as server:
-            yield from self._compare_and_write(server)
+            yield from self._compare_and_write()
             if self.has_archive:
-                _wait_for_archive(server)
+                _wait_for_archive(self.programs)
             # Some metrics appear with the first compaction.
-            server.ctl(ROOT, "compaction", COMPACTED_REVISION + 1, "--physical")
-            yield from (f"gone: {item}" for item in sorted(set(self.facts["surface"]) - _surface(server)))
+            self.programs.ctl(ROOT, "compaction", COMPACTED_REVISION + 1, "--physical")
+            yield from (f"gone: {item}" for item in sorted(set(self.facts["surface"]) - _surface(self.programs, server)))
         if self.has_archive:
             self._read_archive("verify")
             if "after the upgrade" not in self._read_archive("get", "/new"):
@@ -93,17 +95,17 @@ class _Release:
                 yield "the audit log has not grown"
 
     def _open(self, data: Path) -> Iterator[str]:
-        with self.programs.server(data) as server:
-            yield from self._compare_and_write(server)
+        with self.programs.server(data):
+            yield from self._compare_and_write()
 
-    def _compare_and_write(self, server: Server) -> Iterator[str]:
-        contents = _contents(server)
+    def _compare_and_write(self) -> Iterator[str]:
+        contents = _contents(self.programs)
         yield from (f"another answer for: {part}" for part, value in self.facts["contents"].items() if contents[part] != value)
-        if self.has_archive and _limits(server) != self.facts["limits"]:
+        if self.has_archive and _limits(self.programs) != self.facts["limits"]:
             yield "another answer for: limits"
-        server.ctl(ROOT, "put", "/new", "after the upgrade")
+        self.programs.ctl(ROOT, "put", "/new", "after the upgrade")
 
-    def _read_archive(self, command: str, *args: object) -> str:
+    def _read_archive(self, command: str, *args: Word) -> str:
         url = f"file://{self.folder}/archive"
         return self.programs.run("etcdutl", "archive", command, url, *args, "--key-file", self.folder / "archive.key")
 
@@ -113,17 +115,17 @@ class _Release:
         return sum(int(line.split()[0]) for line in report.splitlines() if " intact line" in line)
 
 
-def _archive_and_audit_flags(folder: Path) -> list[object]:
+def _archive_and_audit_flags(folder: Path) -> list[Word]:
     return ["--archive-to", f"file://{folder}/archive", "--archive-key-file", folder / "archive.key", "--audit-log", folder / "audit.log"]
 
 
-def _fill(server: Server) -> None:
+def _fill(programs: Programs) -> None:
     """Writes some of everything that is stored, and enough entries for raft snapshots."""
     for i in range(120):
-        server.ctl("put", f"/app/{i % 40}", f"value {i} 鍵")
-    server.ctl("put", "/large", stdin="0123456789" * 20_000)
-    server.ctl("del", "--prefix", "/app/1")
-    lease = server.ctl("lease", "grant", 900_000).split()[1]
+        programs.ctl("put", f"/app/{i % 40}", f"value {i} 鍵")
+    programs.ctl("put", "/large", stdin="0123456789" * 20_000)
+    programs.ctl("del", "--prefix", "/app/1")
+    lease = programs.ctl("lease", "grant", 900_000).split()[1]
     for line in (
         f"put /leased x --lease {lease}",
         f"compaction {COMPACTED_REVISION} --physical",
@@ -138,30 +140,30 @@ def _fill(server: Server) -> None:
         "user grant-role reader readers",
         "auth enable",
     ):
-        server.ctl(*line.split())
+        programs.ctl(*line.split())
 
 
-def _contents(server: Server) -> dict[str, Any]:
+def _contents(programs: Programs) -> dict[str, Any]:
     def keys(*flags: str) -> Any:
-        return json.loads(server.ctl(ROOT, "get", "", "--from-key", "-w", "json", *flags)).get("kvs")
+        return json.loads(programs.ctl(ROOT, "get", "", "--from-key", "-w", "json", *flags)).get("kvs")
 
     return {
         "keys": keys(),
         "history": keys(f"--rev={OLD_REVISION}"),
-        "leases": server.ctl(ROOT, "lease", "list"),
-        "user": server.ctl(ROOT, "user", "get", "reader"),
-        "role": server.ctl(ROOT, "role", "get", "readers"),
-        "login": server.ctl("--user=reader:other", "get", "/app/3"),
+        "leases": programs.ctl(ROOT, "lease", "list"),
+        "user": programs.ctl(ROOT, "user", "get", "reader"),
+        "role": programs.ctl(ROOT, "role", "get", "readers"),
+        "login": programs.ctl("--user=reader:other", "get", "/app/3"),
     }
 
 
-def _limits(server: Server) -> Any:
-    return json.loads(server.ctl(ROOT, "limit", "list", "-w", "json"))
+def _limits(programs: Programs) -> Any:
+    return json.loads(programs.ctl(ROOT, "limit", "list", "-w", "json"))
 
 
-def _surface(server: Server) -> set[str]:
-    return server.programs.command_lines | server.metrics()
+def _surface(programs: Programs, server: Server) -> set[str]:
+    return programs.command_lines | metrics(server)
 
 
-def _wait_for_archive(server: Server) -> None:
-    server.ctl(ROOT, "archive", "status", "--wait", "1m")
+def _wait_for_archive(programs: Programs) -> None:
+    programs.ctl(ROOT, "archive", "status", "--wait", "1m")

@@ -48,7 +48,7 @@ def each_kind_of_check_passes_and_fails(w: World) -> None:
     register(w, "ending", ending.address, "http:/health", "--deregister-after=3s")
     w.await_status("ending", "passing")
     ending.status, ending.text = 503, "<b>\x1b[2Jfull"
-    eventually("the failure", lambda: w.members[0].logged("Service Unavailable: <b>.u001b.2Jfull"))
+    eventually("the failure", lambda: w.servers[0].logged("Service Unavailable: <b>.u001b.2Jfull"))
     w.await_status("ending", None)
 
 
@@ -112,7 +112,7 @@ def a_member_that_reaches_no_service_takes_none_out(w: World) -> None:
     eventually("the last outputs", lambda: all("another cause" in text or refusal in text for text in last_outputs()))
     contains(w.ctl("service", "get", "web"), " critical: HTTP 500 Internal Server Error: another cause\nChange: ")
     same(w.revision(), revision + len(ids))
-    calls, failures = metrics(w.members[0], "service_checks_total", "service_checks_failed_total")
+    calls, failures = metrics(w.servers[0], "service_checks_total", "service_checks_failed_total")
     same(0 < failures < calls, True)
     gauges = ["service_instances", "service_critical_instances", "services_down"]
-    eventually("the gauges", lambda: metrics(w.members[0], *gauges) == [len(ids), len(ids), 1])
+    eventually("the gauges", lambda: metrics(w.servers[0], *gauges) == [len(ids), len(ids), 1])

@@ -7,8 +7,8 @@ import signal
 import subprocess
 import urllib.error
 
-from harness import CACHE, Failed, eventually
-from world import World, contains, dig, fetch, metrics, same, scenario
+from harness import CACHE, Failed, eventually, fetch
+from world import World, contains, dig, metrics, same, scenario
 
 
 def status_of(url: str, body: object = None, user: str = "") -> int:
@@ -23,7 +23,7 @@ def status_of(url: str, body: object = None, user: str = "") -> int:
 def instances_come_and_go(w: World) -> None:
     w.start()
     same(w.ctl("service", "register", "web", "127.0.0.1:80", "--tag=v2", "--meta=a=b,c"), "web 127-0-0-1-80 passing 127.0.0.1:80\n")
-    watch = w.spawn(*w.etcdctl("service", "watch", "web"), is_piped=True)
+    watch = w.spawn(*w.command("service", "watch", "web"), is_piped=True)
     assert watch.stdout
     same(watch.stdout.readline(), "web 127-0-0-1-80 passing 127.0.0.1:80\n")
     revision = w.revision()
@@ -32,13 +32,13 @@ def instances_come_and_go(w: World) -> None:
     same(w.listed()["127-0-0-1-80"]["meta"], {"a": "b,c"})
     for form, part in [("simple", "127.0.0.1:80  passing  v2"), ("table", " passing "), ("fields", '"Tag" : "v2"')]:
         contains(w.ctl("service", "list", f"-w{form}"), part)
-    contains(subprocess.check_output(w.etcdctl("service", "list", "-wprotobuf")).decode("latin1"), "\x12\x0c127-0-0-1-80")
+    contains(subprocess.check_output(w.command("service", "list", "-wprotobuf")).decode("latin1"), "\x12\x0c127-0-0-1-80")
     w.ctl("service", "maintenance", "web", "127.0.0.1:80", "--reason=new \x1b[2J")
     contains(w.ctl("service", "get", "web"), "Reason:   new \\x1b[2J\n")
     w.ctl("service", "maintenance", "web", "127-0-0-1-80", "--end")
     w.ctl("service", "deregister", "web", "127.0.0.1:80")
     same([watch.stdout.readline().split()[2] for _ in range(3)], ["maintenance", "passing", "removed"])
-    call = f"{w.members[0].client}/v3/quorate/service"
+    call = f"{w.servers[0].client}/v3/quorate/service"
     fetch(f"{call}/register", {"instance": {"service": "db", "id": "a", "address": "::1", "port": 5432}})
     same(json.loads(fetch(f"{call}/list", {"service": "db"}))["instances"][0]["status"], "passing")
     eventually("the address", lambda: dig(w.dns_port(), "+short", "db.service.quorate", "AAAA") == "::1\n")
@@ -82,15 +82,15 @@ def bad_input_is_refused_and_bad_keys_hide_only_themselves(w: World) -> None:
     w.ctl("put", "/quorate/services/web/bad", "{")
     same(len(w.listed()), 100)
     contains(w.ctl("service", "list"), 'The key "/quorate/services/web/bad" is ignored: the value is not an instance')
-    same(len(json.loads(fetch(f"{w.members[0].client}/v3/quorate/service/http_sd"))), 100)
-    w.members[0].await_line("ignored an invalid key of the service registry")
+    same(len(json.loads(fetch(f"{w.servers[0].client}/v3/quorate/service/http_sd"))), 100)
+    w.servers[0].await_line("ignored an invalid key of the service registry")
     contains(dig(w.dns_port(), "+noedns", "+ignore", "web.service.quorate"), " aa tc ")
     same(len(dig(w.dns_port(), "+short", "web.service.quorate", "SRV").splitlines()), 100)
     w.ctl("service", "deregister", "web", "127.0.1.0:80")
     eventually("a deletion arrives", lambda: len(dig(w.dns_port(), "+short", "web.service.quorate").splitlines()) == 99)
     contains(dig(w.dns_port(), "+edns=1", "+noednsnegotiation", "web.service.quorate"), "BADVERS")
     contains(dig(w.dns_port(), "+header-only", "web.service.quorate"), "FORMERR")
-    requests, truncated, refused = metrics(w.members[0], "dns_requests_total", "dns_truncated_total", "dns_refused_total")
+    requests, truncated, refused = metrics(w.servers[0], "dns_requests_total", "dns_truncated_total", "dns_refused_total")
     same((truncated > 0, refused, requests > truncated + refused), (True, 2, True))
     same(dig(w.dns_port(), "+short", "+subnet=0", "+ednsopt=8:00000000", "quorate", "NS", "ns.dns.quorate"), "ns.dns.quorate.\n127.0.0.1\n")
 
@@ -99,18 +99,18 @@ def bad_input_is_refused_and_bad_keys_hide_only_themselves(w: World) -> None:
 def endpoints_without_a_registry_are_passed_over(w: World) -> None:
     w.start()
     # Like etcd, it speaks gRPC and does not know the calls.
-    other = f"127.0.0.1:{w.port(33)}"
+    other = f"127.0.0.1:{w.other_port(3)}"
     w.spawn(CACHE / "bin/grpc-backend", "serve", other)
     command = [str(w.ours / "etcdctl"), "--command-timeout=30s", "service", "register", "web", "127.0.0.1:80"]
     contains(subprocess.run([*command, f"--endpoints={other}"], capture_output=True, text=True, check=False).stderr, "no endpoint that answered")
-    for endpoints in [f"{other},{w.members[0].client}", f"{w.members[0].client},{other}"] * 2:
+    for endpoints in [f"{other},{w.servers[0].client}", f"{w.servers[0].client},{other}"] * 2:
         contains(subprocess.run([*command, f"--endpoints={endpoints}"], capture_output=True, text=True, check=True).stdout, "passing")
 
 
 @scenario
 def a_command_is_registered_while_it_runs(w: World) -> None:
     w.start()
-    run = w.etcdctl("service", "run", "job", "127.0.0.1:1", "--id=a", "--ttl=2s", "--")
+    run = w.command("service", "run", "job", "127.0.0.1:1", "--id=a", "--ttl=2s", "--")
     same(subprocess.run([*run, "sh", "-c", "exit 7"], check=False).returncode, 7)
     w.refused("not found in $PATH", *run[3:], "no-such-program")
     same(w.listed(), {})
@@ -131,9 +131,9 @@ def a_command_is_registered_while_it_runs(w: World) -> None:
     eventually("it is registered again", lambda: w.listed().get("a", {}).get("lease", lease) != lease)
     same(w.listed()["a"]["status"], "maintenance")
     # As after a restore from an old snapshot: the key is gone, and no watch tells of it.
-    w.kill(w.members[0])
+    w.kill(0)
     shutil.rmtree(w.folder / "m0")
-    w.members[0].start()
+    w.servers[0].start()
     w.await_status("a", "maintenance")
     process.terminate()
     same((process.wait(), w.listed()), (143, {}))
@@ -157,7 +157,7 @@ def roles_restrict_services(w: World) -> None:
     for words in ["register db 127.0.0.1:2", "list db", "deregister db hidden", "maintenance db hidden", "heartbeat db hidden"]:
         w.refused("permission denied", ann, "service", *words.split())
     w.refused("name the one to watch", ann, "service", "watch")
-    url = f"{w.members[0].client}/v3/quorate/service/http_sd"
+    url = f"{w.servers[0].client}/v3/quorate/service/http_sd"
     asked = [("", ""), ("", "ann:wrong"), ("?service=db", "ann:a"), ("?servce=web", "ann:a"), ("?service=web", "ann:a")]
     same([status_of(url + query, user=user) for query, user in asked], [401, 401, 403, 400, 200])
     same(status_of(f"{url}?service=web&service=zoo", user="ann:a"), 403)
@@ -165,7 +165,7 @@ def roles_restrict_services(w: World) -> None:
         raise Failed("http_sd shows a service to a user without the permission")
     contains(dig(w.dns_port(), "db.service.quorate"), "NXDOMAIN")
     w.ctl(root, "put", "grpc/web/own", "of another program")
-    w.members[0].await_line("an instance is not exported, since somebody else has written its key")
+    w.servers[0].await_line("an instance is not exported, since somebody else has written its key")
     w.ctl(root, "del", "grpc/web/own")
     w.ctl(ann, "service", "deregister", "web", "own")
     eventually("no key is left", lambda: not w.ctl(root, "get", "--prefix", "grpc/") + w.ctl(ann, "get", "--prefix", "/quorate/services/web/"))

@@ -60,7 +60,7 @@ def is_listed_difference(question: str, ours: Answer, theirs: Answer) -> bool:
 @scenario
 def skydns_records_get_the_answers_of_coredns(w: World) -> None:
     w.start("--dns-skydns-zones=test")
-    port, _ = coredns(w, w.members[0], "test", CACHE / "bin/coredns") if w.is_full else coredns(w, w.members[0], "test")
+    port, _ = coredns(w, w.servers[0], "test", CACHE / "bin/coredns") if w.is_full else coredns(w, w.servers[0], "test")
     types, questions = TYPES + ["TXT"] * w.is_full, []
     records: dict[str, object] = {}
 
@@ -79,7 +79,7 @@ def skydns_records_get_the_answers_of_coredns(w: World) -> None:
         put(f"{path}.test", {"host": f"127.0.4.{ord(path[0])}", "group": group})
     put("one.ns.dns.test", {"host": "127.0.5.1"})
     put("apex.dns.test", {"host": "127.0.5.2"})
-    put_all(w.members[0], records)
+    put_all(w.servers[0], records)
     questions += ["g.test A", "x.g.test A", "test NS", "test A"]
     for server in [port, w.dns_port()]:
         eventually("the last record is served", lambda: dig(server, "+short", "apex.dns.test") == "127.0.5.2\n")

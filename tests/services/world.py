@@ -1,22 +1,19 @@
 """Members, mock services and other programs of one scenario. All listen on loopback."""
 
-import base64
 import json
 import ssl
 import subprocess
 import threading
-import urllib.request
-from collections.abc import Callable, Mapping
-from contextlib import ExitStack, suppress
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
-from harness import Failed, Server, Word, eventually
+from harness import Cluster, Failed, Server, Word, encoded, eventually, fetch, output
 
 FAST = ["--check-interval=1s", "--check-failures=2"]
 TXN_OPS_MAX = 128
-OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 def same(got: object, wanted: object) -> None:
@@ -29,12 +26,6 @@ def contains(text: str, part: str) -> None:
         raise Failed(f"{part!r} is not in {text!r}")
 
 
-def fetch(url: str, body: object = None, headers: Mapping[str, str] | None = None, method: str | None = None) -> str:
-    request = urllib.request.Request(url, None if body is None else json.dumps(body).encode(), dict(headers or {}), method=method)
-    with OPENER.open(request, timeout=30) as response:
-        return str(response.read().decode())
-
-
 def metrics(member: Server, *names: str) -> list[float]:
     page = fetch(f"{member.client}/metrics")
     return [float(page.partition(f"\nquorate_{name} ")[2].split()[0]) for name in names]
@@ -42,13 +33,9 @@ def metrics(member: Server, *names: str) -> list[float]:
 
 def put_all(member: Server, values: Mapping[str, object]) -> None:
     """Writes the values as JSON."""
-
-    def encoded(text: str) -> str:
-        return base64.b64encode(text.encode()).decode()
-
     puts = [{"request_put": {"key": encoded(key), "value": encoded(json.dumps(value))}} for key, value in values.items()]
     for first in range(0, len(puts), TXN_OPS_MAX):
-        fetch(f"{member.client}/v3/kv/txn", {"success": puts[first : first + TXN_OPS_MAX]})
+        member.call("kv/txn", {"success": puts[first : first + TXN_OPS_MAX]})
 
 
 def dig(port: int, *words: str) -> str:
@@ -108,31 +95,25 @@ class Handler(BaseHTTPRequestHandler):
         pass
 
 
-class World(ExitStack):
-    def __init__(self, ours: Path, folder: Path, number: int, is_full: bool) -> None:
-        super().__init__()
-        self.ours, self.folder, self.first_port, self.is_full = ours, folder, 20000 + 100 * number, is_full
-        self.members: list[Server] = []
+class World(Cluster):
+    """The members are m0, m1 and m2."""
 
-    def port(self, offset: int) -> int:
-        return self.first_port + offset
+    command_timeout = "30s"
 
     def dns_port(self, member: int = 0) -> int:
-        return self.port(20 + member)
+        return self.port(member, 2)
+
+    def other_port(self, number: int) -> int:
+        """For a program that is not a member."""
+        return self.port(9, number)
 
     def start(self, *flags: str, size: int = 1, own_flags: Mapping[int, str] | None = None) -> None:
-        cluster = ",".join(f"m{n}=http://127.0.0.1:{self.port(10 + n)}" for n in range(size))
-        for n in range(size):
-            words = [f"--listen-dns-urls=dns://127.0.0.1:{self.dns_port(n)}", "--dns-services=*", "--bcrypt-cost=4", *flags]
-            words += [own_flags[n]] if own_flags and n in own_flags else []
-            self.members.append(Server(self.ours / "etcd", f"m{n}", self.folder, self.port(n), self.port(10 + n), *words, cluster=cluster))
-            self.callback(self.kill, self.members[-1])
-        for member in self.members:
-            member.ready()
-
-    def kill(self, member: Server) -> None:
-        member.process.kill()
-        member.process.wait()
+        for member in range(size):
+            words = [f"--listen-dns-urls=dns://127.0.0.1:{self.dns_port(member)}", "--dns-services=*", *flags]
+            words += [own_flags[member]] if own_flags and member in own_flags else []
+            self.add(member, self.ours / "etcd", *words, among=range(size))
+        for server in self.servers.values():
+            server.ready()
 
     def mock(self, host: str = "127.0.0.1", certificate: Path | None = None) -> Mock:
         mock = Mock(host, certificate)
@@ -148,18 +129,14 @@ class World(ExitStack):
         self.callback(process.kill)
         return process
 
-    def etcdctl(self, *words: str) -> list[str]:
-        endpoints = ",".join(member.client for member in self.members if member.process.poll() is None)
-        return [str(self.ours / "etcdctl"), f"--endpoints={endpoints}", "--command-timeout=30s", *words]
-
-    def ctl(self, *words: str, text: str = "") -> str:
-        done = subprocess.run(self.etcdctl(*words), input=text, capture_output=True, text=True, check=False)
-        if done.returncode:
-            raise Failed(f"etcdctl {' '.join(words)}: {done.stderr[-500:]}")
+    def ctl(self, *words: str, at: Iterable[int] = (), status: int = 0, text: str = "") -> str:
+        """Returns the standard output, followed by the warnings."""
+        done = self.attempt(*self.command(*words, at=at), text=text)
+        output(done, status)
         return done.stdout + done.stderr
 
     def refused(self, cause: str, *words: str, text: str = "") -> None:
-        done = subprocess.run(self.etcdctl(*words), input=text, capture_output=True, text=True, check=False)
+        done = self.attempt(*self.command(*words), text=text)
         contains(done.stderr if done.returncode else f"{words} has succeeded", cause)
 
     def listed(self, *words: str) -> dict[str, Any]:

@@ -107,7 +107,7 @@ fn source() -> Vec<Suite> {
              types() { mypy --disallow-untyped-defs --scripts-are-modules \"$@\"; }
              types --ignore-missing-imports recipes/python
              types tests/harness.py tests/archive/{*.py,run,cost}
-             types tests/released/{*.py,run}
+             MYPYPATH=tests types tests/released/{*.py,run}
              MYPYPATH=tests types tests/clumsy/{*.py,run}
              MYPYPATH=tests types tests/sharing/{*.py,run}
              MYPYPATH=tests types tests/million-keys/run

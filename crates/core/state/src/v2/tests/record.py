@@ -6,7 +6,11 @@
 Each script runs on a fresh member of its own (loopback, ports 21579 and 21580) with the v2 API switched on, and is
 rewritten with what it answered. See scripts.rs for the commands.
 """
-import http.client, json, os, re, shutil, subprocess, sys, tempfile, threading, time, urllib.parse
+import http.client, json, os, re, shutil, sys, tempfile, threading, time, urllib.parse
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[6] / "tests"))
+from harness import Server, retry
 
 CLIENT, PEER = 21579, 21580
 HOST = "127.0.0.1"
@@ -35,28 +39,12 @@ class Watch(threading.Thread):
             pass
 
 
-class Member:
-    def __init__(self, etcd):
-        self.dir = tempfile.mkdtemp(prefix="v2record")
-        url = lambda port: f"http://{HOST}:{port}"
-        self.process = subprocess.Popen(
-            [etcd, "--name", "m", "--data-dir", self.dir + "/d", "--enable-v2", "--log-level", "error",
-             "--listen-client-urls", url(CLIENT), "--advertise-client-urls", url(CLIENT),
-             "--listen-peer-urls", url(PEER), "--initial-advertise-peer-urls", url(PEER),
-             "--initial-cluster", "m=" + url(PEER)], stderr=subprocess.DEVNULL)
-        self.watches = {}
-        while True:
-            time.sleep(0.1)
-            try:
-                if self.call("GET", "/v2/keys/", {})[1] == "3":
-                    break
-            except OSError:
-                pass
+class Session:
+    """Runs the commands of one script."""
 
-    def stop(self):
-        self.process.terminate()
-        self.process.wait()
-        shutil.rmtree(self.dir)
+    def __init__(self):
+        self.watches = {}
+        retry("the member has published itself", lambda: self.call("GET", "/v2/keys/", {})[1] == "3")
 
     def call(self, method, path, params):
         connection = http.client.HTTPConnection(HOST, CLIENT)
@@ -105,9 +93,11 @@ class Member:
 
 
 def record(etcd, path):
-    member = Member(etcd)
+    directory = tempfile.mkdtemp(prefix="v2record")
+    server = Server(os.path.abspath(shutil.which(etcd)), "m", directory, CLIENT, PEER, "--enable-v2")
     out, lines, at = [], open(path).read().split("\n"), 0
     try:
+        session = Session()
         while at < len(lines):
             line = lines[at]
             if not line.strip() or line.startswith("#"):
@@ -119,10 +109,11 @@ def record(etcd, path):
             while at < len(lines) and lines[at].strip():
                 at += 1
             out += [line, "----"]
-            result = member.execute(line)
+            result = session.execute(line)
             out += result.split("\n") if result else []
     finally:
-        member.stop()
+        server.stop()
+        shutil.rmtree(directory)
     open(path, "w").write("\n".join(out))
 
 
