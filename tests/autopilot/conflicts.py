@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import signal
 import socket
 import subprocess
 from functools import partial
@@ -230,6 +231,19 @@ def can_stop_says_whether_it_knows_the_links_of_etcd(c: Cluster) -> None:
     c.await_members("m1 m2 m3")
     await_page(c, 1, "can-stop", "a majority is 2; their connections with each other were not checked")
     expect(c.ctl("member", "can-stop", "m1", "--wait=1m", at=[1]), "m1 can stop: 2 other voters are ready, and a majority is 2\n")
+
+
+@scenario
+def readiness_shows_a_link_that_has_just_gone_silent(c: Cluster) -> None:
+    """Streams would notice that only after seconds. A frozen process keeps its connections open, as a firewall does."""
+    c.found()
+    ids = c.members()
+    frozen = next(member for member in (1, 2, 3) if f"m{member}" != c.leader())
+    c.ctl("member", "ready", "--wait=1m")
+    c.servers[frozen].process.send_signal(signal.SIGSTOP)
+    rows = json.loads(fetch(f"{c.urls(frozen % 3 + 1)}/v3/quorate/readiness", {})[1])["members"]
+    seeing = [row["member"]["name"] for row in rows if str(ids[f"m{frozen}"]) in row.get("disconnected", [])]
+    expect(sorted(seeing), [f"m{member}" for member in (1, 2, 3) if member != frozen])
 
 
 @scenario

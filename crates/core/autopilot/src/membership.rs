@@ -47,10 +47,19 @@ impl Membership<'_> {
         seconds(self.options.dead_after.saturating_sub(member.silent_for))
     }
 
+    /// Two voters without a connection can't elect a leader together, so they should not both stay.
+    fn lacks_link(&self, voter: &Seen) -> bool {
+        let is_cut = |other: &Seen| voter.disconnected.contains(&other.id) || other.disconnected.contains(&voter.id);
+        self.voters().any(|other| other.healthy_for.is_some() && is_cut(other))
+    }
+
     fn remove_voter(&self, size: usize, notes: &mut Vec<String>) -> Option<Decision> {
         let followers = self.voters().filter(|voter| !voter.is_leader);
-        let voter = followers.max_by_key(|voter| (voter.silent_for, voter.healthy_for.is_none(), rank(&voter.name)))?;
-        let (name, why) = (&voter.name, format!("there are {} voters, and the size is {size}", self.voters().count()));
+        let voter = followers.max_by_key(|voter| {
+            (voter.silent_for, voter.healthy_for.is_none(), self.lacks_link(voter), rank(&voter.name))
+        })?;
+        let name = &voter.name;
+        let why = format!("there are {} voters, and the size is {size}", self.voters().count());
         if !self.may_shrink && voter.silent_for.is_zero() {
             let voters = self.voters().count();
             notes.push(format!(

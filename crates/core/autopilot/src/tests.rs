@@ -154,6 +154,14 @@ fn surplus_voters_go_by_health_and_then_by_number() {
 }
 
 #[test]
+fn of_two_voters_without_a_link_one_goes_first() {
+    let mut cluster = Cluster::new(5, 0);
+    cluster.report(2).links = Some(MemberLinks { connected: vec![1, 4, 5] });
+    cluster.stored.resize(3, (1..=5).collect());
+    assert_eq!(cluster.run(100), [(30, Remove(3)), (31, Remove(5))]);
+}
+
+#[test]
 fn a_living_voter_goes_only_if_an_operator_has_asked_these_very_voters_to_shrink() {
     for shrinks_from in [vec![], vec![11, 12, 13, 14], vec![1, 2, 3]] {
         let mut cluster = Cluster { behind: vec![2], ..Cluster::new(4, 0) };

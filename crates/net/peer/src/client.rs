@@ -156,11 +156,11 @@ impl PeerClient {
     pub async fn report(
         &self,
         url: &str,
-        wants_rounds: bool,
+        request: crate::ReportRequest,
         timeout: Duration,
     ) -> Result<Option<MemberReport>, RequestError> {
-        let path = if wants_rounds { "/quorate/report?rounds" } else { "/quorate/report" };
-        let response = self.get(url, path, Bytes::new(), HeaderMap::new(), timeout).await?;
+        let path = format!("/quorate/report{}", request.query());
+        let response = self.get(url, &path, Bytes::new(), HeaderMap::new(), timeout).await?;
         if response.status() == StatusCode::NOT_FOUND {
             return Ok(None);
         }

@@ -83,13 +83,40 @@ pub trait Host: Send + Sync + 'static {
     /// The encoded `MemberFacts`. `None` while the member starts or stops.
     fn facts(&self) -> BoxFuture<Option<Bytes>>;
 
-    /// The encoded `MemberReport`, likewise. With `wants_rounds`, the asking member needs this one to run the autopilot's
-    /// rounds too.
-    fn report(&self, wants_rounds: bool) -> BoxFuture<Option<Bytes>>;
+    /// The encoded `MemberReport`, likewise.
+    fn report(&self, request: ReportRequest) -> BoxFuture<Option<Bytes>>;
 
     /// Responds to a member that divides the health checks of services with this one. `None` if this one runs none.
     fn service_checks(&self, _request: Bytes) -> Option<BoxFuture<Option<Bytes>>> {
         None
+    }
+}
+
+/// What a member wants besides the report of another one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReportRequest {
+    Plain,
+    /// The other member is to run the autopilot's rounds too.
+    Rounds,
+    /// The other member is to try its links now. A stream shows a silent link only after seconds.
+    ProbedLinks,
+}
+
+impl ReportRequest {
+    pub(crate) fn query(self) -> &'static str {
+        match self {
+            ReportRequest::Plain => "",
+            ReportRequest::Rounds => "?rounds",
+            ReportRequest::ProbedLinks => "?links",
+        }
+    }
+
+    pub(crate) fn of_query(query: Option<&str>) -> ReportRequest {
+        match query {
+            Some("rounds") => ReportRequest::Rounds,
+            Some("links") => ReportRequest::ProbedLinks,
+            _ => ReportRequest::Plain,
+        }
     }
 }
 

@@ -42,8 +42,8 @@ mod wire;
 pub use client::{CallError, MemberList, PeerClient, PeerVersions, RequestError};
 pub use config::{Config, Dialing, Identity, Limits};
 pub use host::{
-    BoxFuture, HashKv, HashKvError, Host, LeaseError, PromoteError, SnapshotGuard, SnapshotSink, SnapshotSource,
-    Versions,
+    BoxFuture, HashKv, HashKvError, Host, LeaseError, PromoteError, ReportRequest, SnapshotGuard, SnapshotSink,
+    SnapshotSource, Versions,
 };
 pub use observer::{Observer, Sender};
 pub use transport::{PeerStatus, Transport, TransportTask, VersionsCallback};

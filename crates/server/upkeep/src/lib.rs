@@ -15,7 +15,7 @@ use member::context::MemberContext;
 use member::handle::MemberHandle;
 use node::joining::strangers::Strangers;
 use node::{Event, SettingsReader};
-use peer::PeerClient;
+use peer::{PeerClient, ReportRequest};
 use proto::etcdserverpb::{AlarmType, Member, TxnRequest};
 use proto::quoratepb::{AutopilotStatusResponse, ConflictFacts, MemberReadiness, MemberReport};
 use runtime::latest::Latest;
@@ -32,6 +32,22 @@ use tokio::time::MissedTickBehavior;
 
 /// So many rounds follow the last request of a member that wants them.
 const ROUNDS_ON_REQUEST: u32 = 10;
+
+/// The URL that has answered, unless it is this member, and the report. A member of etcd has none.
+type Reported<'a> = (Option<&'a str>, Option<MemberReport>);
+
+/// Why there is no report of a member.
+#[derive(Debug, thiserror::Error)]
+pub enum Unanswered {
+    #[error("it has stopped")]
+    Stopped,
+    #[error("it has no peer URL")]
+    NoUrl,
+    #[error("{url} leads to the member {id:x}")]
+    OtherMember { url: String, id: u64 },
+    #[error(transparent)]
+    Request(#[from] peer::RequestError),
+}
 
 /// Whether the member with this data directory has seen settings of its cluster, such as a size.
 pub fn has_settings(data_dir: &Path) -> bool {
@@ -122,17 +138,23 @@ impl Upkeep {
     }
 
     /// What this member tells the others. `None` once its node has stopped.
-    pub async fn own_report(&self, wants_rounds: bool) -> Option<MemberReport> {
-        if wants_rounds {
+    pub async fn own_report(&self, request: ReportRequest) -> Option<MemberReport> {
+        if request == ReportRequest::Rounds {
             self.rounds_requested.store(ROUNDS_ON_REQUEST, Relaxed);
         }
         let (sender, report) = oneshot::channel();
         self.member.inspect_node(move |node| drop(sender.send(node.report())));
-        let (mut report, view) = (report.await.ok()?, self.member.published.reader.view());
-        let (syncs, bytes) = (&self.member.metrics.wal_fsync, view.kv().expected_size());
-        (report.syncs, report.syncs_us) = (syncs.counts().iter().sum(), (syncs.sum() * 1e6) as u64);
+        let mut report = report.await.ok()?;
+        if let Some(links) = report.links.as_mut().filter(|_| request == ReportRequest::ProbedLinks) {
+            links.connected = self.answering(&links.connected).await;
+        }
+        let view = self.member.published.reader.view();
+        let syncs = &self.member.metrics.wal_fsync;
+        report.syncs = syncs.counts().iter().sum();
+        report.syncs_us = (syncs.sum() * 1e6) as u64;
         report.stopping |= self.is_stopping.load(Relaxed);
         report.applied_index = view.applied_entry().index;
+        let bytes = view.kv().expected_size();
         report.has_room = self.member.settings.quota.fits(bytes, bytes / 4);
         if self.member.published.status.get().leader == report.id {
             // An operator who has just changed a setting must see it, also before the next round.
@@ -144,8 +166,9 @@ impl Upkeep {
             let status = report
                 .status
                 .get_or_insert(AutopilotStatusResponse { notes: Vec::from_iter(first), ..Default::default() });
-            (status.enabled, status.paused, status.size) =
-                (self.options.is_enabled, is_paused, size.unwrap_or(0) as i64);
+            status.enabled = self.options.is_enabled;
+            status.paused = is_paused;
+            status.size = size.unwrap_or(0) as i64;
             status.notes.extend(self.conflict_note());
             status.max_learners = report.max_learners;
             status.rewrites_settings = self.settings_repair().is_some();
@@ -230,20 +253,30 @@ impl Upkeep {
         self.member.settings.limits.election_timeout.clamp(Duration::from_secs(1), Duration::from_secs(2))
     }
 
-    /// With the URL that has answered, unless it is this member. A member of etcd has no report.
-    async fn report_of<'a>(&self, member: &'a Member) -> Result<(Option<&'a str>, Option<MemberReport>), String> {
+    async fn report_of<'a>(&self, member: &'a Member) -> Result<Reported<'a>, Unanswered> {
+        let request = if self.options.wants_rounds() { ReportRequest::Rounds } else { ReportRequest::Plain };
+        self.ask(member, request, self.timeout()).await
+    }
+
+    async fn ask<'a>(
+        &self,
+        member: &'a Member,
+        request: ReportRequest,
+        timeout: Duration,
+    ) -> Result<Reported<'a>, Unanswered> {
         if member.id == self.member.identity.member_id {
-            return Ok((None, Some(self.own_report(false).await.ok_or("it has stopped")?)));
+            return Ok((None, Some(self.own_report(request).await.ok_or(Unanswered::Stopped)?)));
         }
         let attempt = |url: &'a String| async move {
-            match self.peers.report(url, self.options.wants_rounds(), self.timeout()).await {
-                Ok(Some(report)) if report.id != member.id => Err(format!("{url} leads to the member {:x}", report.id)),
-                Ok(report) => Ok((Some(url.as_str()), report)),
-                Err(error) => Err(error.to_string()),
+            match self.peers.report(url, request, timeout).await? {
+                Some(report) if report.id != member.id => {
+                    Err(Unanswered::OtherMember { url: url.clone(), id: report.id })
+                }
+                report => Ok((Some(url.as_str()), report)),
             }
         };
         if member.peer_urls.is_empty() {
-            return Err("it has no peer URL".to_owned());
+            return Err(Unanswered::NoUrl);
         }
         select_ok(member.peer_urls.iter().map(|url| Box::pin(attempt(url)))).await.map(|(found, _others)| found)
     }

@@ -1,14 +1,33 @@
 //! Which members count for a majority now. A linearizable read proves that one follows the leader and has caught up.
 
-use crate::Upkeep;
+use crate::{Unanswered, Upkeep};
 use futures_util::future::join_all;
 use member::handle::MemberHandle;
+use peer::ReportRequest;
 use proto::etcdserverpb::Member;
 use proto::quoratepb::{MemberReadiness, MemberReport};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-const NO_READ: &str = "it has no leader, or is behind";
+/// Short, so that a check of readiness ends within the default timeout of `etcdctl` although a member is silent.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Why a member does not count for a majority.
+#[derive(Debug, thiserror::Error)]
+enum Unready {
+    #[error(transparent)]
+    Unanswered(#[from] Unanswered),
+    #[error("it is stopping")]
+    Stopping,
+    #[error("its disk hangs")]
+    DiskHangs,
+    #[error("its list of members differs from the majority's")]
+    Outvoted,
+    #[error("{url} leads to another cluster")]
+    OtherCluster { url: String },
+    #[error("it has no leader, or is behind")]
+    NoRead,
+}
 
 impl Upkeep {
     /// All evidence is younger than this call. `None` while the member starts or stops.
@@ -22,7 +41,8 @@ impl Upkeep {
     async fn check_all(&self, handle: &MemberHandle) -> Vec<MemberReadiness> {
         let began = Instant::now();
         let rows = self.check_once(handle).await;
-        let was_interrupted = began.elapsed() < self.timeout() && rows.iter().any(|row| row.error == NO_READ);
+        let was_interrupted =
+            began.elapsed() < self.timeout() && rows.iter().any(|row| row.error == Unready::NoRead.to_string());
         if was_interrupted { self.check_once(handle).await } else { rows }
     }
 
@@ -34,36 +54,42 @@ impl Upkeep {
     }
 
     async fn row(&self, member: &Member, members: &[Member], has_read: bool) -> MemberReadiness {
-        let answer = self.report_of(member).await;
+        let answer = self.ask(member, ReportRequest::ProbedLinks, self.timeout() + PROBE_TIMEOUT).await;
         let report = answer.as_ref().ok().and_then(|(_, report)| report.as_ref());
         let disconnected = report.map(|report| autopilot::disconnected(report, members)).unwrap_or_default();
         let tells_links = report.is_some_and(|report| report.links.is_some());
         let checked = match answer {
             Ok((url, report)) => self.check(url, report, has_read).await,
-            Err(why) => Err(why),
+            Err(why) => Err(why.into()),
         };
-        MemberReadiness {
-            member: Some(member.clone()),
-            error: checked.err().unwrap_or_default(),
-            disconnected,
-            tells_links,
-        }
+        let error = checked.err().map(|why| why.to_string()).unwrap_or_default();
+        MemberReadiness { member: Some(member.clone()), error, disconnected, tells_links }
+    }
+
+    /// Those of these members that answer this one now.
+    pub(crate) async fn answering(&self, ids: &[u64]) -> Vec<u64> {
+        let answers = async |member: Member| {
+            let probes = member.peer_urls.iter().map(|url| self.peers.time(url, PROBE_TIMEOUT));
+            join_all(probes).await.iter().any(Result::is_ok).then_some(member.id)
+        };
+        let members = self.members().into_iter().filter(|member| ids.contains(&member.id));
+        join_all(members.map(&answers)).await.into_iter().flatten().collect()
     }
 
     /// `url` is `None` for this member.
-    async fn check(&self, url: Option<&str>, report: Option<MemberReport>, has_read: bool) -> Result<(), String> {
+    async fn check(&self, url: Option<&str>, report: Option<MemberReport>, has_read: bool) -> Result<(), Unready> {
         match (url, report) {
-            (_, Some(report)) if report.stopping => Err("it is stopping".to_owned()),
-            (_, Some(report)) if report.disk_hangs => Err("its disk hangs".to_owned()),
-            (_, Some(report)) if report.outvoted => Err("its list of members differs from the majority's".to_owned()),
-            (None, _) => has_read.then_some(()).ok_or_else(|| NO_READ.to_owned()),
+            (_, Some(report)) if report.stopping => Err(Unready::Stopping),
+            (_, Some(report)) if report.disk_hangs => Err(Unready::DiskHangs),
+            (_, Some(report)) if report.outvoted => Err(Unready::Outvoted),
+            (None, _) => has_read.then_some(()).ok_or(Unready::NoRead),
             (Some(url), _) => {
-                let list = self.peers.members(url, self.timeout()).await.map_err(|error| error.to_string())?;
+                let list = self.peers.members(url, self.timeout()).await.map_err(Unanswered::from)?;
                 if list.cluster != self.member.identity.cluster_id {
-                    return Err(format!("{url} leads to another cluster"));
+                    return Err(Unready::OtherCluster { url: url.to_owned() });
                 }
                 // The one request between members for which etcd too makes a linearizable read, since 3.5.
-                self.peers.downgrade_enabled(url, self.timeout()).await.map(drop).map_err(|_| NO_READ.to_owned())
+                self.peers.downgrade_enabled(url, self.timeout()).await.map(drop).map_err(|_| Unready::NoRead)
             }
         }
     }

@@ -44,7 +44,7 @@ pub struct Record {
     pub nonce: String,
     /// The newest last.
     pub agreed: Vec<Founding>,
-    /// The folder with the data of this member, which was removed.
+    /// The subdirectory with the data of this member, which was removed.
     pub set_aside: Option<String>,
     /// How many earlier members it has removed.
     pub removals: u32,
@@ -143,7 +143,7 @@ pub struct Survey {
     pub calls: Vec<PeerCall>,
     /// Whether the member has listened for calls during all of that time.
     pub has_listened: bool,
-    /// The ages of the folders with data that it has set aside.
+    /// The ages of the subdirectories with data that it has set aside.
     pub set_aside_ages: Vec<Duration>,
 }
 
@@ -365,7 +365,7 @@ fn replace(earlier: &Member, cluster: &ClusterView, record: &Record, survey: &Su
 }
 
 fn why_not_rejoin(set_aside_ages: &[Duration]) -> Option<String> {
-    let remedy = "find out what removes it, then delete the folders removed-* in its data directory";
+    let remedy = "find out what removes it, then delete the subdirectories removed-* in its data directory";
     let recent = set_aside_ages.iter().filter(|age| **age < REJOIN_WINDOW).count();
     if set_aside_ages.len() >= SET_ASIDES_MAX {
         Some(format!("this member was removed {} times, and has stopped joining again; {remedy}", set_aside_ages.len()))

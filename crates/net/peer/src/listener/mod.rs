@@ -124,7 +124,7 @@ async fn route(context: RequestContext, request: Request<Incoming>) -> Response 
         "/quorate/checks" => handlers::service_checks(&context, request).await,
         "/quorate/facts" => handlers::encoded(context.shared.host.facts().await),
         "/quorate/report" => {
-            handlers::encoded(context.shared.host.report(request.uri().query() == Some("rounds")).await)
+            handlers::encoded(context.shared.host.report(crate::ReportRequest::of_query(request.uri().query())).await)
         }
         _ => handlers::downgrade_enabled(&context).await,
     }

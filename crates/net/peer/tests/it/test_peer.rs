@@ -131,7 +131,7 @@ impl Drop for TestSink {
 pub struct HostHandle(pub Arc<TestHost>);
 
 impl Host for HostHandle {
-    fn report(&self, _: bool) -> BoxFuture<Option<bytes::Bytes>> {
+    fn report(&self, _: peer::ReportRequest) -> BoxFuture<Option<bytes::Bytes>> {
         self.facts()
     }
 

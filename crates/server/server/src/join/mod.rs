@@ -21,7 +21,7 @@ use config::Config;
 use futures_util::future::join_all;
 use node::boot::{BootError, BootedMember};
 use node::joining::Joiner;
-use peer::{Dialing, PeerClient};
+use peer::{Dialing, PeerClient, ReportRequest};
 use proto::etcdserverpb::Member;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -80,7 +80,8 @@ impl Join {
     fn still_answers(&self, own: &Member, dialing: &Dialing) -> Result<bool, ServeError> {
         let reports = runtime::block_on(async {
             let peers = PeerClient::new(dialing.clone());
-            join_all(own.peer_urls.iter().map(|url| peers.report(url, false, self.answer_timeout()))).await
+            join_all(own.peer_urls.iter().map(|url| peers.report(url, ReportRequest::Plain, self.answer_timeout())))
+                .await
         })?;
         Ok(reports.into_iter().flatten().flatten().any(|report| report.id == own.id))
     }

@@ -60,7 +60,7 @@ pub(super) fn write(config: &Config, record: &Record) -> Result<(), ServeError> 
 pub(super) fn check_wal_dir(config: &Config) -> Result<(), ServeError> {
     let Some(dir) = &config.wal_dir else { return Ok(()) };
     let replaced = create_folder(dir).and_then(|()| fs::remove_dir(dir));
-    replaced.map_err(failed("--wal-dir must be a new or empty folder, and no mount point; cannot replace", dir))
+    replaced.map_err(failed("--wal-dir must be a new or empty directory, and no mount point; cannot replace", dir))
 }
 
 /// Must precede the first message of a member. If its log were lost later, the record would let it use its ID again.

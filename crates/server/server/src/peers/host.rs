@@ -222,9 +222,9 @@ impl ::peer::Host for Host {
         })
     }
 
-    fn report(&self, wants_rounds: bool) -> BoxFuture<Option<Bytes>> {
+    fn report(&self, request: ::peer::ReportRequest) -> BoxFuture<Option<Bytes>> {
         let upkeep = self.running.get().map(|running| running.upkeep.clone());
-        Box::pin(async move { Some(upkeep?.own_report(wants_rounds).await?.encode_to_vec().into()) })
+        Box::pin(async move { Some(upkeep?.own_report(request).await?.encode_to_vec().into()) })
     }
 
     fn service_checks(&self, request: Bytes) -> Option<BoxFuture<Option<Bytes>>> {
