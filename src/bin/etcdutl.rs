@@ -11,5 +11,5 @@ fn main() -> ExitCode {
     #[cfg(all(target_feature = "crt-static", target_env = "gnu"))]
     one_piece::begin();
     buildinfo::set_commit(env!("BUILT_FROM_COMMIT"));
-    cli::main(&ctl::ETCDUTL)
+    cli::main(&etcdutl::ETCDUTL)
 }

@@ -1,0 +1,167 @@
+//! `archive status`
+
+use std::time::Duration;
+
+use archive::Time;
+use cli::exit::Exit;
+use cli::{Command, Invocation, PositionalArgs, print};
+use client::{Code, methods};
+use ctl_common::archive::wants_json;
+use proto::etcdserverpb::{MemberListRequest, RangeRequest};
+use proto::quoratepb::{ArchiveStatusRequest, ArchiveStatusResponse};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use crate::context::{self, Context};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const LAG_MS_MAX: i64 = 60_000;
+
+cli::flags! {
+    FLAGS:
+    WAIT: Duration = "wait", "0s", "wait up to this long until the archive has all earlier writes";
+}
+
+pub const COMMAND: Command = Command {
+    name: "status",
+    short: "Shows how far the archive is behind",
+    long: "Shows how far the archive is behind.\n\n\
+           The command finds the member that writes the archive, and asks it. The exit code is 1 if the archive is off, is\n\
+           failing, has no full snapshot, or is more than a minute behind.",
+    example: "  @NAME@ archive status\n  # before risky work: make sure that the present state can be restored\n  @NAME@ \
+              archive status --wait 1m",
+    flags: FLAGS,
+    args: PositionalArgs::Exactly(0),
+    run: Some(run),
+    ..Command::DEFAULT
+};
+
+struct Found {
+    endpoint: String,
+    status: ArchiveStatusResponse,
+}
+
+fn run(invocation: &Invocation) -> Result<(), Exit> {
+    let wait = Some(invocation.flags.get(WAIT)).filter(|wait| !wait.is_zero());
+    context::run_with_login(invocation, async |ctx| {
+        let is_json = wants_json(ctx.printer.format)?;
+        let wanted = if wait.is_some() { Some(present_revision(ctx).await?) } else { None };
+        let began = Instant::now();
+        let (mut found, mut waited) = (find_writer(ctx).await?, Duration::ZERO);
+        let is_behind =
+            |found: &Found, waited| wanted.is_some_and(|wanted| !has_caught_up(&found.status, wanted, waited));
+        while found.status.enabled && is_behind(&found, waited) && Some(began.elapsed()) < wait {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            waited = began.elapsed();
+            found = match ask(ctx, &found.endpoint).await? {
+                Ok(again) if again.status.writing => again,
+                _ => find_writer(ctx).await?,
+            };
+        }
+        if is_json {
+            print(&format!("{}\n", as_json(&found)))?;
+        } else if found.status.enabled {
+            print(&as_text(&found))?;
+        }
+        match &found.status {
+            status if !status.enabled => Err(Exit::error("the archive is off; start the members with --archive-to")),
+            status if !status.error.is_empty() => Err(Exit::error(&status.error)),
+            _ if is_behind(&found, waited) => Err(Exit::error("the archive has not caught up in time")),
+            status if status.incomplete => Err(Exit::error("the archive lacks a full snapshot; --wait waits for it")),
+            status if status.lag_ms > LAG_MS_MAX => Err(Exit::error("the archive is more than a minute behind")),
+            _ => Ok(()),
+        }
+    })
+}
+
+/// Whether the archive has all that the cluster had `waited` ago, at revision `wanted`. Changes of users and leases
+/// show only in the lag. An archive that is ahead of the member may be that of an earlier cluster.
+fn has_caught_up(status: &ArchiveStatusResponse, wanted: i64, waited: Duration) -> bool {
+    !status.incomplete
+        && (wanted..=status.header.unwrap_or_default().revision).contains(&status.revision)
+        && u128::try_from(status.lag_ms).is_ok_and(|lag_ms| lag_ms <= waited.as_millis())
+}
+
+async fn present_revision(ctx: &Context) -> Result<i64, Exit> {
+    let request = RangeRequest { key: "archive".into(), count_only: true, ..RangeRequest::default() };
+    Ok(ctx.timed_client().call(&methods::RANGE, request).await?.header.unwrap_or_default().revision)
+}
+
+/// Members of etcd count as members without an archive.
+async fn ask(ctx: &Context, endpoint: &str) -> Result<Result<Found, client::Error>, Exit> {
+    let status = match ctx.call_endpoint(endpoint, &methods::ARCHIVE_STATUS, ArchiveStatusRequest {}).await? {
+        Err(error) if error.code() == Code::Unimplemented => Ok(ArchiveStatusResponse::default()),
+        answer => answer,
+    };
+    Ok(status.map(|status| Found { endpoint: endpoint.to_owned(), status }))
+}
+
+/// The status of the writer or, if there is none, the most telling one of another member. The other members of the
+/// cluster are asked only if none of the given endpoints writes.
+async fn find_writer(ctx: &Context) -> Result<Found, Exit> {
+    let (mut endpoints, mut next) = (ctx.endpoints().to_vec(), 0);
+    let (mut others, mut failure) = (Vec::new(), None);
+    while let Some(endpoint) = endpoints.get(next) {
+        match ask(ctx, endpoint).await? {
+            Ok(found) if found.status.writing => return Ok(found),
+            Ok(found) => others.push(found),
+            Err(error) => failure = failure.or(Some(error)),
+        }
+        next += 1;
+        if next == ctx.endpoints().len() && !others.is_empty() {
+            let list =
+                ctx.timed_client().call(&methods::MEMBER_LIST, MemberListRequest { linearizable: false }).await?;
+            let is_asked = |id: u64| others.iter().any(|found| found.status.header.is_some_and(|h| h.member_id == id));
+            let unasked = list.members.into_iter().filter(|member| !is_asked(member.id));
+            endpoints.extend(unasked.filter_map(|member| member.client_urls.into_iter().next()));
+        }
+    }
+    let best = others
+        .into_iter()
+        .max_by_key(|Found { status, .. }| (status.enabled, !status.error.is_empty(), status.revision));
+    best.ok_or_else(|| failure.map_or_else(|| Exit::error("no endpoints"), Exit::from))
+}
+
+fn as_text(Found { endpoint, status }: &Found) -> String {
+    let time = |millis: i64| match u64::try_from(millis / 1000) {
+        Ok(1..) => gotext::format_unix_seconds(millis / 1000),
+        _ => "none yet".to_owned(),
+    };
+    let lag = gotext::format_duration(i128::from(status.lag_ms / 100 * 100) * 1_000_000);
+    let newest = status.header.unwrap_or_default().revision;
+    let rows = [
+        ("archive", format!("{} ({})", status.url, if status.encrypted { "encrypted" } else { "not encrypted" })),
+        (
+            "written by",
+            if status.writing { endpoint.clone() } else { format!("no member that answers; as {endpoint} sees it:") },
+        ),
+        ("revision", format!("{} of {newest}", status.revision)),
+        ("behind by", lag),
+        ("full snapshot", time(status.snapshot_time_ms)),
+        ("passed check", time(status.verified_time_ms)),
+    ];
+    rows.iter().map(|(name, value)| format!("{name:<14} {value}\n")).collect()
+}
+
+fn as_json(Found { endpoint, status }: &Found) -> Value {
+    let time = |millis: i64| {
+        u64::try_from(millis)
+            .ok()
+            .filter(|millis| *millis > 0)
+            .map(|millis| Time(millis.saturating_mul(1000)).to_string())
+    };
+    json!({
+        "endpoint": endpoint,
+        "enabled": status.enabled,
+        "url": status.url,
+        "encrypted": status.encrypted,
+        "writing": status.writing,
+        "revision": status.revision,
+        "member_revision": status.header.unwrap_or_default().revision,
+        "lag_ms": status.lag_ms,
+        "snapshot_time": time(status.snapshot_time_ms),
+        "verified_time": time(status.verified_time_ms),
+        "incomplete": status.incomplete,
+        "error": status.error,
+    })
+}

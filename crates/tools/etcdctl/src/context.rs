@@ -1,0 +1,311 @@
+//! The context of a command that calls a cluster: client, printer and deadline.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cli::exit::{BAD_CONNECTION, Exit};
+use cli::{Invocation, TypedFlag, Values};
+use client::methods;
+use client::{AttemptObserver, Client, Code, Config, Credentials, Error, MAX_RECV_BYTES, MAX_SEND_BYTES, Method};
+use ctl_common::log;
+use ctl_common::print::{Format, Printer, WRITE_OUT};
+use ctl_common::terminal;
+use ctl_common::variables::flag_variable;
+use prost::Message;
+use proto::etcdserverpb::MemberListRequest;
+use proto::quoratepb::UsageRequest;
+use tokio::time::Instant;
+
+use super::env;
+use super::global_flags::{
+    self, AUTH_JWT_TOKEN, COMMAND_TIMEOUT, DEBUG, DIAL_TIMEOUT, HEX, KEEPALIVE_TIME, KEEPALIVE_TIMEOUT, PASSWORD,
+    PASSWORD_FILE, USER,
+};
+
+/// For commands that call [`Context::selected_endpoints`].
+pub const CLUSTER: TypedFlag<bool> =
+    TypedFlag::new("cluster", "false", "use the client URLs of all members as endpoints");
+
+/// The settings and the client of a command.
+pub struct Context {
+    flags: Values,
+    config: Config,
+    /// Uses all endpoints, without a deadline.
+    pub client: Client,
+    pub printer: Printer,
+}
+
+/// Logs in and runs a command on a new runtime.
+pub fn run_with_login(
+    invocation: &Invocation,
+    work: impl AsyncFnOnce(&Context) -> Result<(), Exit>,
+) -> Result<(), Exit> {
+    run(invocation, async |ctx| {
+        log_in(&ctx.client).await?;
+        work(ctx).await
+    })
+}
+
+/// Like [`run_with_login`], for commands that log in with their first call or with a client for each endpoint.
+pub fn run(invocation: &Invocation, work: impl AsyncFnOnce(&Context) -> Result<(), Exit>) -> Result<(), Exit> {
+    block_on(Box::pin(async { work(&open_boxed(invocation).await?).await }))
+}
+
+/// Futures are boxed so that the runtime and [`Context::open`] are compiled once, not for each command.
+type Step<'a, T> = Pin<Box<dyn Future<Output = Result<T, Exit>> + 'a>>;
+
+fn open_boxed(invocation: &Invocation) -> Step<'_, Context> {
+    Box::pin(Context::open(invocation))
+}
+
+fn block_on(command: Step<'_, ()>) -> Result<(), Exit> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| Exit::error(format!("cannot start: {error}")))?;
+    let outcome = runtime.block_on(command);
+    runtime.shutdown_background();
+    outcome
+}
+
+impl Context {
+    async fn open(invocation: &Invocation) -> Result<Context, Exit> {
+        let flags = env::apply(&invocation.flags, invocation.path[1].name == "watch")?;
+        if flags.get(DEBUG) {
+            print_settings(&flags);
+        }
+        let format = Format::parse(flags.get(WRITE_OUT))?;
+        global_flags::check_tls_files(&flags)?;
+        let config = Config {
+            endpoints: global_flags::endpoints(&flags).await?,
+            tls: global_flags::tls_connector(&flags)?,
+            dial_timeout: flags.get(DIAL_TIMEOUT),
+            keepalive_time: flags.get(KEEPALIVE_TIME),
+            keepalive_timeout: flags.get(KEEPALIVE_TIMEOUT),
+            keepalive_while_idle: false,
+            max_send_bytes: bytes_or_default(flags.get(global_flags::MAX_REQUEST_BYTES), MAX_SEND_BYTES),
+            max_recv_bytes: bytes_or_default(flags.get(global_flags::MAX_RECV_BYTES), MAX_RECV_BYTES),
+            credentials: credentials(&flags)?,
+            token: Some(flags.get(AUTH_JWT_TOKEN).to_owned()),
+            observer: Some(log_failed_attempts("etcd-client")),
+        };
+        let client = Client::new(config.clone()).map_err(|error| Exit::new(BAD_CONNECTION, error))?;
+        let printer = Printer { format, hex: flags.get(HEX), values_only: false };
+        Ok(Context { flags, config, client, printer })
+    }
+
+    /// A client whose calls fail after `--command-timeout`, counted from now.
+    pub fn timed_client(&self) -> Client {
+        self.client.until(Some(self.deadline()))
+    }
+
+    /// Like [`Context::timed_client`] if the command line contains `--command-timeout`, otherwise without a deadline.
+    pub fn client_with_explicit_timeout(&self, invocation: &Invocation) -> Client {
+        if invocation.flags.is_given(COMMAND_TIMEOUT) { self.timed_client() } else { self.client.clone() }
+    }
+
+    /// The deadline of a command that starts now.
+    pub fn deadline(&self) -> Instant {
+        Instant::now() + self.flags.get(COMMAND_TIMEOUT)
+    }
+
+    /// The configured endpoints.
+    pub fn endpoints(&self) -> &[String] {
+        &self.config.endpoints
+    }
+
+    /// The configured endpoints, or with `--cluster` the client URLs of all members.
+    pub async fn selected_endpoints(&self, invocation: &Invocation) -> Result<Vec<String>, Exit> {
+        if !invocation.flags.get(CLUSTER) {
+            return Ok(self.endpoints().to_vec());
+        }
+        let response = self.timed_client().call(&methods::MEMBER_LIST, MemberListRequest { linearizable: true }).await;
+        let response = response.map_err(|error| {
+            Exit::error(format!("failed to fetch endpoints from etcd cluster member list: {error}"))
+        })?;
+        let mut endpoints: Vec<String> = Vec::new();
+        for url in response.members.into_iter().flat_map(|member| member.client_urls) {
+            if !endpoints.contains(&url) {
+                endpoints.push(url);
+            }
+        }
+        Ok(endpoints)
+    }
+
+    /// Errs if the endpoints are proxies with `--namespace`. For commands that need keys under their real names.
+    pub async fn refuse_namespace(&self, prefix: &[u8]) -> Result<(), Exit> {
+        let request = UsageRequest { prefix: prefix.to_vec().into(), depth: 0, limit: 1 };
+        // Members of etcd don't know the call, and need no warning in the log. The command itself meets other errors.
+        let quiet = Client::new(Config { observer: None, ..self.config.clone() })?.until(Some(self.deadline()));
+        if quiet.call(&methods::USAGE, request).await.is_ok_and(|usage| usage.in_namespace) {
+            return Err(Exit::error("this command can't work through a proxy with --namespace; name a member"));
+        }
+        Ok(())
+    }
+
+    /// A logged-in client of a single endpoint, with a deadline.
+    pub async fn logged_in_endpoint_client(&self, endpoint: &str) -> Result<Client, Exit> {
+        let client = self.endpoint_client(endpoint, "etcd-client")?;
+        log_in(&client).await?;
+        Ok(client.until(Some(self.deadline())))
+    }
+
+    /// Calls a method that etcd lacks. If no endpoint that answers has it, the inner result is `Unimplemented`.
+    pub async fn call_quorate<Req, Res>(
+        &self,
+        method: &Method<Req, Res>,
+        request: Req,
+    ) -> Result<Result<Res, Error>, Exit>
+    where
+        Req: Message + Clone + 'static,
+        Res: Message + Default + 'static,
+    {
+        let first = self.timed_client().call(method, request.clone()).await;
+        if self.endpoints().len() > 1 && first.as_ref().is_err_and(|error| error.code() == Code::Unimplemented) {
+            // While members are being replaced, another one may run Quorate, and a third one may be down.
+            for endpoint in self.endpoints() {
+                match self.call_endpoint(endpoint, method, request.clone()).await? {
+                    Err(error)
+                        if matches!(error.code(), Code::Unimplemented | Code::Unavailable | Code::DeadlineExceeded) => {
+                    }
+                    outcome => return Ok(outcome),
+                }
+            }
+        }
+        Ok(first)
+    }
+
+    /// Calls a single endpoint, with a deadline. If it cannot be reached, even for the login, the inner result is the
+    /// error. Any other failure of the login is the outer error, which ends the command.
+    pub async fn call_endpoint<Req, Res>(
+        &self,
+        endpoint: &str,
+        method: &Method<Req, Res>,
+        request: Req,
+    ) -> Result<Result<Res, Error>, Exit>
+    where
+        Req: Message + Clone + 'static,
+        Res: Message + Default + 'static,
+    {
+        let client = self.endpoint_client(endpoint, "etcd-client")?;
+        match client.login().await {
+            Ok(()) => Ok(client.until(Some(self.deadline())).call(method, request).await),
+            Err(error) if matches!(error.code(), Code::DeadlineExceeded | Code::Unavailable) => Ok(Err(error)),
+            Err(error) => Err(Exit::new(BAD_CONNECTION, error)),
+        }
+    }
+
+    /// Another logged-in client of the same cluster, with its own connections.
+    pub async fn new_client(&self) -> Result<Client, Exit> {
+        let client = Client::new(self.config.clone()).map_err(|error| Exit::new(BAD_CONNECTION, error))?;
+        log_in(&client).await?;
+        Ok(client)
+    }
+
+    /// The TLS configuration for HTTP requests. `None` if neither the flags nor the endpoints ask for TLS.
+    pub fn http_connector(&self) -> Result<Option<tls::Connector>, Exit> {
+        let (settings, is_wanted) = (global_flags::tls_settings(&self.flags), self.config.tls.is_some());
+        let connector = client::http1::connector(&settings, is_wanted, &self.config.endpoints);
+        connector.map_err(|error| Exit::bad_args(error.to_string()))
+    }
+
+    /// A logged-in client of another cluster, without a deadline.
+    pub async fn other_cluster_client(
+        &self,
+        endpoints: Vec<String>,
+        tls: Option<tls::Connector>,
+        credentials: Option<Credentials>,
+    ) -> Result<Client, Exit> {
+        let client = Client::new(Config { endpoints, tls, credentials, token: None, ..self.config.clone() });
+        let client = client.map_err(|error| Exit::new(BAD_CONNECTION, error))?;
+        log_in(&client).await?;
+        Ok(client)
+    }
+
+    /// Like [`Context::logged_in_endpoint_client`], but logs in with the first call.
+    pub fn endpoint_client(&self, endpoint: &str, logger: &'static str) -> Result<Client, Exit> {
+        let config = Config {
+            endpoints: vec![endpoint.to_owned()],
+            observer: Some(log_failed_attempts(logger)),
+            ..self.config.clone()
+        };
+        let client = Client::new(config).map_err(|error| Exit::new(BAD_CONNECTION, error))?;
+        Ok(client.until(Some(self.deadline())))
+    }
+
+    /// A client of a single endpoint that logs nothing and has no deadline. Unless it `logs_in`, it has no user.
+    pub fn quiet_client(&self, endpoint: &str, logs_in: bool) -> Result<Client, Error> {
+        let config = Config { endpoints: vec![endpoint.to_owned()], observer: None, ..self.config.clone() };
+        Client::new(Config { credentials: config.credentials.filter(|_| logs_in), ..config })
+    }
+
+    /// A client that refuses larger responses, logs nothing, has no deadline, and logs in with its first call.
+    pub fn client_receiving_at_most(&self, bytes: usize) -> Result<Client, Error> {
+        let max_recv_bytes = self.config.max_recv_bytes.min(bytes);
+        Client::new(Config { max_recv_bytes, observer: None, ..self.config.clone() })
+    }
+
+    pub fn dial_timeout(&self) -> Duration {
+        self.config.dial_timeout
+    }
+}
+
+/// A failed login has the exit code of a failed connection.
+async fn log_in(client: &Client) -> Result<(), Exit> {
+    client.login().await.map_err(|error| Exit::new(BAD_CONNECTION, error))
+}
+
+/// The user from `--user`. The password comes from `--password`, from `--user` or from the terminal.
+fn credentials(flags: &Values) -> Result<Option<Credentials>, Exit> {
+    let (user, password) = (flags.get(USER), flags.get(PASSWORD));
+    if user.is_empty() || !flags.get(AUTH_JWT_TOKEN).is_empty() {
+        return Ok(None);
+    }
+    let (user, password) = match (password, user.split_once(':')) {
+        ("", Some((user, password))) => (user, password.to_owned()),
+        ("", None) => match flags.get(PASSWORD_FILE) {
+            "" => (user, terminal::read_password("Password: ")?),
+            file => (user, cli::read_password_file(PASSWORD_FILE.flag.name, file.as_ref()).map_err(Exit::bad_args)?),
+        },
+        (password, _) => (user, password.to_owned()),
+    };
+    Ok(Some(Credentials { user: user.to_owned(), password }))
+}
+
+/// Zero and negative values mean the default.
+fn bytes_or_default(flag: i64, default: usize) -> usize {
+    usize::try_from(flag).ok().filter(|bytes| *bytes > 0).unwrap_or(default)
+}
+
+fn print_settings(flags: &Values) {
+    for (name, value) in flags.to_texts() {
+        // etcd's list lacks it.
+        let is_unused_extra = name == PASSWORD_FILE.flag.name && value.is_empty();
+        if !is_unused_extra && global_flags::FLAGS.iter().any(|flag| flag.name == name) {
+            cli::errln!("{}={}", flag_variable(name), redact(name, value));
+        }
+    }
+}
+
+/// The value of a setting without secrets.
+fn redact(name: &str, value: String) -> String {
+    const HIDDEN: &str = "***";
+    match (name, value.split_once(':')) {
+        ("password" | "auth-jwt-token", _) if !value.is_empty() => HIDDEN.to_owned(),
+        ("user", Some((user, _))) => format!("{user}:{HIDDEN}"),
+        _ => value,
+    }
+}
+
+/// Logs each failed attempt.
+fn log_failed_attempts(logger: &'static str) -> AttemptObserver {
+    Arc::new(move |attempt| {
+        let fields = [
+            ("target", format!("etcd-endpoints://{}", attempt.endpoint).into()),
+            ("peer", attempt.endpoint.into()),
+            ("method", attempt.method.into()),
+            ("attempt", i64::from(attempt.attempt).into()),
+            ("error", attempt.text.clone().into()),
+        ];
+        log::json("warn", logger, "client/client.rs", "retrying of unary invoker failed", &fields);
+    })
+}

@@ -1,0 +1,111 @@
+//! What one endpoint knows, whether it runs Quorate or etcd.
+
+use std::time::Duration;
+
+use client::{Client, Code, Error, http1, methods};
+use proto::etcdserverpb::{MemberListRequest, StatusRequest};
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{ClusterFacts, DiagnoseRequest, MemberFacts};
+
+use super::etcd_metrics::Metrics;
+use crate::context::Context;
+
+/// How often a connection attempt is checked for a failure.
+const DIAL_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// Members wait this long for each other at most, which comes on top of the command's timeout.
+const GATHERING_TIME: Duration = Duration::from_secs(5);
+
+pub const PROXY: &str = "it is a proxy that hides the members; name a member";
+
+pub struct Answer {
+    /// 0 if it is unknown.
+    pub cluster_id: u64,
+    pub member_id: u64,
+    pub facts: ClusterFacts,
+    pub client: Client,
+}
+
+/// Errs with the reason.
+pub async fn ask(ctx: &Context, endpoint: &str) -> Result<Answer, String> {
+    let mut client = connect(ctx, endpoint, true).await?;
+    match client.login().await {
+        Ok(()) => {}
+        // A login needs a leader, and a voter.
+        Err(error) if matches!(error.code(), Code::DeadlineExceeded | Code::Unavailable | Code::FailedPrecondition) => {
+            client = connect(ctx, endpoint, false).await?;
+        }
+        Err(error) => return Err(error.to_string()),
+    }
+    match client.until(Some(ctx.deadline() + GATHERING_TIME)).call(&methods::DIAGNOSE, DiagnoseRequest {}).await {
+        Ok(response) => {
+            let (header, facts) = (response.header.unwrap_or_default(), response.facts.unwrap_or_default());
+            Ok(Answer { cluster_id: header.cluster_id, member_id: header.member_id, facts, client })
+        }
+        Err(error) if error.code() == Code::Unimplemented => ask_etcd(ctx, endpoint, client).await,
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+/// Fails at the first refusal, where a call would try again until its deadline.
+async fn connect(ctx: &Context, endpoint: &str, logs_in: bool) -> Result<Client, String> {
+    let client = ctx.quiet_client(endpoint, logs_in).map_err(|error| error.to_string())?;
+    let failed = async {
+        loop {
+            tokio::time::sleep(DIAL_CHECK_INTERVAL).await;
+            if let Some(failure) = client.last_failure() {
+                return failure;
+            }
+        }
+    };
+    let deadline =
+        if ctx.dial_timeout().is_zero() { ctx.deadline() } else { tokio::time::Instant::now() + ctx.dial_timeout() };
+    tokio::select! {
+        _connection = client.connection() => {}
+        failure = failed => return Err(failure),
+        () = tokio::time::sleep_until(deadline) => return Err("no connection in time".to_owned()),
+    }
+    Ok(client)
+}
+
+async fn ask_etcd(ctx: &Context, endpoint: &str, client: Client) -> Result<Answer, String> {
+    let timed = client.until(Some(ctx.deadline()));
+    let (status, list, page) = tokio::join!(
+        timed.call(&methods::STATUS, StatusRequest {}),
+        timed.call(&methods::MEMBER_LIST, MemberListRequest { linearizable: false }),
+        metrics_page(ctx, endpoint),
+    );
+    let metrics = Metrics(page.as_deref().unwrap_or_default());
+    let why = if metrics.is_quorate() { "it runs an earlier Quorate" } else { "it runs etcd" };
+    let (cluster_id, mut facts) = match status {
+        Ok(status) => (status.header.unwrap_or_default().cluster_id, diagnosis::facts::of_status(&status, why)),
+        Err(error) => (0, leaderless(&metrics, &error).ok_or_else(|| error.to_string())?),
+    };
+    let members = list.map(|list| list.members).unwrap_or_default();
+    if members.iter().any(|member| member.peer_urls.is_empty()) {
+        return Err(PROXY.to_owned());
+    }
+    metrics.complete(&mut facts, &members);
+    let (member_id, members_index) = (facts.id, facts.applied_index);
+    Ok(Answer {
+        cluster_id,
+        member_id,
+        facts: ClusterFacts { members, members_index, facts: vec![facts], ..ClusterFacts::default() },
+        client,
+    })
+}
+
+/// The metrics need no login, which can't succeed without a leader.
+fn leaderless(metrics: &Metrics<'_>, error: &Error) -> Option<MemberFacts> {
+    let id = metrics.member_id().filter(|_| metrics.value("etcd_server_has_leader") == Some(0))?;
+    Some(MemberFacts { id, detail: Detail::Status as i32, error: error.to_string(), ..MemberFacts::default() })
+}
+
+pub async fn metrics_page(ctx: &Context, endpoint: &str) -> Result<String, String> {
+    let connector = ctx.http_connector().map_err(|exit| exit.message.unwrap_or_default())?;
+    let page =
+        tokio::time::timeout_at(ctx.deadline(), http1::page(endpoint.trim(), "/metrics", connector.as_ref())).await;
+    match page.map_err(|_| "no response in time".to_owned())?.map_err(|fault| fault.text)? {
+        page if page.status().is_success() => Ok(String::from_utf8_lossy(page.body()).into_owned()),
+        page => Err(format!("the status is {}", page.status())),
+    }
+}

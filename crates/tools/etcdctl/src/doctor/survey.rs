@@ -1,0 +1,113 @@
+//! Asks the given endpoints, and then the members of which those know too little.
+
+use cli::exit::Exit;
+use diagnosis::facts::is_same;
+use futures_util::future::join_all;
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{ClusterFacts, FailedEndpoint, MemberFacts};
+
+use super::endpoint::{self, Answer};
+use crate::context::Context;
+
+pub struct Survey {
+    pub facts: ClusterFacts,
+    /// By endpoint.
+    pub answers: Vec<(String, Answer)>,
+}
+
+impl Survey {
+    /// With `asks_all`, also members whose facts are known.
+    pub async fn take(ctx: &Context, asks_all: bool) -> Result<Survey, Exit> {
+        let mut survey = Survey { facts: ClusterFacts::default(), answers: Vec::new() };
+        let answers = join_all(ctx.endpoints().iter().map(|endpoint| endpoint::ask(ctx, endpoint))).await;
+        for (endpoint, answer) in ctx.endpoints().iter().cloned().zip(answers) {
+            match answer {
+                Ok(answer) => survey.add(endpoint, answer).map_err(Exit::error)?,
+                Err(error) => survey.facts.failed_endpoints.push(FailedEndpoint { endpoint, error }),
+            }
+        }
+        if survey.answers.is_empty() {
+            return Err(Exit::error(no_answer(&survey.facts.failed_endpoints)));
+        }
+        survey.ask_others(ctx, asks_all).await;
+        if survey.facts.members.is_empty() && survey.facts.facts.iter().any(|facts| facts.leader != 0) {
+            return Err(Exit::error(
+                "no endpoint tells the list of members; name a voting member, and a user if there are any",
+            ));
+        }
+        Ok(survey)
+    }
+
+    fn add(&mut self, endpoint: String, answer: Answer) -> Result<(), String> {
+        let differs =
+            |known: &Answer| known.cluster_id != answer.cluster_id && known.cluster_id.min(answer.cluster_id) != 0;
+        if let Some((other, known)) = self.answers.iter().find(|(_, known)| differs(known)) {
+            return Err(format!(
+                "{endpoint} belongs to the cluster {:x}, but {other} to {:x}; examine them one at a time",
+                answer.cluster_id, known.cluster_id
+            ));
+        }
+        diagnosis::facts::merge(&mut self.facts, answer.facts.clone());
+        self.answers.push((endpoint, answer));
+        Ok(())
+    }
+
+    async fn ask_others(&mut self, ctx: &Context, asks_all: bool) {
+        let has_answered = |id| self.answers.iter().any(|(_, answer)| answer.member_id == id);
+        let is_known =
+            |id| !asks_all && self.facts.facts.iter().any(|facts| facts.id == id && facts.detail() == Detail::All);
+        let others = self.facts.members.iter().filter(|member| !has_answered(member.id) && !is_known(member.id));
+        let urls = others.flat_map(|member| member.client_urls.iter().map(|url| (member.id, url.clone())));
+        // A password that has gone over TLS so far is not sent without.
+        let has_tls = ctx.http_connector().is_ok_and(|connector| connector.is_some());
+        let urls: Vec<_> = urls.filter(|(_, url)| !(has_tls && url.starts_with("http:"))).collect();
+        let ask =
+            async |url: &String| match self.facts.failed_endpoints.iter().find(|failed| is_same(&failed.endpoint, url))
+            {
+                Some(failed) => Err(failed.error.clone()),
+                None => endpoint::ask(ctx, url).await,
+            };
+        let answers = join_all(urls.iter().map(|(_, url)| ask(url))).await;
+        for ((id, url), answer) in urls.into_iter().zip(answers) {
+            // A URL such as `http://localhost:2379` leads to another member on each machine.
+            let answer = answer
+                .and_then(|answer| Some(answer).filter(|it| it.member_id == id).ok_or("another member answers".into()));
+            if let Err(reason) = answer.and_then(|answer| self.add(url.clone(), answer)) {
+                diagnosis::facts::add(
+                    &mut self.facts,
+                    MemberFacts { id, error: format!("{url}: {reason}"), ..MemberFacts::default() },
+                );
+            }
+        }
+    }
+
+    /// The endpoints at which a command can work; if possible not that of the member which it is about.
+    pub fn working_endpoints(&self, about: u64) -> Vec<&str> {
+        let is_voter = |id| self.facts.members.iter().any(|member| member.id == id && !member.is_learner);
+        let works = |id| is_voter(id) && self.facts.facts.iter().any(|facts| facts.id == id && facts.leader != 0);
+        let answered = self.answers.iter().map(|(endpoint, answer)| (answer.member_id, endpoint));
+        let advertised =
+            self.facts.members.iter().flat_map(|member| member.client_urls.iter().map(|url| (member.id, url)));
+        let usable = |id| works(id) && id != about;
+        let mut endpoints: Vec<_> = answered.filter(|(id, _)| usable(*id)).collect();
+        if endpoints.is_empty() {
+            endpoints.extend(advertised.filter(|(id, _)| usable(*id)));
+        }
+        endpoints.into_iter().map(|(_, endpoint)| endpoint.as_str()).collect()
+    }
+}
+
+fn no_answer(failures: &[FailedEndpoint]) -> String {
+    let lines: String = failures.iter().map(|failed| format!("\n  {}: {}", failed.endpoint, failed.error)).collect();
+    let advice = match failures {
+        [only] if only.error == endpoint::PROXY => "",
+        _ if failures.iter().any(|failed| failed.error.starts_with("etcdserver:")) => {
+            "\nThe cluster has users: check --user and the password."
+        }
+        _ => {
+            "\nCheck --endpoints and the flags for TLS. A member that has started without a majority answers no client until it\n\
+             has a leader: start the other members, and read its log."
+        }
+    };
+    format!("no endpoint gives a diagnosis:{lines}{advice}")
+}

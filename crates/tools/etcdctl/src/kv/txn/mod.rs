@@ -1,0 +1,118 @@
+//! `txn`: reads comparisons, success requests and failure requests from standard input. Each of the three lists ends
+//! with an empty line.
+
+mod compare;
+mod request;
+
+use std::io::BufRead;
+
+use cli::exit::{Exit, INVALID_INPUT};
+use cli::{Command, Invocation, print};
+use client::methods;
+use ctl_common::print::Output;
+use proto::etcdserverpb::TxnRequest;
+
+use crate::context;
+
+cli::flags! {
+    FLAGS:
+    INTERACTIVE: bool = "interactive", "false", "prompt for the input", short('i');
+}
+
+pub const COMMAND: Command = Command {
+    name: "txn",
+    args_usage: "[options]",
+    short: "Runs requests in one transaction, depending on comparisons",
+    example: concat!(
+        "  # if greeting is hello, write two keys, else read it\n",
+        "  printf 'value(\"greeting\") = \"hello\"\\n\\nput a 1\\nput b 2\\n\\nget greeting\\n\\n' | @NAME@ txn",
+    ),
+    flags: FLAGS,
+    run: Some(run),
+    ..Command::DEFAULT
+};
+
+fn run(invocation: &Invocation) -> Result<(), Exit> {
+    if !invocation.args.is_empty() {
+        return Err(Exit::bad_args("txn command does not accept argument"));
+    }
+    let interactive = invocation.flags.get(INTERACTIVE);
+    context::run_with_login(invocation, async |ctx| {
+        let prompt = |text: &str| if interactive { print(&format!("{text}\n")) } else { Ok(()) };
+        prompt("compares:")?;
+        // This waits for the first byte, so it comes after the prompt.
+        let mut input = text(std::io::stdin().lock())?;
+        let compare = read(&mut input, |line| compare::parse(line).map_err(invalid))?;
+        prompt("success requests (get, put, del):")?;
+        let success = read(&mut input, request::parse)?;
+        prompt("failure requests (get, put, del):")?;
+        let failure = read(&mut input, request::parse)?;
+        let response = ctx.client.call(&methods::TXN, TxnRequest { compare, success, failure }).await?;
+        ctx.printer.print(&Output::Txn(&response))
+    })
+}
+
+/// Detects the encoding of the input. UTF-16 can only come from a file, so it is read to the end.
+fn text(mut input: impl BufRead + 'static) -> Result<Box<dyn BufRead>, Exit> {
+    let unreadable = |error: std::io::Error| invalid(error.to_string());
+    if !gotext::is_utf16(input.fill_buf().map_err(unreadable)?) {
+        return Ok(Box::new(input));
+    }
+    let mut bytes = Vec::new();
+    input.read_to_end(&mut bytes).map_err(unreadable)?;
+    Ok(Box::new(std::io::Cursor::new(gotext::decode_text(bytes).map_err(invalid)?)))
+}
+
+fn invalid(text: String) -> Exit {
+    Exit::new(INVALID_INPUT, text)
+}
+
+/// Reads lines up to an empty one, which is required. Ignores whitespace around each line.
+fn read<T>(input: &mut impl BufRead, parse: impl Fn(&str) -> Result<T, Exit>) -> Result<Vec<T>, Exit> {
+    let mut items = Vec::new();
+    loop {
+        let mut line = Vec::new();
+        input.read_until(b'\n', &mut line).map_err(|error| invalid(error.to_string()))?;
+        if line.pop() != Some(b'\n') {
+            return Err(invalid("EOF".to_owned()));
+        }
+        let line = String::from_utf8(line)
+            .map_err(|_| invalid("input is not UTF-8; write other bytes as \\xNN in double quotes".to_owned()))?;
+        let line = line.trim_start_matches(gotext::BYTE_ORDER_MARK).trim();
+        if line.is_empty() {
+            return Ok(items);
+        }
+        items.push(parse(line)?);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn list(text: &str) -> Result<Vec<String>, Exit> {
+        read(&mut text.as_bytes(), |line| Ok(line.to_owned()))
+    }
+
+    #[test]
+    fn input_encodings() {
+        let little: Vec<u8> = "\u{feff}a\r\n\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [b"a\n\n".to_vec(), b"\xef\xbb\xbfa\n\n".to_vec(), little] {
+            let mut input = text(std::io::Cursor::new(bytes)).unwrap();
+            assert_eq!(read(&mut input, |line| Ok(line.to_owned())).unwrap(), ["a"]);
+        }
+    }
+
+    #[test]
+    fn a_list_must_end_with_an_empty_line() {
+        assert_eq!(list("a\nb\n\nc").unwrap(), ["a", "b"]);
+        for blank in ["", "\r", "    ", "\t", " \t\r"] {
+            assert_eq!(list(&format!("  a {blank}\n\tb c{blank}\n{blank}\nd")).unwrap(), ["a", "b c"], "{blank:?}");
+        }
+        assert_eq!(list("\n").unwrap(), Vec::<String>::new());
+        assert_eq!(read(&mut &b"a\xff\n\n"[..], |_| Ok(())).unwrap_err().code, INVALID_INPUT);
+        for cut in ["", "a\n", "a"] {
+            assert_eq!(list(cut).unwrap_err(), Exit::new(INVALID_INPUT, "EOF"));
+        }
+    }
+}

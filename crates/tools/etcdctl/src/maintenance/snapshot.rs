@@ -1,0 +1,153 @@
+//! `snapshot`: `save`, and the offline commands of releases up to 3.5.
+
+use std::fs;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use cli::exit::{Exit, INTERRUPTED};
+use cli::{Command, Invocation, print};
+use client::{Client, streams};
+use ctl_common::log;
+use ctl_common::offline;
+use gotext::human_bytes;
+use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
+
+use crate::context;
+
+const CALLER: &str = "etcdctl/snapshot.rs";
+/// The checksum after the pages of the database.
+const CHECKSUM_BYTES: u64 = 32;
+const SECTOR_BYTES: u64 = 512;
+
+pub const COMMAND: Command = Command {
+    name: "snapshot",
+    short: "Manages snapshots of a member's database",
+    subcommands: &[
+        Command {
+            name: "save",
+            args_usage: "<filename>",
+            short: "Saves a snapshot of a member's database to a file",
+            example: "  @NAME@ --endpoints=10.0.0.1:2379 snapshot save backup.db",
+            run: Some(save),
+            ..Command::DEFAULT
+        },
+        Command {
+            name: "status",
+            args_usage: "<filename>",
+            short: "Shows the hash, revision and size of a snapshot file",
+            deprecated: true,
+            run: Some(|invocation| {
+                cli::errln!("Deprecated: Use `etcdutl snapshot status` instead.\n");
+                offline::snapshot_status(invocation)
+            }),
+            ..Command::DEFAULT
+        },
+        Command {
+            name: "restore",
+            args_usage: "<filename> [options]",
+            short: "Restores a snapshot file to a new data directory",
+            flags: offline::RESTORE_FLAGS,
+            deprecated: true,
+            run: Some(|invocation| {
+                cli::errln!("Deprecated: Use `etcdutl snapshot restore` instead.\n");
+                offline::snapshot_restore(invocation)
+            }),
+            ..Command::DEFAULT
+        },
+    ],
+    ..Command::DEFAULT
+};
+
+fn save(invocation: &Invocation) -> Result<(), Exit> {
+    if invocation.args.len() != 1 {
+        return Err(Exit::bad_args("snapshot save expects one argument <filename>"));
+    }
+    let path = invocation.file(0);
+    context::run(invocation, async |ctx| {
+        let [endpoint] = ctx.endpoints() else {
+            let endpoints = ctx.endpoints().join(" ");
+            let text = format!("snapshot must be requested to one selected node, not multiple [{endpoints}]");
+            return Err(Exit::new(INTERRUPTED, text));
+        };
+        let mut part = path.clone().into_os_string();
+        part.push(".part");
+        let part = PathBuf::from(part);
+        let saved = fetch(&ctx.client_with_explicit_timeout(invocation), endpoint, &part, &path).await;
+        if saved.is_err() && part.exists() {
+            // Errors are ignored, because the next attempt overwrites a leftover.
+            let _removed = fs::remove_file(&part);
+        }
+        let version = saved.map_err(|text| Exit::new(INTERRUPTED, text))?;
+        print(&format!("Snapshot saved at {}\n", path.display()))?;
+        if version.is_empty() { Ok(()) } else { print(&format!("Server version {version}\n")) }
+    })
+}
+
+/// Errors of the server have gRPC's format here, unlike those of other calls.
+fn stream_error(error: &client::Error) -> String {
+    match error {
+        client::Error::Status { .. } => error.rpc_text(),
+        other => other.to_string(),
+    }
+}
+
+/// Downloads a snapshot to `part` and renames it to `path`. Returns the storage version of the server.
+async fn fetch(client: &Client, endpoint: &str, part: &Path, path: &Path) -> Result<String, String> {
+    let mut file = fs::OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(part)
+        .map_err(|error| format!("could not open {} ({})", part.display(), io_text("open", part, &error)))?;
+    log::json("info", "", CALLER, "created temporary db file", &[("path", part.display().to_string().into())]);
+    let begun = Instant::now();
+    client.login().await.map_err(|error| error.to_string())?;
+    let opened = client.open_answers::<_, SnapshotResponse>(streams::SNAPSHOT, SnapshotRequest {}).await;
+    let mut parts = opened.map_err(|error| stream_error(&error))?;
+    log::json("info", "client", CALLER, "opened snapshot stream; downloading", &[]);
+    log::json("info", "", CALLER, "fetching snapshot", &[("endpoint", endpoint.into())]);
+    let (mut size, mut version) = (0u64, String::new());
+    while let Some(response) = client.within(parts.message()).await.map_err(|error| stream_error(&error))? {
+        if !response.version.is_empty() {
+            version = response.version;
+        }
+        size += response.blob.len() as u64;
+        file.write_all(&response.blob).map_err(|error| io_text("write", part, &error))?;
+    }
+    log::json("info", "client", CALLER, "completed snapshot read; closing", &[]);
+    if size % SECTOR_BYTES != CHECKSUM_BYTES {
+        return Err(format!("sha256 checksum not found [bytes: {size}]"));
+    }
+    file.sync_all().map_err(|error| format!("could not fsync snapshot ({})", io_text("sync", part, &error)))?;
+    let fields = [
+        ("endpoint", endpoint.into()),
+        ("size", human_bytes(size).into()),
+        ("took", ago_text(begun.elapsed()).into()),
+        ("etcd-version", version.clone().into()),
+    ];
+    log::json("info", "", CALLER, "fetched snapshot", &fields);
+    fs::rename(part, path).map_err(|error| {
+        format!("could not rename {} to {} ({})", part.display(), path.display(), io_text("rename", part, &error))
+    })?;
+    log::json("info", "", CALLER, "saved", &[("path", path.display().to_string().into())]);
+    Ok(version)
+}
+
+/// Go's message for an I/O error.
+fn io_text(what: &str, path: &Path, error: &std::io::Error) -> String {
+    format!("{what} {}: {}", path.display(), cli::io_error_reason(error))
+}
+
+/// A duration in words, as etcd logs it.
+fn ago_text(elapsed: Duration) -> String {
+    match elapsed.as_secs() {
+        0 => "now".to_owned(),
+        1 => "1 second ago".to_owned(),
+        secs @ 2..60 => format!("{secs} seconds ago"),
+        secs @ 60..120 => format!("{} minute ago", secs / 60),
+        secs => format!("{} minutes ago", secs / 60),
+    }
+}

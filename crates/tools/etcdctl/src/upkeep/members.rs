@@ -1,0 +1,209 @@
+//! What several commands need: who is ready, a safe removal, and attempts until a deadline.
+
+use std::time::{Duration, Instant};
+
+use autopilot::{name_of, readiness};
+use cli::exit::Exit;
+use cli::{TypedFlag, print};
+use client::{Client, Code, Error, methods};
+use futures_util::future::join_all;
+use proto::errors::ClientError;
+use proto::etcdserverpb::{Member, MemberListRequest, MemberRemoveRequest, MoveLeaderRequest, StatusRequest};
+use proto::quoratepb::{MemberReadiness, ReadinessRequest};
+
+use crate::context::Context;
+use crate::doctor::{Metrics, metrics_page};
+
+pub const WAIT: TypedFlag<Duration> = TypedFlag::new("wait", "10m", "timeout for the whole replacement");
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// Why an attempt has not reached its goal.
+pub enum Halt {
+    Wait(String),
+    Fail(Exit),
+}
+
+impl From<Exit> for Halt {
+    fn from(exit: Exit) -> Halt {
+        Halt::Fail(exit)
+    }
+}
+
+impl From<Error> for Halt {
+    fn from(error: Error) -> Halt {
+        use ClientError::{AuthFailed, MemberBadURLs, NoSpace, PermissionDenied, UserEmpty};
+        match error.known() {
+            Some(AuthFailed | MemberBadURLs | NoSpace | PermissionDenied | UserEmpty) => Halt::Fail(error.into()),
+            Some(ClientError::TooManyLearners) => {
+                Halt::Wait(format!("{error}; promote or remove one, or raise --max-learners"))
+            }
+            _ => Halt::Wait(error.to_string()),
+        }
+    }
+}
+
+/// Repeats an attempt until the deadline, and says what it waits for.
+pub async fn persist<T>(deadline: Instant, mut attempt: impl AsyncFnMut() -> Result<T, Halt>) -> Result<T, Exit> {
+    let mut said = String::new();
+    loop {
+        match attempt().await {
+            Ok(done) => return Ok(done),
+            Err(Halt::Fail(exit)) => return Err(exit),
+            Err(Halt::Wait(reason)) if Instant::now() >= deadline => return Err(Exit::error(reason)),
+            Err(Halt::Wait(reason)) if reason == said => {}
+            Err(Halt::Wait(reason)) => {
+                cli::errln!("Waiting: {reason}");
+                said = reason;
+            }
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// The member with this name or ID.
+pub fn find<'a>(members: impl Iterator<Item = &'a Member> + Clone, word: &str) -> Result<&'a Member, Exit> {
+    let is_it =
+        |member: &&Member| (member.name == word && !word.is_empty()) || u64::from_str_radix(word, 16) == Ok(member.id);
+    match members.clone().filter(is_it).collect::<Vec<_>>()[..] {
+        [member] => Ok(member),
+        [] => {
+            let names: Vec<String> = members.map(name_of).collect();
+            Err(Exit::error(format!(
+                "there is no member {}; the members are {}",
+                gotext::quote(word),
+                names.join(", ")
+            )))
+        }
+        _ => Err(Exit::error(format!("several members are called {}; give the ID", gotext::quote(word)))),
+    }
+}
+
+/// A client of the cluster that logs no attempts.
+pub struct Cluster<'a> {
+    ctx: &'a Context,
+    client: Client,
+}
+
+impl<'a> Cluster<'a> {
+    pub fn new(ctx: &'a Context) -> Result<Cluster<'a>, Error> {
+        Ok(Cluster { ctx, client: Client::new(client::Config { observer: None, ..ctx.client.config().clone() })? })
+    }
+
+    pub fn timed(&self) -> Client {
+        self.client.until(Some(self.ctx.deadline()))
+    }
+
+    /// From now on it also uses the client URLs of the members, since its endpoints may be among those that go.
+    pub async fn widen(&mut self) -> Result<(), Error> {
+        let (cluster_id, _) = self.status().await?;
+        let mut config = self.client.config().clone();
+        let members = self.members().await?;
+        for client in
+            join_all(members.iter().map(|member| self.client_of(member, cluster_id))).await.into_iter().flatten()
+        {
+            config.endpoints.extend_from_slice(client.endpoints());
+        }
+        self.client = Client::new(config)?;
+        Ok(())
+    }
+
+    /// The IDs of the cluster and of its leader.
+    async fn status(&self) -> Result<(u64, u64), Error> {
+        let status = self.timed().call(&methods::STATUS, StatusRequest {}).await?;
+        Ok((status.header.unwrap_or_default().cluster_id, status.leader))
+    }
+
+    pub async fn members(&self) -> Result<Vec<Member>, Error> {
+        let members = self.timed().call(&methods::MEMBER_LIST, MemberListRequest { linearizable: true }).await?.members;
+        if members.iter().all(|member| member.peer_urls.is_empty()) {
+            return Err(Error::BadEndpoint("the endpoint is a proxy, which hides the members".to_owned()));
+        }
+        Ok(members)
+    }
+
+    /// A client of this very member, which has just made a linearizable read.
+    async fn client_of(&self, member: &Member, cluster_id: u64) -> Result<Client, String> {
+        let mut failure = "it has not started".to_owned();
+        for url in &member.client_urls {
+            let client = self.ctx.quiet_client(url, true).map_err(|error| error.to_string())?;
+            let timed =
+                client.until(Some(tokio::time::Instant::now() + self.ctx.dial_timeout().max(Duration::from_secs(2))));
+            let list = timed.call(&methods::MEMBER_LIST, MemberListRequest { linearizable: true }).await;
+            failure = match list.map(|list| list.header.unwrap_or_default()) {
+                Ok(header) if (header.cluster_id, header.member_id) == (cluster_id, member.id) => return Ok(client),
+                Ok(_) => format!("{url} leads to another member"),
+                Err(error) => format!("{url}: {error}"),
+            };
+        }
+        Err(failure)
+    }
+
+    /// Who is ready, and who is connected with whom.
+    pub async fn readiness(&self) -> Result<Vec<MemberReadiness>, Error> {
+        let mut rows = self.reported_readiness().await?;
+        let ids: Vec<u64> = rows.iter().filter_map(|row| Some(row.member.as_ref()?.id)).collect();
+        let untold = rows.iter_mut().filter(|row| row.error.is_empty() && !row.tells_links);
+        join_all(untold.map(|row| self.add_links(row, &ids))).await;
+        Ok(rows)
+    }
+
+    /// Members of etcd and of earlier releases show their connections only in their metrics.
+    async fn add_links(&self, row: &mut MemberReadiness, ids: &[u64]) {
+        let Some(member) = &row.member else { return };
+        for url in &member.client_urls {
+            // Without the page, the verdict says that the connections were not checked.
+            let page = metrics_page(self.ctx, url).await.unwrap_or_default();
+            let metrics = Metrics(&page);
+            if metrics.member_id() == Some(member.id) {
+                row.disconnected =
+                    ids.iter().copied().filter(|id| *id != member.id && !metrics.is_connected(*id)).collect();
+                row.tells_links = true;
+                return;
+            }
+        }
+    }
+
+    /// As a member sees it. etcd can't tell, so then each member is asked from here.
+    async fn reported_readiness(&self) -> Result<Vec<MemberReadiness>, Error> {
+        match self.timed().call(&methods::READINESS, ReadinessRequest {}).await {
+            Err(error) if error.code() == Code::Unimplemented => {}
+            response => return Ok(response?.members),
+        }
+        let (cluster_id, _) = self.status().await?;
+        let row = |member: Member| async move {
+            let error = self.client_of(&member, cluster_id).await.err().unwrap_or_default();
+            MemberReadiness { member: Some(member), error, ..MemberReadiness::default() }
+        };
+        Ok(join_all(self.members().await?.into_iter().map(row)).await)
+    }
+
+    /// Removes a member if the rest has a ready majority. A leader first hands over to a member that `stays`: if it
+    /// removed itself, the last other voter might never learn of that.
+    pub async fn remove(&self, member: &Member, stays: impl Fn(&Member) -> bool) -> Result<(), Halt> {
+        let rows = self.readiness().await?;
+        let name = name_of(member);
+        if self.members().await?.iter().all(|present| present.id != member.id) {
+            return Ok(());
+        }
+        readiness::can_remove(&rows, member.id).map_err(Halt::Wait)?;
+        let (cluster_id, leader) = self.status().await?;
+        if leader == member.id {
+            let ready = rows.iter().filter(|row| row.error.is_empty()).filter_map(|row| row.member.as_ref());
+            let client = self.client_of(member, cluster_id).await.unwrap_or_else(|_| self.client.clone());
+            // An arbiter is refused.
+            for target in ready.filter(|other| !other.is_learner && stays(other)) {
+                let request = MoveLeaderRequest { target_id: target.id };
+                match client.until(Some(self.ctx.deadline())).call(&methods::MOVE_LEADER, request).await {
+                    Err(error) if error.known() == Some(ClientError::BadLeaderTransferee) => {}
+                    Err(error) => return Err(error.into()),
+                    Ok(_) => {
+                        return Err(Halt::Wait(format!("the leadership moves from {name} to {}", name_of(target))));
+                    }
+                }
+            }
+            return Err(Halt::Wait(format!("{name} leads, and no member that stays can take over")));
+        }
+        self.timed().call(&methods::MEMBER_REMOVE, MemberRemoveRequest { id: member.id }).await?;
+        Ok(print(&format!("Removed {name} ({:x})\n", member.id))?)
+    }
+}

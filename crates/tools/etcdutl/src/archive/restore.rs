@@ -1,0 +1,239 @@
+//! `archive restore`
+
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::path::{Path, PathBuf};
+
+use archive::{Archive, Position, Target, Workspace};
+use cli::exit::Exit;
+use cli::{Command, Invocation, PositionalArgs, Values, print};
+use ctl_common::archive::progress::ProgressLine;
+use ctl_common::archive::{KEY_COMMAND, KEY_FILE, TargetFlags, counted};
+use ctl_common::offline::{
+    self, CLUSTER_FLAGS, DATA_DIR, INITIAL_ADVERTISE_PEER_URLS, INITIAL_CLUSTER, INITIAL_CLUSTER_TOKEN, NAME, WAL_DIR,
+};
+use node::restore::{self, RestoreOptions, ToolError};
+use serde_json::json;
+use sha2::{Digest, Sha256};
+use state::Version;
+
+use super::list::described;
+use super::raise::{BUMP_REVISION, Raise};
+
+cli::flags! {
+    FLAGS:
+    DATA_DIR;
+    WAL_DIR;
+    NAME;
+    INITIAL_CLUSTER;
+    INITIAL_CLUSTER_TOKEN;
+    INITIAL_ADVERTISE_PEER_URLS;
+    SNAPSHOT_FILE: String = "snapshot-file", "", "path of a snapshot file to create in place of a data directory";
+    TO_REVISION: i64 = "to-revision", "0", "revision to restore (default: the newest)";
+    TO_TIME: String = "to-time", "",
+        "time to restore, such as 2026-03-01T14:30:00Z or \"10m ago\" (default: the newest)";
+    BUMP_REVISION;
+    FOR_VERSION: String = "for-version", "", "release of etcd that will restore --snapshot-file: 3.4, 3.5, 3.6 or 3.7";
+    MARK_COMPACTED: bool = "mark-compacted", "false",
+        "has no effect, because a raised revision is always marked as compacted";
+    KEY_FILE;
+    KEY_COMMAND;
+}
+
+const TO: TargetFlags = TargetFlags { revision: TO_REVISION, time: TO_TIME };
+
+pub const COMMAND: Command = Command {
+    name: "restore",
+    args_usage: "<url> --data-dir {output dir} [options]",
+    short: "Restores the newest state, a revision or a moment",
+    long: "Restores the newest state, a revision or a moment, to a new data directory or to a snapshot file.\n\n\
+           Clients may have seen revisions that the restored state lacks. So the command raises the revision far above the\n\
+           newest one in the archive, and marks it as compacted. Watchers then read everything again.",
+    example: concat!(
+        "  @NAME@ archive restore s3://backups/etcd --data-dir restored.etcd --to-time \"10m ago\"\n",
+        "  # for one of three members; run it for each of them, with the same revision\n",
+        "  @NAME@ archive restore s3://backups/etcd --to-revision 4711 --name m1 --data-dir m1.etcd \\\n",
+        "    --initial-cluster-token restored \\\n",
+        "    --initial-cluster m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380 \\\n",
+        "    --initial-advertise-peer-urls http://10.0.0.1:2380\n",
+        "  # a file that `snapshot restore` of Quorate or etcd can read\n",
+        "  @NAME@ archive restore s3://backups/etcd --snapshot-file backup.db",
+    ),
+    flags: FLAGS,
+    args: PositionalArgs::Exactly(1),
+    run: Some(run),
+    ..Command::DEFAULT
+};
+
+pub const OLD_ID: &str = "the new cluster would have the id of the old one, so an old member could join it and undo the \
+                          restore; set a new --initial-cluster-token";
+
+/// What to restore.
+pub struct Job<'a> {
+    pub archive: &'a Archive,
+    pub target: Target,
+    /// The revision to go on from, if it is raised.
+    pub raise_to: Option<i64>,
+    /// The new cluster has the id of the old one, which is harmless only if that never had other members.
+    pub has_old_id: bool,
+    /// The release that is to read the database, if it is not the archived cluster's.
+    pub release: Option<Version>,
+}
+
+/// What was restored.
+pub struct Rebuilt {
+    pub position: Position,
+    pub keys: i64,
+    database_bytes: u64,
+}
+
+struct Failure(Exit);
+
+impl From<ToolError> for Failure {
+    fn from(error: ToolError) -> Failure {
+        Failure(offline::tool_error(error))
+    }
+}
+
+fn run(invocation: &Invocation) -> Result<(), Exit> {
+    let (flags, is_json) = (&invocation.flags, ctl_common::archive::prints_json(invocation)?);
+    let target = TO.read(flags)?.unwrap_or(Target::Newest);
+    let (file, options) = (snapshot_file(flags)?, offline::cluster_options(flags)?);
+    let has_several = options.initial_cluster.len() > 1;
+    let (raise, release) = (Raise::read(flags, file.is_none() && !has_several)?, release(flags)?);
+    if flags.is_given(MARK_COMPACTED) && flags.get(MARK_COMPACTED) != (raise.by > 0) {
+        return Err(Exit::bad_args("the history is marked as compacted exactly if --bump-revision is above 0"));
+    }
+    if has_several && matches!(target, Target::Time(_)) && TO.typed_time(flags)?.is_relative {
+        return Err(Exit::bad_args(
+            "--to-time would name another moment for each member; give a fixed time or a revision",
+        ));
+    }
+    let cluster_id =
+        file.is_none().then(|| restore::check_restore(&options)).transpose().map_err(offline::tool_error)?;
+    let archive = ctl_common::archive::open(&invocation.text(0), flags)?;
+    let has_old_id = cluster_id == Some(archive.cluster_id());
+    if has_old_id && (has_several || archive.had_other_members().map_err(Exit::error)?) {
+        return Err(Exit::bad_args(OLD_ID));
+    }
+    let raise = raise.counted_from(archive.oldest().time());
+    let raise_to = Some(archive.highest_revision().map_err(Exit::error)? + raise.by).filter(|_| raise.by > 0);
+    let job = Job { archive: &archive, target, raise_to, has_old_id, release };
+    let (rebuilt, path) = match &file {
+        Some(file) => (job.to_snapshot_file(file)?, file),
+        None => (job.to_data_dir(&options)?, &options.data_dir),
+    };
+    let revision = raise_to.unwrap_or(rebuilt.position.revision);
+    if is_json {
+        let restored = ctl_common::archive::position_json(rebuilt.position);
+        let document = json!({
+            "restored": restored, "keys": rebuilt.keys, "revision": revision, "path": path.to_string_lossy(),
+            "next_bump_revision": raise.next(),
+        });
+        return print(&format!("{document}\n"));
+    }
+    let (state, keys) = (described(rebuilt.position), counted(rebuilt.keys, "key"));
+    let mut text = format!("Restored {state} with {keys} to {}.\n", path.display());
+    if raise_to.is_some() {
+        text += &format!("The revision is now {revision}; earlier ones count as compacted.\n");
+    }
+    text += &raise.advice();
+    if has_several {
+        text += "Start the cluster only if this command has shown the same revisions for every member.\n";
+    }
+    if file.is_none() {
+        text += "The restored cluster needs a new location for --archive-to.\n";
+    }
+    print(&text)
+}
+
+fn release(flags: &Values) -> Result<Option<Version>, Exit> {
+    let Some(text) = flags.is_given(FOR_VERSION).then(|| flags.get(FOR_VERSION).trim().trim_start_matches('v')) else {
+        return Ok(None);
+    };
+    if !flags.is_given(SNAPSHOT_FILE) {
+        return Err(Exit::bad_args("--for-version needs --snapshot-file"));
+    }
+    let version = text.parse().or_else(|_| format!("{text}.0").parse()).ok().map(Version::minor_line);
+    let version = version.filter(|version| (Version::V3_4..=Version::V3_7).contains(version));
+    version.map(Some).ok_or_else(|| Exit::bad_args("--for-version must be 3.4, 3.5, 3.6 or 3.7"))
+}
+
+fn snapshot_file(flags: &Values) -> Result<Option<PathBuf>, Exit> {
+    if !flags.is_given(SNAPSHOT_FILE) {
+        return Ok(None);
+    }
+    if let Some(flag) = CLUSTER_FLAGS.iter().find(|flag| flags.given_text(flag).is_some()) {
+        return Err(Exit::bad_args(format!("--snapshot-file and --{} cannot be combined", flag.name)));
+    }
+    match Path::new(flags.get(SNAPSHOT_FILE)) {
+        path if path.as_os_str().is_empty() => Err(Exit::bad_args("--snapshot-file needs a path")),
+        path if path.is_dir() => Err(Exit::bad_args(format!("--snapshot-file: {} is a directory", path.display()))),
+        path => Ok(Some(path.to_owned())),
+    }
+}
+
+impl Job<'_> {
+    /// Creates a member's directory. A failure leaves nothing behind that would hinder another attempt.
+    pub fn to_data_dir(&self, options: &RestoreOptions) -> Result<Rebuilt, Exit> {
+        let mut rebuilt = None;
+        restore::restore_with(options, |db| {
+            rebuilt = Some(self.write(db, |_, _| Ok(())).map_err(Failure)?);
+            Ok(())
+        })
+        .map_err(|Failure(exit)| exit)?;
+        Ok(rebuilt.expect("a restore that succeeds has written the database"))
+    }
+
+    /// Creates a file like that of `snapshot save`.
+    pub fn to_snapshot_file(&self, path: &Path) -> Result<Rebuilt, Exit> {
+        self.write(path, append_checksum)
+    }
+
+    /// The file gets its name only after `complete` has ended.
+    fn write(&self, path: &Path, complete: fn(&File, u64) -> io::Result<()>) -> Result<Rebuilt, Exit> {
+        let part = path.with_added_extension("part");
+        let written = self.rebuild(&part).and_then(|rebuilt| {
+            let publish = || {
+                let file = File::options().read(true).write(true).open(&part)?;
+                complete(&file, rebuilt.database_bytes)?;
+                file.sync_all()?;
+                fs::rename(&part, path)?;
+                File::open(path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new(".")))?
+                    .sync_all()
+            };
+            let failed =
+                |error| Exit::error(format!("cannot write {}: {}", path.display(), cli::io_error_reason(&error)));
+            publish().map(|()| rebuilt).map_err(failed)
+        });
+        if written.is_err() {
+            // It may not exist yet.
+            let _missing = fs::remove_file(&part);
+        }
+        written
+    }
+
+    fn rebuild(&self, file: &Path) -> Result<Rebuilt, Exit> {
+        let (workspace, mut line) =
+            (Workspace { disk: offline::disk(), file: file.to_owned() }, ProgressLine::default());
+        let replay =
+            self.archive.replay(self.target, &workspace, &mut |progress| line.show(progress)).map_err(Exit::error)?;
+        // Archives of earlier releases say this only in their databases.
+        if self.has_old_id && replay.had_other_members().map_err(Exit::error)? {
+            return Err(Exit::bad_args(OLD_ID));
+        }
+        let (position, keys) = (replay.position(), replay.view().live_keys());
+        let mut database_bytes = replay.finish(self.raise_to).map_err(Exit::error)?;
+        if let Some(release) = self.release {
+            database_bytes = restore::convert_database(&workspace.disk, file, release).map_err(offline::tool_error)?;
+        }
+        Ok(Rebuilt { position, keys, database_bytes })
+    }
+}
+
+fn append_checksum(mut file: &File, database_bytes: u64) -> io::Result<()> {
+    file.set_len(database_bytes)?;
+    let mut hash = Sha256::new();
+    io::copy(&mut io::BufReader::with_capacity(1 << 20, file.take(database_bytes)), &mut hash)?;
+    file.write_all(&hash.finalize())
+}

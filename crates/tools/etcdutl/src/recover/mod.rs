@@ -1,0 +1,277 @@
+//! `recover`: compares what is left of a cluster, and makes a new one from the source that has the most.
+//!
+//! Sources are only read. Nothing is written before the operator has agreed.
+
+mod choice;
+mod directory;
+mod member;
+mod output;
+mod overlay;
+mod report;
+
+use std::io::IsTerminal;
+use std::path::{Path, PathBuf};
+
+use archive::Archive;
+use cli::exit::Exit;
+use cli::{Command, Invocation, Repeated, Values, print};
+use ctl_common::archive::{KEY_COMMAND, KEY_FILE};
+use ctl_common::offline::{
+    self, DATA_DIR, INITIAL_ADVERTISE_PEER_URLS, INITIAL_CLUSTER, INITIAL_CLUSTER_TOKEN, NAME, WAL_DIR,
+};
+use node::restore::{self, RestoreOptions};
+
+use crate::archive::raise::{BUMP_REVISION, Raise};
+use crate::archive::restore::OLD_ID;
+use choice::{Kind, Summary};
+use report::Plan;
+
+cli::flags! {
+    FLAGS:
+    SOURCE_WAL_DIR: Repeated = "source-wal-dir", "", "DATA_DIR=WAL_DIR, for a source whose log is elsewhere";
+    ENDPOINTS: Vec<String> = "endpoints", "", "gRPC endpoints of members that still run";
+    CACERT: String = "cacert", "", "CA bundle to verify the certificates of --endpoints";
+    CERT: String = "cert", "", "client certificate file for --endpoints";
+    KEY: String = "key", "", "client key file for --endpoints";
+    ARCHIVE: String = "archive", "", "URL of the cluster's archive";
+    KEY_FILE;
+    KEY_COMMAND;
+    SKIP_UNREADABLE: bool = "skip-unreadable", "false", "skip sources that cannot be read";
+    DRY_RUN: bool = "dry-run", "false", "only compare the sources";
+    YES: bool = "yes", "false", "do not ask";
+    DATA_DIR;
+    WAL_DIR;
+    NAME;
+    INITIAL_CLUSTER;
+    INITIAL_CLUSTER_TOKEN;
+    INITIAL_ADVERTISE_PEER_URLS;
+    BUMP_REVISION;
+    KEEP_SNAPSHOT: String = "keep-snapshot", "",
+        "also save the chosen state in this new snapshot file, for restoring the other members";
+}
+
+pub const COMMAND: Command = Command {
+    name: "recover",
+    args_usage: "[data directory...] [options]",
+    short: "Makes a new cluster from what is left after a majority is lost",
+    long: "Makes a new cluster from what is left after a majority is lost.\n\n\
+           The command compares data directories, members that still run, and the archive. It says which source has the\n\
+           most data, and what may be lost. It asks before it creates a new data directory from that source. It never\n\
+           changes the sources.",
+    example: concat!(
+        "  @NAME@ recover m1.etcd m2.etcd --endpoints 10.0.0.3:2379 --archive s3://backups/etcd --dry-run\n",
+        "  @NAME@ recover m1.etcd --archive s3://backups/etcd --name m1 --data-dir m1.new \\\n",
+        "    --initial-cluster-token recovered --initial-cluster m1=http://10.0.0.1:2380 \\\n",
+        "    --initial-advertise-peer-urls http://10.0.0.1:2380",
+    ),
+    flags: FLAGS,
+    run: Some(run),
+    ..Command::DEFAULT
+};
+
+/// The start of 2026. Data directories have no time of their own from which the raise of the revision could count.
+const RAISE_ORIGIN: archive::Time = archive::Time(1_767_225_600_000_000);
+
+const CORRUPT: &str = "a CORRUPT alarm names this member, so its data may be wrong";
+const HAS_ALARMS: &str = "has alarms, which a cluster made from it keeps until `etcdctl alarm disarm`";
+
+/// The sources fail with the errors of six crates, which are only shown.
+type Failure = Box<dyn std::error::Error>;
+
+/// Where the state of a source comes from.
+enum Content {
+    Directory(directory::Replayed),
+    Member(member::RunningMember),
+    Archive(Archive),
+}
+
+#[derive(Default)]
+struct Sources {
+    summaries: Vec<Summary>,
+    /// In the order of `summaries`.
+    contents: Vec<Content>,
+    /// Names and reasons.
+    unreadable: Vec<(String, String)>,
+}
+
+fn run(invocation: &Invocation) -> Result<(), Exit> {
+    let (flags, is_json) = (&invocation.flags, ctl_common::archive::prints_json(invocation)?);
+    let directories = directories(invocation)?;
+    if directories.is_empty() && flags.get(ENDPOINTS).is_empty() && flags.get(ARCHIVE).is_empty() {
+        return Err(Exit::bad_args("name at least one source: a data directory, --endpoints or --archive"));
+    }
+    let ((target, raise), kept) = (target(flags)?, kept_snapshot(flags)?);
+    let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    if kept.as_deref().is_some_and(|kept| absolute(kept).starts_with(absolute(&target.data_dir))) {
+        return Err(Exit::bad_args("--keep-snapshot must be outside --data-dir"));
+    }
+    let cluster_id = refuse_inside_source(&target, kept.as_deref(), &directories)
+        .and_then(|()| restore::check_restore(&target).map_err(offline::tool_error));
+    let is_dry = flags.get(DRY_RUN);
+    // A dry run needs no valid target.
+    let cluster_id = if is_dry { None } else { Some(cluster_id?) };
+
+    let sources = inspect(&directories, flags)?;
+    let chosen = choice::choose(&sources.summaries).map_err(Exit::error)?;
+    let plan = Plan { sources: &sources.summaries, chosen, target: &target };
+    print(&if is_json { format!("{}\n", plan.json(&sources.unreadable)) } else { plan.text() })?;
+    if !sources.unreadable.is_empty() && !flags.get(SKIP_UNREADABLE) {
+        return Err(Exit::error("a source cannot be read and may have more; fix that, or add --skip-unreadable"));
+    }
+    if is_dry {
+        return Ok(());
+    }
+    let source = &sources.summaries[chosen];
+    // An archive or a learner doesn't name the voters, and counts as a cluster of several.
+    if cluster_id == Some(source.cluster_id) && (source.voters.len() != 1 || target.initial_cluster.len() > 1) {
+        return Err(Exit::bad_args(OLD_ID));
+    }
+    // Members with different data at the same index would never find that out.
+    if target.initial_cluster.len() > 1 && kept.is_none() && !matches!(sources.contents[chosen], Content::Directory(_))
+    {
+        return Err(Exit::bad_args("this source may change before the other members get it; add --keep-snapshot"));
+    }
+    if !is_json {
+        print(&plan.actions())?;
+    }
+    if !flags.get(YES) {
+        ask()?;
+    }
+    output::create(&sources.contents[chosen], &target, kept.as_deref())?;
+    if is_json { Ok(()) } else { print(&(plan.next_steps(kept.as_deref()) + &raise.advice())) }
+}
+
+/// The data directories among the sources, each with the directory of its log if that is elsewhere.
+fn directories(invocation: &Invocation) -> Result<Vec<(PathBuf, Option<PathBuf>)>, Exit> {
+    let mut directories: Vec<_> = (0..invocation.args.len()).map(|index| (invocation.file(index), None)).collect();
+    for pair in invocation.flags.get(SOURCE_WAL_DIR) {
+        let wrong = || Exit::bad_args(format!("--source-wal-dir {pair:?} must be DATA_DIR=WAL_DIR for a named source"));
+        let (data_dir, wal_dir) = pair.split_once('=').ok_or_else(wrong)?;
+        directories.iter_mut().find(|(dir, _)| dir == Path::new(data_dir)).ok_or_else(wrong)?.1 = Some(wal_dir.into());
+    }
+    Ok(directories)
+}
+
+fn target(flags: &Values) -> Result<(RestoreOptions, Raise), Exit> {
+    let options = offline::cluster_options(flags)?;
+    let raise = Raise::read(flags, options.initial_cluster.len() == 1)?.counted_from(RAISE_ORIGIN);
+    Ok((RestoreOptions { bump_revision: raise.by, mark_compacted: raise.by > 0, ..options }, raise))
+}
+
+fn kept_snapshot(flags: &Values) -> Result<Option<PathBuf>, Exit> {
+    match flags.get(KEEP_SNAPSHOT) {
+        "" => Ok(None),
+        path if Path::new(path).exists() => Err(Exit::bad_args(format!(
+            "--keep-snapshot: {path} exists; choose another name, and restore all members from that file"
+        ))),
+        path => Ok(Some(path.into())),
+    }
+}
+
+fn refuse_inside_source(
+    target: &RestoreOptions,
+    kept: Option<&Path>,
+    directories: &[(PathBuf, Option<PathBuf>)],
+) -> Result<(), Exit> {
+    let sources = directories.iter().flat_map(|(data_dir, wal_dir)| std::iter::once(data_dir).chain(wal_dir));
+    for source in sources {
+        // A source that cannot be resolved is reported when it is read.
+        let Ok(resolved) = source.canonicalize() else { continue };
+        let is_inside = |path: &&Path| {
+            let existing = std::path::absolute(path)
+                .ok()
+                .and_then(|path| path.ancestors().find_map(|dir| dir.canonicalize().ok()));
+            existing.is_some_and(|dir| dir.starts_with(&resolved))
+        };
+        let outputs = [Some(target.data_dir.as_path()), target.wal_dir.as_deref(), kept];
+        if let Some(path) = outputs.into_iter().flatten().find(is_inside) {
+            let (path, source) = (path.display(), source.display());
+            return Err(Exit::bad_args(format!("{path} is inside the source {source}; choose another path")));
+        }
+    }
+    Ok(())
+}
+
+fn inspect(directories: &[(PathBuf, Option<PathBuf>)], flags: &Values) -> Result<Sources, Exit> {
+    let (tls, mut sources) = (tls_connector(flags)?, Sources::default());
+    for (data_dir, wal_dir) in directories {
+        let read = || directory::inspect(data_dir, wal_dir.as_deref());
+        sources.add(&data_dir.display().to_string(), read, Content::Directory);
+    }
+    for endpoint in gotext::split_endpoints(flags.get(ENDPOINTS)) {
+        sources.add(&endpoint, || member::inspect(&endpoint, tls.clone()), Content::Member);
+    }
+    let url = flags.get(ARCHIVE);
+    if !url.is_empty() {
+        sources.add(&archivestore::display_url(url), || inspect_archive(url, flags), Content::Archive);
+    }
+    Ok(sources)
+}
+
+impl Sources {
+    fn add<T>(&mut self, name: &str, read: impl FnOnce() -> Result<(Summary, T), Failure>, wrap: fn(T) -> Content) {
+        if std::io::stderr().is_terminal() {
+            cli::errln!("Reading {name}");
+        }
+        match read() {
+            Ok((summary, content)) => {
+                self.summaries.push(summary);
+                self.contents.push(wrap(content));
+            }
+            Err(error) => {
+                let error = error.to_string();
+                let reason = error.strip_prefix(&format!("{name}: ")).unwrap_or(&error);
+                cli::errln!("Cannot read {name}: {reason}");
+                self.unreadable.push((name.to_owned(), reason.to_owned()));
+            }
+        }
+    }
+}
+
+fn inspect_archive(url: &str, flags: &Values) -> Result<(Summary, Archive), Failure> {
+    let mut archive = ctl_common::archive::open(url, flags).map_err(|exit| exit.message.unwrap_or_default())?;
+    let (newest, highest) = (archive.newest()?, archive.highest_revision()?);
+    let gap = archive.end_at_gap()?.then(|| match highest > newest.revision {
+        true => format!("has a gap, after which revisions up to {highest} are lost"),
+        false => "ends with a damaged object, whose changes are lost".to_owned(),
+    });
+    let summary = Summary {
+        name: archivestore::display_url(url),
+        kind: Kind::Archive { time: newest.time().to_string() },
+        cluster_id: archive.cluster_id(),
+        voters: Default::default(),
+        commit_index: newest.index,
+        commit_term: newest.term,
+        commit_revision: newest.revision,
+        tail_terms: Vec::new(),
+        revision: newest.revision,
+        warnings: gap.into_iter().collect(),
+    };
+    Ok((summary, archive))
+}
+
+fn tls_connector(flags: &Values) -> Result<Option<tls::Connector>, Exit> {
+    let (cert, key, trusted_ca) = (flags.get(CERT).into(), flags.get(KEY).into(), flags.get(CACERT).into());
+    let settings = tls::Settings { cert, key, trusted_ca, ..tls::Settings::default() };
+    let connector = (settings != tls::Settings::default()).then(|| client::connector(&settings));
+    connector.transpose().map_err(|error| Exit::bad_args(error.to_string()))
+}
+
+fn ask() -> Result<(), Exit> {
+    if !std::io::stdin().is_terminal() {
+        return Err(Exit::error("nothing was changed; there is no terminal to ask on, so add --yes to agree"));
+    }
+    cli::write_stderr("Go on? Type yes: ");
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer).map_err(|error| Exit::error(format!("cannot read the answer: {error}")))?;
+    if ["yes", "y"].contains(&answer.trim().to_lowercase().as_str()) {
+        Ok(())
+    } else {
+        Err(Exit::error("nothing was changed"))
+    }
+}
+
+/// A member that has never started has no name.
+fn member_name(id: u64, name: &str) -> String {
+    if name.is_empty() { format!("{id:x}") } else { name.escape_debug().to_string() }
+}

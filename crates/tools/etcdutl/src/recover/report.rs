@@ -1,0 +1,162 @@
+//! What the operator sees before agreeing.
+
+use std::path::Path;
+
+use ctl_common::archive::counted;
+use ctl_common::print::draw_table;
+use node::restore::RestoreOptions;
+use serde_json::{Value, json};
+
+use super::choice::{Kind, Risk, Summary, risk};
+use super::member_name;
+
+pub struct Plan<'a> {
+    pub sources: &'a [Summary],
+    pub chosen: usize,
+    pub target: &'a RestoreOptions,
+}
+
+impl Plan<'_> {
+    fn source(&self) -> &Summary {
+        &self.sources[self.chosen]
+    }
+
+    pub fn text(&self) -> String {
+        let header = ["source", "kind", "member", "term", "committed", "last entry", "revision", "chosen"];
+        let row = |(position, source): (usize, &Summary)| {
+            vec![
+                source.name.escape_debug().to_string(),
+                kind(source).to_owned(),
+                member(source),
+                source.tail_terms.last().unwrap_or(&source.commit_term).to_string(),
+                source.commit_index.to_string(),
+                source.last_index().to_string(),
+                source.revision.to_string(),
+                if position == self.chosen { "yes" } else { "" }.to_owned(),
+            ]
+        };
+        let table = draw_table(&header, &self.sources.iter().enumerate().map(row).collect::<Vec<_>>());
+        let lines = [self.findings(), self.warnings()].concat();
+        format!("Cluster {:x}\n{table}{}\n", self.source().cluster_id, lines.join("\n"))
+    }
+
+    pub fn json(&self, unreadable: &[(String, String)]) -> Value {
+        let source = |source: &Summary| {
+            json!({
+                "source": source.name, "kind": kind(source), "member": member(source),
+                "term": source.tail_terms.last().unwrap_or(&source.commit_term),
+                "commit_index": source.commit_index, "last_index": source.last_index(), "revision": source.revision,
+            })
+        };
+        let failure = |(name, error): &(String, String)| json!({"source": name, "error": error});
+        json!({
+            "cluster_id": format!("{:x}", self.source().cluster_id),
+            "sources": Value::from_iter(self.sources.iter().map(source)),
+            "unreadable": Value::from_iter(unreadable.iter().map(failure)),
+            "chosen": self.source().name,
+            "revision": self.source().revision,
+            "may_lose_writes": matches!(risk(self.sources, self.source()), Risk::UnreadLogs(_)),
+            "warnings": self.warnings(),
+        })
+    }
+
+    fn findings(&self) -> Vec<String> {
+        let Summary { name, revision, commit_revision, kind, .. } = self.source();
+        let mut lines = vec![format!("{} has the most: revision {revision}.", name.escape_debug())];
+        if revision > commit_revision {
+            lines.push(format!(
+                "Its writes after revision {commit_revision} are not known as committed. They are kept, because clients \
+                 may have seen them succeed."
+            ));
+        }
+        let after = match kind {
+            Kind::Archive { time } => format!("revision {revision} ({time})"),
+            _ => format!("revision {revision}"),
+        };
+        lines.push(match risk(self.sources, self.source()) {
+            Risk::None { logs, voters } => format!(
+                "No acknowledged write is lost, unless a directory is an older copy: the logs of {logs} of {voters} \
+                 voting members were read."
+            ),
+            Risk::UnreadLogs(names) if names.is_empty() => format!("May be lost: writes after {after}."),
+            Risk::UnreadLogs(names) => {
+                format!("May be lost: writes after {after} that are only in the logs of {}.", names.join(", "))
+            }
+        });
+        lines
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let warning = |source: &Summary| match source.kind {
+            Kind::Member { has_leader: true, .. } => {
+                Some(format!("Warning: {} has a leader, so the old cluster may still take writes.", source.name))
+            }
+            Kind::Member { .. } => Some(format!(
+                "Warning: {} shows only what it has applied. To include the end of its log, stop it and name its data \
+                 directory.",
+                source.name
+            )),
+            Kind::Archive { .. } | Kind::Directory { .. } => None,
+        };
+        let mut lines: Vec<String> = self.sources.iter().filter_map(warning).collect();
+        for source in self.sources {
+            let name = source.name.escape_debug();
+            lines.extend(source.warnings.iter().map(|warning| format!("Warning: {name} {warning}.")));
+            if matches!(self.source().kind, Kind::Member { .. }) && source.last_index() > self.source().last_index() {
+                lines.push(format!(
+                    "Warning: the log of {name} goes on to revision {}, and that end is dropped although it may have \
+                     been acknowledged. The data directory of the chosen member would decide it.",
+                    source.revision
+                ));
+            }
+        }
+        lines
+    }
+
+    pub fn actions(&self) -> String {
+        let RestoreOptions { data_dir, name, initial_cluster, bump_revision, .. } = self.target;
+        let revision = match bump_revision {
+            0 => "Revisions and their history stay as they are.".to_owned(),
+            by => format!("The revision is raised by {by}; earlier ones count as compacted."),
+        };
+        let (data_dir, size) = (data_dir.display(), counted(initial_cluster.len(), "member"));
+        format!("\nThis creates {data_dir} for {name:?} in a new cluster of {size}.\n{revision}\n")
+    }
+
+    pub fn next_steps(&self, kept: Option<&Path>) -> String {
+        let RestoreOptions { data_dir, initial_cluster, bump_revision, .. } = self.target;
+        let mut text = format!(
+            "\nCreated {}. Keep the old members stopped, and use a new location for --archive-to.\n",
+            data_dir.display()
+        );
+        if initial_cluster.len() > 1 {
+            let bump = format!(" --bump-revision {bump_revision} --mark-compacted");
+            let bump = if *bump_revision > 0 { &bump } else { "" };
+            text += &match kept {
+                Some(path) => format!(
+                    "For each other member, run `snapshot restore {}{bump}` with its cluster flags.\n",
+                    path.display()
+                ),
+                None => "The other members need the same state: run this for each, with the same sources.\n".to_owned(),
+            };
+        }
+        text
+    }
+}
+
+fn kind(source: &Summary) -> &'static str {
+    match source.kind {
+        Kind::Archive { .. } => "archive",
+        Kind::Member { .. } => "running",
+        Kind::Directory { .. } => "directory",
+    }
+}
+
+fn member(source: &Summary) -> String {
+    match source.kind {
+        Kind::Archive { .. } => String::new(),
+        Kind::Member { id, .. } | Kind::Directory { id } => {
+            source.voters.get(&id).cloned().unwrap_or_else(|| member_name(id, ""))
+        }
+    }
+}
