@@ -239,11 +239,25 @@ def readiness_shows_a_link_that_has_just_gone_silent(c: Cluster) -> None:
     c.found()
     ids = c.members()
     frozen = next(member for member in (1, 2, 3) if f"m{member}" != c.leader())
-    c.ctl("member", "ready", "--wait=1m")
+    eventually("all are ready", lambda: c.ctl("member", "ready"), tolerated=(Failed,))
     c.servers[frozen].process.send_signal(signal.SIGSTOP)
     rows = json.loads(fetch(f"{c.urls(frozen % 3 + 1)}/v3/quorate/readiness", {})[1])["members"]
     seeing = [row["member"]["name"] for row in rows if str(ids[f"m{frozen}"]) in row.get("disconnected", [])]
     expect(sorted(seeing), [f"m{member}" for member in (1, 2, 3) if member != frozen])
+
+
+@scenario
+def doctor_refuses_two_clusters_with_one_id(c: Cluster) -> None:
+    for member in (1, 2):
+        c.launch(member, among=[1, 2])
+    c.await_members("m1 m2")
+    for member in (1, 2):
+        c.servers[member].ready()
+    for member in (1, 2):
+        c.servers[member].stop()
+    for member in (1, 2):
+        c.launch(member, "--force-new-cluster", among=[member]).ready()
+    expect("two clusters with the same ID" in c.ctl("doctor", status=3), True)
 
 
 @scenario

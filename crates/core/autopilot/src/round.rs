@@ -229,7 +229,8 @@ impl Autopilot {
         period.surplus_since = has_surplus.then(|| period.surplus_since.unwrap_or(raft.now));
         let surplus_for = raft.now - period.surplus_since.unwrap_or(raft.now);
 
-        let (mut notes, wait) = (Vec::new(), self.after_any_handover.saturating_sub(raft.now));
+        let mut notes = Vec::new();
+        let wait = self.after_any_handover.saturating_sub(raft.now);
         let handover = Leadership { options, members: &members, wait }.decide(&mut notes);
         let mut decision = self.unless_held(handover, raft.now, &mut notes);
         if decision.is_none() && options.is_enabled && inputs.stored.is_ok() {
@@ -239,6 +240,9 @@ impl Autopilot {
                 let lift = lift_no_space(options, raft, inputs, &mut notes);
                 self.unless_held(lift, raft.now, &mut notes)
             });
+        }
+        if !options.is_enabled && members.iter().any(|member| !member.silent_for.is_zero()) {
+            notes.push("Replaces no member, since the leader runs without --autopilot.".to_owned());
         }
         let may_run = |(member, seen): &(&Member, &Seen)| seen.silent_for.is_zero() || member.name.is_empty();
         for (member, seen) in raft.members.iter().zip(&members).filter(may_run) {

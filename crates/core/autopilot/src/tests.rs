@@ -162,6 +162,14 @@ fn of_two_voters_without_a_link_one_goes_first() {
 }
 
 #[test]
+fn a_leader_without_autopilot_says_that_it_replaces_nobody() {
+    let mut cluster = Cluster { down: vec![2], ..Cluster::new(3, 1) };
+    cluster.options.is_enabled = false;
+    assert_eq!(cluster.run(100), []);
+    assert!(cluster.notes().contains("the leader runs without --autopilot"), "{}", cluster.notes());
+}
+
+#[test]
 fn a_living_voter_goes_only_if_an_operator_has_asked_these_very_voters_to_shrink() {
     for shrinks_from in [vec![], vec![11, 12, 13, 14], vec![1, 2, 3]] {
         let mut cluster = Cluster { behind: vec![2], ..Cluster::new(4, 0) };

@@ -25,6 +25,22 @@ pub struct Answer {
     pub client: Client,
 }
 
+impl Answer {
+    /// Whether this member leads, and so knows all members, but knows neither the other one nor its leader. A learner
+    /// proves nothing, since it keeps the name of a leader that is long gone.
+    pub fn excludes(&self, other: &Answer) -> bool {
+        let is_listed = |id: u64| self.facts.members.iter().any(|member| member.id == id);
+        let leads = self.leader() == Some(self.member_id) && is_listed(self.member_id);
+        let is_voter = other.facts.members.iter().any(|member| member.id == other.member_id && !member.is_learner);
+        leads && is_voter && !is_listed(other.member_id) && other.leader().is_some_and(|leader| !is_listed(leader))
+    }
+
+    fn leader(&self) -> Option<u64> {
+        let own = self.facts.facts.iter().find(|facts| facts.id == self.member_id)?;
+        (own.leader != 0).then_some(own.leader)
+    }
+}
+
 /// Errs with the reason.
 pub async fn ask(ctx: &Context, endpoint: &str) -> Result<Answer, String> {
     let mut client = connect(ctx, endpoint, true).await?;

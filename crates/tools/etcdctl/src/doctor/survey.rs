@@ -47,6 +47,13 @@ impl Survey {
                 answer.cluster_id, known.cluster_id
             ));
         }
+        let is_split = |known: &Answer| known.excludes(&answer) || answer.excludes(known);
+        if let Some((other, _)) = self.answers.iter().find(|(_, known)| is_split(known)) {
+            return Err(format!(
+                "{endpoint} and {other} belong to two clusters with the same ID, probably after --force-new-cluster; both \
+                 can accept writes, so stop one of them"
+            ));
+        }
         diagnosis::facts::merge(&mut self.facts, answer.facts.clone());
         self.answers.push((endpoint, answer));
         Ok(())
