@@ -13,40 +13,8 @@ use tracing::{Event, Level, Metadata, Subscriber};
 use super::{LEVEL, Line, Value};
 use config::LogLevel;
 
-/// Crates of this workspace, which log at all levels. Other crates log only warnings and errors.
-const OWN_CRATES: [&str; 28] = [
-    "config",
-    "telemetry",
-    "runtime",
-    "auth",
-    "discovery",
-    "net",
-    "overload",
-    "member",
-    "access",
-    "activity",
-    "grpc",
-    "web",
-    "console",
-    "server",
-    "commands",
-    "node",
-    "state",
-    "mvcc",
-    "wal",
-    "bolt",
-    "bbolt",
-    "raft",
-    "disk",
-    "proto",
-    "peer",
-    "client",
-    "proxy",
-    "v2client",
-];
-
-/// Crates with a named logger, and etcd's name for it.
-const LOGGERS: [(&str, &str); 3] = [("raft", "raft"), ("bolt", "bbolt"), ("bbolt", "bbolt")];
+/// The targets that etcd has a named logger for.
+const LOGGERS: [&str; 2] = ["raft", "bbolt"];
 
 /// Installs the subscriber of this process.
 pub fn install() {
@@ -61,6 +29,13 @@ fn crate_name(target: &str) -> &str {
     target.split("::").next().unwrap_or(target)
 }
 
+/// Whether an event comes from this workspace, which logs at all levels. Libraries log only warnings and errors.
+///
+/// Cargo gives the compiler the files of a workspace relative to its root, and those of libraries as absolute paths.
+fn is_own(metadata: &Metadata<'_>) -> bool {
+    metadata.file().is_some_and(|file| file.starts_with("crates/"))
+}
+
 fn level(level: Level) -> LogLevel {
     match level {
         Level::TRACE | Level::DEBUG => LogLevel::Debug,
@@ -72,8 +47,7 @@ fn level(level: Level) -> LogLevel {
 
 impl Subscriber for Bridge {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        let is_own = OWN_CRATES.contains(&crate_name(metadata.target()));
-        let min_level = if is_own { LogLevel::Debug } else { LogLevel::Warn };
+        let min_level = if is_own(metadata) { LogLevel::Debug } else { LogLevel::Warn };
         let event_level = level(*metadata.level());
         metadata.is_event()
             && *metadata.level() != Level::TRACE
@@ -105,7 +79,7 @@ impl Subscriber for Bridge {
         let crate_name = crate_name(metadata.target());
         super::write(&Line {
             level: if fields.fatal { LogLevel::Fatal } else { level(*metadata.level()) },
-            logger: LOGGERS.iter().find(|(target, _)| *target == crate_name).map(|(_, name)| *name),
+            logger: LOGGERS.contains(&crate_name).then_some(crate_name),
             file: metadata.file().unwrap_or(crate_name),
             line: metadata.line().unwrap_or(0),
             message: &fields.message,
@@ -170,6 +144,8 @@ impl Visit for Fields {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tracing::field::FieldSet;
+    use tracing::metadata::Kind;
 
     /// Collects the message and the fields of events.
     struct Collect(std::sync::Mutex<Vec<(LogLevel, String, String)>>);
@@ -217,7 +193,15 @@ mod tests {
     }
 
     #[test]
-    fn other_crates_log_only_warnings_and_errors() {
-        assert!(OWN_CRATES.contains(&crate_name("mvcc::watch")) && !OWN_CRATES.contains(&crate_name("h2::codec")));
+    fn libraries_log_only_warnings_and_errors() {
+        let callsite = tracing::callsite!(name: "test", kind: Kind::EVENT, fields:);
+        let is_enabled = |file, level| {
+            let fields = FieldSet::new(&[], tracing::callsite::Identifier(callsite));
+            Bridge.enabled(&Metadata::new("test", "any_crate", level, Some(file), None, None, fields, Kind::EVENT))
+        };
+        let library = "/sources/crates/h2/src/codec.rs";
+        assert!(is_enabled(file!(), Level::INFO));
+        assert!(!is_enabled(library, Level::INFO));
+        assert!(is_enabled(library, Level::WARN));
     }
 }
