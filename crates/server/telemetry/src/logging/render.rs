@@ -107,24 +107,25 @@ fn one_line(text: &str) -> std::borrow::Cow<'_, str> {
 }
 
 /// Our modules, and the packages of etcd 3.3 with the same purpose.
-const OLD_PACKAGES: [(&str, &str); 17] = [
-    ("server/src/serve.rs", "embed"),
-    ("server/src/clients/", "embed"),
-    ("server/net/src/", "embed"),
-    ("server/src/peers/", "rafthttp"),
-    ("server/member/src/startup/data_dir.rs", "etcdmain"),
-    ("server/member/src/", "etcdserver"),
-    ("server/auth/src/", "auth"),
-    ("server/discovery/src/", "discovery"),
-    ("server/grpc/src/", "etcdserver/api/v3rpc"),
-    ("server/web/src/", "etcdserver/api/etcdhttp"),
+const OLD_PACKAGES: [(&str, &str); 18] = [
+    ("crates/server/server/src/serve.rs", "embed"),
+    ("crates/server/server/src/clients/", "embed"),
+    ("crates/server/net/", "embed"),
+    ("crates/server/server/src/peers/", "rafthttp"),
+    ("crates/server/member/src/startup/data_dir.rs", "etcdmain"),
+    ("crates/server/member/", "etcdserver"),
+    ("crates/server/auth/", "auth"),
+    ("crates/server/discovery/", "discovery"),
+    ("crates/server/grpc/", "etcdserver/api/v3rpc"),
+    ("crates/server/web/", "etcdserver/api/etcdhttp"),
     ("crates/server/", "etcdmain"),
-    ("peer/src/", "rafthttp"),
-    ("raft/src/", "raft"),
-    ("mvcc/src/", "mvcc"),
-    ("bolt/src/", "mvcc/backend"),
-    ("wal/src/", "wal"),
-    ("client/src/", "clientv3"),
+    ("crates/net/peer/", "rafthttp"),
+    ("crates/core/raft/", "raft"),
+    ("crates/core/mvcc/", "mvcc"),
+    ("crates/core/bolt/", "mvcc/backend"),
+    ("crates/core/wal/", "wal"),
+    ("crates/net/client/", "clientv3"),
+    ("crates/net/v2client/", "clientv3"),
 ];
 
 fn old_package(line: &Line<'_>) -> &'static str {
@@ -184,6 +185,15 @@ mod tests {
         );
         assert_eq!(render(LogFormat::Console, &line(&[], None), "T"), "T\tinfo\tmember/boot.rs:7\topened \"db\"\n");
     }
+
+    #[test]
+    fn the_modules_with_an_old_package_exist() {
+        let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
+        for (module, _) in OLD_PACKAGES {
+            assert!(root.join(module).exists(), "{module} was moved or renamed");
+        }
+    }
+
     #[test]
     fn capnslog_lines_have_the_format_of_etcd_3_3() {
         let fields = [("version", Value::from("3.3.13")), ("n", 3u64.into()), ("error", "a\nb".into())];
