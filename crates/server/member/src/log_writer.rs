@@ -14,6 +14,7 @@ use state::KeyRequest;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+use telemetry::logging;
 use telemetry::metrics::Op;
 
 /// Entries and bytes that the log writer applies itself if the applier is idle: for so few that costs less than
@@ -114,7 +115,10 @@ impl LogTask {
     fn prepare(&mut self) {
         let Some(writer) = self.writer.as_mut() else { return };
         if let Err(failure) = writer.prepare_next() {
-            tracing::warn!(error = %failure, "failed to preallocate space when creating a new WAL");
+            logging::warn(
+                "failed to preallocate space when creating a new WAL",
+                &[("error", failure.to_string().into())],
+            );
             self.prepare_failed = true;
         }
     }
@@ -130,7 +134,7 @@ impl Worker<LogMessage> for LogTask {
             self.write(messages)
         };
         if has_ended && let Some(Err(failure)) = self.writer.take().map(LogWriter::close) {
-            tracing::warn!(error = %failure, "failed to close WAL");
+            logging::warn("failed to close WAL", &[("error", failure.to_string().into())]);
         }
         let should_prepare_next =
             !self.prepare_failed && self.writer.as_ref().is_some_and(LogWriter::should_prepare_next);

@@ -5,7 +5,7 @@ use node::{LogRead, LogReader, Purger};
 use std::path::Path;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
-use telemetry::logging::lines;
+use telemetry::logging::{self, lines};
 use wal::WalError;
 
 /// See the actions of these names in [`node::Action`].
@@ -41,7 +41,7 @@ pub fn run(mut reader: LogReader, purger: &Purger, wal_dir: &Path, inbox: &Inbox
 /// Returns [`node::Purged::pause`].
 fn purge(purger: &Purger, wal_dir: &Path, needed: Option<u64>) -> Option<Duration> {
     let free_bytes = rustix::fs::statvfs(wal_dir).map_or(u64::MAX, |disk| disk.f_bavail * disk.f_frsize);
-    let warn = |failure: WalError| tracing::warn!(error = %failure, "failed to purge old files");
+    let warn = |failure: WalError| logging::warn("failed to purge old files", &[("error", failure.to_string().into())]);
     // A failure with the small files must not let the log fill the disk.
     let snapshots = purger.purge_snapshots().map_err(warn).unwrap_or_default();
     snapshots.iter().for_each(|path| lines::purged(path));

@@ -10,6 +10,7 @@ use state::StateReader;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use telemetry::logging;
 
 /// How long it may take to send a database. Its pages stay allocated that long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,7 +144,7 @@ impl SnapshotSink for SnapshotWriter {
 impl Drop for SnapshotWriter {
     fn drop(&mut self) {
         if let Some(Err(failure)) = self.receiving.take().map(IncomingDb::abort) {
-            tracing::warn!(error = %failure, "failed to remove a part of a received database");
+            logging::warn("failed to remove a part of a received database", &[("error", failure.to_string().into())]);
         }
     }
 }

@@ -11,6 +11,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
+use telemetry::logging;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::Semaphore;
 
@@ -184,7 +185,7 @@ impl Listening {
             match self.accept().await {
                 Ok(accepted) => return accepted,
                 Err(failure) => {
-                    tracing::warn!(error = %failure, "failed to accept a connection");
+                    logging::warn("failed to accept a connection", &[("error", failure.to_string().into())]);
                     // There is no event for free file descriptors.
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }

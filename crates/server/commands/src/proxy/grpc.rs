@@ -175,7 +175,7 @@ async fn run(flags: &Values) -> Result<Result<(), exit::Signal>, Exit> {
     let budget = budget.map_err(|why| refused(format!("--response-memory-budget: {why}")))?;
     // With its waiting calls, a connection takes twice as much here as in a member.
     let limits = ConnectionLimits::measure()
-        .inspect_err(|why| tracing::warn!(reason = why.as_str(), "connections are not limited"))
+        .inspect_err(|why| logging::warn("connections are not limited", &[("reason", why.into())]))
         .ok()
         .map(|limits| limits.within_memory(ledger::process_bytes().map(|bytes| bytes / 2)));
     let options = Options {

@@ -17,6 +17,7 @@ use proto::etcdserverpb::response_op::Response;
 use proto::etcdserverpb::*;
 use proto::mvccpb::KeyValue;
 use state::{ApplyResponse, checks, kv, quota};
+use telemetry::logging;
 use telemetry::metrics::Op;
 
 /// The TTL of a lease that the server grants itself, in seconds.
@@ -328,7 +329,10 @@ impl Drop for ReleaseGuard {
             let (handle, credentials) = (self.handle.clone(), self.credentials.clone());
             tokio::spawn(async move {
                 if let Err(failure) = acquired.release(&handle, &credentials).await {
-                    tracing::warn!(error = %failure, "failed to leave a queue; the key is deleted when its lease expires");
+                    logging::warn(
+                        "failed to leave a queue; the key is deleted when its lease expires",
+                        &[("error", failure.to_string().into())],
+                    );
                 }
             });
         }

@@ -12,6 +12,7 @@ use std::error::Error;
 use std::fmt::Display;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
+use telemetry::logging;
 use tokio::time::Instant;
 
 /// The pause between two attempts.
@@ -104,7 +105,7 @@ pub async fn wait_before_retry(deadline: Instant, timeout_error: ClientError) ->
 
 /// Logged at level debug only, because the next attempt may succeed.
 pub fn log_failure(message: &str, url: &str, failure: &dyn Display) {
-    tracing::debug!(url, error = %failure, "{message}");
+    logging::debug(message, &[("url", url.into()), ("error", failure.to_string().into())]);
 }
 
 fn urls_of(members: &[Member], id: u64) -> Vec<String> {

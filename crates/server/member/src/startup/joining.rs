@@ -37,7 +37,10 @@ pub async fn consult_members(
                 break;
             }
             // Most often it has not started yet.
-            Err(failure) => tracing::debug!(url, error = %failure, "no member list from a peer"),
+            Err(failure) => logging::debug(
+                "no member list from a peer",
+                &[("url", url.into()), ("error", failure.to_string().into())],
+            ),
         }
     }
     Ok(options)

@@ -10,6 +10,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use telemetry::logging;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use v2client::ResponseBody;
@@ -94,6 +95,6 @@ async fn connection<S: Http1Service>(
         }
     };
     if let Err(failure) = outcome {
-        tracing::debug!(error = %failure, "connection ended");
+        logging::debug("connection ended", &[("error", failure.to_string().into())]);
     }
 }

@@ -17,7 +17,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use telemetry::logging::lines;
+use telemetry::logging::{self, lines};
 use telemetry::metrics::Metrics;
 use tls::Peek;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -300,7 +300,7 @@ async fn connection(
     let stream = match socket.connect() {
         Ok(stream) => stream,
         Err(failure) => {
-            tracing::debug!(error = %failure, "connection lost before it was served");
+            logging::debug("connection lost before it was served", &[("error", failure.to_string().into())]);
             return;
         }
     };
@@ -353,7 +353,7 @@ async fn connection(
         } => return,
     };
     if let Err(failure) = outcome {
-        tracing::debug!(error = %failure, "connection ended");
+        logging::debug("connection ended", &[("error", failure.to_string().into())]);
     }
 }
 

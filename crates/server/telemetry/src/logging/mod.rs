@@ -1,8 +1,8 @@
 //! Log messages in etcd's formats: JSON, console and the one of etcd 3.3, with its field names, levels and sampling.
 //!
-//! There are two sources: other crates use `tracing`, whose events the module `bridge` receives; the server uses
-//! [`debug`] to [`fatal`], which also support lists and durations. [`lines`] defines the messages that operators search
-//! for. A disabled message costs one atomic load.
+//! The crates of the server call [`debug`] to [`fatal`], or [`lines`] for the messages that operators search for. The
+//! crates of `core` and `net` can't depend on this one, so they use `tracing`, whose events the module `bridge`
+//! receives. A disabled message costs one atomic load.
 
 mod args;
 mod bridge;

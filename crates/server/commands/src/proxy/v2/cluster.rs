@@ -95,7 +95,7 @@ impl Cluster {
             match v2client::fetch_members(peers, url, MEMBERS_TIMEOUT).await {
                 // A member that has just started may not know any member yet.
                 Ok(found) if found.peer_urls.is_empty() => {
-                    tracing::debug!(address = url, "the member knows no members yet");
+                    logging::debug("the member knows no members yet", &[("address", url.into())]);
                 }
                 Ok(found) => {
                     self.store(found.peer_urls);
