@@ -1,5 +1,6 @@
 //! Streaming gzip compression and decompression of gRPC messages.
 
+use crate::framing::{PREFIX_BYTES, Prefix};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use flate2::Compression;
 use flate2::read::MultiGzDecoder;
@@ -17,8 +18,6 @@ type BoxError = Box<dyn std::error::Error + Send + Sync>;
 /// The header that names the compression algorithm.
 static ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 const GZIP: &str = "gzip";
-/// The size of a message prefix: the compression flag and the length.
-const PREFIX_BYTES: usize = 5;
 /// Longer messages are compressed on a blocking thread, so that they do not delay other calls.
 const INLINE_BYTES_MAX: usize = 64 << 10;
 /// While a message is compressed, it is in memory so many times at most.
@@ -83,21 +82,16 @@ impl MessageDecoder {
     pub fn take(&mut self, data: &[u8]) -> Result<Bytes, DecodeError> {
         self.buffer.extend_from_slice(data);
         let mut out = BytesMut::new();
-        while let Some((flag, length)) = prefix(&self.buffer) {
-            if length > self.bytes_max {
-                let max = self.bytes_max;
-                return Err(DecodeError::too_large(format!(
-                    "grpc: received message larger than max ({length} vs. {max})"
-                )));
-            }
-            if self.buffer.len() < PREFIX_BYTES + length {
+        while let Some(prefix) = Prefix::parse(&self.buffer) {
+            prefix.check_length(self.bytes_max).map_err(DecodeError::too_large)?;
+            if self.buffer.len() < prefix.end() {
                 break;
             }
-            let message = self.buffer.split_to(PREFIX_BYTES + length);
-            match flag {
+            let message = self.buffer.split_to(prefix.end());
+            match prefix.flag {
                 0 => out.unsplit(message),
                 1 => put_message(&mut out, 0, &decompress(&message[PREFIX_BYTES..], self.bytes_max)?),
-                _ => return Err(DecodeError::internal(format!("grpc: received unexpected payload format {flag}"))),
+                flag => return Err(DecodeError::internal(format!("grpc: received unexpected payload format {flag}"))),
             }
         }
         if self.buffer.is_empty() {
@@ -123,17 +117,9 @@ impl MessageDecoder {
     }
 }
 
-/// Parses the compression flag and the length.
-fn prefix(bytes: &[u8]) -> Option<(u8, usize)> {
-    let [flag, length @ ..] = *bytes.first_chunk::<PREFIX_BYTES>()?;
-    Some((flag, u32::from_be_bytes(length) as usize))
-}
-
 fn put_message(out: &mut BytesMut, flag: u8, message: &[u8]) {
     out.reserve(PREFIX_BYTES + message.len());
-    out.put_u8(flag);
-    // The length fits: the message has passed the size limit, or already had a gRPC prefix.
-    out.put_u32(u32::try_from(message.len()).unwrap_or(u32::MAX));
+    out.put_slice(&Prefix { flag, length: message.len() }.to_bytes());
     out.put_slice(message);
 }
 
@@ -191,8 +177,8 @@ pub struct GzipBody<B> {
 
 impl<B> GzipBody<B> {
     pub fn new(answer: B, account: &Account) -> GzipBody<B> {
-        let (input, buffer, memory) = (Bytes::new(), BytesMut::new(), account.response());
-        GzipBody { answer, input, buffer, passing_bytes: 0, compressing: None, memory }
+        let memory = account.response();
+        GzipBody { answer, input: Bytes::new(), buffer: BytesMut::new(), passing_bytes: 0, compressing: None, memory }
     }
 
     pub fn answer(&self) -> &B {
@@ -214,7 +200,7 @@ impl<B> GzipBody<B> {
             self.passing_bytes -= part.len();
             return Some(part).filter(|part| !part.is_empty());
         }
-        let (_, length) = self.fill(PREFIX_BYTES).then(|| prefix(&self.buffer))??;
+        let Prefix { length, .. } = self.fill(PREFIX_BYTES).then(|| Prefix::parse(&self.buffer))??;
         if length == 0 || length > SMALL_BYTES && !self.memory.try_set_ahead(COPIES * length) {
             self.passing_bytes = length;
             return Some(std::mem::take(&mut self.buffer).freeze());

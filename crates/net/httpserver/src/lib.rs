@@ -3,13 +3,15 @@
 //! [`serve`] serves an HTTP/2 connection with the protocol of the crate `http2`. HTTP/1 connections are served by
 //! `hyper` on a [`MonitoredStream`]. [`Rewind`] tells the two apart by their first bytes. [`ConnectionState`] tracks a
 //! connection's activity for limits and shutdown, and has its account, to which both protocols charge what they hold.
-//! [`ConnectionLimiter`] bounds their number. [`MessageDecoder`] and [`GzipBody`] handle compressed gRPC messages.
+//! [`ConnectionLimiter`] bounds their number. [`framing`] has the format of gRPC messages, and [`MessageDecoder`] and
+//! [`GzipBody`] handle compressed ones.
 
 mod call;
 mod compression;
 mod connection_state;
 mod control;
 mod driver;
+pub mod framing;
 mod held;
 mod limiter;
 mod memory;

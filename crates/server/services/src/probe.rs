@@ -1,10 +1,11 @@
 //! The calls of health checks. Every connection is made by [`Prober::connect`], to an address that it has just
 //! classified, so neither a name nor a redirect leads outside of the permitted networks.
 
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
 use config::ChecksConfig;
 use http::{Request, header};
 use http_body_util::{BodyExt, Empty};
+use httpserver::framing::{PREFIX_BYTES, length_prefixed};
 use hyper_util::rt::TokioIo;
 use percent_encoding::percent_decode;
 use prost::Message;
@@ -25,8 +26,6 @@ const HEAD_BYTES_MAX: usize = 32 << 10;
 const HEADERS_MAX: usize = 512;
 /// The body of a failure only explains it.
 const BODY_WAIT: Duration = Duration::from_millis(100);
-/// The flag of compression and the length of a gRPC message.
-const FRAME_PREFIX_BYTES: usize = 5;
 
 trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
@@ -169,16 +168,13 @@ async fn grpc(stream: Box<dyn Stream>, endpoint: &Endpoint) -> Output {
     let head = Request::post(url).header(header::CONTENT_TYPE, "application/grpc").header(header::TE, "trailers");
     let head = head.header(header::USER_AGENT, USER_AGENT).body(()).map_err(text)?;
     let message = HealthCheckRequest { service: endpoint.path[1..].to_owned() }.encode_to_vec();
-    let mut frame = vec![0];
-    frame.put_u32(message.len() as u32);
-    frame.extend(message);
     let handshake =
         h2::client::Builder::new().enable_push(false).max_header_list_size(HEAD_BYTES_MAX as u32).handshake(stream);
     let (sender, connection) = handshake.await.map_err(text)?;
     with_connection(connection, async {
         let exchange = async {
             let (response, mut request) = sender.ready().await?.send_request(head, false)?;
-            request.send_data(Bytes::from(frame), true)?;
+            request.send_data(length_prefixed(&message), true)?;
             response.await
         };
         let (head, mut body) = exchange.await.map_err(no_response("gRPC"))?.into_parts();
@@ -197,8 +193,7 @@ async fn grpc(stream: Box<dyn Stream>, endpoint: &Endpoint) -> Output {
             }
             Some(_) => {}
         }
-        let status =
-            HealthCheckResponse::decode(frame.get(FRAME_PREFIX_BYTES..).unwrap_or_default()).map_err(text)?.status();
+        let status = HealthCheckResponse::decode(frame.get(PREFIX_BYTES..).unwrap_or_default()).map_err(text)?.status();
         let output = status.as_str_name().to_owned();
         if status == ServingStatus::Serving { Ok(output) } else { Err(output) }
     })

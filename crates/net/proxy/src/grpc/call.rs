@@ -1,10 +1,9 @@
 //! Incoming calls: method, caller, deadline and message.
 
-use std::time::Duration;
-
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use http::header::{HeaderMap, HeaderName, HeaderValue};
 use http_body_util::BodyExt;
+use httpserver::framing::{GRPC_TIMEOUT, PREFIX_BYTES, Prefix, parse_timeout};
 use ledger::{Account, Charge, Exhausted, IncomingRequest};
 use prost::Message;
 use tokio::time::Instant;
@@ -15,8 +14,6 @@ use proto::calls::Method;
 use proto::errors::ClientError;
 use proto::etcdserverpb::PutRequest;
 
-/// The length of the prefix of each message, which has a compression flag and the length of the message.
-pub const PREFIX_BYTES: usize = 5;
 /// A longer message is sent in such pieces, as its client reads it.
 pub const PIECE_BYTES: usize = 64 << 10;
 /// The flow-control window of each response of a member.
@@ -26,7 +23,6 @@ const CONNECTION_HEADERS: [&str; 6] =
     ["content-type", "te", "user-agent", "content-length", "connection", "grpc-accept-encoding"];
 /// How much of a refused request is read and discarded.
 const DISCARDED_BYTES_MAX: usize = 64 << 20;
-const TIMEOUT: &str = "grpc-timeout";
 /// The names of the headers in a [`Caller`].
 const CALLER_HEADERS: [&str; 3] = ["token", "authorization", "hasleader"];
 
@@ -75,11 +71,12 @@ impl Call {
         bytes_max: usize,
         account: &Account,
     ) -> Result<(Call, IncomingRequest), Status> {
-        let (deadline, mut memory) = (deadline(&headers), IncomingRequest::new(account));
+        let deadline = deadline(&headers);
+        let mut memory = IncomingRequest::new(account);
         let message = read_message(body, bytes_max, &mut memory).await?;
         memory.complete();
-        let (metadata, account) = (forwarded_metadata(headers), account.clone());
-        Ok((Call { method, metadata, message, deadline, account }, memory))
+        let metadata = forwarded_metadata(headers);
+        Ok((Call { method, metadata, message, deadline, account: account.clone() }, memory))
     }
 
     /// Waits for the memory that a response with values can take before the proxy reads it.
@@ -107,19 +104,8 @@ fn forwarded_metadata(mut headers: HeaderMap) -> HeaderMap {
 
 /// The deadline from the header `grpc-timeout`. `None` if the header is missing or invalid.
 pub fn deadline(headers: &HeaderMap) -> Option<Instant> {
-    let text = headers.get(TIMEOUT)?.to_str().ok()?;
-    let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
-    let count: u64 = digits.parse().ok().filter(|_| digits.len() <= 8)?;
-    let time = match unit {
-        "H" => Duration::from_secs(count * 3600),
-        "M" => Duration::from_secs(count * 60),
-        "S" => Duration::from_secs(count),
-        "m" => Duration::from_millis(count),
-        "u" => Duration::from_micros(count),
-        "n" => Duration::from_nanos(count),
-        _ => return None,
-    };
-    Instant::now().checked_add(time)
+    let text = headers.get(&GRPC_TIMEOUT)?.to_str().ok()?;
+    Instant::now().checked_add(parse_timeout(text).ok()?)
 }
 
 /// The status after the deadline has passed.
@@ -154,21 +140,35 @@ async fn read_message(mut body: Body, bytes_max: usize, memory: &mut IncomingReq
             read.put(data);
             memory.set_bytes(read.len()).map_err(exhausted)?;
         }
-        if let Some(prefix) = MessagePrefix::parse(&read) {
-            let has_excess = read.len() > PREFIX_BYTES + prefix.length;
-            let checked = prefix.check(bytes_max);
-            if let Err(refused) = checked.and_then(|()| if has_excess { Err(length_mismatch()) } else { Ok(()) }) {
-                discard(body).await;
-                return Err(refused);
-            }
+        if let Err(refused) = check_request(&read, bytes_max) {
+            discard(body).await;
+            return Err(refused);
         }
     }
-    let Some(prefix) = MessagePrefix::parse(&read) else { return Err(Status::internal("the call has no request")) };
+    let Some(prefix) = Prefix::parse(&read) else { return Err(Status::internal("the call has no request")) };
     read.advance(PREFIX_BYTES);
     if read.len() != prefix.length {
         return Err(length_mismatch());
     }
     Ok(read.freeze())
+}
+
+/// Checks the part of a request that has arrived.
+fn check_request(read: &[u8], bytes_max: usize) -> Result<(), Status> {
+    let Some(prefix) = Prefix::parse(read) else { return Ok(()) };
+    check_uncompressed(prefix)?;
+    if prefix.length > bytes_max {
+        let text = format!("trying to send message larger than max ({} vs. {bytes_max})", prefix.length);
+        return Err(Status::resource_exhausted(text));
+    }
+    if read.len() > prefix.end() { Err(length_mismatch()) } else { Ok(()) }
+}
+
+pub fn check_uncompressed(prefix: Prefix) -> Result<(), Status> {
+    if prefix.flag != 0 {
+        return Err(Status::internal("grpc: compressed flag set with identity or empty encoding"));
+    }
+    Ok(())
 }
 
 fn length_mismatch() -> Status {
@@ -187,60 +187,6 @@ async fn discard(mut body: Body) {
     }
 }
 
-/// The prefix of a message.
-#[derive(Clone, Copy)]
-pub struct MessagePrefix {
-    compressed: bool,
-    pub length: usize,
-}
-
-impl MessagePrefix {
-    pub fn parse(bytes: &[u8]) -> Option<MessagePrefix> {
-        let (prefix, _) = bytes.split_first_chunk::<PREFIX_BYTES>()?;
-        let [compressed, a, b, c, d] = *prefix;
-        Some(MessagePrefix { compressed: compressed != 0, length: u32::from_be_bytes([a, b, c, d]) as usize })
-    }
-
-    /// Errs if a response is larger than `bytes_max`.
-    pub fn check_received(self, bytes_max: usize) -> Result<(), Status> {
-        if self.length > bytes_max {
-            let text = format!("grpc: received message larger than max ({} vs. {bytes_max})", self.length);
-            return Err(Status::resource_exhausted(text));
-        }
-        Ok(())
-    }
-
-    /// Errs if the message is compressed.
-    pub fn check_plain(self) -> Result<(), Status> {
-        if self.compressed {
-            return Err(Status::internal("grpc: compressed flag set with identity or empty encoding"));
-        }
-        Ok(())
-    }
-
-    fn check(self, bytes_max: usize) -> Result<(), Status> {
-        self.check_plain()?;
-        if self.length > bytes_max {
-            let length = self.length;
-            let text = format!("trying to send message larger than max ({length} vs. {bytes_max})");
-            return Err(Status::resource_exhausted(text));
-        }
-        Ok(())
-    }
-}
-
-/// The prefix of a message of this length.
-pub fn prefix_of(len: usize) -> [u8; PREFIX_BYTES] {
-    // The length always fits, because messages were received with a `u32` as their length.
-    let [a, b, c, d] = u32::try_from(len).unwrap_or(u32::MAX).to_be_bytes();
-    [0, a, b, c, d]
-}
-
-/// Adds the prefix to a message.
-pub fn length_prefixed(message: &[u8]) -> Bytes {
-    [&prefix_of(message.len()), message].concat().into()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -249,7 +195,7 @@ mod tests {
     #[test]
     fn deadlines_in_every_unit() {
         let remaining = |text: &'static str| {
-            let headers = HeaderMap::from_iter([(HeaderName::from_static(TIMEOUT), HeaderValue::from_static(text))]);
+            let headers = HeaderMap::from_iter([(GRPC_TIMEOUT.clone(), HeaderValue::from_static(text))]);
             deadline(&headers).map(|at| at.saturating_duration_since(Instant::now()).as_secs_f64().round())
         };
         assert_eq!(
@@ -274,16 +220,13 @@ mod tests {
     }
 
     #[test]
-    fn prefixes_contain_the_length() {
-        let bytes = length_prefixed(b"abc");
-        assert_eq!(&bytes[..], b"\0\0\0\0\x03abc");
-        let prefix = MessagePrefix::parse(&bytes).expect("a complete prefix");
-        assert!(prefix.check(3).is_ok());
-        let refused = prefix.check(2).expect_err("too large");
+    fn a_request_above_the_limit_is_refused() {
+        let bytes = b"\0\0\0\0\x03abc";
+        assert!(check_request(bytes, 3).is_ok());
+        let refused = check_request(bytes, 2).expect_err("too large");
         assert_eq!(
             (refused.code(), refused.message()),
             (Code::ResourceExhausted, "trying to send message larger than max (3 vs. 2)")
         );
-        assert!(MessagePrefix::parse(b"\0\0\0\0").is_none());
     }
 }

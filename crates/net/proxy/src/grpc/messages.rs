@@ -5,12 +5,13 @@ use bytes::Bytes;
 use futures_util::{Stream, stream};
 use http::HeaderMap;
 use http_body_util::BodyExt;
+use httpserver::framing::{PREFIX_BYTES, Prefix};
 use ledger::{Account, IncomingRequest};
 use prost::Message;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
-use super::call::{MessagePrefix, PREFIX_BYTES, exhausted, malformed_request};
+use super::call::{check_uncompressed, exhausted, malformed_request};
 
 pub struct Messages {
     body: Body,
@@ -60,9 +61,12 @@ impl Messages {
     /// `None` if another frame is needed.
     fn take(&mut self) -> Result<Option<Bytes>, Status> {
         loop {
-            let prefix = MessagePrefix::parse(&self.partial);
-            prefix.map(|prefix| prefix.check_plain().and(prefix.check_received(self.bytes_max))).transpose()?;
-            let missing = PREFIX_BYTES + prefix.map_or(0, |prefix| prefix.length) - self.partial.len();
+            let prefix = Prefix::parse(&self.partial);
+            if let Some(prefix) = prefix {
+                check_uncompressed(prefix)?;
+                prefix.check_length(self.bytes_max).map_err(Status::resource_exhausted)?;
+            }
+            let missing = prefix.map_or(PREFIX_BYTES, Prefix::end) - self.partial.len();
             if missing == 0 {
                 return Ok(Some(Bytes::from(std::mem::take(&mut self.partial)).slice(PREFIX_BYTES..)));
             }
@@ -113,10 +117,10 @@ pub fn check_status(headers: &HeaderMap) -> Result<(), Status> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::grpc::call::length_prefixed;
     use futures_util::{FutureExt, StreamExt};
     use http_body::Frame;
     use http_body_util::{Full, StreamBody};
+    use httpserver::framing::length_prefixed;
     use ledger::{CallerId, Ledger};
 
     /// A body that stays open after these bytes.

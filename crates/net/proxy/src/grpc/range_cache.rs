@@ -228,7 +228,7 @@ impl RangeCache {
         let number = state.number;
         // Later callers may have a later deadline than the first.
         let mut call = Call { deadline: None, ..call.clone() };
-        call.metadata.remove("grpc-timeout");
+        call.metadata.remove(&httpserver::framing::GRPC_TIMEOUT);
         let keys = KeyRange(request.key.clone(), request.range_end.clone());
         let (cache, stored_key) = (self.clone(), cache_key.clone());
         let work = async move {

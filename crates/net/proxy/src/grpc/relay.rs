@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 use bytes::{Buf, Bytes, BytesMut};
 use http::HeaderMap;
 use http_body::Frame;
+use httpserver::framing::{PREFIX_BYTES, Prefix, length_prefixed};
 use ledger::Charge;
 use prost::Message;
 use proto::calls::Flow;
@@ -15,7 +16,7 @@ use proto::etcdserverpb::ResponseHeader;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::call::{MessagePrefix, PREFIX_BYTES, WINDOW_BYTES, length_prefixed};
+use super::call::WINDOW_BYTES;
 use super::latest_header::LatestHeader;
 use super::metrics::CallRecorder;
 
@@ -89,9 +90,9 @@ impl RelayedBody {
             let passed = self.message_bytes_left.min(self.buffer.len());
             out.extend_from_slice(&self.buffer.split_to(passed));
             self.message_bytes_left -= passed;
-            let Some(prefix) = MessagePrefix::parse(&self.buffer) else { break };
-            prefix.check_received(self.options.message_bytes_max)?;
-            let whole = self.buffer.len() >= PREFIX_BYTES + prefix.length;
+            let Some(prefix) = Prefix::parse(&self.buffer) else { break };
+            prefix.check_length(self.options.message_bytes_max).map_err(Status::resource_exhausted)?;
+            let whole = self.buffer.len() >= prefix.end();
             if whole || self.options.map_message.is_none() {
                 self.options.latest_header.observe(&self.buffer[PREFIX_BYTES..]);
                 self.options.recorder.sent();

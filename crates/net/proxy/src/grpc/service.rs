@@ -9,6 +9,7 @@ use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
+use httpserver::framing::{Prefix, length_prefixed};
 use ledger::{Account, CallerId, Ledger};
 use prost::Message;
 use proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, CompactionRequest, RangeRequest};
@@ -16,10 +17,7 @@ use tokio::time::Instant;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
-use super::call::{
-    Call, Caller, PIECE_BYTES, deadline, length_prefixed, malformed_request, malformed_response, prefix_of,
-    with_deadline,
-};
+use super::call::{Call, Caller, PIECE_BYTES, deadline, malformed_request, malformed_response, with_deadline};
 use super::compression::{compress_response, decompress_request};
 use super::http_pages::HttpPages;
 use super::keep_alive::KeepAliveStreams;
@@ -274,7 +272,7 @@ fn unary_response(mut message: Bytes) -> Response<Body> {
     if message.len() <= PIECE_BYTES {
         return grpc_response(Body::new(Full::new(length_prefixed(&message)).with_trailers(end)));
     }
-    let prefix = Bytes::copy_from_slice(&prefix_of(message.len()));
+    let prefix = Bytes::copy_from_slice(&Prefix::plain(message.len()).to_bytes());
     let pieces = iter::from_fn(move || (!message.is_empty()).then(|| message.split_to(message.len().min(PIECE_BYTES))));
     let frames = stream::iter(iter::once(prefix).chain(pieces).map(|piece| Ok::<_, Infallible>(Frame::data(piece))));
     grpc_response(Body::new(StreamBody::new(frames).with_trailers(end)))

@@ -15,6 +15,7 @@ use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderValue};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
+use httpserver::framing::length_prefixed;
 use prost::Message;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -23,7 +24,7 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 use tower::Service;
 
-use super::call::{Call, Caller, WINDOW_BYTES, deadline_exceeded, length_prefixed, malformed_response, with_deadline};
+use super::call::{Call, Caller, WINDOW_BYTES, deadline_exceeded, malformed_response, with_deadline};
 use super::latest_header::LatestHeader;
 use super::messages::{Messages, check_status};
 use super::users::{IDLE_TIME, Users};

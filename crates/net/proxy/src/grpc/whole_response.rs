@@ -5,11 +5,12 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes, BytesMut};
 use client::{Client, Connection};
 use http_body_util::BodyExt;
+use httpserver::framing::{PREFIX_BYTES, Prefix};
 use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::call::{MessagePrefix, PREFIX_BYTES, with_deadline};
+use super::call::with_deadline;
 use super::messages::check_status;
 use super::upstream::client_status;
 
@@ -35,8 +36,8 @@ impl WholeResponse {
         let mut whole =
             WholeResponse { body: response.into_body(), received: BytesMut::new(), deadline, source, len: 0 };
         loop {
-            if let Some(prefix) = MessagePrefix::parse(&whole.received) {
-                prefix.check_received(bytes_max)?;
+            if let Some(prefix) = Prefix::parse(&whole.received) {
+                prefix.check_length(bytes_max).map_err(Status::resource_exhausted)?;
                 return Ok(WholeResponse { len: prefix.length, ..whole });
             }
             if !whole.read_frame().await? {

@@ -4,7 +4,7 @@
 use super::ResponseFuture;
 use super::lifecycle::Call;
 use super::response_body::{BoxError, ResponseBody};
-use crate::framing::PREFIX_BYTES;
+use crate::framing::{PREFIX_BYTES, Prefix};
 use activity::audit_log::Unwritable;
 use activity::describe::{Description, Rpc};
 use activity::{Ending, Observed};
@@ -48,10 +48,10 @@ impl RequestTap {
             Some(message) => message,
             None => {
                 self.begun.extend_from_slice(data);
-                match message_len(&self.begun) {
-                    Some(len) if len > self.bytes_max => return Ok(None),
-                    Some(len) if self.begun.len() >= PREFIX_BYTES + len => {
-                        Bytes::from(self.begun).slice(PREFIX_BYTES..PREFIX_BYTES + len)
+                match Prefix::parse(&self.begun) {
+                    Some(prefix) if prefix.length > self.bytes_max => return Ok(None),
+                    Some(prefix) if self.begun.len() >= prefix.end() => {
+                        Bytes::from(self.begun).slice(PREFIX_BYTES..prefix.end())
                     }
                     _ => return Ok(Some(self)),
                 }
@@ -67,14 +67,8 @@ impl RequestTap {
     }
 }
 
-fn message_len(data: &[u8]) -> Option<usize> {
-    let [_, length @ ..] = *data.first_chunk::<PREFIX_BYTES>()?;
-    Some(u32::from_be_bytes(length) as usize)
-}
-
 fn first_message(data: &Bytes) -> Option<Bytes> {
-    let end = PREFIX_BYTES + message_len(data)?;
-    (data.len() >= end).then(|| data.slice(PREFIX_BYTES..end))
+    Prefix::parse(data)?.message(data)
 }
 
 /// For a service that reports the requests of its stream one by one.

@@ -4,20 +4,15 @@
 use super::response_body::{BoxError, ResponseBody};
 use crate::call::ResponseFuture;
 use bytes::Bytes;
-use gotext::quote;
-use http::{HeaderMap, HeaderName};
+use http::HeaderMap;
 use http_body::{Body, Frame, SizeHint};
 use httpserver::ResponseKind;
+use httpserver::framing::{GRPC_TIMEOUT, parse_timeout};
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 use tokio::time::{Instant, Sleep, sleep_until};
 use tonic::Status;
-
-static GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
-/// The gRPC specification allows at most eight digits.
-const DIGITS_MAX: usize = 8;
 
 /// The deadline of a call; the status if the header is malformed.
 pub type Deadline = Result<Option<Instant>, Status>;
@@ -32,28 +27,6 @@ pub fn of(headers: &HeaderMap) -> Deadline {
     }
     // A timeout beyond the range of the clock is no deadline.
     Ok(Instant::now().checked_add(timeout))
-}
-
-/// Parses digits and a unit. The error texts are those of grpc-go.
-fn parse_timeout(text: &str) -> Result<Duration, String> {
-    let unit = text.chars().next_back().filter(|_| text.len() > 1);
-    let Some(unit) = unit else { return Err(format!("transport: timeout string is too short: {}", quote(text))) };
-    let digits = &text[..text.len() - unit.len_utf8()];
-    if digits.len() > DIGITS_MAX {
-        return Err(format!("transport: timeout string is too long: {}", quote(text)));
-    }
-    let unit = match unit {
-        'H' => Duration::from_secs(3600),
-        'M' => Duration::from_secs(60),
-        'S' => Duration::from_secs(1),
-        'm' => Duration::from_millis(1),
-        'u' => Duration::from_micros(1),
-        'n' => Duration::from_nanos(1),
-        _ => return Err(format!("transport: timeout unit is not recognized: {}", quote(text))),
-    };
-    let count = Some(digits).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_digit()));
-    let count = count.and_then(|digits| digits.parse::<u32>().ok());
-    Ok(unit * count.ok_or_else(|| format!("strconv.ParseUint: parsing {}: invalid syntax", quote(digits)))?)
 }
 
 fn exceeded() -> Status {
@@ -82,11 +55,8 @@ impl Future for WithDeadline {
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let call = self.get_mut();
         if let Poll::Ready(response) = call.response.as_mut().poll(context) {
-            let (deadline, streams) = (call.deadline, call.streams);
-            return Poll::Ready(
-                response
-                    .map(|response| response.map(|body| if streams { with_deadline(body, deadline) } else { body })),
-            );
+            let limit = |body| if call.streams { with_deadline(body, call.deadline) } else { body };
+            return Poll::Ready(response.map(|response| response.map(limit)));
         }
         let sleep = call.sleep.get_or_insert_with(|| Box::pin(sleep_until(call.deadline)));
         ready!(sleep.as_mut().poll(context));
@@ -141,33 +111,5 @@ impl Body for DeadlineBody {
 
     fn size_hint(&self) -> SizeHint {
         SizeHint::default()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn timeouts_parse_as_in_grpc_go() {
-        for (text, nanos) in [
-            ("1H", 3_600_000_000_000),
-            ("2M", 120_000_000_000),
-            ("99999999S", 99_999_999_000_000_000),
-            ("250m", 250_000_000),
-            ("7u", 7000),
-            ("0n", 0),
-        ] {
-            assert_eq!(parse_timeout(text).map(|timeout| timeout.as_nanos()), Ok(nanos), "{text}");
-        }
-        for (text, why) in [
-            ("", "transport: timeout string is too short: \"\""),
-            ("5", "transport: timeout string is too short: \"5\""),
-            ("123456789S", "transport: timeout string is too long: \"123456789S\""),
-            ("5s", "transport: timeout unit is not recognized: \"5s\""),
-            ("-5S", "strconv.ParseUint: parsing \"-5\": invalid syntax"),
-        ] {
-            assert_eq!(parse_timeout(text), Err(why.to_owned()), "{text}");
-        }
     }
 }

@@ -1,6 +1,6 @@
 //! Counts the messages in the bytes of a gRPC body.
 
-use crate::framing::PREFIX_BYTES;
+use crate::framing::{PREFIX_BYTES, Prefix};
 
 /// Finds message boundaries in the bytes of a body.
 #[derive(Debug, Default)]
@@ -24,7 +24,8 @@ impl MessageCounter {
 
     /// Takes the next bytes. Returns how many messages begin in them, and the total length of those messages.
     pub fn count(&mut self, mut data: &[u8]) -> (u64, u64) {
-        let (mut messages, mut bytes) = (0, 0);
+        let mut messages = 0;
+        let mut bytes = 0;
         loop {
             let passed = self.left.min(data.len());
             self.left -= passed;
@@ -37,13 +38,13 @@ impl MessageCounter {
             self.prefix[self.prefix_len..self.prefix_len + taken].copy_from_slice(&data[..taken]);
             self.prefix_len += taken;
             data = &data[taken..];
-            if self.prefix_len == PREFIX_BYTES {
+            if let Some(Prefix { length, .. }) = Prefix::parse(&self.prefix[..self.prefix_len]) {
                 self.prefix_len = 0;
-                let [_, length @ ..] = self.prefix;
-                let length = u32::from_be_bytes(length);
-                (self.left, self.length, self.has_begun) = (length as usize, length as usize, true);
+                self.left = length;
+                self.length = length;
+                self.has_begun = true;
                 messages += 1;
-                bytes += u64::from(length);
+                bytes += length as u64;
             }
         }
     }

@@ -1,41 +1,11 @@
 //! The frames around gRPC messages: the prefix of each message, headers and trailers.
 
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
 use http::{HeaderMap, HeaderValue};
+use httpserver::framing::{PREFIX_BYTES, Prefix};
 use prost::Message;
 use tonic::Status;
 use tonic_prost::ProstCodec;
-
-/// The length of a message prefix: a compression flag and the length of the message.
-pub const PREFIX_BYTES: usize = 5;
-
-pub struct Prefix {
-    flag: u8,
-    length: usize,
-}
-
-impl Prefix {
-    /// `None` if the prefix is incomplete.
-    pub fn of(data: &[u8]) -> Option<Prefix> {
-        let [flag, length @ ..] = *data.first_chunk::<PREFIX_BYTES>()?;
-        Some(Prefix { flag, length: u32::from_be_bytes(length) as usize })
-    }
-
-    /// Reports whether the message is uncompressed and not too long.
-    pub fn is_plain(&self, bytes_max: usize) -> bool {
-        self.flag == 0 && self.length <= bytes_max
-    }
-
-    /// The offset at which the message ends.
-    pub fn end(&self) -> usize {
-        PREFIX_BYTES + self.length
-    }
-
-    /// The message, if it is complete.
-    pub fn message(&self, data: &Bytes) -> Option<Bytes> {
-        (data.len() >= self.end()).then(|| data.slice(PREFIX_BYTES..self.end()))
-    }
-}
 
 /// The codec with which tonic decodes what this module can't.
 pub fn codec<M: Message + Default + 'static>() -> ProstCodec<M, M> {
@@ -62,10 +32,9 @@ pub fn append(bytes: &mut Vec<u8>, length: usize, write: impl FnOnce(&mut Vec<u8
     write(bytes);
 }
 
-/// Appends a message prefix. Messages longer than `u32` can express are refused before this.
+/// Appends the prefix of an uncompressed message.
 pub fn put_prefix(bytes: &mut Vec<u8>, length: usize) {
-    bytes.put_u8(0);
-    bytes.put_u32(u32::try_from(length).unwrap_or(u32::MAX));
+    bytes.extend_from_slice(&Prefix::plain(length).to_bytes());
 }
 
 /// A response with the headers that precede messages.

@@ -1,8 +1,8 @@
 //! The messages of a call that streams its requests.
 
-use super::BoxError;
-use super::headers::{Prefix, codec};
+use super::headers::codec;
 use super::replayed::Replayed;
+use super::{BoxError, Prefix};
 use bytes::{Buf, Bytes, BytesMut};
 use http_body::{Body, Frame};
 use prost::Message;
@@ -98,7 +98,7 @@ fn stream_error(failure: BoxError) -> Result<(), Status> {
 }
 
 fn decode_first<M: Message + Default>(rest: &mut Bytes, bytes_max: usize) -> Decoded<M> {
-    let Some(prefix) = Prefix::of(rest) else { return Decoded::Incomplete };
+    let Some(prefix) = Prefix::parse(rest) else { return Decoded::Incomplete };
     if !prefix.is_plain(bytes_max) {
         return Decoded::Undecodable;
     }

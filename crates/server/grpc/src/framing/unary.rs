@@ -1,8 +1,7 @@
 //! Reads the single message of a unary call.
 
-use super::BoxError;
-use super::headers::{PREFIX_BYTES, Prefix};
 use super::replayed::{First, Replayed};
+use super::{BoxError, PREFIX_BYTES, Prefix};
 use bytes::{Buf, Bytes};
 use futures_util::FutureExt;
 use http_body::{Body, Frame};
@@ -81,7 +80,7 @@ async fn complete<B: Body<Data = Bytes> + Unpin>(
     body: &mut B,
     bytes_max: usize,
 ) -> First<B::Error> {
-    let end_of = |data: &[u8]| match Prefix::of(data) {
+    let end_of = |data: &[u8]| match Prefix::parse(data) {
         Some(prefix) if prefix.is_plain(bytes_max) => prefix.end(),
         Some(_) => 0,
         None => PREFIX_BYTES,
@@ -123,6 +122,6 @@ fn whole_message<B: Body>(first: &First<B::Error>, body: &B, bytes_max: usize) -
 
 /// The message, if `data` is exactly one uncompressed message within the limit.
 fn single_message(data: &Bytes, bytes_max: usize) -> Option<Bytes> {
-    let prefix = Prefix::of(data).filter(|prefix| prefix.is_plain(bytes_max) && prefix.end() == data.len())?;
+    let prefix = Prefix::parse(data).filter(|prefix| prefix.is_plain(bytes_max) && prefix.end() == data.len())?;
     prefix.message(data)
 }

@@ -31,6 +31,7 @@ use futures_util::future::{AbortHandle, Abortable, OptionFuture};
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use grpc::Services;
 use httpserver::ConnectionState;
+use httpserver::framing::length_prefixed;
 use ledger::AnnouncedRequest;
 use member::handle::MemberHandle;
 use proto::calls::Method as GrpcMethod;
@@ -88,7 +89,7 @@ impl Gateway {
         let method = protojson::table::Method::all().find(|method| method.rpc == rpc);
         let method = method.ok_or_else(|| Status::unimplemented(rpc))?;
         let call = Call { method, metadata: metadata::of(headers)?, peer, name, is_read_only: false };
-        Ok(call.begin(&self.services, Body::from(requests::frame(request))).await)
+        Ok(call.begin(&self.services, Body::from(length_prefixed(request))).await)
     }
 
     /// Logs a call that another HTTP handler has answered, refused or passed to another member.

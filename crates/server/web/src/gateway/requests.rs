@@ -5,7 +5,7 @@ use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt};
 use grpc::call::exhausted;
-use grpc::framing;
+use httpserver::framing::length_prefixed;
 use ledger::{Account, IncomingRequest};
 use protojson::table::Message;
 use protojson::{JsonError, Splitter};
@@ -96,12 +96,12 @@ impl Requests {
     /// The next request as a gRPC frame, or `None` at the end of the text.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Status> {
         let message = self.message;
-        self.objects.next(|object| Ok(frame(&protojson::from_json(message, object)?))).await
+        self.objects.next(|object| Ok(length_prefixed(&protojson::from_json(message, object)?))).await
     }
 
     /// The request of a unary call. An empty body stands for the empty message.
     pub async fn only(&mut self) -> Result<Bytes, Status> {
-        let request = self.next().await?.unwrap_or_else(|| frame(&[]));
+        let request = self.next().await?.unwrap_or_else(|| length_prefixed(&[]));
         // From here on, the call charges the request.
         self.objects.incoming.set_bytes(self.objects.splitter.shrink()).map_err(exhausted)?;
         Ok(request)
@@ -124,11 +124,4 @@ impl Requests {
             }
         })
     }
-}
-
-/// A message with its gRPC prefix, uncompressed.
-pub fn frame(message: &[u8]) -> Bytes {
-    let mut frame = Vec::new();
-    framing::append(&mut frame, message.len(), |frame| frame.extend_from_slice(message));
-    Bytes::from(frame)
 }

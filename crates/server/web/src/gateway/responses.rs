@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use grpc::call::ResponseBody;
-use grpc::framing::PREFIX_BYTES;
+use grpc::framing::{PREFIX_BYTES, Prefix};
 use http_body::Body;
 use httpserver::ResponseKind;
 use ledger::{Account, Charge, SMALL_BYTES};
@@ -112,7 +112,7 @@ impl Responses {
             return Ok(None);
         }
         let prefix = self.take(PREFIX_BYTES).await?;
-        Ok(prefix.last_chunk().map(|length| u32::from_be_bytes(*length) as usize))
+        Ok(Prefix::parse(&prefix).map(|prefix| prefix.length))
     }
 
     async fn take(&mut self, len: usize) -> Result<Bytes, Status> {

@@ -4,12 +4,13 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use httpserver::framing::{PREFIX_BYTES, Prefix};
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use proto::etcdserverpb::WatchResponse;
 use proto::mvccpb::{Event, KeyValue};
 
-use crate::grpc::call::{PIECE_BYTES, PREFIX_BYTES, prefix_of};
+use crate::grpc::call::PIECE_BYTES;
 
 /// The number of `WatchResponse.events`, which is its last field.
 const EVENTS_FIELD: u32 = 11;
@@ -45,7 +46,7 @@ impl<C: Send + Sync + 'static> Pieces<C> {
         let len = response.encoded_len();
         let events = std::mem::take(&mut response.events).into_iter();
         let mut encoded = BytesMut::with_capacity(COPIED_BYTES_MAX.min(PREFIX_BYTES + len));
-        encoded.put_slice(&prefix_of(len));
+        encoded.put_slice(&Prefix::plain(len).to_bytes());
         let mut pieces = Pieces { ready: VecDeque::new(), encoded, events, charge: Arc::new(charge) };
         pieces.put(&response);
         pieces
@@ -100,7 +101,7 @@ impl<C: Send + Sync + 'static> Iterator for Pieces<C> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::grpc::call::length_prefixed;
+    use httpserver::framing::length_prefixed;
 
     #[test]
     fn the_pieces_are_small_and_make_up_the_message() {
