@@ -1,11 +1,13 @@
 //! Reserves the memory of responses before any value is read. The key index knows their sizes.
 
+use super::abandoned::Waits;
 use super::throttle::Origin;
 use config::OverloadAction;
 use ledger::Charge;
 use member::failure::Failure;
 use mvcc::{Image, RangeQuery};
 use overload::shortages::Cause;
+use state::StateView;
 
 /// The index entries of up to this many keys are visited on the client thread.
 pub const INLINE_KEYS_MAX: usize = 1000;
@@ -23,10 +25,19 @@ impl Origin<'_> {
         }
     }
 
-    /// Waits while the client leaves so much unread that not even a small response may be produced.
-    pub async fn wait_to_respond(self) {
-        let _waiting = self.peer.account.waiting().raise();
-        self.peer.account.wait_to_respond().await;
+    /// Returns the view from which a range or a read-only transaction is answered. It waits for the read index first,
+    /// and then while the client leaves so much unread that not even a small response may be produced.
+    pub async fn open_read(self, is_serializable: bool, waits: &mut Waits) -> Result<StateView, Failure> {
+        if !is_serializable {
+            self.read_index().await?;
+        }
+        let account = &self.peer.account;
+        if !account.may_respond() {
+            let _waiting = account.waiting().raise();
+            // The box keeps this rare wait out of the future of every read.
+            Box::pin(waits.exclude(account.wait_to_respond())).await;
+        }
+        Ok(self.handle.view())
     }
 }
 

@@ -79,17 +79,13 @@ impl KvService {
         peer: &Arc<ConnectionState>,
     ) -> Result<ApplyResponse, Failure> {
         let origin = Origin { handle: &self.handle, credentials, peer };
-        if !checks::is_serializable(request) {
-            let began = Instant::now();
-            let _share = origin.share_of_reads().await?;
-            self.handle.read_index().await?;
-            steps.read_index_wait = began.elapsed();
-        }
-        if !peer.account.may_respond() {
-            steps.waits.exclude(origin.wait_to_respond()).await;
+        let is_serializable = checks::is_serializable(request);
+        let view = origin.open_read(is_serializable, &mut steps.waits).await?;
+        if !is_serializable {
+            steps.read_index_wait = steps.began.elapsed().saturating_sub(steps.waits.total());
         }
         steps.success_label = Some(true);
-        let (view, release) = (self.handle.view(), self.handle.shared.identity.version);
+        let release = self.handle.shared.identity.version;
         credentials.read_txn(&self.handle, &view, request).await?;
         steps.success_label = Some(false);
         let outcome = if is_small(request) {
@@ -97,8 +93,11 @@ impl KvService {
         } else {
             let mut visited = 0;
             KvRequest::Txn(request).for_each_range(&mut |key, end| visited += view.kv().count(key, end) as usize);
-            let (view, request) = (view.clone(), request.clone());
+            let view = view.clone();
+            let request = request.clone();
             let read = move || kv::read_txn_within(view.kv(), &request, release, UNDEFERRED_BYTES_MAX);
+            // A few keys must not wait behind large ranges. They don't belong on the client thread either, because each
+            // compare may read a large value.
             if visited > INLINE_KEYS_MAX {
                 self.handle.shared.sharing.overload.readers.run(&origin.caller(), read).await?
             } else {
@@ -115,13 +114,13 @@ impl KvService {
 
     fn observe_read_txn(
         &self,
-        took: Duration,
         steps: &Steps,
         request: &TxnRequest,
         outcome: &Result<ApplyResponse, Failure>,
         caller: impl FnOnce() -> Caller,
     ) {
         let shared = &self.handle.shared;
+        let took = steps.began.elapsed();
         if let Some(success) = steps.success_label {
             shared.metrics.requests.observe(Op::ReadonlyTxn, success, took);
         }
@@ -146,8 +145,8 @@ impl KvService {
 }
 
 /// The progress of a read-only transaction, for metrics and logs.
-#[derive(Default)]
 struct Steps {
+    began: Instant,
     /// How long it waited for the read index.
     read_index_wait: Duration,
     waits: Waits,
@@ -233,11 +232,13 @@ impl KvService {
     ) -> Result<Reply<TxnResponse>, Status> {
         let origin = Origin { handle: &self.handle, credentials, peer };
         let admitted = origin.pass_limits(Some(KvRequest::Txn(&request))).await?;
-        let (began, request, mut steps) = (Instant::now(), Arc::new(request), Steps::default());
+        let began = Instant::now();
+        let request = Arc::new(request);
+        let mut steps = Steps { began, read_index_wait: Duration::ZERO, waits: Waits::default(), success_label: None };
         let outcome = self.read_txn(credentials, &request, &mut steps, peer).await;
         let caller =
             || Caller { name: credentials.caller_id(&self.handle, peer.remote).to_string(), remote: peer.remote };
-        self.observe_read_txn(began.elapsed(), &steps, &request, &outcome, caller);
+        self.observe_read_txn(&steps, &request, &outcome, caller);
         let outcome = outcome?;
         let details = self.handle.shared.settings.limits.is_logged(began.elapsed()).then(|| Details {
             request_count: if let ApplyResponse::Txn(txn) = outcome.outline() { txn.responses.len() as i64 } else { 0 },

@@ -92,10 +92,10 @@ async fn open(
     peer: &Arc<ConnectionState>,
 ) -> Result<ResponseStream<Bytes>, Status> {
     let origin = Origin { handle: &handle, credentials: &credentials, peer };
-    let (caller, limits) = (origin.caller(), origin.pass_limits(Some(KvRequest::Range(&request))).await?);
+    let caller = origin.caller();
+    let limits = origin.pass_limits(Some(KvRequest::Range(&request))).await?;
     if !request.serializable {
-        let _share = origin.share_of_reads().await?;
-        handle.read_index().await.map_err(status)?;
+        origin.read_index().await?;
     }
     let needed_bytes = CHUNK_COPIES * chunk_bytes(&handle, &request);
     let memory = Some(origin.reserve(needed_bytes).await?);
@@ -236,7 +236,8 @@ impl Progress {
             self.query.key = successor(last);
         }
         // Only the last chunk carries more than keys.
-        let (mut head, mut tail) = (RangeResponse::default(), RangeResponse::default());
+        let mut head = RangeResponse::default();
+        let mut tail = RangeResponse::default();
         if self.ended {
             head.header = Some(header);
             tail.count = count;
@@ -260,8 +261,8 @@ impl Progress {
     /// `None` if the chunk needs more memory than it can get now.
     async fn read(&mut self, view: StateView, mut memory: Charge) -> Result<Option<(Chunk, Charge)>, Failure> {
         let began = Instant::now();
-        let (keys_max, bytes_max) =
-            (self.chunk_keys.min(self.keys_left), self.handle.shared.settings.limits.request_bytes_max);
+        let keys_max = self.chunk_keys.min(self.keys_left);
+        let bytes_max = self.handle.shared.settings.limits.request_bytes_max;
         let ready = match self.prefetched.as_ref().and_then(Pinned::take) {
             Some(prefetched) => Ok(prefetched),
             None => {
@@ -283,8 +284,9 @@ impl Progress {
                 }
             };
             let chunk = take_chunk(&mut prefetched, keys_max, bytes_max)?;
+            let size = prefetched.size;
             // Used-up keys are freed here, on a thread that serves no clients.
-            let (size, rest) = (prefetched.size, Some(prefetched).filter(|prefetched| !prefetched.fields.is_empty()));
+            let rest = Some(prefetched).filter(|prefetched| !prefetched.fields.is_empty());
             Ok((needed_bytes, Some((chunk, memory, size, rest))))
         });
         let read: mvcc::Result<_> = read.await?;
@@ -343,7 +345,9 @@ impl Size {
 
 impl Plan {
     fn read(self, mut range: Range<View>) -> mvcc::Result<Prefetched> {
-        let (count, len, more) = (range.count(), range.len(), range.more());
+        let count = range.count();
+        let len = range.len();
+        let more = range.more();
         let fields = range.next_fields(self.bytes_max)?;
         let size = Size { keys: fields.len() as i64, bytes: fields.bytes().len() };
         Ok(Prefetched { more: more || fields.len() < len, fields, size, count, _budget: self.budget })
@@ -353,7 +357,8 @@ impl Plan {
 /// Takes keys until the chunk has `keys_max` keys or more than `bytes_max` bytes.
 fn take_chunk(prefetched: &mut Prefetched, keys_max: i64, bytes_max: usize) -> mvcc::Result<Chunk> {
     let capacity = HEAD_ROOM + prefetched.size.bytes.min(bytes_max) + TAIL_ROOM;
-    let (mut kvs, mut size) = (BytesMut::with_capacity(capacity), Size::default());
+    let mut kvs = BytesMut::with_capacity(capacity);
+    let mut size = Size::default();
     kvs.put_bytes(0, HEAD_ROOM);
     while size.keys < keys_max
         && size.bytes <= bytes_max

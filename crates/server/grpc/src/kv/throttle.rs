@@ -277,9 +277,10 @@ impl<'a> Origin<'a> {
         compared.chain(operations.map(|op| self.keys_in_ranges(op))).sum()
     }
 
-    /// Waits until the caller may ask for a read index.
-    pub fn share_of_reads(self) -> impl Future<Output = Result<Share<'a>, Failure>> {
-        self.share(&self.handle.shared.sharing.overload.reads, 1)
+    /// Waits for the caller's turn to ask for a read index, and then until a view taken afterwards is linearizable.
+    pub async fn read_index(self) -> Result<(), Failure> {
+        let _share = self.share(&self.handle.shared.sharing.overload.reads, 1).await?;
+        Ok(self.handle.read_index().await?)
     }
 
     /// `units` is the work of the request.

@@ -43,14 +43,12 @@ async fn search_page(
 ) -> Result<SearchResponse, Failure> {
     let Origin { handle, credentials, .. } = origin;
     let admitted = origin.pass_limits(Some(KvRequest::Range(range))).await?;
-    {
-        let _share = origin.share_of_reads().await?;
-        handle.read_index().await?;
-    }
+    origin.read_index().await?;
     // A caller without permission must not wait for memory, nor have its pattern compiled.
     credentials.range(handle, &handle.view(), &range.key, &range.range_end).await?;
     let memory = origin.reserve(page::MEMORY_BYTES).await?;
-    let (readers, caller) = (&handle.shared.sharing.overload.readers, origin.caller());
+    let readers = &handle.shared.sharing.overload.readers;
+    let caller = origin.caller();
     let mut page = readers.run(&caller, move || Page::new(&request, memory).map(Box::new)).await??;
     let began = Instant::now();
     loop {

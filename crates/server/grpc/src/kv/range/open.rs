@@ -54,18 +54,12 @@ enum Attempt {
 }
 
 pub async fn open(origin: Origin<'_>, request: &RangeRequest, waits: &mut Waits) -> Result<Opened, Failure> {
-    let Origin { handle, credentials, peer } = origin;
-    if !request.serializable {
-        let _share = origin.share_of_reads().await?;
-        handle.read_index().await?;
-    }
-    if !peer.account.may_respond() {
-        Box::pin(waits.exclude(origin.wait_to_respond())).await;
-    }
-    let view = handle.view();
+    let Origin { handle, credentials, .. } = origin;
+    let view = origin.open_read(request.serializable, waits).await?;
     credentials.range(handle, &view, &request.key, &request.range_end).await?;
     let size = {
-        let (began, query) = (Instant::now(), kv::query(request, handle.shared.identity.version));
+        let began = Instant::now();
+        let query = kv::query(request, handle.shared.identity.version);
         let attempt = if is_small(view.kv(), request) {
             open_small(origin, view.kv(), &query)
         } else {
@@ -120,13 +114,17 @@ async fn open_large(
     mut size: Size,
     waits: &mut Waits,
 ) -> Result<Opened, Failure> {
-    let (Origin { handle, credentials, .. }, caller) = (origin, origin.caller());
+    let Origin { handle, credentials, .. } = origin;
+    let caller = origin.caller();
     loop {
         let query = kv::query(request, handle.shared.identity.version);
         let mut memory = waits.exclude(origin.reserve(size.memory(&query))).await?;
         let view = handle.view();
         credentials.range(handle, &view, &request.key, &request.range_end).await?;
-        let (began, keys, shared, owner) = (Instant::now(), view.kv().clone(), handle.shared.clone(), caller.clone());
+        let began = Instant::now();
+        let keys = view.kv().clone();
+        let shared = handle.shared.clone();
+        let owner = caller.clone();
         let open = move || {
             let range = Box::new(keys.range(&query)?);
             let found = Found::of(&range);
