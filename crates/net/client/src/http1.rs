@@ -10,14 +10,12 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use tls::Connector;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream, lookup_host};
+
+use crate::monitored_stream::Stream;
 
 /// The largest response body that is accepted.
 const BODY_BYTES_MAX: usize = 1 << 30;
-
-trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
-impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 
 /// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,10 +5,10 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use http_body::Body;
 use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt, Full};
+use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::HOST;
@@ -193,25 +193,15 @@ fn build_request(
 }
 
 /// Reads a body of at most `max` bytes.
-pub(crate) async fn read_body(mut body: Incoming, max: usize) -> Result<Bytes, HttpError> {
+pub(crate) async fn read_body(body: Incoming, max: usize) -> Result<Bytes, HttpError> {
     if body.size_hint().lower() > max as u64 {
         return Err(HttpError::TooLarge(max));
     }
-    let mut first = Bytes::new();
-    let mut all = BytesMut::new();
-    while let Some(frame) = body.frame().await {
-        let Ok(part) = frame.map_err(|_| HttpError::Truncated)?.into_data() else { continue };
-        if first.len() + all.len() + part.len() > max {
-            return Err(HttpError::TooLarge(max));
-        }
-        if first.is_empty() && all.is_empty() {
-            first = part;
-        } else {
-            all.extend_from_slice(&std::mem::take(&mut first));
-            all.extend_from_slice(&part);
-        }
+    match Limited::new(body, max).collect().await {
+        Ok(whole) => Ok(whole.to_bytes()),
+        Err(error) if error.is::<LengthLimitError>() => Err(HttpError::TooLarge(max)),
+        Err(_) => Err(HttpError::Truncated),
     }
-    Ok(if all.is_empty() { first } else { all.freeze() })
 }
 
 #[cfg(test)]
