@@ -188,12 +188,9 @@ async fn a_member_with_corrupt_data_is_detected_at_a_compaction() {
     let request = CompactionRequest { revision: last, physical: true };
     cluster.server(witness).kv().await.compact(request).await.expect("compacted");
     expect_corrupt_alarm(&cluster, witness, id).await;
-    // After the alarm is cleared, the same compaction does not raise it again, but the next one does.
+    // The hashes of this compaction still differ, so the alarm returns after it is cleared.
     let deactivate = alarm_request::AlarmAction::Deactivate as i32;
     let pardon = AlarmRequest { action: deactivate, member_id: id, alarm: AlarmType::Corrupt as i32 };
     cluster.server(witness).maintenance().await.alarm(pardon).await.expect("disarmed");
-    let last = cluster.put(witness, "b", "3").await.expect("put").header.expect("a header").revision;
-    let request = CompactionRequest { revision: last, physical: true };
-    cluster.server(witness).kv().await.compact(request).await.expect("compacted");
     expect_corrupt_alarm(&cluster, witness, id).await;
 }
