@@ -1,6 +1,7 @@
 //! The account of one connection, and the charges on it.
 
-use crate::book::{Book, Fits, Kind, Need};
+use crate::book::{Book, Kind};
+use crate::rule::Need;
 use crate::{CallerId, Ledger, SMALL_BYTES};
 use bytes::Bytes;
 use std::fmt;
@@ -53,19 +54,18 @@ impl Ledger {
     /// Opens the account of a connection that comes from this address.
     pub fn open(self: &Arc<Self>, address: CallerId) -> Account {
         let mut book = self.lock();
-        let (names, has_unread, calls, waiting, response_turn, room_turn, task) = Default::default();
         let account = Account(Arc::new(Inner {
             ledger: self.clone(),
             number: book.next_number(),
             caller: Mutex::new(address.clone()),
             address,
-            names,
-            has_unread,
-            calls,
-            waiting,
-            response_turn,
-            room_turn,
-            task,
+            names: AtomicUsize::new(0),
+            has_unread: AtomicBool::new(false),
+            calls: Gauge::default(),
+            waiting: Gauge::default(),
+            response_turn: tokio::sync::Mutex::new(()),
+            room_turn: tokio::sync::Mutex::new(()),
+            task: OnceLock::new(),
         }));
         book.open(account.0.number, &account.0.address, WeakAccount(Arc::downgrade(&account.0)));
         account
@@ -172,17 +172,17 @@ impl Account {
 
     /// Whether the connection should begin more calls, and produce what its client can't take yet.
     pub fn has_room(&self) -> bool {
-        self.0.ledger.is_ample() || self.0.ledger.lock().has_room(self.0.number)
+        self.0.ledger.is_ample() || self.0.ledger.lock().usage(self.0.number).allows(Need::Room)
     }
 
     /// Whether the connection must drop calls, since waiting has not kept it within its share.
     pub fn is_overdrawn(&self) -> bool {
-        !self.0.ledger.is_ample() && !self.buffer().try_raise(0, Book::fits_buffer, true)
+        !self.0.ledger.is_ample() && !self.buffer().try_raise(Need::Buffer(0))
     }
 
     /// The same for the data of its requests.
     pub fn has_too_much_input(&self) -> bool {
-        !self.0.ledger.is_ample() && !self.request().try_raise(0, Book::fits_request, true)
+        !self.0.ledger.is_ample() && !self.request().try_raise(Need::Request(0))
     }
 
     /// Says whether output waits for the client. Only the connection's task calls this.
@@ -244,7 +244,7 @@ impl Account {
         impl Drop for Queued {
             fn drop(&mut self) {
                 if let Some(charge) = &mut self.1
-                    && charge.account.change(|book, _| book.cancel(self.0))
+                    && charge.account.change(|book, number| book.cancel(number, self.0))
                 {
                     charge.bytes = 0;
                 }
@@ -252,10 +252,7 @@ impl Account {
         }
         let (granted, is_granted) = oneshot::channel();
         let ticket = self.change(|book, number| book.enqueue(number, need, granted));
-        let mut charge = self.response();
-        if let Need::Response(bytes) = need {
-            charge.bytes = bytes;
-        }
+        let charge = Charge { account: self.clone(), kind: Kind::Response, bytes: need.bytes() };
         let mut queued = Queued(ticket, Some(charge));
         is_granted.await.expect("invariant: only its owner removes a waiter without a grant");
         queued.1.take().expect("invariant: it is taken once")
@@ -295,37 +292,30 @@ impl Charge {
     /// have to make room for the next attempt. A small response is not charged: it is sent, or its connection charges
     /// it, before the next one is produced.
     pub fn try_set(&mut self, bytes: usize) -> bool {
-        let (bytes, fits): (usize, Fits) = match self.kind {
-            Kind::Buffer => (bytes, Book::fits_buffer),
-            Kind::Request => (bytes, Book::fits_request),
-            Kind::Response => (if bytes <= SMALL_BYTES { 0 } else { bytes }, Book::fits_response),
-        };
-        if bytes > self.bytes {
-            return self.try_raise(bytes, fits, true);
-        }
-        self.set(bytes);
-        true
+        self.try_change(match self.kind {
+            Kind::Buffer => Need::Buffer(bytes),
+            Kind::Request => Need::Request(bytes),
+            Kind::Response => Need::Response(if bytes <= SMALL_BYTES { 0 } else { bytes }),
+        })
     }
 
     /// Like [`Charge::try_set`], for memory that only makes a response faster.
     pub fn try_set_ahead(&mut self, bytes: usize) -> bool {
-        if bytes > self.bytes {
-            return self.try_raise(bytes, Book::fits_ahead, false);
+        self.try_change(Need::Ahead(bytes))
+    }
+
+    fn try_change(&mut self, need: Need) -> bool {
+        if need.bytes() > self.bytes {
+            return self.try_raise(need);
         }
-        self.set(bytes);
+        self.set(need.bytes());
         true
     }
 
-    fn try_raise(&mut self, bytes: usize, fits: Fits, is_needed: bool) -> bool {
-        let has_raised = self.account.change(|book, number| {
-            let has_raised = book.try_raise(number, self.kind, (self.bytes, bytes), fits);
-            if !has_raised && is_needed {
-                book.note_refusal(number, bytes);
-            }
-            has_raised
-        });
+    fn try_raise(&mut self, need: Need) -> bool {
+        let has_raised = self.account.change(|book, number| book.try_raise(number, self.kind, self.bytes, need));
         if has_raised {
-            self.bytes = bytes;
+            self.bytes = need.bytes();
         }
         has_raised
     }

@@ -2,7 +2,7 @@
 //!
 //! Each connection has an [`Account`] in the server's [`Ledger`], and belongs to a caller. Memory is a [`Charge`] on
 //! an account. Whoever waits for its client declares a [`Stall`], and gives up its memory if the ledger claims it for
-//! somebody who needs it. `book` has the rules. The crate knows no protocol.
+//! somebody who needs it. `rule` says who may have more. The crate knows no protocol.
 
 mod account;
 mod book;
@@ -10,6 +10,7 @@ mod caller;
 mod incoming;
 mod process;
 mod release;
+mod rule;
 mod stall;
 mod tally;
 
@@ -19,6 +20,7 @@ pub use caller::CallerId;
 pub use incoming::{AnnouncedRequest, Exhausted, IncomingRequest};
 pub use process::process_bytes;
 pub use release::empty_thread_cache;
+pub use rule::connections_max;
 pub use stall::Stall;
 pub use tally::{Count, Tally};
 
@@ -30,6 +32,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+/// About the memory of a connection, without what the ledger charges for its calls.
+pub const CONNECTION_BYTES: usize = 40 << 10;
 /// A connection may always hold this much, so a small call never waits for another connection.
 pub const SMALL_BYTES: usize = 32 << 10;
 /// A client that takes longer for one piece of a response or request makes no progress.
@@ -147,16 +151,14 @@ impl Ledger {
         accounts.filter(|account| Some(account) != spared && is_named(account) && account.disconnect()).count()
     }
 
-    /// Takes memory back from stalled clients while others lack it. Never ends.
+    /// While somebody lacks memory, serves the waiters that releases have passed over, and takes memory back from stalled
+    /// clients. Never ends.
     pub async fn reclaim(&self, mut report: impl FnMut(Loss)) {
         let mut logged = HashMap::<CallerId, Instant>::new();
         loop {
             self.shortage.notified().await;
+            self.change(Book::grant_all);
             self.change(|book| book.claim(Instant::now()));
-            for account in self.change(|book| book.unblock(Instant::now())).iter().filter_map(|handle| handle.upgrade())
-            {
-                account.disconnect();
-            }
             tokio::time::sleep(CLAIM_INTERVAL).await;
             logged.retain(|_, at| at.elapsed() < LOG_INTERVAL);
             for (caller, calls) in self.change(Book::take_losses) {

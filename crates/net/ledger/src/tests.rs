@@ -1,5 +1,8 @@
+mod random;
+
 use super::*;
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
@@ -35,20 +38,44 @@ fn claim_of(stall: &Stall) -> Option<Claim> {
 #[test]
 fn each_connection_and_caller_leaves_room_for_the_next() {
     let ledger = ledger();
-    let held = ["ann", "ann", "ann", "bob", "eve"].map(|name| fill(&open(&ledger, name)));
-    assert_eq!(held.each_ref().map(Vec::len), [56, 28, 1, 13, 7]);
-    let modest: Vec<_> = (0..100).flat_map(|number| fill(&open(&ledger, &number.to_string()))).collect();
-    assert_eq!((modest.len(), ledger.used_bytes()), (23, BUDGET));
-    assert_eq!(ledger.holdings()[&user("ann")], Holding { bytes: 85 * MIB, connections: 3, calls: 0, waiting: 0 });
-    drop((held, modest));
-    assert_eq!((ledger.used_bytes(), ledger.holdings().len()), (0, 0));
+    let accounts = ["ann", "ann", "ann", "bob", "eve"].map(|name| open(&ledger, name));
+    let held = accounts.each_ref().map(fill);
+    let [first, second, third, bob, eve] = held.each_ref().map(|charges| charges.len() * MIB);
+    assert!([second, bob, eve].iter().all(|bytes| *bytes > BUDGET / 32), "{second}, {bob} and {eve} bytes");
+    assert!((BUDGET / 3..=BUDGET / 2).contains(&first), "a connection holds {first} bytes");
+    let bytes = first + second + third;
+    assert!((BUDGET / 2..=BUDGET * 3 / 4).contains(&bytes), "a caller holds {bytes} bytes");
+    assert_eq!(ledger.holdings()[&user("ann")], Holding { bytes, connections: 3, calls: 0, waiting: 0 });
+    let _modest: Vec<_> = (0..100).flat_map(|number| fill(&open(&ledger, &number.to_string()))).collect();
+    assert_eq!(ledger.used_bytes(), BUDGET, "callers that hold little get the reserve");
+}
+
+#[test]
+fn a_client_waits_before_it_loses_calls() {
+    for connections in [1, 100] {
+        let ledger = ledger();
+        let mut buffers = Vec::from_iter((0..connections).map(|_| open(&ledger, "ann").buffer()));
+        let ann = buffers[0].account().clone();
+        let mut grow_until = |is_done: &dyn Fn() -> bool| {
+            while !is_done() {
+                assert!(ledger.used_bytes() < BUDGET, "one caller has the whole budget");
+                buffers.iter_mut().for_each(|buffer| buffer.set(buffer.bytes() + MIB / connections));
+            }
+            ledger.used_bytes()
+        };
+        let waits_at = grow_until(&|| !ann.has_room());
+        let loses_at = grow_until(&|| ann.is_overdrawn());
+        assert!(waits_at > BUDGET / 3, "it waits at {waits_at} bytes");
+        assert!(loses_at > waits_at + BUDGET / 16, "it waits at {waits_at} bytes, and loses calls at {loses_at}");
+    }
 }
 
 #[test]
 fn unread_large_responses_do_not_hold_up_small_calls() {
     let ledger = ledger();
     let ann = open(&ledger, "ann");
-    let (_held, mut buffers) = (fill(&ann), ann.buffer());
+    let _held = fill(&ann);
+    let mut buffers = ann.buffer();
     ann.set_unread(true);
     buffers.set(20 * MIB);
     assert!(ann.may_respond());
@@ -58,7 +85,7 @@ fn unread_large_responses_do_not_hold_up_small_calls() {
     assert!(waiting.as_mut().now_or_never().is_none());
     ann.set_unread(false);
     assert!(waiting.now_or_never().is_some(), "its calls can end only by responses");
-    assert!(!ann.buffer().try_set(20 * MIB), "but more is dropped");
+    assert!(!ann.buffer().try_set(BUDGET / 4), "but more is dropped");
 }
 
 #[test]
@@ -69,6 +96,7 @@ fn a_response_above_the_budget_is_possible_and_charged_in_full() {
     let bob = open(&ledger, "bob");
     let mut waiting = pin!(bob.reserve(MIB));
     assert!(waiting.as_mut().now_or_never().is_none() && bob.has_room());
+    assert!(bob.buffer().try_set(SMALL_BYTES) && bob.request().try_set(MIB), "small calls and writes go on");
     drop(huge);
     assert_eq!(waiting.now_or_never().map(|charge| charge.bytes()), Some(MIB));
 }
@@ -149,7 +177,9 @@ fn requests_overdraw_the_budget_and_leave_room_for_another_caller() {
         request.set_bytes(MIB).ok().map(|()| request)
     };
     let requests: Vec<_> = std::iter::from_fn(|| begin("ann")).collect();
-    assert_eq!(requests.len() * MIB, BUDGET * 49 / 32);
+    assert!((BUDGET * 3 / 2..2 * BUDGET).contains(&(requests.len() * MIB)), "{} requests", requests.len());
+    let ann = open(&ledger, "ann");
+    assert!(ann.request().try_set(SMALL_BYTES), "a small request needs no share");
     let bob = open(&ledger, "bob");
     assert!(begin("bob").is_some() && bob.try_reserve(8 * MIB).is_some() && bob.has_room());
 }
@@ -201,26 +231,86 @@ async fn a_request_of_which_nothing_arrives_is_claimed_as_early_as_any_other() {
     assert!((STALL_TIME..=STALL_TIME + CLAIM_INTERVAL).contains(&began.elapsed()), "{:?}", began.elapsed());
 }
 
-#[tokio::test(start_paused = true)]
-async fn connections_that_fill_the_budget_with_a_little_each_give_way() {
-    let ledger = Ledger::new(Some(64 * SMALL_BYTES as u64));
-    let connect = |name: &str| {
-        let account = ledger.open(CallerId::User(name.into()));
-        let mut calls = account.buffer();
-        assert!(calls.try_set(SMALL_BYTES));
-        let task = tokio::spawn(async move {
-            let _held = calls;
-            std::future::pending::<()>().await
-        });
-        account.set_task(task.abort_handle());
-        task
+#[test]
+fn the_allowances_of_many_connections_leave_the_budget_free() {
+    let ledger = ledger();
+    let mut calls = Vec::from_iter((0..2 * BUDGET / SMALL_BYTES).map(|_| open(&ledger, "ann").buffer()));
+    assert!(calls.iter_mut().all(|call| call.try_set(SMALL_BYTES)));
+    assert!(fill(&open(&ledger, "ann")).len() * MIB > BUDGET / 3);
+}
+
+#[test]
+fn a_response_that_is_never_released_does_not_block_calls_that_hold_much() {
+    let ledger = ledger();
+    let _stream = open(&ledger, "bob").try_reserve(MIB).expect("it fits");
+    let ann = open(&ledger, "ann");
+    let mut calls = [ann.buffer(), ann.request()];
+    calls.iter_mut().for_each(|charge| charge.set(BUDGET * 3 / 4));
+    let own_stream = ann.try_reserve(MIB);
+    assert!(own_stream.is_some() && ann.try_reserve(MIB).is_some());
+    drop(own_stream);
+    let first = ann.try_reserve(BUDGET / 2);
+    assert!(first.is_some());
+    assert!(open(&ledger, "eve").try_reserve(MIB).is_none(), "only one response exceeds the budget");
+}
+
+#[test]
+fn reading_ahead_leaves_half_of_the_budget_free() {
+    let ledger = ledger();
+    let ahead = |number: usize| open(&ledger, &number.to_string()).try_reserve_ahead(MIB);
+    let _held = Vec::from_iter((0..BUDGET / MIB).filter_map(ahead));
+    assert!((BUDGET / 4..=BUDGET / 2).contains(&ledger.used_bytes()), "{} bytes", ledger.used_bytes());
+    assert!(!ledger.lock().is_short(), "nothing is claimed for it");
+}
+
+/// Waits for a response on a new connection.
+fn wait(ledger: &Arc<Ledger>, name: &str, bytes: usize) -> BoxFuture<'static, Charge> {
+    let account = open(ledger, name);
+    let mut waiting = async move { account.reserve(bytes).await }.boxed();
+    assert!((&mut waiting).now_or_never().is_none());
+    waiting
+}
+
+#[test]
+fn a_release_looks_at_as_many_waiters_however_many_there_are() {
+    let looks_among = |waiters: usize, callers: usize| {
+        let ledger = ledger();
+        let mut blocker = open(&ledger, "blocker").response();
+        blocker.set(BUDGET);
+        let _waiting = Vec::from_iter((0..waiters).map(|number| wait(&ledger, &(number % callers).to_string(), MIB)));
+        ledger.lock().looks.set(0);
+        blocker.set(BUDGET - 2 * MIB);
+        assert!(ledger.used_bytes() > blocker.bytes(), "a waiter was served");
+        ledger.lock().looks.get()
     };
-    let tasks = Vec::from_iter(["leaks"; 69].into_iter().chain(["modest"]).map(connect));
-    let ended = || Vec::from_iter((0..70).filter(|index| tasks[*index].is_finished()));
-    let (reader, reclaiming) = (ledger.open(CallerId::Local), ledger.clone());
-    tokio::spawn(async move { reclaiming.reclaim(drop).await });
-    tokio::time::sleep(10 * STALL_TIME).await;
-    assert_eq!(ended(), [0; 0], "nobody needs their memory");
-    tokio::time::timeout(2 * STALL_TIME, reader.reserve(4 * SMALL_BYTES)).await.expect("room was made");
-    assert_eq!(ended(), Vec::from_iter(47..69));
+    assert_eq!(looks_among(5000, 1), looks_among(100, 1));
+    assert_eq!(looks_among(5000, 10), looks_among(100, 10));
+    assert_eq!(looks_among(5000, 5000), looks_among(100, 100));
+}
+
+#[test]
+fn whoever_holds_least_is_served_first() {
+    let ledger = ledger();
+    let mut blocker = open(&ledger, "blocker").response();
+    blocker.set(BUDGET);
+    let _many = Vec::from_iter((0..100).map(|_| wait(&ledger, "ann", MIB)));
+    let bob = wait(&ledger, "bob", MIB);
+    let mut calls = open(&ledger, "ann").buffer();
+    calls.set(1);
+    blocker.set(BUDGET - MIB);
+    assert!(bob.now_or_never().is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiter_behind_many_that_do_not_fit_is_served_soon() {
+    let ledger = ledger();
+    let mut blocker = open(&ledger, "blocker").response();
+    blocker.set(BUDGET);
+    let _large = Vec::from_iter((0..100).map(|number| wait(&ledger, &number.to_string(), BUDGET)));
+    let small = wait(&ledger, "bob", MIB);
+    blocker.set(BUDGET / 2);
+    tokio::select! {
+        served = tokio::time::timeout(2 * CLAIM_INTERVAL, small) => assert!(served.is_ok()),
+        () = ledger.reclaim(drop) => {}
+    }
 }

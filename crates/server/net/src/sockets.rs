@@ -119,14 +119,10 @@ pub struct ConnectionLimits {
     pub peer_handshakes: usize,
 }
 
-/// About the memory of a connection, without what the ledger charges for its calls.
-pub const CONNECTION_BYTES: usize = 40 << 10;
-
 impl ConnectionLimits {
-    /// Connections get at most half of the process's memory.
-    pub fn within_memory(self, process_bytes: Option<u64>) -> ConnectionLimits {
-        let fitting = process_bytes.map_or(u64::MAX, |bytes| bytes / 2 / CONNECTION_BYTES as u64);
-        ConnectionLimits::of(fitting.saturating_add(OWN_FDS).min(self.files as u64))
+    /// Lowers the limits so that all listeners together have at most so many connections.
+    pub fn at_most(self, connections: u64) -> ConnectionLimits {
+        ConnectionLimits::of(connections.saturating_add(OWN_FDS).min(self.files as u64))
     }
 
     /// Divides the file descriptors among the listeners, so that a full one takes none from the others or from the

@@ -203,7 +203,8 @@ mod tests {
         watchers.reduce_to(1);
         assert_eq!(ledger.used_bytes(), WATCHER_BYTES + 10);
         let added = std::iter::repeat_with(|| watchers.try_add(100_000, 99)).take_while(Result::is_ok).count();
-        assert_eq!((added, tally.all()[&CallerId::Local]), (8, 9));
+        // The last one begins within three quarters of the budget and the allowance.
+        assert_eq!((added, tally.all()[&CallerId::Local]), (9, 10));
         drop(watchers);
         assert_eq!((ledger.used_bytes(), tally.all().len()), (0, 0));
     }

@@ -113,7 +113,9 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
     let security = Security::open(config, !options::has_log(config))?;
     let join = Join::open(config)?.map(Arc::new);
     let mut listeners = Listeners::bind(config, &security)?;
-    let limits = ConnectionLimits::measure().map_err(ServeError::Config)?.within_memory(ledger::process_bytes());
+    let memory = ledger::process_bytes();
+    let connections_max = ledger::connections_max(memory, config.overload.response_memory.bytes(memory));
+    let limits = ConnectionLimits::measure().map_err(ServeError::Config)?.at_most(connections_max);
     let (services, limits) = services::Services::open(config, limits).map_err(ServeError::Config)?;
     let dialing = Dialing { connector: Some(security.connector.clone()), ..dialing::dialing(config) };
     lines::starting(

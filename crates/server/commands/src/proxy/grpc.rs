@@ -173,15 +173,16 @@ async fn run(flags: &Values) -> Result<Result<(), exit::Signal>, Exit> {
     let prefix = flags.get(RESOLVER_PREFIX).to_owned();
     let budget = flags.get(RESPONSE_MEMORY_BUDGET).parse::<config::MemoryBudget>();
     let budget = budget.map_err(|why| refused(format!("--response-memory-budget: {why}")))?;
-    // With its waiting calls, a connection takes twice as much here as in a member.
+    let memory = ledger::process_bytes();
+    let budget_bytes = budget.bytes(memory);
     let limits = ConnectionLimits::measure()
         .inspect_err(|why| tracing::warn!(reason = why.as_str(), "connections are not limited"))
         .ok()
-        .map(|limits| limits.within_memory(ledger::process_bytes().map(|bytes| bytes / 2)));
+        .map(|limits| limits.at_most(ledger::connections_max(memory, budget_bytes)));
     let options = Options {
         connections_max: limits.map_or(usize::MAX, |limits| limits.clients),
         files: limits.map(|limits| (limits.files, Box::new(open_files) as _)),
-        budget_bytes: budget.bytes(ledger::process_bytes()),
+        budget_bytes,
         cluster,
         http1_connector,
         endpoint_sync_interval: time(ENDPOINTS_AUTO_SYNC_INTERVAL),

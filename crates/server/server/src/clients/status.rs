@@ -127,7 +127,7 @@ impl MemberStatus {
         Scrape {
             memory: vec![
                 ("clients", shared.sharing.overload.ledger.held_bytes()),
-                ("connections", connections as usize * net::sockets::CONNECTION_BYTES),
+                ("connections", connections as usize * ledger::CONNECTION_BYTES),
                 ("log", node.log_bytes),
                 ("page_cache", view.kv().cache_bytes()),
                 ("key_index", view.kv().index_bytes()),
