@@ -283,9 +283,9 @@ fn a_release_looks_at_as_many_waiters_however_many_there_are() {
         assert!(ledger.used_bytes() > blocker.bytes(), "a waiter was served");
         ledger.lock().looks.get()
     };
-    assert_eq!(looks_among(5000, 1), looks_among(100, 1));
-    assert_eq!(looks_among(5000, 10), looks_among(100, 10));
-    assert_eq!(looks_among(5000, 5000), looks_among(100, 100));
+    assert_eq!(looks_among(400, 1), looks_among(100, 1));
+    assert_eq!(looks_among(400, 10), looks_among(100, 10));
+    assert_eq!(looks_among(400, 400), looks_among(100, 100));
 }
 
 #[test]

@@ -133,6 +133,15 @@ impl Clients {
         self.calls.push(Call { buffer, request, response: Response::Awaited { bytes, future, woken } });
     }
 
+    /// Random steps alone seldom reach the ceiling before responses have filled the budget.
+    fn flood_with_requests(&mut self) {
+        for account in self.accounts.clone() {
+            let mut request = account.request();
+            while request.try_set(request.bytes() + self.budget / 8) && request.bytes() < self.budget / 2 {}
+            self.calls.push(Call { buffer: account.buffer(), request, response: Response::Held(account.response()) });
+        }
+    }
+
     fn poll(&mut self) {
         while self.calls.iter_mut().any(Call::poll) {}
     }
@@ -162,6 +171,9 @@ impl Clients {
 fn clients_stay_within_the_budget_and_the_ceiling() {
     let mut near_ceiling = 0;
     for mut clients in (0..SEEDS).map(Clients::new) {
+        if clients.rng.one_in(2) {
+            clients.flood_with_requests();
+        }
         for _ in 0..STEPS {
             clients.step();
             clients.check_limits();
