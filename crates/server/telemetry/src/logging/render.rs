@@ -108,7 +108,7 @@ fn one_line(text: &str) -> std::borrow::Cow<'_, str> {
 
 /// Our modules, and the packages of etcd 3.3 with the same purpose.
 const OLD_PACKAGES: [(&str, &str); 18] = [
-    ("crates/server/server/src/serve.rs", "embed"),
+    ("crates/server/server/src/serve/", "embed"),
     ("crates/server/server/src/clients/", "embed"),
     ("crates/server/net/", "embed"),
     ("crates/server/server/src/peers/", "rafthttp"),
