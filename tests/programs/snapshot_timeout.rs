@@ -11,7 +11,7 @@ use config::{Config, Loaded, LogFormat, LogLevel, NoFiles};
 use member::snapshots::SnapshotTimeout;
 use proto::etcdserverpb::*;
 use runtime::exit::Signal;
-use server::serve::{Ended, serve_with};
+use serve::{Ended, serve_with};
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;

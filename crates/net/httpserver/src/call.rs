@@ -8,7 +8,7 @@ use http::HeaderValue;
 use http::header::CONTENT_LENGTH;
 use http_body::{Body, Frame};
 use http2::{Connection, ErrorCode};
-use ledger::Account;
+use memory_budget::Account;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};

@@ -7,7 +7,7 @@ use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use http_body::{Body, Frame};
-use ledger::{Account, Charge, SMALL_BYTES};
+use memory_budget::{Account, Charge, SMALL_BYTES};
 use std::io::{ErrorKind, Read, Write};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -259,7 +259,7 @@ mod tests {
     const BYTES_MAX: usize = 200_000;
 
     fn account(budget: Option<u64>) -> Account {
-        ledger::Ledger::new(budget).open(ledger::CallerId::Local)
+        memory_budget::Ledger::new(budget).open(memory_budget::CallerId::Local)
     }
 
     fn plain(message: &[u8]) -> Vec<u8> {

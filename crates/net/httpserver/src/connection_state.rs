@@ -1,6 +1,6 @@
 //! The state of a connection that its calls, its keepalive and the connection limiter share.
 
-use ledger::{Account, CallerId, Ledger};
+use memory_budget::{Account, CallerId, Ledger};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};

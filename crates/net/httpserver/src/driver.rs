@@ -15,7 +15,7 @@ use fnv::FnvHashMap;
 use http::header::EXPECT;
 use http::{HeaderMap, HeaderValue, StatusCode, Uri, Version};
 use http2::{Config, Connection, ErrorCode, Event, Request};
-use ledger::{Account, Claim, Exhausted, SMALL_BYTES, STALL_TIME};
+use memory_budget::{Account, Claim, Exhausted, SMALL_BYTES, STALL_TIME};
 use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Requests that wait for memory before their calls begin. They take much less of it than a call.
 
 use http2::Request;
-use ledger::Account;
+use memory_budget::Account;
 use std::collections::BTreeMap;
 
 /// A request, with the data that arrived after its head.

@@ -3,7 +3,7 @@
 //! longest. So a client that leaks connections displaces its own.
 
 use crate::ConnectionState;
-use ledger::CallerId;
+use memory_budget::CallerId;
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::pin::pin;

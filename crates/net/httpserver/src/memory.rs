@@ -1,6 +1,6 @@
 //! Charges what an HTTP/2 connection holds to its account.
 
-use ledger::{Account, Charge, Claim, SMALL_BYTES, Stall};
+use memory_budget::{Account, Charge, Claim, SMALL_BYTES, Stall};
 use std::task::{Context, Poll};
 use tokio::time::Instant;
 

@@ -1,7 +1,7 @@
 //! An HTTP/1 connection, or a WebSocket, whose reads and writes are recorded and charged to its account.
 
 use crate::ConnectionState;
-use ledger::{Charge, Claim, Exhausted, IncomingRequest, SMALL_BYTES, Stall};
+use memory_budget::{Charge, Claim, Exhausted, IncomingRequest, SMALL_BYTES, Stall};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;

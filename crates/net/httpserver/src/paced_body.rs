@@ -3,7 +3,7 @@
 use crate::{ActiveCall, ResponseKind};
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
-use ledger::SMALL_BYTES;
+use memory_budget::SMALL_BYTES;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 

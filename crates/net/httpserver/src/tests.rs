@@ -134,7 +134,7 @@ const OPTIONS: ConnectionOptions = ConnectionOptions {
 impl Fixture {
     fn start(response_bytes: usize, settings: &[u8]) -> Fixture {
         let (client, server) = duplex(64 << 10);
-        let ledger = ledger::Ledger::new(Some(BUDGET));
+        let ledger = memory_budget::Ledger::new(Some(BUDGET));
         let (peer, begun) = (ConnectionState::in_ledger(None, &ledger), Arc::new(AtomicUsize::new(0)));
         spawn_local(async move { ledger.reclaim(drop).await });
         let (state, service) = (peer.clone(), TestService { response_bytes, begun: begun.clone() });

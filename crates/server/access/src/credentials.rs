@@ -3,8 +3,8 @@
 use crate::connection::{ConnInfo, GatewayName};
 use auth::Found;
 use http::{Extensions, HeaderMap, HeaderName, HeaderValue, header};
-use ledger::CallerId;
 use member::handle::MemberHandle;
+use memory_budget::CallerId;
 use proto::calls::Privilege;
 use proto::errors::ClientError;
 use state::auth::AuthStore;

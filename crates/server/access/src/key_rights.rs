@@ -5,9 +5,9 @@
 //! ([`Credentials::write_txn`]), or before costly work.
 
 use super::credentials::Credentials;
+use admission::request::KvRequest;
 use member::handle::MemberHandle;
 use member::usage::write::Write;
-use overload::request::KvRequest;
 use proto::calls::Method;
 use proto::errors::ClientError;
 use proto::etcdserverpb::{RangeRequest, TxnRequest, WatchCreateRequest};

@@ -14,5 +14,5 @@ pub mod table;
 mod void_settings;
 
 pub use credentials::Credentials;
-pub use ledger::CallerId;
+pub use memory_budget::CallerId;
 pub use void_settings::refuse_void_setting;

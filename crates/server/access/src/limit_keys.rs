@@ -2,13 +2,13 @@
 //! on only root may change them. This is checked before the proposal, since members of etcd would apply the entry anyway.
 
 use super::Credentials;
+use admission::prefix_map::overlaps;
+use admission::request::KvRequest;
+use admission::rules::{self, PREFIX, PREFIX_END};
 use autopilot::stored;
 use member::failure::Failure;
 use member::handle::MemberHandle;
 use mvcc::Image;
-use overload::prefix_map::overlaps;
-use overload::request::KvRequest;
-use overload::rules::{self, PREFIX, PREFIX_END};
 use proto::etcdserverpb::PutRequest;
 use tonic::Code;
 

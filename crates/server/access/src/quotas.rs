@@ -2,13 +2,13 @@
 //! know no such quotas, would then get another state.
 
 use super::Credentials;
+use admission::rules::PrefixQuota;
+use admission::shortages::Cause;
 use bytes::Bytes;
 use member::failure::Failure;
 use member::handle::MemberHandle;
 use member::usage::reservations::Reservation;
 use member::usage::write::Write;
-use overload::rules::PrefixQuota;
-use overload::shortages::Cause;
 use std::collections::BTreeMap;
 use std::time::Instant;
 

@@ -12,15 +12,15 @@ use auth::TokenOptions;
 use config::{Config, Failure, Loaded, LogConfig, Notice, ProxyMode, Source};
 use discovery::DiscoveryError;
 use member::startup::data_dir::{self, DataDir};
-use net::SecurityError;
 use runtime::exit;
-use server::serve::{Ended, ServeError};
+use serve::{Ended, ServeError};
+use sockets::SecurityError;
 use telemetry::logging::{self, Sinks, lines};
 
 /// Runs the program with the arguments and variables of this process.
 pub fn main() -> ExitCode {
     cli::signals::terminate_as_pid_1();
-    profile::heap::limit_retained_memory(ledger::process_bytes());
+    profile::heap::limit_retained_memory(memory_budget::process_bytes());
     exit::ignore_user_signal();
     if let Err(line) = failpoint::start() {
         to_stdout(&format!("{line}\n"));
@@ -105,7 +105,7 @@ fn run(config: &Config) {
     {
         logging::fatal("discovery failed", remedy::FLAGS, &[("error", error.into())]);
     }
-    match server::serve::serve(config) {
+    match serve::serve(config) {
         Err(ServeError::Discovery(full)) if full.is_full() && config.proxy.is_fallback => {
             let fields = [("fallback-proxy", "proxy".into()), ("error", full.to_string().into())];
             logging::warn("discovery cluster is full, falling back to proxy", &fields);
@@ -119,7 +119,7 @@ fn end(config: &Config, ended: Result<Ended, ServeError>) {
     match ended {
         Ok(Ended::By(signal)) => exit::end_by(signal),
         Ok(Ended::Removed) if config.upkeep.join_urls.is_empty() => {}
-        Ok(Ended::Removed) => match server::join::record::note_removal(config) {
+        Ok(Ended::Removed) => match serve::join::record::note_removal(config) {
             Ok(()) => start_anew(),
             Err(error) => end(config, Err(error)),
         },

@@ -1,7 +1,7 @@
 //! What an operator can do about each failure of a start. The errors keep etcd's texts, because people search for them.
 
 use node::boot::BootError;
-use server::serve::ServeError;
+use serve::ServeError;
 
 pub const FLAGS: &str = "Correct the flag, variable or file that the error names; `etcd --help` describes the flags.";
 pub const TLS_FILES: &str =

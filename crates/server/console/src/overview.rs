@@ -61,7 +61,7 @@ pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> 
         "proposals_pending": node.proposals_pending,
         "members": rows.collect::<Value>(),
         "alarms": view.alarms().all().iter().map(alarm).collect::<Value>(),
-        "certificates": doctor::certificates_of(&facts, cluster.own_id).iter().filter(|file| file.error.is_empty()).map(certificate).collect::<Value>(),
+        "certificates": diagnosis_driver::certificates_of(&facts, cluster.own_id).iter().filter(|file| file.error.is_empty()).map(certificate).collect::<Value>(),
         "diagnosis": diagnosis::to_json(&diagnosis::diagnose(&facts)),
         "counters": counters(&shared.metrics),
         "histograms": histograms(&shared.metrics),

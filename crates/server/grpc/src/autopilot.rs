@@ -1,6 +1,7 @@
 //! The Autopilot service.
 
 use super::call::admission::admit;
+use autopilot_driver::Upkeep;
 use member::failure::status;
 use member::handle::MemberHandle;
 use proto::calls::Method;
@@ -9,7 +10,6 @@ use proto::etcdserverpb::ResponseHeader;
 use proto::quoratepb::{AutopilotStatusRequest, AutopilotStatusResponse, ReadinessRequest, ReadinessResponse};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
-use upkeep::Upkeep;
 
 pub struct AutopilotService {
     pub handle: MemberHandle,

@@ -2,7 +2,7 @@
 
 use super::call::admission::admit;
 use access::Credentials;
-use doctor::Doctor;
+use diagnosis_driver::Doctor;
 use member::failure::status;
 use member::handle::MemberHandle;
 use proto::calls::{Method, Privilege};

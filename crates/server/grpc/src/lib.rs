@@ -28,7 +28,7 @@ use self::call::deadline::{self, Deadline};
 use self::call::lifecycle::{Call, CallContext};
 use self::call::{RequestBody, ResponseFuture, admission, grpc_go, refuse, refused, response_body};
 use ::activity::Recorder;
-use ::doctor::Doctor;
+use diagnosis_driver::Doctor;
 use httpserver::{ConnectionState, MessageDecoder, strip_gzip_encoding};
 use member::handle::MemberHandle;
 use proto::calls::{Flow, Method};
@@ -62,7 +62,7 @@ impl Services {
         handle: &MemberHandle,
         recorder: &Arc<Recorder>,
         doctor: &Arc<Doctor>,
-        upkeep: &Arc<upkeep::Upkeep>,
+        upkeep: &Arc<autopilot_driver::Upkeep>,
         tracer: Option<Arc<Tracer>>,
     ) -> Arc<Services> {
         let metrics = handle.shared.metrics.clone();

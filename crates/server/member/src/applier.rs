@@ -9,13 +9,13 @@ use super::monitor::gauges::Gauges;
 use super::replies::{PendingReplies, Reply};
 use crate::snapshots::{SendSettings, SnapshotReader};
 use ::peer::Transport;
+use admission::holdings::LeaseOwners;
+use admission::rules::SharedRules;
 use auth::Guard;
 use node::{
     AppliedBatch, Applier, ApplierOutput, ApplyBatch, CommitJob, CommitResult, Event, LearnerQuestion, Now, SnapshotTo,
     Ticket,
 };
-use overload::holdings::LeaseOwners;
-use overload::rules::SharedRules;
 use proto::raftpb::Message;
 use runtime::clock::Clock;
 use runtime::combiner::{Next, Runner, Worker};

@@ -2,10 +2,10 @@
 
 use crate::pins::{Pinned, Pins};
 use ::peer::{SnapshotGuard, SnapshotSink, SnapshotSource};
+use admission::snapshot_pace::SnapshotPace;
 use bytes::Bytes;
 use mvcc::SnapshotChunks;
 use node::IncomingDb;
-use overload::snapshot_pace::SnapshotPace;
 use state::StateReader;
 use std::io;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What a running member asks its peers, as in the server's crate `upkeep`: their reports for the autopilot, their lists
+//! What a running member asks its peers, as in the server's crate `autopilot-driver`: their reports for the autopilot, their lists
 //! of members, and whether they have admitted a learner. Also the repair of the settings.
 
 use std::rc::Rc;

@@ -4,7 +4,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use http::header::{HeaderMap, HeaderName, HeaderValue};
 use http_body_util::BodyExt;
 use httpserver::framing::{GRPC_TIMEOUT, PREFIX_BYTES, Prefix, parse_timeout};
-use ledger::{Account, Charge, Exhausted, IncomingRequest};
+use memory_budget::{Account, Charge, Exhausted, IncomingRequest};
 use prost::Message;
 use tokio::time::Instant;
 use tonic::Status;

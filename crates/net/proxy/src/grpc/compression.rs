@@ -7,7 +7,7 @@ use bytes::Bytes;
 use http::{Request, Response};
 use http_body::Frame;
 use httpserver::{DecodeError, GzipBody, MessageDecoder};
-use ledger::{Account, IncomingRequest};
+use memory_budget::{Account, IncomingRequest};
 use tonic::body::Body;
 use tonic::{Code, Status};
 

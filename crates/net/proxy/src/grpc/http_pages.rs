@@ -30,7 +30,7 @@ pub struct HttpPages {
     pub upstream: Arc<Upstream>,
     pub namespace: Namespace,
     pub metrics: Arc<Metrics>,
-    pub ledger: Arc<ledger::Ledger>,
+    pub ledger: Arc<memory_budget::Ledger>,
     /// Connects to the address that this proxy advertises.
     pub self_client: Client,
     /// TLS for HTTP/1 connections to members.

@@ -6,7 +6,7 @@ use futures_util::{Stream, stream};
 use http::HeaderMap;
 use http_body_util::BodyExt;
 use httpserver::framing::{PREFIX_BYTES, Prefix};
-use ledger::{Account, IncomingRequest};
+use memory_budget::{Account, IncomingRequest};
 use prost::Message;
 use tonic::body::Body;
 use tonic::{Code, Status};
@@ -121,7 +121,7 @@ mod tests {
     use http_body::Frame;
     use http_body_util::{Full, StreamBody};
     use httpserver::framing::length_prefixed;
-    use ledger::{CallerId, Ledger};
+    use memory_budget::{CallerId, Ledger};
 
     /// A body that stays open after these bytes.
     fn open_body(bytes: &[u8], frame_bytes: usize) -> Body {

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use http::HeaderMap;
-use ledger::Ledger;
+use memory_budget::Ledger;
 use tonic::Code;
 
 use proto::calls::{Method, Row};

@@ -101,7 +101,7 @@ pub async fn serve(
     let leasing = leasing.map(|prefix| Leasing::new(&options.namespace, prefix, upstream.clone(), metrics.clone()));
     let proxy_members =
         Arc::new(ProxyMembers::new(&options.advertise_client_url, options.registration, namespace.clone()));
-    let ledger = ledger::Ledger::new(Some(options.budget_bytes.unwrap_or(u64::MAX).min(BUDGET_BYTES_MAX)));
+    let ledger = memory_budget::Ledger::new(Some(options.budget_bytes.unwrap_or(u64::MAX).min(BUDGET_BYTES_MAX)));
     let proxy = Arc::new(Proxy {
         range_cache: RangeCache::new(upstream.clone(), metrics.clone(), options.serializable_ordering),
         leasing: leasing.clone(),
@@ -124,9 +124,9 @@ pub async fn serve(
         send_bytes_max,
         ledger,
     });
-    let report = |loss: ledger::Loss| {
+    let report = |loss: memory_budget::Loss| {
         if loss.is_first {
-            tracing::warn!("caller-name" = %loss.caller, calls = loss.calls, "{}", ledger::Loss::WARNING);
+            tracing::warn!("caller-name" = %loss.caller, calls = loss.calls, "{}", memory_budget::Loss::WARNING);
         }
     };
     let limiter = ConnectionLimiter::new(
@@ -152,7 +152,7 @@ pub async fn serve(
         _ = all => {}
         () = proxy.ledger.reclaim(report) => {}
         () = proxy.ledger.release_free_memory() => {}
-        () = ledger::empty_thread_cache() => {}
+        () = memory_budget::empty_thread_cache() => {}
         () = upstream.close_idle_connections() => {}
         () = sync_endpoints(&upstream, &options.cluster, options.endpoint_sync_interval) => {}
     }

@@ -9,7 +9,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use http::HeaderMap;
 use http_body::Frame;
 use httpserver::framing::{PREFIX_BYTES, Prefix, length_prefixed};
-use ledger::Charge;
+use memory_budget::Charge;
 use prost::Message;
 use proto::calls::Flow;
 use proto::etcdserverpb::ResponseHeader;
@@ -198,7 +198,10 @@ mod tests {
             map_status: Arc::new(|_| Status::unavailable("broken")),
             latest_header: latest_header.clone(),
             message_bytes_max: 100,
-            memory: Window::new(ledger::Ledger::new(None).open(ledger::CallerId::Local).response(), Flow::ServerStream),
+            memory: Window::new(
+                memory_budget::Ledger::new(None).open(memory_budget::CallerId::Local).response(),
+                Flow::ServerStream,
+            ),
         }
     }
 
@@ -219,7 +222,7 @@ mod tests {
                 let changed = map_message.is_some();
                 let relayed = RelayedBody::new(body, relay_options(map_message, &metrics, &latest_header));
                 assert_eq!(relayed.collect().await.expect("it arrives").to_bytes(), bytes, "in parts of {size}");
-                assert!(metrics.page(&ledger::Ledger::new(None)).contains("grpc_server_msg_sent_total{grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} 3\n"));
+                assert!(metrics.page(&memory_budget::Ledger::new(None)).contains("grpc_server_msg_sent_total{grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} 3\n"));
                 assert!(!changed || latest_header.revision() == 9);
             }
         }

@@ -10,7 +10,7 @@ use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
 use httpserver::framing::{Prefix, length_prefixed};
-use ledger::{Account, CallerId, Ledger};
+use memory_budget::{Account, CallerId, Ledger};
 use prost::Message;
 use proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, CompactionRequest, RangeRequest};
 use tokio::time::Instant;

@@ -9,7 +9,7 @@ use super::discovery_server::{self, DiscoveryServerOptions};
 use super::{log, refused};
 use config::Url;
 use runtime::exit;
-use server::serve::Ended;
+use serve::Ended;
 
 pub const COMMAND: Command = Command {
     name: "discovery",

@@ -11,13 +11,13 @@ use tokio::sync::watch;
 use v2client::{DiscoveryService, ResponseBody};
 
 use config::Url;
-use net::security::{SecurityError, TlsListener};
-use net::sockets;
 use runtime::exit::Signals;
 use runtime::service_manager;
-use server::clients::http1::{self, Http1Service};
-use server::clients::listen::ListenerTls;
-use server::serve::{Ended, ServeError};
+use serve::clients::http1::{self, Http1Service};
+use serve::clients::listen::ListenerTls;
+use serve::{Ended, ServeError};
+use sockets::listen;
+use sockets::security::{SecurityError, TlsListener};
 use telemetry::logging::{self, lines};
 
 #[derive(Clone, Debug)]
@@ -56,8 +56,8 @@ async fn run(options: &DiscoveryServerOptions) -> Result<Ended, ServeError> {
     let endpoints: Vec<String> = options.endpoints.iter().map(ToString::to_string).collect();
     let (advertised, secured) = (options.advertise_url.clone(), options.listen.is_tls());
     let registry = DiscoveryService::new(&endpoints, connector, advertised, secured, options.token_ttl);
-    let connections = sockets::connections_max().map_err(ServeError::Config)?;
-    let listener = sockets::bind(&options.listen, false)?.listen()?;
+    let connections = listen::connections_max().map_err(ServeError::Config)?;
+    let listener = listen::bind(&options.listen, false)?.listen()?;
     let [version, commit] = lines::build_fields();
     let fields = [("address", options.listen.to_string().into()), ("endpoints", endpoints.into()), version, commit];
     logging::info("serving discovery tokens", &fields);

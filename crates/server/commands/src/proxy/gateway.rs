@@ -13,8 +13,8 @@ use tokio::sync::watch;
 use super::endpoints::{self, DOMAIN, INSECURE, SERVICE, addresses, host_and_port};
 use super::{bind, log, refused, runtime, until_signal};
 use discovery::StubResolver;
-use net::tcp;
 use runtime::exit;
+use sockets::tcp;
 use telemetry::logging::{self, lines};
 
 pub const COMMAND: Command = Command {

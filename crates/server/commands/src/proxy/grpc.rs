@@ -7,8 +7,8 @@ use std::time::Duration;
 use cli::exit::Exit;
 use cli::{Command, Invocation, TypedFlag, Values};
 use http::{Request, Response};
-use net::sockets::{ConnectionLimits, open_files};
 use proxy::grpc::{ClientConnectionOptions, Listener, Options, Registration, serve};
+use sockets::listen::{ConnectionLimits, open_files};
 use tls::{Acceptor, Connector, ProtocolOptions, Purpose, Settings, Version};
 use tokio::sync::watch;
 use tonic::body::Body;
@@ -173,12 +173,12 @@ async fn run(flags: &Values) -> Result<Result<(), exit::Signal>, Exit> {
     let prefix = flags.get(RESOLVER_PREFIX).to_owned();
     let budget = flags.get(RESPONSE_MEMORY_BUDGET).parse::<config::MemoryBudget>();
     let budget = budget.map_err(|why| refused(format!("--response-memory-budget: {why}")))?;
-    let memory = ledger::process_bytes();
+    let memory = memory_budget::process_bytes();
     let budget_bytes = budget.bytes(memory);
     let limits = ConnectionLimits::measure()
         .inspect_err(|why| logging::warn("connections are not limited", &[("reason", why.into())]))
         .ok()
-        .map(|limits| limits.at_most(ledger::connections_max(memory, budget_bytes)));
+        .map(|limits| limits.at_most(memory_budget::connections_max(memory, budget_bytes)));
     let options = Options {
         connections_max: limits.map_or(usize::MAX, |limits| limits.clients),
         files: limits.map(|limits| (limits.files, Box::new(open_files) as _)),

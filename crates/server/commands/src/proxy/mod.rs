@@ -20,9 +20,9 @@ use tokio::sync::watch;
 
 use ::discovery::StubResolver;
 use config::{LogFormat, LogLevel, go_io_text};
-use net::tcp;
 use runtime::exit;
 use runtime::service_manager;
+use sockets::tcp;
 use telemetry::logging::{self, Sinks, lines};
 
 static PROGRAM: Program =

@@ -8,7 +8,7 @@ use super::response_body::BoxError;
 use bytes::{Buf, Bytes};
 use http_body::{Body, Frame, SizeHint};
 use httpserver::{ConnectionState, DecodeError, MessageDecoder};
-use ledger::{Exhausted, IncomingRequest};
+use memory_budget::{Exhausted, IncomingRequest};
 use proto::calls::{Flow, Method};
 use std::pin::Pin;
 use std::sync::Arc;

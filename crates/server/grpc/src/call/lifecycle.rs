@@ -8,7 +8,7 @@ use activity::describe::Rpc;
 use activity::{Observed, Origin, Recorder};
 use config::LogLevel;
 use httpserver::ConnectionState;
-use ledger::Charge;
+use memory_budget::Charge;
 use proto::calls::{Flow, Method};
 use proto::quoratepb::SlowRequest;
 use std::sync::Arc;

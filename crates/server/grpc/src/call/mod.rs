@@ -41,7 +41,7 @@ pub fn refused(refusal: Status, mut call: Call) -> http::Response<ResponseBody> 
 }
 
 /// The status of a request for which there is no memory.
-pub fn exhausted(_: ledger::Exhausted) -> Status {
+pub fn exhausted(_: memory_budget::Exhausted) -> Status {
     Status::resource_exhausted(proto::errors::ClientError::RequestTooManyRequests.text())
 }
 

@@ -2,12 +2,12 @@
 
 use crate::kv::throttle::Origin;
 use access::Credentials;
+use admission::request::KvRequest;
 use bytes::{BufMut, Bytes, BytesMut};
 use member::failure::Failure;
 use member::handle::{MemberHandle, on_reader_thread};
 use member::usage::write::Write;
 use member::watch::key_watchers::PREFIX_END;
-use overload::request::KvRequest;
 use prost::Message;
 use proto::errors::ClientError;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};

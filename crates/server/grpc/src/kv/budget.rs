@@ -2,11 +2,11 @@
 
 use super::abandoned::Waits;
 use super::throttle::Origin;
+use admission::shortages::Cause;
 use config::OverloadAction;
-use ledger::Charge;
 use member::failure::Failure;
+use memory_budget::Charge;
 use mvcc::{Image, RangeQuery};
-use overload::shortages::Cause;
 use state::StateView;
 
 /// The index entries of up to this many keys are visited on the client thread.

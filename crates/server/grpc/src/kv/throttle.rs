@@ -1,18 +1,18 @@
 //! Holds back a request that exceeds the limits of its caller or of its prefixes, or its caller's fair share.
 
 use access::{CallerId, Credentials};
+use admission::holdings::{TooManyWatchers, Watchers};
+use admission::limiter::Limiter;
+use admission::request::{Cost, KvRequest, kept_value_len};
+use admission::rules::{Rules, has_only_limit_keys};
+use admission::semaphore::Permit;
+use admission::shortages::Cause;
+use admission::window::{InProgress, Window};
 use config::OverloadAction;
 use httpserver::ConnectionState;
-use ledger::STALL_TIME;
 use member::failure::Failure;
 use member::handle::MemberHandle;
-use overload::holdings::{TooManyWatchers, Watchers};
-use overload::limiter::Limiter;
-use overload::request::{Cost, KvRequest, kept_value_len};
-use overload::rules::{Rules, has_only_limit_keys};
-use overload::semaphore::Permit;
-use overload::shortages::Cause;
-use overload::window::{InProgress, Window};
+use memory_budget::STALL_TIME;
 use proto::errors::ClientError;
 use proto::etcdserverpb::PutRequest;
 use std::collections::BTreeMap;

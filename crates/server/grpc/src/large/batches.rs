@@ -1,12 +1,12 @@
 //! Reads a large message in batches, within the memory that is reserved for it.
 
 use access::CallerId;
+use admission::readers::OpenRange;
 use bytes::Bytes;
-use ledger::{Account, Charge};
 use member::context::MemberContext;
+use memory_budget::{Account, Charge};
 use mvcc::watch::StoredEvents;
 use mvcc::{Range, RangeQuery, SortTarget, View};
-use overload::readers::OpenRange;
 use state::kv::KeyList;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -116,7 +116,7 @@ impl Batches {
 
     /// Whether the pieces have a charge of their own. That of a small message would be zero.
     pub(super) fn is_reserved(&self) -> bool {
-        self.missing_memory().or(self.memory.as_ref().map(|memory| memory.bytes())) > Some(ledger::SMALL_BYTES)
+        self.missing_memory().or(self.memory.as_ref().map(|memory| memory.bytes())) > Some(memory_budget::SMALL_BYTES)
     }
 
     /// See [`member::pins::MoveTo`].
@@ -158,7 +158,11 @@ impl Batches {
         rest.into_iter().for_each(|rest| self.parts.push_front(rest));
         let reserved = self.memory.clone().expect("invariant: memory is reserved before the first read");
         // A record may be much larger than the average.
-        extra.set(if batch.len() > ledger::SMALL_BYTES { batch.len().saturating_sub(reserved.bytes()) } else { 0 });
+        extra.set(if batch.len() > memory_budget::SMALL_BYTES {
+            batch.len().saturating_sub(reserved.bytes())
+        } else {
+            0
+        });
         self.batch = Arc::new(extra).attach(reserved.attach(batch));
         self.whole_batch.clone_from(&self.batch);
         Ok(())

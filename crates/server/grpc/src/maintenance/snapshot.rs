@@ -2,10 +2,10 @@
 //! and the commit that the chunks are read from, whose pages are not reused meanwhile.
 
 use bytes::Bytes;
-use ledger::Charge;
 use member::failure::Failure;
 use member::handle::{MemberHandle, on_reader_thread};
 use member::pins::Pinned;
+use memory_budget::Charge;
 use mvcc::SnapshotChunks;
 use proto::etcdserverpb::SnapshotResponse;
 use ring::digest::{Context, SHA256};

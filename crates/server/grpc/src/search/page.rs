@@ -3,8 +3,8 @@
 use super::invalid;
 use super::pattern::{self, Pattern};
 use bytes::Bytes;
-use ledger::Charge;
 use member::failure::Failure;
+use memory_budget::Charge;
 use mvcc::{Image, KeysOnly, RangeQuery};
 use prost::Message;
 use proto::etcdserverpb::ResponseHeader;

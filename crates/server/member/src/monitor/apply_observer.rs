@@ -2,8 +2,8 @@
 
 use super::gauges::Gauges;
 use super::request_text;
+use admission::holdings::LeaseOwners;
 use mvcc::{EventBatch, EventKind, Image, SweepProgress, SweepStage};
-use overload::holdings::LeaseOwners;
 use proto::errors::ClientError;
 use proto::etcdserverpb::TxnResponse;
 use proto::etcdserverpb::response_op::Response;

@@ -1,10 +1,10 @@
 //! A report on a prefix: the rows of the key index, joined with watchers and quotas.
 
 use crate::context::MemberContext;
+use admission::rules::PrefixQuota;
 use bytes::Bytes;
 use mvcc::prefix::{self, LEVEL_BYTES_MAX};
 use mvcc::{Image, Usage, UsageQuery};
-use overload::rules::PrefixQuota;
 use proto::quoratepb::PrefixUsage;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

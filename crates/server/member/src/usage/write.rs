@@ -1,7 +1,7 @@
 //! What a put or a transaction may add to a prefix, and what it frees there.
 
+use admission::rules::is_limit_key;
 use bytes::Bytes;
-use overload::rules::is_limit_key;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{PutRequest, RequestOp, TxnRequest};
 use std::ops::{Add, Sub};

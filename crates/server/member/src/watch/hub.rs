@@ -5,7 +5,7 @@ use super::feeds::{FeedEnd, Listener, Listeners};
 use super::key_watchers::KeyWatchers;
 use crate::context::MemberContext;
 use bytes::Bytes;
-use ledger::{Account, CallerId, Charge};
+use memory_budget::{Account, CallerId, Charge};
 use mvcc::watch::{CallerNumber, Hub, HubConfig, HubStats, QueueMemory, StreamId, StreamResponse};
 use mvcc::{EventBatch, View};
 use proto::etcdserverpb::WatchRequest;

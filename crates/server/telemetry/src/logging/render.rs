@@ -108,10 +108,10 @@ fn one_line(text: &str) -> std::borrow::Cow<'_, str> {
 
 /// Our modules, and the packages of etcd 3.3 with the same purpose.
 const OLD_PACKAGES: [(&str, &str); 18] = [
-    ("crates/server/server/src/serve/", "embed"),
-    ("crates/server/server/src/clients/", "embed"),
-    ("crates/server/net/", "embed"),
-    ("crates/server/server/src/peers/", "rafthttp"),
+    ("crates/server/serve/src/phases/", "embed"),
+    ("crates/server/serve/src/clients/", "embed"),
+    ("crates/server/sockets/", "embed"),
+    ("crates/server/serve/src/peers/", "rafthttp"),
     ("crates/server/member/src/startup/data_dir.rs", "etcdmain"),
     ("crates/server/member/", "etcdserver"),
     ("crates/server/auth/", "auth"),

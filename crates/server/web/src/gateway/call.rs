@@ -12,7 +12,7 @@ use grpc::Services;
 use grpc::call::{RequestBody, may_wait};
 use grpc::framing::PREFIX_BYTES;
 use httpserver::ConnectionState;
-use ledger::AnnouncedRequest;
+use memory_budget::AnnouncedRequest;
 use protojson::table::Method;
 use std::sync::Arc;
 use tokio::time::Instant;

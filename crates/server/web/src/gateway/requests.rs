@@ -6,7 +6,7 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt};
 use grpc::call::exhausted;
 use httpserver::framing::length_prefixed;
-use ledger::{Account, IncomingRequest};
+use memory_budget::{Account, IncomingRequest};
 use protojson::table::Message;
 use protojson::{JsonError, Splitter};
 use tonic::Status;

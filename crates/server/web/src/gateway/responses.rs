@@ -5,7 +5,7 @@ use grpc::call::ResponseBody;
 use grpc::framing::{PREFIX_BYTES, Prefix};
 use http_body::Body;
 use httpserver::ResponseKind;
-use ledger::{Account, Charge, SMALL_BYTES};
+use memory_budget::{Account, Charge, SMALL_BYTES};
 use protojson::table::Message;
 use protojson::{Converter, Escape};
 use std::future::poll_fn;

@@ -5,7 +5,7 @@ use axum::body::Body;
 use axum::http::Method;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use ledger::{Charge, Exhausted, IncomingRequest, SMALL_BYTES};
+use memory_budget::{Charge, Exhausted, IncomingRequest, SMALL_BYTES};
 use state::v2::{Event, JsonPieces, KEYS_PREFIX, UnixNanos};
 use std::sync::Arc;
 

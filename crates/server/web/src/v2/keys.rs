@@ -14,10 +14,10 @@ use super::params::{self, Params};
 use super::{V2, audited, bodies, refuse_method, response, unix_nanos};
 use crate::{Finite, peer_of};
 use access::{Credentials, table};
+use admission::request::Cost;
 use grpc::kv::throttle::Origin;
-use ledger::{Account, Charge};
 use member::v2::WatchRequest;
-use overload::request::Cost;
+use memory_budget::{Account, Charge};
 
 const METHODS: &str = "HEAD,GET,PUT,POST,DELETE";
 

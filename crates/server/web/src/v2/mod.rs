@@ -33,9 +33,9 @@ use self::path::RequestPath;
 use super::{method_not_allowed_but, not_found, peer_of};
 use access::Credentials;
 use access::table::{self, Call};
-use ledger::IncomingRequest;
 use member::handle::MemberHandle;
 use member::monitor::v2_stats::V2Stats;
+use memory_budget::IncomingRequest;
 
 const KEYS: &str = "/v2/keys";
 const MEMBERS: &str = "/v2/members";

@@ -2,7 +2,7 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use ledger::Charge;
+use memory_budget::Charge;
 use tokio::sync::Notify;
 
 /// The charge follows in such steps.

@@ -14,7 +14,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use ledger::Account;
+use memory_budget::Account;
 use proto::etcdserverpb::{ResponseHeader, WatchResponse};
 use proto::mvccpb::Event;
 use tokio::sync::mpsc;

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use futures_util::Stream;
-use ledger::{Account, Charge, SMALL_BYTES};
+use memory_budget::{Account, Charge, SMALL_BYTES};
 use prost::Message;
 use proto::etcdserverpb::WatchResponse;
 use proto::mvccpb::Event;
@@ -226,7 +226,7 @@ impl Drop for QueuedEvents {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ledger::{CallerId, Ledger};
+    use memory_budget::{CallerId, Ledger};
     use proto::mvccpb::KeyValue;
 
     #[test]

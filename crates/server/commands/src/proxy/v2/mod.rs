@@ -13,13 +13,13 @@ use self::cluster::Cluster;
 use self::service::{ProxyService, ProxyStats};
 use config::{Config, ProxyConfig};
 use discovery::StubResolver;
-use net::security::{self, Security};
-use net::sockets;
 use runtime::exit::Signals;
 use runtime::service_manager;
-use server::clients::http1;
-use server::clients::listen::Listener;
-use server::serve::{self, Ended, OpenListener, ServeError};
+use serve::clients::http1;
+use serve::clients::listen::Listener;
+use serve::{Ended, OpenListener, ServeError};
+use sockets::listen;
+use sockets::security::{self, Security};
 use telemetry::logging::{self, lines};
 
 pub fn serve(config: &Config) -> Result<Ended, ServeError> {
@@ -46,7 +46,7 @@ async fn run(config: &Config) -> Result<Ended, ServeError> {
         proxy.set_endpoints(&urls);
         cluster.log_endpoints(&urls);
     }
-    let connections = sockets::connections_max().map_err(ServeError::Config)?;
+    let connections = listen::connections_max().map_err(ServeError::Config)?;
     let urls = [&config.listen_client_urls[..], &config.listen_client_http_urls[..]].concat();
     let clients = serve::bind_all(Listener::Http, &urls, security.clients.as_ref(), config)?;
     let metrics = serve::bind_all(Listener::Metrics, &config.listen_metrics_urls, security.metrics.as_ref(), config)?;

@@ -10,7 +10,7 @@ use hyper::{Method, Request, Response, StatusCode};
 use v2client::{ResponseBody, ReverseProxy};
 
 use config::{Config, ProxyMode};
-use server::clients::http1::Http1Service;
+use serve::clients::http1::Http1Service;
 use telemetry::metrics;
 use web::Origins;
 

@@ -8,10 +8,10 @@
 mod tests;
 
 use super::write::{self, KeySpan, Space, Write};
+use admission::request::KvRequest;
+use admission::rules::PrefixQuota;
 use bytes::Bytes;
 use mvcc::{Image, View};
-use overload::request::KvRequest;
-use overload::rules::PrefixQuota;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{PutRequest, RequestOp};
 use std::collections::{BTreeMap, VecDeque};

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use futures_util::{FutureExt, StreamExt};
-use ledger::{CallerId, Ledger};
+use memory_budget::{CallerId, Ledger};
 use proto::mvccpb::KeyValue;
 use tokio::sync::oneshot;
 

@@ -1,0 +1,109 @@
+//! Keeps one caller from hurting the others (docs/overload.md): the memory budget, fair shares, and the limits that
+//! operators set at run time. The services decide where a request passes them (`grpc/kv`).
+//!
+//! Nothing here is replicated or changes what is applied. A small request takes no lock unless a limit is set or many
+//! requests are in progress.
+
+pub mod holdings;
+pub mod limiter;
+pub mod prefix_map;
+pub mod readers;
+pub mod request;
+pub mod rules;
+pub mod semaphore;
+pub mod shortages;
+pub mod snapshot_pace;
+mod values;
+pub mod window;
+
+use self::holdings::LeaseOwners;
+use self::readers::BulkReaders;
+use self::shortages::Shortages;
+use self::snapshot_pace::SnapshotPace;
+use self::window::Window;
+use config::{OverloadAction, OverloadConfig, processors};
+use memory_budget::{Account, Charge, Ledger, Raised, Tally};
+use std::io;
+use std::sync::Arc;
+use std::time::Instant;
+use telemetry::metrics::{Counter, Metrics};
+use tokio::task::JoinSet;
+
+/// Ranges are read in file order, in batches of up to this size. Larger batches need fewer passes over the file.
+const BATCH_BYTES_MAX: usize = 16 << 20;
+
+/// What the callers of one member share.
+pub struct Overload {
+    /// The memory of all connections of clients.
+    pub ledger: Arc<Ledger>,
+    watchers: Tally,
+    pub leases: Arc<LeaseOwners>,
+    /// Proposals in progress.
+    pub writes: Window,
+    /// Ranges that wait for a read index.
+    pub reads: Window,
+    pub readers: BulkReaders,
+    /// For the snapshots of clients.
+    pub snapshot_pace: SnapshotPace,
+    /// What happens to a request that exceeds the memory budget, or a limit that does not say otherwise.
+    pub action: OverloadAction,
+    pub shortages: Arc<Shortages>,
+    metrics: Arc<Metrics>,
+}
+
+impl Overload {
+    pub fn start(config: &OverloadConfig, metrics: Arc<Metrics>) -> io::Result<Overload> {
+        Ok(Overload {
+            ledger: Ledger::new(config.response_memory.bytes(memory_budget::process_bytes())),
+            watchers: Tally::default(),
+            leases: Arc::default(),
+            writes: Window::new(config.fair_share_requests, processors::used()),
+            reads: Window::new(config.fair_share_requests, processors::used()),
+            readers: BulkReaders::start(processors::used())?,
+            snapshot_pace: SnapshotPace::new(config.snapshot_bytes_per_second),
+            action: config.action,
+            shortages: Arc::default(),
+            metrics,
+        })
+    }
+
+    /// The most that one response reads ahead.
+    pub fn batch_bytes_max(&self) -> usize {
+        self.ledger.budget_bytes().map_or(BATCH_BYTES_MAX, |budget| BATCH_BYTES_MAX.min(budget / 16))
+    }
+
+    /// Counts a request in `cause`, and as waiting until the result is dropped.
+    pub fn begin_wait<'a>(&'a self, cause: &Counter, account: &'a Account) -> Wait<'a> {
+        cause.inc();
+        Wait { metrics: &self.metrics, began: Instant::now(), _waiting: account.waiting().raise() }
+    }
+
+    /// Waits until a response fits into the budget. Cancel-safe.
+    pub async fn reserve(&self, account: &Account, bytes: usize) -> Charge {
+        if let Some(charge) = account.try_reserve(bytes) {
+            return charge;
+        }
+        let _wait = self.begin_wait(&self.metrics.overload_memory_waits, account);
+        // A task waits, since a body that its connection no longer polls must not hold up the next in turn.
+        let (mut task, own) = (JoinSet::new(), account.clone());
+        task.spawn(async move { own.reserve(bytes).await });
+        match task.join_next().await {
+            Some(Ok(charge)) => charge,
+            // The thread is ending.
+            _ => account.response(),
+        }
+    }
+}
+
+/// See [`Overload::begin_wait`].
+pub struct Wait<'a> {
+    metrics: &'a Metrics,
+    began: Instant,
+    _waiting: Raised<'a>,
+}
+
+impl Drop for Wait<'_> {
+    fn drop(&mut self) {
+        self.metrics.overload_wait.observe(self.began.elapsed());
+    }
+}

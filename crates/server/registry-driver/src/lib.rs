@@ -1,0 +1,93 @@
+//! Runs the service registry on a member: health checks, DNS, and copies for other programs. The crate `registry`
+//! decides; this one has the sockets and the clock.
+//!
+//! It has threads of its own, which exist only if a flag asks for them, and reads only published views. So it is not
+//! on the way of any request.
+
+mod checks;
+mod dns;
+mod follower;
+mod probe;
+mod worker;
+mod writer;
+
+pub use checks::PeerRequests;
+
+use config::{Config, ServicesConfig};
+use member::handle::MemberHandle;
+use sockets::listen::ConnectionLimits;
+use std::io;
+use std::sync::Arc;
+use tokio::runtime::Handle;
+
+/// Calls of checks at a time, and connections to DNS. Each kind gets at most a sixteenth of the clients' files.
+const SOCKETS_MAX: usize = 2048;
+
+/// What can fail has been opened.
+pub struct Services {
+    config: ServicesConfig,
+    prober: Option<probe::Prober>,
+    dns: Option<dns::Sockets>,
+    sockets_max: usize,
+}
+
+/// Where the registry publishes its facts for a diagnosis.
+pub type FactsSender = tokio::sync::watch::Sender<Option<proto::quoratepb::ServiceFacts>>;
+
+impl Services {
+    /// Also returns the limits that are left for the other listeners.
+    pub fn open(config: &Config, limits: ConnectionLimits) -> Result<(Services, ConnectionLimits), String> {
+        let prober = config.services.checks.as_ref().map(probe::Prober::new).transpose()?;
+        let dns = config.services.dns.as_ref().map(dns::Sockets::bind).transpose()?;
+        let sockets_max = (limits.clients / 16).clamp(1, SOCKETS_MAX);
+        let taken = sockets_max * (usize::from(prober.is_some()) + usize::from(dns.is_some()));
+        let limits = ConnectionLimits { clients: limits.clients.saturating_sub(taken).max(1), ..limits };
+        Ok((Services { config: config.services.clone(), prober, dns, sockets_max }, limits))
+    }
+
+    /// Starts the threads, which end when the process is asked to. Nobody else may use `handle`, since what it has
+    /// queued ends with them. Returns the way to the checks, if this member runs them.
+    pub fn start(self, handle: MemberHandle, facts: FactsSender) -> io::Result<Option<PeerRequests>> {
+        if self.config == ServicesConfig::default() {
+            return Ok(None);
+        }
+        let zones = match (self.dns, self.config.dns.clone()) {
+            (Some(sockets), Some(config)) => {
+                let zones = Arc::new(dns::SharedZones::new(config.options, handle.shared.metrics.clone()));
+                spawn("dns", handle.clone(), sockets.serve(zones.clone(), self.sockets_max))?;
+                Some(zones)
+            }
+            _ => None,
+        };
+        let (checks, requests) = match self.prober {
+            Some(prober) => {
+                let calling = spawn("checks", handle.clone(), std::future::pending())?;
+                Some(checks::Checks::new(&handle, prober, self.sockets_max, calling)).unzip()
+            }
+            None => (None, None),
+        };
+        let worker = worker::Worker::new(handle.clone(), facts, self.config, zones, checks);
+        spawn("services", handle, worker.run())?;
+        Ok(requests)
+    }
+}
+
+fn spawn(name: &str, handle: MemberHandle, work: impl Future<Output = ()> + Send + 'static) -> io::Result<Handle> {
+    let thread_runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let tasks = thread_runtime.handle().clone();
+    runtime::spawn(name, move || {
+        thread_runtime.block_on(async {
+            tokio::select! {
+                () = handle.stopped() => {}
+                // Otherwise the member would go on with answers that nobody keeps current.
+                failure = runtime::failed(tokio::spawn(work)) => runtime::fatal("the service registry has failed", &failure),
+            }
+        });
+        thread_runtime.shutdown_background();
+    })
+    .map(|_| tasks)
+}
+
+fn now_ms() -> u64 {
+    std::time::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64)
+}

@@ -1,0 +1,100 @@
+//! HTTP/1.1 listeners for processes that are not members. One thread serves all connections.
+
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Request, Response};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use telemetry::logging;
+use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinSet;
+use v2client::ResponseBody;
+
+use super::listen::{self, Admitted, Listener, ListenerTls};
+use httpserver::{ConnectionState, MonitoredStream};
+use sockets::listen::{Accepted, Listening};
+
+/// Time for requests in progress when the process stops.
+const GRACE_PERIOD: Duration = Duration::from_millis(500);
+
+/// Answers the requests of a listener.
+pub trait Http1Service: Send + Sync + 'static {
+    /// Answers a request; `remote` is `None` for a Unix socket.
+    fn handle(
+        &self,
+        request: Request<Incoming>,
+        remote: Option<IpAddr>,
+    ) -> impl Future<Output = Response<ResponseBody>> + Send;
+}
+
+/// Accepts connections until `stop` is set, then waits up to [`GRACE_PERIOD`] for requests in progress.
+pub async fn accept<S: Http1Service>(
+    listener: Listening,
+    tls: ListenerTls,
+    service: Arc<S>,
+    permits: Arc<Semaphore>,
+    mut stop: watch::Receiver<bool>,
+) {
+    let tls = tls.for_http1();
+    let mut connections = JoinSet::new();
+    loop {
+        let next = async {
+            let permit = permits.clone().acquire_owned().await.ok();
+            (permit, listener.next().await)
+        };
+        tokio::select! {
+            (permit, socket) = next => {
+                let (tls, service, stop) = (tls.clone(), service.clone(), stop.clone());
+                connections.spawn(async move {
+                    connection(socket, &tls, service, stop).await;
+                    drop(permit);
+                });
+            }
+            Some(_) = connections.join_next() => {}
+            () = listen::stopped(&mut stop) => break,
+        }
+    }
+    drop(listener);
+    let all = async { while connections.join_next().await.is_some() {} };
+    // Watches end with the process.
+    tokio::time::timeout(GRACE_PERIOD, all).await.unwrap_or_default();
+}
+
+async fn connection<S: Http1Service>(
+    socket: Accepted,
+    tls: &ListenerTls,
+    service: Arc<S>,
+    mut stop: watch::Receiver<bool>,
+) {
+    let remote = socket.remote();
+    let Ok(stream) = socket.connect() else { return };
+    let admitted = tokio::select! {
+        admitted = listen::admit(stream, tls, Listener::Http, remote) => admitted,
+        () = listen::stopped(&mut stop) => return,
+    };
+    let Some(Admitted { stream, .. }) = admitted else { return };
+    let remote = remote.map(|remote| remote.ip());
+    let answer = |request| {
+        let service = service.clone();
+        async move { Ok::<_, Infallible>(service.handle(request, remote).await) }
+    };
+    let mut builder = http1::Builder::new();
+    builder.title_case_headers(true).timer(TokioTimer::new()).header_read_timeout(listen::HEAD_TIMEOUT);
+    let stream = MonitoredStream::new(stream, ConnectionState::new(None));
+    let mut served = std::pin::pin!(builder.serve_connection(TokioIo::new(stream), service_fn(answer)));
+    let outcome = tokio::select! {
+        outcome = served.as_mut() => outcome,
+        () = listen::stopped(&mut stop) => {
+            served.as_mut().graceful_shutdown();
+            served.await
+        }
+    };
+    if let Err(failure) = outcome {
+        logging::debug("connection ended", &[("error", failure.to_string().into())]);
+    }
+}

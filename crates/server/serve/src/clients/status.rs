@@ -1,0 +1,191 @@
+//! The member's status for health checks and metrics.
+
+use crate::join::other_clusters::identity_of;
+use activity::Activity;
+use diagnosis_driver::Doctor;
+use member::handle::MemberHandle;
+use node::Role;
+use proto::errors::ClientError;
+use proto::etcdserverpb::AlarmType;
+use state::Version;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use telemetry::metrics::{ArchiveScrape, CallerMetrics, DiagnosisScrape, MemberAlarm, Metrics, Op, Scrape, V2Store};
+use web::{Alarm, Read, Status, Versions};
+
+/// Everybody may request the page of metrics, so its findings may be this old.
+const FINDINGS_AGE_MAX: Duration = Duration::from_secs(2);
+/// Longer than it takes to give up on a member. Then the page has the previous findings.
+const FINDINGS_WAIT_MAX: Duration = Duration::from_millis(2500);
+
+/// The member as the HTTP handlers of one client thread see it.
+pub struct MemberStatus {
+    pub handle: MemberHandle,
+    pub metrics: Arc<Metrics>,
+    pub activity: Arc<Activity>,
+    pub doctor: Arc<Doctor>,
+    pub upkeep: Arc<autopilot_driver::Upkeep>,
+    pub enables_auth: bool,
+}
+
+impl Status for MemberStatus {
+    fn has_leader(&self) -> bool {
+        self.handle.shared.published.status.get().leader != 0
+    }
+
+    fn alarms(&self) -> Vec<(u64, Alarm)> {
+        let kind = |alarm: &proto::etcdserverpb::AlarmMember| match alarm.alarm() {
+            AlarmType::Nospace => Alarm::NoSpace,
+            AlarmType::Corrupt => Alarm::Corrupt,
+            AlarmType::None => Alarm::Unknown,
+        };
+        self.handle.view().alarms().all().iter().map(|alarm| (alarm.member_id, kind(alarm))).collect()
+    }
+
+    fn is_learner(&self) -> bool {
+        self.handle.view().members().is_learner(self.handle.shared.identity.member_id)
+    }
+
+    fn probe(&self, read: Read) -> Pin<Box<dyn Future<Output = Result<(), String>> + Send + '_>> {
+        Box::pin(async move {
+            if read == Read::Linearizable {
+                self.handle.read_index().await.map_err(|error: ClientError| error.text().to_owned())?;
+            }
+            let (began, metrics) = (Instant::now(), &self.metrics);
+            let read = self.handle.view().kv().get_kv(b"a", 0);
+            metrics.ranges.observe(Op::Range, read.is_ok(), began.elapsed());
+            metrics.ranges_run.inc();
+            read.map(|_| ()).map_err(|error| error.to_string())
+        })
+    }
+
+    fn check_forwarding(&self) -> Pin<Box<dyn Future<Output = Result<(), String>> + Send + '_>> {
+        Box::pin(grpc::leader::check_path(&self.handle))
+    }
+
+    fn can_stop(&self) -> Pin<Box<dyn Future<Output = Result<String, String>> + Send + '_>> {
+        Box::pin(async {
+            let members = self.upkeep.readiness().await.ok_or(ClientError::Stopped.text())?;
+            autopilot::readiness::can_stop(&members, self.handle.shared.identity.member_id)
+        })
+    }
+
+    fn awaits_authentication(&self) -> bool {
+        self.enables_auth && !self.handle.view().auth().is_enabled()
+    }
+
+    fn why_unready(&self) -> Option<(&'static str, String)> {
+        self.upkeep.why_unready()
+    }
+
+    fn identity(&self) -> String {
+        serde_json::json!(identity_of(&self.handle)).to_string()
+    }
+
+    fn versions(&self) -> Versions {
+        let versions = self.handle.view().versions();
+        Versions {
+            server: self.handle.shared.identity.version.to_string(),
+            cluster: versions.cluster.map(|version| version.to_string()),
+            storage: versions.storage.map(|version| version.to_string()),
+            shows_storage: self.handle.shared.identity.version >= Version::V3_6,
+        }
+    }
+
+    fn refresh_metrics(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        Box::pin(async {
+            let findings = tokio::time::timeout(FINDINGS_WAIT_MAX, self.doctor.facts(FINDINGS_AGE_MAX));
+            let _late = tokio::join!(findings, self.handle.shared.clone().refresh_prefix_metrics());
+        })
+    }
+
+    fn metrics_page(&self) -> String {
+        self.metrics.log_dropped_lines.add(telemetry::logging::take_dropped_lines());
+        self.metrics.render(&self.scrape())
+    }
+}
+
+impl MemberStatus {
+    fn scrape(&self) -> Scrape {
+        let shared = &self.handle.shared;
+        let (node, view) = (shared.published.status.get(), self.handle.view());
+        let alarm = |alarm: &proto::etcdserverpb::AlarmMember| {
+            let kind = match alarm.alarm() {
+                AlarmType::Nospace => "NOSPACE",
+                AlarmType::Corrupt => "CORRUPT",
+                AlarmType::None => return None,
+            };
+            Some(MemberAlarm { member: alarm.member_id, kind })
+        };
+        let audit_log = self.activity.audit_log.as_ref();
+        let (watching, holdings) = (shared.hubs.stats(), shared.sharing.overload.holdings());
+        let connections: i64 = holdings.iter().map(|holding| holding.connections).sum();
+        let anonymous_bytes = telemetry::metrics::anonymous_bytes().unwrap_or_default();
+        let services = self.doctor.services.borrow().clone();
+        Scrape {
+            memory: vec![
+                ("clients", shared.sharing.overload.ledger.held_bytes()),
+                ("connections", connections as usize * memory_budget::CONNECTION_BYTES),
+                ("log", node.log_bytes),
+                ("page_cache", view.kv().cache_bytes()),
+                ("key_index", view.kv().index_bytes()),
+                ("unwritten", view.kv().unwritten_bytes()),
+                ("gaps", anonymous_bytes.saturating_sub(profile::heap::allocated_bytes())),
+            ],
+            has_leader: Some(i64::from(node.leader != 0)),
+            is_leader: Some(i64::from(node.role == Role::Leader)),
+            is_learner: Some(i64::from(view.members().is_learner(shared.identity.member_id))),
+            installing_snapshots: Some(i64::from(shared.gauges.is_installing())),
+            proposals_committed: Some(node.committed as i64),
+            proposals_applied: Some(view.applied_entry().index as i64),
+            proposals_pending: Some(node.proposals_pending as i64),
+            quota_backend_bytes: Some(shared.settings.quota_bytes),
+            db_total_bytes: Some(view.kv().size() as i64),
+            db_in_use_bytes: Some(view.kv().size_in_use() as i64),
+            open_read_transactions: Some(view.kv().open_readers() as i64),
+            keys: Some(view.kv().live_keys()),
+            current_revision: Some(view.kv().revision()),
+            compact_revision: Some(view.kv().compact_revision()),
+            compaction_last: Some(shared.gauges.compaction_last()),
+            defrag_inflight: Some(i64::from(shared.gauges.is_defragmenting())),
+            oldest_view_secs: Some(shared.gauges.pins.oldest().as_secs() as i64),
+            response_budget_bytes: shared.sharing.overload.ledger.budget_bytes().map(|bytes| bytes as i64),
+            response_reserved_bytes: Some(shared.sharing.overload.ledger.used_bytes() as i64),
+            waiting_requests: Some(holdings.iter().map(|holding| holding.waiting_requests).sum()),
+            limit_keys: Some(shared.sharing.rules.current().valid_keys() as i64),
+            invalid_limit_keys: Some(shared.sharing.rules.current().invalid_keys() as i64),
+            service_instances: services.as_ref().map(|facts| facts.instances),
+            critical_service_instances: services.as_ref().map(|facts| facts.critical_instances),
+            services_down: services.as_ref().map(|facts| facts.down),
+            pending_events: Some(watching.pending_events as i64),
+            watch_streams: Some(watching.streams as i64),
+            watchers: Some(watching.watchers as i64),
+            slow_watchers: Some(watching.slow_watchers as i64),
+            audit_failing: Some(i64::from(audit_log.is_some_and(|log| log.failure().is_some()))),
+            audit_queued_bytes: Some(audit_log.map_or(0, |log| log.queued_bytes() as i64)),
+            auth_revision: Some(view.auth().revision() as i64),
+            server_version: shared.identity.version.to_string(),
+            server_id: Some(shared.identity.member_id),
+            cluster_version: view.versions().cluster.map(|version| format!("{}.{}", version.major, version.minor)),
+            members: view.members().iter().map(|member| member.id).collect(),
+            alarms: view.alarms().all().iter().filter_map(alarm).collect(),
+            gates: Some(shared.settings.gates.clone()),
+            prefixes: Some(shared.prefix_metrics()),
+            callers: Some(CallerMetrics(if shared.shows_prefixes() { holdings } else { Vec::new() })),
+            autopilot: Some(self.upkeep.scrape()),
+            diagnosis: self.doctor.last_facts().map(|facts| DiagnosisScrape {
+                diagnosis: diagnosis::diagnose(&facts),
+                certificates: diagnosis_driver::certificates_of(&facts, shared.identity.member_id).to_vec(),
+            }),
+            v2: Some(V2Store(view.v2().stats().clone())),
+            archive: shared.archive.as_ref().map(|state| state.report()).map(|report| ArchiveScrape {
+                revision: report.revision(),
+                lag: report.lag,
+                has_failed_check: report.check_failure.is_some(),
+                status: report.status,
+            }),
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! The list of the leader's jobs, and the one that a follower may take over.
+
+use crate::join::setup::{EnableAuth, store_settings};
+use crate::peers::corruption::{CompactionCheck, HashCheck};
+use autopilot_driver::Upkeep;
+use config::{Config, Gate};
+use member::handle::MemberHandle;
+use member::leader_jobs;
+use peer::Transport;
+use std::sync::Arc;
+
+/// Starts the jobs that the configuration asks for. They run on the thread of the peer protocol, and end with it.
+pub fn start(config: &Config, handle: &MemberHandle, upkeep: &Arc<Upkeep>, transport: &Transport) {
+    if let Some(interval) = config.corrupt_check_time {
+        let job = HashCheck::new(handle.shared.identity.member_id, interval);
+        transport.spawn(Box::pin(leader_jobs::run(job, handle.clone())));
+    }
+    transport.spawn(Box::pin(store_settings(handle.clone(), upkeep.clone())));
+    if let Some(password_file) = config.upkeep.root_password_file.clone().filter(|_| config.upkeep.enables_auth) {
+        transport.spawn(Box::pin(leader_jobs::run(EnableAuth { password_file }, handle.clone())));
+    }
+    if config.gates.enabled(Gate::CompactHashCheck) {
+        let job = CompactionCheck::new(config.compact_hash_check_time);
+        transport.spawn(Box::pin(leader_jobs::run(job, handle.clone())));
+    }
+}

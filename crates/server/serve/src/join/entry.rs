@@ -1,0 +1,241 @@
+//! Takes the steps of a member without a log, until it has founded a cluster or was added to one.
+
+use super::calls::PeerCalls;
+use super::survey::{Found, is_denial};
+use super::waiting::Waiting;
+use super::{Join, WaitLog, pause_after, record};
+use crate::clients::http1;
+use crate::{OpenListener, ServeError};
+use client::methods;
+use futures_util::future::join_all;
+use member::archiver::Destination;
+use member::startup::{joining, options};
+use node::boot::ExistingCluster;
+use node::joining::{FirstStart, Founding, Offer, Record, Step};
+use peer::{Dialing, PeerClient};
+use proto::etcdserverpb::{Member, MemberAddRequest, MemberRemoveRequest};
+use runtime::service_manager;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use telemetry::logging;
+use tokio::sync::watch;
+
+/// Why an attempt has not led to a start.
+enum Halt {
+    /// It has made progress, so the next one follows at once.
+    Again,
+    Wait(String),
+    /// The cluster has not taken a change.
+    Retry(String),
+    Fail(ServeError),
+}
+
+impl From<ServeError> for Halt {
+    fn from(error: ServeError) -> Halt {
+        Halt::Fail(error)
+    }
+}
+
+impl From<client::Error> for Halt {
+    fn from(error: client::Error) -> Halt {
+        match is_denial(&error) {
+            true => refuse(format!("only root may change the members: {error}")),
+            false => Halt::Retry(format!("the cluster does not take the change yet: {error}")),
+        }
+    }
+}
+
+fn refuse(cause: impl Into<String>) -> Halt {
+    Halt::Fail(ServeError::Join(cause.into()))
+}
+
+struct Entry<'a> {
+    join: &'a Join,
+    record: Record,
+    waiting: Arc<Waiting>,
+    calls: Arc<PeerCalls>,
+    peers: PeerClient,
+    archive: Option<Destination>,
+}
+
+impl Join {
+    /// Blocks for as long as it takes. The listeners are closed afterwards.
+    pub(crate) fn enter(
+        &self,
+        listeners: Vec<OpenListener>,
+        peer_listeners: Vec<OpenListener>,
+        dialing: &Dialing,
+        archive: Option<Destination>,
+    ) -> Result<FirstStart, ServeError> {
+        let config = &self.config;
+        let disk: Arc<dyn disk::Disk> = Arc::new(disk::RealDisk);
+        node::boot::refuse_lost_log(&disk, &config.data_dir, config.wal_dir.as_deref())?;
+        let mut record = record::read(config)?.unwrap_or_default();
+        if record.nonce.is_empty() {
+            record.nonce = format!("{:032x}", u128::from_be_bytes(auth::random::Random::new()?.bytes()));
+        }
+        let offer = watch::Sender::new(self.joiner.offer(&record));
+        let waiting = Arc::new(Waiting {
+            offer,
+            reason: watch::Sender::new("it asks the addresses of --join for the first time".to_owned()),
+        });
+        let permits = sockets::listen::connections_max().map_err(ServeError::Config)?;
+        let (_never, stop) = watch::channel(false);
+        runtime::block_on(async {
+            for OpenListener { tls, bound, .. } in listeners {
+                tokio::spawn(http1::accept(bound.listen()?, tls, waiting.clone(), permits.clone(), stop.clone()));
+            }
+            let calls = PeerCalls::listen(peer_listeners)?;
+            Entry { join: self, record, waiting, calls, peers: PeerClient::new(dialing.clone()), archive }.run().await
+        })?
+    }
+}
+
+impl Entry<'_> {
+    async fn run(mut self) -> Result<FirstStart, ServeError> {
+        let mut log = WaitLog::default();
+        let mut turn = 0;
+        let mut failures = 0;
+        loop {
+            // In each turn, since the name may resolve only later.
+            let own_addresses = self.join.own_addresses().await;
+            self.waiting.offer.send_modify(|offer| offer.own_addresses = own_addresses);
+            let reason;
+            (reason, failures) = match self.attempt(turn).await {
+                Ok(start) => {
+                    service_manager::status("");
+                    return Ok(start);
+                }
+                Err(Halt::Fail(error)) => return Err(error),
+                Err(Halt::Again) => continue,
+                Err(Halt::Wait(reason)) => (reason, 0),
+                Err(Halt::Retry(reason)) => (reason, failures + 1),
+            };
+            log.note("waiting to join", &reason);
+            if *self.waiting.reason.borrow() != reason {
+                service_manager::status(&format!("Waiting to join: {reason}"));
+            }
+            self.waiting.reason.send_replace(reason);
+            turn += 1;
+            tokio::time::sleep(pause_after(failures)).await;
+        }
+    }
+
+    async fn attempt(&mut self, turn: usize) -> Result<FirstStart, Halt> {
+        let founders = self.record.agreed.iter().flat_map(|founding| &founding.0);
+        let founded = self.clusters_at(founders.flat_map(|founder| &founder.peer_urls));
+        let (mut found, founded) = tokio::join!(self.join.survey(&self.join.config.upkeep.join_urls, turn), founded);
+        found.survey.founded = founded;
+        found.survey.calls = self.calls.recent();
+        found.survey.has_listened = self.calls.has_listened();
+        found.survey.set_aside_ages = record::set_aside_ages(&self.join.config);
+        match self.join.joiner.decide(&self.record, &found.survey) {
+            Step::Wait(reason) => Err(Halt::Wait(reason)),
+            Step::Refuse(cause) => Err(refuse(cause)),
+            Step::Agree(founding) => self.agree(founding).await.and(Err(Halt::Again)),
+            Step::Found(founding) => {
+                let names: Vec<String> = founding.0.iter().map(|founder| founder.name.clone()).collect();
+                let fields = [("cluster-id", format!("{:x}", founding.cluster_id()).into()), ("members", names.into())];
+                logging::info("founding a cluster", &fields);
+                Ok(founding.first_start())
+            }
+            Step::Remove(id) => self.change_members(&found, Some(id)).await,
+            Step::AddLearner => self.change_members(&found, None).await,
+        }
+    }
+
+    /// The IDs of the clusters that answer at these peer URLs.
+    async fn clusters_at(&self, urls: impl Iterator<Item = &String>) -> Vec<u64> {
+        let ask = |url| self.peers.members(url, self.join.answer_timeout());
+        let lists = join_all(urls.map(String::as_str).collect::<BTreeSet<_>>().into_iter().map(ask)).await;
+        lists.into_iter().flatten().map(|list| list.cluster).collect()
+    }
+
+    fn save(&self) -> Result<(), ServeError> {
+        record::write(&self.join.config, &self.record)?;
+        let own_addresses = self.waiting.offer.borrow().own_addresses.clone();
+        self.waiting.offer.send_replace(Offer { own_addresses, ..self.join.joiner.offer(&self.record) });
+        Ok(())
+    }
+
+    async fn agree(&mut self, founding: Founding) -> Result<(), Halt> {
+        if let Some(archive) = self.archive.clone() {
+            self.waiting.reason.send_replace("it reads the archive".to_owned());
+            let has_data = tokio::task::spawn_blocking(move || archive.has_data()).await;
+            let has_data = has_data.unwrap_or_else(|panic| Err(panic.to_string()));
+            if has_data.map_err(|why| Halt::Wait(format!("the archive cannot be read, and may have data: {why}")))? {
+                return Err(refuse(
+                    "all members are empty, but the archive has data; bring it back with `etcdutl archive restore`, or give \
+                     a new cluster another --archive-to",
+                ));
+            }
+        }
+        self.record.agreed.push(founding);
+        Ok(self.save()?)
+    }
+
+    /// Removes the `earlier` member, or else adds this one. What could keep it from starting is checked first.
+    async fn change_members(&mut self, found: &Found, earlier: Option<u64>) -> Result<FirstStart, Halt> {
+        let joiner = &self.join.joiner;
+        let (cluster_id, view, client) = found.cluster().ok_or_else(|| Halt::Wait("no member answers".to_owned()))?;
+        // This process answers there with an error.
+        if !self.clusters_at(joiner.peer_urls.iter()).await.is_empty() {
+            return Err(refuse(format!("a living member has the peer URL {}", joiner.peer_urls.join(","))));
+        }
+        let others: Vec<&Member> = view.members.iter().filter(|member| Some(member.id) != earlier).collect();
+        let mut existing = self.ask_peers(cluster_id, &others).await?;
+        existing.check_versions(options::version(self.join.config.compat_version)).map_err(ServeError::from)?;
+        if earlier.is_some() {
+            // Somebody has given it a place again.
+            self.record.set_aside = None;
+        }
+        // This also shows that the directory is writable.
+        self.save()?;
+        record::check_wal_dir(&self.join.config)?;
+        let client = self.join.timed(client);
+        if let Some(id) = earlier {
+            client.call(&methods::MEMBER_REMOVE, MemberRemoveRequest { id }).await?;
+            let message = "removed the member with this name and these peer URLs, since its data is not here";
+            logging::warn(message, &[("removed-member-id", format!("{id:x}").into())]);
+            self.record.removals += 1;
+            self.save()?;
+            return Err(Halt::Again);
+        }
+        let request = MemberAddRequest { peer_urls: joiner.peer_urls.clone(), is_learner: true };
+        let added = client.call(&methods::MEMBER_ADD, request).await?;
+        let id = added.member.unwrap_or_default().id;
+        let fields = [("cluster-id", format!("{cluster_id:x}").into()), ("local-member-id", format!("{id:x}").into())];
+        logging::info("joined as a learner", &fields);
+        existing.members = added.members.iter().map(joining::from_proto).collect();
+        Ok(joiner.first_start(id, existing))
+    }
+
+    /// The versions of the cluster. Waits unless a peer URL answers, since the member could not work then.
+    async fn ask_peers(&self, cluster_id: u64, others: &[&Member]) -> Result<ExistingCluster, Halt> {
+        let timeout = self.join.answer_timeout();
+        let urls = others.iter().flat_map(|member| member.peer_urls.iter().map(|url| (member.id, url)));
+        let ask = async |(id, url): (u64, &String)| {
+            let version = self.peers.version(url, timeout).await?.cluster.map(|version| version.to_string());
+            Ok::<_, peer::RequestError>((
+                id,
+                version.unwrap_or_default(),
+                self.peers.downgrade_enabled(url, timeout).await?,
+            ))
+        };
+        let mut existing = ExistingCluster { cluster_id, ..ExistingCluster::default() };
+        let mut failures = Vec::new();
+        for answer in join_all(urls.map(&ask)).await {
+            match answer {
+                Ok((id, version, downgrade_enabled)) => {
+                    existing.cluster_versions.push((id, version));
+                    existing.downgrade_enabled |= downgrade_enabled;
+                }
+                Err(failure) => failures.push(failure.to_string()),
+            }
+        }
+        if existing.cluster_versions.is_empty() {
+            return Err(Halt::Wait(format!("no other member answers at its peer URL ({})", failures.join("; "))));
+        }
+        Ok(existing)
+    }
+}

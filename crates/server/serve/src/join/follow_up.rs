@@ -1,0 +1,124 @@
+//! What `--join` does while the member serves: a learner asks for its vote, and a member that hears from no leader asks
+//! whether it was removed. One whose address seems wrong says so.
+
+use super::{Join, WaitLog, pause_after};
+use autopilot_driver::Upkeep;
+use client::methods;
+use config::Url;
+use member::driver::Phase;
+use member::handle::MemberHandle;
+use node::Event;
+use node::joining::{ClusterView, NO_MAJORITY};
+use proto::etcdserverpb::MemberPromoteRequest;
+use std::sync::Arc;
+use telemetry::logging;
+use tokio::sync::watch;
+
+/// The question of a removal costs a login, so only every so many turns have it.
+const TURNS_PER_QUESTION: usize = 10;
+
+impl Join {
+    /// Ends when the process is asked to.
+    pub(crate) async fn follow_up(
+        self: Arc<Self>,
+        handle: MemberHandle,
+        upkeep: Arc<Upkeep>,
+        phase: watch::Receiver<Phase>,
+    ) {
+        let turns = async {
+            let mut log = WaitLog::default();
+            let mut failures = 0;
+            for turn in 1_usize.. {
+                tokio::time::sleep(pause_after(failures)).await;
+                let (leader, is_due) =
+                    (handle.shared.published.status.get().leader, turn.is_multiple_of(TURNS_PER_QUESTION));
+                // A learner never campaigns, so it keeps the name of a leader that has long forgotten it.
+                let is_voter =
+                    handle.view().members().voters().any(|voter| voter.id == handle.shared.identity.member_id);
+                let is_current = leader != 0 && (is_voter || self.has_caught_up(&handle).await);
+                if is_due && let Some(reason) = self.why_unreachable(&handle) {
+                    log.note("the other members may not reach this one", &reason);
+                }
+                if !is_current && is_due {
+                    self.check_membership(&handle, &mut log).await;
+                }
+                let asked = if is_current && !is_voter {
+                    self.ask_for_vote(&handle, &upkeep, leader, turn).await
+                } else {
+                    Ok(())
+                };
+                failures = if asked.is_ok() { 0 } else { failures + 1 };
+                if let Err(reason) = asked {
+                    log.note("waiting to become a voter", &reason);
+                }
+            }
+        };
+        tokio::select! {
+            () = turns => {}
+            () = self.look_for_other_clusters(&handle, &upkeep, phase) => {}
+            () = handle.stopped() => {}
+        }
+    }
+
+    fn why_unreachable(&self, handle: &MemberHandle) -> Option<String> {
+        let (id, urls) = (handle.shared.identity.member_id, self.joiner.peer_urls.join(","));
+        let members = handle.view().members().to_proto();
+        if members.is_empty() {
+            return Some(format!("it has got no data yet; check that they can connect to {urls}"));
+        }
+        let known = members.iter().find(|member| member.id == id && self.has_moved(member))?.peer_urls.join(",");
+        Some(format!("they know it at {known}; if it has moved, run `etcdctl member update {id:x} --peer-urls={urls}`"))
+    }
+
+    async fn has_caught_up(&self, handle: &MemberHandle) -> bool {
+        matches!(tokio::time::timeout(self.config.election_timeout, handle.read_index()).await, Ok(Ok(())))
+    }
+
+    /// Peers tell a removed member too, but its log may name none of the present ones.
+    async fn check_membership(&self, handle: &MemberHandle, log: &mut WaitLog) {
+        let (own, found) = (handle.shared.identity, self.survey(&self.config.upkeep.join_urls, 0).await);
+        let Some((cluster_id, view, _)) = found.cluster() else {
+            return log.note("this member has no leader", NO_MAJORITY);
+        };
+        if cluster_id == own.cluster_id && view.members.iter().all(|member| member.id != own.member_id) {
+            handle.shared.notify(Event::RemovedFromCluster);
+        }
+    }
+
+    async fn ask_for_vote(
+        &self,
+        handle: &MemberHandle,
+        upkeep: &Upkeep,
+        leader: u64,
+        turn: usize,
+    ) -> Result<(), String> {
+        let id = handle.shared.identity.member_id;
+        let members = handle.view().members().to_proto();
+        let known = ClusterView { members, stored: upkeep.stored()?, ..ClusterView::default() };
+        if !self.joiner.wants_vote(id, &known) {
+            return Ok(());
+        }
+        // The leader first: a follower can't pass on that a certificate has named root.
+        let of_leader =
+            known.members.iter().filter(|member| member.id == leader).flat_map(|member| &member.client_urls);
+        let of_leader: Vec<Url> = of_leader.filter_map(|url| Url::parse(url).ok()).collect();
+        let mut answers = Vec::new();
+        for urls in [&of_leader, &self.config.upkeep.join_urls] {
+            let found = self.survey(urls, turn).await;
+            if let Some((_, view, client)) =
+                found.cluster().filter(|(found, ..)| *found == handle.shared.identity.cluster_id)
+            {
+                if self.joiner.wants_vote(id, view) {
+                    let promoted = self.timed(client).call(&methods::MEMBER_PROMOTE, MemberPromoteRequest { id }).await;
+                    promoted.map_err(|error| error.to_string())?;
+                    logging::info("became a voter, since it has caught up and a place was free", &[]);
+                }
+                return Ok(());
+            }
+            answers.extend(found.survey.answers.iter().map(|(address, answer)| format!("{address}: {answer}")));
+        }
+        answers.sort();
+        answers.dedup();
+        Err(format!("no voter answers ({})", answers.join("; ")))
+    }
+}

@@ -1,0 +1,35 @@
+//! Keeps `--force-new-cluster` from stopping a cluster that works.
+//!
+//! A forced member tells each member that calls it that it was removed, and so stops it. That fences off the remains of a
+//! lost cluster. But the flag may only have been left in a unit file, or been given to the wrong member.
+
+use super::calls::PeerCalls;
+use crate::{OpenListener, ServeError};
+use config::Config;
+use futures_util::future::join_all;
+use node::joining::CALL_WINDOW;
+use peer::{Dialing, PeerClient};
+
+/// A cluster without settings, such as a size, uses no automation. There the flag works exactly as in etcd.
+pub(crate) fn needs_check(config: &Config) -> bool {
+    config.force_new_cluster && autopilot_driver::has_settings(&config.data_dir)
+}
+
+/// Errs if a member calls this one that can make a linearizable read without it. The listeners are closed afterwards.
+pub(crate) fn refuse_beside_majority(
+    config: &Config,
+    peer_listeners: Vec<OpenListener>,
+    dialing: &Dialing,
+) -> Result<(), ServeError> {
+    runtime::block_on(async {
+        let calls = PeerCalls::listen(peer_listeners)?;
+        tokio::time::sleep(CALL_WINDOW).await;
+        let peers = PeerClient::new(dialing.clone());
+        // The one request between members for which etcd too makes a linearizable read. A change of the leader may end
+        // the first attempt.
+        let read = async |url: &str| peers.downgrade_enabled(url, 2 * config.election_timeout).await.is_ok();
+        let has_majority = async |url: String| (read(&url).await || read(&url).await).then_some(url);
+        let working = join_all(calls.urls_of_callers().into_iter().map(&has_majority)).await;
+        working.into_iter().flatten().next().map_or(Ok(()), |url| Err(ServeError::ForcedBesideMajority { url }))
+    })?
+}

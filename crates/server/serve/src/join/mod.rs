@@ -1,0 +1,116 @@
+//! `--join`: the requests and files behind the steps of `node::joining`.
+//!
+//! `entry` runs before a member without a log starts, and `follow_up` while it serves. `survey` asks the addresses,
+//! `waiting` answers such questions, and `calls` notes who calls the peer URLs meanwhile. `other_clusters` keeps asking
+//! whose addresses they are. `removal` has a removal confirmed, and `forcing` guards `--force-new-cluster`. `record` has
+//! the files, and `setup` the jobs for the cluster's settings.
+
+mod calls;
+mod entry;
+mod follow_up;
+pub(crate) mod forcing;
+pub(crate) mod other_clusters;
+pub mod record;
+mod removal;
+pub(crate) mod setup;
+mod survey;
+mod waiting;
+
+use crate::ServeError;
+use config::Config;
+use futures_util::future::join_all;
+use node::boot::{BootError, BootedMember};
+use node::joining::Joiner;
+use peer::{Dialing, PeerClient, ReportRequest};
+use proto::etcdserverpb::Member;
+use std::path::Path;
+use std::time::{Duration, Instant};
+use telemetry::logging;
+
+/// The time between two attempts.
+const PAUSE: Duration = Duration::from_millis(500);
+/// After a change that the cluster has refused, it doubles up to this.
+const PAUSE_MAX: Duration = Duration::from_secs(4);
+/// The log repeats an unchanged reason after this time.
+const REPEAT_AFTER: Duration = Duration::from_secs(30);
+
+pub(crate) struct Join {
+    config: Config,
+    joiner: Joiner,
+    tls: tls::Settings,
+}
+
+impl Join {
+    /// `None` without `--join`. Checks the files at every start, so that a mistake shows before a disk is lost.
+    pub fn open(config: &Config) -> Result<Option<Join>, ServeError> {
+        let own = &config.upkeep;
+        own.root_password_file.as_deref().map(read_password).transpose().map_err(ServeError::Config)?;
+        if own.join_urls.is_empty() {
+            return Ok(None);
+        }
+        let tls = sockets::security::for_joining(config).map_err(|why| ServeError::Config(format!("--join: {why}")))?;
+        record::finish_setting_aside(config)?;
+        let joiner = config::member_options::joiner(config);
+        Ok(Some(Join { config: config.clone(), joiner, tls }))
+    }
+
+    /// A cloned machine would take over the ID of its original, and vote a second time. A new name or a new address alone
+    /// is no sign of that, unless the original still answers at the old address.
+    pub fn refuse_copy(&self, booted: &BootedMember, dialing: &Dialing) -> Result<(), ServeError> {
+        let stored = booted.reader.view().stored_member(booted.member_id).map_err(BootError::State)?;
+        let Some(own) = stored.map(|own| own.to_proto()).filter(|own| self.has_moved(own)) else {
+            return Ok(());
+        };
+        let is_renamed = !own.name.is_empty() && own.name != self.joiner.name;
+        let rule = if is_renamed {
+            "must keep its name"
+        } else if self.still_answers(&own, dialing)? {
+            "must first be stopped there"
+        } else {
+            return Ok(());
+        };
+        Err(ServeError::Join(format!(
+            "the data directory belongs to the member {} at {}; a new member needs an empty one, and one that moves {rule}",
+            own.name,
+            own.peer_urls.join(",")
+        )))
+    }
+
+    /// This process does not listen yet, so an answer comes from another one.
+    fn still_answers(&self, own: &Member, dialing: &Dialing) -> Result<bool, ServeError> {
+        let reports = runtime::block_on(async {
+            let peers = PeerClient::new(dialing.clone());
+            join_all(own.peer_urls.iter().map(|url| peers.report(url, ReportRequest::Plain, self.answer_timeout())))
+                .await
+        })?;
+        Ok(reports.into_iter().flatten().flatten().any(|report| report.id == own.id))
+    }
+
+    fn has_moved(&self, own: &Member) -> bool {
+        own.peer_urls.iter().all(|url| !self.joiner.peer_urls.contains(url))
+    }
+}
+
+/// The time before the next attempt, after so many changes in a row have failed.
+fn pause_after(failures: u32) -> Duration {
+    PAUSE.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1))).min(PAUSE_MAX)
+}
+
+/// Read for each use, so that the password can change while the member runs.
+fn read_password(path: &Path) -> Result<String, String> {
+    cli::read_password_file("root-password-file", path)
+}
+
+/// Logs why the member waits, but not at each attempt.
+#[derive(Default)]
+struct WaitLog(Vec<(String, Instant)>);
+
+impl WaitLog {
+    fn note(&mut self, message: &str, reason: &str) {
+        self.0.retain(|(_, at)| at.elapsed() < REPEAT_AFTER);
+        if self.0.iter().all(|(logged, _)| logged != reason) {
+            logging::warn(message, &[("reason", reason.into())]);
+            self.0.push((reason.to_owned(), Instant::now()));
+        }
+    }
+}

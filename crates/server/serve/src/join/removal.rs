@@ -1,0 +1,50 @@
+//! Has a removal confirmed before the member gives up its data (`node::joining::removal`).
+
+use super::{Join, PAUSE, record};
+use crate::{Ended, ServeError};
+use member::context::MemberContext;
+use node::joining::removal::{DISPUTED, UNCONFIRMED, Verdict, judge};
+use runtime::exit::Signals;
+use state::members::Membership;
+use std::time::{Duration, Instant};
+
+/// Long enough for an election, or a restart.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+impl Join {
+    /// For a member that has stopped as removed. Errs if its data must stay where it is.
+    pub(crate) fn confirm_removal(&self, member: &MemberContext) -> Result<Ended, ServeError> {
+        let own = member.published.reader.view().members().clone();
+        if own.is_removed(member.identity.member_id) {
+            return Ok(Ended::Removed);
+        }
+        if record::is_removal_disputed(&self.config) {
+            return Err(ServeError::Join(DISPUTED.to_owned()));
+        }
+        runtime::block_on(async {
+            let mut signals = Signals::listen()?;
+            tokio::select! {
+                confirmed = self.await_verdict(member, &own) => confirmed.map(|()| Ended::Removed),
+                signal = signals.caught() => Ok(Ended::By(signal)),
+            }
+        })?
+    }
+
+    async fn await_verdict(&self, member: &MemberContext, own: &Membership) -> Result<(), ServeError> {
+        let began = Instant::now();
+        loop {
+            let found = self.survey(&self.config.upkeep.join_urls, 0).await;
+            match judge(member.identity.member_id, member.identity.cluster_id, own, &found.survey) {
+                Verdict::Confirmed => return Ok(()),
+                Verdict::Disputed => {
+                    record::note_disputed_removal(&self.config)?;
+                    return Err(ServeError::Join(DISPUTED.to_owned()));
+                }
+                Verdict::Unknown if began.elapsed() >= PATIENCE => {
+                    return Err(ServeError::Join(UNCONFIRMED.to_owned()));
+                }
+                Verdict::Unknown => tokio::time::sleep(PAUSE).await,
+            }
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! The jobs that bring flags into the replicated state. Each can be repeated, and interrupted anywhere.
+
+use autopilot_driver::Upkeep;
+use grpc::auth::AuthService;
+use member::handle::MemberHandle;
+use member::leader_jobs::LeaderJob;
+use proto::etcdserverpb::*;
+use state::command::Caller;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use telemetry::logging;
+use telemetry::metrics::Op;
+use tonic::Request;
+
+const ROOT: &str = "root";
+/// After so many turns, a follower restores the settings. Its leader then runs etcd or an earlier release.
+const FOLLOWER_WAIT_TURNS: u32 = 4;
+
+/// Stores `--cluster-size` and the token unless the cluster has them, and undoes what a copy or a deletion has done to the
+/// keys of the settings. Never ends.
+pub async fn store_settings(handle: MemberHandle, upkeep: Arc<Upkeep>) {
+    let mut due_turns = 0;
+    loop {
+        tokio::time::sleep(super::PAUSE).await;
+        due_turns = if upkeep.settings_repair().is_some() { due_turns + 1 } else { 0 };
+        let is_leader = handle.shared.published.status.get().leader == handle.shared.identity.member_id;
+        let stands_in = due_turns > FOLLOWER_WAIT_TURNS && upkeep.has_settings_record();
+        if (is_leader && due_turns > 0) || stands_in {
+            repair_settings(&handle, &upkeep).await;
+        }
+    }
+}
+
+/// Several members may do this at once: the transaction fails if the keys have changed.
+async fn repair_settings(handle: &MemberHandle, upkeep: &Upkeep) {
+    // This member may not have applied the newest settings yet, and no comparison sees their deletion.
+    let Some(txn) = handle.read_index().await.ok().and_then(|()| upkeep.settings_repair()) else { return };
+    let users = handle.view().auth().clone();
+    let root = Caller { username: ROOT.into(), auth_revision: users.revision() };
+    let caller = if users.is_enabled() { root } else { Caller::default() };
+    let writes = txn.success.clone();
+    match handle.propose_as(Op::Txn, caller, |entry: &mut InternalRaftRequest| entry.txn = Some(txn)).await {
+        Ok(_) => writes.iter().for_each(log_write),
+        Err(error) => logging::warn("failed to store a setting of the cluster", &[("error", error.to_string().into())]),
+    }
+}
+
+fn log_write(op: &RequestOp) {
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned().into();
+    match &op.request {
+        Some(request_op::Request::RequestPut(PutRequest { key, value, .. })) => {
+            logging::info("proposed a setting that the cluster lacked", &[("key", text(key)), ("value", text(value))]);
+        }
+        Some(request_op::Request::RequestDeleteRange(DeleteRangeRequest { key, .. })) => {
+            logging::info("proposed to delete a setting that is not this cluster's own", &[("key", text(key))]);
+        }
+        _ => {}
+    }
+}
+
+/// `--enable-auth`
+pub struct EnableAuth {
+    pub password_file: PathBuf,
+}
+
+impl LeaderJob for EnableAuth {
+    fn interval(&self) -> Duration {
+        super::PAUSE
+    }
+
+    async fn step(&mut self, handle: &MemberHandle) {
+        if handle.view().auth().is_enabled() {
+            return;
+        }
+        match self.enable(handle).await {
+            Ok(()) => logging::info("switched authentication on, because of --enable-auth", &[]),
+            Err(error) => logging::warn("failed to switch authentication on", &[("error", error.message().into())]),
+        }
+    }
+}
+
+impl EnableAuth {
+    /// The calls have no caller, so they fail if another leader has switched authentication on meanwhile.
+    async fn enable(&self, handle: &MemberHandle) -> Result<(), tonic::Status> {
+        let (service, users) = (AuthService { handle: handle.clone() }, handle.view().auth().clone());
+        let (name, password) =
+            (ROOT.to_owned(), super::read_password(&self.password_file).map_err(tonic::Status::unknown)?);
+        if users.user(ROOT).is_some() {
+            // It may be a user that can't have a password.
+            service.user_delete(Request::new(AuthUserDeleteRequest { name: name.clone() })).await?;
+        }
+        service.user_add(Request::new(AuthUserAddRequest { name, password, ..Default::default() })).await?;
+        service
+            .user_grant_role(Request::new(AuthUserGrantRoleRequest { user: ROOT.into(), role: ROOT.into() }))
+            .await?;
+        service.auth_enable(Request::new(AuthEnableRequest {})).await.map(drop)
+    }
+}

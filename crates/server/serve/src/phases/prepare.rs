@@ -1,0 +1,91 @@
+//! All that precedes the member's threads. Whatever can be wrong with the configuration shows before the data is touched.
+
+use super::ServeError;
+use super::listeners::Listeners;
+use crate::join::{self, Join, forcing};
+use crate::peers::corruption;
+use activity::Activity;
+use auth::TokenOptions;
+use config::Config;
+use member::archiver::Destination;
+use member::startup::{open, options};
+use node::boot::BootedMember;
+use peer::Dialing;
+use registry_driver::Services;
+use runtime::clock::Clock;
+use sockets::listen::ConnectionLimits;
+use sockets::security::Security;
+use std::sync::Arc;
+use telemetry::logging::lines;
+use telemetry::metrics::Metrics;
+use telemetry::traces::Exporter;
+
+pub(super) struct Prepared {
+    pub tokens: TokenOptions,
+    pub archive: Option<Destination>,
+    pub clock: Clock,
+    pub security: Security,
+    pub join: Option<Arc<Join>>,
+    pub limits: ConnectionLimits,
+    pub services: Services,
+    pub dialing: Dialing,
+    pub metrics: Arc<Metrics>,
+    pub activity: Arc<Activity>,
+    pub spans: Option<Exporter>,
+}
+
+impl Prepared {
+    pub fn open(config: &Config) -> Result<(Prepared, Listeners), ServeError> {
+        if config.has_profiles() {
+            profile::heap::enable();
+            lines::profiles(web::PROFILES);
+        }
+        let tokens = TokenOptions::of(config).map_err(ServeError::Config)?;
+        let archive = config.archive.as_ref().map(Destination::open).transpose().map_err(ServeError::Config)?;
+        let clock = Clock::start();
+        let security = Security::open(config, !options::has_log(config))?;
+        let join = Join::open(config)?.map(Arc::new);
+        let listeners = Listeners::bind(config, &security)?;
+        let memory = memory_budget::process_bytes();
+        let connections_max = memory_budget::connections_max(memory, config.overload.response_memory.bytes(memory));
+        let limits = ConnectionLimits::measure().map_err(ServeError::Config)?.at_most(connections_max);
+        let (services, limits) = Services::open(config, limits).map_err(ServeError::Config)?;
+        let dialing = Dialing { connector: Some(security.connector.clone()), ..sockets::dialing::dialing(config) };
+        lines::starting(
+            config,
+            dialing.local_address,
+            &options::version(config.compat_version).to_string(),
+            buildinfo::commit(),
+            options::has_log(config),
+        );
+        let metrics = Arc::new(Metrics::new(config.metrics_extensive));
+        let activity = Activity::start(config, &metrics).map_err(ServeError::Audit)?;
+        let spans = config.tracing.as_ref().map(Exporter::start).transpose().map_err(ServeError::Tracing)?;
+
+        let prepared =
+            Prepared { tokens, archive, clock, security, join, limits, services, dialing, metrics, activity, spans };
+        Ok((prepared, listeners))
+    }
+
+    /// Joins a cluster if need be, and opens the data directory. Listeners that were used meanwhile are bound again.
+    pub fn boot(&self, config: &Config, mut listeners: Listeners) -> Result<(BootedMember, Listeners), ServeError> {
+        let Prepared { security, dialing, .. } = self;
+        let mut first_start = None;
+        if let Some(join) = self.join.as_ref().filter(|_| !options::has_log(config)) {
+            let (clients, peers) = listeners.for_waiting(security);
+            first_start = Some(join.enter(clients, peers, dialing, self.archive.clone())?);
+            listeners = Listeners::bind(config, security)?;
+        } else if forcing::needs_check(config) {
+            let (_, peers) = listeners.for_waiting(security);
+            forcing::refuse_beside_majority(config, peers, dialing)?;
+            listeners = Listeners::bind(config, security)?;
+        }
+        let booted = open::open(config, first_start, dialing, &self.metrics, self.clock)?;
+        self.join.iter().try_for_each(|join| join.refuse_copy(&booted, dialing))?;
+        join::record::remove(config)?;
+        if !booted.fresh && config.gates.enabled(config::Gate::InitialCorruptCheck) {
+            corruption::check_before_serving(&booted, dialing)?;
+        }
+        Ok((booted, listeners))
+    }
+}

@@ -1,0 +1,138 @@
+//! Starts the threads of a member, connects them, and stops them in order.
+
+use super::prepare::Prepared;
+use super::{Ended, ServeError};
+use crate::clients::threads::{ClientThreads, HttpServices};
+use crate::peers::{self, PeerSetup, PeerThread, Running};
+use activity::Activity;
+use autopilot_driver::Upkeep;
+use config::{Config, processors};
+use diagnosis_driver::Doctor;
+use member::handle::MemberHandle;
+use member::inbox::Queues;
+use member::monitor::v2_stats::V2Stats;
+use member::replies::PendingReplies;
+use member::snapshots::SnapshotTimeout;
+use member::start::{Member, Parts};
+use member::startup::options;
+use member::watch::feeds::feeds;
+use node::boot::BootedMember;
+use runtime::exit::{self, Signal};
+use sockets::listen::ConnectionLimits;
+use std::io;
+use std::sync::Arc;
+use telemetry::logging::{self, lines};
+use telemetry::traces::Exporter;
+use tokio::runtime::Runtime;
+
+pub(super) struct Threads {
+    pub member: Member,
+    pub clients: ClientThreads,
+    pub peers: PeerThread,
+    /// Its replies arrive on the thread of the peer protocol.
+    pub handle: MemberHandle,
+    pub limits: ConnectionLimits,
+    activity: Arc<Activity>,
+    spans: Option<Exporter>,
+}
+
+impl Threads {
+    pub fn start(
+        config: &Config,
+        prepared: Prepared,
+        booted: BootedMember,
+        timeout: SnapshotTimeout,
+    ) -> Result<Threads, ServeError> {
+        let Prepared { tokens, archive, clock, security, join, limits, services, dialing, metrics, activity, spans } =
+            prepared;
+        let count = processors::client_threads(limits.files);
+        // The thread of the peer protocol waits for replies as well, but watches nothing.
+        let (pending_replies, mut batches) = PendingReplies::new(count + 1);
+        let (feeds, feed_ends) = feeds(count);
+        let peer_batches = batches.split_off(count);
+        let acceptor = security.peers.map(|acceptor| acceptor.with_handshakes_max(limits.peer_handshakes).for_http1());
+        let v2_stats = config.enable_v2.then(|| Arc::new(V2Stats::new(&config.name)));
+        let queues = Queues::default();
+        let peers = peers::prepare(PeerSetup {
+            booted: &booted,
+            is_forced_new: config.force_new_cluster,
+            version: options::version(config.compat_version),
+            peer_urls: config.initial_advertise_peer_urls.iter().map(ToString::to_string).collect(),
+            dialing: dialing.clone(),
+            acceptor,
+            connections_max: limits.peers,
+            inbox: queues.inbox.clone(),
+            metrics: metrics.clone(),
+            v2_stats: v2_stats.clone(),
+        });
+
+        let transport = peers.transport.clone();
+        let parts = Parts {
+            booted,
+            queues,
+            transport,
+            pending_replies,
+            feeds,
+            metrics: metrics.clone(),
+            clock,
+            dialing,
+            tokens,
+            v2_stats: v2_stats.clone(),
+            timeout,
+            archive,
+        };
+        let member = Member::start(config, parts)?;
+
+        let doctor = Doctor::new(config, &member.shared, &activity, security.certificate_files);
+        let upkeep = Upkeep::new(config, &member.shared, doctor.conflicts.clone());
+        let http = HttpServices {
+            console: security.console.map(|tls| console::Shared::new(config, tls)),
+            activity: activity.clone(),
+            doctor: doctor.clone(),
+            upkeep: upkeep.clone(),
+            metrics,
+            config: Arc::new(config.clone()),
+            v2_stats,
+            args: logging::arguments().into(),
+            tracer: spans.as_ref().map(|spans| spans.tracer.clone()),
+        };
+        let clients = ClientThreads::start(&member.shared, batches.into_iter().zip(feed_ends).collect(), &http, clock)?;
+
+        let handle = clients.for_peers(&member.shared, clock);
+        let service_checks = services.start(clients.for_peers(&member.shared, clock), doctor.services.clone())?;
+        let running = Running { handle: handle.clone(), doctor, upkeep: upkeep.clone(), service_checks };
+        let peers = peers.start(running, peer_batches)?;
+        if let Some(join) = join {
+            peers.transport().spawn(Box::pin(join.follow_up(handle.clone(), upkeep.clone(), member.phase.clone())));
+        }
+        crate::jobs::start(config, &handle, &upkeep, peers.transport());
+        lines::now_serving(config, member.shared.identity.member_id);
+        Ok(Threads { member, clients, peers, handle, limits, activity, spans })
+    }
+
+    /// `runtime` has the listeners.
+    pub fn stop(self, config: &Config, runtime: Runtime, ended: &Result<Ended, ServeError>) -> io::Result<()> {
+        let clients = self.clients;
+        clients.stop();
+        if let Ok(Ended::By(Signal::Interrupt)) = ended {
+            // A second SIGINT means that the operator does not want to wait.
+            exit::end_at_next_interrupt();
+        }
+        // Calls in progress may take seconds. Meanwhile the runtime accepts peers, which forward renewals to a leader.
+        let joined =
+            runtime.block_on(runtime.spawn_blocking(|| clients.join())).unwrap_or_else(|panic| Err(panic.into()));
+        let log_peers_closed =
+            |closed| config.listen_peer_urls.iter().for_each(|url| lines::peers_closed(&url.authority, closed));
+        log_peers_closed(false);
+        runtime.shutdown_background();
+        log_peers_closed(true);
+        // A leader transfers its leadership over the peer connections, so they close last.
+        self.member.stop();
+        self.peers.stop();
+        self.activity.stop();
+        if let Some(spans) = self.spans {
+            spans.stop();
+        }
+        joined
+    }
+}

@@ -1,7 +1,0 @@
-//! A running member: joins the services with the listeners for clients and for other members, starts it and stops it.
-
-pub mod clients;
-mod jobs;
-pub mod join;
-mod peers;
-pub mod serve;
