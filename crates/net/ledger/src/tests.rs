@@ -314,3 +314,26 @@ async fn a_waiter_behind_many_that_do_not_fit_is_served_soon() {
         () = ledger.reclaim(drop) => {}
     }
 }
+
+#[test]
+fn only_a_refusal_is_a_shortage() {
+    let ledger = ledger();
+    let mut buffer = open(&ledger, "ann").buffer();
+    assert!(buffer.try_set(MIB) && !ledger.lock().is_short());
+    assert!(!buffer.try_set(BUDGET) && ledger.lock().is_short());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_that_trickles_makes_no_progress() {
+    for (more_bytes, is_claimed) in [(SMALL_BYTES / 2, true), (SMALL_BYTES, false)] {
+        let ledger = ledger();
+        let context = Context::from_waker(Waker::noop());
+        let mut request = IncomingRequest::new(&open(&ledger, "ann"));
+        request.set_bytes(BUDGET + MIB).expect("the first one fits");
+        assert!(request.poll_claimed(&context).is_pending());
+        tokio::time::advance(STALL_TIME).await;
+        request.set_bytes(BUDGET + MIB + more_bytes).expect("it is the only one");
+        ledger.change(|book| book.claim(Instant::now()));
+        assert_eq!(request.poll_claimed(&context).is_ready(), is_claimed, "after {more_bytes} more bytes");
+    }
+}
