@@ -22,7 +22,7 @@ use parse::{CommandLine, ParseError};
 pub static PROGRAM: Program =
     Program { root: &ROOT, options_command: false, repeats_errors: false, shows_description: true, completion: None };
 
-static ROOT: Command = Command {
+pub static ROOT: Command = Command {
     name: "etcdctl",
     short: "a command-line client for the v2 API of etcd",
     persistent_flags: global_flags::FLAGS,

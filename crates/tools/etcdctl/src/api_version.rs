@@ -57,7 +57,7 @@ mod tests {
             assert_eq!(found(line), None, "{line}");
         }
         let only: Vec<&str> =
-            ROOT.subcommands.iter().map(|sub| sub.name).filter(|name| found(name).is_some()).collect();
+            etcdctl_v2::ROOT.subcommands.iter().map(|sub| sub.name).filter(|name| found(name).is_some()).collect();
         let all = "backup cluster-health mk mkdir rm rmdir ls set setdir update updatedir exec-watch";
         assert_eq!(only, all.split(' ').collect::<Vec<_>>());
     }

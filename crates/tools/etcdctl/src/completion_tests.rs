@@ -1,7 +1,7 @@
 //! Completion of the command lines of both programs.
 
 use cli::Command;
-use ctl_common::completion::candidates::*;
+use ctl_common::completion::candidates::{Completions, DIRECTORIES, FILES, NOTHING_ELSE, complete};
 use etcdutl::ETCDUTL;
 
 use crate::ETCDCTL;

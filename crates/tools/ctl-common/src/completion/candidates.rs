@@ -5,11 +5,11 @@ use cli::{Command, Flag, FlagType, HELP_FLAG, all_flags, find_command, parse_fla
 use super::hints::{self, Hint};
 
 /// Cobra's `ShellCompDirectiveDefault`: the shell completes file names if there are no candidates.
-const FILES: u8 = 0;
+pub const FILES: u8 = 0;
 /// Cobra's `ShellCompDirectiveNoFileComp`: there are no completions except the candidates.
-const NOTHING_ELSE: u8 = 4;
+pub const NOTHING_ELSE: u8 = 4;
 /// Cobra's `ShellCompDirectiveFilterDirs`: the shell completes names of directories.
-const DIRECTORIES: u8 = 16;
+pub const DIRECTORIES: u8 = 16;
 
 /// The response to a completion script.
 #[derive(Debug, PartialEq, Eq)]
