@@ -10,7 +10,7 @@ pub mod top;
 
 pub use observed::{Ending, Observed, Origin};
 
-use self::audit_log::AuditLog;
+use self::audit_log::{AuditError, AuditLog};
 use self::top::{Table, Top};
 use config::Config;
 use member::handle::MemberHandle;
@@ -26,8 +26,7 @@ pub struct Activity {
 }
 
 impl Activity {
-    /// Errs with a text for the operator if the policy or the log can't be opened.
-    pub fn start(config: &Config, metrics: &Arc<Metrics>) -> Result<Arc<Activity>, String> {
+    pub fn start(config: &Config, metrics: &Arc<Metrics>) -> Result<Arc<Activity>, AuditError> {
         let open = |audit| AuditLog::start(audit, &config.name, config.request_timeout(), metrics.clone());
         let audit_log = config.audit.as_ref().map(open).transpose()?;
         Ok(Arc::new(Activity { top: Top::new(Instant::now()), audit_log }))

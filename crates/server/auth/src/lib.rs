@@ -3,6 +3,7 @@
 //!
 //! The applier reports changes ([`Guard::take_effect`], [`Guard::settle`]); client threads look up callers.
 
+mod error;
 mod fair_queue;
 mod guard;
 mod jwt;
@@ -13,6 +14,7 @@ pub mod random;
 mod revocations;
 mod simple;
 
+pub use error::TokenOptionsError;
 pub use fair_queue::FairQueue;
 pub use guard::{Found, Guard, NewToken};
 pub use options::{TokenKind, TokenOptions};

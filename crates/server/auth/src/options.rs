@@ -1,12 +1,10 @@
 //! Parses `--auth-token`: the kind of token, then options as `name=value`, separated by commas.
 
 use super::jwt::{Jwt, KeyFiles, Method};
+use crate::TokenOptionsError::{self, Invalid};
 use config::{Config, go_io_text, parse_duration};
 use std::time::Duration;
 use telemetry::logging;
-
-/// etcd's text for every invalid option of `--auth-token`.
-const INVALID: &str = "auth: invalid auth options";
 
 /// The default lifetime of signed tokens, in nanoseconds.
 const JWT_TTL_DEFAULT: i64 = 300_000_000_000;
@@ -34,41 +32,34 @@ pub struct TokenOptions {
 
 impl TokenOptions {
     /// Reads the options from the configuration.
-    pub fn of(config: &Config) -> Result<TokenOptions, String> {
+    pub fn of(config: &Config) -> Result<TokenOptions, TokenOptionsError> {
         let kind = TokenKind::parse(&config.auth_token)?;
         Ok(TokenOptions { kind, simple_ttl: Duration::from_secs(config.auth_token_ttl) })
     }
 }
 
-impl TokenOptions {
-    /// Checks the configuration; errs with etcd's text.
-    pub fn check(config: &Config) -> Result<(), String> {
-        TokenOptions::of(config).map(drop)
-    }
-}
-
 impl TokenKind {
-    /// Parses the flag. Details of an error go to the log; the returned text is the one with which etcd ends.
-    pub fn parse(flag: &str) -> Result<TokenKind, String> {
+    /// Parses the flag. Details of an error go to the log.
+    pub fn parse(flag: &str) -> Result<TokenKind, TokenOptionsError> {
         let (kind, options) = split(flag)?;
         match kind {
             "simple" => Ok(TokenKind::Simple),
             "" => Ok(TokenKind::Nothing),
             "jwt" => jwt(&options).map(|jwt| TokenKind::Jwt(Box::new(jwt))),
             other => {
-                logging::warn("unknown token type", &[("type", other.into()), ("error", INVALID.into())]);
-                Err(INVALID.to_owned())
+                logging::warn("unknown token type", &[("type", other.into()), ("error", Invalid.to_string().into())]);
+                Err(Invalid)
             }
         }
     }
 }
 
 /// Parses the options of signed tokens, and logs each invalid one.
-fn jwt(options: &[Pair<'_>]) -> Result<Jwt, String> {
+fn jwt(options: &[Pair<'_>]) -> Result<Jwt, TokenOptionsError> {
     let given = |name: &str| options.iter().find(|(known, value)| *known == name && !value.is_empty()).map(|(_, v)| *v);
     let wrong = |why: String| {
         logging::error("problem loading JWT options", &[("error", why.into())]);
-        INVALID.to_owned()
+        Invalid
     };
     let unknown: Vec<String> =
         options.iter().filter(|(name, _)| !JWT_OPTIONS.contains(name)).map(|(name, _)| (*name).to_owned()).collect();
@@ -83,7 +74,7 @@ fn jwt(options: &[Pair<'_>]) -> Result<Jwt, String> {
     let private = given("priv-key").map_or(Ok(Vec::new()), read)?;
     let name = given("sign-method").unwrap_or_default();
     if name == "none" {
-        return Err("unsupported signing method: *jwt.signingMethodNone".to_owned());
+        return Err(TokenOptionsError::Unsigned);
     }
     let method = Method::find(name).ok_or_else(|| wrong("auth: invalid auth signature method".to_owned()))?;
     if !unknown.is_empty() {
@@ -93,7 +84,7 @@ fn jwt(options: &[Pair<'_>]) -> Result<Jwt, String> {
 }
 
 /// Splits the flag into the kind and its options. Duplicates are an error.
-fn split(flag: &str) -> Result<(&str, Vec<Pair<'_>>), String> {
+fn split(flag: &str) -> Result<(&str, Vec<Pair<'_>>), TokenOptionsError> {
     let mut parts = flag.split(',');
     let kind = parts.next().unwrap_or_default();
     let mut options: Vec<Pair<'_>> = Vec::new();
@@ -101,12 +92,12 @@ fn split(flag: &str) -> Result<(&str, Vec<Pair<'_>>), String> {
         let pair = part.split_once('=').filter(|(_, value)| !value.contains('='));
         let Some((name, value)) = pair else {
             logging::error("invalid token option", &[("option", flag.into())]);
-            return Err(INVALID.to_owned());
+            return Err(Invalid);
         };
         if options.iter().any(|(known, _)| *known == name) {
             let fields = [("option", flag.into()), ("duplicate-parameter", name.into())];
             logging::error("invalid token option", &fields);
-            return Err(INVALID.to_owned());
+            return Err(Invalid);
         }
         options.push((name, value));
     }
@@ -117,6 +108,8 @@ fn split(flag: &str) -> Result<(&str, Vec<Pair<'_>>), String> {
 mod tests {
     use super::*;
 
+    const INVALID: &str = "auth: invalid auth options";
+
     #[test]
     fn kinds_are_parsed_and_invalid_options_refused() {
         assert!(matches!(TokenKind::parse("simple"), Ok(TokenKind::Simple)));
@@ -126,7 +119,7 @@ mod tests {
         );
         assert!(matches!(TokenKind::parse(""), Ok(TokenKind::Nothing)));
         for wrong in ["simple,x", "simple,x=y,x=z", "simple,x=y=z", "bogus", "bogus,x", "jwt,x", "jwt", "jwt,x=y"] {
-            assert_eq!(TokenKind::parse(wrong).expect_err(wrong), INVALID);
+            assert_eq!(TokenKind::parse(wrong).expect_err(wrong).to_string(), INVALID);
         }
     }
 
@@ -152,7 +145,7 @@ mod tests {
             ("jwt,sign-method=HS256,priv-key=KEYS/secret,ttl=xx", INVALID),
             ("jwt,sign-method=RS256,priv-key=KEYS/secret", "invalid key: Key must be a PEM encoded PKCS1 or PKCS8 key"),
         ] {
-            assert_eq!(parse(flag).expect_err(flag), text, "{flag}");
+            assert_eq!(parse(flag).expect_err(flag).to_string(), text, "{flag}");
         }
         let shown = format!("{:?}", parse("jwt,sign-method=HS256,priv-key=KEYS/secret"));
         assert_eq!(shown, "Ok(Jwt(Jwt { method: Hs256, .. }))", "no key");
@@ -161,7 +154,9 @@ mod tests {
     #[test]
     fn the_check_at_the_start_fails_with_etcds_error() {
         let check = |flag: &str| match config::load(&[flag.to_owned()], &[], &mut config::NoFiles).1 {
-            Ok(config::Loaded::Run(config, _)) => TokenOptions::check(&config),
+            Ok(config::Loaded::Run(config, _)) => {
+                TokenOptions::of(&config).map(drop).map_err(|error| error.to_string())
+            }
             other => panic!("{other:?}"),
         };
         assert_eq!(check("--auth-token=bogus"), Err("auth: invalid auth options".to_owned()));

@@ -70,7 +70,7 @@ impl Source for Environment {
     }
 
     fn open_log(&mut self, log: &LogConfig) -> Result<(), String> {
-        self.sinks = Some(Sinks::open(&log.outputs, log.rotation)?);
+        self.sinks = Some(Sinks::open(&log.outputs, log.rotation).map_err(|error| error.to_string())?);
         Ok(())
     }
 }
@@ -101,9 +101,11 @@ fn run(config: &Config) {
     if is_proxy {
         return end(config, proxy::v2::serve(config));
     }
-    if let Err(error) = config::check_start(config).map_err(|error| error.0).and_then(|()| TokenOptions::check(config))
-    {
-        logging::fatal("discovery failed", remedy::FLAGS, &[("error", error.into())]);
+    if let Err(error) = config::check_start(config) {
+        refuse_flags(error.0);
+    }
+    if let Err(error) = TokenOptions::of(config) {
+        refuse_flags(error.to_string());
     }
     match serve::serve(config) {
         Err(ServeError::Discovery(full)) if full.is_full() && config.proxy.is_fallback => {
@@ -113,6 +115,10 @@ fn run(config: &Config) {
         }
         ended => end(config, ended),
     }
+}
+
+fn refuse_flags(error: String) -> ! {
+    logging::fatal("discovery failed", remedy::FLAGS, &[("error", error.into())])
 }
 
 fn end(config: &Config, ended: Result<Ended, ServeError>) {
@@ -135,7 +141,14 @@ fn end(config: &Config, ended: Result<Ended, ServeError>) {
                 ServeError::Security(SecurityError::Clients(_)) => "listener failed",
                 _ => "discovery failed",
             };
-            if matches!(error, ServeError::Boot(_) | ServeError::Discovery(_) | ServeError::Config(_)) {
+            if matches!(
+                error,
+                ServeError::Boot(_)
+                    | ServeError::Discovery(_)
+                    | ServeError::Config(_)
+                    | ServeError::Hash(_)
+                    | ServeError::Inconsistent(_)
+            ) {
                 logging::error("bootstrap failed", &fields);
             }
             logging::fatal(message, remedy::of(&error), &fields);

@@ -17,7 +17,7 @@ pub fn of(error: &ServeError) -> &'static str {
         ServeError::Discovery(_) => {
             "Check --initial-cluster, or the records or the service for discovery (docs/discovery.md)."
         }
-        ServeError::Config(_) | ServeError::Tracing(_) => FLAGS,
+        ServeError::Config(_) | ServeError::Tracing(_) | ServeError::Hash(_) | ServeError::Inconsistent(_) => FLAGS,
         ServeError::Join(_) => "Correct what the error names (docs/autopilot.md).",
         ServeError::ForcedBesideMajority { .. } => {
             "Start without --force-new-cluster. To discard the working cluster, stop all its members first."

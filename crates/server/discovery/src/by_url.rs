@@ -17,15 +17,13 @@ pub(super) async fn join(config: &Config, service: &UrlDiscovery) -> Result<Boot
 
 /// The members registered under the URL. Registers nothing, because a proxy is not one of them.
 pub(super) async fn members(service: &UrlDiscovery) -> Result<InitialCluster, DiscoveryError> {
-    // The error texts of a proxy differ from those of a member.
-    let failed = |why: Refusal| DiscoveryError::Members(why.to_string());
-    let discovery = Discovery::new(&service.url, &service.proxy).map_err(failed)?;
-    read(&discovery.cluster().await.map_err(failed)?)
+    let discovery = Discovery::new(&service.url, &service.proxy).map_err(DiscoveryError::Proxy)?;
+    read(&discovery.cluster().await.map_err(DiscoveryError::Proxy)?)
 }
 
 fn read(members: &str) -> Result<InitialCluster, DiscoveryError> {
-    let cluster = gotext::parse_named_urls(members).map_err(DiscoveryError::Members)?;
-    verify::no_duplicates("discovery", &cluster).map_err(DiscoveryError::Members)?;
+    let cluster = gotext::parse_named_urls(members).map_err(DiscoveryError::ParseRegistered)?;
+    verify::no_duplicates("discovery", &cluster)?;
     Ok(cluster)
 }
 

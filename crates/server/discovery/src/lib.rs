@@ -14,11 +14,13 @@ mod verify;
 
 pub use registry::{Registry, RegistryError};
 pub use resolver::{LookupError, ResolvConf, SrvRecord, StubResolver};
-pub use urls::{Resolved, resolve_urls};
+pub use srv::SrvError;
+pub use urls::{ResolveError, Resolved, UrlError, resolve_urls};
 
 use std::collections::BTreeSet;
 
 use config::{Config, Discovery, InitialCluster, Url, V3Discovery, quote};
+use node::boot::BootError;
 use telemetry::logging;
 
 /// The members at the first start.
@@ -41,11 +43,28 @@ impl Bootstrap {
 }
 
 /// Why the members could not be found. The text is the field `error` of the log message `discovery failed`.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, thiserror::Error)]
 pub enum DiscoveryError {
-    /// Flags, DNS or the discovery service name an invalid cluster.
+    #[error("error setting up initial cluster: {0}")]
+    ParseConfigured(String),
     #[error("{0}")]
-    Members(String),
+    ParseRegistered(String),
+    #[error("error setting up initial cluster: {}", srv::lines(.0))]
+    Srv(Vec<SrvError>),
+    #[error("error setting up initial cluster: cannot find local etcd member {} in SRV records", quote(.0))]
+    NotInSrv(String),
+    /// The members don't fit this member's name or URLs, or each other.
+    #[error(transparent)]
+    Members(#[from] BootError),
+    #[error("failed to resolve {advertised} to match --initial-cluster={cluster} ({source})")]
+    Unmatched { advertised: String, cluster: String, source: UrlError },
+    #[error("discovery URL should not be set when joining existing initial cluster")]
+    UrlForExisting,
+    #[error("another member has registered with the discovery service under the name {}", quote(.0))]
+    NameTaken(String),
+    /// A proxy could not read the members from a discovery URL. The texts differ from those of a member.
+    #[error(transparent)]
+    Proxy(v2client::discovery::DiscoveryError),
     /// The discovery service refused this member. etcd logs lines of its own for this ([`log_refusal`]).
     #[error("failed to join discovery cluster ({0})")]
     Join(RegistryError),
@@ -70,19 +89,15 @@ pub async fn initial_cluster(config: &Config, resolver: &StubResolver) -> Result
 pub async fn peer_urls(config: &Config, resolver: &StubResolver) -> Result<Vec<String>, DiscoveryError> {
     let cluster = match &config.discovery {
         Discovery::Url(service) => by_url::members(service).await?,
-        Discovery::Srv(srv) => parse(&srv::members(config, srv, resolver).await.map_err(setup_error)?.join(","))?,
+        Discovery::Srv(srv) => parse(&srv::members(config, srv, resolver).await?.join(","))?,
         Discovery::Static | Discovery::Registry(_) => parse(&config.initial_cluster)?,
     };
     let urls: BTreeSet<String> = cluster.values().flatten().map(ToString::to_string).collect();
     Ok(urls.into_iter().collect())
 }
 
-fn setup_error(why: String) -> DiscoveryError {
-    DiscoveryError::Members(format!("error setting up initial cluster: {why}"))
-}
-
 fn parse(text: &str) -> Result<InitialCluster, DiscoveryError> {
-    gotext::parse_named_urls(text).map_err(setup_error)
+    gotext::parse_named_urls(text).map_err(DiscoveryError::ParseConfigured)
 }
 
 /// The members that flags or DNS name; only this member if there is a discovery service.
@@ -93,11 +108,10 @@ async fn configured(config: &Config, resolver: &StubResolver) -> Result<Bootstra
         Discovery::Registry(settings) => Ok(Bootstrap { cluster: own_entry(config), token: settings.token.clone() }),
         Discovery::Url(service) => Ok(Bootstrap { cluster: own_entry(config), token: service.url.clone() }),
         Discovery::Srv(srv) => {
-            let found = srv::members(config, srv, resolver).await.map_err(setup_error)?;
+            let found = srv::members(config, srv, resolver).await?;
             let cluster = parse(&found.join(","))?;
             if !cluster.contains_key(&config.name) {
-                let name = quote(&config.name);
-                return Err(setup_error(format!("cannot find local etcd member {name} in SRV records")));
+                return Err(DiscoveryError::NotInSrv(config.name.clone()));
             }
             Ok(Bootstrap { cluster, token })
         }
@@ -113,13 +127,12 @@ async fn verify_and_join(
 ) -> Result<Bootstrap, DiscoveryError> {
     if config.join_existing {
         if matches!(config.discovery, Discovery::Url(_)) {
-            let text = "discovery URL should not be set when joining existing initial cluster";
-            return Err(DiscoveryError::Members(text.to_owned()));
+            return Err(DiscoveryError::UrlForExisting);
         }
-        verify::check_existing(config, &found.cluster).map_err(DiscoveryError::Members)?;
+        verify::check_existing(config, &found.cluster)?;
         return Ok(found);
     }
-    verify::check_new(config, &found.cluster, resolver).await.map_err(DiscoveryError::Members)?;
+    verify::check_new(config, &found.cluster, resolver).await?;
     match &config.discovery {
         Discovery::Registry(settings) => register(config, settings).await,
         Discovery::Url(service) => by_url::join(config, service).await,
@@ -154,8 +167,8 @@ async fn register(config: &Config, settings: &V3Discovery) -> Result<Bootstrap, 
     let member_id = node::member_id(&texts, &settings.token, None);
     let registry = Registry::new(settings, member_id).map_err(DiscoveryError::Join)?;
     let members = registry.join(&verify::show(&own_entry(config))).await.map_err(DiscoveryError::Join)?;
-    let cluster = gotext::parse_named_urls(&members).map_err(DiscoveryError::Members)?;
-    verify::no_duplicates("discovery", &cluster).map_err(DiscoveryError::Members)?;
+    let cluster = gotext::parse_named_urls(&members).map_err(DiscoveryError::ParseRegistered)?;
+    verify::no_duplicates("discovery", &cluster)?;
     check_own_name(config, &cluster, urls)?;
     Ok(Bootstrap { cluster, token: settings.token.clone() })
 }
@@ -165,8 +178,5 @@ fn check_own_name(config: &Config, cluster: &InitialCluster, own: &[Url]) -> Res
     if cluster.get(&config.name).is_some_and(|urls| urls.len() == own.len()) {
         return Ok(());
     }
-    let name = quote(&config.name);
-    Err(DiscoveryError::Members(format!(
-        "another member has registered with the discovery service under the name {name}"
-    )))
+    Err(DiscoveryError::NameTaken(config.name.clone()))
 }

@@ -131,7 +131,13 @@ async fn unresolvable_names_fail_after_the_timeout() {
     let resolved = resolve_urls(&resolver("127.0.0.2 two.example"), some).await;
     let wanted = [("http://two.example:7".to_owned(), "http://127.0.0.2:7".to_owned())];
     assert_eq!(resolved.urls, wanted.into());
-    assert!(resolved.error.unwrap().starts_with("failed to resolve \"http://no.example:1\" (lookup no.example on "));
+    assert!(
+        resolved
+            .error
+            .unwrap()
+            .to_string()
+            .starts_with("failed to resolve \"http://no.example:1\" (lookup no.example on ")
+    );
 }
 
 #[tokio::test]
@@ -161,7 +167,8 @@ async fn with_a_discovery_service_the_first_cluster_is_this_member() {
     let Bootstrap { cluster, token } = configured(&given, &resolver("")).await.unwrap();
     assert_eq!(verify::show(&cluster), "m1=http://127.0.0.1:3,m1=http://127.0.0.1:4");
     assert_eq!(token, "tok");
-    let (cert, key) = ("--discovery-cert=/nowhere/cert.pem", "--discovery-key=/nowhere/key.pem");
+    let cert = "--discovery-cert=/nowhere/cert.pem";
+    let key = "--discovery-key=/nowhere/key.pem";
     let far = config(&["--discovery-endpoints=https://127.0.0.1:1", "--discovery-token=tok", cert, key]);
     let why = initial_cluster(&far, &resolver("")).await.unwrap_err();
     assert!(matches!(why, DiscoveryError::Join(RegistryError::Client(_))), "{why}");

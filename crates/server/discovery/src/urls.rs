@@ -12,13 +12,37 @@ use telemetry::logging::{self, Value};
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Why two lists of URLs don't have the same addresses.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UrlError {
+    #[error("len([{}]) != len([{}])", quote_all(.left), quote_all(.right))]
+    Count { left: Vec<String>, right: Vec<String> },
+    #[error("failed to resolve {} ({source})", quote(.url))]
+    Unresolved { url: String, source: ResolveError },
+    #[error("resolved urls: {} != {}", quote(.left), quote(.right))]
+    Different { left: String, right: String },
+}
+
+/// Why the host of a URL has no address.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ResolveError {
+    #[error("context deadline exceeded")]
+    Timeout,
+    #[error(transparent)]
+    Lookup(#[from] LookupError),
+}
+
+fn quote_all(texts: &[String]) -> String {
+    texts.iter().map(|text| quote(text)).collect::<Vec<_>>().join(" ")
+}
+
 /// The result of resolving URLs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Resolved {
     /// Each URL with a host name, and the same URL with an address instead.
     pub urls: BTreeMap<String, String>,
     /// The error for the first name that could not be resolved.
-    pub error: Option<String>,
+    pub error: Option<UrlError>,
 }
 
 /// Resolves the hosts of URLs. Repeats failed look-ups every second until the timeout of `resolver`. Texts that are not
@@ -31,26 +55,25 @@ pub async fn resolve_urls<'a>(resolver: &StubResolver, urls: impl IntoIterator<I
         match resolve(resolver, &url, deadline).await {
             Ok(Some(found)) => drop(resolved.urls.insert(text.to_owned(), found)),
             Ok(None) => {}
-            Err(why) => {
-                let why = format!("failed to resolve {} ({why})", quote(text));
-                resolved.error = resolved.error.or(Some(why));
+            Err(source) => {
+                resolved.error = resolved.error.or(Some(UrlError::Unresolved { url: text.to_owned(), source }))
             }
         }
     }
     resolved
 }
 
-/// Checks that two lists of URLs have the same addresses. Errs with the difference.
-pub(super) async fn check_same(resolver: &StubResolver, left: &[Url], right: &[Url]) -> Result<(), String> {
+/// Checks that two lists of URLs have the same addresses.
+pub(super) async fn check_same(resolver: &StubResolver, left: &[Url], right: &[Url]) -> Result<(), UrlError> {
     let sorted = |urls: &[Url]| {
         let mut texts: Vec<String> = urls.iter().map(ToString::to_string).collect();
         texts.sort();
         texts
     };
-    let (mut left, mut right) = (sorted(left), sorted(right));
+    let mut left = sorted(left);
+    let mut right = sorted(right);
     if left.len() != right.len() {
-        let list = |texts: &[String]| texts.iter().map(|text| quote(text)).collect::<Vec<_>>().join(" ");
-        return Err(format!("len([{}]) != len([{}])", list(&left), list(&right)));
+        return Err(UrlError::Count { left, right });
     }
     if left == right {
         return Ok(());
@@ -68,22 +91,21 @@ pub(super) async fn check_same(resolver: &StubResolver, left: &[Url], right: &[U
         texts.sort();
     }
     match left.iter().zip(&right).find(|(left, right)| left != right) {
-        Some((left, right)) => Err(format!("resolved urls: {} != {}", quote(left), quote(right))),
+        Some((left, right)) => Err(UrlError::Different { left: left.clone(), right: right.clone() }),
         None => Ok(()),
     }
 }
 
 /// Replaces the host name by an address. `None` if there is no name to resolve.
-async fn resolve(resolver: &StubResolver, url: &Url, deadline: Instant) -> Result<Option<String>, String> {
+async fn resolve(resolver: &StubResolver, url: &Url, deadline: Instant) -> Result<Option<String>, ResolveError> {
     let host = url.host();
     if url.socket_path().is_some() || host == "localhost" || host.parse::<std::net::IpAddr>().is_ok() {
         return Ok(None);
     }
     let url_fields = || [("url", Value::from(url.to_string())), ("host", (&url.authority).into())];
     loop {
-        let looked_up = timeout_at(deadline, address(resolver, url)).await;
-        let looked_up = looked_up.map_err(|_elapsed| "context deadline exceeded".to_owned());
-        let why = match looked_up.and_then(|found| found.map_err(|why| why.to_string())) {
+        let looked_up = timeout_at(deadline, address(resolver, url)).await.map_err(|_elapsed| ResolveError::Timeout);
+        let why = match looked_up.and_then(|found| Ok(found?)) {
             Ok(found) => {
                 let mut fields = url_fields().to_vec();
                 fields.push(("resolved-addr", found.to_string().into()));
@@ -93,7 +115,7 @@ async fn resolve(resolver: &StubResolver, url: &Url, deadline: Instant) -> Resul
             Err(why) => why,
         };
         let mut fields = url_fields().to_vec();
-        fields.extend([("retry-interval", Value::from(RETRY_INTERVAL)), ("error", Value::from(&why))]);
+        fields.extend([("retry-interval", Value::from(RETRY_INTERVAL)), ("error", why.to_string().into())]);
         logging::warn("failed to resolve URL Host", &fields);
         if Instant::now() + RETRY_INTERVAL >= deadline {
             logging::warn("failed to resolve URL Host; returning", &fields);

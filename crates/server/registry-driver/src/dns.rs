@@ -1,5 +1,6 @@
 //! The DNS listeners.
 
+use crate::ServicesError;
 use config::DnsConfig;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
@@ -70,10 +71,8 @@ pub struct Sockets {
 }
 
 impl Sockets {
-    pub fn bind(config: &DnsConfig) -> Result<Sockets, String> {
-        let failed = |network: &str, address: &SocketAddr, error: io::Error| {
-            format!("listen {network} {address}: bind: {}", gotext::io_error_text(&error))
-        };
+    pub fn bind(config: &DnsConfig) -> Result<Sockets, ServicesError> {
+        let failed = |network, address: &SocketAddr, source| ServicesError::Bind { network, address: *address, source };
         let udp = |address: &SocketAddr| {
             let socket = UdpSocket::bind(address).and_then(|socket| socket.set_nonblocking(true).map(|()| socket));
             socket.map_err(|error| failed("udp", address, error))
@@ -89,7 +88,8 @@ impl Sockets {
     pub async fn serve(self, zones: Arc<SharedZones>, connections_max: usize) {
         // The sender lives in `zones`.
         drop(zones.revision.subscribe().wait_for(|revision| *revision > 0).await);
-        let (mut listeners, each_max) = (JoinSet::new(), (connections_max / self.tcp.len().max(1)).max(1));
+        let mut listeners = JoinSet::new();
+        let each_max = (connections_max / self.tcp.len().max(1)).max(1);
         for socket in self.udp {
             listeners.spawn(serve_udp(socket, zones.clone()));
         }
@@ -114,8 +114,9 @@ fn random() -> SmallRng {
 }
 
 async fn serve_udp(socket: UdpSocket, zones: Arc<SharedZones>) -> io::Result<()> {
-    let (socket, mut request, mut random) =
-        (tokio::net::UdpSocket::from_std(socket)?, vec![0; REQUEST_BYTES_MAX], random());
+    let socket = tokio::net::UdpSocket::from_std(socket)?;
+    let mut request = vec![0; REQUEST_BYTES_MAX];
+    let mut random = random();
     let mut responses = Vec::new();
     log_serving("udp", socket.local_addr()?);
     loop {
@@ -123,7 +124,8 @@ async fn serve_udp(socket: UdpSocket, zones: Arc<SharedZones>) -> io::Result<()>
             tokio::time::sleep(PAUSE_AFTER_ERROR).await;
             continue;
         };
-        let (mut received, mut count) = (Some(first), 0);
+        let mut received = Some(first);
+        let mut count = 0;
         while let Some((length, source)) = received {
             let response = zones.respond(&request[..length], Transport::Udp(source.ip()), &mut random);
             responses.extend(response.map(|response| (response, source)));
@@ -138,7 +140,8 @@ async fn serve_udp(socket: UdpSocket, zones: Arc<SharedZones>) -> io::Result<()>
 }
 
 async fn serve_tcp(listener: TcpListener, zones: Arc<SharedZones>, connections_max: usize) -> io::Result<()> {
-    let (listener, mut connections) = (tokio::net::TcpListener::from_std(listener)?, VecDeque::<JoinHandle<_>>::new());
+    let listener = tokio::net::TcpListener::from_std(listener)?;
+    let mut connections = VecDeque::<JoinHandle<_>>::new();
     log_serving("tcp", listener.local_addr()?);
     loop {
         let Ok((stream, _)) = listener.accept().await else {

@@ -17,11 +17,23 @@ use config::{Config, ServicesConfig};
 use member::handle::MemberHandle;
 use sockets::listen::ConnectionLimits;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::runtime::Handle;
 
 /// Calls of checks at a time, and connections to DNS. Each kind gets at most a sixteenth of the clients' files.
 const SOCKETS_MAX: usize = 2048;
+
+/// Why the checks or the DNS listeners can't start.
+#[derive(Debug, thiserror::Error)]
+pub enum ServicesError {
+    #[error("--service-check-trusted-ca-file: {0}")]
+    TrustedCa(#[from] tls::SetupError),
+    #[error(transparent)]
+    Resolver(#[from] resolver::LookupError),
+    #[error("listen {network} {address}: bind: {}", gotext::io_error_text(.source))]
+    Bind { network: &'static str, address: SocketAddr, source: io::Error },
+}
 
 /// What can fail has been opened.
 pub struct Services {
@@ -36,7 +48,7 @@ pub type FactsSender = tokio::sync::watch::Sender<Option<proto::quoratepb::Servi
 
 impl Services {
     /// Also returns the limits that are left for the other listeners.
-    pub fn open(config: &Config, limits: ConnectionLimits) -> Result<(Services, ConnectionLimits), String> {
+    pub fn open(config: &Config, limits: ConnectionLimits) -> Result<(Services, ConnectionLimits), ServicesError> {
         let prober = config.services.checks.as_ref().map(probe::Prober::new).transpose()?;
         let dns = config.services.dns.as_ref().map(dns::Sockets::bind).transpose()?;
         let sockets_max = (limits.clients / 16).clamp(1, SOCKETS_MAX);

@@ -1,6 +1,7 @@
 //! The calls of health checks. Every connection is made by [`Prober::connect`], to an address that it has just
 //! classified, so neither a name nor a redirect leads outside of the permitted networks.
 
+use crate::ServicesError;
 use bytes::Bytes;
 use config::ChecksConfig;
 use http::{Request, header};
@@ -42,19 +43,18 @@ pub struct Prober {
 }
 
 impl Prober {
-    pub fn new(config: &ChecksConfig) -> Result<Prober, String> {
+    pub fn new(config: &ChecksConfig) -> Result<Prober, ServicesError> {
         let connectors = |protocol: &[u8]| {
             let connector = |skip_verify| {
                 let settings =
                     tls::Settings { trusted_ca: config.trusted_ca.clone(), skip_verify, ..Default::default() };
                 tls::Connector::new(&settings, &[protocol])
-                    .map_err(|error| format!("--service-check-trusted-ca-file: {error}"))
             };
-            Ok::<_, String>([connector(false)?, connector(true)?])
+            Ok::<_, tls::SetupError>([connector(false)?, connector(true)?])
         };
         Ok(Prober {
             networks: config.networks.clone(),
-            resolver: StubResolver::system().map_err(|error| error.to_string())?,
+            resolver: StubResolver::system()?,
             https: connectors(b"http/1.1")?,
             grpcs: connectors(b"h2")?,
         })
@@ -72,7 +72,8 @@ impl Prober {
         let late =
             || format!("no response within {}", gotext::format_duration(i128::from(check.timeout_ms) * 1_000_000));
         let output = timeout(Duration::from_millis(check.timeout_ms), call).await.unwrap_or_else(|_| Err(late()));
-        let (is_passing, Ok(text) | Err(text)) = (output.is_ok(), output);
+        let is_passing = output.is_ok();
+        let (Ok(text) | Err(text)) = output;
         Outcome { is_passing, output: text[..text.floor_char_boundary(OUTPUT_BYTES_MAX)].to_owned() }
     }
 

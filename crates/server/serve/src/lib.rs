@@ -1,9 +1,11 @@
 //! A running member: joins the services with the listeners for clients and for other members, starts it and stops it.
 
 pub mod clients;
+mod error;
 mod jobs;
 pub mod join;
 mod peers;
 mod phases;
 
-pub use phases::{Ended, OpenListener, ServeError, bind_all, serve, serve_with};
+pub use error::{ConfigError, JoinError, ServeError};
+pub use phases::{Ended, OpenListener, bind_all, serve, serve_with};

@@ -29,6 +29,11 @@ pub struct ListenError {
     what: String,
 }
 
+/// The process may open too few files to serve.
+#[derive(Debug, thiserror::Error)]
+#[error("the limit of open files is {0}, and must be above {OWN_FDS}")]
+pub struct FileLimitError(u64);
+
 /// A bound socket, not yet on a runtime.
 pub enum Bound {
     Tcp(TcpListener),
@@ -131,13 +136,15 @@ impl ConnectionLimits {
     fn of(files: u64) -> ConnectionLimits {
         let [files, rest] = [files, files.saturating_sub(OWN_FDS)].map(|n| usize::try_from(n).unwrap_or(usize::MAX));
         let share = |parts: usize, max: usize| (rest / parts).clamp(1, max);
-        let (metrics, peers, peer_handshakes) = (share(16, 256), share(8, 1024), share(8, 512));
+        let metrics = share(16, 256);
+        let peers = share(8, 1024);
+        let peer_handshakes = share(8, 512);
         let clients = rest.saturating_sub(metrics + peers + peer_handshakes).max(1);
         ConnectionLimits { files, clients, metrics, peers, peer_handshakes }
     }
 
     /// Raises the limit of open files to its maximum, and divides it.
-    pub fn measure() -> Result<ConnectionLimits, String> {
+    pub fn measure() -> Result<ConnectionLimits, FileLimitError> {
         use rustix::process::{Resource, getrlimit, setrlimit};
         let mut limit = getrlimit(Resource::Nofile);
         if limit.current != limit.maximum {
@@ -148,7 +155,7 @@ impl ConnectionLimits {
         }
         let files = limit.current.unwrap_or(u64::MAX);
         if files <= OWN_FDS {
-            return Err(format!("the limit of open files is {files}, and must be above {OWN_FDS}"));
+            return Err(FileLimitError(files));
         }
         Ok(ConnectionLimits::of(files))
     }
@@ -160,7 +167,7 @@ pub fn open_files() -> Option<usize> {
 }
 
 /// The connection limit of a process that is not a member and has no other listeners.
-pub fn connections_max() -> Result<Arc<Semaphore>, String> {
+pub fn connections_max() -> Result<Arc<Semaphore>, FileLimitError> {
     ConnectionLimits::measure().map(|limits| Arc::new(Semaphore::new(limits.clients.min(Semaphore::MAX_PERMITS))))
 }
 

@@ -20,6 +20,8 @@ pub enum SecurityError {
     /// Apart from the others, since etcd detects these last and logs another message for them.
     #[error("{0}")]
     Clients(SetupError),
+    #[error("--join-cert-file and --join-key-file need each other")]
+    IncompleteJoinPair,
 }
 
 /// The TLS settings of all listeners and of connections to peers.
@@ -132,14 +134,16 @@ fn certificate_files(client: &Settings, peer: &Settings) -> Vec<CertificateFile>
 /// For connections of a proxy to the client URLs of members. Without settings for client certificates it uses those for
 /// peers.
 pub fn towards_clients(config: &Config) -> Result<Connector, SecurityError> {
-    let (client, peer) = (client_settings(config)?, peer_settings(config, false)?);
+    let client = client_settings(config)?;
+    let peer = peer_settings(config, false)?;
     let as_peer = client.has_no_cert() && (!peer.has_no_cert() || client.trusted_ca.as_os_str().is_empty());
     Connector::new(if as_peer { &peer } else { &client }, &[]).map_err(SecurityError::Clients)
 }
 
 /// For connections to the URLs of `--join`. By default they use the files of the client listeners.
-pub fn for_joining(config: &Config) -> Result<Settings, String> {
-    let (own, client) = (&config.upkeep, client_settings(config).map_err(|error| error.to_string())?);
+pub fn for_joining(config: &Config) -> Result<Settings, SecurityError> {
+    let own = &config.upkeep;
+    let client = client_settings(config)?;
     // The allowed names are those of clients, not of members.
     let mut settings = Settings { allowed_hostnames: Vec::new(), ..client };
     match (own.join_cert.clone(), own.join_key.clone()) {
@@ -147,13 +151,13 @@ pub fn for_joining(config: &Config) -> Result<Settings, String> {
             settings = Settings { cert, key, client_cert: PathBuf::new(), client_key: PathBuf::new(), ..settings };
         }
         (None, None) => {}
-        _ => return Err("--join-cert-file and --join-key-file need each other".to_owned()),
+        _ => return Err(SecurityError::IncompleteJoinPair),
     }
     if let Some(trusted_ca) = own.join_trusted_ca.clone() {
         settings = Settings { trusted_ca, self_signed: false, ..settings };
     }
     if own.join_urls.iter().any(Url::is_tls) {
-        Connector::new(&settings, &[]).map_err(|error| error.to_string())?;
+        Connector::new(&settings, &[]).map_err(SecurityError::Clients)?;
     }
     Ok(settings)
 }

@@ -13,7 +13,8 @@ use audit::{Event, Level, OnFailure, Outcome, Policy, Request, SHORT_LINE_BYTES}
 use config::{AuditConfig, go_io_text};
 use proto::quoratepb::AuditStatusResponse;
 use std::collections::VecDeque;
-use std::path::Path;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use telemetry::logging;
@@ -31,6 +32,17 @@ const CROWDED_LINE_BYTES: usize = 64 << 10;
 const STALLED_AFTER: Duration = Duration::from_secs(2);
 /// How long the end of the process waits for the destination.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Why the audit log can't start.
+#[derive(Debug, thiserror::Error)]
+pub enum AuditError {
+    #[error("cannot use the audit policy {path}: {}", go_io_text(.source))]
+    ReadPolicy { path: PathBuf, source: io::Error },
+    #[error("cannot use the audit policy {path}: {reason}")]
+    InvalidPolicy { path: PathBuf, reason: String },
+    #[error("cannot open the audit log {output}: {}", go_io_text(.source))]
+    Open { output: String, source: io::Error },
+}
 
 /// Why the policy stops a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -121,9 +133,9 @@ impl AuditLog {
         name: &str,
         request_timeout: Duration,
         metrics: Arc<Metrics>,
-    ) -> Result<AuditLog, String> {
+    ) -> Result<AuditLog, AuditError> {
         let policy = config.policy.as_deref().map(read_policy).transpose()?.unwrap_or_default();
-        let failed = |error| format!("cannot open the audit log {}: {}", config.output, go_io_text(&error));
+        let failed = |source| AuditError::Open { output: config.output.to_string(), source };
         let (destination, resumed) = Destination::open(config).map_err(failed)?;
         let shared = Arc::new(Shared {
             policy,
@@ -169,7 +181,8 @@ impl AuditLog {
 
     /// Queues a line, or counts it as lost. Never blocks.
     pub fn append(&self, event: &Event<'_>, bytes_max: usize) -> Receipt {
-        let (shared, members) = (self.shared.clone(), event.render(bytes_max));
+        let shared = self.shared.clone();
+        let members = event.render(bytes_max);
         let is_required = shared.stops(event.request) && event.outcome == Outcome::Ok;
         let mut queue = self.shared.queue();
         if queue.bytes + members.len() > QUEUE_BYTES_MAX + if is_required { RESERVE_BYTES } else { 0 } {
@@ -253,7 +266,7 @@ impl Receipt {
     }
 }
 
-fn read_policy(path: &Path) -> Result<Policy, String> {
-    let file = std::fs::read(path).map_err(|error| go_io_text(&error));
-    file.and_then(Policy::parse).map_err(|why| format!("cannot use the audit policy {}: {why}", path.display()))
+fn read_policy(path: &Path) -> Result<Policy, AuditError> {
+    let file = std::fs::read(path).map_err(|source| AuditError::ReadPolicy { path: path.into(), source })?;
+    Policy::parse(file).map_err(|reason| AuditError::InvalidPolicy { path: path.into(), reason })
 }

@@ -2,6 +2,7 @@
 
 use super::Method;
 use super::pem::{self, Block};
+use crate::TokenOptionsError;
 use p521::ecdsa::signature::{Signer as _, Verifier as _};
 use pkcs8::der::Decode;
 use pkcs8::{ObjectIdentifier, PrivateKeyInfo, SubjectPublicKeyInfoRef};
@@ -9,10 +10,6 @@ use ring::hmac;
 use ring::rand::SystemRandom;
 use ring::signature as sig;
 use ring::signature::{EcdsaKeyPair, Ed25519KeyPair, KeyPair, RsaKeyPair, UnparsedPublicKey};
-
-const NO_PEM: &str = "invalid key: Key must be a PEM encoded PKCS1 or PKCS8 key";
-const MISSING: &str = "auth: missing key data";
-const MISMATCH: &str = "auth: public and private keys don't match";
 
 const RSA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.1");
 const EC: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.2.1");
@@ -82,35 +79,19 @@ struct Pair {
     signer: Signer,
 }
 
-/// How the keys of a method are read, and etcd's texts for invalid ones.
+/// How the keys of a method are read, and the name that errors give their algorithm.
 struct Form {
     read_private: fn(Method, &Block) -> Option<Pair>,
     read_public: fn(Method, &Block) -> Option<Vec<u8>>,
-    no_private: &'static str,
-    no_public: &'static str,
+    algorithm: &'static str,
 }
 
-const RSA_FORM: Form = Form {
-    read_private: rsa_private,
-    read_public: rsa_public,
-    no_private: "key is not a valid RSA private key",
-    no_public: "key is not a valid RSA public key",
-};
-const EC_FORM: Form = Form {
-    read_private: ec_private,
-    read_public: ec_public,
-    no_private: "key is not a valid ECDSA private key",
-    no_public: "key is not a valid ECDSA public key",
-};
-const ED_FORM: Form = Form {
-    read_private: ed_private,
-    read_public: ed_public,
-    no_private: "key is not a valid Ed25519 private key",
-    no_public: "key is not a valid Ed25519 public key",
-};
+const RSA_FORM: Form = Form { read_private: rsa_private, read_public: rsa_public, algorithm: "RSA" };
+const EC_FORM: Form = Form { read_private: ec_private, read_public: ec_public, algorithm: "ECDSA" };
+const ED_FORM: Form = Form { read_private: ed_private, read_public: ed_public, algorithm: "Ed25519" };
 
 /// The keys of a method. There is no signer without a private key.
-pub fn load(method: Method, files: &KeyFiles) -> Result<(Option<Signer>, Verifier), String> {
+pub fn load(method: Method, files: &KeyFiles) -> Result<(Option<Signer>, Verifier), TokenOptionsError> {
     use Method as M;
     let form = match method {
         M::Hs256 | M::Hs384 | M::Hs512 => return secret(method, &files.private),
@@ -118,33 +99,42 @@ pub fn load(method: Method, files: &KeyFiles) -> Result<(Option<Signer>, Verifie
         M::Es256 | M::Es384 | M::Es512 => EC_FORM,
         M::EdDsa => ED_FORM,
     };
-    let private = read(&files.private, |block| (form.read_private)(method, block), form.no_private)?;
-    let public = read(&files.public, |block| (form.read_public)(method, block), form.no_public)?;
+    let private = read(
+        &files.private,
+        |block| (form.read_private)(method, block),
+        TokenOptionsError::PrivateKey(form.algorithm),
+    )?;
+    let public =
+        read(&files.public, |block| (form.read_public)(method, block), TokenOptionsError::PublicKey(form.algorithm))?;
     let (signer, public) = match (private, public) {
-        (None, None) => return Err(MISSING.to_owned()),
+        (None, None) => return Err(TokenOptionsError::MissingKey),
         (None, Some(public)) => (None, public),
-        (Some(pair), Some(public)) if public != pair.public => return Err(MISMATCH.to_owned()),
+        (Some(pair), Some(public)) if public != pair.public => return Err(TokenOptionsError::KeyMismatch),
         (Some(pair), _) => (Some(pair.signer), pair.public),
     };
-    let verifier = verifier(method, public).ok_or(form.no_public)?;
+    let verifier = verifier(method, public).ok_or(TokenOptionsError::PublicKey(form.algorithm))?;
     Ok((signer, verifier))
 }
 
 /// The first valid key in a file; `None` if the file is empty.
-fn read<T>(file: &[u8], key: impl Fn(&Block) -> Option<T>, wrong: &str) -> Result<Option<T>, String> {
+fn read<T>(
+    file: &[u8],
+    key: impl Fn(&Block) -> Option<T>,
+    wrong: TokenOptionsError,
+) -> Result<Option<T>, TokenOptionsError> {
     if file.is_empty() {
         return Ok(None);
     }
     let blocks = pem::blocks(file);
     if blocks.is_empty() {
-        return Err(NO_PEM.to_owned());
+        return Err(TokenOptionsError::NotPem);
     }
-    blocks.iter().find_map(key).map(Some).ok_or_else(|| wrong.to_owned())
+    blocks.iter().find_map(key).map(Some).ok_or(wrong)
 }
 
-fn secret(method: Method, file: &[u8]) -> Result<(Option<Signer>, Verifier), String> {
+fn secret(method: Method, file: &[u8]) -> Result<(Option<Signer>, Verifier), TokenOptionsError> {
     if file.is_empty() {
-        return Err(MISSING.to_owned());
+        return Err(TokenOptionsError::MissingKey);
     }
     let algorithm = match method {
         Method::Hs384 => hmac::HMAC_SHA384,

@@ -9,6 +9,7 @@ mod pem;
 #[cfg(test)]
 mod tests;
 
+use crate::TokenOptionsError;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use keys::{Signer, Verifier};
@@ -55,8 +56,7 @@ pub struct Claims {
 }
 
 impl Jwt {
-    /// Errs with etcd's text.
-    pub fn new(method: Method, files: &KeyFiles, ttl: i64) -> Result<Jwt, String> {
+    pub fn new(method: Method, files: &KeyFiles, ttl: i64) -> Result<Jwt, TokenOptionsError> {
         let (signer, verifier) = keys::load(method, files)?;
         Ok(Jwt { method, signer, verifier, ttl, cached: RwLock::default() })
     }
@@ -120,7 +120,8 @@ impl Claims {
             Some(value) => value.as_f64().map(Some).ok_or("token has an invalid time"),
         };
         // Zero counts as absent, as in etcd's library.
-        let (expires, not_before) = (time("exp")?.filter(|at| *at != 0.0), time("nbf")?.filter(|at| *at != 0.0));
+        let expires = time("exp")?.filter(|at| *at != 0.0);
+        let not_before = time("nbf")?.filter(|at| *at != 0.0);
         Ok(Claims { user: user.into(), revision: revision as u64, expires, not_before })
     }
 

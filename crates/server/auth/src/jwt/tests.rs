@@ -162,7 +162,9 @@ fn the_token_cache_is_bounded() {
 
 #[test]
 fn invalid_keys_are_refused_with_etcds_texts() {
-    let error = |method, public: &str, private: &str| Jwt::new(method, &files(public, private), HOUR).err();
+    let error = |method, public: &str, private: &str| {
+        Jwt::new(method, &files(public, private), HOUR).err().map(|error| error.to_string())
+    };
     let no_pem = Some("invalid key: Key must be a PEM encoded PKCS1 or PKCS8 key".to_owned());
     for method in Method::ALL {
         assert_eq!(error(method, "", ""), Some("auth: missing key data".to_owned()), "{method:?}");
@@ -186,5 +188,5 @@ fn invalid_keys_are_refused_with_etcds_texts() {
     let mut other = files("rsa.pub.pem", "rsa.pem");
     other.public = String::from_utf8(other.public).expect("text").replace("IDAQAB", "IDAQAD").into_bytes();
     let mismatch = "auth: public and private keys don't match";
-    assert_eq!(Jwt::new(Method::Rs256, &other, HOUR).err().as_deref(), Some(mismatch));
+    assert_eq!(Jwt::new(Method::Rs256, &other, HOUR).unwrap_err().to_string(), mismatch);
 }

@@ -43,7 +43,7 @@ cli::flags! {
 }
 
 fn start(call: &Invocation) -> Result<(), Exit> {
-    let options = options(call).map_err(refused)?;
+    let options = options(call)?;
     log(false)?;
     match discovery_server::serve(&options).map_err(refused)? {
         Ended::By(signal) => exit::end_by(signal),
@@ -51,7 +51,7 @@ fn start(call: &Invocation) -> Result<(), Exit> {
     }
 }
 
-fn options(call: &Invocation) -> Result<DiscoveryServerOptions, String> {
+fn options(call: &Invocation) -> Result<DiscoveryServerOptions, Exit> {
     let flags = &call.flags;
     let server_tls = tls::Settings {
         cert: flags.get(CERT_FILE).into(),
@@ -69,11 +69,14 @@ fn options(call: &Invocation) -> Result<DiscoveryServerOptions, String> {
     let endpoints = gotext::split_endpoints(flags.get(ENDPOINTS));
     let advertised = flags.get(ADVERTISE_URL);
     if !(advertised.is_empty() || advertised.starts_with("http://") || advertised.starts_with("https://")) {
-        return Err(format!("--advertise-url {} is not an http or https URL", gotext::quote(advertised)));
+        return Err(refused(format!("--advertise-url {} is not an http or https URL", gotext::quote(advertised))));
     }
     Ok(DiscoveryServerOptions {
-        listen: Url::parse(&format!("{scheme}://{}", flags.get(LISTEN_ADDR)))?,
-        endpoints: endpoints.iter().map(|endpoint| Url::endpoint(endpoint, false)).collect::<Result<_, _>>()?,
+        listen: Url::parse(&format!("{scheme}://{}", flags.get(LISTEN_ADDR))).map_err(refused)?,
+        endpoints: endpoints
+            .iter()
+            .map(|endpoint| Url::endpoint(endpoint, false).map_err(refused))
+            .collect::<Result<_, _>>()?,
         advertise_url: (!advertised.is_empty()).then(|| advertised.to_owned()),
         token_ttl: Some(flags.get(TOKEN_TTL)).filter(|ttl| !ttl.is_zero()),
         server_tls,

@@ -1,5 +1,6 @@
 //! Finds the endpoints of a cluster: from flags, or from the SRV records of a domain.
 
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use cli::exit::Exit;
@@ -48,7 +49,7 @@ pub async fn endpoints(flags: &Values, listed: TypedFlag<Vec<String>>, ca: &str)
         match check(&found.url, &connector).await {
             Ok(()) => secure.push(found),
             Err(why) => {
-                let fields = [("endpoint", found.url.into()), ("error", why.into())];
+                let fields = [("endpoint", found.url.into()), ("error", why.to_string().into())];
                 logging::warn("ignored a discovered endpoint that is not secure", &fields);
             }
         }
@@ -56,14 +57,15 @@ pub async fn endpoints(flags: &Values, listed: TypedFlag<Vec<String>>, ca: &str)
     Ok(secure)
 }
 
-async fn check(endpoint: &str, connector: &Connector) -> Result<(), String> {
-    let address = endpoint.strip_prefix("https://").ok_or("its SRV record is for a service without TLS")?;
+async fn check(endpoint: &str, connector: &Connector) -> io::Result<()> {
+    let address = endpoint
+        .strip_prefix("https://")
+        .ok_or_else(|| io::Error::other("its SRV record is for a service without TLS"))?;
     let connected = async {
         let plain = TcpStream::connect(address).await?;
         connector.connect(address, plain).await.map(drop)
     };
-    let ended = tokio::time::timeout(HANDSHAKE_TIMEOUT, connected).await;
-    ended.map_err(|_elapsed| "i/o timeout".to_owned())?.map_err(|error| error.to_string())
+    tokio::time::timeout(HANDSHAKE_TIMEOUT, connected).await.map_err(|_elapsed| io::Error::other("i/o timeout"))?
 }
 
 /// Splits `host:port`. The host may be in brackets.

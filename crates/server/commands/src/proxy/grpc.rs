@@ -114,7 +114,8 @@ fn start(call: &Invocation) -> Result<(), Exit> {
 
 /// Checks what can be checked before anything is opened.
 fn check(flags: &Values) -> Result<(), Exit> {
-    let (prefix, ttl) = (flags.get(RESOLVER_PREFIX), flags.get(RESOLVER_TTL));
+    let prefix = flags.get(RESOLVER_PREFIX);
+    let ttl = flags.get(RESOLVER_TTL);
     let address = flags.get(ADVERTISE_CLIENT_URL);
     if !prefix.is_empty() && ttl < 1 {
         return Err(refused(format!("invalid resolver-ttl {ttl}")));
@@ -176,7 +177,7 @@ async fn run(flags: &Values) -> Result<Result<(), exit::Signal>, Exit> {
     let memory = memory_budget::process_bytes();
     let budget_bytes = budget.bytes(memory);
     let limits = ConnectionLimits::measure()
-        .inspect_err(|why| logging::warn("connections are not limited", &[("reason", why.into())]))
+        .inspect_err(|why| logging::warn("connections are not limited", &[("reason", why.to_string().into())]))
         .ok()
         .map(|limits| limits.at_most(memory_budget::connections_max(memory, budget_bytes)));
     let options = Options {
@@ -273,7 +274,8 @@ fn check_common_name(cert: &Path) -> Result<(), Exit> {
     }
     for certificate in tls::read_certificates(cert).map_err(refused)? {
         if !certificate.common_name().is_empty() {
-            let (name, cert) = (certificate.common_name(), cert.display());
+            let name = certificate.common_name();
+            let cert = cert.display();
             return Err(refused(format!("cert has non empty Common Name ({name}): {cert}")));
         }
     }

@@ -43,6 +43,19 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 const SNAPSHOT_WAIT: Duration = Duration::from_secs(1);
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Why the configured archive can't be used.
+#[derive(Debug, thiserror::Error)]
+pub enum DestinationError {
+    #[error("{0}")]
+    LoadKey(String),
+    #[error("--archive-to: {0}")]
+    Open(#[from] archivestore::OpenError),
+    #[error("--archive-to {}: {source}", archivestore::display_url(.url))]
+    WrongKey { url: String, source: archive::Error },
+    #[error(transparent)]
+    Thread(#[from] io::Error),
+}
+
 /// The configured archive.
 #[derive(Clone)]
 pub struct Destination {
@@ -54,24 +67,26 @@ pub struct Destination {
 impl Destination {
     /// Fails if the settings are wrong or the archive needs another key. A store that is away does not keep a member
     /// from starting.
-    pub fn open(config: &ArchiveConfig) -> Result<Destination, String> {
-        let key = config.key.as_ref().map(archivestore::KeySource::load).transpose()?;
-        let store = archivestore::open(&config.url).map_err(|error| format!("--archive-to: {error}"))?;
+    pub fn open(config: &ArchiveConfig) -> Result<Destination, DestinationError> {
+        let key =
+            config.key.as_ref().map(archivestore::KeySource::load).transpose().map_err(DestinationError::LoadKey)?;
+        let store = archivestore::open(&config.url)?;
         let (sender, checked) = mpsc::channel();
-        let (asked, given) = (store.clone(), key.clone());
+        let asked = store.clone();
+        let given = key.clone();
         // The receiver is gone after the timeout.
-        spawn("archiver", move || drop(sender.send(archive::check_key(asked, given)))).map_err(|e| e.to_string())?;
+        spawn("archiver", move || drop(sender.send(archive::check_key(asked, given))))?;
         match checked.recv_timeout(KEY_CHECK_TIMEOUT) {
-            Ok(Err(error)) if error.is_about_key() => {
-                Err(format!("--archive-to {}: {error}", archivestore::display_url(&config.url)))
+            Ok(Err(source)) if source.is_about_key() => {
+                Err(DestinationError::WrongKey { url: config.url.clone(), source })
             }
             _ => Ok(Destination { config: config.clone(), store, key }),
         }
     }
 
     /// Whether a cluster has written to it. Blocks on the store.
-    pub fn has_data(&self) -> Result<bool, String> {
-        archive::has_data(self.store.as_ref()).map_err(|error| error.to_string())
+    pub fn has_data(&self) -> Result<bool, archive::Error> {
+        archive::has_data(self.store.as_ref())
     }
 }
 
@@ -147,7 +162,8 @@ impl PreparedArchiver {
         let key_watch = KeyWatch::start(&destination, shared_state.clone())?;
         let checker = Checker::new(destination, &config.data_dir);
         let member = Host { shared, random: Random::new()?, ticket, snapshots, requested: None, was_asked: false };
-        let ((stop, stopped), (ending, ended)) = (mpsc::channel(), mpsc::channel());
+        let (stop, stopped) = mpsc::channel();
+        let (ending, ended) = mpsc::channel();
         spawn("archiver", move || {
             priority::background();
             run(writer, member, checker, &shared_state, &stopped);

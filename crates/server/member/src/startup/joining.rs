@@ -125,7 +125,7 @@ async fn resolve(options: &BootOptions, existing: &mut ExistingCluster, resolver
     let different = local.symmetric_difference(&remote).map(String::as_str);
     let resolved = resolve_urls(resolver, different).await;
     existing.resolved = resolved.urls;
-    existing.resolve_error = resolved.error;
+    existing.resolve_error = resolved.error.map(|error| error.to_string());
 }
 
 pub fn from_proto(member: &proto::etcdserverpb::Member) -> state::members::Member {

@@ -8,7 +8,7 @@ pub mod metered_disk;
 pub mod open;
 pub mod options;
 
-use discovery::DiscoveryError;
+use discovery::{DiscoveryError, LookupError};
 use node::boot::BootError;
 
 /// Why a member can't start.
@@ -18,8 +18,10 @@ pub enum StartError {
     Boot(#[from] BootError),
     #[error(transparent)]
     Discovery(#[from] DiscoveryError),
+    #[error(transparent)]
+    Resolver(#[from] LookupError),
     #[error("{0}")]
-    Config(String),
+    Options(String),
     #[error("failed to start a thread: {0}")]
     Thread(#[from] std::io::Error),
 }

@@ -29,7 +29,7 @@ pub fn boot_options(config: &Config, dialing: &Dialing, disk: Arc<dyn Disk>) -> 
         Ok(()) | Err(BootError::Locked { .. }) => {}
         Err(refusal) => return Err(refusal.into()),
     }
-    let resolver = StubResolver::system().map_err(|why| StartError::Config(why.to_string()))?;
+    let resolver = StubResolver::system()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let found = runtime.block_on(discovery::initial_cluster(config, &resolver))?;
     let options = options_in(config, disk, found)?;
@@ -45,7 +45,7 @@ pub fn joined(config: &Config, disk: Arc<dyn Disk>, start: FirstStart) -> Result
 /// The options for the cluster that was found.
 fn options_in(config: &Config, disk: Arc<dyn Disk>, found: Bootstrap) -> Result<BootOptions, StartError> {
     let seed = std::hash::RandomState::new().build_hasher().finish();
-    let options = config::member_options::boot_options(config, disk, seed).map_err(StartError::Config)?;
+    let options = config::member_options::boot_options(config, disk, seed).map_err(StartError::Options)?;
     Ok(BootOptions {
         peer_urls: found.own_urls(config),
         initial_cluster: initial_members(found.cluster),

@@ -2,7 +2,7 @@
 
 use super::waiting::text_response;
 use crate::clients::http1::{self, Http1Service};
-use crate::{OpenListener, ServeError};
+use crate::{ConfigError, OpenListener, ServeError};
 use http::{Request, Response, StatusCode};
 use hyper::body::Incoming;
 use node::joining::{CALL_WINDOW, PeerCall};
@@ -35,7 +35,7 @@ impl PeerCalls {
     pub fn listen(listeners: Vec<OpenListener>) -> Result<Arc<PeerCalls>, ServeError> {
         let calls =
             Arc::new(PeerCalls { since: Instant::now(), last: Mutex::default(), stop: watch::Sender::default() });
-        let permits = sockets::listen::connections_max().map_err(ServeError::Config)?;
+        let permits = sockets::listen::connections_max().map_err(ConfigError::FileLimit)?;
         for OpenListener { tls, bound, .. } in listeners {
             tokio::spawn(http1::accept(bound.listen()?, tls, calls.clone(), permits.clone(), calls.stop.subscribe()));
         }

@@ -5,7 +5,7 @@ use super::survey::{Found, is_denial};
 use super::waiting::Waiting;
 use super::{Join, WaitLog, pause_after, record};
 use crate::clients::http1;
-use crate::{OpenListener, ServeError};
+use crate::{ConfigError, JoinError, OpenListener, ServeError};
 use client::methods;
 use futures_util::future::join_all;
 use member::archiver::Destination;
@@ -39,14 +39,18 @@ impl From<ServeError> for Halt {
 impl From<client::Error> for Halt {
     fn from(error: client::Error) -> Halt {
         match is_denial(&error) {
-            true => refuse(format!("only root may change the members: {error}")),
+            true => refuse(JoinError::Denied(error)),
             false => Halt::Retry(format!("the cluster does not take the change yet: {error}")),
         }
     }
 }
 
-fn refuse(cause: impl Into<String>) -> Halt {
-    Halt::Fail(ServeError::Join(cause.into()))
+fn refuse(error: JoinError) -> Halt {
+    Halt::Fail(error.into())
+}
+
+fn unreadable(why: impl std::fmt::Display) -> Halt {
+    Halt::Wait(format!("the archive cannot be read, and may have data: {why}"))
 }
 
 struct Entry<'a> {
@@ -79,7 +83,7 @@ impl Join {
             offer,
             reason: watch::Sender::new("it asks the addresses of --join for the first time".to_owned()),
         });
-        let permits = sockets::listen::connections_max().map_err(ServeError::Config)?;
+        let permits = sockets::listen::connections_max().map_err(ConfigError::FileLimit)?;
         let (_never, stop) = watch::channel(false);
         runtime::block_on(async {
             for OpenListener { tls, bound, .. } in listeners {
@@ -131,7 +135,7 @@ impl Entry<'_> {
         found.survey.set_aside_ages = record::set_aside_ages(&self.join.config);
         match self.join.joiner.decide(&self.record, &found.survey) {
             Step::Wait(reason) => Err(Halt::Wait(reason)),
-            Step::Refuse(cause) => Err(refuse(cause)),
+            Step::Refuse(cause) => Err(refuse(JoinError::Refused(cause))),
             Step::Agree(founding) => self.agree(founding).await.and(Err(Halt::Again)),
             Step::Found(founding) => {
                 let names: Vec<String> = founding.0.iter().map(|founder| founder.name.clone()).collect();
@@ -162,12 +166,9 @@ impl Entry<'_> {
         if let Some(archive) = self.archive.clone() {
             self.waiting.reason.send_replace("it reads the archive".to_owned());
             let has_data = tokio::task::spawn_blocking(move || archive.has_data()).await;
-            let has_data = has_data.unwrap_or_else(|panic| Err(panic.to_string()));
-            if has_data.map_err(|why| Halt::Wait(format!("the archive cannot be read, and may have data: {why}")))? {
-                return Err(refuse(
-                    "all members are empty, but the archive has data; bring it back with `etcdutl archive restore`, or give \
-                     a new cluster another --archive-to",
-                ));
+            let has_data = has_data.map_err(unreadable)?.map_err(unreadable)?;
+            if has_data {
+                return Err(refuse(JoinError::ArchiveHasData));
             }
         }
         self.record.agreed.push(founding);
@@ -180,7 +181,7 @@ impl Entry<'_> {
         let (cluster_id, view, client) = found.cluster().ok_or_else(|| Halt::Wait("no member answers".to_owned()))?;
         // This process answers there with an error.
         if !self.clusters_at(joiner.peer_urls.iter()).await.is_empty() {
-            return Err(refuse(format!("a living member has the peer URL {}", joiner.peer_urls.join(","))));
+            return Err(refuse(JoinError::PeerUrlTaken(joiner.peer_urls.clone())));
         }
         let others: Vec<&Member> = view.members.iter().filter(|member| Some(member.id) != earlier).collect();
         let mut existing = self.ask_peers(cluster_id, &others).await?;

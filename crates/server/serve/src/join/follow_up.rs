@@ -17,6 +17,17 @@ use tokio::sync::watch;
 /// The question of a removal costs a login, so only every so many turns have it.
 const TURNS_PER_QUESTION: usize = 10;
 
+/// Why a learner has not got its vote yet.
+#[derive(Debug, thiserror::Error)]
+enum PromotionError {
+    #[error("{0}")]
+    Settings(String),
+    #[error(transparent)]
+    Refused(#[from] client::Error),
+    #[error("no voter answers ({})", .0.join("; "))]
+    NoVoter(Vec<String>),
+}
+
 impl Join {
     /// Ends when the process is asked to.
     pub(crate) async fn follow_up(
@@ -30,8 +41,8 @@ impl Join {
             let mut failures = 0;
             for turn in 1_usize.. {
                 tokio::time::sleep(pause_after(failures)).await;
-                let (leader, is_due) =
-                    (handle.shared.published.status.get().leader, turn.is_multiple_of(TURNS_PER_QUESTION));
+                let leader = handle.shared.published.status.get().leader;
+                let is_due = turn.is_multiple_of(TURNS_PER_QUESTION);
                 // A learner never campaigns, so it keeps the name of a leader that has long forgotten it.
                 let is_voter =
                     handle.view().members().voters().any(|voter| voter.id == handle.shared.identity.member_id);
@@ -49,7 +60,7 @@ impl Join {
                 };
                 failures = if asked.is_ok() { 0 } else { failures + 1 };
                 if let Err(reason) = asked {
-                    log.note("waiting to become a voter", &reason);
+                    log.note("waiting to become a voter", &reason.to_string());
                 }
             }
         };
@@ -61,7 +72,8 @@ impl Join {
     }
 
     fn why_unreachable(&self, handle: &MemberHandle) -> Option<String> {
-        let (id, urls) = (handle.shared.identity.member_id, self.joiner.peer_urls.join(","));
+        let id = handle.shared.identity.member_id;
+        let urls = self.joiner.peer_urls.join(",");
         let members = handle.view().members().to_proto();
         if members.is_empty() {
             return Some(format!("it has got no data yet; check that they can connect to {urls}"));
@@ -76,7 +88,8 @@ impl Join {
 
     /// Peers tell a removed member too, but its log may name none of the present ones.
     async fn check_membership(&self, handle: &MemberHandle, log: &mut WaitLog) {
-        let (own, found) = (handle.shared.identity, self.survey(&self.config.upkeep.join_urls, 0).await);
+        let own = handle.shared.identity;
+        let found = self.survey(&self.config.upkeep.join_urls, 0).await;
         let Some((cluster_id, view, _)) = found.cluster() else {
             return log.note("this member has no leader", NO_MAJORITY);
         };
@@ -91,10 +104,14 @@ impl Join {
         upkeep: &Upkeep,
         leader: u64,
         turn: usize,
-    ) -> Result<(), String> {
+    ) -> Result<(), PromotionError> {
         let id = handle.shared.identity.member_id;
         let members = handle.view().members().to_proto();
-        let known = ClusterView { members, stored: upkeep.stored()?, ..ClusterView::default() };
+        let known = ClusterView {
+            members,
+            stored: upkeep.stored().map_err(PromotionError::Settings)?,
+            ..ClusterView::default()
+        };
         if !self.joiner.wants_vote(id, &known) {
             return Ok(());
         }
@@ -109,8 +126,7 @@ impl Join {
                 found.cluster().filter(|(found, ..)| *found == handle.shared.identity.cluster_id)
             {
                 if self.joiner.wants_vote(id, view) {
-                    let promoted = self.timed(client).call(&methods::MEMBER_PROMOTE, MemberPromoteRequest { id }).await;
-                    promoted.map_err(|error| error.to_string())?;
+                    self.timed(client).call(&methods::MEMBER_PROMOTE, MemberPromoteRequest { id }).await?;
                     logging::info("became a voter, since it has caught up and a place was free", &[]);
                 }
                 return Ok(());
@@ -119,6 +135,6 @@ impl Join {
         }
         answers.sort();
         answers.dedup();
-        Err(format!("no voter answers ({})", answers.join("; ")))
+        Err(PromotionError::NoVoter(answers))
     }
 }

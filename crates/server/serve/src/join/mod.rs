@@ -16,7 +16,7 @@ pub(crate) mod setup;
 mod survey;
 mod waiting;
 
-use crate::ServeError;
+use crate::{ConfigError, JoinError, ServeError};
 use config::Config;
 use futures_util::future::join_all;
 use node::boot::{BootError, BootedMember};
@@ -44,11 +44,11 @@ impl Join {
     /// `None` without `--join`. Checks the files at every start, so that a mistake shows before a disk is lost.
     pub fn open(config: &Config) -> Result<Option<Join>, ServeError> {
         let own = &config.upkeep;
-        own.root_password_file.as_deref().map(read_password).transpose().map_err(ServeError::Config)?;
+        own.root_password_file.as_deref().map(read_password).transpose()?;
         if own.join_urls.is_empty() {
             return Ok(None);
         }
-        let tls = sockets::security::for_joining(config).map_err(|why| ServeError::Config(format!("--join: {why}")))?;
+        let tls = sockets::security::for_joining(config).map_err(ConfigError::JoinTls)?;
         record::finish_setting_aside(config)?;
         let joiner = config::member_options::joiner(config);
         Ok(Some(Join { config: config.clone(), joiner, tls }))
@@ -69,11 +69,7 @@ impl Join {
         } else {
             return Ok(());
         };
-        Err(ServeError::Join(format!(
-            "the data directory belongs to the member {} at {}; a new member needs an empty one, and one that moves {rule}",
-            own.name,
-            own.peer_urls.join(",")
-        )))
+        Err(JoinError::Copied { name: own.name, peer_urls: own.peer_urls, rule }.into())
     }
 
     /// This process does not listen yet, so an answer comes from another one.
@@ -97,8 +93,8 @@ fn pause_after(failures: u32) -> Duration {
 }
 
 /// Read for each use, so that the password can change while the member runs.
-fn read_password(path: &Path) -> Result<String, String> {
-    cli::read_password_file("root-password-file", path)
+fn read_password(path: &Path) -> Result<String, ConfigError> {
+    cli::read_password_file("root-password-file", path).map_err(ConfigError::RootPassword)
 }
 
 /// Logs why the member waits, but not at each attempt.

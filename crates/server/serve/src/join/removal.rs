@@ -1,9 +1,9 @@
 //! Has a removal confirmed before the member gives up its data (`node::joining::removal`).
 
 use super::{Join, PAUSE, record};
-use crate::{Ended, ServeError};
+use crate::{Ended, JoinError, ServeError};
 use member::context::MemberContext;
-use node::joining::removal::{DISPUTED, UNCONFIRMED, Verdict, judge};
+use node::joining::removal::{Verdict, judge};
 use runtime::exit::Signals;
 use state::members::Membership;
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ impl Join {
             return Ok(Ended::Removed);
         }
         if record::is_removal_disputed(&self.config) {
-            return Err(ServeError::Join(DISPUTED.to_owned()));
+            return Err(JoinError::RemovalDisputed.into());
         }
         runtime::block_on(async {
             let mut signals = Signals::listen()?;
@@ -38,10 +38,10 @@ impl Join {
                 Verdict::Confirmed => return Ok(()),
                 Verdict::Disputed => {
                     record::note_disputed_removal(&self.config)?;
-                    return Err(ServeError::Join(DISPUTED.to_owned()));
+                    return Err(JoinError::RemovalDisputed.into());
                 }
                 Verdict::Unknown if began.elapsed() >= PATIENCE => {
-                    return Err(ServeError::Join(UNCONFIRMED.to_owned()));
+                    return Err(JoinError::RemovalUnconfirmed.into());
                 }
                 Verdict::Unknown => tokio::time::sleep(PAUSE).await,
             }

@@ -83,9 +83,11 @@ impl LeaderJob for EnableAuth {
 impl EnableAuth {
     /// The calls have no caller, so they fail if another leader has switched authentication on meanwhile.
     async fn enable(&self, handle: &MemberHandle) -> Result<(), tonic::Status> {
-        let (service, users) = (AuthService { handle: handle.clone() }, handle.view().auth().clone());
-        let (name, password) =
-            (ROOT.to_owned(), super::read_password(&self.password_file).map_err(tonic::Status::unknown)?);
+        let service = AuthService { handle: handle.clone() };
+        let users = handle.view().auth().clone();
+        let name = ROOT.to_owned();
+        let password =
+            super::read_password(&self.password_file).map_err(|error| tonic::Status::unknown(error.to_string()))?;
         if users.user(ROOT).is_some() {
             // It may be a user that can't have a password.
             service.user_delete(Request::new(AuthUserDeleteRequest { name: name.clone() })).await?;

@@ -2,6 +2,7 @@
 
 use super::waiting::OFFER_PATH;
 use super::{Join, read_password};
+use crate::ConfigError;
 use autopilot::stored::{self, SettingKeys};
 use client::{Client, Credentials, methods};
 use config::Url;
@@ -17,6 +18,25 @@ use tokio::time::{Instant, timeout};
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Why an address gives no answer.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum AskError {
+    #[error(transparent)]
+    Tls(#[from] tls::SetupError),
+    #[error(transparent)]
+    Password(#[from] ConfigError),
+    #[error(transparent)]
+    Client(#[from] client::Error),
+    #[error("{0}")]
+    Connect(String),
+    #[error("no response; a member serves no clients until it has found a majority")]
+    Timeout,
+    #[error("something else than a member answers")]
+    NotMember,
+    #[error("is it a client URL? {0}")]
+    NotGrpc(String),
+}
+
 /// One address of a URL.
 pub(super) struct Target {
     pub address: String,
@@ -25,9 +45,8 @@ pub(super) struct Target {
 }
 
 impl Target {
-    pub fn connector(&self, protocols: &[&[u8]]) -> Result<Option<tls::Connector>, String> {
-        let connector = self.tls.as_ref().map(|tls| tls::Connector::new(tls, protocols));
-        connector.transpose().map_err(|error| error.to_string())
+    pub fn connector(&self, protocols: &[&[u8]]) -> Result<Option<tls::Connector>, tls::SetupError> {
+        self.tls.as_ref().map(|tls| tls::Connector::new(tls, protocols)).transpose()
     }
 }
 
@@ -83,15 +102,14 @@ impl Join {
     }
 
     /// All addresses that a URL stands for.
-    pub(super) async fn targets(&self, url: &Url) -> Result<Vec<Target>, String> {
+    pub(super) async fn targets(&self, url: &Url) -> std::io::Result<Vec<Target>> {
         let tls = |server_name: &str| {
             url.is_tls().then(|| tls::Settings { server_name: server_name.to_owned(), ..self.tls.clone() })
         };
         if url.socket_path().is_some() {
             return Ok(vec![Target { address: url.to_string(), ip: None, tls: tls("") }]);
         }
-        let found = timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host(&url.authority)).await;
-        let found = found.unwrap_or_else(|late| Err(late.into())).map_err(|error| error.to_string())?;
+        let found = timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host(&url.authority)).await??;
         let target = |socket: SocketAddr| Target {
             address: format!("{}://{socket}", url.scheme),
             ip: Some(socket.ip()),
@@ -101,7 +119,7 @@ impl Join {
     }
 
     /// A client that logs in as root if the member asks for that.
-    pub(super) fn client_of(&self, target: &Target) -> Result<Client, String> {
+    pub(super) fn client_of(&self, target: &Target) -> Result<Client, AskError> {
         let password = self.config.upkeep.root_password_file.as_deref().map(read_password).transpose()?;
         let config = client::Config {
             endpoints: vec![target.address.clone()],
@@ -109,14 +127,19 @@ impl Join {
             credentials: password.map(|password| Credentials { user: "root".to_owned(), password }),
             ..client::Config::default()
         };
-        Client::new(config).map_err(|error| error.to_string())
+        Ok(Client::new(config)?)
     }
 
     async fn ask_url(&self, url: &Url) -> Vec<Asked> {
         let targets = match self.targets(url).await {
             Ok(targets) => targets,
             Err(why) => {
-                return vec![Asked { address: url.to_string(), ip: None, answer: Answer::Nothing(why), client: None }];
+                return vec![Asked {
+                    address: url.to_string(),
+                    ip: None,
+                    answer: Answer::Nothing(why.to_string()),
+                    client: None,
+                }];
             }
         };
         let mut asked = join_all(targets.into_iter().map(|target| self.ask(target))).await;
@@ -126,20 +149,21 @@ impl Join {
     }
 
     async fn ask(&self, target: Target) -> Asked {
-        let (answer, client) = self.answer_of(&target).await.unwrap_or_else(|why| (Answer::Nothing(why), None));
+        let (answer, client) =
+            self.answer_of(&target).await.unwrap_or_else(|why| (Answer::Nothing(why.to_string()), None));
         Asked { address: target.address, ip: target.ip, answer, client }
     }
 
-    async fn answer_of(&self, target: &Target) -> Result<(Answer, Option<Client>), String> {
+    async fn answer_of(&self, target: &Target) -> Result<(Answer, Option<Client>), AskError> {
         let for_http1 = target.connector(&[])?;
         let page =
             timeout(self.answer_timeout(), client::http1::page(&target.address, OFFER_PATH, for_http1.as_ref())).await;
-        match page.map_err(|_| "no response; a member serves no clients until it has found a majority")? {
+        match page.map_err(|_| AskError::Timeout)? {
             Ok(page) if page.status().is_success() => {
-                let offer = serde_json::from_slice(page.body()).map_err(|_| "something else than a member answers")?;
+                let offer = serde_json::from_slice(page.body()).map_err(|_| AskError::NotMember)?;
                 return Ok((Answer::Empty(offer), None));
             }
-            Err(fault) if !fault.sent => return Err(fault.text),
+            Err(fault) if !fault.sent => return Err(AskError::Connect(fault.text)),
             // A listener that is only for gRPC closes the connection.
             Ok(_) | Err(_) => {}
         }
@@ -147,8 +171,8 @@ impl Join {
         match ask_member(&self.timed(&client)).await {
             Ok(answer) => Ok((answer, Some(client))),
             Err(error) if is_denial(&error) => Ok((Answer::Denied(error.to_string()), None)),
-            Err(client::Error::DeadlineExceeded { cause: Some(cause) }) => Err(format!("is it a client URL? {cause}")),
-            Err(error) => Err(error.to_string()),
+            Err(client::Error::DeadlineExceeded { cause: Some(cause) }) => Err(AskError::NotGrpc(cause)),
+            Err(error) => Err(error.into()),
         }
     }
 }

@@ -1,10 +1,10 @@
 //! Requests hashes of the data from the other members; `node::corruption` compares them.
 
+use crate::ServeError;
 use ::peer::{CallError, Dialing, HashKvError, PeerClient};
 use member::failure::Failure;
 use member::handle::{MemberHandle, on_reader_thread};
 use member::leader_jobs::LeaderJob;
-use member::startup::StartError;
 use mvcc::HashKv;
 use node::Event;
 use node::boot::BootedMember;
@@ -65,17 +65,15 @@ impl HashRequester<'_> {
 }
 
 /// The check before a member serves. Errs if its data differ from those of the others.
-pub fn check_before_serving(booted: &BootedMember, dialing: &Dialing) -> Result<(), StartError> {
+pub fn check_before_serving(booted: &BootedMember, dialing: &Dialing) -> Result<(), ServeError> {
     let view = booted.reader.view();
-    let failed = |failure: mvcc::Error| StartError::Config(format!("failed to hash the data: {failure}"));
-    let own = view.kv().hash_kv(0, view.hash_rule()).map_err(failed)?;
+    let own = view.kv().hash_kv(0, view.hash_rule()).map_err(ServeError::Hash)?;
     lines::initial_check(booted.member_id, HASH_TIMEOUT);
     let peer_client = PeerClient::new(dialing.clone());
     let requester = HashRequester { peer_client: &peer_client, cluster: booted.cluster_id, own: booted.member_id };
     let peers = runtime::block_on(requester.ask(view.members(), own.hash_revision))?;
     lines::initial_answers(booted.member_id, &own, &peers);
-    let verdict = corruption::initial(booted.member_id, &own, &peers);
-    verdict.map_err(|inconsistent| StartError::Config(inconsistent.to_string()))?;
+    corruption::initial(booted.member_id, &own, &peers)?;
     lines::initial_check_passed(booted.member_id);
     Ok(())
 }
@@ -159,7 +157,8 @@ async fn check_compactions(handle: &MemberHandle, checks: &mut CompactionChecks)
         cluster: handle.shared.identity.cluster_id,
         own: handle.shared.identity.member_id,
     };
-    let (leader, view) = (handle.shared.identity.member_id, handle.view());
+    let leader = handle.shared.identity.member_id;
+    let view = handle.view();
     lines::compaction_check(leader, HASH_TIMEOUT);
     let due = checks.due(view.kv().compaction_hashes());
     let mut compared = 0;

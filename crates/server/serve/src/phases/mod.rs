@@ -8,56 +8,15 @@ mod threads;
 
 pub use listeners::{OpenListener, bind_all};
 
+use crate::ServeError;
 use config::Config;
-use discovery::DiscoveryError;
 use member::snapshots::SnapshotTimeout;
-use member::startup::StartError;
 use node::boot::BootError;
 use prepare::Prepared;
 use runtime::exit::Signal;
 use runtime::{panics, service_manager};
-use sockets::SecurityError;
-use sockets::listen::ListenError;
 use telemetry::logging::{self, lines};
 use threads::Threads;
-
-/// Why the process ends with an error.
-#[derive(Debug, thiserror::Error)]
-pub enum ServeError {
-    #[error(transparent)]
-    Listen(#[from] ListenError),
-    #[error(transparent)]
-    Boot(#[from] BootError),
-    #[error(transparent)]
-    Discovery(#[from] DiscoveryError),
-    #[error("{0}")]
-    Config(String),
-    #[error(transparent)]
-    Security(#[from] SecurityError),
-    #[error("{0}")]
-    Audit(String),
-    #[error("{0}")]
-    Join(String),
-    #[error(
-        "--force-new-cluster would stop a cluster that works: the member at {url} has a majority, and calls this one"
-    )]
-    ForcedBesideMajority { url: String },
-    #[error("failed to set up distributed tracing: {0}")]
-    Tracing(std::io::Error),
-    #[error("failed to start a thread: {0}")]
-    Thread(#[from] std::io::Error),
-}
-
-impl From<StartError> for ServeError {
-    fn from(error: StartError) -> ServeError {
-        match error {
-            StartError::Boot(error) => error.into(),
-            StartError::Discovery(error) => error.into(),
-            StartError::Config(text) => ServeError::Config(text),
-            StartError::Thread(error) => error.into(),
-        }
-    }
-}
 
 /// Why the process ends without an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,6 +2,7 @@
 
 use super::ServeError;
 use super::listeners::Listeners;
+use crate::ConfigError;
 use crate::join::{self, Join, forcing};
 use crate::peers::corruption;
 use activity::Activity;
@@ -40,16 +41,16 @@ impl Prepared {
             profile::heap::enable();
             lines::profiles(web::PROFILES);
         }
-        let tokens = TokenOptions::of(config).map_err(ServeError::Config)?;
-        let archive = config.archive.as_ref().map(Destination::open).transpose().map_err(ServeError::Config)?;
+        let tokens = TokenOptions::of(config).map_err(ConfigError::Tokens)?;
+        let archive = config.archive.as_ref().map(Destination::open).transpose().map_err(ConfigError::Archive)?;
         let clock = Clock::start();
         let security = Security::open(config, !options::has_log(config))?;
         let join = Join::open(config)?.map(Arc::new);
         let listeners = Listeners::bind(config, &security)?;
         let memory = memory_budget::process_bytes();
         let connections_max = memory_budget::connections_max(memory, config.overload.response_memory.bytes(memory));
-        let limits = ConnectionLimits::measure().map_err(ServeError::Config)?.at_most(connections_max);
-        let (services, limits) = Services::open(config, limits).map_err(ServeError::Config)?;
+        let limits = ConnectionLimits::measure().map_err(ConfigError::FileLimit)?.at_most(connections_max);
+        let (services, limits) = Services::open(config, limits).map_err(ConfigError::Services)?;
         let dialing = Dialing { connector: Some(security.connector.clone()), ..sockets::dialing::dialing(config) };
         lines::starting(
             config,
@@ -59,7 +60,7 @@ impl Prepared {
             options::has_log(config),
         );
         let metrics = Arc::new(Metrics::new(config.metrics_extensive));
-        let activity = Activity::start(config, &metrics).map_err(ServeError::Audit)?;
+        let activity = Activity::start(config, &metrics)?;
         let spans = config.tracing.as_ref().map(Exporter::start).transpose().map_err(ServeError::Tracing)?;
 
         let prepared =

@@ -6,21 +6,15 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 
 use super::output::Record;
-use config::{LogLevel, go_io_text};
+use config::LogLevel;
 
-const SOCKET: &str = "/run/systemd/journal/socket";
+pub const SOCKET: &str = "/run/systemd/journal/socket";
 
 #[derive(Debug)]
 pub struct Journal(UnixDatagram);
 
 impl Journal {
-    /// Errs with etcd's text.
-    pub fn open() -> Result<Journal, String> {
-        Journal::at(Path::new(SOCKET))
-            .map_err(|e| format!("can't find journal (dial unixgram {SOCKET}: connect: {})", go_io_text(&e)))
-    }
-
-    fn at(socket: &Path) -> io::Result<Journal> {
+    pub fn at(socket: &Path) -> io::Result<Journal> {
         let journal = UnixDatagram::unbound()?;
         journal.connect(socket)?;
         Ok(Journal(journal))
@@ -53,7 +47,8 @@ fn entry(record: &Record, text: &str) -> Vec<u8> {
         LogLevel::DPanic | LogLevel::Panic => 2,
         LogLevel::Fatal => 0,
     };
-    let (text, package) = (text.trim_end(), &record.package);
+    let text = text.trim_end();
+    let package = &record.package;
     let mut entry = format!("PRIORITY={priority}\nPACKAGE={package}\nSYSLOG_IDENTIFIER=etcd\nMESSAGE").into_bytes();
     if text.contains('\n') {
         entry.push(b'\n');

@@ -27,7 +27,7 @@ use config::{LogFormat, LogLevel, Notice, Severity};
 pub use args::arguments;
 pub use output::take_dropped_lines;
 pub use rotating::RotatingFile;
-pub use sink::Sinks;
+pub use sink::{SinkError, Sinks};
 pub use value::{Field, Value};
 
 /// How long the end of the process waits for each output.

@@ -4,10 +4,19 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 
-use super::journal::Journal;
+use super::journal::{self, Journal};
 use super::output::{Output, Record, Work};
 use super::rotating::RotatingFile;
 use config::{Rotation, go_io_text};
+
+/// Why a log output can't be opened. The texts are etcd's.
+#[derive(Debug, thiserror::Error)]
+pub enum SinkError {
+    #[error("can't find journal (dial unixgram {}: connect: {})", journal::SOCKET, go_io_text(.0))]
+    Journal(io::Error),
+    #[error("open sink {}: open {path}: {}", config::quote(.path), go_io_text(.source))]
+    File { path: String, source: io::Error },
+}
 
 #[derive(Debug)]
 pub struct Sinks(Vec<Sink>);
@@ -22,23 +31,26 @@ enum Sink {
 }
 
 impl Sinks {
-    /// Opens the outputs in `--log-outputs`. Errs with etcd's text.
-    pub fn open(outputs: &[String], rotation: Option<Rotation>) -> Result<Sinks, String> {
+    /// Opens the outputs in `--log-outputs`.
+    pub fn open(outputs: &[String], rotation: Option<Rotation>) -> Result<Sinks, SinkError> {
         let mut sinks = Vec::new();
         let mut dropped = false;
         for output in outputs {
             match output.as_str() {
                 "default" | "stderr" => sinks.push(Sink::Stderr),
                 "stdout" => sinks.push(Sink::Stdout),
-                "systemd/journal" => sinks.push(Sink::Journal(Journal::open()?)),
+                "systemd/journal" => {
+                    sinks.push(Sink::Journal(Journal::at(journal::SOCKET.as_ref()).map_err(SinkError::Journal)?));
+                }
                 path => {
                     dropped |= path == "/dev/null";
-                    sinks.push(match rotation {
-                        Some(rotation) if path != "/dev/null" => Sink::RotatingFile(
-                            RotatingFile::open(path.as_ref(), rotation).map_err(|e| refusal(path, &e))?,
-                        ),
-                        _ => Sink::File(open(path)?),
-                    });
+                    let opened = match rotation {
+                        Some(rotation) if path != "/dev/null" => {
+                            RotatingFile::open(path.as_ref(), rotation).map(Sink::RotatingFile)
+                        }
+                        _ => OpenOptions::new().append(true).create(true).mode(0o666).open(path).map(Sink::File),
+                    };
+                    sinks.push(opened.map_err(|source| SinkError::File { path: path.to_owned(), source })?);
                 }
             }
         }
@@ -81,14 +93,6 @@ pub fn write_stderr(text: &str) {
 
 fn drop_failure(_: io::Result<()>) {}
 
-fn open(path: &str) -> Result<File, String> {
-    OpenOptions::new().append(true).create(true).mode(0o666).open(path).map_err(|e| refusal(path, &e))
-}
-
-fn refusal(path: &str, error: &io::Error) -> String {
-    format!("open sink {}: open {path}: {}", config::quote(path), go_io_text(error))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -97,7 +101,7 @@ mod tests {
     fn an_unwritable_path_is_refused_and_dev_null_disables_all_outputs() {
         let path = "/nonexistent/dir/x.log".to_owned();
         assert_eq!(
-            Sinks::open(&[path], None).unwrap_err(),
+            Sinks::open(&[path], None).unwrap_err().to_string(),
             "open sink \"/nonexistent/dir/x.log\": open /nonexistent/dir/x.log: no such file or directory"
         );
         assert!(Sinks::open(&["stderr".into(), "/dev/null".into()], None).unwrap().0.is_empty());

@@ -13,6 +13,7 @@ use v2client::{HttpClient, ReverseProxy};
 
 use config::{Config, Discovery, go_io_text};
 use discovery::{DiscoveryError, StubResolver};
+use serve::ConfigError;
 use telemetry::logging::{self, Value};
 
 /// The timeout for asking one member for the others.
@@ -39,16 +40,15 @@ pub struct Cluster {
 
 impl Cluster {
     /// Creates the directory and reads the file, if there is one. If it lists members, flags and discovery are ignored.
-    pub fn open(config: &Config) -> Result<Cluster, String> {
+    pub fn open(config: &Config) -> Result<Cluster, ConfigError> {
         let dir = config.data_dir.join("proxy");
-        let io_error =
-            |call: &str, path: &Path, why: &io::Error| format!("{call} {}: {}", path.display(), go_io_text(why));
-        DirBuilder::new().recursive(true).mode(0o700).create(&dir).map_err(|why| io_error("mkdir", &dir, &why))?;
+        let io_error = |call, path: &Path, source| ConfigError::ProxyIo { call, path: path.to_owned(), source };
+        DirBuilder::new().recursive(true).mode(0o700).create(&dir).map_err(|why| io_error("mkdir", &dir, why))?;
         let file = dir.join("cluster");
         let known = match fs::read(&file) {
-            Ok(text) => Some(read(&text).map_err(|why| format!("{}: {why}", file.display()))?),
+            Ok(text) => Some(read(&text).map_err(|source| ConfigError::ProxyFile { path: file.clone(), source })?),
             Err(why) if why.kind() == io::ErrorKind::NotFound => None,
-            Err(why) => return Err(io_error("open", &file, &why)),
+            Err(why) => return Err(io_error("open", &file, why)),
         };
         // etcd's proxy may have written an empty list, with which this proxy could not find any member.
         let known = known.filter(|urls| !urls.is_empty());

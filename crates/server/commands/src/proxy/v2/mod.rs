@@ -17,7 +17,7 @@ use runtime::exit::Signals;
 use runtime::service_manager;
 use serve::clients::http1;
 use serve::clients::listen::Listener;
-use serve::{Ended, OpenListener, ServeError};
+use serve::{ConfigError, Ended, OpenListener, ServeError};
 use sockets::listen;
 use sockets::security::{self, Security};
 use telemetry::logging::{self, lines};
@@ -32,13 +32,13 @@ pub fn serve(config: &Config) -> Result<Ended, ServeError> {
 
 async fn run(config: &Config) -> Result<Ended, ServeError> {
     let ProxyConfig { failure_wait, refresh_interval, .. } = config.proxy;
-    let mut cluster = Cluster::open(config).map_err(ServeError::Config)?;
+    let mut cluster = Cluster::open(config)?;
     let security = Security::open(config, !cluster.is_known())?;
     let timeout = timeout(&config.proxy);
     let members = HttpClient::new(security::towards_clients(config)?, ProxyPolicy::Direct, timeout);
     let peers = HttpClient::new(security.connector.clone(), ProxyPolicy::Direct, timeout);
     if !cluster.is_known() {
-        let resolver = StubResolver::system().map_err(|why| ServeError::Config(why.to_string()))?;
+        let resolver = StubResolver::system().map_err(ConfigError::Resolver)?;
         cluster.find(config, &resolver).await?;
     }
     let proxy = ReverseProxy::new(members, failure_wait);
@@ -46,12 +46,12 @@ async fn run(config: &Config) -> Result<Ended, ServeError> {
         proxy.set_endpoints(&urls);
         cluster.log_endpoints(&urls);
     }
-    let connections = listen::connections_max().map_err(ServeError::Config)?;
+    let connections = listen::connections_max().map_err(ConfigError::FileLimit)?;
     let urls = [&config.listen_client_urls[..], &config.listen_client_http_urls[..]].concat();
     let clients = serve::bind_all(Listener::Http, &urls, security.clients.as_ref(), config)?;
     let metrics = serve::bind_all(Listener::Metrics, &config.listen_metrics_urls, security.metrics.as_ref(), config)?;
-    let (client_service, metrics_service) =
-        (Arc::new(ProxyService::new(config, proxy.clone())), Arc::new(ProxyStats(proxy.clone())));
+    let client_service = Arc::new(ProxyService::new(config, proxy.clone()));
+    let metrics_service = Arc::new(ProxyStats(proxy.clone()));
     let mut signals = Signals::listen()?;
     let (stop, stopping) = watch::channel(false);
     let mut listeners = JoinSet::new();

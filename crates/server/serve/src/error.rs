@@ -1,0 +1,106 @@
+//! Why the process ends with an error.
+
+use activity::audit_log::AuditError;
+use config::go_io_text;
+use discovery::{DiscoveryError, LookupError};
+use member::startup::StartError;
+use node::boot::BootError;
+use node::joining::removal::{DISPUTED, UNCONFIRMED};
+use sockets::SecurityError;
+use sockets::listen::{FileLimitError, ListenError};
+use std::io;
+use std::path::PathBuf;
+
+/// The variant decides the log message and the remedy that the operator sees.
+#[derive(Debug, thiserror::Error)]
+pub enum ServeError {
+    #[error(transparent)]
+    Listen(#[from] ListenError),
+    #[error(transparent)]
+    Boot(#[from] BootError),
+    #[error(transparent)]
+    Discovery(#[from] DiscoveryError),
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    #[error(transparent)]
+    Security(#[from] SecurityError),
+    #[error(transparent)]
+    Audit(#[from] AuditError),
+    #[error(transparent)]
+    Join(#[from] JoinError),
+    #[error(
+        "--force-new-cluster would stop a cluster that works: the member at {url} has a majority, and calls this one"
+    )]
+    ForcedBesideMajority { url: String },
+    #[error("failed to hash the data: {0}")]
+    Hash(mvcc::Error),
+    #[error(transparent)]
+    Inconsistent(#[from] node::corruption::Inconsistent),
+    #[error("failed to set up distributed tracing: {0}")]
+    Tracing(io::Error),
+    #[error("failed to start a thread: {0}")]
+    Thread(#[from] io::Error),
+}
+
+impl From<StartError> for ServeError {
+    fn from(error: StartError) -> ServeError {
+        match error {
+            StartError::Boot(error) => error.into(),
+            StartError::Discovery(error) => error.into(),
+            StartError::Resolver(error) => ConfigError::Resolver(error).into(),
+            StartError::Options(reason) => ConfigError::Options(reason).into(),
+            StartError::Thread(error) => error.into(),
+        }
+    }
+}
+
+/// A flag, a file or a limit of the process that can't be used.
+#[derive(Debug, thiserror::Error)]
+pub enum ConfigError {
+    #[error(transparent)]
+    Tokens(auth::TokenOptionsError),
+    #[error(transparent)]
+    Archive(member::archiver::DestinationError),
+    #[error(transparent)]
+    FileLimit(FileLimitError),
+    #[error(transparent)]
+    Services(registry_driver::ServicesError),
+    #[error(transparent)]
+    Resolver(LookupError),
+    #[error("{0}")]
+    Options(String),
+    #[error("{0}")]
+    RootPassword(String),
+    #[error("--join: {0}")]
+    JoinTls(SecurityError),
+    #[error("{call} {path}: {}", go_io_text(.source))]
+    ProxyIo { call: &'static str, path: PathBuf, source: io::Error },
+    #[error("{path}: {source}")]
+    ProxyFile { path: PathBuf, source: serde_json::Error },
+}
+
+/// Why `--join` gives up.
+#[derive(Debug, thiserror::Error)]
+pub enum JoinError {
+    /// `node::joining` has decided so.
+    #[error("{0}")]
+    Refused(String),
+    #[error("only root may change the members: {0}")]
+    Denied(client::Error),
+    #[error(
+        "all members are empty, but the archive has data; bring it back with `etcdutl archive restore`, or give \
+         a new cluster another --archive-to"
+    )]
+    ArchiveHasData,
+    #[error("a living member has the peer URL {}", .0.join(","))]
+    PeerUrlTaken(Vec<String>),
+    #[error(
+        "the data directory belongs to the member {name} at {}; a new member needs an empty one, and one that moves {rule}",
+        .peer_urls.join(",")
+    )]
+    Copied { name: String, peer_urls: Vec<String>, rule: &'static str },
+    #[error("{DISPUTED}")]
+    RemovalDisputed,
+    #[error("{UNCONFIRMED}")]
+    RemovalUnconfirmed,
+}
