@@ -15,6 +15,19 @@ use tonic::Code;
 /// The applier copies the table of limits for each change.
 const LIMIT_KEYS_MAX: i64 = 10_000;
 
+/// Why a limit or a setting can't be put.
+#[derive(Debug, thiserror::Error)]
+enum PutError {
+    #[error("a setting can't have a lease")]
+    SettingWithLease,
+    #[error("a limit can't have a lease")]
+    LimitWithLease,
+    #[error("there are {LIMIT_KEYS_MAX} limits already")]
+    TooManyLimits,
+    #[error("{0}")]
+    Invalid(String),
+}
+
 impl Credentials {
     /// Errs if a write must not be proposed because of what it does to limits, or to the settings of the cluster.
     pub async fn change_limits(&self, handle: &MemberHandle, request: KvRequest<'_>) -> Result<(), Failure> {
@@ -79,19 +92,19 @@ fn needs_root(keys: &Image, op: KvRequest<'_>) -> bool {
         || keys.keys(stored::RECORDS, stored::RECORDS_END).any(|(name, _)| is_in_range(name))
 }
 
-fn check_setting(put: &PutRequest) -> Result<(), String> {
+fn check_setting(put: &PutRequest) -> Result<(), PutError> {
     if put.lease != 0 {
-        return Err("a setting can't have a lease".to_owned());
+        return Err(PutError::SettingWithLease);
     }
-    if put.ignore_value { Ok(()) } else { stored::validate(&put.key, &put.value) }
+    if put.ignore_value { Ok(()) } else { stored::validate(&put.key, &put.value).map_err(PutError::Invalid) }
 }
 
-fn check_put(keys: &Image, put: &PutRequest) -> Result<(), String> {
+fn check_put(keys: &Image, put: &PutRequest) -> Result<(), PutError> {
     if put.lease != 0 {
-        return Err("a limit can't have a lease".to_owned());
+        return Err(PutError::LimitWithLease);
     }
     if keys.key_meta(&put.key).is_none() && keys.count(PREFIX, PREFIX_END) >= LIMIT_KEYS_MAX {
-        return Err(format!("there are {LIMIT_KEYS_MAX} limits already"));
+        return Err(PutError::TooManyLimits);
     }
-    if put.ignore_value { Ok(()) } else { rules::validate(&put.key, &put.value) }
+    if put.ignore_value { Ok(()) } else { rules::validate(&put.key, &put.value).map_err(PutError::Invalid) }
 }

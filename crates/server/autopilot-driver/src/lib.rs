@@ -54,6 +54,19 @@ pub fn has_settings(data_dir: &Path) -> bool {
     !SettingsFile::open(data_dir).content().is_empty()
 }
 
+/// Why the leader's status is not known.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum StatusError {
+    #[error("there is no leader")]
+    NoLeader,
+    #[error("the leader {name} does not answer: {cause}")]
+    Unanswered { name: String, cause: Arc<Unanswered> },
+    #[error("the leader {0} runs etcd, or an earlier Quorate")]
+    Unsupported(String),
+    #[error("the leader has just changed")]
+    LeaderChanged,
+}
+
 pub struct Upkeep {
     member: Arc<MemberContext>,
     /// Its own connections: forwarded calls must not make a member look silent.
@@ -75,7 +88,7 @@ pub struct Upkeep {
     is_stopping: AtomicBool,
     running: OnceLock<(Handle, MemberHandle)>,
     readiness: Latest<Vec<MemberReadiness>>,
-    status: Latest<Option<Result<AutopilotStatusResponse, String>>>,
+    status: Latest<Option<Result<AutopilotStatusResponse, StatusError>>>,
 }
 
 impl Upkeep {
@@ -220,20 +233,22 @@ impl Upkeep {
     }
 
     /// The leader's status, or why there is none. `None` while the member starts or stops.
-    pub async fn status(self: &Arc<Self>) -> Option<Result<AutopilotStatusResponse, String>> {
+    pub async fn status(self: &Arc<Self>) -> Option<Result<AutopilotStatusResponse, StatusError>> {
         let upkeep = self.clone();
         let ask = async move { upkeep.status.get(Duration::ZERO, async { Some(upkeep.ask_leader().await) }).await };
         self.running.get()?.0.spawn(ask).await.ok()?
     }
 
-    async fn ask_leader(&self) -> Result<AutopilotStatusResponse, String> {
+    async fn ask_leader(&self) -> Result<AutopilotStatusResponse, StatusError> {
         let id = self.member.published.status.get().leader;
-        let leader = self.members().into_iter().find(|member| member.id == id).ok_or("there is no leader")?;
+        let leader = self.members().into_iter().find(|member| member.id == id).ok_or(StatusError::NoLeader)?;
         let name = name_of(&leader);
-        let (_, report) =
-            self.report_of(&leader).await.map_err(|why| format!("the leader {name} does not answer: {why}"))?;
-        let report = report.ok_or_else(|| format!("the leader {name} runs etcd, or an earlier Quorate"))?;
-        report.status.ok_or_else(|| "the leader has just changed".to_owned())
+        let (_, report) = self
+            .report_of(&leader)
+            .await
+            .map_err(|cause| StatusError::Unanswered { name: name.clone(), cause: Arc::new(cause) })?;
+        let report = report.ok_or(StatusError::Unsupported(name))?;
+        report.status.ok_or(StatusError::LeaderChanged)
     }
 
     async fn inputs(&self) -> Inputs {

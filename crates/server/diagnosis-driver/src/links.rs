@@ -13,6 +13,17 @@ use std::time::{Duration, Instant, SystemTime};
 const ROUND_TRIPS: usize = 3;
 const QUICK: Duration = Duration::from_millis(5);
 
+/// Why a member can't be reached.
+#[derive(Debug, thiserror::Error)]
+enum LinkError {
+    #[error(transparent)]
+    Request(#[from] RequestError),
+    #[error("{url}: a member of another cluster answers, whose ID is {cluster:x}")]
+    OtherCluster { url: String, cluster: u64 },
+    #[error("it has no peer URL")]
+    NoUrl,
+}
+
 impl Doctor {
     /// For a first response, and again for all round trips.
     fn timeout(&self) -> Duration {
@@ -20,16 +31,16 @@ impl Doctor {
     }
 
     /// The first URL of a member at which this cluster answers.
-    async fn find<'a>(&self, member: &'a Member) -> Result<&'a str, String> {
+    async fn find<'a>(&self, member: &'a Member) -> Result<&'a str, LinkError> {
         let attempt = |url: &'a String| async move {
-            let list = self.peers.members(url, self.timeout()).await.map_err(|error| error.to_string())?;
+            let list = self.peers.members(url, self.timeout()).await?;
             match list.cluster {
                 cluster if cluster == self.member.identity.cluster_id => Ok(url.as_str()),
-                cluster => Err(format!("{url}: a member of another cluster answers, whose ID is {cluster:x}")),
+                cluster => Err(LinkError::OtherCluster { url: url.clone(), cluster }),
             }
         };
         if member.peer_urls.is_empty() {
-            return Err("it has no peer URL".to_owned());
+            return Err(LinkError::NoUrl);
         }
         select_ok(member.peer_urls.iter().map(|url| Box::pin(attempt(url)))).await.map(|(url, _others)| url)
     }
@@ -38,11 +49,13 @@ impl Doctor {
         let mut link = LinkFacts { to: member.id, ..LinkFacts::default() };
         let url = match self.find(member).await {
             Ok(url) => url,
-            Err(error) => return LinkFacts { error, ..link },
+            Err(error) => return LinkFacts { error: error.to_string(), ..link },
         };
-        let (deadline, mut quickest) = (Instant::now() + self.timeout(), Duration::MAX);
+        let deadline = Instant::now() + self.timeout();
+        let mut quickest = Duration::MAX;
         for _ in 0..ROUND_TRIPS {
-            let (sent_at, began) = (SystemTime::now(), Instant::now());
+            let sent_at = SystemTime::now();
+            let began = Instant::now();
             let Ok(time) = self.peers.time(url, deadline.saturating_duration_since(began)).await else { break };
             let took = began.elapsed();
             if took < quickest {

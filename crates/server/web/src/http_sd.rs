@@ -3,6 +3,7 @@
 
 use activity::describe::{Description, service_keys};
 use axum::body::{Body, Bytes};
+use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, Request};
 use axum::http::{HeaderValue, Method, Response, StatusCode, Uri, header};
 use futures_util::stream::{self, StreamExt};
@@ -19,6 +20,20 @@ use super::{Finite, method_not_allowed_but, plain_text, with_type};
 
 pub const PATH: &str = "/v3/quorate/service/http_sd";
 
+#[derive(Debug, thiserror::Error)]
+enum ParameterError {
+    #[error("{}", .0.body_text())]
+    Query(#[from] QueryRejection),
+    #[error("`{0}` must not be empty")]
+    Empty(String),
+    #[error("`all` must be true or false")]
+    All,
+    #[error("the parameter {0:?} is none of `service`, `tag` and `all`")]
+    Unknown(String),
+    #[error("{0}")]
+    ServiceName(String),
+}
+
 /// As in Prometheus' discovery from Consul, an instance must have one of the services and all of the tags.
 #[derive(Default)]
 struct Parameters {
@@ -29,17 +44,17 @@ struct Parameters {
 }
 
 impl Parameters {
-    fn parse(uri: &Uri) -> Result<Parameters, String> {
-        let Query(pairs) = Query::<Vec<(String, String)>>::try_from_uri(uri).map_err(|error| error.body_text())?;
+    fn parse(uri: &Uri) -> Result<Parameters, ParameterError> {
+        let Query(pairs) = Query::<Vec<(String, String)>>::try_from_uri(uri)?;
         let mut parameters = Parameters::default();
         for (name, value) in pairs {
             match name.as_str() {
                 // An unset variable must not mean all services, or no instance.
-                "service" | "tag" if value.is_empty() => return Err(format!("`{name}` must not be empty")),
+                "service" | "tag" if value.is_empty() => return Err(ParameterError::Empty(name)),
                 "service" => drop(parameters.services.insert(value)),
                 "tag" => drop(parameters.tags.insert(value)),
-                "all" => parameters.all = value.parse().map_err(|_| "`all` must be true or false")?,
-                _ => return Err(format!("the parameter {name:?} is none of `service`, `tag` and `all`")),
+                "all" => parameters.all = value.parse().map_err(|_| ParameterError::All)?,
+                _ => return Err(ParameterError::Unknown(name)),
             }
         }
         Ok(parameters)
@@ -81,7 +96,7 @@ impl HttpSd {
         };
         let mut list = match List::new(&self.0, &user, &parts.uri) {
             Ok(list) => list,
-            Err(why) => return plain_text(StatusCode::BAD_REQUEST, &why),
+            Err(why) => return plain_text(StatusCode::BAD_REQUEST, &why.to_string()),
         };
         let first = match list.first_piece().await {
             Ok(read) => read,
@@ -102,11 +117,12 @@ impl HttpSd {
 }
 
 impl List {
-    fn new(handle: &MemberHandle, user: &str, uri: &Uri) -> Result<List, String> {
+    fn new(handle: &MemberHandle, user: &str, uri: &Uri) -> Result<List, ParameterError> {
         let parameters = Parameters::parse(uri)?;
         let services =
             parameters.services.iter().map(String::as_str).chain(parameters.services.is_empty().then_some(""));
-        let requests = services.map(|name| PageRequest::new(user.to_owned(), name, "")).collect::<Result<_, _>>()?;
+        let requests = services.map(|name| PageRequest::new(user.to_owned(), name, ""));
+        let requests = requests.collect::<Result<_, _>>().map_err(ParameterError::ServiceName)?;
         Ok(List { handle: handle.clone(), requests, after: Bytes::new(), parameters, has_items: false })
     }
 

@@ -23,7 +23,15 @@ const STATES_BYTES_MAX: usize = 1 << 20;
 /// How often the states may fill their memory for one value.
 const REFILLS_MAX: usize = 64;
 
-const TOO_COMPLEX: &str = "the pattern is too complex; use smaller counts in {}";
+#[derive(Debug, thiserror::Error)]
+pub enum PatternError {
+    #[error("the pattern is longer than {PATTERN_BYTES_MAX} bytes")]
+    TooLong,
+    #[error("the pattern is too complex; use smaller counts in {{}}")]
+    TooComplex,
+    #[error("invalid regular expression: {}", syntax_reason(.0))]
+    Syntax(#[from] Box<regex_syntax::Error>),
+}
 
 pub struct Pattern {
     regex: Regex,
@@ -31,26 +39,26 @@ pub struct Pattern {
 }
 
 impl Pattern {
-    /// The error is a text for the caller.
-    pub fn new(request: &SearchRequest) -> Result<Pattern, String> {
+    pub fn new(request: &SearchRequest) -> Result<Pattern, PatternError> {
         if request.pattern.len() > PATTERN_BYTES_MAX {
-            return Err(format!("the pattern is longer than {PATTERN_BYTES_MAX} bytes"));
+            return Err(PatternError::TooLong);
         }
-        let tree = parse(request).map_err(|error| syntax_error(&error))?;
+        let tree = parse(request)?;
         let forward = automaton(&tree, thompson::Config::new(), MatchKind::LeftmostFirst);
         let reverse = automaton(&tree, thompson::Config::new().reverse(true), MatchKind::All);
-        let (forward, reverse) = forward.zip(reverse).ok_or(TOO_COMPLEX)?;
+        let (forward, reverse) = forward.zip(reverse).ok_or(PatternError::TooComplex)?;
         let regex = Regex::builder().build_from_dfas(forward, reverse);
         Ok(Pattern { states: regex.create_cache(), regex })
     }
 
     /// The first match.
-    pub fn find(&mut self, bytes: &[u8]) -> Result<Option<Range<usize>>, &'static str> {
+    pub fn find(&mut self, bytes: &[u8]) -> Result<Option<Range<usize>>, PatternError> {
         let (forward, reverse) = self.states.as_parts();
         if forward.clear_count() + reverse.clear_count() > 0 {
             self.states.reset(&self.regex);
         }
-        let found = self.regex.try_search(&mut self.states, &Input::new(bytes)).map_err(|_| TOO_COMPLEX)?;
+        let found =
+            self.regex.try_search(&mut self.states, &Input::new(bytes)).map_err(|_| PatternError::TooComplex)?;
         Ok(found.map(|found| found.range()))
     }
 }
@@ -72,13 +80,12 @@ fn automaton(tree: &Hir, direction: thompson::Config, kind: MatchKind) -> Option
     DFA::builder().configure(config.minimum_cache_clear_count(Some(REFILLS_MAX))).build_from_nfa(program).ok()
 }
 
-fn syntax_error(error: &regex_syntax::Error) -> String {
-    let reason = match error {
+fn syntax_reason(error: &regex_syntax::Error) -> String {
+    match error {
         regex_syntax::Error::Parse(error) => error.kind().to_string(),
         regex_syntax::Error::Translate(error) => error.kind().to_string(),
         other => other.to_string(),
-    };
-    format!("invalid regular expression: {reason}")
+    }
 }
 
 /// Rewrites a pattern so that `\w` and `\b` know only ASCII words, as in Go. The automaton can't find the boundaries of
@@ -137,7 +144,7 @@ mod tests {
 
     fn find(pattern: &str, bytes: impl AsRef<[u8]>) -> Result<Option<Range<usize>>, String> {
         let request = SearchRequest { pattern: pattern.into(), regex: true, ..Default::default() };
-        Ok(Pattern::new(&request)?.find(bytes.as_ref())?)
+        Pattern::new(&request).and_then(|mut pattern| pattern.find(bytes.as_ref())).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -153,7 +160,7 @@ mod tests {
     #[test]
     fn costly_and_invalid_patterns_are_refused() {
         assert_eq!(find("(a", ""), Err("invalid regular expression: unclosed group".into()));
-        assert_eq!(find("(a{1000}){1000}", ""), Err(TOO_COMPLEX.into()));
+        assert_eq!(find("(a{1000}){1000}", ""), Err("the pattern is too complex; use smaller counts in {}".into()));
         assert_eq!(find(&"a".repeat(5000), ""), Err("the pattern is longer than 4096 bytes".into()));
     }
 }

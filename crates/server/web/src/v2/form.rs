@@ -28,13 +28,26 @@ const NAMES: [&str; 14] = [
     "value",
 ];
 
+/// Why the parameters can't be read. The texts are Go's.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum FormError {
+    #[error("http: POST too large")]
+    TooLarge,
+    #[error("invalid semicolon separator in query")]
+    Semicolon,
+    #[error("invalid URL escape {}", gotext::quote_bytes(.0))]
+    Escape(Vec<u8>),
+    #[error("mime: {0}")]
+    MediaType(&'static str),
+}
+
 /// The first value of each known parameter.
 #[derive(Debug, Default)]
 pub(super) struct Form(Vec<(String, String)>);
 
 impl Form {
-    /// Parses query and body. Errs with Go's text for the first error.
-    pub(super) async fn read(parts: &request::Parts, body: Body) -> Result<Form, String> {
+    /// Parses query and body. Errs with the first error.
+    pub(super) async fn read(parts: &request::Parts, body: Body) -> Result<Form, FormError> {
         let mut form = Form::default();
         let mut failure = None;
         if matches!(parts.method, Method::PUT | Method::POST | Method::PATCH) {
@@ -47,18 +60,18 @@ impl Form {
         }
     }
 
-    async fn read_body(&mut self, headers: &HeaderMap, body: Body) -> Result<(), String> {
+    async fn read_body(&mut self, headers: &HeaderMap, body: Body) -> Result<(), FormError> {
         let Some(media) = headers.get(header::CONTENT_TYPE).map(|value| value.as_bytes()) else { return Ok(()) };
         let checked = parse_media_type(&state::v2::text(media));
         if checked.as_ref().is_ok_and(|media| media == URL_ENCODED) {
-            let body = axum::body::to_bytes(body, BYTES_MAX).await.map_err(|_| "http: POST too large".to_owned())?;
+            let body = axum::body::to_bytes(body, BYTES_MAX).await.map_err(|_| FormError::TooLarge)?;
             return self.add(&body);
         }
         checked.map(|_| ())
     }
 
     /// Adds the parameters in a text. Like Go, adds the valid ones even if it returns an error for another.
-    pub(super) fn add(&mut self, text: &[u8]) -> Result<(), String> {
+    pub(super) fn add(&mut self, text: &[u8]) -> Result<(), FormError> {
         let mut outcome = Ok(());
         for pair in text.split(|c| *c == b'&').filter(|pair| !pair.is_empty()) {
             match read_pair(pair) {
@@ -86,15 +99,15 @@ impl Form {
     }
 }
 
-fn read_pair(pair: &[u8]) -> Result<(String, String), String> {
+fn read_pair(pair: &[u8]) -> Result<(String, String), FormError> {
     if pair.contains(&b';') {
-        return Err("invalid semicolon separator in query".to_owned());
+        return Err(FormError::Semicolon);
     }
     let end = pair.iter().position(|c| *c == b'=');
     let (name, value) = end.map_or((pair, &b""[..]), |end| (&pair[..end], &pair[end + 1..]));
     let text = |escaped: &[u8]| match unescape(escaped, true) {
         Some(bytes) => Ok(state::v2::text(&bytes)),
-        None => Err(format!("invalid URL escape {}", gotext::quote_bytes(bad_escape(escaped)))),
+        None => Err(FormError::Escape(bad_escape(escaped).to_vec())),
     };
     Ok((text(name)?, text(value)?))
 }
@@ -110,22 +123,22 @@ fn bad_escape(text: &[u8]) -> &[u8] {
     &text[at..text.len().min(at + 3)]
 }
 
-/// Returns the media type without parameters, in lower case. The error texts are those of Go's `mime` package.
-fn parse_media_type(text: &str) -> Result<String, String> {
+/// Returns the media type without parameters, in lower case.
+fn parse_media_type(text: &str) -> Result<String, FormError> {
     let (media, parameters) = text.split_once(';').unwrap_or((text, ""));
     let media = media.trim().to_lowercase();
     let (kind, rest) = token(&media);
     let error = match (kind, rest.strip_prefix('/').map(token)) {
-        ("", _) => "mime: no media type",
-        (_, None) if !rest.is_empty() => "mime: expected slash after first token",
-        (_, Some(("", _))) => "mime: expected token after slash",
-        (_, Some((_, rest))) if !rest.is_empty() => "mime: unexpected content after media subtype",
+        ("", _) => "no media type",
+        (_, None) if !rest.is_empty() => "expected slash after first token",
+        (_, Some(("", _))) => "expected token after slash",
+        (_, Some((_, rest))) if !rest.is_empty() => "unexpected content after media subtype",
         _ => return check_parameters(parameters).map(|()| media),
     };
-    Err(error.to_owned())
+    Err(FormError::MediaType(error))
 }
 
-fn check_parameters(text: &str) -> Result<(), String> {
+fn check_parameters(text: &str) -> Result<(), FormError> {
     let mut names: Vec<String> = Vec::new();
     let parts: Vec<&str> = text.split(';').map(str::trim).collect();
     for (index, part) in parts.iter().enumerate() {
@@ -136,11 +149,11 @@ fn check_parameters(text: &str) -> Result<(), String> {
         let value = rest.trim_start().strip_prefix('=').map(str::trim_start).unwrap_or_default();
         let is_quoted = value.len() > 1 && value.starts_with('"') && value.ends_with('"');
         if name.is_empty() || !(is_quoted || (!value.is_empty() && token(value).1.is_empty())) {
-            return Err("mime: invalid media parameter".to_owned());
+            return Err(FormError::MediaType("invalid media parameter"));
         }
         let name = name.to_lowercase();
         if names.contains(&name) {
-            return Err("mime: duplicate parameter name".to_owned());
+            return Err(FormError::MediaType("duplicate parameter name"));
         }
         names.push(name);
     }

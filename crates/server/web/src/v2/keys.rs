@@ -9,7 +9,7 @@ use axum::http::{Method, Response, StatusCode, request};
 use proto::etcdserverpb::V2Request;
 use state::v2::{Action, ErrorCode, Event, KEYS_PREFIX, ListOptions, V2Error};
 
-use super::form::Form;
+use super::form::{Form, FormError};
 use super::params::{self, Params};
 use super::{V2, audited, bodies, refuse_method, response, unix_nanos};
 use crate::{Finite, peer_of};
@@ -35,7 +35,7 @@ impl V2 {
     }
 
     async fn run(&self, path: &str, parts: &request::Parts, body: Body) -> Result<Response<Body>, V2Error> {
-        let invalid = |cause| V2Error { code: ErrorCode::InvalidForm, cause, index: 0 };
+        let invalid = |error: FormError| V2Error { code: ErrorCode::InvalidForm, cause: error.to_string(), index: 0 };
         let form = Form::read(parts, body).await.map_err(invalid)?;
         let Params { mut request, no_value_on_success } = params::parse(&parts.method, &form, path, unix_nanos())?;
         audited::admit_key(parts, &request)?;
@@ -47,16 +47,19 @@ impl V2 {
         }
         let by_quorum = parts.method == Method::GET && request.quorum;
         if request.wait && !by_quorum {
-            let (recursive, stream) = (request.recursive, request.stream);
+            let recursive = request.recursive;
+            let stream = request.stream;
             let request = WatchRequest { path: request.path, recursive, stream, since: request.since };
             return self.watch(request, parts.clone()).await;
         }
         if by_quorum {
             request.method = "QGET".to_owned();
         }
-        let (method, waits, began) = (request.method.clone(), request.wait, Instant::now());
-        let (credentials, peer) =
-            (Credentials::presented(&parts.headers, &parts.extensions), peer_of(&parts.extensions));
+        let method = request.method.clone();
+        let waits = request.wait;
+        let began = Instant::now();
+        let credentials = Credentials::presented(&parts.headers, &parts.extensions);
+        let peer = peer_of(&parts.extensions);
         let origin = Origin { handle: &self.handle, credentials: &credentials, peer: &peer };
         let Ok(admitted) = origin.pass_own_limit(cost_of(&request)).await else {
             return Ok(super::too_many_requests());
@@ -94,7 +97,8 @@ impl V2 {
 
     fn event_response(&self, event: Arc<Event>, memory: Charge, no_value: bool) -> Response<Body> {
         let has_value = matches!(event.action, Action::Set | Action::Create | Action::Update | Action::CompareAndSwap);
-        let (status, index) = (if event.is_created() { StatusCode::CREATED } else { StatusCode::OK }, event.etcd_index);
+        let status = if event.is_created() { StatusCode::CREATED } else { StatusCode::OK };
+        let index = event.etcd_index;
         let body = match no_value && has_value {
             true => [event.to_json_without_nodes(), b"\n".into()].concat().into(),
             false => bodies::of_event(event, unix_nanos(), memory),

@@ -75,7 +75,7 @@ fn numbers_parse_as_in_go() {
 fn the_first_value_of_a_name_counts() {
     let request = parsed(&Method::PUT, "value=a%20b+c&value=d&unknown=%00&dir=T").expect("good").request;
     assert_eq!((request.val.as_str(), request.dir, request.path.as_str()), ("a b c", true, "/1/a"));
-    let bad = |text: &str| Form::default().add(text.as_bytes()).expect_err(text);
+    let bad = |text: &str| Form::default().add(text.as_bytes()).expect_err(text).to_string();
     assert_eq!(bad("a=1&b=%zz&c;d"), "invalid URL escape \"%zz\"");
     assert_eq!(bad("a=%4"), "invalid URL escape \"%4\"");
     assert_eq!(bad("a;b"), "invalid semicolon separator in query");
