@@ -122,7 +122,7 @@ async fn members_find_each_other() {
         let again = join(&members[1]).await.unwrap();
         assert_eq!(again.cluster.len(), 3, "who registered before finds the same");
         let late = join(&service.member("d", 4, "t")).await.unwrap_err();
-        assert_eq!(late, DiscoveryError::Join(RegistryError::FullCluster));
+        assert!(matches!(late, DiscoveryError::Join(RegistryError::FullCluster)), "{late}");
         assert_eq!(late.to_string(), "failed to join discovery cluster (discovery: cluster is full)");
         // Other tokens are not affected.
         service.put("other", "_config/size", "1").await;
