@@ -57,7 +57,7 @@ pub enum DiscoveryError {
     #[error(transparent)]
     Members(#[from] BootError),
     #[error("failed to resolve {advertised} to match --initial-cluster={cluster} ({source})")]
-    Unmatched { advertised: String, cluster: String, source: UrlError },
+    Unmatched { advertised: String, cluster: String, source: Box<UrlError> },
     #[error("discovery URL should not be set when joining existing initial cluster")]
     UrlForExisting,
     #[error("another member has registered with the discovery service under the name {}", quote(.0))]

@@ -68,5 +68,5 @@ fn mismatch(config: &Config, own: &[Url], why: UrlError) -> DiscoveryError {
     if !missing.is_empty() {
         return BootError::NotInCluster { advertised: missing, cluster: all }.into();
     }
-    DiscoveryError::Unmatched { advertised: list(&mut advertised.iter()), cluster: all, source: why }
+    DiscoveryError::Unmatched { advertised: list(&mut advertised.iter()), cluster: all, source: Box::new(why) }
 }
