@@ -46,7 +46,6 @@
 pub mod confchange;
 mod config;
 mod core;
-pub mod describe;
 mod error;
 mod log;
 pub mod quorum;

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod describe;
 mod etcd_scripts;
 mod harness;
 mod hostile_peers;

@@ -5,9 +5,9 @@ use proto::raftpb::{
     ConfChange, ConfChangeSingle, ConfChangeType, ConfChangeV2, ConfState, Entry, HardState, Message, MessageType,
     Snapshot, SnapshotMetadata,
 };
-use raft::{
-    ConfChangeError, Config, Error, MemoryStorage, Peer, RawNode, Ready, RoleName, Storage, StorageError, describe,
-};
+use raft::{ConfChangeError, Config, Error, MemoryStorage, Peer, RawNode, Ready, RoleName, Storage, StorageError};
+
+use crate::describe;
 
 fn config(id: u64) -> Config {
     Config { id, pre_vote: false, check_quorum: false, ..Config::default() }

@@ -6,7 +6,9 @@ use bytes::Bytes;
 use proto::raftpb::{
     ConfChange, ConfChangeTransition, ConfChangeV2, ConfState, Entry, Message, MessageType, Snapshot, SnapshotMetadata,
 };
-use raft::{RawNode, ReadOnlyOption, SnapshotStatus, Storage as _, describe};
+use raft::{RawNode, ReadOnlyOption, SnapshotStatus, Storage as _};
+
+use crate::describe;
 use testkit::datadriven::Case;
 
 use super::storage::HistoryStorage;

@@ -1,7 +1,9 @@
 //! Processing the output of nodes.
 
 use proto::raftpb::{Entry, HardState, Message, MessageType};
-use raft::{AnyConfChange, LOCAL_APPEND_THREAD, LOCAL_APPLY_THREAD, describe};
+use raft::{AnyConfChange, LOCAL_APPEND_THREAD, LOCAL_APPLY_THREAD};
+
+use crate::describe;
 
 use super::{Cluster, Node};
 

@@ -10,7 +10,9 @@ use bytes::Bytes;
 use proto::raftpb::{
     ConfChange, ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, Message, MessageType,
 };
-use raft::{Config, RoleName, SnapshotStatus, describe};
+use raft::{Config, RoleName, SnapshotStatus};
+
+use crate::describe;
 
 use member::Member;
 use oracle::Oracle;

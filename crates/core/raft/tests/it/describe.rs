@@ -4,8 +4,7 @@ use std::fmt::Write as _;
 
 use proto::raftpb::{ConfChangeSingle, ConfChangeType, ConfState, Entry, HardState, Message, Snapshot};
 
-use crate::raw_node::{AnyConfChange, Ready};
-use crate::{LOCAL_APPEND_THREAD, LOCAL_APPLY_THREAD};
+use raft::{AnyConfChange, LOCAL_APPEND_THREAD, LOCAL_APPLY_THREAD, Ready};
 
 /// `1/12 EntryNormal "put"`: term, index, type, content.
 pub fn entry(entry: &Entry) -> String {
