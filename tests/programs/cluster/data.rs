@@ -105,8 +105,7 @@ async fn limits_reach_a_member_by_entries_and_by_a_snapshot() {
 fn corrupt(data: &std::path::Path, key: &str) {
     let (disk, path) = (Arc::new(disk::RealDisk), data.join("member/snap/db"));
     let db = bolt::Db::open(disk, &path, bolt::Options::default()).expect("a database");
-    let mut write = db.write().expect("a transaction");
-    let mut cursor = write.cursor(b"key").expect("the bucket of keys");
+    let mut cursor = db.read().bucket(b"key").expect("read").expect("the bucket of keys").cursor();
     let mut next = cursor.first().expect("read");
     let (at, mut value) = loop {
         let (at, bytes) = next.expect("the key is there");
@@ -117,6 +116,7 @@ fn corrupt(data: &std::path::Path, key: &str) {
         next = cursor.next().expect("read");
     };
     drop(cursor);
+    let mut write = db.write().expect("a transaction");
     value.value = "another".into();
     write.put(b"key", at, value.encode_to_vec().into()).expect("put");
     write.commit().expect("written");

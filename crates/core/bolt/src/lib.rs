@@ -34,7 +34,7 @@ pub use ids::IdHasher;
 pub use open::{FreePages, LockedFile};
 pub use read::{Bucket, Cursor, ReadTx, SequentialLookup, SnapshotStream};
 pub use stats::Stats;
-pub use write::{Commit, CommitPhase, Journal, OnPhase, PlannedCommit, ShrinkResult, TxCursor, WriteTx};
+pub use write::{Commit, CommitPhase, Journal, OnPhase, PlannedCommit, ShrinkResult, WriteTx};
 
 /// The longest key that the format supports.
 pub const KEY_BYTES_MAX: usize = 32_768;

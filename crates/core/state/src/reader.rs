@@ -178,20 +178,9 @@ impl StateView {
     /// Answers a small range completely. Read large ones through [`View::range`].
     pub fn range_response(&self, r: &pb::RangeRequest) -> Result<ClientResult<pb::RangeResponse>> {
         let mut response = kv::range(self, r, self.0.release)?;
-        self.complete(response.as_mut().ok().map(|x| &mut x.header));
-        Ok(response)
-    }
-
-    /// Answers a read-only transaction ([`crate::checks::is_read_only`]).
-    pub fn txn_response(&self, r: &pb::TxnRequest) -> Result<ClientResult<pb::TxnResponse>> {
-        let mut response = kv::read_txn(self, r, self.0.release)?;
-        self.complete(response.as_mut().ok().map(|x| &mut x.header));
-        Ok(response)
-    }
-
-    fn complete(&self, header: Option<&mut Option<pb::ResponseHeader>>) {
-        if let Some(Some(header)) = header {
+        if let Ok(pb::RangeResponse { header: Some(header), .. }) = &mut response {
             header.raft_term = self.applied_entry().term;
         }
+        Ok(response)
     }
 }

@@ -21,16 +21,6 @@ impl CallerId {
     pub fn of_address(remote: Option<SocketAddr>) -> CallerId {
         remote.map_or(CallerId::Local, |remote| CallerId::Address(remote.ip().to_canonical()))
     }
-
-    /// What identifies the caller, as one word.
-    pub fn kind(&self) -> &'static str {
-        match self {
-            CallerId::User(_) => "user",
-            CallerId::Certificate(_) => "certificate",
-            CallerId::Address(_) => "address",
-            CallerId::Local => "local",
-        }
-    }
 }
 
 impl fmt::Display for CallerId {

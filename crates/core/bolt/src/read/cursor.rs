@@ -71,7 +71,7 @@ impl Cursor {
     }
 
     /// Moves to the next key; `None` after the last one, or if the cursor has no position.
-    #[expect(clippy::should_implement_trait, reason = "a cursor also moves backwards, and its steps can fail")]
+    #[expect(clippy::should_implement_trait, reason = "a cursor also seeks, and its steps can fail")]
     pub fn next(&mut self) -> Result<Option<(Bytes, Bytes)>> {
         let Some((page, i)) = self.path.last_mut() else { return Ok(None) };
         *i += 1;
@@ -79,24 +79,6 @@ impl Cursor {
             return Ok(Some(pair(page, *i)));
         }
         self.skip_empty_leaves(Direction::Forward)
-    }
-
-    /// Moves to the previous key; `None` before the first one, or if the cursor has no position.
-    pub fn prev(&mut self) -> Result<Option<(Bytes, Bytes)>> {
-        let Some((page, i)) = self.path.last_mut() else { return Ok(None) };
-        if *i > 0 {
-            *i -= 1;
-            return Ok(Some(pair(page, *i)));
-        }
-        // before the first element: `skip_empty_leaves` moves to the previous leaf
-        *i = usize::MAX;
-        self.skip_empty_leaves(Direction::Backward)
-    }
-
-    /// The key and value at the current position.
-    pub fn current(&self) -> Option<(Bytes, Bytes)> {
-        let (page, i) = self.path.last()?;
-        (*i < page.count()).then(|| pair(page, *i))
     }
 
     /// Whether the current position is a nested bucket.

@@ -7,7 +7,6 @@ mod node;
 mod plan;
 mod shrink;
 mod tree_editor;
-mod tx_cursor;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +15,7 @@ use bytes::Bytes;
 
 use crate::db::{Shared, Writer};
 use crate::error::{Error, Result};
-use crate::read::{Bucket, ReadTx};
+use crate::read::ReadTx;
 use crate::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
 pub(crate) use commit::pages_in_use;
@@ -28,13 +27,11 @@ pub(crate) use node::{BranchElement, LeafElement, Node};
 use plan::CommitOptions;
 pub use shrink::ShrinkResult;
 use tree_editor::{BucketChange, Change};
-pub use tx_cursor::TxCursor;
 
 /// bbolt's default, for keys in random order.
 const FILL_PERCENT: u8 = 50;
 
-/// The single write transaction. Dropping it without a commit discards all changes. Its reads include its own changes;
-/// other readers see them after the commit.
+/// The single write transaction. Dropping it without a commit discards all changes. Readers see them after the commit.
 pub struct WriteTx {
     pub(crate) base: ReadTx,
     /// `None` after it was returned to the database.
@@ -71,11 +68,6 @@ impl WriteTx {
 
     pub(crate) fn shared(&self) -> &Arc<Shared> {
         self.base.shared()
-    }
-
-    /// The id that the commit will have.
-    pub fn txid(&self) -> u64 {
-        self.base.txid() + 1
     }
 
     /// Stores a few bytes with the checksums of this commit, and of later ones. [`crate::LockedFile::note`] returns them.
@@ -151,21 +143,6 @@ impl WriteTx {
         Ok(())
     }
 
-    /// The value of `key`, including this transaction's changes.
-    pub fn get(&self, bucket: &[u8], key: &[u8]) -> Result<Option<Bytes>> {
-        let (edits, base) = self.layers(bucket)?;
-        match edits.and_then(|edits| edits.changes.get(key)) {
-            Some(change) => Ok(change.clone()),
-            None => base.map_or(Ok(None), |base| base.get(key)),
-        }
-    }
-
-    /// A cursor over the bucket, including this transaction's changes.
-    pub fn cursor(&self, bucket: &[u8]) -> Result<TxCursor<'_>> {
-        let (edits, base) = self.layers(bucket)?;
-        Ok(TxCursor::new(edits.map(|edits| &edits.changes), base.map(|base| base.cursor())))
-    }
-
     /// The sorted names of the top-level buckets, including this transaction's changes.
     pub fn buckets(&self) -> Result<Vec<Bytes>> {
         let mut names: Vec<Bytes> = self.base.buckets()?;
@@ -223,17 +200,6 @@ impl WriteTx {
 
     fn require(&mut self, bucket: &[u8]) -> Result<&mut BucketEdits> {
         self.edits(bucket)?.ok_or(Error::BucketNotFound)
-    }
-
-    /// The bucket's changes, and the original bucket below them.
-    fn layers(&self, bucket: &[u8]) -> Result<(Option<&BucketEdits>, Option<Bucket>)> {
-        let edits = self.buckets.get(bucket);
-        let base = match edits {
-            Some(edits) if !edits.exists => return Err(Error::BucketNotFound),
-            Some(edits) if edits.delete_original => None,
-            _ => self.base.bucket(bucket)?,
-        };
-        if edits.is_none() && base.is_none() { Err(Error::BucketNotFound) } else { Ok((edits, base)) }
     }
 }
 

@@ -68,11 +68,7 @@ fn read_all(db: &Db) {
     for name in common::BUCKETS {
         let Ok(Some(bucket)) = tx.bucket(name.as_bytes()) else { continue };
         let mut cursor = bucket.cursor();
-        let mut at = cursor.last();
-        while let Ok(Some(_)) = at {
-            at = cursor.prev();
-        }
-        if let Err(error) = at.and_then(|_| bucket.get(b"\0\0\x01")).and_then(|_| cursor.seek(b"\0\x01")) {
+        if let Err(error) = cursor.last().and_then(|_| bucket.get(b"\0\0\x01")).and_then(|_| cursor.seek(b"\0\x01")) {
             assert_clear(&error);
         }
         read_ahead(&bucket);

@@ -122,7 +122,7 @@ fn deleting_a_bucket_frees_its_nested_buckets() {
     let mut tx = db.write().unwrap();
     tx.delete_bucket(b"a").unwrap();
     tx.delete_bucket(b"small").unwrap();
-    assert!(matches!(tx.get(b"a", b"x"), Err(Error::BucketNotFound)));
+    assert!(matches!(tx.delete(b"a", "x".into()), Err(Error::BucketNotFound)));
     tx.commit().unwrap();
     assert_sound(&db, "after the deletion");
     assert_eq!(db.read().buckets().unwrap(), ["empty"]);

@@ -1,59 +1,24 @@
-//! Reads within a write transaction, cursors in both directions, and readers during writes.
+//! Cursors, buckets within a write transaction, and readers during writes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::common::{assert_sound, open, options, seeds};
-use bolt::{CommitPhase, Db, Options, TxCursor};
+use bolt::{CommitPhase, Db, Options};
 use bytes::Bytes;
 use disk::{MemDisk, RealDisk};
 use testkit::Rng;
 use testkit::events::{Events, happened};
 
-type Pair = (Bytes, Bytes);
 type Map = BTreeMap<Bytes, Bytes>;
 
 fn key(n: u64) -> Bytes {
     Bytes::from(format!("{n:05}"))
 }
 
-/// A common interface for the cursors of read and write transactions.
-trait Steps {
-    fn first(&mut self) -> Option<Pair>;
-    fn last(&mut self) -> Option<Pair>;
-    fn seek(&mut self, key: &[u8]) -> Option<Pair>;
-    fn next(&mut self) -> Option<Pair>;
-    fn prev(&mut self) -> Option<Pair>;
-}
-
-macro_rules! steps {
-    ($type:ty) => {
-        impl Steps for $type {
-            fn first(&mut self) -> Option<Pair> {
-                <$type>::first(self).unwrap()
-            }
-            fn last(&mut self) -> Option<Pair> {
-                <$type>::last(self).unwrap()
-            }
-            fn seek(&mut self, key: &[u8]) -> Option<Pair> {
-                <$type>::seek(self, key).unwrap()
-            }
-            fn next(&mut self) -> Option<Pair> {
-                <$type>::next(self).unwrap()
-            }
-            fn prev(&mut self) -> Option<Pair> {
-                <$type>::prev(self).unwrap()
-            }
-        }
-    };
-}
-
-steps!(bolt::Cursor);
-steps!(TxCursor<'_>);
-
 /// Moves randomly and compares each step with the map.
-fn walk(rng: &mut Rng, cursor: &mut dyn Steps, map: &Map) {
+fn walk(rng: &mut Rng, cursor: &mut bolt::Cursor, map: &Map) {
     let owned = |pair: Option<(&Bytes, &Bytes)>| pair.map(|(key, value)| (key.clone(), value.clone()));
     let mut at: Option<Bytes> = None;
     for _ in 0..60 {
@@ -64,12 +29,12 @@ fn walk(rng: &mut Rng, cursor: &mut dyn Steps, map: &Map) {
                 let target = key(rng.below(1000));
                 (cursor.seek(&target), owned(map.range(target..).next()))
             }
-            (3..=5, Some(at)) => {
+            (_, Some(at)) => {
                 let beyond = map.range::<Bytes, _>((std::ops::Bound::Excluded(at), std::ops::Bound::Unbounded)).next();
                 (cursor.next(), owned(beyond))
             }
-            (_, Some(at)) => (cursor.prev(), owned(map.range::<Bytes, _>(..at).next_back())),
         };
+        let got = got.unwrap();
         assert_eq!(got, expected);
         happened(if got.is_some() { "pair" } else { "end" });
         at = got.map(|(key, _)| key);
@@ -97,10 +62,6 @@ fn cursors_agree_with_a_map() {
                     tx.put(b"b", key, value).unwrap();
                 }
             }
-            walk(&mut rng, &mut tx.cursor(b"b").unwrap(), &map);
-            for n in 0..1000 {
-                assert_eq!(tx.get(b"b", &key(n)).unwrap().as_ref(), map.get(&key(n)));
-            }
             tx.commit().unwrap();
             let bucket = db.read().bucket(b"b").unwrap().unwrap();
             walk(&mut rng, &mut bucket.cursor(), &map);
@@ -127,14 +88,12 @@ fn a_transaction_sees_its_own_buckets() {
     tx.delete_bucket(b"a").unwrap();
     assert_eq!(tx.buckets().unwrap(), ["b", "c"]);
     tx.create_bucket_if_missing(b"a").unwrap();
-    assert_eq!(tx.get(b"a", &key(1)).unwrap(), None, "a recreated bucket must be empty");
-    assert_eq!(tx.cursor(b"a").unwrap().first().unwrap(), None);
     tx.apply_sorted(b"c", [(key(1), Some(key(1))), (key(2), None)]).unwrap();
     tx.apply_sorted(b"c", [(key(1), None), (key(3), Some(key(3)))]).unwrap();
     tx.commit().unwrap();
     let reader = db.read();
     assert_eq!(reader.buckets().unwrap(), ["a", "b", "c"]);
-    assert_eq!(reader.bucket(b"a").unwrap().unwrap().get(&key(1)).unwrap(), None);
+    assert_eq!(reader.bucket(b"a").unwrap().unwrap().get(&key(1)).unwrap(), None, "a recreated bucket must be empty");
     assert_eq!(reader.bucket(b"c").unwrap().unwrap().cursor().first().unwrap(), Some((key(3), key(3))));
     assert_sound(&db, "at the end");
 }

@@ -60,11 +60,6 @@ impl CommitJob {
         self.last
     }
 
-    /// The number of changes that the job writes.
-    pub fn changes(&self) -> usize {
-        self.overlay.changes()
-    }
-
     /// Writes and syncs. Blocks on the disk. The store must not be used after a failure; the log still holds all
     /// entries.
     pub fn run(self) -> Result<Committed> {

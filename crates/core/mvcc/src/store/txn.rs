@@ -68,11 +68,6 @@ impl<'a> Txn<'a> {
         Txn { store, entry, before, sub: 0, compacted: false, is_done: false }
     }
 
-    /// The entry.
-    pub fn entry(&self) -> EntryId {
-        self.entry
-    }
-
     /// The state with the changes made so far. [`Image::applied`] is still the previous entry.
     pub fn image(&self) -> &Image {
         &self.store.image

@@ -24,7 +24,7 @@ use bytes::Bytes;
 use mvcc::EventBatch;
 use proto::raftpb::{Entry, Message, Snapshot};
 use state::auth::password::HashJob;
-use state::{ApplyError, ApplyResponse, Effect, ResponseMode, State, StateOptions, StateReader, Version};
+use state::{ApplyError, ApplyResponse, Effect, ResponseMode, State, StateOptions, Version};
 use wal::SnapFiles;
 
 use self::commit::CommitScheduler;
@@ -288,10 +288,6 @@ impl Applier {
     /// The state, for its digests and for checks.
     pub fn state(&self) -> &State {
         &self.state
-    }
-
-    pub fn reader(&self) -> StateReader {
-        self.state.reader()
     }
 
     /// The v2 tree.

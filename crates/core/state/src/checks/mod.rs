@@ -4,13 +4,10 @@
 //! depends on the state are checked at apply.
 
 mod overlap;
-mod urls;
 
 use proto::errors::ClientError;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::{self as pb, request_op::Request};
-
-pub use urls::peer_urls;
 
 type CheckResult = Result<(), ClientError>;
 

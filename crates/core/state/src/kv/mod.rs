@@ -45,12 +45,7 @@ fn list_range(
     Ok(listed.map(|listed| pb::RangeResponse { header, kvs: listed.kvs, more: listed.more, count: listed.count }))
 }
 
-/// Answers a transaction that consists of ranges only, without a raft entry.
-pub fn read_txn(image: &Image, r: &pb::TxnRequest, release: Version) -> Result<ClientResult<pb::TxnResponse>> {
-    list_txn(image, r, release, &mut Lister::new(usize::MAX))
-}
-
-/// Like [`read_txn`], but defers the keys beyond `bytes_max`.
+/// Answers a transaction that consists of ranges only, without a raft entry. Defers the keys beyond `bytes_max`.
 pub fn read_txn_within(
     image: &Image,
     r: &pb::TxnRequest,

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use proto::errors::ClientError;
 use proto::membershippb;
 use proto::raftpb::ConfChange;
 
@@ -127,16 +126,4 @@ pub(crate) fn replay_recorded_attributes(tables: &mut Tables, id: u64, attribute
         MembershipSource::Buckets { behind: Some(behind), .. } => behind.set_attributes(id, attributes),
         MembershipSource::Buckets { behind: None, .. } => false,
     };
-}
-
-/// The texts with which the peer endpoint for promotions reports refused conf changes.
-pub fn refusal_text(refusal: ClientError) -> &'static str {
-    match refusal {
-        ClientError::MemberNotFound => "membership: ID not found",
-        ClientError::MemberNotLearner => "membership: can only promote a learner member",
-        ClientError::MemberExist => "membership: ID exists",
-        ClientError::PeerURLExist => "membership: peerURL exists",
-        ClientError::TooManyLearners => "membership: too many learner members in cluster",
-        other => other.text(),
-    }
 }

@@ -11,7 +11,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use proto::etcdserverpb as pb;
 use proto::raftpb::ConfState;
 
-pub use apply::refusal_text;
 pub(crate) use apply::{replay_attributes, replay_conf_change, replay_recorded_attributes};
 pub use change::{ConfChangeRules, MemberChange};
 pub use json::{Attributes, ChangeContext, RaftAttributes};

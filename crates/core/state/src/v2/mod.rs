@@ -33,7 +33,7 @@ pub use json::LoadError;
 pub use members::MembershipError;
 pub use ops::{DeleteScope, EventResult, Expected, Ttl};
 pub use path::clean;
-pub use request::{V2Response, is_member_or_version_path};
+pub use request::V2Response;
 pub use stats::Stats;
 pub use view::{ListOptions, TreeView};
 pub use watchers::{WatchId, WatchPoll};

@@ -30,11 +30,6 @@ pub enum V2Response {
     UnknownMethod,
 }
 
-/// Whether an unconditional PUT on this path sets member attributes or the cluster version.
-pub fn is_member_or_version_path(path: &str) -> bool {
-    attributes_owner(path).is_some() || path == version_path()
-}
-
 impl Tree {
     /// Applies the request of an entry.
     pub fn apply(&mut self, r: &V2Request) -> Result<V2Response, V2Error> {

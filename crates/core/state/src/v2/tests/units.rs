@@ -3,7 +3,7 @@
 use proto::etcdserverpb::V2Request;
 
 use crate::members::{Attributes, Member, Membership, RaftAttributes};
-use crate::v2::{DeleteScope, ErrorCode, ListOptions, Tree, Ttl, V2Response, WatchPoll, is_member_or_version_path};
+use crate::v2::{DeleteScope, ErrorCode, ListOptions, Tree, Ttl, V2Response, WatchPoll};
 use crate::versions::Version;
 
 fn put(path: &str, value: &str) -> V2Request {
@@ -36,8 +36,6 @@ fn members_tell_their_names_and_the_version_through_requests() {
         assert_eq!(tree.apply(&ignored), Ok(V2Response::Ignored));
     }
     assert_eq!((tree.view().index(), index), (3, 3));
-    assert!(is_member_or_version_path(path) && is_member_or_version_path("/0/version"));
-    assert!(!is_member_or_version_path("/1/version") && !is_member_or_version_path("/0/members/xy/attributes"));
     let unknown = V2Request { method: "PATCH".into(), ..V2Request::default() };
     assert_eq!(tree.apply(&unknown), Ok(V2Response::UnknownMethod));
 }
