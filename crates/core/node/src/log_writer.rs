@@ -143,8 +143,10 @@ impl LogWriter {
             self.wal.release_to(index);
             failpoint::hit!("raftAfterWALRelease");
         }
-        if let Some(index) = self.release_dbs.take() {
-            self.snap_files.release_dbs_before(index)?;
+        if let Some(Err(error)) = self.release_dbs.take().map(|index| self.snap_files.release_dbs_before(index))
+            && !error.is_gone()
+        {
+            return Err(error.into());
         }
         self.acknowledged_seq = self.appended_seq;
         Ok(Some(Persisted { seq: self.acknowledged_seq, commit: self.durable_commit }))

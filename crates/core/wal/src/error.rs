@@ -73,6 +73,11 @@ impl WalError {
         !matches!(self, Io { .. } | Locked { .. } | Exists { .. } | Stopped | NoConfState { .. })
     }
 
+    /// Whether a file or directory that was in use has vanished.
+    pub fn is_gone(&self) -> bool {
+        self.io().is_some_and(|error| matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory))
+    }
+
     /// The underlying I/O error, if any.
     pub fn io(&self) -> Option<&io::Error> {
         match self {

@@ -115,6 +115,11 @@ impl Encoder {
         &self.buffer
     }
 
+    /// An encoder for the records that follow, which leaves this one as it is.
+    pub(crate) fn fork(&self) -> Encoder {
+        Encoder::new(self.crc)
+    }
+
     /// Clears the buffer but keeps its capacity, unless a large batch has made it unusually large.
     pub(crate) fn clear(&mut self) {
         const CAPACITY_MAX: usize = 4 << 20;

@@ -252,35 +252,42 @@ impl Wal {
         self.run_unless_stopped(Wal::cut)
     }
 
-    /// Ends the segment and begins the next one. The first records of the new segment are durable before it gets its
-    /// name.
+    /// Ends the segment and begins the next one. If the directory has vanished, the segment goes on instead: the member's
+    /// open files may be the last copy of its data, so it must not stop.
     fn cut(&mut self) -> Result<(), WalError> {
         self.write_buffer()?;
         let tail = self.tail()?;
         tail.file.set_len(self.offset).context("truncate", &tail.path)?;
         tail.file.sync_data().context("sync", &tail.path)?;
         let name = SegmentName { sequence: tail.name.sequence.wrapping_add(1), index: self.last_index.wrapping_add(1) };
+        self.unsynced_bytes = 0;
+        match self.open_segment(name) {
+            Err(error) if error.is_gone() => Ok(()),
+            outcome => outcome,
+        }
+    }
 
+    /// The first records of the new segment are durable before it gets its name.
+    fn open_segment(&mut self, name: SegmentName) -> Result<(), WalError> {
         self.preallocate_next()?;
         let (tmp, file) = self.preallocated.take().ok_or(WalError::Stopped)?;
         let buffered = self.encoder.bytes().len();
         assert!(buffered == 0, "{buffered} bytes would precede the checksum record of segment {}", name.sequence);
-        self.encoder.crc();
-        self.encoder.metadata(&self.metadata);
+        let mut encoder = self.encoder.fork();
+        encoder.crc();
+        encoder.metadata(&self.metadata);
         if self.hard_state != HardState::default() {
-            self.encoder.state(&self.hard_state);
+            encoder.state(&self.hard_state);
         }
-        file.write_all_at(0, self.encoder.bytes()).context("write", &tmp)?;
+        file.write_all_at(0, encoder.bytes()).context("write", &tmp)?;
         file.sync_data().context("sync", &tmp)?;
         let path = self.dir.join(name.file_name());
         self.disk.rename(&tmp, &path).context("rename", &tmp)?;
-        self.disk.sync_dir(&self.dir).context("sync", &self.dir)?;
 
-        self.offset = self.encoder.bytes().len() as u64;
-        self.encoder.clear();
-        self.unsynced_bytes = 0;
+        self.offset = encoder.bytes().len() as u64;
+        self.encoder = encoder.fork();
         self.locked.push_back(LockedSegment { name, path, file });
-        Ok(())
+        self.disk.sync_dir(&self.dir).context("sync", &self.dir)
     }
 
     /// Preallocates the next segment, if necessary. To be called while the log is idle. A failure has no effect: the

@@ -1,4 +1,4 @@
-//! The size of records that old releases can read.
+//! The sizes of records and segments.
 
 use std::path::Path;
 
@@ -21,4 +21,22 @@ fn the_largest_entry_that_is_allowed_fits_the_limit_of_old_readers() {
     let padded = wal.end() - start - 8;
     assert!(padded < ETCD_LIMIT, "{padded} bytes");
     assert!(padded > ETCD_LIMIT - 64, "only {padded} bytes are allowed");
+}
+
+#[test]
+fn a_segment_grows_beyond_its_size_while_the_directory_is_away() {
+    let (disk, here, away) = (shared(&MemDisk::new(0)), Path::new("/wal"), Path::new("/away"));
+    let options = Options { segment_bytes: 4096, ..Options::default() };
+    let mut wal = Wal::create(disk.clone(), here, 1, 1, options).unwrap();
+    let entries: Vec<Entry> = (1..=9).map(|index| entry(index, 1, vec![index as u8; 3000])).collect();
+    wal.prepare_next().unwrap();
+    disk.rename(here, away).unwrap();
+    for entry in entries.chunks(1) {
+        if entry[0].index == 6 {
+            disk.rename(away, here).unwrap();
+        }
+        wal.save(&HardState::default(), entry).unwrap();
+    }
+    wal.close().unwrap();
+    assert_eq!(Wal::open(disk, here, &Default::default(), options).unwrap().contents.entries, entries);
 }

@@ -24,7 +24,11 @@ pub(super) enum JobKind {
 pub struct CommitResult(pub(super) ResultKind);
 
 pub(super) enum ResultKind {
-    Committed(Option<mvcc::Committed>),
+    Committed {
+        committed: Option<mvcc::Committed>,
+        /// Its directory has vanished. The member goes on, since its open files may be the last copy of its data.
+        lacks_snapshot_file: bool,
+    },
     Shrunk(mvcc::Shrunk),
     /// The job has met a damaged page.
     Damaged(mvcc::Error),
@@ -54,10 +58,11 @@ impl CommitJob {
         match self.0 {
             JobKind::Commit { commit, snap } => {
                 let committed = commit.map(|job| job.run_with_phases(on_phase)).transpose()?;
-                if let Some((files, snapshot)) = snap {
-                    files.save(&snapshot)?;
-                }
-                Ok(CommitResult(ResultKind::Committed(committed)))
+                let lacks_snapshot_file = match snap.map(|(files, snapshot)| files.save(&snapshot)) {
+                    Some(Err(error)) if !error.is_gone() => return Err(error.into()),
+                    saved => matches!(saved, Some(Err(_))),
+                };
+                Ok(CommitResult(ResultKind::Committed { committed, lacks_snapshot_file }))
             }
             JobKind::Shrink(job) => Ok(CommitResult(ResultKind::Shrunk(job.run()?))),
         }

@@ -56,7 +56,7 @@ impl Applier {
                     self.note_damage(&error);
                 }
             },
-            ResultKind::Committed(committed) => {
+            ResultKind::Committed { committed, lacks_snapshot_file } => {
                 let source = match &committed {
                     Some(committed) => Some(committed.snapshot()),
                     None => self.state.snapshot(),
@@ -64,7 +64,12 @@ impl Applier {
                 if let Some(committed) = committed {
                     self.state.committed(committed);
                 }
-                if let Some(sealed) = sealed {
+                if let Some(mut sealed) = sealed {
+                    if lacks_snapshot_file {
+                        sealed.snapshot_file = false;
+                        self.commits.postpone_snapshot_file(self.state.applied().index);
+                        self.newest_unsealed = self.newest_entry;
+                    }
                     self.finish(sealed, source, &mut out);
                 }
             }
@@ -116,7 +121,8 @@ impl Applier {
         let is_due =
             self.commits.force_snapshot_file || self.commits.bytes_since_snapshot > self.options.snapshot_bytes;
         let wanted = entries > self.options.snapshot_count || (entries > 0 && is_due);
-        wanted && !self.is_replaying() && !self.commits.are_snapshot_files_held
+        let is_postponed = self.state.applied().index <= self.commits.failed_snapshot_index;
+        wanted && !is_postponed && !self.is_replaying() && !self.commits.are_snapshot_files_held
     }
 
     /// Freezes all changes up to the applied index, with the actions that follow their commit.

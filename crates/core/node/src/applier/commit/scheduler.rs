@@ -18,6 +18,8 @@ pub(in crate::applier) struct CommitScheduler {
     pub(super) force_snapshot_file: bool,
     /// Whether to create none at all.
     pub are_snapshot_files_held: bool,
+    /// The applied index when a snapshot file could last not be written.
+    pub(super) failed_snapshot_index: u64,
     /// The time of the first change that is not sealed yet.
     pub(super) dirty_since: Option<Duration>,
     pub(super) commit_soon: bool,
@@ -43,6 +45,7 @@ impl CommitScheduler {
             bytes_since_snapshot: 0,
             force_snapshot_file: false,
             are_snapshot_files_held: false,
+            failed_snapshot_index: 0,
             dirty_since: None,
             commit_soon: false,
             waiting: None,
@@ -91,6 +94,12 @@ impl CommitScheduler {
     /// downgrade, or damaged ones.
     pub fn request_snapshot_file(&mut self) {
         self.force_snapshot_file = true;
+    }
+
+    /// Repeats a snapshot file that could not be written, once a later entry has been applied.
+    pub(super) fn postpone_snapshot_file(&mut self, applied_index: u64) {
+        self.force_snapshot_file = true;
+        self.failed_snapshot_index = applied_index;
     }
 
     pub fn commit_soon_if(&mut self, full: bool) {
