@@ -11,7 +11,7 @@ from pathlib import Path
 
 from cluster import Cluster
 from faults import certify, fault, put, with_shim
-from harness import Failed, check, encoded, eventually, fetch, output
+from harness import Failed, check, encoded, eventually, fetch, output, retry
 
 
 def is_healthy(c: Cluster, member: int, path: str) -> bool:
@@ -112,6 +112,18 @@ def learner_with_a_hanging_disk_is_not_promoted(c: Cluster) -> None:
     millis.unlink()
     c.ctl("member", "remove", c.id_of(2))
     c.servers.pop(2).stop()
+
+
+@fault
+def commit_of_the_database_hangs(c: Cluster) -> None:
+    millis = with_shim(c, "DRILL_COMMIT")
+    millis.write_text("1000000")
+    c.ctl("put", "needs", "a commit")
+    c.expect("disk-slow", "A write of its database has not ended", secs=25)
+    health = c.attempt(*c.command("endpoint", "health", at=[3]))
+    check(health.returncode == 1 and "unhealthy" in health.stderr, health)
+    millis.unlink()
+    retry("m3 is healthy", lambda: c.ctl("endpoint", "health", at=[3]) is not None)
 
 
 @fault

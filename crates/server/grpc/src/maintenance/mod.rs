@@ -87,6 +87,10 @@ impl MaintenanceService {
         let is_list = AlarmAction::try_from(request.action) == Ok(AlarmAction::Get);
         let privilege = if is_list { Method::Alarm.privilege() } else { Privilege::Admin };
         credentials.require(&self.handle, privilege).await.map_err(status)?;
+        // etcd applies nothing while its commit hangs. Quorate goes on for a while, but is no healthier.
+        if is_list && self.handle.shared.gauges.commit_age() >= diagnosis::timeline::COMMIT_HANG_MIN {
+            return Err(Failure::from(proto::errors::ClientError::Timeout).into());
+        }
         if AlarmAction::try_from(request.action).is_err() {
             return Err(Failure::Other(format!("etcdserver: unknown alarm action {}", request.action)).into());
         }
