@@ -92,7 +92,8 @@ impl<'a> Cluster<'a> {
     }
 
     pub fn voters_up(&self) -> usize {
-        self.members.iter().filter(|member| !member.is_learner && self.is_up(member.id)).count()
+        let voters = self.members.iter().filter(|member| !member.is_learner);
+        voters.filter(|voter| self.is_up(voter.id) && !self.is_mixed_up(voter.id)).count()
     }
 
     pub fn majority(&self) -> usize {

@@ -143,7 +143,10 @@ fn damaged(cluster: &Cluster<'_>, facts: &IntegrityFacts) -> Finding {
     let obstacle =
         Some(facts.repair_obstacle.as_str()).filter(|it| !it.is_empty()).unwrap_or("no sound member is known");
     let obstacle = format!("It does not repair itself: {}.", shown(obstacle.as_bytes()));
-    if has_donor(cluster, facts.id) {
+    // A donor that lags needs a sound leader to catch up.
+    let has_sound_leader = cluster.leader.is_some_and(|id| cluster.integrity_of(id).is_none_or(integrity::is_fit));
+    let is_current = |donor: &IntegrityFacts| integrity::applied_index(donor) >= integrity::applied_index(facts);
+    if all(cluster).any(|donor| can_donate(donor) && (has_sound_leader || is_current(donor))) {
         return finding.remedy(format!("{obstacle} To repair it now:")).run(repair_command(facts.id));
     }
     let advice = if cluster.can_do_without(facts.id) {
@@ -151,9 +154,9 @@ fn damaged(cluster: &Cluster<'_>, facts: &IntegrityFacts) -> Finding {
     } else if facts.damage_corrected {
         "Stop it, and run `etcdutl defrag` on its data directory, which writes the corrected data to a new file."
     } else {
-        "Start any member that is down, and delete nothing. If no member is sound, first try `etcdctl snapshot save` at \
-         each: a deleted file is lost when its member stops. Then stop all, and run `etcdutl recover` with their \
-         directories and the archive, or restore such a snapshot (docs/damage.md)."
+        "Start any member that is down, and delete nothing. If no member is sound and can catch up, first try `etcdctl \
+         snapshot save` at each: a deleted file is lost when its member stops. Then stop all, and run `etcdutl recover` \
+         with their directories and the archive, or restore such a snapshot (docs/damage.md)."
     };
     finding.remedy(format!("{obstacle} {advice}"))
 }

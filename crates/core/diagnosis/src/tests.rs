@@ -281,6 +281,7 @@ fn a_member_at_whose_url_another_one_answers_is_not_counted_on() {
     let lost = facts.facts.iter_mut().find(|facts| facts.id == 11).unwrap();
     *lost = MemberFacts { id: 11, detail: Detail::Version as i32, ..MemberFacts::default() };
     assert_eq!(crate::cluster::Cluster::of(&facts).failures_tolerated(), 0);
+    assert_eq!(crate::cluster::Cluster::of(&facts).voters_up(), 2);
 }
 
 #[test]

@@ -44,7 +44,7 @@ enum Refusal {
     NoMember,
     #[error("its data is unverified, damaged or disputed")]
     Unfit,
-    #[error("it has not applied entry {0} yet; if it cannot catch up, stop all members and run `etcdutl recover`")]
+    #[error("it has not applied entry {0} yet")]
     Behind(u64),
     #[error("it is sending its database to another member")]
     Busy,
