@@ -3,6 +3,7 @@
 import shutil
 import urllib.error
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 from cluster import ACCOUNT, PAGE_BYTES, Cluster, flip, offsets_of, overwrite, smudge
@@ -247,6 +248,19 @@ def a_member_without_its_directory_stops_voting_and_still_saves_its_data(c: Clus
 
 
 @scenario
+def a_member_without_its_directory_survives_a_snapshot_that_falls_due(c: Cluster) -> None:
+    c.start("--snapshot-count=1", size=1)
+    shutil.rmtree(c.servers[0].dir)
+    acknowledged = 0
+    with suppress(urllib.error.HTTPError):
+        while c.call(0, "kv/put", key=encoded(f"after-{acknowledged + 1}-")):
+            acknowledged += 1
+    c.ctl("snapshot", "save", str(c.folder / "last.db"), at=[0])
+    last = f"after-{acknowledged}-" if acknowledged else ACCOUNT
+    check(last.encode() in (c.folder / "last.db").read_bytes(), f"the snapshot lacks {last}")
+
+
+@scenario
 def a_database_that_is_replaced_under_a_single_member_is_noticed(c: Cluster) -> None:
     c.start(size=1)
     Path(shutil.copy(c.db(0), c.folder / "copy")).rename(c.db(0))
@@ -383,6 +397,48 @@ def a_member_that_differs_overwrites_no_sound_database(c: Cluster) -> None:
 @scenario
 def a_member_that_differs_still_knows_it_after_a_restart(c: Cluster) -> None:
     overwrites_no_sound_database(c, is_restarted=True)
+
+
+def lag(c: Cluster, member: int, writer: int) -> None:
+    """Restarts the member after so many writes that it needs a snapshot."""
+    c.servers[member].stop()
+    for number in range(60):
+        c.put(writer, "late", str(number))
+    c.servers[member].start()
+
+
+@scenario
+def a_member_that_differs_and_lags_keeps_its_database(c: Cluster) -> None:
+    c.start()
+    lag(c, 1, writer=0)
+    check(c.get(1, "late") == "59" and not c.set_aside(1, "overwritten"), "an equal database was kept")
+    restart_with(c, 1, lambda: spoil_without_checksums(c, 1))
+    own_value = c.get(1)
+    retry("m1 knows it", lambda: c.servers[1].logged("the data differs"))
+    lag(c, 1, writer=0)
+    retry("m1 has the data of the leader", lambda: c.get(1) == ACCOUNT)
+    [kept] = c.set_aside(1, "overwritten")
+    place = ["--name=m5", f"--initial-cluster={c.initial_cluster([5])}", f"--initial-advertise-peer-urls={c.peer_url(5)}"]
+    c.etcdutl("snapshot", "restore", kept / "db", "--skip-hash-check", "--data-dir", c.folder / "m5", "--initial-cluster-token=new", *place)
+    c.add(5, c.ours / "etcd", among=[5]).ready()
+    check(c.get(5) == own_value != ACCOUNT, "the copy lacks the old value")
+
+
+@scenario
+def a_verified_member_remembers_its_dispute_with_an_unverified_majority(c: Cluster) -> None:
+    c.start()
+    for member in range(3):
+        c.servers[member].stop()
+    for member in (0, 2):
+        spoil_without_checksums(c, member)
+    for member in range(3):
+        c.servers[member].start()
+    c.await_metric(1, "quorate_data_differing_members", 2)
+    retry("m1 knows it", lambda: c.servers[1].logged("the data differs"))
+    lag(c, 1, writer=0)
+    retry("m1 gets no snapshot, or catches up", lambda: c.servers[1].logged("failed to save incoming|applied snapshot"))
+    check(ACCOUNT.encode() in c.db(1).read_bytes(), "the only sound copy is gone")
+    c.await_finding("data-differs", "unknown which is right")
 
 
 @scenario

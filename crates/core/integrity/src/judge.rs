@@ -205,13 +205,15 @@ impl Round<'_> {
     }
 
     /// Unverified members of Quorate don't help to outvote a verified one: they may all be copies of one damaged database,
-    /// also of that of a member of etcd. An unverified voter that is alone doesn't outvote a learner either.
+    /// also of that of a member of etcd. An unverified voter that is alone doesn't outvote a learner either. A silent
+    /// member may be verified or not, so it is given the benefit of the doubt on either side.
     fn is_outvoted(&self, id: u64) -> bool {
         let has_several_voters = self.members.iter().filter(|member| !member.is_learner).count() > 1;
-        let counts_numbers = has_several_voters && !self.is_verified(id);
+        let has_answered = self.has_facts(id) || self.factless_ids.contains(&id);
+        let counts_numbers = has_several_voters && has_answered && !self.is_verified(id);
         let wins = |opponent: u64| {
             let has_weight = counts_numbers || self.is_verified(opponent);
-            self.is_majority(|other| self.agree(opponent, other) && (has_weight || !self.has_facts(other)))
+            self.is_majority(|other| self.agree(opponent, other) && (has_weight || self.factless_ids.contains(&other)))
         };
         !self.agrees_with_majority(id) && self.ids().any(|other| self.judge.differ(id, other) && wins(other))
     }

@@ -11,7 +11,7 @@ mod tests;
 use proto::quoratepb::IntegrityFacts;
 
 pub use judge::{Judge, Verdict};
-pub use senders::DoubtedSenders;
+pub use senders::Senders;
 
 /// Whether the member knows of no fault in its database.
 pub fn is_undamaged(facts: &IntegrityFacts) -> bool {
@@ -28,9 +28,10 @@ pub fn is_refuted(facts: &IntegrityFacts) -> bool {
     is_outvoted(facts) || (facts.disputed && !facts.verified)
 }
 
-/// What a refuted member must still know after a restart, when those that it differs from may be down.
+/// What a member must still know after a restart, when it may be unable to compare itself with those that it differs from.
+/// Otherwise the wrong side could overwrite the other one with raft's snapshots.
 pub fn lasting_facts(facts: &IntegrityFacts) -> Option<IntegrityFacts> {
-    is_refuted(facts).then(|| IntegrityFacts {
+    (is_outvoted(facts) || facts.disputed).then(|| IntegrityFacts {
         id: facts.id,
         differing_ids: facts.differing_ids.clone(),
         difference: facts.difference.clone(),

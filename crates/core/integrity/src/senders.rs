@@ -6,39 +6,49 @@ use std::time::Duration;
 use proto::quoratepb::IntegrityFacts;
 
 use crate::repair::Situation;
-use crate::{Judge, is_fit};
+use crate::{Judge, is_fit, is_outvoted, is_refuted};
 
-/// Empty if the member has no verified database to lose.
+/// Nobody is distrusted or uncompared if the member has no verified database to lose.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct DoubtedSenders {
+pub struct Senders {
     /// They differ from a verified member. One sighting counts, because raft repeats a snapshot that is refused.
     pub distrusted: Vec<u64>,
     /// They are unverified, and a verified member answers that they could not be compared with yet.
     pub uncompared: Vec<u64>,
+    /// They are verified, or have just been equal to a verified member.
+    pub confirmed: Vec<u64>,
 }
 
-impl DoubtedSenders {
+impl Senders {
     /// `now` is the time of the judge's last update.
-    pub fn of(situation: &Situation<'_>, judge: &Judge, now: Duration) -> DoubtedSenders {
-        let mut doubted = DoubtedSenders::default();
-        if !situation.own.verified || !is_fit(situation.own) {
-            return doubted;
-        }
-        let is_witness = |facts: &&IntegrityFacts| facts.verified && !situation.is_blamed(facts.id);
+    pub fn of(situation: &Situation<'_>, judge: &Judge, now: Duration) -> Senders {
+        // The member's own verdict is newer than what others think of it.
+        let is_blamed =
+            |id: u64| if id == situation.own.id { is_outvoted(situation.own) } else { situation.is_blamed(id) };
+        let is_witness = |facts: &&IntegrityFacts| facts.verified && !is_blamed(facts.id);
         let witnesses: Vec<&IntegrityFacts> = situation.all().filter(is_witness).collect();
         let has_other_witness = witnesses.iter().any(|witness| witness.id != situation.own.id);
-        let ids = situation.members.iter().map(|member| member.id);
-        for id in ids.filter(|id| witnesses.iter().all(|witness| witness.id != *id)) {
+        let is_guarded = situation.own.verified && is_fit(situation.own);
+        let mut senders = Senders::default();
+        for id in situation.members.iter().map(|member| member.id) {
             let opposes =
                 |witness: &&IntegrityFacts| witness.differing_ids.contains(&id) || judge.suspects(witness.id, id);
             let has_digests = situation.others.iter().any(|other| other.id == id);
-            let is_confirmed = witnesses.iter().any(|witness| judge.were_equal(witness.id, id, now));
-            if witnesses.iter().any(opposes) {
-                doubted.distrusted.push(id);
-            } else if has_digests && has_other_witness && !is_confirmed {
-                doubted.uncompared.push(id);
+            if witnesses.iter().any(|witness| witness.id == id) {
+                senders.confirmed.push(id);
+            } else if witnesses.iter().any(opposes) {
+                senders.distrusted.extend(is_guarded.then_some(id));
+            } else if witnesses.iter().any(|witness| judge.were_equal(witness.id, id, now)) {
+                senders.confirmed.push(id);
+            } else if is_guarded && has_digests && has_other_witness {
+                senders.uncompared.push(id);
             }
         }
-        doubted
+        senders
+    }
+
+    /// Whether the member's database may be the only right copy, although it takes a snapshot of this sender.
+    pub fn needs_copy(&self, own: &IntegrityFacts, sender: u64) -> bool {
+        is_refuted(own) || own.disputed || (own.verified && !self.confirmed.contains(&sender))
     }
 }

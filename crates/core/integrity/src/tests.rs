@@ -4,7 +4,7 @@ use proto::etcdserverpb::Member;
 use proto::quoratepb::{CompactionHash, IntegrityFacts, StateDigest};
 
 use crate::repair::{Obstacle, Situation};
-use crate::{DoubtedSenders, Judge, Verdict};
+use crate::{Judge, Senders, Verdict};
 
 fn members(count: u64) -> Vec<Member> {
     (1..=count).map(|id| Member { id, ..Member::default() }).collect()
@@ -28,9 +28,11 @@ fn damaged(facts: IntegrityFacts) -> IntegrityFacts {
 
 fn confirmed(own_id: u64, count: u64, facts: &[IntegrityFacts]) -> Verdict {
     let mut judge = Judge::default();
-    let first = judge.update(own_id, &members(count), facts, &[], Duration::ZERO);
+    let hashed_ids = facts.iter().flat_map(|facts| &facts.compaction_hashes).map(|hash| hash.member_id);
+    let etcd_ids: Vec<u64> = hashed_ids.filter(|id| facts.iter().all(|facts| facts.id != *id)).collect();
+    let first = judge.update(own_id, &members(count), facts, &etcd_ids, Duration::ZERO);
     assert_eq!((first.outvoted_ids, first.differing_ids), (vec![], vec![]), "one sighting blames nobody");
-    judge.update(own_id, &members(count), facts, &[], Duration::from_secs(1))
+    judge.update(own_id, &members(count), facts, &etcd_ids, Duration::from_secs(1))
 }
 
 /// Each member has one of three contents, and is sound, damaged or silent.
@@ -136,8 +138,34 @@ fn a_refuted_member_stays_so_through_silence_and_restarts_until_its_data_or_the_
         assert_eq!(repaired, Verdict { equal_ids: vec![2], verifies: true, ..Verdict::default() });
         assert_eq!(after_restart(&known, 1, std::slice::from_ref(&own)), Verdict::default(), "the others were removed");
     }
-    let sound = judged(&verified(1), confirmed(1, 3, &[verified(1), facts(2, 1)]));
-    assert!(sound.disputed && crate::lasting_facts(&sound).is_none());
+}
+
+#[test]
+fn silence_never_turns_a_dispute_against_the_verified_member() {
+    let all = [verified(1), facts(2, 1), facts(3, 1)];
+    for own_id in 1..=3 {
+        for silent_ids in [vec![1], vec![2], vec![3], vec![1, 2], vec![1, 3], vec![2, 3]] {
+            let mut judge = Judge::default();
+            for secs in 0..2 {
+                judge.update(own_id, &members(3), &all, &[], Duration::from_secs(secs));
+            }
+            let answers = all.iter().filter(|facts| facts.id == own_id || !silent_ids.contains(&facts.id));
+            let answers: Vec<_> = answers.cloned().collect();
+            let verdict = judge.update(own_id, &members(3), &answers, &[], Duration::from_secs(2));
+            assert!(
+                verdict.is_disputed && verdict.outvoted_ids.is_empty(),
+                "{own_id} without {silent_ids:?}: {verdict:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_verified_member_remembers_a_dispute_after_a_restart() {
+    let disputed = judged(&verified(1), confirmed(1, 3, &[verified(1), facts(2, 1)]));
+    let mut judge = Judge::resume(&crate::lasting_facts(&disputed).expect("it is disputed"));
+    let verdict = judge.update(1, &members(3), &[verified(1)], &[], Duration::from_secs(100));
+    assert_eq!((verdict.differing_ids, verdict.is_disputed, verdict.outvoted_ids), (vec![2], true, vec![]));
 }
 
 #[test]
@@ -184,14 +212,19 @@ fn a_verified_database_is_not_given_up_for_one_that_a_verified_member_opposes() 
         let mut judge = Judge::default();
         judge.update(1, &members(3), &[others, std::slice::from_ref(&own)].concat(), &[], Duration::ZERO);
         let situation = Situation { own: &own, members: &members(3), others, factless_ids: &[] };
-        DoubtedSenders::of(&situation, &judge, Duration::ZERO)
+        Senders::of(&situation, &judge, Duration::ZERO)
     };
     let distrusted = |own, others: &[IntegrityFacts]| doubted(own, others).distrusted;
     let at = |index, facts| IntegrityFacts { digests: vec![digest(index, 0)], ..facts };
     assert_eq!(distrusted(at(2, verified(1)), &[verified(2), facts(3, 1)]), [3], "one sighting counts");
     assert_eq!(doubted(at(2, verified(1)), &[at(7, verified(2)), facts(3, 1)]).uncompared, [3]);
-    assert_eq!(doubted(at(2, verified(1)), &[verified(2), facts(3, 0)]), DoubtedSenders::default());
-    assert_eq!(doubted(at(2, verified(1)), &[facts(3, 1)]), DoubtedSenders::default(), "nobody could tell");
+    assert_eq!(doubted(at(2, verified(1)), &[verified(2), facts(3, 0)]).confirmed, [1, 2, 3]);
+    let unknown = doubted(at(2, verified(1)), &[facts(3, 1)]);
+    assert_eq!(unknown, Senders { confirmed: vec![1], ..Senders::default() }, "nobody could tell");
+    assert!(unknown.needs_copy(&verified(1), 3) && !unknown.needs_copy(&facts(1, 0), 3));
+    let sound = doubted(facts(1, 1), &[verified(2), verified(3)]);
+    assert!(sound.needs_copy(&IntegrityFacts { outvoted_ids: vec![1], ..facts(1, 1) }, 3));
+    assert!(!sound.needs_copy(&verified(1), 3));
     let opposing = |facts| IntegrityFacts { differing_ids: vec![3], ..facts };
     assert_eq!(distrusted(verified(1), &[opposing(verified(2))]), [3]);
     assert_eq!(distrusted(opposing(verified(1)), &[facts(3, 1)]), [3]);

@@ -5,7 +5,6 @@
 mod comparison;
 mod conflicts;
 mod readiness;
-mod settings_file;
 
 use autopilot::stored::{LeaderFlags, Stored};
 use autopilot::{Inputs, name_of};
@@ -18,8 +17,8 @@ use node::{Event, SettingsReader};
 use peer::{PeerClient, ReportRequest};
 use proto::etcdserverpb::{AlarmType, Member, TxnRequest};
 use proto::quoratepb::{AutopilotStatusResponse, ConflictFacts, MemberReadiness, MemberReport, SizeFacts};
+use runtime::files::Mirror;
 use runtime::latest::Latest;
-use settings_file::SettingsFile;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32};
@@ -49,9 +48,14 @@ pub enum Unanswered {
     Request(#[from] peer::RequestError),
 }
 
+/// A member's copy of the cluster's settings. It matters only while their keys are deleted and their history is compacted.
+fn settings_file(data_dir: &Path) -> Mirror {
+    Mirror::open(data_dir.join("member").join("settings.json"))
+}
+
 /// Whether the member with this data directory has seen settings of its cluster, such as a size.
 pub fn has_settings(data_dir: &Path) -> bool {
-    !SettingsFile::open(data_dir).content().is_empty()
+    !settings_file(data_dir).content().is_empty()
 }
 
 /// Why the leader's status is not known.
@@ -105,8 +109,7 @@ impl AutopilotDriver {
         conflicts: watch::Sender<ConflictFacts>,
         size: watch::Sender<Option<SizeFacts>>,
     ) -> Arc<AutopilotDriver> {
-        let settings =
-            SettingsReader::from_file(member.identity.cluster_id, SettingsFile::open(&config.data_dir).content());
+        let settings = SettingsReader::from_file(member.identity.cluster_id, settings_file(&config.data_dir).content());
         Arc::new(AutopilotDriver {
             member: member.clone(),
             peers: PeerClient::new(member.settings.dialing.clone()),
@@ -162,11 +165,11 @@ impl AutopilotDriver {
 
     /// Never ends. It runs apart from the rounds, which must go on while the disk hangs.
     async fn remember_settings(&self) {
-        let mut file = SettingsFile::open(&self.data_dir);
+        let mut file = settings_file(&self.data_dir);
         loop {
             let content = self.stored().ok().and_then(|_| self.settings().to_file());
             if let Some(content) = content {
-                file.save(content).await;
+                file.save(content, "failed to keep a copy of the cluster's settings").await;
             }
             tokio::time::sleep(autopilot::INTERVAL).await;
         }

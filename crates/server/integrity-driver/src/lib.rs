@@ -6,7 +6,6 @@
 //! member that can't open its files.
 
 pub mod before_start;
-mod difference_mark;
 mod directory;
 mod donor;
 mod fetch;
@@ -26,7 +25,9 @@ use config::Config;
 use integrity::repair::Obstacle;
 use member::context::MemberContext;
 use member::handle::MemberHandle;
+use prost::Message;
 use proto::quoratepb::IntegrityFacts;
+use runtime::files::Mirror;
 use tokio::sync::{mpsc, oneshot, watch};
 use wal::MemberDir;
 
@@ -61,10 +62,14 @@ impl IntegrityDriver {
     pub fn new(config: &Config, member: &Arc<MemberContext>) -> Arc<IntegrityDriver> {
         let dir = MemberDir::new(&config.data_dir, config.wal_dir.as_deref());
         let (orders, order_queue) = mpsc::channel(1);
+        // If the file is damaged or of another member, the next comparison finds the difference again.
+        let earlier = IntegrityFacts::decode(Mirror::open(dir.difference_mark()).content()).ok();
+        let earlier = earlier.filter(|facts| facts.id == member.identity.member_id);
         let facts = IntegrityFacts {
             id: member.identity.member_id,
+            verified: member.was_verified_at_start,
             repairs_in_last_day: fetch::repairs_in_last_day(&dir),
-            ..difference_mark::read(&dir.difference_mark(), member.identity.member_id).unwrap_or_default()
+            ..earlier.as_ref().and_then(integrity::lasting_facts).unwrap_or_default()
         };
         publish_verdict(member, &facts);
         Arc::new(IntegrityDriver {
@@ -144,11 +149,6 @@ impl IntegrityDriver {
             return None;
         };
         Some(("data", format!("{why}; `etcdctl doctor` has the remedy")))
-    }
-
-    /// Errs if a snapshot from this member must not replace the database. Blocks for a comparison.
-    pub fn check_sender(&self, id: u64) -> io::Result<()> {
-        self.gate.check(id)
     }
 
     /// Begins a repair, and returns the donor's ID. `None` while the member stops.

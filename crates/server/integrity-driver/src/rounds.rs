@@ -4,14 +4,15 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use integrity::repair::Obstacle;
-use integrity::{DoubtedSenders, Judge};
+use integrity::{Judge, Senders};
 use node::Event;
+use prost::Message;
 use proto::quoratepb::{CompactionHash, IntegrityFacts};
+use runtime::files::Mirror;
 use telemetry::logging::{self, Value};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-use crate::difference_mark::DifferenceMark;
 use crate::fetch::{self, FetchError};
 use crate::hashes::ToldHashes;
 use crate::survey::Survey;
@@ -60,7 +61,8 @@ impl IntegrityDriver {
 struct Rounds<'a> {
     driver: &'a IntegrityDriver,
     judge: Judge,
-    mark: DifferenceMark,
+    /// Keeps [`integrity::lasting_facts`] for the next process.
+    mark: Mirror,
     hashes: ToldHashes,
     began: Instant,
     hurried_ticks: u32,
@@ -72,11 +74,10 @@ struct Rounds<'a> {
 /// Never ends.
 pub(crate) async fn run(driver: &IntegrityDriver, mut orders: mpsc::Receiver<RepairOrder>) {
     let began = Instant::now();
-    let at_start = driver.facts();
     let mut rounds = Rounds {
         driver,
-        judge: Judge::resume(&at_start),
-        mark: DifferenceMark::new(driver.dir.difference_mark(), &at_start),
+        judge: Judge::resume(&driver.facts()),
+        mark: Mirror::open(driver.dir.difference_mark()),
         hashes: ToldHashes::default(),
         began,
         hurried_ticks: HURRIED_TICKS,
@@ -159,11 +160,12 @@ impl Rounds<'_> {
             publish_verdict(&driver.member, &facts);
             facts.clone()
         };
-        self.mark.update(&own).await;
+        let lasting = integrity::lasting_facts(&own).unwrap_or_default();
+        self.mark.save(lasting.encode_to_vec(), "failed to save the result of a comparison").await;
         if own.differing_ids != earlier_differing_ids {
             log_differences(&own);
         }
-        driver.gate.note_round(began, DoubtedSenders::of(&survey.situation(&own), &self.judge, now));
+        driver.gate.note_round(began, Senders::of(&survey.situation(&own), &self.judge, now));
         let is_fit = integrity::is_fit(&own);
         if !std::mem::replace(&mut self.was_fit, is_fit) || !is_fit {
             driver.member.notify(Event::Fitness { is_fit, successors: survey.situation(&own).successors() });

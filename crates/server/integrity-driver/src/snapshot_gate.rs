@@ -1,13 +1,20 @@
-//! Lets a snapshot from the leader wait for a comparison that begins after its arrival.
+//! Lets a snapshot from the leader wait for a comparison that begins after its arrival, and keeps the database that it
+//! replaces if that may be the only right copy.
 
 use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::PathBuf;
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use integrity::DoubtedSenders;
+use disk::RealDisk;
+use integrity::Senders;
+use node::boot::repair::{OVERWRITTEN, SetAside};
+use telemetry::logging::{self, Value};
 use tokio::sync::Notify;
 
-use crate::lock;
+use crate::directory::identity;
+use crate::{IntegrityDriver, lock};
 
 /// A sender gives up if the receiver reads nothing for 5 s. After this time, the last result decides.
 const WAIT_MAX: Duration = Duration::from_secs(3);
@@ -15,36 +22,70 @@ const WAIT_MAX: Duration = Duration::from_secs(3);
 #[derive(Default)]
 pub(crate) struct SnapshotGate {
     /// When the last round began, and what it has found.
-    last_round: Mutex<Option<(Instant, DoubtedSenders)>>,
+    last_round: Mutex<Option<(Instant, Senders)>>,
     round_ended: Condvar,
     pub round_wanted: Notify,
 }
 
 impl SnapshotGate {
-    pub fn note_round(&self, began: Instant, doubted: DoubtedSenders) {
-        *lock(&self.last_round) = Some((began, doubted));
+    pub fn note_round(&self, began: Instant, senders: Senders) {
+        *lock(&self.last_round) = Some((began, senders));
         self.round_ended.notify_all();
     }
 
     /// Whether the last round could not compare a member, so that the next one should follow soon.
     pub fn awaits_comparison(&self) -> bool {
-        lock(&self.last_round).as_ref().is_some_and(|(_, doubted)| !doubted.uncompared.is_empty())
+        lock(&self.last_round).as_ref().is_some_and(|(_, senders)| !senders.uncompared.is_empty())
     }
 
-    /// Blocks.
-    pub fn check(&self, sender: u64) -> io::Result<()> {
+    fn await_round(&self, sender: u64) -> Senders {
         let arrived = Instant::now();
         self.round_wanted.notify_one();
-        let is_open = |round: &mut Option<(Instant, DoubtedSenders)>| {
-            round.as_ref().is_none_or(|(began, doubted)| *began < arrived || doubted.uncompared.contains(&sender))
+        let is_open = |round: &mut Option<(Instant, Senders)>| {
+            round.as_ref().is_none_or(|(began, senders)| *began < arrived || senders.uncompared.contains(&sender))
         };
         let waited = self.round_ended.wait_timeout_while(lock(&self.last_round), WAIT_MAX, is_open);
         let (round, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        if round.as_ref().is_some_and(|(_, doubted)| doubted.distrusted.contains(&sender)) {
+        round.clone().map(|(_, senders)| senders).unwrap_or_default()
+    }
+}
+
+impl IntegrityDriver {
+    /// Errs if a snapshot from this member must not replace the database. Blocks for a comparison.
+    pub fn admit_snapshot(&self, sender: u64) -> io::Result<()> {
+        let senders = self.gate.await_round(sender);
+        if senders.distrusted.contains(&sender) {
             return Err(io::Error::other(
                 "the data of the sender differs from that of a verified member; move the leadership, and run `etcdctl doctor`",
             ));
         }
+        let has_data = self.member.published.reader.view().applied_entry().index > 0 && self.dir.db().exists();
+        if !has_data || !senders.needs_copy(&self.facts(), sender) {
+            return Ok(());
+        }
+        let copy = self.keep_database().map_err(|error| {
+            io::Error::other(format!("cannot keep the old database: {error}; save a snapshot, and replace this member"))
+        })?;
+        let fields = [("sender", Value::id(sender)), ("path", copy.display().to_string().into())];
+        logging::warn("keeping the old database, since the snapshot of the leader may have other data", &fields);
         Ok(())
+    }
+
+    /// A second name costs no space or time now, and leaves the member as it is if the transfer fails.
+    fn keep_database(&self) -> io::Result<PathBuf> {
+        let copies = SetAside::list(&RealDisk, self.dir.data_dir(), OVERWRITTEN)?;
+        let database = identity(&self.dir.db())?;
+        let is_database = |copy: &PathBuf| identity(copy).is_ok_and(|found| found == database);
+        if let Some(copy) = copies.last().map(|dir| dir.join("db")).filter(is_database) {
+            return Ok(copy);
+        }
+        let dir = copies.next(runtime::clock::unix_secs().unsigned_abs());
+        let copy = dir.join("db");
+        std::fs::DirBuilder::new().mode(0o700).create(&dir)?;
+        std::fs::hard_link(self.dir.db(), &copy).inspect_err(|_| drop(std::fs::remove_dir(&dir)))?;
+        runtime::files::sync_parent(&copy)?;
+        runtime::files::sync_parent(&dir)?;
+        copies.remove_oldest(&RealDisk)?;
+        Ok(copy)
     }
 }

@@ -37,6 +37,8 @@ pub struct MemberContext {
     pub forwarding: Forwarding,
     pub metrics: Arc<Metrics>,
     pub gauges: Arc<Gauges>,
+    /// Others must not take the member for unverified while its applier is too busy to answer.
+    pub was_verified_at_start: bool,
     pub archive: Option<Arc<SharedArchiveState>>,
     pub(crate) queues: RequestQueues,
 }

@@ -95,6 +95,7 @@ impl Member {
             slow: config.warning_apply_duration,
             times: Times::default(),
         };
+        let was_verified_at_start = applier.state().store().is_verified();
         applier.observe(Box::new(apply_observer));
         applier.defer_keys_beyond(crate::limits::UNDEFERRED_BYTES_MAX);
 
@@ -173,6 +174,7 @@ impl Member {
             hubs: Hubs::default(),
             metrics,
             gauges,
+            was_verified_at_start,
             archive: archiver.as_ref().map(|archiver| archiver.shared_state.clone()),
             queues: RequestQueues { inbox, applier: to_applier, pending_replies, ids },
         });

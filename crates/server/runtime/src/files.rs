@@ -3,7 +3,9 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+use telemetry::logging;
 
 /// Replaces a file atomically and durably, through a file with `temporary_extension`. The umask applies to `mode`.
 pub fn replace(path: &Path, temporary_extension: &str, mode: u32, content: &[u8]) -> io::Result<()> {
@@ -18,4 +20,44 @@ pub fn replace(path: &Path, temporary_extension: &str, mode: u32, content: &[u8]
 /// Makes the name of a file or directory durable.
 pub fn sync_parent(path: &Path) -> io::Result<()> {
     File::open(path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
+}
+
+/// A file that follows a value in memory. It is absent while the value is empty.
+pub struct Mirror {
+    path: PathBuf,
+    content: Vec<u8>,
+    has_warned: bool,
+}
+
+impl Mirror {
+    /// A file that can't be read counts as empty.
+    pub fn open(path: PathBuf) -> Mirror {
+        Mirror { content: fs::read(&path).unwrap_or_default(), path, has_warned: false }
+    }
+
+    pub fn content(&self) -> &[u8] {
+        &self.content
+    }
+
+    /// Writes only a change, on another thread. After a failure, which is logged as `warning`, the next call tries again.
+    pub async fn save(&mut self, content: Vec<u8>, warning: &str) {
+        if content == self.content {
+            return;
+        }
+        let path = self.path.clone();
+        let write = move || {
+            let written =
+                if content.is_empty() { fs::remove_file(&path) } else { replace(&path, "tmp", 0o666, &content) };
+            written.map(|()| content)
+        };
+        match tokio::task::spawn_blocking(write).await.unwrap_or_else(|panic| Err(panic.into())) {
+            Ok(content) => self.content = content,
+            Err(_) if self.has_warned => {}
+            Err(error) => {
+                self.has_warned = true;
+                let fields = [("path", self.path.display().to_string().into()), ("error", error.to_string().into())];
+                logging::warn(warning, &fields);
+            }
+        }
+    }
 }

@@ -19,7 +19,9 @@ use crate::event::Now;
 
 /// How the directories begin that hold a replaced database. The time of the repair follows, in seconds since 1970.
 pub const SET_ASIDE: &str = "replaced-";
-/// Older ones are deleted, so that repairs can't fill the disk.
+/// The same for a database that a snapshot from the leader has replaced.
+pub const OVERWRITTEN: &str = "overwritten-";
+/// Of each kind. Older ones are deleted, so that repairs can't fill the disk.
 const SET_ASIDE_MAX: usize = integrity::repair::REPAIRS_PER_DAY_MAX;
 /// One sync of gigabytes would stall every log on the same disk.
 const SYNC_BYTES: u64 = 4 << 20;
@@ -117,7 +119,7 @@ impl Drop for Staging {
 
 /// How long ago each of the replaced databases in this data directory was set aside, by the name of its directory.
 pub fn set_aside_ages(disk: &dyn Disk, data_dir: &Path, unix_secs: u64) -> Vec<Duration> {
-    let times = set_aside_times(disk, data_dir).unwrap_or_default();
+    let times = SetAside::list(disk, data_dir, SET_ASIDE).map(|dirs| dirs.times).unwrap_or_default();
     times.into_iter().map(|secs| Duration::from_secs(unix_secs.saturating_sub(secs))).collect()
 }
 
@@ -171,30 +173,55 @@ fn record_in_log(options: &BootOptions, dir: &MemberDir, start: &LogStart) -> Re
 
 /// Moves the database and its checksums to a new directory, which it returns.
 fn set_aside(disk: &dyn Disk, dir: &MemberDir, unix_secs: u64) -> io::Result<PathBuf> {
-    let path_of = |secs: u64| dir.data_dir().join(format!("{SET_ASIDE}{secs}"));
-    let earlier = set_aside_times(disk, dir.data_dir())?;
-    // The clock may have been set back.
-    let target = path_of(earlier.last().map_or(unix_secs, |last| unix_secs.max(last + 1)));
+    let earlier = SetAside::list(disk, dir.data_dir(), SET_ASIDE)?;
     // An interrupted installation may have moved them already.
     let is_moved = !disk.exists(&dir.db())? && !disk.exists(&dir.checksums())?;
     if let Some(last) = earlier.last().filter(|_| is_moved) {
-        return Ok(path_of(*last));
+        return Ok(last);
     }
+    let target = earlier.next(unix_secs);
     disk.create_dir_all(&target, 0o700)?;
     disk.sync_dir(dir.data_dir())?;
     move_if_present(disk, &dir.db(), &target.join(DB))?;
     move_if_present(disk, &dir.checksums(), &target.join(CHECKSUMS))?;
-    earlier.iter().rev().skip(SET_ASIDE_MAX - 1).try_for_each(|secs| remove_dir(disk, &path_of(*secs)))?;
+    earlier.remove_oldest(disk)?;
     Ok(target)
 }
 
-/// In ascending order.
-fn set_aside_times(disk: &dyn Disk, data_dir: &Path) -> io::Result<Vec<u64>> {
-    let names = disk.list(data_dir)?;
-    let times = names.iter().filter_map(|name| name.strip_prefix(SET_ASIDE)?.parse::<u32>().ok());
-    let mut times: Vec<u64> = times.map(u64::from).collect();
-    times.sort_unstable();
-    Ok(times)
+/// The directories with old databases whose names have one prefix.
+pub struct SetAside<'a> {
+    data_dir: &'a Path,
+    prefix: &'a str,
+    /// In ascending order.
+    times: Vec<u64>,
+}
+
+impl<'a> SetAside<'a> {
+    pub fn list(disk: &dyn Disk, data_dir: &'a Path, prefix: &'a str) -> io::Result<SetAside<'a>> {
+        let names = disk.list(data_dir)?;
+        let times = names.iter().filter_map(|name| name.strip_prefix(prefix)?.parse::<u32>().ok());
+        let mut times: Vec<u64> = times.map(u64::from).collect();
+        times.sort_unstable();
+        Ok(SetAside { data_dir, prefix, times })
+    }
+
+    pub fn last(&self) -> Option<PathBuf> {
+        self.times.last().map(|secs| self.path_of(*secs))
+    }
+
+    /// It sorts last even if the clock was set back.
+    pub fn next(&self, unix_secs: u64) -> PathBuf {
+        self.path_of(self.times.last().map_or(unix_secs, |last| unix_secs.max(last + 1)))
+    }
+
+    /// Restores the bound after one more directory has been made.
+    pub fn remove_oldest(&self, disk: &dyn Disk) -> io::Result<()> {
+        self.times.iter().rev().skip(SET_ASIDE_MAX - 1).try_for_each(|secs| remove_dir(disk, &self.path_of(*secs)))
+    }
+
+    fn path_of(&self, unix_secs: u64) -> PathBuf {
+        self.data_dir.join(format!("{}{unix_secs}", self.prefix))
+    }
 }
 
 fn move_if_present(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {

@@ -135,7 +135,7 @@ impl ::peer::Host for Host {
     }
 
     fn receive_snapshot(&self, message: &Message) -> io::Result<Box<dyn SnapshotSink>> {
-        self.running.get().map_or(Ok(()), |running| running.doctor.integrity.check_sender(message.from))?;
+        self.running.get().map_or(Ok(()), |running| running.doctor.integrity.admit_snapshot(message.from))?;
         Ok(Box::new(SnapshotWriter::new(self.arrivals.begin(snapshot_index(message))?)))
     }
 
