@@ -15,8 +15,8 @@ const EQUAL_FOR: Duration = Duration::from_secs(60);
 pub struct Judge {
     /// By the lower and the higher ID.
     pairs: BTreeMap<(u64, u64), Compared>,
-    /// Whether the last verdict was against the member itself. A majority does not become wrong by being silent.
-    was_outvoted: bool,
+    /// Of the last verdict. Silence of the minority or of the majority does not overturn it.
+    outvoted_ids: Vec<u64>,
 }
 
 struct Compared {
@@ -50,7 +50,7 @@ impl Judge {
             let outcome = Outcome::Differs(own.difference.clone());
             (pair(own.id, *other), Compared { outcome, at: Duration::ZERO, is_confirmed: true, is_by_hashes: false })
         };
-        Judge { pairs: own.differing_ids.iter().map(differing).collect(), was_outvoted: crate::is_outvoted(own) }
+        Judge { pairs: own.differing_ids.iter().map(differing).collect(), outvoted_ids: own.outvoted_ids.clone() }
     }
 
     /// `facts` are those of all members that have just answered, including `own_id`. The members of `factless_ids` have
@@ -70,7 +70,7 @@ impl Judge {
             self.pairs.retain(|(low, high), pair| pair.at == now || ![*low, *high].contains(&own_id));
         }
         let verdict = self.decide(own_id, members, facts, factless_ids, now);
-        self.was_outvoted = verdict.outvoted_ids.contains(&own_id);
+        self.outvoted_ids.clone_from(&verdict.outvoted_ids);
         verdict
     }
 
@@ -87,7 +87,8 @@ impl Judge {
             round.ids().filter(|id| self.outcome(own_id, *id).is_some_and(wanted)).collect()
         };
         let differing_ids = with_own(|outcome| matches!(outcome, Outcome::Differs(_)));
-        let stays_outvoted = self.was_outvoted && !differing_ids.is_empty() && !round.agrees_with_majority(own_id);
+        let stays_outvoted =
+            self.outvoted_ids.contains(&own_id) && !differing_ids.is_empty() && !round.agrees_with_majority(own_id);
         let is_outvoted = |id: &u64| round.is_outvoted(*id) || (*id == own_id && stays_outvoted);
         let outvoted_ids: Vec<u64> = round.ids().filter(is_outvoted).collect();
         let yields_to = |id: u64, other: u64| {
@@ -206,11 +207,12 @@ impl Round<'_> {
 
     /// Unverified members of Quorate don't help to outvote a verified one: they may all be copies of one damaged database,
     /// also of that of a member of etcd. An unverified voter that is alone doesn't outvote a learner either. A silent
-    /// member may be verified or not, so it is given the benefit of the doubt on either side.
+    /// member may be verified, so numbers count against it only if they did while it answered.
     fn is_outvoted(&self, id: u64) -> bool {
         let has_several_voters = self.members.iter().filter(|member| !member.is_learner).count() > 1;
         let has_answered = self.has_facts(id) || self.factless_ids.contains(&id);
-        let counts_numbers = has_several_voters && has_answered && !self.is_verified(id);
+        let is_unverified = if has_answered { !self.is_verified(id) } else { self.judge.outvoted_ids.contains(&id) };
+        let counts_numbers = has_several_voters && is_unverified;
         let wins = |opponent: u64| {
             let has_weight = counts_numbers || self.is_verified(opponent);
             self.is_majority(|other| self.agree(opponent, other) && (has_weight || self.factless_ids.contains(&other)))
