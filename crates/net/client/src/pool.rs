@@ -62,6 +62,13 @@ pub struct Connection {
     generation: u64,
 }
 
+impl Connection {
+    /// The place of its endpoint in the client's list.
+    pub fn endpoint_index(&self) -> usize {
+        self.endpoint_index
+    }
+}
+
 pub(crate) struct Pool {
     shared: Arc<PoolState>,
     dialers: Vec<Dialer>,

@@ -11,18 +11,22 @@ use client::streams;
 use futures_util::{Stream, StreamExt};
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until, timeout};
 use tonic::Status;
 
 use super::call::Caller;
 use super::metrics::Metrics;
-use super::upstream::{BidiStream, Upstream, is_transient};
+use super::upstream::{BidiStream, StreamError, Upstream};
 use proto::calls::Method;
 
 /// The maximum number of renewals in progress on a client stream.
 const IN_FLIGHT_MAX: usize = 64;
 /// How long a renewal is repeated if streams to members fail.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// A member that is cut off from its peers keeps renewals waiting, so they go to the next member after this time. It doubles
+/// while no member answers.
+const PATIENCE: Duration = Duration::from_secs(1);
+const PATIENCE_MAX: Duration = Duration::from_secs(16);
 const REOPEN_DELAY: Duration = Duration::from_millis(100);
 
 type KeepAliveResult = Result<LeaseKeepAliveResponse, Status>;
@@ -94,7 +98,9 @@ async fn renew(sender: Arc<RenewalSender>, lease_id: i64) -> KeepAliveResult {
 /// Keeps a stream to the cluster open while there are clients. Opens it for the first renewal.
 async fn run_renewals(upstream: Arc<Upstream>, caller: Caller, mut renewals: mpsc::Receiver<Renewal>) {
     let mut waiting: VecDeque<Renewal> = VecDeque::new();
+    let mut patience = PATIENCE;
     loop {
+        waiting.retain(|renewal| !renewal.response.is_closed());
         if waiting.is_empty() {
             match renewals.recv().await {
                 Some(renewal) => waiting.push_back(renewal),
@@ -102,62 +108,84 @@ async fn run_renewals(upstream: Arc<Upstream>, caller: Caller, mut renewals: mps
             }
         }
         let first = LeaseKeepAliveRequest { id: waiting[0].lease_id };
-        let status = match upstream.open(&caller, streams::LEASE_KEEP_ALIVE, first, |_| ()).await {
-            Ok(stream) => match run_stream(stream, &mut renewals, &mut waiting).await {
-                Some(status) => status,
-                None => return,
-            },
-            Err(status) => status,
+        // etcd sends its headers only with the first response.
+        let end = match timeout(patience, upstream.open(&caller, streams::LEASE_KEEP_ALIVE, first, |_| ())).await {
+            Ok(Ok(stream)) => run_stream(stream, &mut renewals, &mut waiting, &mut patience).await,
+            Ok(Err(error)) => StreamEnd::Failed(error),
+            Err(_elapsed) => StreamEnd::Silent,
+        };
+        let error = match end {
+            StreamEnd::Unwanted => return,
+            StreamEnd::Silent => {
+                patience = patience.saturating_mul(2).min(PATIENCE_MAX);
+                continue;
+            }
+            StreamEnd::Failed(error) => error,
         };
         let now = Instant::now();
         for renewal in std::mem::take(&mut waiting) {
-            if is_transient(&status) && renewal.deadline > now {
+            if error.is_transient && renewal.deadline > now {
                 waiting.push_back(renewal);
             } else {
                 // An error means that the client is gone.
-                let _sent = renewal.response.send(Err(status.clone()));
+                let _sent = renewal.response.send(Err(error.status.clone()));
             }
         }
         tokio::time::sleep(REOPEN_DELAY).await;
     }
 }
 
-/// Sends renewals over an open stream, on which the first of `waiting` was already sent. Returns `None` when all
-/// clients are gone.
+/// Why a stream to a member has ended.
+enum StreamEnd {
+    /// All clients are gone.
+    Unwanted,
+    Silent,
+    Failed(StreamError),
+}
+
+/// Sends renewals over an open stream, on which the first of `waiting` was already sent.
 async fn run_stream(
     mut stream: BidiStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>,
     renewals: &mut mpsc::Receiver<Renewal>,
     waiting: &mut VecDeque<Renewal>,
-) -> Option<Status> {
-    // If the stream was reopened, the other waiting renewals must also be repeated.
-    for renewal in waiting.iter().skip(1) {
-        if stream.requests.send(LeaseKeepAliveRequest { id: renewal.lease_id }).await.is_err() {
-            break;
-        }
-    }
+    patience: &mut Duration,
+) -> StreamEnd {
+    let broken = |why: &str| StreamEnd::Failed(Status::unavailable(why).into());
+    let requests = stream.requests.clone();
+    let mut sent_count = 1;
+    // When the member has last answered, or has last had nothing to answer.
+    let mut heard_at = Instant::now();
     loop {
         tokio::select! {
             response = stream.next() => match response {
+                // Responses arrive in the order of the requests.
                 Ok(Some(response)) => {
-                    // Responses arrive in the order of the requests.
-                    if let Some(renewal) = waiting.pop_front() {
-                        if renewal.lease_id != response.id {
-                            waiting.push_front(renewal);
-                            return Some(Status::unavailable("the member renewed a different lease than requested"));
-                        }
-                        let _sent = renewal.response.send(Ok(response));
+                    let Some(renewal) = waiting.pop_front_if(|renewal| sent_count > 0 && renewal.lease_id == response.id) else {
+                        return broken("the member renewed a different lease than requested");
+                    };
+                    let _sent = renewal.response.send(Ok(response));
+                    sent_count -= 1;
+                    if heard_at.elapsed() < PATIENCE {
+                        *patience = PATIENCE;
                     }
+                    heard_at = Instant::now();
                 }
-                Ok(None) => return Some(Status::unavailable("the member ended the stream")),
-                Err(status) => return Some(status),
+                Ok(None) => return broken("the member ended the stream"),
+                Err(error) => return StreamEnd::Failed(error),
             },
-            renewal = renewals.recv() => {
-                let renewal = renewal?;
-                let request = LeaseKeepAliveRequest { id: renewal.lease_id };
-                waiting.push_back(renewal);
-                // If the stream is closed, the next response reports it.
-                let _sent = stream.requests.send(request).await;
+            // If the stream is closed, the next response reports it.
+            Ok(permit) = requests.reserve(), if sent_count < waiting.len() => {
+                permit.send(LeaseKeepAliveRequest { id: waiting[sent_count].lease_id });
+                sent_count += 1;
             }
+            renewal = renewals.recv(), if sent_count == waiting.len() => {
+                let Some(renewal) = renewal else { return StreamEnd::Unwanted };
+                if waiting.is_empty() {
+                    heard_at = Instant::now();
+                }
+                waiting.push_back(renewal);
+            }
+            () = sleep_until(heard_at + *patience), if !waiting.is_empty() => return StreamEnd::Silent,
         }
     }
 }

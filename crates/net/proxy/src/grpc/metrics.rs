@@ -52,9 +52,11 @@ impl Metrics {
         self.cached.store(count as u64, Ordering::Relaxed);
     }
 
-    /// Sets the number of watchers that have no watch of their own in the cluster.
-    pub fn set_coalesced_watchers(&self, count: usize) {
-        self.watchers.store(count as u64, Ordering::Relaxed);
+    /// Follows one caller's number of watchers that have no watch of their own in the cluster.
+    pub fn change_coalesced_watchers(&self, before: usize, after: usize) {
+        if before != after {
+            self.watchers.fetch_add((after as u64).wrapping_sub(before as u64), Ordering::Relaxed);
+        }
     }
 
     /// Counts events that were delivered to additional watchers, without another event from the cluster.

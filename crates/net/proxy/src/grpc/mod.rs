@@ -19,6 +19,7 @@ mod range_cache;
 mod registration;
 mod relay;
 mod reports;
+mod route;
 mod service;
 mod upstream;
 mod users;

@@ -12,7 +12,7 @@ use http_body_util::{BodyExt, Full, StreamBody};
 use httpserver::framing::{Prefix, length_prefixed};
 use memory_budget::{Account, CallerId, Ledger};
 use prost::Message;
-use proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, CompactionRequest, RangeRequest};
+use proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, RangeRequest};
 use tokio::time::Instant;
 use tonic::body::Body;
 use tonic::{Code, Status};
@@ -138,16 +138,9 @@ impl Proxy {
                 };
                 self.ready_or_forward(&call, response).await
             }
-            ProxyRoute::InvalidateAll => {
+            ProxyRoute::InvalidateAll | ProxyRoute::Compact => {
                 let _invalidation = self.range_cache.invalidate_on_drop(method, &call.message);
                 self.forward(&call).await
-            }
-            ProxyRoute::Compact => {
-                let _invalidation = self.range_cache.invalidate_on_drop(method, &call.message);
-                let response = self.upstream.call(&call).await?;
-                let compaction = CompactionRequest::decode(call.message).map_err(malformed_request)?;
-                self.watches.compacted(compaction.revision);
-                Ok(ProxyResponse::Ready(response))
             }
             ProxyRoute::Top => reports::top(&self.upstream, &call).await.map(ProxyResponse::Ready),
             ProxyRoute::ArchiveStatus => reports::archive_status(&self.upstream, &call).await.map(ProxyResponse::Ready),

@@ -1,6 +1,6 @@
 //! Connections to the members of the cluster, and calls over them.
 //!
-//! If a request could not be sent, the call goes to the next member. Reads are also repeated if their result is
+//! If a request could not be sent, or a member [can't serve it](super::route), the call goes to the next member. Reads are also repeated if their result is
 //! unknown. If no member can be reached, calls wait for a few seconds, so that a restart causes no errors.
 
 use std::marker::PhantomData;
@@ -17,6 +17,7 @@ use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
 use httpserver::framing::length_prefixed;
 use prost::Message;
+use proto::calls::Flow;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
@@ -27,6 +28,7 @@ use tower::Service;
 use super::call::{Call, Caller, WINDOW_BYTES, deadline_exceeded, malformed_response, with_deadline};
 use super::latest_header::LatestHeader;
 use super::messages::{Messages, check_status};
+use super::route::{Route, lacks_leader};
 use super::users::{IDLE_TIME, Users};
 use super::whole_response::WholeResponse;
 
@@ -59,11 +61,28 @@ pub struct BidiStream<Q, A> {
 }
 
 impl<Q, A: Message + Default> BidiStream<Q, A> {
-    /// `None` at the end. Errs with the status for clients; a broken connection is not used again. Cancel-safe.
-    pub async fn next(&mut self) -> Result<Option<A>, Status> {
+    /// `None` at the end. A broken connection is not used again. Cancel-safe.
+    pub async fn next(&mut self) -> Result<Option<A>, StreamError> {
         match self.responses.next().await {
-            Ok(message) => message.map(A::decode).transpose().map_err(malformed_response),
-            Err(status) => Err(client_status(&self.client.report_failure(&self.connection, &status).1, &status)),
+            Ok(message) => Ok(message.map(A::decode).transpose().map_err(malformed_response)?),
+            Err(status) => Err(client_status(&self.client.report_failure(&self.connection, &status).1, &status).into()),
+        }
+    }
+}
+
+/// Why a stream has failed.
+pub struct StreamError {
+    /// For clients.
+    pub status: Status,
+    /// Whether a new stream may succeed, because the connection or the member has failed and not the call itself.
+    pub is_transient: bool,
+}
+
+impl From<Status> for StreamError {
+    fn from(status: Status) -> StreamError {
+        StreamError {
+            is_transient: matches!(status.code(), Code::Unavailable | Code::Internal | Code::Unknown),
+            status,
         }
     }
 }
@@ -131,10 +150,15 @@ impl Upstream {
     /// together with the connection.
     pub async fn send(&self, call: &Call) -> Result<(http::Response<Body>, Arc<Client>, Connection), Status> {
         let mut attempts = 0;
+        let mut route = Route::new(&call.metadata, call.method.flow() == Flow::Unary);
         loop {
-            let (client, mut connection) = self.connection(&call.caller(), call.deadline).await?;
-            let error = match with_deadline(call.deadline, send_on(&mut connection, call)).await? {
-                Ok(response) => return Ok((response, client, connection)),
+            let (client, offered) = self.connection(&call.caller(), call.deadline).await?;
+            let (mut connection, metadata) = route.next(&client, offered, call.metadata.clone());
+            let error = match with_deadline(call.deadline, send_on(&mut connection, call, metadata)).await? {
+                Ok(response) => match check_status(response.headers()) {
+                    Err(status) if route.goes_on(&client, &connection, &status).await => continue,
+                    _ => return Ok((response, client, connection)),
+                },
                 // tonic also applies the deadline, but reports a different error.
                 Err(_) if call.deadline.is_some_and(|deadline| deadline <= Instant::now()) => {
                     return Err(deadline_exceeded());
@@ -179,7 +203,8 @@ impl Upstream {
         // A user's own connections may be too new to be all open.
         let (client, _) = self.connection(&Caller::default(), call.deadline).await?;
         let ask = async |mut connection: Connection| {
-            let response = with_deadline(call.deadline, send_on(&mut connection, call)).await??;
+            let response =
+                with_deadline(call.deadline, send_on(&mut connection, call, call.metadata.clone())).await??;
             let source = (client.clone(), connection);
             self.finish(WholeResponse::begin(response, source, call.deadline, self.recv_bytes_max).await?).await
         };
@@ -209,37 +234,55 @@ impl Upstream {
         path: &'static str,
         first: Q,
         on_data: impl Fn(usize) + Send + 'static,
-    ) -> Result<BidiStream<Q, A>, Status>
+    ) -> Result<BidiStream<Q, A>, StreamError>
     where
-        Q: Message + Send + Sync + 'static,
+        Q: Message + Clone + Send + Sync + 'static,
         A: Message + Default + Send + Sync + 'static,
     {
-        let (client, mut connection) = self.connection(caller, None).await?;
-        let (requests, outbound) = mpsc::channel(REQUEST_QUEUE_MAX);
-        // The queue is new, so it is not full.
-        let _sent = requests.try_send(first);
-        let encode = |request: Q| length_prefixed(&request.encode_to_vec());
-        let frames = ReceiverStream::new(outbound).map(encode).ready_chunks(REQUEST_QUEUE_MAX);
-        let body = StreamBody::new(frames.map(|messages| Ok::<_, Status>(Frame::data(Bytes::from(messages.concat())))));
-        let request = http_request(PathAndQuery::from_static(path), caller.metadata(), Body::new(body));
-        let count = move |frame: Frame<Bytes>| {
-            frame.data_ref().iter().for_each(|data| on_data(data.len()));
-            frame
-        };
-        let opened = exchange(&mut connection, request).await;
-        match opened.and_then(|response| check_status(response.headers()).map(|()| response.into_body())) {
-            Ok(body) => {
-                let responses = Messages::new(Body::new(body.map_frame(count)), self.recv_bytes_max);
-                Ok(BidiStream { requests, responses, response_type: PhantomData, connection, client })
+        let mut route = Route::new(&caller.metadata(), true);
+        loop {
+            let (client, offered) = self.connection(caller, None).await?;
+            let (mut connection, metadata) = route.next(&client, offered, caller.metadata());
+            let (requests, body) = request_stream(first.clone());
+            let opened = exchange(&mut connection, http_request(PathAndQuery::from_static(path), metadata, body)).await;
+            match opened.and_then(|response| check_status(response.headers()).map(|()| response.into_body())) {
+                Ok(body) => {
+                    let count = move |frame: Frame<Bytes>| {
+                        frame.data_ref().iter().for_each(|data| on_data(data.len()));
+                        frame
+                    };
+                    let responses = Messages::new(Body::new(body.map_frame(count)), self.recv_bytes_max);
+                    return Ok(BidiStream { requests, responses, response_type: PhantomData, connection, client });
+                }
+                Err(status) if route.goes_on(&client, &connection, &status).await => {}
+                // No member has a leader, and the caller wants to know that.
+                Err(status) if lacks_leader(&status) => return Err(StreamError { status, is_transient: false }),
+                Err(status) => {
+                    return Err(client_status(&client.report_failure(&connection, &status).1, &status).into());
+                }
             }
-            Err(status) => Err(client_status(&client.report_failure(&connection, &status).1, &status)),
         }
     }
 }
 
-async fn send_on(connection: &mut Connection, call: &Call) -> Result<http::Response<Body>, Status> {
+/// The body of a stream of requests, and the queue for those after the first.
+fn request_stream<Q: Message + Send + 'static>(first: Q) -> (mpsc::Sender<Q>, Body) {
+    let (requests, outbound) = mpsc::channel(REQUEST_QUEUE_MAX);
+    // The queue is new, so it is not full.
+    let _sent = requests.try_send(first);
+    let encode = |request: Q| length_prefixed(&request.encode_to_vec());
+    let frames = ReceiverStream::new(outbound).map(encode).ready_chunks(REQUEST_QUEUE_MAX);
+    let body = StreamBody::new(frames.map(|messages| Ok::<_, Status>(Frame::data(Bytes::from(messages.concat())))));
+    (requests, Body::new(body))
+}
+
+async fn send_on(
+    connection: &mut Connection,
+    call: &Call,
+    metadata: HeaderMap,
+) -> Result<http::Response<Body>, Status> {
     let body = Body::new(Full::new(length_prefixed(&call.message)));
-    exchange(connection, http_request(path(call), call.metadata.clone(), body)).await
+    exchange(connection, http_request(path(call), metadata, body)).await
 }
 
 async fn exchange(connection: &mut Connection, request: http::Request<Body>) -> Result<http::Response<Body>, Status> {
@@ -275,10 +318,4 @@ pub fn client_status(known: &Error, status: &Status) -> Status {
         }
         _ => status.clone(),
     }
-}
-
-/// Whether a retry may succeed, because the connection or the member failed and not the call itself.
-pub fn is_transient(status: &Status) -> bool {
-    let no_leader = status.message() == proto::errors::ClientError::NoLeader.text();
-    matches!(status.code(), Code::Unavailable | Code::Internal | Code::Unknown) && !no_leader
 }

@@ -1,40 +1,39 @@
 //! The stream of one client, with all of its watches. Requests are handled in order.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
-use memory_budget::{Account, Charge};
+use memory_budget::Account;
 use proto::errors::{ClientError, watch_reason};
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 use tonic::Status;
 
-use super::WatchProxy;
-use super::group::{CoalescedWatcher, PendingCreate, WatchTarget, WatcherId};
+use super::group::{PendingCreate, WatchTarget, Watcher, WatcherId};
+use super::member_stream::RESPONSE_BYTES;
 use super::queue::{self, Queued, ResponseSender};
+use super::{CallerWatches, WatchProxy};
 use crate::grpc::call::Caller;
 use crate::grpc::metrics::Metrics;
 use proto::calls::Method;
 
-/// The capacity of a client's response queue. If it is full, the client's watches no longer share those of other
-/// clients.
-const RESPONSES_MAX: usize = 128;
-/// About the memory of a watcher, without its keys and filters.
-const WATCHER_BYTES: usize = 512;
+/// The capacity of a client's response queue. If it is full, the client's watchers are paused.
+const RESPONSES_MAX: usize = 1024;
+/// About the memory of a watcher with a group of its own, without its keys and filters.
+const WATCHER_BYTES: usize = 1024;
 
-static STREAMS: AtomicU64 = AtomicU64::new(0);
+static CLIENTS: AtomicU64 = AtomicU64::new(0);
 
 /// The watches of a stream. They end with it.
 struct ClientStream {
-    watches: Arc<WatchProxy>,
-    caller: Caller,
-    stream: u64,
+    watches: Arc<CallerWatches>,
+    client: u64,
     responses: ResponseSender,
-    targets: BTreeMap<i64, (WatchTarget, Charge)>,
+    /// No ID is given out twice, because clients may cancel a watch twice.
+    next_watch: i64,
 }
 
 /// Serves a stream until the returned receiver is dropped or the requests fail.
@@ -47,8 +46,11 @@ pub fn serve<R: Stream<Item = Result<WatchRequest, Status>> + Send + 'static>(
     account: &Account,
 ) -> impl Stream<Item = Result<impl Iterator<Item = Bytes> + use<R>, Status>> + use<R> {
     let (responses, receiver) = queue::channel(RESPONSES_MAX, account);
-    let stream = STREAMS.fetch_add(1, Ordering::Relaxed);
-    let mut stream = ClientStream { watches, caller, stream, responses: responses.clone(), targets: BTreeMap::new() };
+    let client = CLIENTS.fetch_add(1, Ordering::Relaxed);
+    let watches = watches.enter(caller);
+    let has_paused = Arc::new(Notify::new());
+    watches.change(|coalescer| coalescer.add_client(client, responses.clone(), has_paused.clone()));
+    let mut stream = ClientStream { watches: watches.clone(), client, responses: responses.clone(), next_watch: 0 };
     tokio::spawn(async move {
         let serving = async {
             let mut requests = std::pin::pin!(requests);
@@ -67,8 +69,17 @@ pub fn serve<R: Stream<Item = Result<WatchRequest, Status>> + Send + 'static>(
                 }
             }
         };
+        let resuming = async {
+            loop {
+                has_paused.notified().await;
+                responses.half_empty().await;
+                drop(responses.account().reserve(RESPONSE_BYTES).await);
+                watches.change(|coalescer| coalescer.resume(client));
+            }
+        };
         let _ended: Option<()> = tokio::select! {
             gone = serving => gone,
+            never = resuming => never,
             () = responses.closed() => None,
         };
     });
@@ -81,17 +92,15 @@ impl ClientStream {
         match request.request_union {
             Some(RequestUnion::CreateRequest(create)) => self.create(create).await,
             Some(RequestUnion::CancelRequest(cancel)) => {
-                let Some((target, _)) = self.targets.remove(&cancel.watch_id) else { return Some(()) };
                 let watcher_id = self.watcher_id(cancel.watch_id);
-                self.watches.with_coalescer(|coalescer| coalescer.remove_watcher(&target, watcher_id));
+                if self.watches.change(|coalescer| coalescer.remove_watcher(watcher_id)).is_none() {
+                    return Some(());
+                }
                 self.send(WatchResponse { watch_id: cancel.watch_id, canceled: true, ..self.empty_response() }).await
             }
             Some(RequestUnion::ProgressRequest(_)) => {
-                let watchers: Vec<(WatcherId, WatchTarget)> =
-                    self.targets.iter().map(|(watch, (target, _))| (self.watcher_id(*watch), target.clone())).collect();
-                let min_revision = self.watches.upstream.latest_header.revision();
-                self.watches
-                    .with_coalescer(|coalescer| coalescer.request_progress(&self.responses, &watchers, min_revision));
+                let min_revision = self.watches.proxy.upstream.latest_header.revision();
+                self.watches.change(|coalescer| coalescer.request_progress(self.client, min_revision));
                 Some(())
             }
             // The request has a type of a later version.
@@ -100,11 +109,12 @@ impl ClientStream {
     }
 
     async fn create(&mut self, create: WatchCreateRequest) -> Option<()> {
+        let is_taken = |watch: i64| self.watches.with(|coalescer| coalescer.has_watcher(self.watcher_id(watch)));
         let watch = match create.watch_id {
-            0 => (0..).find(|id| !self.targets.contains_key(id))?,
+            0 => (self.next_watch..).find(|watch| !is_taken(*watch))?,
             chosen => chosen,
         };
-        if self.targets.contains_key(&watch) {
+        if is_taken(watch) {
             return self.refuse(watch_reason::DUPLICATE_ID).await;
         }
         let mut memory = self.responses.account().buffer();
@@ -116,25 +126,25 @@ impl ClientStream {
         if key.is_empty() {
             key = Bytes::from_static(b"\0");
         }
-        self.watches.namespace.add_to_range(&mut key, &mut range_end);
-        let target = WatchTarget { caller: self.caller.clone(), key, range_end, prev_kv: create.prev_kv };
-        let (accepted, acceptance) = oneshot::channel();
-        let watcher = CoalescedWatcher {
-            pending_create: Some(PendingCreate { place: self.responses.reserve().await?, accepted }),
+        self.watches.proxy.namespace.add_to_range(&mut key, &mut range_end);
+        let target = WatchTarget { key, range_end, prev_kv: create.prev_kv };
+        let (answered, answer) = oneshot::channel();
+        let watcher = Watcher {
+            pending_create: Some(PendingCreate { place: self.responses.reserve().await?, _answered: answered }),
             responses: self.responses.clone(),
             start_revision: create.start_revision,
             filters: create.filters,
             progress_notify: create.progress_notify,
             fragment: create.fragment,
+            _memory: memory,
         };
-        self.targets.insert(watch, (target.clone(), memory));
         let watcher_id = self.watcher_id(watch);
-        let (id, progress_requests) =
-            self.watches.with_coalescer(|coalescer| coalescer.add_watcher(target, watcher_id, watcher));
-        self.watches.start(id, progress_requests);
-        if !acceptance.await.unwrap_or(false) {
-            self.targets.remove(&watch);
+        self.watches.change(|coalescer| coalescer.add_watcher(target, watcher_id, watcher));
+        if create.watch_id == 0 {
+            self.next_watch = watch + 1;
         }
+        // Clients match responses to their requests by the order.
+        let _dropped = answer.await;
         Some(())
     }
 
@@ -145,12 +155,12 @@ impl ClientStream {
     }
 
     fn watcher_id(&self, watch: i64) -> WatcherId {
-        WatcherId { stream: self.stream, watch }
+        WatcherId { client: self.client, watch }
     }
 
     /// A response without events that the proxy itself creates.
     fn empty_response(&self) -> WatchResponse {
-        WatchResponse { header: Some(self.watches.upstream.latest_header.header()), ..WatchResponse::default() }
+        WatchResponse { header: Some(self.watches.proxy.upstream.latest_header.header()), ..WatchResponse::default() }
     }
 
     async fn send(&self, response: WatchResponse) -> Option<()> {
@@ -160,14 +170,7 @@ impl ClientStream {
 
 impl Drop for ClientStream {
     fn drop(&mut self) {
-        let watchers: Vec<(WatcherId, WatchTarget)> = std::mem::take(&mut self.targets)
-            .into_iter()
-            .map(|(watch, (target, _))| (self.watcher_id(watch), target))
-            .collect();
-        self.watches.with_coalescer(|coalescer| {
-            for (watcher_id, target) in &watchers {
-                coalescer.remove_watcher(target, *watcher_id);
-            }
-        });
+        self.watches.change(|coalescer| coalescer.remove_client(self.client));
+        self.watches.proxy.leave(&self.watches.caller);
     }
 }

@@ -1,458 +1,377 @@
-//! Assigns watchers to shared watches in the cluster. Pure logic, without network or clock.
+//! Maps the watchers of one caller to watches on one stream to a member. Pure logic, without network or clock.
 //!
-//! Watchers with the same [`WatchTarget`] (the same keys and caller) are in groups, and each group has one watch at a
-//! member. The position of a group is the last revision whose events it has delivered. Invariants:
+//! Watchers of the same keys are in groups, and each group has one watch at the member. The position of a group is the
+//! revision up to which it has delivered all events. Invariants:
 //!
-//! * A watcher receives every event from its `start_revision` on, once and in order: its group delivers all events
-//!   after the group's position, and omits those before `start_revision` for this watcher.
-//! * So a watcher that is ahead of a group can join it, and raises its `start_revision` to skip the events that it
-//!   already has. Of the groups that have caught up with the current revision, the one with the lowest position takes
-//!   in the others, until one is left.
-//! * A slow client delays no other: if its queue is full, it leaves its group and gets a watch of its own. This starts
-//!   at the first event that the client has missed, and continues as the client reads. After it has caught up, it joins
-//!   the others again.
+//! * A watcher receives every event from its `start_revision` on, once and in order. Its group's position is never beyond
+//!   an event that it still needs.
+//! * A new watcher has a group of its own, so that the member checks its request. A group joins the *host* of its keys once
+//!   it is not behind it. Only a group that has caught up becomes the host, so no watcher waits for the history of another
+//!   one, or fails with it.
+//! * The stream never waits for a client. A watcher whose queue is full is paused, and catches up later in a new group.
+//! * No watch starts in the future, because the member would then answer no progress request on the stream.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
 
-use memory_budget::Account;
-use proto::etcdserverpb::{ResponseHeader, WatchResponse};
-use proto::mvccpb::Event;
-use tokio::sync::mpsc;
-use tokio::task::AbortHandle;
+use proto::errors::ClientError;
+use proto::etcdserverpb::watch_request::RequestUnion;
+use proto::etcdserverpb::{WatchCancelRequest, WatchProgressRequest, WatchResponse};
+use tokio::sync::Notify;
 use tonic::Status;
 
-use super::group::{CoalescedWatcher, GroupId, WatchGroup, WatchTarget, WatcherId};
+use super::group::{GroupId, Stage, WatchGroup, WatchTarget, Watcher, WatcherId};
 use super::queue::ResponseSender;
 
-/// A watch that lags by at most this number of revisions counts as synced, because a member sends these events at once.
-const SYNCED_LAG_MAX: i64 = 1000;
-
-/// A client's request for the progress of all its watches.
-struct PendingProgress {
+/// The stream of a client.
+struct Client {
     responses: ResponseSender,
-    waiting: HashSet<i64>,
-    /// The client may know this revision, so the response must not have an older one.
-    min_revision: i64,
-    lowest_revision: i64,
+    group_ids: HashMap<i64, GroupId>,
+    /// It may list groups that have ended.
+    paused_ids: Vec<GroupId>,
+    has_paused: Arc<Notify>,
 }
 
-/// The result of delivering events.
-pub enum EventsOutcome {
-    /// The events were delivered. These groups are new and need a watch.
-    Delivered(Vec<(GroupId, mpsc::Receiver<()>)>),
-    /// The queue of the only watcher is full. The events must be delivered again when it has space.
-    Full(ResponseSender),
-    /// The group no longer exists.
-    UnknownGroup,
+/// Requests are made when the stream takes them, from what is known then.
+enum Request {
+    Create(GroupId),
+    Cancel(GroupId),
+    Progress,
+}
+
+/// What holds only for one stream to a member.
+#[derive(Default)]
+struct MemberStream {
+    requests: VecDeque<Request>,
+    /// A member answers creations in their order, and a refusal has no ID.
+    unanswered_ids: VecDeque<GroupId>,
+    last_created_id: GroupId,
+    /// The member has at least this revision.
+    revision: i64,
+    hosts: HashMap<WatchTarget, GroupId>,
+    is_progress_queued: bool,
+    /// The last group that was created before the oldest unanswered progress request.
+    progress_asked_after: Option<GroupId>,
+    /// The last progress response: the last group that it covers, and its revision.
+    progress: (GroupId, i64),
 }
 
 #[derive(Default)]
 pub struct Coalescer {
-    groups: BTreeMap<GroupId, WatchGroup>,
-    groups_by_target: HashMap<WatchTarget, Vec<GroupId>>,
-    pending: HashMap<u64, PendingProgress>,
-    next_group: GroupId,
-    compacted: i64,
+    clients: HashMap<u64, Client>,
+    groups: HashMap<GroupId, WatchGroup>,
+    last_id: GroupId,
+    stream: MemberStream,
+    /// The clients that have asked for progress, with the revision that they may know already.
+    awaiting_progress: HashMap<u64, i64>,
     watchers: usize,
     /// Deliveries of events to additional watchers, after the first one.
     pub coalesced_events: usize,
 }
 
+/// The side of the clients.
 impl Coalescer {
+    /// `has_paused` is notified when the client needs [`Coalescer::resume`].
+    pub fn add_client(&mut self, client: u64, responses: ResponseSender, has_paused: Arc<Notify>) {
+        self.clients
+            .insert(client, Client { responses, group_ids: HashMap::new(), paused_ids: Vec::new(), has_paused });
+    }
+
+    pub fn remove_client(&mut self, client: u64) {
+        let watches: Vec<i64> = self.clients.get(&client).iter().flat_map(|it| it.group_ids.keys()).copied().collect();
+        watches.into_iter().for_each(|watch| drop(self.remove_watcher(WatcherId { client, watch })));
+        self.clients.remove(&client);
+        self.awaiting_progress.remove(&client);
+    }
+
+    pub fn has_watcher(&self, id: WatcherId) -> bool {
+        self.clients.get(&id.client).is_some_and(|client| client.group_ids.contains_key(&id.watch))
+    }
+
+    pub fn add_watcher(&mut self, target: WatchTarget, id: WatcherId, watcher: Watcher) {
+        let position = (watcher.start_revision != 0).then(|| watcher.start_revision.saturating_sub(1));
+        self.watchers += 1;
+        self.open(WatchGroup::new(target, HashMap::from([(id, watcher)]), position));
+    }
+
+    pub fn remove_watcher(&mut self, id: WatcherId) -> Option<Watcher> {
+        let group_id = self.clients.get_mut(&id.client)?.group_ids.remove(&id.watch)?;
+        let group = self.groups.get_mut(&group_id)?;
+        let watcher = group.watchers.remove(&id);
+        self.watchers -= 1;
+        if group.watchers.is_empty() {
+            self.close(group_id);
+        }
+        watcher
+    }
+
+    /// Lets the paused watchers of a client catch up.
+    pub fn resume(&mut self, client: u64) {
+        let paused_ids = self.clients.get_mut(&client).map(|client| std::mem::take(&mut client.paused_ids));
+        paused_ids.into_iter().flatten().for_each(|id| self.reopen(id));
+    }
+
+    /// As at a member, there is no response until all watches of the client have reached `min_revision`.
+    pub fn request_progress(&mut self, client: u64, min_revision: i64) {
+        self.awaiting_progress.insert(client, min_revision);
+        self.poll_progress();
+    }
+
     /// The number of watchers that use the watch of another one.
     pub fn coalesced_watchers(&self) -> usize {
         self.watchers - self.groups.len()
     }
+}
 
-    pub fn set_task(&mut self, id: GroupId, task: AbortHandle) {
-        match self.groups.get_mut(&id) {
-            Some(group) => group.task = Some(task),
-            // All watchers have left before the task was set.
-            None => task.abort(),
+/// The side of the member.
+impl Coalescer {
+    pub fn has_requests(&self) -> bool {
+        !self.stream.requests.is_empty()
+    }
+
+    pub fn has_watchers(&self) -> bool {
+        self.watchers > 0
+    }
+
+    /// The queue of a client that has watchers, and whether it is the only client.
+    pub fn any_client(&self) -> Option<(&ResponseSender, bool)> {
+        let client = self.clients.values().find(|client| !client.group_ids.is_empty())?;
+        Some((&client.responses, self.clients.len() == 1))
+    }
+
+    /// Whether a progress request must be repeated. A member ignores one while a watch on the stream catches up.
+    pub fn awaits_progress(&self) -> bool {
+        self.awaiting_progress.keys().any(|id| self.clients[id].paused_ids.is_empty())
+    }
+
+    pub fn poll_progress(&mut self) {
+        if self.has_watchers() && !std::mem::replace(&mut self.stream.is_progress_queued, true) {
+            self.stream.requests.push_back(Request::Progress);
         }
     }
 
-    /// Adds a watcher in a group of its own. After a member has created the watch, the group can be merged with others.
-    pub fn add_watcher(
-        &mut self,
-        target: WatchTarget,
-        watcher_id: WatcherId,
-        watcher: CoalescedWatcher,
-    ) -> (GroupId, mpsc::Receiver<()>) {
-        let position = watcher.start_revision.saturating_sub(1);
-        let added = self.add_group(target, watcher_id, watcher, position, false);
-        // A pending progress request of the client also covers this watch.
-        if let Some(pending) = self.pending.get_mut(&watcher_id.stream) {
-            pending.waiting.insert(watcher_id.watch);
-            self.groups[&added.0].request_progress();
-        }
-        added
-    }
-
-    fn add_group(
-        &mut self,
-        target: WatchTarget,
-        watcher_id: WatcherId,
-        watcher: CoalescedWatcher,
-        position: i64,
-        is_slow: bool,
-    ) -> (GroupId, mpsc::Receiver<()>) {
-        let (progress_requests, receiver) = mpsc::channel(1);
-        let id = self.next_group;
-        self.next_group += 1;
-        self.watchers += 1;
-        self.groups_by_target.entry(target.clone()).or_default().push(id);
-        let group = WatchGroup {
-            target,
-            watchers: HashMap::from([(watcher_id, watcher)]),
-            delivered_revision: position,
-            progress_revision: position,
-            is_created: false,
-            is_synced: false,
-            is_start_available: false,
-            is_slow,
-            progress_requests,
-            task: None,
-        };
-        self.groups.insert(id, group);
-        (id, receiver)
-    }
-
-    /// The target and the start revision for a request to a member; 0 is the current revision. `None` if the group no
-    /// longer exists.
-    pub fn next_request(&self, id: GroupId) -> Option<(WatchTarget, i64)> {
-        let group = self.groups.get(&id)?;
-        Some((group.target.clone(), group.progress_revision.max(group.delivered_revision).saturating_add(1)))
-    }
-
-    /// The account that pays for the group's responses while they arrive, and whether others wait for them too.
-    pub fn payer(&self, id: GroupId) -> Option<(&Account, bool)> {
-        let watchers = &self.groups.get(&id)?.watchers;
-        Some((watchers.values().next()?.responses.account(), watchers.len() > 1))
-    }
-
-    /// The group waits for its only watcher, so no other may join it.
-    pub fn set_slow(&mut self, id: GroupId) {
-        self.groups.entry(id).and_modify(|group| group.is_slow = true);
-    }
-
-    /// Handles the response to a create request, also after a broken watch was opened again.
-    pub fn watch_created(&mut self, id: GroupId, response: &WatchResponse) {
-        let header = response.header.unwrap_or_default();
-        let Some(group) = self.groups.get_mut(&id) else { return };
-        let from_now_on = group.delivered_revision < 0;
-        if from_now_on {
-            (group.delivered_revision, group.progress_revision) = (header.revision, header.revision);
-        }
-        group.is_start_available |= from_now_on || group.delivered_revision >= header.revision;
-        group.is_synced =
-            group.progress_revision.max(group.delivered_revision).saturating_add(SYNCED_LAG_MAX) >= header.revision;
-        group.is_created = true;
-        for (watcher_id, watcher) in &mut group.watchers {
-            let Some(pending_create) = watcher.pending_create.take() else { continue };
-            if watcher.start_revision == 0 {
-                watcher.start_revision = header.revision + 1;
-            }
-            let created_response = WatchResponse {
-                header: Some(header),
-                watch_id: watcher_id.watch,
-                created: true,
-                ..WatchResponse::default()
-            };
-            pending_create.respond(Ok(created_response));
-        }
-        let target = group.target.clone();
-        self.merge_groups(&target);
-    }
-
-    /// Handles the refusal of a new watch.
-    pub fn watch_rejected(&mut self, id: GroupId, response: &WatchResponse) {
-        let Some(group) = self.remove_group(id) else { return };
-        for (watcher_id, watcher) in group.watchers {
-            remove_pending(&mut self.pending, watcher_id);
-            if let Some(pending_create) = watcher.pending_create {
-                pending_create.respond(Ok(WatchResponse { watch_id: -1, ..response.clone() }));
-            }
-        }
-    }
-
-    /// Whether all watchers of a group have received the response to their create request.
-    pub fn is_established(&self, id: GroupId) -> bool {
-        self.groups
-            .get(&id)
-            .is_some_and(|group| group.watchers.values().all(|watcher| watcher.pending_create.is_none()))
-    }
-
-    /// Delivers events to the watchers of a group.
-    pub fn deliver_events(&mut self, id: GroupId, response: &WatchResponse) -> EventsOutcome {
-        let revision = |event: &Event| event.kv.as_ref().map_or(0, |kv| kv.mod_revision);
-        let (Some(group), Some(first), Some(last)) =
-            (self.groups.get_mut(&id), response.events.first(), response.events.last())
-        else {
-            return if self.groups.contains_key(&id) {
-                EventsOutcome::Delivered(Vec::new())
-            } else {
-                EventsOutcome::UnknownGroup
-            };
-        };
-        let delivery = match group.deliver(response) {
-            Ok(delivery) => delivery,
-            Err(responses) => {
-                group.is_slow = true;
-                return EventsOutcome::Full(responses);
-            }
-        };
-        let (first, last) = (revision(first), revision(last));
-        group.delivered_revision = group.delivered_revision.max(last);
-        group.is_start_available = true;
-        group.is_synced |=
-            group.delivered_revision + SYNCED_LAG_MAX >= response.header.map_or(i64::MAX, |header| header.revision);
-        let target = group.target.clone();
-        if self.groups_by_target.get(&target).is_some_and(|groups| groups.len() == 1) && group.can_merge() {
-            group.is_slow = false;
-        }
-        self.coalesced_events += response.events.len() * delivery.reached.saturating_sub(1);
-        let mut new = Vec::new();
-        for watcher_id in delivery.overflowed {
-            if let Some(mut watcher) = self.groups.get_mut(&id).and_then(|group| group.watchers.remove(&watcher_id)) {
-                self.watchers -= 1;
-                watcher.start_revision = watcher.start_revision.max(first);
-                let position = watcher.start_revision - 1;
-                new.push(self.add_group(target.clone(), watcher_id, watcher, position, true));
-            }
-        }
-        if self.groups.get(&id).is_some_and(|group| group.watchers.is_empty()) {
-            self.remove_group(id);
-        }
-        self.merge_groups(&target);
-        EventsOutcome::Delivered(new)
-    }
-
-    /// Handles a progress notification: the member has sent all events up to its revision. `newest` is the latest
-    /// revision that clients can know. Returns whether progress must be requested again, because the member lags.
-    pub fn watch_progress(&mut self, id: GroupId, response: &WatchResponse, newest: i64) -> bool {
-        let Some(group) = self.groups.get_mut(&id) else { return false };
-        let header = response.header.unwrap_or_default();
-        group.progress_revision = group.progress_revision.max(header.revision);
-        (group.is_synced, group.is_start_available) = (true, true);
-        if response.watch_id >= 0 {
-            for (watcher_id, watcher) in &group.watchers {
-                if watcher.progress_notify && watcher.start_revision <= header.revision + 1 {
-                    let notification = WatchResponse { watch_id: watcher_id.watch, ..response.clone() };
-                    // If the queue is full, the client doesn't need the notification, because it has events to read.
-                    if let Some(place) = watcher.responses.try_reserve() {
-                        place.send(Ok(notification));
-                    }
+    pub fn next_request(&mut self) -> Option<RequestUnion> {
+        let stream = &mut self.stream;
+        loop {
+            match stream.requests.pop_front()? {
+                Request::Create(id) => {
+                    let Some(group) = self.groups.get_mut(&id) else { continue };
+                    stream.unanswered_ids.push_back(id);
+                    stream.last_created_id = id;
+                    return Some(RequestUnion::CreateRequest(group.create_request(id, stream.revision)));
+                }
+                Request::Cancel(watch_id) => return Some(RequestUnion::CancelRequest(WatchCancelRequest { watch_id })),
+                Request::Progress => {
+                    stream.is_progress_queued = false;
+                    stream.progress_asked_after.get_or_insert(stream.last_created_id);
+                    return Some(RequestUnion::ProgressRequest(WatchProgressRequest {}));
                 }
             }
         }
-        let mut must_repeat = false;
-        let mut done = Vec::new();
-        for (stream, pending) in &mut self.pending {
-            let is_in_group = |watch: &i64| group.watchers.contains_key(&WatcherId { stream: *stream, watch: *watch });
-            if header.revision < pending.min_revision.min(newest) {
-                must_repeat |= pending.waiting.iter().any(is_in_group);
-                continue;
-            }
-            let before = pending.waiting.len();
-            pending.waiting.retain(|watch| !is_in_group(watch));
-            if pending.waiting.len() < before {
-                pending.lowest_revision = pending.lowest_revision.min(header.revision);
-            }
-            if pending.waiting.is_empty() {
-                done.push(*stream);
-            }
-        }
-        done.into_iter().for_each(|stream| self.send_progress(stream, &header));
-        let target = self.groups.get(&id).map(|group| group.target.clone());
-        target.iter().for_each(|target| self.merge_groups(target));
-        must_repeat
     }
 
-    fn send_progress(&mut self, stream: u64, header: &ResponseHeader) {
-        let Some(pending) = self.pending.remove(&stream) else { return };
-        let header = ResponseHeader { revision: pending.lowest_revision.min(header.revision), ..*header };
-        let notification = WatchResponse { header: Some(header), watch_id: -1, ..WatchResponse::default() };
-        if let Some(place) = pending.responses.try_reserve() {
-            place.send(Ok(notification));
+    /// `newest` is the latest revision that clients can know.
+    pub fn handle(&mut self, response: WatchResponse, newest: i64) {
+        let revision = response.header.map_or(0, |header| header.revision);
+        self.stream.revision = self.stream.revision.max(revision);
+        let id = if response.created { self.stream.unanswered_ids.pop_front() } else { Some(response.watch_id) };
+        if !response.created && !response.canceled && response.watch_id < 0 {
+            return self.stream_progressed(&response, newest);
+        }
+        // Responses for a canceled watch may still be on their way.
+        let Some((id, group)) = id.and_then(|id| Some((id, self.groups.get_mut(&id)?))) else { return };
+        if response.canceled {
+            self.ended(id, &response);
+        } else if response.created {
+            if group.created(&response) { self.join_host(id) } else { self.reopen(id) }
+        } else if response.events.is_empty() && !response.fragment {
+            group.notify_progress(&response);
+            self.join_host(id);
+        } else if let Some(response) = group.assembler.push(response) {
+            let delivery = group.deliver(&response);
+            self.coalesced_events += response.events.len() * delivery.reached.saturating_sub(1);
+            delivery.overflowed.into_iter().for_each(|(watcher_id, position)| self.pause(watcher_id, position));
+            self.join_host(id);
         }
     }
 
-    /// Handles a client's request for the progress of its watches. As with a single member, there is no response until
-    /// all of them have caught up.
-    pub fn request_progress(
-        &mut self,
-        responses: &ResponseSender,
-        watchers_of_client: &[(WatcherId, WatchTarget)],
-        min_revision: i64,
-    ) {
-        let Some((WatcherId { stream, .. }, _)) = watchers_of_client.first() else { return };
-        // Watches that a member has ended have no group.
-        let found: Vec<(i64, GroupId)> = watchers_of_client
-            .iter()
-            .filter_map(|(watcher_id, target)| Some((watcher_id.watch, self.group_of(target, *watcher_id)?)))
-            .collect();
-        let waiting: HashSet<i64> = found.iter().map(|(watch, _)| *watch).collect();
-        if !waiting.is_empty() {
-            self.pending.insert(
-                *stream,
-                PendingProgress { responses: responses.clone(), waiting, min_revision, lowest_revision: i64::MAX },
-            );
-            found.iter().for_each(|(_, id)| self.groups[id].request_progress());
-        }
+    /// The size of the events of a watch that wait for the rest of their revision.
+    pub fn buffered_bytes(&self, id: GroupId) -> usize {
+        self.groups.get(&id).map_or(0, |group| group.assembler.buffered_bytes())
     }
 
-    fn group_of(&self, target: &WatchTarget, watcher_id: WatcherId) -> Option<GroupId> {
-        let groups = self.groups_by_target.get(target)?;
-        groups
-            .iter()
-            .copied()
-            .find(|id| self.groups.get(id).is_some_and(|group| group.watchers.contains_key(&watcher_id)))
-    }
-
-    /// Handles the end of a watch at a member. Watchers that don't need the compacted revisions remain. Returns whether
-    /// there are any, so that the watch must be opened again.
-    pub fn watch_canceled(&mut self, id: GroupId, response: &WatchResponse) -> bool {
-        let Some(group) = self.groups.get_mut(&id) else { return false };
-        self.compacted = self.compacted.max(response.compact_revision);
-        let can_continue = |watcher: &CoalescedWatcher| {
-            response.compact_revision > 0 && watcher.start_revision >= response.compact_revision
-        };
-        let mut ended = Vec::new();
-        for (watcher_id, watcher) in &group.watchers {
-            if !can_continue(watcher) {
-                ended.push((*watcher_id, watcher.responses.clone()));
+    /// Prepares for a new stream, on which each group continues at its position.
+    pub fn disconnected(&mut self) {
+        let (covered_id, revision) = std::mem::take(&mut self.stream).progress;
+        let mut ids: Vec<GroupId> = self.groups.keys().copied().collect();
+        ids.sort_unstable();
+        for id in ids {
+            let Some(group) = self.groups.get_mut(&id).filter(|group| group.stage != Stage::Paused) else { continue };
+            // Otherwise a compaction would end the watches of quiet keys.
+            if group.stage == Stage::CaughtUp && id <= covered_id {
+                group.caught_up(revision);
             }
+            group.stage = Stage::Queued;
+            self.reopen(id);
         }
-        for (watcher_id, responses) in ended {
-            let end = WatchResponse { watch_id: watcher_id.watch, canceled: true, created: false, ..response.clone() };
-            group.watchers.remove(&watcher_id);
-            self.watchers -= 1;
-            remove_pending(&mut self.pending, watcher_id);
-            match responses.try_reserve() {
-                Some(place) => place.send(Ok(end)),
-                // The client must learn of the end. If its queue is full, the whole stream ends, and the client opens
-                // its watches again.
-                None => {
-                    responses
-                        .close(Status::unavailable("the watch was canceled while the queue of its client was full"));
-                }
-            }
-        }
-        if group.watchers.is_empty() {
-            self.remove_group(id);
-            return false;
-        }
-        group.progress_revision =
-            group.watchers.values().map(|watcher| watcher.start_revision).min().unwrap_or(0).saturating_sub(1);
-        true
     }
 
-    /// Ends the streams of all watchers of a group.
-    pub fn fail_group(&mut self, id: GroupId, status: &Status) {
-        let Some(group) = self.remove_group(id) else { return };
-        for watcher in group.watchers.into_values() {
-            match watcher.pending_create {
-                Some(pending_create) => pending_create.respond(Err(status.clone())),
-                None => watcher.responses.close(status.clone()),
+    /// Ends the client whose creation of a watch the member has not answered, since that may have broken the stream.
+    /// Returns whether there was one.
+    pub fn fail_creator(&mut self, status: &Status) -> bool {
+        let group = self.stream.unanswered_ids.front().and_then(|id| self.groups.get(id));
+        let watcher_ids: Vec<WatcherId> = group.iter().flat_map(|group| group.watchers.keys()).copied().collect();
+        self.fail(watcher_ids, status);
+        !self.stream.unanswered_ids.is_empty()
+    }
+
+    /// Ends the streams of all clients that have watchers.
+    pub fn fail_all(&mut self, status: &Status) {
+        self.fail(self.groups.values().flat_map(|group| group.watchers.keys()).copied().collect(), status);
+    }
+}
+
+impl Coalescer {
+    fn insert(&mut self, group: WatchGroup) -> GroupId {
+        self.last_id += 1;
+        self.assign(group.watchers.keys(), self.last_id);
+        self.groups.insert(self.last_id, group);
+        self.last_id
+    }
+
+    fn assign<'a>(&mut self, watcher_ids: impl Iterator<Item = &'a WatcherId>, id: GroupId) {
+        for WatcherId { client, watch } in watcher_ids {
+            if let Some(client) = self.clients.get_mut(client) {
+                client.group_ids.insert(*watch, id);
             }
         }
     }
 
-    /// Removes a watcher whose client has canceled the watch or is gone. Also removes the group if it is then empty.
-    /// Returns whether the watcher existed.
-    pub fn remove_watcher(&mut self, target: &WatchTarget, watcher_id: WatcherId) -> bool {
-        remove_pending(&mut self.pending, watcher_id);
-        let Some(id) = self.group_of(target, watcher_id) else { return false };
-        let Some(group) = self.groups.get_mut(&id) else { return false };
-        group.watchers.remove(&watcher_id);
-        self.watchers -= 1;
-        if group.watchers.is_empty() {
-            self.remove_group(id);
-        }
-        true
+    fn open(&mut self, group: WatchGroup) {
+        let id = self.insert(group);
+        self.stream.requests.push_back(Request::Create(id));
     }
 
-    /// Records that revisions up to this one may be compacted.
-    pub fn set_compacted(&mut self, revision: i64) {
-        self.compacted = self.compacted.max(revision);
-    }
-
-    fn remove_group(&mut self, id: GroupId) -> Option<WatchGroup> {
+    fn close(&mut self, id: GroupId) -> Option<WatchGroup> {
         let group = self.groups.remove(&id)?;
-        self.watchers -= group.watchers.len();
-        if let Some(groups) = self.groups_by_target.get_mut(&group.target) {
-            groups.retain(|other| *other != id);
-            if groups.is_empty() {
-                self.groups_by_target.remove(&group.target);
-            }
+        if self.stream.hosts.get(&group.target) == Some(&id) {
+            self.stream.hosts.remove(&group.target);
         }
-        if let Some(task) = &group.task {
-            task.abort();
+        if !matches!(group.stage, Stage::Paused | Stage::Queued) {
+            self.stream.requests.push_back(Request::Cancel(id));
         }
         Some(group)
     }
 
-    /// Merges the groups of a target as far as possible.
-    fn merge_groups(&mut self, target: &WatchTarget) {
-        let Some(ids) = self.groups_by_target.get(target).filter(|ids| ids.len() > 1) else { return };
-        let ids = ids.clone();
-        let group = |id: &GroupId| &self.groups[id];
-        let ready = ids.iter().copied().filter(|id| {
-            group(id).is_created
-                && (group(id).is_start_available || group(id).delivered_revision.saturating_add(1) >= self.compacted)
-        });
-        let ready: Vec<GroupId> = ready.collect();
-        let lowest = ready
-            .iter()
-            .copied()
-            .filter(|id| group(id).is_synced && !group(id).is_slow)
-            .min_by_key(|id| group(id).delivered_revision);
-        let mut merges = Vec::new();
-        for (at, id) in ready.iter().copied().enumerate() {
-            let own = group(&id);
-            let at_same_position = || {
-                ready[..at]
-                    .iter()
-                    .copied()
-                    .find(|other| !group(other).is_slow && group(other).delivered_revision == own.delivered_revision)
-            };
-            let host = lowest
-                .filter(|host| own.delivered_revision >= group(host).delivered_revision)
-                .or_else(at_same_position);
-            if let Some(host) = host.filter(|host| *host != id && own.can_merge()) {
-                merges.push((id, host));
-            }
-        }
-        for (id, host) in merges {
-            self.merge(id, host);
+    /// The new watch has a new ID, so that nothing of the old one is taken for its own.
+    fn reopen(&mut self, id: GroupId) {
+        if let Some(WatchGroup { target, watchers, position, .. }) = self.close(id) {
+            self.open(WatchGroup::new(target, watchers, position));
         }
     }
 
-    fn merge(&mut self, id: GroupId, host: GroupId) {
-        // The host may itself have been merged into another group.
-        if !self.groups.contains_key(&host) {
+    fn pause(&mut self, id: WatcherId, position: Option<i64>) {
+        let group_id = self.clients.get(&id.client).and_then(|client| client.group_ids.get(&id.watch));
+        let target = group_id.map(|group_id| self.groups[group_id].target.clone());
+        let Some((target, watcher)) = target.zip(self.remove_watcher(id)) else { return };
+        let position = position.max(Some(watcher.start_revision.saturating_sub(1)));
+        let group = WatchGroup::new(target, HashMap::from([(id, watcher)]), position);
+        self.watchers += 1;
+        let paused_id = self.insert(WatchGroup { stage: Stage::Paused, ..group });
+        self.clients.entry(id.client).and_modify(|client| {
+            client.paused_ids.push(paused_id);
+            client.has_paused.notify_one();
+        });
+    }
+
+    fn join_host(&mut self, id: GroupId) {
+        let Some(group) = self.groups.get(&id) else { return };
+        let Some(&host_id) = self.stream.hosts.get(&group.target) else {
+            self.stream.hosts.extend((group.stage == Stage::CaughtUp).then(|| (group.target.clone(), id)));
+            return;
+        };
+        if host_id == id || group.position < self.groups[&host_id].position {
             return;
         }
-        let Some(mut group) = self.remove_group(id) else { return };
-        let Some(host) = self.groups.get_mut(&host) else { return };
-        self.watchers += group.watchers.len();
-        for (watcher_id, mut watcher) in group.watchers.drain() {
-            watcher.start_revision = watcher.start_revision.max(group.delivered_revision + 1);
-            host.watchers.insert(watcher_id, watcher);
+        let Some(mut group) = self.close(id) else { return };
+        group.skip_delivered();
+        self.assign(group.watchers.keys(), host_id);
+        self.groups.entry(host_id).and_modify(|host| host.watchers.extend(group.watchers));
+    }
+
+    /// The member has refused or ended a watch. Watchers that need no compacted revision go on.
+    fn ended(&mut self, id: GroupId, response: &WatchResponse) {
+        let group = &self.groups[&id];
+        let position = group.position;
+        let goes_on = |watcher: &Watcher| {
+            !response.created && response.compact_revision > 0 && watcher.start_revision >= response.compact_revision
+        };
+        let ending = group.watchers.iter().filter(|(_, watcher)| !goes_on(watcher));
+        let ending: Vec<_> = ending.map(|(id, watcher)| (*id, watcher.pending_create.is_some())).collect();
+        let token_errors = [ClientError::InvalidAuthToken, ClientError::AuthOldRevision, ClientError::UserEmpty];
+        let lacks_token = token_errors.iter().any(|error| response.cancel_reason.ends_with(error.text()));
+        for (watcher_id, is_new) in ending {
+            if is_new {
+                let pending_create = self.remove_watcher(watcher_id).and_then(|watcher| watcher.pending_create);
+                pending_create
+                    .into_iter()
+                    .for_each(|it| it.respond(Ok(WatchResponse { watch_id: -1, ..response.clone() })));
+            } else if response.created && lacks_token {
+                // For example after a restart of the member. The client will connect with a new token.
+                let status = Status::unavailable("the watch was interrupted and its token is no longer valid");
+                self.fail(vec![watcher_id], &status);
+            } else if let Some(place) = self.clients[&watcher_id.client].responses.try_reserve() {
+                place.send(Ok(WatchResponse { watch_id: watcher_id.watch, created: false, ..response.clone() }));
+                self.remove_watcher(watcher_id);
+            } else {
+                // The member will end it again when its client can be told.
+                self.pause(watcher_id, position);
+            }
         }
-        if !self.pending.is_empty() {
-            host.request_progress();
+        if let Some(group) = self.groups.get_mut(&id) {
+            group.position = position.max(group.watchers.values().map(|watcher| watcher.start_revision - 1).min());
+            self.reopen(id);
         }
     }
-}
 
-/// Removes a watch from the pending progress request of its client.
-fn remove_pending(pending: &mut HashMap<u64, PendingProgress>, watcher_id: WatcherId) {
-    let Some(progress) = pending.get_mut(&watcher_id.stream) else { return };
-    progress.waiting.remove(&watcher_id.watch);
-    if progress.waiting.is_empty() {
-        pending.remove(&watcher_id.stream);
+    fn fail(&mut self, watcher_ids: Vec<WatcherId>, status: &Status) {
+        let mut failed_clients = std::collections::HashSet::new();
+        for id in watcher_ids {
+            let Some(watcher) = self.remove_watcher(id) else { continue };
+            match watcher.pending_create {
+                Some(pending_create) => pending_create.respond(Err(status.clone())),
+                None if failed_clients.insert(id.client) => watcher.responses.close(status.clone()),
+                None => {}
+            }
+        }
+    }
+
+    /// The member has sent all events up to the revision of the response, for the watches that it had when it was asked.
+    fn stream_progressed(&mut self, response: &WatchResponse, newest: i64) {
+        let revision = response.header.map_or(0, |header| header.revision);
+        let Some(covered_id) = self.stream.progress_asked_after.take() else { return };
+        self.stream.progress = (covered_id, revision);
+        for (id, min_revision) in std::mem::take(&mut self.awaiting_progress) {
+            let client = &self.clients[&id];
+            let group_ids: Vec<GroupId> = client.group_ids.values().copied().collect();
+            let is_covered = |id: &GroupId| *id <= covered_id && self.groups[id].is_created();
+            let has_reached = revision >= min_revision.min(newest) && group_ids.iter().all(is_covered);
+            let Some(place) = has_reached.then(|| client.responses.try_reserve()).flatten() else {
+                self.awaiting_progress.insert(id, min_revision);
+                continue;
+            };
+            // A client would resume a watch of the future too early.
+            let has_begun = |(watch, group_id): (&i64, &GroupId)| {
+                self.groups[group_id].watchers[&WatcherId { client: id, watch: *watch }].start_revision <= revision + 1
+            };
+            if !group_ids.is_empty() && client.group_ids.iter().all(has_begun) {
+                place.send(Ok(response.clone()));
+            }
+            for group_id in group_ids {
+                self.groups.entry(group_id).and_modify(|group| group.caught_up(revision));
+                self.join_host(group_id);
+            }
+        }
     }
 }
 

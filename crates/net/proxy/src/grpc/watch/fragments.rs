@@ -20,6 +20,7 @@ pub fn split_response(response: WatchResponse, count_max: usize) -> Vec<WatchRes
 #[derive(Default)]
 pub struct FragmentAssembler {
     buffered: Vec<Event>,
+    buffered_bytes: usize,
 }
 
 impl FragmentAssembler {
@@ -28,6 +29,7 @@ impl FragmentAssembler {
         if !response.fragment && self.buffered.is_empty() {
             return Some(response);
         }
+        self.buffered_bytes += bytes_of(&response.events);
         self.buffered.append(&mut response.events);
         let revision = |event: &Event| event.kv.as_ref().map_or(0, |kv| kv.mod_revision);
         let complete_count = match self.buffered.last().map(revision).filter(|_| response.fragment) {
@@ -37,14 +39,19 @@ impl FragmentAssembler {
         };
         let rest = self.buffered.split_off(complete_count);
         response.events = std::mem::replace(&mut self.buffered, rest);
+        self.buffered_bytes -= bytes_of(&response.events);
         response.fragment = false;
         (!response.events.is_empty()).then_some(response)
     }
 
     /// The size of the events that wait for the rest of their revision.
     pub fn buffered_bytes(&self) -> usize {
-        self.buffered.iter().map(Message::encoded_len).sum()
+        self.buffered_bytes
     }
+}
+
+fn bytes_of(events: &[Event]) -> usize {
+    events.iter().map(Message::encoded_len).sum()
 }
 
 fn split_by_size(mut response: WatchResponse, bytes_max: usize) -> Vec<WatchResponse> {

@@ -140,10 +140,6 @@ impl ResponseSender {
         }
     }
 
-    pub fn is_half_empty(&self) -> bool {
-        self.sender.capacity() * 2 > self.sender.max_capacity() && self.memory.has_room(BYTES_MAX / 2)
-    }
-
     /// Resolves when the queue has been half empty, or the client is gone.
     pub async fn half_empty(&self) {
         drop(self.sender.reserve_many(self.sender.max_capacity() / 2).await);

@@ -1,5 +1,5 @@
-//! Simulates random clients and members around the coalescer. Whatever joins, lags, breaks or leaves, every watcher
-//! must receive each of its events once and in order.
+//! Simulates random clients and a member around the coalescer. Whatever joins, lags, breaks, leaves or is compacted, every
+//! watcher must receive each of its events once and in order, and may be ended only for an event that it has lost.
 
 use std::collections::BTreeMap;
 
@@ -7,371 +7,360 @@ use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use futures_util::{FutureExt, StreamExt};
 use memory_budget::{CallerId, Ledger};
-use proto::mvccpb::KeyValue;
+use proto::etcdserverpb::ResponseHeader;
+use proto::mvccpb::{Event, KeyValue};
+use testkit::Rng;
+use testkit::events::{Events, happened};
 use tokio::sync::oneshot;
 
 use super::*;
-use crate::grpc::call::Caller;
 use crate::grpc::watch::group::PendingCreate;
 use crate::grpc::watch::queue::{self, WatchResult};
 
-/// A random number generator, which returns the same numbers for the same seed.
-struct Random(u64);
+const KEYS: [&str; 3] = ["busy", "busy too", "quiet"];
 
-impl Random {
-    fn below(&mut self, end: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0 % end
-    }
-
-    fn one_in(&mut self, count: u64) -> bool {
-        self.below(count) == 0
-    }
+/// What a client knows about one of its watches.
+#[derive(Debug, Default)]
+struct Watch {
+    key: &'static str,
+    /// The next revision that it needs; 0 until the watch is created.
+    next: i64,
+    /// Whether it has had to catch up. A member can't know that a compacted part of the history had no event for it.
+    was_behind: bool,
+    is_created: bool,
 }
 
-/// A client with one watch.
 struct Reader {
-    watcher_id: WatcherId,
-    receiver: ResponseReceiver,
+    receiver: BoxStream<'static, WatchResult>,
     responses: ResponseSender,
-    wanted: i64,
-    /// The first revision that it must receive; known after the watch was created.
-    from: Option<i64>,
-    received: Vec<i64>,
+    watches: BTreeMap<i64, Watch>,
     /// It reads in one of this many steps on average.
     read_interval: u64,
+    awaits_progress: bool,
 }
 
-/// A watch at a member.
+/// A watch at the member.
 struct MemberWatch {
-    /// The next revision to be sent.
+    key: Bytes,
+    start_revision: i64,
     next: i64,
-    /// The current revision of this member.
-    revision: i64,
+    is_synced: bool,
 }
 
 struct Simulation {
-    random: Random,
+    rng: Rng,
     coalescer: Coalescer,
-    /// The revisions that changed the watched keys.
-    events: Vec<i64>,
-    revision: i64,
-    readers: Vec<Reader>,
-    members: BTreeMap<GroupId, MemberWatch>,
-    streams: u64,
-}
-
-fn target() -> WatchTarget {
-    WatchTarget { caller: Caller::default(), key: Bytes::from_static(b"k"), range_end: Bytes::new(), prev_kv: false }
-}
-
-fn header(revision: i64) -> Option<ResponseHeader> {
-    Some(ResponseHeader { revision, ..ResponseHeader::default() })
-}
-
-fn response(revision: i64, events: &[i64]) -> WatchResponse {
-    let event =
-        |at: &i64| Event { kv: Some(KeyValue { mod_revision: *at, ..KeyValue::default() }), ..Event::default() };
-    WatchResponse { header: header(revision), events: events.iter().map(event).collect(), ..WatchResponse::default() }
+    /// The key that each revision has changed, from revision 2 on.
+    history: Vec<&'static str>,
+    compacted: i64,
+    member: BTreeMap<i64, MemberWatch>,
+    /// On their way from the member.
+    responses: VecDeque<WatchResponse>,
+    readers: BTreeMap<u64, Reader>,
+    next_id: i64,
 }
 
 impl Simulation {
     fn new(seed: u64) -> Simulation {
         Simulation {
-            random: Random(seed * 2 + 1),
+            rng: Rng(seed),
             coalescer: Coalescer::default(),
-            events: Vec::new(),
-            revision: 1,
-            readers: Vec::new(),
-            members: BTreeMap::new(),
-            streams: 0,
+            history: Vec::new(),
+            compacted: 0,
+            member: BTreeMap::new(),
+            responses: VecDeque::new(),
+            readers: BTreeMap::new(),
+            next_id: 0,
         }
     }
 
-    fn write(&mut self) {
-        // Sometimes there are many changes of other keys.
-        self.revision += if self.random.one_in(20) { 2 * SYNCED_LAG_MAX } else { 1 };
-        if !self.random.one_in(3) {
-            self.events.push(self.revision);
+    fn revision(&self) -> i64 {
+        self.history.len() as i64 + 1
+    }
+
+    fn response(&self, watch_id: i64) -> WatchResponse {
+        let header = Some(ResponseHeader { revision: self.revision(), ..ResponseHeader::default() });
+        WatchResponse { header, watch_id, ..WatchResponse::default() }
+    }
+
+    fn write(&mut self, key: &'static str) {
+        self.history.push(key);
+        let synced: Vec<i64> = self.member.iter().filter(|(_, watch)| watch.is_synced).map(|(id, _)| *id).collect();
+        synced.into_iter().for_each(|id| self.send_events(id));
+    }
+
+    fn send_events(&mut self, id: i64) {
+        let mut response = self.response(id);
+        let revision = self.revision();
+        let watch = self.member.get_mut(&id).expect("a watch");
+        if watch.next < self.compacted {
+            self.member.remove(&id);
+            return self.responses.push_back(WatchResponse {
+                canceled: true,
+                compact_revision: self.compacted,
+                ..response
+            });
+        }
+        let changes: Vec<i64> = changes(&self.history, &watch.key, watch.next).take(3).collect();
+        watch.is_synced = changes.len() < 3;
+        watch.next = if watch.is_synced { watch.next.max(revision + 1) } else { changes[2] + 1 };
+        let event =
+            |at: &i64| Event { kv: Some(KeyValue { mod_revision: *at, ..KeyValue::default() }), ..Event::default() };
+        response.events = changes.iter().map(event).collect();
+        self.responses.extend((!changes.is_empty()).then_some(response));
+    }
+
+    /// The member takes a request, or lets a watch catch up. Returns false if it has nothing to do.
+    fn step_member(&mut self) -> bool {
+        let behind = self.member.iter().find(|(_, watch)| !watch.is_synced).map(|(id, _)| *id);
+        if let Some(id) = behind.filter(|_| !self.coalescer.has_requests() || self.rng.below(2) == 0) {
+            self.send_events(id);
+            return true;
+        }
+        match self.coalescer.next_request() {
+            Some(RequestUnion::CreateRequest(create)) => {
+                assert!(create.start_revision <= self.revision(), "a watch of the future blocks progress");
+                let next = if create.start_revision == 0 { self.revision() + 1 } else { create.start_revision };
+                let start_revision = create.start_revision;
+                let watch = MemberWatch { key: create.key, start_revision, next, is_synced: next > self.revision() };
+                assert!(self.member.insert(create.watch_id, watch).is_none());
+                self.responses.push_back(WatchResponse { created: true, ..self.response(create.watch_id) });
+            }
+            Some(RequestUnion::CancelRequest(cancel)) => {
+                let canceled = WatchResponse { canceled: true, ..self.response(cancel.watch_id) };
+                self.responses.extend(self.member.remove(&cancel.watch_id).map(|_| canceled));
+            }
+            Some(RequestUnion::ProgressRequest(_)) => {
+                let is_synced = self.member.values().all(|it| it.is_synced && it.start_revision <= self.revision());
+                self.responses.extend((is_synced && !self.member.is_empty()).then(|| self.response(-1)));
+            }
+            None => return behind.is_some(),
+        }
+        true
+    }
+
+    fn step_proxy(&mut self) -> bool {
+        self.responses.pop_front().map(|response| self.coalescer.handle(response, 0)).is_some()
+    }
+
+    fn connect(&mut self, read_interval: u64) -> u64 {
+        let (responses, receiver) = queue::channel(8, &Ledger::new(None).open(CallerId::Local));
+        self.next_id += 1;
+        let client = self.next_id as u64;
+        self.coalescer.add_client(client, responses.clone(), Arc::default());
+        let receiver = receiver.map(|queued| queued.response).boxed();
+        let reader = Reader { receiver, responses, watches: BTreeMap::new(), read_interval, awaits_progress: false };
+        self.readers.insert(client, reader);
+        client
+    }
+
+    fn watch(&mut self, client: u64, key: &'static str, start_revision: i64) {
+        let was_behind = start_revision != 0;
+        let reader = self.readers.get_mut(&client).expect("a client");
+        let Some(place) = reader.responses.try_reserve() else { return };
+        self.next_id += 1;
+        let watcher = Watcher {
+            responses: reader.responses.clone(),
+            start_revision,
+            filters: Vec::new(),
+            progress_notify: true,
+            fragment: false,
+            pending_create: Some(PendingCreate { place, _answered: oneshot::channel().0 }),
+            _memory: reader.responses.account().buffer(),
+        };
+        reader.watches.insert(self.next_id, Watch { key, next: start_revision, was_behind, is_created: false });
+        let target = WatchTarget { key: key.into(), range_end: Bytes::new(), prev_kv: false };
+        self.coalescer.add_watcher(target, WatcherId { client, watch: self.next_id }, watcher);
+    }
+
+    fn disconnect(&mut self) {
+        self.member.clear();
+        self.responses.clear();
+        self.coalescer.disconnected();
+        let watches = self.readers.values_mut().flat_map(|reader| reader.watches.values_mut());
+        watches.for_each(|watch| watch.was_behind = true);
+    }
+
+    fn read(&mut self, client: u64) {
+        let reader = self.readers.get_mut(&client).expect("a client");
+        while let Some(Some(response)) = reader.receiver.next().now_or_never() {
+            let response = response.expect("nothing fails here");
+            let revision = response.header.expect("a header").revision;
+            let needed = |watch: &Watch| changes(&self.history, watch.key.as_bytes(), watch.next).next();
+            if response.watch_id == -1 {
+                happened("progress");
+                reader.awaits_progress = false;
+                let mut created = reader.watches.values().filter(|watch| watch.is_created);
+                assert!(
+                    created.all(|watch| needed(watch).is_none_or(|at| at > revision)),
+                    "progress has passed an event"
+                );
+                continue;
+            }
+            let Some(watch) = reader.watches.get_mut(&response.watch_id) else { continue };
+            if response.created {
+                watch.is_created = true;
+                watch.next = if watch.next == 0 { revision + 1 } else { watch.next };
+            }
+            assert!(watch.is_created, "the first response is that to the create request");
+            for at in response.events.iter().flat_map(|event| &event.kv).map(|kv| kv.mod_revision) {
+                assert_eq!(Some(at), needed(watch), "{watch:?}");
+                watch.next = at + 1;
+            }
+            if response.canceled {
+                happened("compacted");
+                let has_lost_event = needed(watch).is_some_and(|at| at < response.compact_revision);
+                let may_have = watch.was_behind && watch.next < response.compact_revision;
+                assert!(has_lost_event || may_have, "{watch:?} is ended by {}", response.compact_revision);
+                reader.watches.remove(&response.watch_id);
+            }
+        }
+        if !self.coalescer.clients[&client].paused_ids.is_empty() {
+            happened("paused");
+            // Such a watch catches up like one from the past, but only from the event that found no room.
+            let ids = self.coalescer.clients[&client].paused_ids.iter().filter_map(|id| self.coalescer.groups.get(id));
+            for (id, group) in ids.flat_map(|group| group.watchers.keys().map(move |id| (id, group))) {
+                let watch = reader.watches.get_mut(&id.watch).expect("a watch");
+                let needed = changes(&self.history, watch.key.as_bytes(), watch.next).next();
+                assert!(watch.was_behind || group.position == needed.map(|at| at - 1), "{watch:?}");
+                watch.was_behind = true;
+            }
+            self.coalescer.resume(client);
         }
     }
 
-    fn open(&mut self) {
-        let (responses, receiver) = channel();
-        let wanted = match self.random.below(3) {
-            0 => 0,
-            1 => self.revision + 1,
-            _ => 1 + i64::try_from(self.random.below(self.revision.unsigned_abs() + 5)).expect("small"),
-        };
-        let watcher_id = WatcherId { stream: self.streams, watch: 0 };
-        self.streams += 1;
-        let place = responses.try_reserve().expect("it is empty");
-        let watcher = CoalescedWatcher {
-            responses: responses.clone(),
-            start_revision: wanted,
-            filters: vec![],
-            progress_notify: false,
-            fragment: self.random.one_in(2),
-            pending_create: Some(PendingCreate { place, accepted: oneshot::channel().0 }),
-        };
-        self.coalescer.add_watcher(target(), watcher_id, watcher);
-        let read_interval = if self.random.one_in(3) { 40 } else { 1 };
-        self.readers.push(Reader {
-            watcher_id,
-            receiver,
-            responses,
-            wanted,
-            from: None,
-            received: vec![],
-            read_interval,
-        });
-    }
-
-    /// Performs one step of a random group's watch at its member.
     fn step(&mut self) {
-        let ids: Vec<GroupId> = self.coalescer.groups.keys().copied().collect();
-        self.members.retain(|id, _| ids.contains(id));
-        if let Some(id) = ids.get(self.random.below(ids.len().max(1) as u64) as usize) {
-            self.step_group(*id);
+        let clients: Vec<u64> = self.readers.keys().copied().collect();
+        let client = clients.get(self.rng.below(clients.len().max(1) as u64) as usize).copied();
+        let key = KEYS[if self.rng.below(30) == 0 { 2 } else { self.rng.below(2) as usize }];
+        match (self.rng.below(200), client) {
+            (0..20, _) => self.write(key),
+            (20, _) => (0..12).for_each(|_| self.write(KEYS[2])),
+            (21, _) => self.compacted = self.revision(),
+            (22, _) if self.rng.below(4) == 0 => self.disconnect(),
+            (23..26, _) | (_, None) => {
+                let read_interval = [1, 1, 20][self.rng.below(3) as usize];
+                self.connect(read_interval);
+            }
+            (26, Some(client)) => {
+                self.coalescer.remove_client(client);
+                self.readers.remove(&client);
+            }
+            (27..35, Some(client)) => {
+                let past = 1 + self.rng.below(self.revision() as u64 + 5) as i64;
+                let start_revision = [0, 0, self.revision() + 1, past][self.rng.below(4) as usize];
+                let key = KEYS[self.rng.below(3) as usize];
+                self.watch(client, key, start_revision);
+            }
+            (35..37, Some(client)) => {
+                let watch = self.readers.get_mut(&client).and_then(|reader| reader.watches.pop_first());
+                watch.and_then(|(watch, _)| self.coalescer.remove_watcher(WatcherId { client, watch }));
+            }
+            (37..40, Some(client)) => self.coalescer.request_progress(client, 0),
+            (40..44, _) => self.coalescer.poll_progress(),
+            (44..80, Some(client)) if self.rng.below(self.readers[&client].read_interval) == 0 => self.read(client),
+            (80..130, _) => _ = self.step_member(),
+            _ => _ = self.step_proxy(),
         }
     }
 
-    /// Continues until all events are delivered. All clients read all the time.
+    /// Continues until nothing happens. All clients read all the time.
     fn settle(&mut self) {
-        let mut rounds = 0;
-        self.readers.iter_mut().for_each(Reader::read);
-        while self.coalescer.groups.iter().any(|(id, group)| {
-            !group.is_created
-                || self.members.get(id).is_none_or(|member| self.events.last().is_some_and(|at| *at >= member.next))
-        }) {
-            rounds += 1;
-            assert!(rounds < 10_000, "the simulation does not end");
-            for id in self.coalescer.groups.keys().copied().collect::<Vec<_>>() {
-                if self.coalescer.groups.contains_key(&id) {
-                    self.step_group(id);
-                }
-            }
-            self.readers.iter_mut().for_each(Reader::read);
-        }
-    }
-
-    fn step_group(&mut self, id: GroupId) {
-        let Some(member) = self.members.get_mut(&id) else {
-            let (_, start) = self.coalescer.next_request(id).expect("it is in the coalescer");
-            // Some members lag.
-            let revision = self.revision - i64::from(self.random.one_in(4) && self.revision > 1);
-            let next = if start == 0 { revision + 1 } else { start };
-            self.members.insert(id, MemberWatch { next, revision });
-            self.coalescer.watch_created(id, &WatchResponse { created: true, ..response(revision, &[]) });
-            return;
-        };
-        if self.random.one_in(30) {
-            self.members.remove(&id);
-            return;
-        }
-        member.revision = self.revision;
-        let count = 1 + self.random.below(4) as usize;
-        let sent: Vec<i64> = self.events.iter().copied().filter(|at| *at >= member.next).take(count).collect();
-        let Some(last) = sent.last().copied() else {
-            if self.random.one_in(5) && member.next <= member.revision + 1 {
-                self.coalescer.watch_progress(id, &response(member.revision, &[]), 0);
-            }
-            return;
-        };
-        match self.coalescer.deliver_events(id, &response(self.revision, &sent)) {
-            EventsOutcome::Delivered(_) => member.next = last + 1,
-            // The next step opens it again, from the revision that the coalescer requests.
-            EventsOutcome::Full(_) => drop(self.members.remove(&id)),
-            EventsOutcome::UnknownGroup => panic!("the group is in the coalescer"),
-        }
-    }
-
-    fn read(&mut self) {
-        for reader in &mut self.readers {
-            if self.random.one_in(reader.read_interval) {
-                reader.read();
+        for _ in 0..100_000 {
+            let clients: Vec<u64> = self.readers.keys().copied().collect();
+            clients.into_iter().for_each(|client| self.read(client));
+            if !self.step_proxy() && !self.step_member() {
+                return;
             }
         }
-    }
-
-    fn leave(&mut self) {
-        let count = self.readers.len() as u64;
-        if count > 0 {
-            let reader = self.readers.swap_remove(self.random.below(count) as usize);
-            assert!(self.coalescer.remove_watcher(&target(), reader.watcher_id));
-        }
-    }
-
-    fn check(&self) {
-        let watcher_count: usize = self.coalescer.groups.values().map(|group| group.watchers.len()).sum();
-        assert_eq!(
-            (watcher_count, watcher_count),
-            (self.coalescer.watchers, self.readers.len()),
-            "each client has one watcher"
-        );
-        assert!(self.coalescer.groups.values().all(|group| !group.watchers.is_empty()));
+        panic!("the simulation does not end");
     }
 }
 
-impl Reader {
-    fn read(&mut self) {
-        while let Some(Some(response)) = self.receiver.next().now_or_never() {
-            let response = response.expect("nothing fails here");
-            if response.created {
-                let revision = response.header.expect("it has one").revision;
-                self.from = Some(if self.wanted == 0 { revision + 1 } else { self.wanted });
-            }
-            assert!(self.from.is_some(), "the first response is that to the create request");
-            self.received
-                .extend(response.events.iter().filter_map(|event| event.kv.as_ref()).map(|kv| kv.mod_revision));
-        }
-    }
+/// The revisions from `start` on that have changed the key.
+fn changes<'a>(history: &'a [&str], key: &'a [u8], start: i64) -> impl Iterator<Item = i64> + 'a {
+    (2..).zip(history).filter(move |(at, changed)| *at >= start && changed.as_bytes() == key).map(|(at, _)| at)
 }
 
 #[test]
 fn every_watcher_receives_each_event_once() {
-    for seed in 0..60 {
+    let events = Events::count();
+    for seed in 0..300 {
         let mut simulation = Simulation::new(seed);
-        for _ in 0..600 {
-            match simulation.random.below(12) {
-                0 | 1 => simulation.write(),
-                2 => simulation.open(),
-                3 if simulation.random.one_in(3) => simulation.leave(),
-                4 | 5 => simulation.read(),
-                _ => simulation.step(),
-            }
-            simulation.check();
-        }
+        (0..2000).for_each(|_| simulation.step());
         simulation.settle();
-        for reader in &simulation.readers {
-            let from = reader.from.unwrap_or_else(|| panic!("seed {seed}: {:?} has no response", reader.watcher_id));
-            let wanted: Vec<i64> = simulation.events.iter().copied().filter(|at| *at >= from).collect();
-            assert_eq!(reader.received, wanted, "seed {seed}: {:?} from {from}", reader.watcher_id);
-            assert!(reader.responses.closed().now_or_never().is_none());
+        KEYS.repeat(3).into_iter().for_each(|key| simulation.write(key));
+        simulation.settle();
+        for watch in simulation.readers.values().flat_map(|reader| reader.watches.values()) {
+            let missed = changes(&simulation.history, watch.key.as_bytes(), watch.next).next();
+            assert!(watch.is_created && missed.is_none(), "seed {seed}: {watch:?} misses {missed:?}");
         }
+        for (client, reader) in &mut simulation.readers {
+            let revision = simulation.history.len() as i64 + 1;
+            reader.awaits_progress =
+                !reader.watches.is_empty() && reader.watches.values().all(|it| it.next <= revision + 1);
+            simulation.coalescer.request_progress(*client, 0);
+        }
+        // An earlier request may take the first answer.
+        for _ in 0..2 {
+            simulation.coalescer.poll_progress();
+            simulation.settle();
+        }
+        assert!(simulation.readers.values().all(|reader| !reader.awaits_progress), "seed {seed}: no progress");
+        assert!(simulation.member.len() <= KEYS.len(), "seed {seed}: watches are not shared");
+        std::mem::take(&mut simulation.readers)
+            .into_keys()
+            .for_each(|client| simulation.coalescer.remove_client(client));
+        simulation.settle();
+        let Coalescer { groups, stream, awaiting_progress, watchers, .. } = &simulation.coalescer;
+        let kept = [groups.len(), stream.hosts.len(), awaiting_progress.len(), *watchers, simulation.member.len()];
+        assert_eq!(kept, [0; 5], "seed {seed}");
     }
+    events.require(&["progress", "compacted", "paused"]);
 }
 
 #[test]
-fn many_watchers_share_one_watch() {
+fn watchers_of_the_present_share_a_watch_without_any_event() {
     let mut simulation = Simulation::new(1);
-    for _ in 0..50 {
-        simulation.open();
-        simulation.write();
+    for number in 0..50 {
+        let client = simulation.connect(1);
+        simulation.write("other");
+        simulation.watch(client, "quiet", if number % 2 == 0 { 0 } else { simulation.revision() + 1 });
+        simulation.settle();
     }
+    assert_eq!((simulation.member.len(), simulation.coalescer.coalesced_watchers()), (1, 49));
+}
+
+#[test]
+fn a_quiet_watch_moves_to_another_member_in_spite_of_a_compaction() {
+    let mut simulation = Simulation::new(1);
+    let client = simulation.connect(1);
+    simulation.watch(client, "quiet", 0);
     simulation.settle();
-    simulation.write();
-    while simulation.events.last() != Some(&simulation.revision) {
-        simulation.write();
-    }
+    (0..5).for_each(|_| simulation.write("other"));
+    simulation.coalescer.poll_progress();
     simulation.settle();
-    assert!(simulation.readers.iter().all(|reader| reader.wanted <= simulation.revision));
-    assert_eq!((simulation.coalescer.groups.len(), simulation.coalescer.coalesced_watchers()), (1, 49));
-}
-
-type ResponseReceiver = BoxStream<'static, WatchResult>;
-
-fn channel() -> (ResponseSender, ResponseReceiver) {
-    let (sender, receiver) = queue::channel(8, &Ledger::new(None).open(CallerId::Local));
-    (sender, receiver.map(|queued| queued.response).boxed())
-}
-
-/// Adds a watch of a key to stream 1.
-fn open(
-    coalescer: &mut Coalescer,
-    responses: &ResponseSender,
-    watch: i64,
-    key: &'static str,
-    start_revision: i64,
-) -> (GroupId, (WatcherId, WatchTarget)) {
-    let target = WatchTarget { key: Bytes::from_static(key.as_bytes()), ..target() };
-    let watcher_id = WatcherId { stream: 1, watch };
-    let place = responses.try_reserve().expect("the queue is not full");
-    let pending_create = Some(PendingCreate { place, accepted: oneshot::channel().0 });
-    let (responses, filters) = (responses.clone(), vec![]);
-    let watcher =
-        CoalescedWatcher { responses, start_revision, filters, progress_notify: true, fragment: false, pending_create };
-    (coalescer.add_watcher(target.clone(), watcher_id, watcher).0, (watcher_id, target))
-}
-
-/// The watch and the revision of the next response.
-fn next(receiver: &mut ResponseReceiver) -> Option<(i64, i64)> {
-    let response = receiver.next().now_or_never()??.ok()?;
-    Some((response.watch_id, response.header.expect("there is one").revision))
-}
-
-fn created(revision: i64) -> WatchResponse {
-    WatchResponse { created: true, ..response(revision, &[]) }
-}
-
-/// The response of a member to a progress request.
-fn progress_response(revision: i64) -> WatchResponse {
-    WatchResponse { watch_id: -1, ..response(revision, &[]) }
+    simulation.compacted = simulation.revision();
+    simulation.disconnect();
+    simulation.write("quiet");
+    simulation.settle();
+    let next: Vec<i64> = simulation.readers[&client].watches.values().map(|watch| watch.next).collect();
+    assert_eq!(next, [simulation.revision() + 1]);
 }
 
 #[test]
-fn progress_is_reported_when_all_watches_of_a_stream_have_it() {
-    let mut coalescer = Coalescer::default();
-    let (responses, mut receiver) = channel();
-    let mut watchers = Vec::new();
-    for (watch, key) in [(0, "a"), (1, "b")] {
-        let (id, watcher) = open(&mut coalescer, &responses, watch, key, 0);
-        coalescer.watch_created(id, &created(5));
-        watchers.push(watcher);
-    }
-    let mut next = || next(&mut receiver);
-    assert_eq!((next(), next(), next()), (Some((0, 5)), Some((1, 5)), None));
-    coalescer.request_progress(&responses, &watchers, 7);
-    assert!(coalescer.watch_progress(0, &progress_response(6), 7), "it lags behind what the client knows");
-    assert!(!coalescer.watch_progress(0, &progress_response(9), 7));
-    assert_eq!(next(), None);
-    assert!(!coalescer.watch_progress(1, &progress_response(8), 7));
-    assert_eq!((next(), next()), (Some((-1, 8)), None));
-    // Periodic notifications go to the watchers that have asked for them.
-    coalescer.watch_progress(1, &response(10, &[]), 7);
-    assert_eq!((next(), next()), (Some((1, 10)), None));
-}
-
-#[test]
-fn progress_includes_a_watch_that_is_added_after_the_request() {
-    let mut coalescer = Coalescer::default();
-    let (responses, mut receiver) = channel();
-    let (first, watcher) = open(&mut coalescer, &responses, 0, "a", 0);
-    coalescer.watch_created(first, &created(5));
-    coalescer.request_progress(&responses, &[watcher], 5);
-    let (second, _) = open(&mut coalescer, &responses, 1, "b", 2);
-    coalescer.watch_created(second, &created(9));
-    let mut next = || next(&mut receiver);
-    assert_eq!((next(), next()), (Some((0, 5)), Some((1, 9))));
-    coalescer.watch_progress(first, &progress_response(9), 5);
-    assert_eq!(next(), None, "events of the second one have not been sent");
-    coalescer.deliver_events(second, &response(9, &[3, 4]));
-    coalescer.watch_progress(second, &progress_response(9), 5);
-    assert_eq!((next(), next(), next()), (Some((1, 9)), Some((-1, 9)), None));
-}
-
-#[test]
-fn nothing_is_kept_for_watches_that_have_ended() {
-    type End = fn(&mut Coalescer, GroupId, &(WatcherId, WatchTarget));
-    let ends: [End; 4] = [
-        |coalescer, _, (watcher_id, target)| assert!(coalescer.remove_watcher(target, *watcher_id)),
-        |coalescer, id, _| assert!(!coalescer.watch_canceled(id, &response(5, &[]))),
-        |coalescer, id, _| coalescer.watch_rejected(id, &response(5, &[])),
-        |coalescer, id, (watcher_id, target)| {
-            coalescer.fail_group(id, &Status::unavailable("no member"));
-            assert!(!coalescer.remove_watcher(target, *watcher_id), "it has ended before its client disconnects");
-        },
-    ];
-    for end in ends {
-        let mut coalescer = Coalescer::default();
-        let (responses, _receiver) = channel();
-        let (id, watcher) = open(&mut coalescer, &responses, 0, "a", 0);
-        coalescer.watch_created(id, &created(5));
-        coalescer.request_progress(&responses, std::slice::from_ref(&watcher), 5);
-        assert_eq!(coalescer.pending.len(), 1);
-        end(&mut coalescer, id, &watcher);
-        assert!(coalescer.pending.is_empty() && coalescer.groups.is_empty());
-    }
+fn a_request_that_breaks_the_stream_ends_only_its_own_client() {
+    let mut simulation = Simulation::new(1);
+    let [steady, careless] = [1, 1].map(|interval| simulation.connect(interval));
+    simulation.watch(steady, "quiet", 0);
+    simulation.settle();
+    simulation.watch(careless, "too long", 0);
+    simulation.coalescer.next_request();
+    assert!(simulation.coalescer.fail_creator(&Status::resource_exhausted("too large")));
+    let mut reader = simulation.readers.remove(&careless).expect("a client");
+    assert!(matches!(reader.receiver.next().now_or_never(), Some(Some(Err(_)))));
+    simulation.disconnect();
+    simulation.write("quiet");
+    simulation.settle();
+    assert!(simulation.readers[&steady].watches.values().map(|watch| watch.next).eq([3]));
 }
