@@ -81,6 +81,7 @@ pub const COMMAND: Command = Command {
             ..Command::DEFAULT
         },
     ],
+    generation: 1,
     ..Command::DEFAULT
 };
 

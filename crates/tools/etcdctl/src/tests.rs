@@ -42,8 +42,18 @@ fn suggestions_have_the_order_of_the_table() {
     assert_eq!(suggestions(ETCDCTL.root, "ls"), Vec::<&str>::new());
 }
 
-/// The groups with their commands of generation 0. This list never changes.
-const FIRST_GENERATION: [(&str, &str); 14] = [
+/// The groups of etcd that have got more commands, with those of etcd.
+const OF_ETCD: [(&str, &str); 2] = [
+    (
+        "",
+        "alarm auth check compaction completion defrag del downgrade elect endpoint get help lease lock make-mirror member \
+         move-leader options put role snapshot txn user version watch",
+    ),
+    ("member", "add list promote remove update"),
+];
+
+/// The groups with their commands of generations 0 and 1. This list never changes.
+const FIRST_RELEASES: [(&str, &str); 14] = [
     (
         "",
         "alarm archive auth autopilot check compaction completion defrag del disconnect doctor downgrade elect endpoint get \
@@ -72,15 +82,16 @@ fn found(words: &str) -> Option<&'static str> {
 
 #[test]
 fn new_commands_take_no_abbreviation_from_older_ones() {
-    for (group, names) in FIRST_GENERATION {
+    for (group, names) in OF_ETCD.into_iter().chain(FIRST_RELEASES) {
         for name in names.split(' ') {
-            for prefix in (1..name.len()).map(|length| &name[..length]) {
-                let is_unique = names.split(' ').filter(|other| other.starts_with(prefix)).count() == 1;
+            let is_unique = |prefix: &&str| names.split(' ').filter(|other| other.starts_with(prefix)).count() == 1;
+            for prefix in (1..name.len()).map(|length| &name[..length]).filter(is_unique) {
                 let words = format!("{group} {prefix}");
-                assert_eq!(found(&words), is_unique.then_some(name), "{words}: a new command needs a `generation`");
+                assert_eq!(found(&words), Some(name), "{words}: a new command needs a `generation`");
             }
         }
     }
+    assert_eq!(["a", "de", "lease", "member r"].map(found), [None, None, Some("lease"), Some("remove")]);
     assert_eq!(["ex", "ed", "i", "sea"].map(found), ["export", "edit", "import", "search"].map(Some));
 }
 

@@ -28,6 +28,7 @@ pub const COMMAND: Command = Command {
     ),
     flags: FLAGS,
     run: Some(run),
+    generation: 1,
     ..Command::DEFAULT
 };
 

@@ -26,6 +26,7 @@ pub const COMMAND: Command = Command {
               json",
     flags: FLAGS,
     run: Some(run),
+    generation: 1,
     ..Command::DEFAULT
 };
 

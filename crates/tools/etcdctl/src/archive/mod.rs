@@ -10,5 +10,6 @@ pub const COMMAND: Command = Command {
     short: "Shows the state of the continuous archive, and restores deleted keys from it",
     is_strict: true,
     subcommands: &[status::COMMAND, undelete::COMMAND],
+    generation: 1,
     ..Command::DEFAULT
 };

@@ -24,6 +24,7 @@ pub const COMMAND: Command = Command {
     example: "  @NAME@ member can-stop m2 --wait 5m && ssh m2 systemctl restart etcd",
     flags: FLAGS,
     run: Some(run),
+    generation: 1,
     ..Command::DEFAULT
 };
 

@@ -20,5 +20,6 @@ pub const AUTOPILOT: Command = Command {
     short: "Shows and controls the automatic changes of members and of the leader",
     is_strict: true,
     subcommands: &[status::COMMAND, settings::PAUSE, settings::RESUME, settings::SET_SIZE],
+    generation: 1,
     ..Command::DEFAULT
 };

@@ -17,7 +17,7 @@ pub const COMMAND: Command = Command {
            The exit code is 0 only if each voter answers a linearizable read and is not stopping. Unlike `endpoint health`,\n\
            the command also passes during a NOSPACE alarm, and if the cluster has a learner.",
     example: "  @NAME@ member ready && ./restart-one-by-one",
-    generation: 1,
+    generation: 2,
     run: Some(run),
     ..Command::DEFAULT
 };

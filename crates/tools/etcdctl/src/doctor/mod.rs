@@ -42,6 +42,7 @@ pub const COMMAND: Command = Command {
     example: "  @NAME@ doctor\n  @NAME@ doctor -w json\n  @NAME@ doctor --bundle report.json",
     flags: FLAGS,
     run: Some(run),
+    generation: 1,
     ..Command::DEFAULT
 };
 

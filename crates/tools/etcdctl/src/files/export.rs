@@ -41,7 +41,7 @@ pub const COMMAND: Command = Command {
         "  @NAME@ export '' --format jsonl | gzip > all.jsonl.gz"
     ),
     flags: FLAGS,
-    generation: 1,
+    generation: 2,
     run: Some(run),
     ..Command::DEFAULT
 };

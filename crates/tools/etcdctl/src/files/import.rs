@@ -45,7 +45,7 @@ pub const COMMAND: Command = Command {
         "  consul kv export app/ | @NAME@ import /app/ - --from-prefix app/"
     ),
     flags: FLAGS,
-    generation: 1,
+    generation: 2,
     run: Some(run),
     ..Command::DEFAULT
 };

@@ -17,5 +17,6 @@ pub const COMMAND: Command = Command {
            running member, and never change the archive.",
     is_strict: true,
     subcommands: &[list::COMMAND, verify::COMMAND, restore::COMMAND, history::GET, history::CHANGES, keygen::COMMAND],
+    generation: 1,
     ..Command::DEFAULT
 };

@@ -12,6 +12,7 @@ pub const COMMAND: Command = Command {
     short: "Checks audit logs and their policies",
     is_strict: true,
     subcommands: &[verify::COMMAND, explain::COMMAND],
+    generation: 1,
     ..Command::DEFAULT
 };
 
