@@ -50,7 +50,7 @@ impl LeaseCall {
 impl Node {
     /// Handles a request about a lease. A known lease is renewed immediately, like in etcd 3.7, unless that is
     /// disabled. All other requests wait until everything committed so far is applied. A new leader must first have
-    /// applied an entry of its own term: earlier entries may revoke the lease.
+    /// applied an entry of its own term: earlier entries may revoke the lease. Each request waits for a revocation of its lease.
     pub(super) fn lease_call(&mut self, ticket: Ticket, lease: i64, request: LeaseRequest, now: Duration) {
         if !self.is_current_leader() {
             return self.reply(ticket, NodeResponse::NotLeader { leader: self.core.leader() });
@@ -66,6 +66,7 @@ impl Node {
             true if self.config.fast_lease_renewal => 0,
             _ => self.core.committed(),
         };
+        let index = index.max(self.revocations.index_of(lease, &self.core, self.applied.index));
         let call = LeaseCall { ticket, lease, request, index, deadline: now + LEASE_CALL_WAIT, expired: false };
         let waits = self.respond_to_lease_call(call, now);
         self.lease_calls.extend(waits);

@@ -17,6 +17,7 @@ mod proposals;
 mod raft_core;
 mod read_index;
 mod ready;
+mod revocations;
 #[cfg(test)]
 mod script;
 mod slow_disk;
@@ -96,6 +97,7 @@ pub struct Node {
     lessor: Lessor,
     /// Lease requests that wait until everything committed before them is applied.
     lease_calls: Vec<leases::LeaseCall>,
+    revocations: revocations::Revocations,
     /// Whether a quorum has to confirm the leadership after a pause. `unconfirmed_calls` wait for it.
     leadership_unconfirmed: bool,
     unconfirmed_calls: Vec<leases::LeaseCall>,
@@ -227,6 +229,7 @@ impl Node {
             reads: ReadIndexQueue::new(timeout),
             lessor,
             lease_calls: Vec::new(),
+            revocations: revocations::Revocations::default(),
             leadership_unconfirmed: false,
             unconfirmed_calls: Vec::new(),
             compactor: Compactor::new(config.auto_compaction, now.monotonic, applied.revision),

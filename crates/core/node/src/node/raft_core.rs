@@ -247,6 +247,12 @@ impl RaftCore {
         self.raft.storage().term(index).ok()
     }
 
+    /// The entries after `index`, which must not be before the applied index.
+    pub fn entries_after(&self, index: u64) -> Vec<Entry> {
+        // Only a received snapshot replaces entries that are not applied.
+        self.raft.entries_from(index + 1).unwrap_or_default()
+    }
+
     /// Whether raft has accepted this received snapshot and is writing it to the log.
     pub fn has_taken_snapshot(&self, index: u64) -> bool {
         self.raft.unstable_snapshot() == Some(index)

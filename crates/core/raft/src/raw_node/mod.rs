@@ -326,6 +326,11 @@ impl<S: Storage> RawNode<S> {
         self.raft.log.term(index).ok()
     }
 
+    /// The entries from `index` on, whether or not they are durable. Errs if they are compacted.
+    pub fn entries_from(&self, index: u64) -> Result<Vec<Entry>, crate::StorageError> {
+        self.raft.log.entries_from(index, u64::MAX)
+    }
+
     /// The index of a received snapshot that is not yet confirmed as durable and applied.
     pub fn unstable_snapshot(&self) -> Option<u64> {
         self.raft.log.unstable_snapshot_index()
