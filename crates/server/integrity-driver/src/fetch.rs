@@ -85,8 +85,7 @@ pub(crate) async fn fetch(
 
 fn begin(dir: &MemberDir, database_bytes: u64) -> Result<Staging, FetchError> {
     let staging = Staging::begin(Arc::new(RealDisk), dir)?;
-    // Not every system reports it.
-    let free = rustix::fs::statvfs(dir.repair()).map_or(u64::MAX, |disk| disk.f_bavail * disk.f_frsize);
+    let free = runtime::files::free_bytes(&dir.repair()).unwrap_or(u64::MAX);
     let needed = database_bytes.saturating_add(FREE_BYTES_MIN);
     if free < needed { Err(FetchError::NoSpace { free, needed }) } else { Ok(staging) }
 }

@@ -40,7 +40,7 @@ pub fn run(mut reader: LogReader, purger: &Purger, wal_dir: &Path, inbox: &Inbox
 
 /// Returns [`node::Purged::pause`].
 fn purge(purger: &Purger, wal_dir: &Path, needed: Option<u64>) -> Option<Duration> {
-    let free_bytes = rustix::fs::statvfs(wal_dir).map_or(u64::MAX, |disk| disk.f_bavail * disk.f_frsize);
+    let free_bytes = runtime::files::free_bytes(wal_dir).unwrap_or(u64::MAX);
     let warn = |failure: WalError| logging::warn("failed to purge old files", &[("error", failure.to_string().into())]);
     // A failure with the small files must not let the log fill the disk.
     let snapshots = purger.purge_snapshots().map_err(warn).unwrap_or_default();

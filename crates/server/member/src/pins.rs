@@ -1,6 +1,6 @@
 //! Responses that hold a view of the store, or data read from it, while a slow client receives them. A view keeps old
 //! pages of the database from being used again, so each moves on to the newest view that has the same keys. Only a
-//! compaction prevents that. A response is cut if it has then held its view for long, and the file has grown meanwhile.
+//! compaction prevents that. A response is cut if the file has grown meanwhile, and it stalls or has held its view for long.
 
 use mvcc::View;
 use std::collections::BTreeMap;
@@ -9,9 +9,8 @@ use std::time::{Duration, Instant};
 
 /// The interval of [`Pins::refresh`].
 pub const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
-/// Data that can be read again is dropped if its client takes nothing for this long.
+/// A client stalls if it takes nothing for this long. Data that can be read again is then dropped.
 const IDLE_MAX: Duration = Duration::from_secs(30);
-/// A view is dropped when it has exceeded both.
 const AGE_MAX: Duration = Duration::from_secs(600);
 const GROWTH_BYTES_MAX: u64 = 64 << 20;
 
@@ -51,8 +50,10 @@ struct Cell<T> {
     is_cut: bool,
     /// `None` for data that needs no view.
     move_to: Option<MoveTo<T>>,
-    /// When it got its view; for data, when that was last used.
+    /// When it got its view.
     since: Instant,
+    age_max: Duration,
+    used_at: Instant,
     /// The size of the database when the view first had to stay.
     file_bytes: Option<u64>,
 }
@@ -64,22 +65,33 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Pins {
     /// Registers a source that holds a view.
     pub fn hold<T: Send + 'static>(self: &Arc<Self>, source: T, move_to: MoveTo<T>) -> Pinned<T> {
-        self.register(Some(source), Some(move_to))
+        self.register(Some(source), Some(move_to), AGE_MAX)
+    }
+
+    /// Registers the source of a backup, which can't move on, and may take any time while it progresses.
+    pub fn hold_backup<T: Send + 'static>(self: &Arc<Self>, source: T) -> Pinned<T> {
+        self.register(Some(source), Some(|_, _| false), Duration::MAX)
     }
 
     /// Registers data that was read and needs no view any more.
     pub fn hold_buffer<T: Send + 'static>(self: &Arc<Self>, read: T) -> Pinned<T> {
-        self.register(Some(read), None)
+        self.register(Some(read), None, AGE_MAX)
     }
 
-    /// Counts a view that is never taken away, such as that of a snapshot.
+    /// Counts the view of a transfer to a member, which has timeouts of its own.
     pub fn mark(self: &Arc<Self>) -> Pinned<()> {
-        self.register(None, Some(|(), _| false))
+        self.register(None, Some(|(), _| false), AGE_MAX)
     }
 
-    fn register<T: Send + 'static>(self: &Arc<Self>, source: Option<T>, move_to: Option<MoveTo<T>>) -> Pinned<T> {
-        let cell =
-            Arc::new(Mutex::new(Cell { source, is_cut: false, move_to, since: Instant::now(), file_bytes: None }));
+    fn register<T: Send + 'static>(
+        self: &Arc<Self>,
+        source: Option<T>,
+        move_to: Option<MoveTo<T>>,
+        age_max: Duration,
+    ) -> Pinned<T> {
+        let now = Instant::now();
+        let cell = Cell { source, is_cut: false, move_to, since: now, age_max, used_at: now, file_bytes: None };
+        let cell = Arc::new(Mutex::new(cell));
         let mut registry = lock(&self.registry);
         registry.next += 1;
         let number = registry.next;
@@ -111,9 +123,7 @@ impl<T: Send + 'static> Pinned<T> {
     pub fn put_back(&self, source: T) {
         let mut cell = lock(&self.cell);
         cell.source = Some(source);
-        if cell.move_to.is_none() {
-            cell.since = Instant::now();
-        }
+        cell.used_at = Instant::now();
     }
 }
 
@@ -132,10 +142,13 @@ impl<T: Send> Refresh for Mutex<Cell<T>> {
     fn refresh(&self, now: Instant, newest: &View, file_bytes: u64) {
         let cell = &mut *lock(self);
         let Some(source) = &mut cell.source else { return };
-        let age = now.saturating_duration_since(cell.since);
+        let is_old = now.saturating_duration_since(cell.since) > cell.age_max;
+        let stalls = now.saturating_duration_since(cell.used_at) > IDLE_MAX;
         cell.is_cut = match cell.move_to.map(|move_to| move_to(source, newest)) {
-            None => age > IDLE_MAX,
-            Some(false) => file_bytes > *cell.file_bytes.get_or_insert(file_bytes) + GROWTH_BYTES_MAX && age > AGE_MAX,
+            None => stalls,
+            Some(false) => {
+                file_bytes > *cell.file_bytes.get_or_insert(file_bytes) + GROWTH_BYTES_MAX && (stalls || is_old)
+            }
             Some(true) => {
                 (cell.since, cell.file_bytes) = (now, None);
                 false
@@ -168,6 +181,19 @@ mod tests {
         refresh(19, 19);
         assert!(Arc::strong_count(&source) == 1 && staying.take().is_none() && moving.take().is_some());
         assert_eq!(pins.oldest(), Duration::ZERO, "no old view is left");
+    }
+
+    #[test]
+    fn a_backup_is_cut_only_if_it_stalls_while_the_file_grows() {
+        let pins = Arc::new(Pins::default());
+        let view = Machine::empty().state.reader().view();
+        let [stalled, progressing] = [(); 2].map(|()| pins.hold_backup(()));
+        let later = Instant::now() + 2 * AGE_MAX;
+        lock(&progressing.cell).used_at = later;
+        pins.refresh(later, view.kv(), 0);
+        assert!(!lock(&stalled.cell).is_cut);
+        pins.refresh(later, view.kv(), 2 * GROWTH_BYTES_MAX);
+        assert_eq!((stalled.take(), progressing.take()), (None, Some(())));
     }
 
     #[test]

@@ -125,7 +125,7 @@ pub struct SnapshotWriter {
 impl SnapshotWriter {
     pub fn new(receiving: IncomingDb) -> SnapshotWriter {
         let path = receiving.path().to_owned();
-        let free = Box::new(move || rustix::fs::statvfs(&path).ok().map(|disk| disk.f_bavail * disk.f_frsize));
+        let free = Box::new(move || runtime::files::free_bytes(&path));
         SnapshotWriter { receiving: Some(receiving), headroom: Headroom { free, unchecked: 0 } }
     }
 }

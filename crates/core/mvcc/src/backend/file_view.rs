@@ -21,6 +21,7 @@ struct Inner {
     last: EntryId,
     size: u64,
     size_in_use: u64,
+    held_bytes: u64,
 }
 
 impl FileView {
@@ -32,7 +33,9 @@ impl FileView {
         for (place, bucket) in buckets.iter_mut().zip(Bucket::ALL) {
             *place = tx.bucket(bucket.name().as_bytes())?;
         }
-        let mut inner = Inner { tx, buckets, last: EntryId::default(), size: stats.size, size_in_use: stats.in_use };
+        let held_bytes = stats.pending_pages * stats.page_size;
+        let mut inner =
+            Inner { tx, buckets, last: EntryId::default(), size: stats.size, size_in_use: stats.in_use, held_bytes };
         inner.last = EntryId { term: number(&inner, MetaKey::Term)?, index: number(&inner, MetaKey::ConsistentIndex)? };
         Ok(FileView(Arc::new(inner)))
     }
@@ -48,6 +51,11 @@ impl FileView {
 
     pub fn size_in_use(&self) -> u64 {
         self.0.size_in_use
+    }
+
+    /// The part of the size in use that only older views need.
+    pub fn held_bytes(&self) -> u64 {
+        self.0.held_bytes
     }
 
     pub fn tx(&self) -> &bolt::ReadTx {

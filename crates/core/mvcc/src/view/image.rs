@@ -156,8 +156,16 @@ impl Image {
 
     /// An estimate of [`Image::size`] once all changes are committed. They fill free pages first.
     pub fn expected_size(&self) -> u64 {
-        let unwritten: usize = self.layers.overlays().map(|overlay| overlay.data_bytes()).sum();
-        self.size().max(self.size_in_use() + unwritten as u64)
+        self.size().max(self.size_in_use() + self.unwritten_data_bytes())
+    }
+
+    /// Like [`Image::expected_size`], without the pages that are free or that only older views need.
+    pub fn needed_size(&self) -> u64 {
+        self.size_in_use().saturating_sub(self.layers.file.held_bytes()) + self.unwritten_data_bytes()
+    }
+
+    fn unwritten_data_bytes(&self) -> u64 {
+        self.layers.overlays().map(|overlay| overlay.data_bytes() as u64).sum()
     }
 
     /// Memory of the changes that are not in the file yet.

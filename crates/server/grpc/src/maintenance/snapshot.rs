@@ -21,8 +21,7 @@ pub const MEMORY_BYTES: usize = 128 << 10;
 
 struct Progress {
     handle: MemberHandle,
-    /// `None` after a failed read.
-    chunks: Option<SnapshotChunks>,
+    chunks: Pinned<SnapshotChunks>,
     version: String,
     len: u64,
     /// The bytes that have not been sent yet.
@@ -33,8 +32,6 @@ struct Progress {
     hash: Context,
     ended: bool,
     began: Instant,
-    /// Counts this snapshot among the views that are held.
-    _pin: Pinned<()>,
     _memory: Charge,
 }
 
@@ -48,9 +45,8 @@ pub async fn parts(
     let version = versions.storage.filter(|_| handle.shared.identity.version >= state::Version::V3_6);
     let (len, version) = (source.len(), version.map(|version| version.to_string()).unwrap_or_default());
     lines::sending_snapshot(len, &version);
-    let pin = handle.shared.gauges.pins.mark();
     let progress = Progress {
-        chunks: Some(source.stream()),
+        chunks: handle.shared.gauges.pins.hold_backup(source.stream()),
         handle,
         version,
         len,
@@ -59,7 +55,6 @@ pub async fn parts(
         hash: Context::new(&SHA256),
         ended: false,
         began,
-        _pin: pin,
         _memory: memory,
     };
     Ok(futures_util::stream::unfold(progress, |mut progress| async move {
@@ -91,7 +86,7 @@ impl Progress {
 
     async fn read(&mut self) -> Result<Bytes, Failure> {
         let ended = || Failure::Other("the database is shorter than expected".to_owned());
-        let mut chunks = self.chunks.take().ok_or_else(ended)?;
+        let mut chunks = self.chunks.take().ok_or(Failure::Cut)?;
         let mut hash = self.hash.clone();
         // Hashed there too, so that the other clients of this thread don't wait for it.
         let (chunks, hash, chunk) = on_reader_thread(move || {
@@ -102,7 +97,8 @@ impl Progress {
             (chunks, hash, chunk)
         })
         .await?;
-        (self.chunks, self.hash) = (Some(chunks), hash);
+        self.chunks.put_back(chunks);
+        self.hash = hash;
         let chunk = chunk?.ok_or_else(ended)?;
         let applied = self.handle.view().applied_entry().index;
         let pause = self.handle.shared.sharing.overload.snapshot_pace.pause(chunk.len(), applied, Instant::now());
