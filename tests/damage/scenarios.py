@@ -399,11 +399,12 @@ def a_member_that_differs_still_knows_it_after_a_restart(c: Cluster) -> None:
     overwrites_no_sound_database(c, is_restarted=True)
 
 
-def lag(c: Cluster, member: int, writer: int) -> None:
+def lag(c: Cluster, member: int, writer: int, meanwhile: Callable[[], object] = lambda: None) -> None:
     """Restarts the member after so many writes that it needs a snapshot."""
     c.servers[member].stop()
     for number in range(60):
         c.put(writer, "late", str(number))
+    meanwhile()
     c.servers[member].start()
 
 
@@ -411,17 +412,32 @@ def lag(c: Cluster, member: int, writer: int) -> None:
 def a_member_that_differs_and_lags_keeps_its_database(c: Cluster) -> None:
     c.start()
     lag(c, 1, writer=0)
-    check(c.get(1, "late") == "59" and not c.set_aside(1, "overwritten"), "an equal database was kept")
+    check(c.get(1, "late") == "59" and not c.set_aside(1, "[do]*"), "an equal database was kept")
     restart_with(c, 1, lambda: spoil_without_checksums(c, 1))
     own_value = c.get(1)
     retry("m1 knows it", lambda: c.servers[1].logged("the data differs"))
-    lag(c, 1, writer=0)
-    retry("m1 has the data of the leader", lambda: c.get(1) == ACCOUNT)
-    [kept] = c.set_aside(1, "overwritten")
+    mark = c.servers[1].dir / "member/differs"
+    lag(c, 1, writer=0, meanwhile=lambda: overwrite(mark, 0, b"\t"))
+    retry("m1 has the data of the leader", lambda: c.get(1) == ACCOUNT and not mark.exists())
+    [kept] = c.set_aside(1, "differed")
     place = ["--name=m5", f"--initial-cluster={c.initial_cluster([5])}", f"--initial-advertise-peer-urls={c.peer_url(5)}"]
     c.etcdutl("snapshot", "restore", kept / "db", "--skip-hash-check", "--data-dir", c.folder / "m5", "--initial-cluster-token=new", *place)
     c.add(5, c.ours / "etcd", among=[5]).ready()
     check(c.get(5) == own_value != ACCOUNT, "the copy lacks the old value")
+
+
+@scenario
+def a_difference_from_members_of_etcd_ends_with_their_snapshot(c: Cluster) -> None:
+    for member in range(3):
+        c.launch(member, programs=None if member == 1 else c.etcd)
+    c.fill()
+    restart_with(c, 1, lambda: spoil_without_checksums(c, 1))
+    c.servers[1].ready()
+    c.ctl("compact", "--physical", c.call(0, "maintenance/status")["header"]["revision"], at=[0])
+    retry("m1 knows it", lambda: c.servers[1].logged("the data differs"))
+    lag(c, 1, writer=0)
+    retry("m1 is ready", lambda: fetch(f"{c.servers[1].client}/readyz") and c.get(1) == ACCOUNT)
+    check(len(c.set_aside(1, "differed")) == 1, "the old database is gone")
 
 
 @scenario

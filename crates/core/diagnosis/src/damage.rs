@@ -106,7 +106,7 @@ fn lost(cluster: &Cluster<'_>, facts: &IntegrityFacts) -> Finding {
     let finding = critical("directory-lost", format!("The data of {name} was deleted or moved while it runs"))
         .because(format!("{} is gone.", shown(facts.lost_directory.as_bytes())))
         .so("It no longer votes or takes writes. What it has open is lost when it stops.");
-    if cluster.can_do_without(facts.id) {
+    if cluster.can_do_without(facts.id) && !integrity::is_outvoted(facts) && !facts.disputed {
         return finding.remedy(
             "The others are a sound majority. Stop it, and move away what is left of its data directory. Then start it with \
              --join, or replace it with `etcdctl member replace`.",

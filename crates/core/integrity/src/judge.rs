@@ -53,6 +53,12 @@ impl Judge {
         Judge { pairs: own.differing_ids.iter().map(differing).collect(), outvoted_ids: own.outvoted_ids.clone() }
     }
 
+    /// The data of this member has been replaced.
+    pub fn forget(&mut self, id: u64) {
+        self.pairs.retain(|(low, high), _| *low != id && *high != id);
+        self.outvoted_ids.retain(|outvoted| *outvoted != id);
+    }
+
     /// `facts` are those of all members that have just answered, including `own_id`. The members of `factless_ids` have
     /// answered without facts.
     pub fn update(

@@ -6,7 +6,7 @@ use std::time::Duration;
 use proto::quoratepb::IntegrityFacts;
 
 use crate::repair::Situation;
-use crate::{Judge, is_fit, is_outvoted, is_refuted};
+use crate::{Judge, is_fit, is_outvoted};
 
 /// Nobody is distrusted or uncompared if the member has no verified database to lose.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -45,10 +45,5 @@ impl Senders {
             }
         }
         senders
-    }
-
-    /// Whether the member's database may be the only right copy, although it takes a snapshot of this sender.
-    pub fn needs_copy(&self, own: &IntegrityFacts, sender: u64) -> bool {
-        is_refuted(own) || own.disputed || (own.verified && !self.confirmed.contains(&sender))
     }
 }

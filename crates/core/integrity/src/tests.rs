@@ -221,10 +221,6 @@ fn a_verified_database_is_not_given_up_for_one_that_a_verified_member_opposes() 
     assert_eq!(doubted(at(2, verified(1)), &[verified(2), facts(3, 0)]).confirmed, [1, 2, 3]);
     let unknown = doubted(at(2, verified(1)), &[facts(3, 1)]);
     assert_eq!(unknown, Senders { confirmed: vec![1], ..Senders::default() }, "nobody could tell");
-    assert!(unknown.needs_copy(&verified(1), 3) && !unknown.needs_copy(&facts(1, 0), 3));
-    let sound = doubted(facts(1, 1), &[verified(2), verified(3)]);
-    assert!(sound.needs_copy(&IntegrityFacts { outvoted_ids: vec![1], ..facts(1, 1) }, 3));
-    assert!(!sound.needs_copy(&verified(1), 3));
     let opposing = |facts| IntegrityFacts { differing_ids: vec![3], ..facts };
     assert_eq!(distrusted(verified(1), &[opposing(verified(2))]), [3]);
     assert_eq!(distrusted(opposing(verified(1)), &[facts(3, 1)]), [3]);

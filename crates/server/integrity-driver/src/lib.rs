@@ -6,6 +6,7 @@
 //! member that can't open its files.
 
 pub mod before_start;
+mod difference_mark;
 mod directory;
 mod donor;
 mod fetch;
@@ -18,6 +19,7 @@ mod survey;
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -25,7 +27,6 @@ use config::Config;
 use integrity::repair::Obstacle;
 use member::context::MemberContext;
 use member::handle::MemberHandle;
-use prost::Message;
 use proto::quoratepb::IntegrityFacts;
 use runtime::files::Mirror;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -56,20 +57,26 @@ pub struct IntegrityDriver {
     order_queue: Mutex<Option<mpsc::Receiver<RepairOrder>>>,
     wants_restart: watch::Sender<bool>,
     gate: snapshot_gate::SnapshotGate,
+    /// The member has differed from others, but no longer knows how. This holds until it is compared, or its data is replaced.
+    has_lost_verdict: AtomicBool,
 }
 
 impl IntegrityDriver {
     pub fn new(config: &Config, member: &Arc<MemberContext>) -> Arc<IntegrityDriver> {
         let dir = MemberDir::new(&config.data_dir, config.wal_dir.as_deref());
         let (orders, order_queue) = mpsc::channel(1);
-        // If the file is damaged or of another member, the next comparison finds the difference again.
-        let earlier = IntegrityFacts::decode(Mirror::open(dir.difference_mark()).content()).ok();
-        let earlier = earlier.filter(|facts| facts.id == member.identity.member_id);
+        let mark = dir.difference_mark();
+        let earlier = difference_mark::decode(Mirror::open(mark.clone()).content(), member.identity.member_id);
+        let has_lost_verdict = earlier.is_none() && mark.exists();
+        if has_lost_verdict {
+            let fields = [("path", mark.display().to_string().into())];
+            telemetry::logging::warn("cannot read the result of an earlier comparison; the data may differ", &fields);
+        }
         let facts = IntegrityFacts {
             id: member.identity.member_id,
             verified: member.was_verified_at_start,
             repairs_in_last_day: fetch::repairs_in_last_day(&dir),
-            ..earlier.as_ref().and_then(integrity::lasting_facts).unwrap_or_default()
+            ..earlier.unwrap_or_default()
         };
         publish_verdict(member, &facts);
         Arc::new(IntegrityDriver {
@@ -86,6 +93,7 @@ impl IntegrityDriver {
             order_queue: Mutex::new(Some(order_queue)),
             wants_restart: watch::Sender::default(),
             gate: snapshot_gate::SnapshotGate::default(),
+            has_lost_verdict: AtomicBool::new(has_lost_verdict),
             dir,
         })
     }

@@ -1,22 +1,23 @@
 //! Compares this member with the others at intervals, and repairs it if it is damaged.
 
 use std::collections::VecDeque;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use integrity::repair::Obstacle;
 use integrity::{Judge, Senders};
 use node::Event;
-use prost::Message;
 use proto::quoratepb::{CompactionHash, IntegrityFacts};
 use runtime::files::Mirror;
 use telemetry::logging::{self, Value};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
+use crate::directory::{identity, is_written};
 use crate::fetch::{self, FetchError};
 use crate::hashes::ToldHashes;
 use crate::survey::Survey;
-use crate::{IntegrityDriver, RepairOrder, lock, publish_verdict};
+use crate::{IntegrityDriver, RepairOrder, difference_mark, lock, publish_verdict};
 
 /// The time between two looks at the applier, and between rounds while something is wrong.
 const TICK: Duration = Duration::from_secs(1);
@@ -61,8 +62,9 @@ impl IntegrityDriver {
 struct Rounds<'a> {
     driver: &'a IntegrityDriver,
     judge: Judge,
-    /// Keeps [`integrity::lasting_facts`] for the next process.
     mark: Mirror,
+    /// The file of the database in the last round.
+    database: Option<(u64, u64)>,
     hashes: ToldHashes,
     began: Instant,
     hurried_ticks: u32,
@@ -78,6 +80,7 @@ pub(crate) async fn run(driver: &IntegrityDriver, mut orders: mpsc::Receiver<Rep
         driver,
         judge: Judge::resume(&driver.facts()),
         mark: Mirror::open(driver.dir.difference_mark()),
+        database: identity(&driver.dir.db()).ok(),
         hashes: ToldHashes::default(),
         began,
         hurried_ticks: HURRIED_TICKS,
@@ -134,6 +137,7 @@ impl Rounds<'_> {
     async fn compare(&mut self) -> Survey {
         let driver = self.driver;
         let began = Instant::now();
+        self.forget_replaced_data();
         // The digests of both sides should be of the same moment.
         let (mut own, survey) = tokio::join!(driver.current_facts(), self.survey());
         let own_hashes = self.own_hashes();
@@ -160,8 +164,12 @@ impl Rounds<'_> {
             publish_verdict(&driver.member, &facts);
             facts.clone()
         };
-        let lasting = integrity::lasting_facts(&own).unwrap_or_default();
-        self.mark.save(lasting.encode_to_vec(), "failed to save the result of a comparison").await;
+        if !own.equal_ids.is_empty() || !own.differing_ids.is_empty() {
+            driver.has_lost_verdict.store(false, Ordering::Relaxed);
+        }
+        if !driver.has_lost_verdict.load(Ordering::Relaxed) {
+            self.mark.save(difference_mark::encode(&own), "failed to save the result of a comparison").await;
+        }
         if own.differing_ids != earlier_differing_ids {
             log_differences(&own);
         }
@@ -171,6 +179,20 @@ impl Rounds<'_> {
             driver.member.notify(Event::Fitness { is_fit, successors: survey.situation(&own).successors() });
         }
         survey
+    }
+
+    /// A verdict is about one database. After a snapshot from a member of etcd, no comparison would end it soon.
+    fn forget_replaced_data(&mut self) {
+        let driver = self.driver;
+        let database = identity(&driver.dir.db()).ok();
+        // Somebody else may have put a file in its place.
+        let is_open = |file| is_written(file).unwrap_or(false);
+        if database == self.database || driver.member.gauges.is_installing() || !database.is_some_and(is_open) {
+            return;
+        }
+        self.database = database;
+        self.judge.forget(driver.member.identity.member_id);
+        driver.has_lost_verdict.store(false, Ordering::Relaxed);
     }
 
     fn own_hashes(&self) -> Vec<CompactionHash> {

@@ -4,12 +4,13 @@
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use disk::RealDisk;
 use integrity::Senders;
-use node::boot::repair::{OVERWRITTEN, SetAside};
+use node::boot::repair::SetAside;
 use telemetry::logging::{self, Value};
 use tokio::sync::Notify;
 
@@ -18,6 +19,9 @@ use crate::{IntegrityDriver, lock};
 
 /// A sender gives up if the receiver reads nothing for 5 s. After this time, the last result decides.
 const WAIT_MAX: Duration = Duration::from_secs(3);
+/// How the directories begin that keep a database which is known to differ, or else a verified one.
+const DIFFERED: &str = "differed-";
+const OVERWRITTEN: &str = "overwritten-";
 
 #[derive(Default)]
 pub(crate) struct SnapshotGate {
@@ -60,10 +64,14 @@ impl IntegrityDriver {
             ));
         }
         let has_data = self.member.published.reader.view().applied_entry().index > 0 && self.dir.db().exists();
-        if !has_data || !senders.needs_copy(&self.facts(), sender) {
+        let own = self.facts();
+        let differs = integrity::is_outvoted(&own) || own.disputed || self.has_lost_verdict.load(Ordering::Relaxed);
+        let is_doubtful = own.verified && !senders.confirmed.contains(&sender);
+        if !has_data || !(differs || is_doubtful) {
             return Ok(());
         }
-        let copy = self.keep_database().map_err(|error| {
+        // Copies that are only a precaution must not displace one that is known to have other data.
+        let copy = self.keep_database(if differs { DIFFERED } else { OVERWRITTEN }).map_err(|error| {
             io::Error::other(format!("cannot keep the old database: {error}; save a snapshot, and replace this member"))
         })?;
         let fields = [("sender", Value::id(sender)), ("path", copy.display().to_string().into())];
@@ -72,8 +80,8 @@ impl IntegrityDriver {
     }
 
     /// A second name costs no space or time now, and leaves the member as it is if the transfer fails.
-    fn keep_database(&self) -> io::Result<PathBuf> {
-        let copies = SetAside::list(&RealDisk, self.dir.data_dir(), OVERWRITTEN)?;
+    fn keep_database(&self, prefix: &str) -> io::Result<PathBuf> {
+        let copies = SetAside::list(&RealDisk, self.dir.data_dir(), prefix)?;
         let database = identity(&self.dir.db())?;
         let is_database = |copy: &PathBuf| identity(copy).is_ok_and(|found| found == database);
         if let Some(copy) = copies.last().map(|dir| dir.join("db")).filter(is_database) {

@@ -19,8 +19,6 @@ use crate::event::Now;
 
 /// How the directories begin that hold a replaced database. The time of the repair follows, in seconds since 1970.
 pub const SET_ASIDE: &str = "replaced-";
-/// The same for a database that a snapshot from the leader has replaced.
-pub const OVERWRITTEN: &str = "overwritten-";
 /// Of each kind. Older ones are deleted, so that repairs can't fill the disk.
 const SET_ASIDE_MAX: usize = integrity::repair::REPAIRS_PER_DAY_MAX;
 /// One sync of gigabytes would stall every log on the same disk.
