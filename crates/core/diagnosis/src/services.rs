@@ -21,6 +21,13 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
                 .run(LIST),
         );
     }
+    if let Some((_, newest)) = all().max_by_key(|(index, _)| *index).filter(|(_, newest)| newest.held_removals > 0) {
+        let finding = warning("checks-failing", "Many health checks fail at once")
+            .because(format!("{} of {} are critical.", newest.critical_instances, count(newest.instances, "instance")))
+            .so("The members may be unable to reach the services, so they deregister no instance.")
+            .remedy("Fix the network to the services. If the instances are gone, deregister them yourself. To see why they fail:");
+        findings.push(finding.run(LIST));
+    }
     // Only members with DNS look at the keys of SkyDNS.
     let invalid = all().filter(|(_, facts)| facts.invalid_keys > 0);
     if let Some((_, most)) = invalid.max_by_key(|(index, facts)| (facts.invalid_keys, *index)) {

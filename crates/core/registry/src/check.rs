@@ -166,6 +166,19 @@ impl Endpoint {
         Ok(Endpoint { protocol, is_tls, host, port, path: format!("/{}", path.strip_prefix('/').unwrap_or(path)) })
     }
 
+    /// Errs if no call could ever be sent. Records that were stored with such a host stay valid.
+    pub fn check_sendable(&self) -> Result<(), String> {
+        let Host::Name(name) = &self.host else { return Ok(()) };
+        let is_refused = |label: &str| label.starts_with('-') || (self.is_tls && label.ends_with('-'));
+        if name.split('.').any(is_refused) {
+            return Err(format!(
+                "the host {} can't be checked: a part of it begins or ends with a hyphen",
+                quoted(name)
+            ));
+        }
+        Ok(())
+    }
+
     /// Where the header `Location` of a response leads.
     pub fn redirected(&self, location: &str) -> Result<Endpoint, String> {
         let scheme = if self.is_tls { "https" } else { "http" };

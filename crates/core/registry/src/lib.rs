@@ -9,6 +9,7 @@ pub mod checker;
 pub mod dns;
 pub mod export;
 mod instance;
+mod mass_failure;
 mod messages;
 mod names;
 mod networks;

@@ -8,7 +8,9 @@ mod connected_udp;
 mod endpoints;
 mod resolv_conf;
 mod stub_resolver;
+mod system_resolver;
 
 pub use endpoints::Endpoint;
 pub use resolv_conf::ResolvConf;
 pub use stub_resolver::{LookupError, SrvRecord, StubResolver};
+pub use system_resolver::SystemResolver;

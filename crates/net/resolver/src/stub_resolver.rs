@@ -3,13 +3,16 @@
 //! `hickory-resolver` exchanges the messages, by UDP and, for long responses, by TCP. The order and the retries are
 //! implemented here, as `resolv.conf(5)` describes them: for each candidate name, the resolver tries all servers
 //! `attempts` times. A response that the name does not exist ends the attempts for it; timeouts and errors lead to the
-//! next server. A server that timed out is tried last by later queries, so a dead server delays only one of them.
+//! next server. A server that is silent is tried last by later queries, so a dead server delays only one of them. The next
+//! server is asked without waiting for the timeout, since callers may have less time than that.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use hickory_resolver::config::{NameServerConfig, ResolveHosts, ResolverConfig};
 use hickory_resolver::net::{DnsError, NetError};
 use hickory_resolver::proto::op::Query;
@@ -21,8 +24,10 @@ use crate::resolv_conf::ResolvConf;
 
 /// The port of DNS.
 const DNS_PORT: u16 = 53;
-const RESOLV_CONF: &str = "/etc/resolv.conf";
-const HOSTS: &str = "/etc/hosts";
+pub(crate) const RESOLV_CONF: &str = "/etc/resolv.conf";
+pub(crate) const HOSTS: &str = "/etc/hosts";
+/// The time after which the next server is asked too.
+const FALLBACK_DELAY: Duration = Duration::from_millis(200);
 /// How long etcd repeats a failed look-up before it compares URLs. All members must get the same result.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -207,19 +212,20 @@ impl StubResolver {
     async fn query(&self, name: &Name, record_type: RecordType) -> Response {
         let mut failed = Response::NoRecords;
         for _round in 0..self.resolv_conf.attempts {
-            for server in self.order() {
-                match server.resolver.lookup(name.clone(), record_type).await {
-                    Ok(lookup) => {
-                        server.unresponsive.store(false, Ordering::Relaxed);
-                        return Response::Records(lookup.answers().to_vec());
-                    }
-                    Err(NetError::Dns(DnsError::NoRecordsFound(_))) => {
-                        server.unresponsive.store(false, Ordering::Relaxed);
-                        return Response::NoRecords;
-                    }
-                    Err(error) => {
-                        server.unresponsive.store(!matches!(error, NetError::Dns(_)), Ordering::Relaxed);
-                        failed = Response::Failed { server: server.address.to_string(), reason: error_reason(&error) };
+            let mut servers = self.order().into_iter();
+            let mut lookups = FuturesUnordered::new();
+            let mut last_asked: Option<&Server> = None;
+            loop {
+                if let Some(server) = servers.next() {
+                    last_asked = Some(server);
+                    lookups.push(server.lookup(name.clone(), record_type));
+                }
+                match tokio::time::timeout(FALLBACK_DELAY, lookups.next()).await {
+                    Ok(Some(response @ Response::Failed { .. })) => failed = response,
+                    Ok(Some(response)) => return response,
+                    Ok(None) => break,
+                    Err(_slow) => {
+                        last_asked.iter().for_each(|server| server.unresponsive.store(true, Ordering::Relaxed))
                     }
                 }
             }
@@ -238,6 +244,16 @@ impl StubResolver {
 }
 
 impl Server {
+    async fn lookup(&self, name: Name, record_type: RecordType) -> Response {
+        let outcome = self.resolver.lookup(name, record_type).await;
+        self.unresponsive.store(!matches!(outcome, Ok(_) | Err(NetError::Dns(_))), Ordering::Relaxed);
+        match outcome {
+            Ok(lookup) => Response::Records(lookup.answers().to_vec()),
+            Err(NetError::Dns(DnsError::NoRecordsFound(_))) => Response::NoRecords,
+            Err(error) => Response::Failed { server: self.address.to_string(), reason: error_reason(&error) },
+        }
+    }
+
     fn new(ip: IpAddr, port: u16, timeout: Duration) -> Result<Server, LookupError> {
         let mut server = NameServerConfig::udp_and_tcp(ip);
         server.connections.iter_mut().for_each(|connection| connection.port = port);

@@ -1,5 +1,6 @@
 //! Drives the checker: makes its calls, and carries its requests to the other members and theirs to it.
 
+use crate::IsPaused;
 use crate::probe::Prober;
 use crate::writer::{BATCH_MAX, Item};
 use bytes::Bytes;
@@ -50,10 +51,17 @@ pub struct Checks {
     asked: BTreeSet<u64>,
     asked_last: BTreeMap<u64, Instant>,
     leader_seen: Option<Instant>,
+    is_paused: IsPaused,
 }
 
 impl Checks {
-    pub fn new(handle: &MemberHandle, prober: Prober, calls_max: usize, calling: Handle) -> (Checks, PeerRequests) {
+    pub fn new(
+        handle: &MemberHandle,
+        prober: Prober,
+        calls_max: usize,
+        calling: Handle,
+        is_paused: IsPaused,
+    ) -> (Checks, PeerRequests) {
         let (sender, requests) = mpsc::channel(PEER_REQUESTS_MAX);
         let checks = Checks {
             checker: Checker::new(handle.shared.identity.member_id, unix_millis()),
@@ -68,6 +76,7 @@ impl Checks {
             asked: BTreeSet::new(),
             asked_last: BTreeMap::new(),
             leader_seen: None,
+            is_paused,
         };
         (checks, PeerRequests(sender))
     }
@@ -75,9 +84,7 @@ impl Checks {
     /// Never ends, and loses nothing if it is dropped.
     pub async fn run(&mut self) {
         loop {
-            while self.calls.len() < self.calls_max
-                && let Some(call) = self.checker.next_call()
-            {
+            while let Some(call) = self.checker.next_call(self.calls_max) {
                 let prober = self.prober.clone();
                 let calling = async move {
                     // Boxed, so that the other thread allocates it.
@@ -115,6 +122,8 @@ impl Checks {
         let can_write = self.leader_seen.is_some_and(|seen| now - seen < election_timeout * LEADERLESS_TIMEOUTS_MAX);
         let voters: Vec<u64> = view.members().voters().map(|member| member.id).collect();
         self.checker.set_members(&voters, can_write);
+        // During an alarm, a recovery could not be written.
+        self.checker.pause_removal((self.is_paused)() || !view.alarms().all().is_empty());
         self.checker.advance(unix_millis(), catalog);
         self.asked_last.retain(|_, last| now - *last < Duration::from_millis(EXCHANGE_INTERVAL_MS));
         let is_voter = voters.contains(&shared.identity.member_id);

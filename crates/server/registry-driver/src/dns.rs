@@ -1,6 +1,7 @@
 //! The DNS listeners.
 
 use crate::ServicesError;
+use crate::datagrams::{self, DatagramSocket};
 use config::DnsConfig;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
@@ -73,10 +74,7 @@ pub struct Sockets {
 impl Sockets {
     pub fn bind(config: &DnsConfig) -> Result<Sockets, ServicesError> {
         let failed = |network, address: &SocketAddr, source| ServicesError::Bind { network, address: *address, source };
-        let udp = |address: &SocketAddr| {
-            let socket = UdpSocket::bind(address).and_then(|socket| socket.set_nonblocking(true).map(|()| socket));
-            socket.map_err(|error| failed("udp", address, error))
-        };
+        let udp = |address: &SocketAddr| datagrams::bind(*address).map_err(|error| failed("udp", address, error));
         let tcp = |address: &SocketAddr| {
             sockets::tcp::listen(*address, sockets::tcp::Options::default())
                 .map_err(|error| failed("tcp", address, error.into()))
@@ -114,28 +112,31 @@ fn random() -> SmallRng {
 }
 
 async fn serve_udp(socket: UdpSocket, zones: Arc<SharedZones>) -> io::Result<()> {
-    let socket = tokio::net::UdpSocket::from_std(socket)?;
+    log_serving("udp", socket.local_addr()?);
+    let mut socket = DatagramSocket::new(socket)?;
     let mut request = vec![0; REQUEST_BYTES_MAX];
     let mut random = random();
     let mut responses = Vec::new();
-    log_serving("udp", socket.local_addr()?);
     loop {
-        let Ok(first) = socket.recv_from(&mut request).await else {
-            tokio::time::sleep(PAUSE_AFTER_ERROR).await;
-            continue;
-        };
-        let mut received = Some(first);
-        let mut count = 0;
-        while let Some((length, source)) = received {
-            let response = zones.respond(&request[..length], Transport::Udp(source.ip()), &mut random);
-            responses.extend(response.map(|response| (response, source)));
-            count += 1;
-            received = if count < BATCH_MAX { socket.try_recv_from(&mut request).ok() } else { None };
+        socket.readable().await?;
+        for _ in 0..BATCH_MAX {
+            let (length, ends) = match socket.try_receive(&mut request) {
+                Ok(received) => received,
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
+                Err(_) => {
+                    tokio::time::sleep(PAUSE_AFTER_ERROR).await;
+                    break;
+                }
+            };
+            let respond = |source| zones.respond(&request[..length], Transport::Udp(source), &mut random);
+            responses.extend(ends.source_address().and_then(respond).map(|response| (response, ends)));
         }
-        for (response, source) in responses.drain(..) {
+        for (response, ends) in responses.drain(..) {
             // The client asks again, as after any lost packet.
-            drop(socket.send_to(&response, source).await);
+            drop(socket.respond(&response, &ends).await);
         }
+        // Requests that get no response must not keep the thread.
+        tokio::task::coop::consume_budget().await;
     }
 }
 

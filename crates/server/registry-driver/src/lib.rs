@@ -5,6 +5,7 @@
 //! on the way of any request.
 
 mod checks;
+mod datagrams;
 mod dns;
 mod follower;
 mod probe;
@@ -46,6 +47,9 @@ pub struct Services {
 /// Where the registry publishes its facts for a diagnosis.
 pub type FactsSender = tokio::sync::watch::Sender<Option<proto::quoratepb::ServiceFacts>>;
 
+/// Whether `etcdctl autopilot pause` is in effect.
+pub type IsPaused = Box<dyn Fn() -> bool + Send>;
+
 impl Services {
     /// Also returns the limits that are left for the other listeners.
     pub fn open(config: &Config, limits: ConnectionLimits) -> Result<(Services, ConnectionLimits), ServicesError> {
@@ -59,7 +63,12 @@ impl Services {
 
     /// Starts the threads, which end when the process is asked to. Nobody else may use `handle`, since what it has
     /// queued ends with them. Returns the way to the checks, if this member runs them.
-    pub fn start(self, handle: MemberHandle, facts: FactsSender) -> io::Result<Option<PeerRequests>> {
+    pub fn start(
+        self,
+        handle: MemberHandle,
+        facts: FactsSender,
+        is_paused: IsPaused,
+    ) -> io::Result<Option<PeerRequests>> {
         if self.config == ServicesConfig::default() {
             return Ok(None);
         }
@@ -74,7 +83,7 @@ impl Services {
         let (checks, requests) = match self.prober {
             Some(prober) => {
                 let calling = spawn("checks", handle.clone(), std::future::pending())?;
-                Some(checks::Checks::new(&handle, prober, self.sockets_max, calling)).unzip()
+                Some(checks::Checks::new(&handle, prober, self.sockets_max, calling, is_paused)).unzip()
             }
             None => (None, None),
         };

@@ -15,7 +15,7 @@ use proto::health::health_check_response::ServingStatus;
 use proto::health::{HealthCheckRequest, HealthCheckResponse};
 use registry::checker::Outcome;
 use registry::{Check, Endpoint, Host, Networks, OUTPUT_BYTES_MAX, Probe, Protocol};
-use resolver::StubResolver;
+use resolver::SystemResolver;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -45,6 +45,9 @@ enum CheckFailure {
     /// The instance has answered that it is not well.
     #[error("{0}")]
     Unhealthy(String),
+    /// Another error in a response. A filter or a proxy may give it to only one member.
+    #[error("{0}")]
+    Refused(String),
     #[error("HTTP {0}, which is not a response of gRPC")]
     NotGrpc(http::StatusCode),
     /// Of the resolver, TLS or HTTP.
@@ -57,7 +60,7 @@ type Output = Result<String, CheckFailure>;
 
 pub struct Prober {
     networks: Networks,
-    resolver: StubResolver,
+    resolver: SystemResolver,
     /// Each with verification and without. Neither shows a certificate of the member.
     https: [tls::Connector; 2],
     grpcs: [tls::Connector; 2],
@@ -75,7 +78,7 @@ impl Prober {
         };
         Ok(Prober {
             networks: config.networks.clone(),
-            resolver: StubResolver::system()?,
+            resolver: SystemResolver::new()?,
             https: connectors(b"http/1.1")?,
             grpcs: connectors(b"h2")?,
         })
@@ -93,14 +96,15 @@ impl Prober {
         let output = timeout(Duration::from_millis(check.timeout_ms), call).await;
         let output = output.unwrap_or(Err(CheckFailure::Timeout(check.timeout_ms)));
         let is_passing = output.is_ok();
+        let is_own_report = matches!(output, Err(CheckFailure::Unhealthy(_)));
         let text = output.unwrap_or_else(|failure| failure.to_string());
-        Outcome { is_passing, output: text[..text.floor_char_boundary(OUTPUT_BYTES_MAX)].to_owned() }
+        Outcome { is_passing, is_own_report, output: text[..text.floor_char_boundary(OUTPUT_BYTES_MAX)].to_owned() }
     }
 
     async fn connect(&self, endpoint: &Endpoint, check: &Check) -> Result<Box<dyn Duplex>, CheckFailure> {
         let addresses = match &endpoint.host {
             Host::Address(address) => vec![*address],
-            Host::Name(name) => self.resolver.addresses(name).await.map_err(transport)?,
+            Host::Name(name) => self.resolver.current().addresses(name).await.map_err(transport)?,
         };
         let mut errors = Vec::new();
         let mut permitted = Vec::new();
@@ -157,7 +161,8 @@ async fn with_connection<T>(connection: impl Future, exchange: impl Future<Outpu
 async fn get(stream: Box<dyn Duplex>, endpoint: &Endpoint) -> Result<HttpReply, CheckFailure> {
     let usual_port = if endpoint.is_tls { ":443" } else { ":80" };
     let authority = endpoint.host.with_port(endpoint.port);
-    let request = Request::get(&endpoint.path)
+    // The library takes no quotation marks in a query.
+    let request = Request::get(endpoint.path.replace('"', "%22"))
         .header(header::HOST, authority.strip_suffix(usual_port).unwrap_or(&authority))
         .header(header::USER_AGENT, USER_AGENT)
         .header(header::ACCEPT, "*/*")
@@ -180,13 +185,10 @@ async fn get(stream: Box<dyn Duplex>, endpoint: &Endpoint) -> Result<HttpReply, 
         if head.status.is_success() || head.status == http::StatusCode::TOO_MANY_REQUESTS {
             return Ok(HttpReply::Passed(output));
         }
-        let Ok(Some(Ok(frame))) = timeout(BODY_WAIT, body.frame()).await else {
-            return Err(CheckFailure::Unhealthy(output));
-        };
-        Err(CheckFailure::Unhealthy(format!(
-            "{output}: {}",
-            String::from_utf8_lossy(&frame.into_data().unwrap_or_default()).trim()
-        )))
+        let is_own_report = matches!(head.status.as_u16(), 500 | 503);
+        let failure = if is_own_report { CheckFailure::Unhealthy } else { CheckFailure::Refused };
+        let Ok(Some(Ok(frame))) = timeout(BODY_WAIT, body.frame()).await else { return Err(failure(output)) };
+        Err(failure(format!("{output}: {}", String::from_utf8_lossy(&frame.into_data().unwrap_or_default()).trim())))
     })
     .await
 }
@@ -219,7 +221,7 @@ async fn grpc(stream: Box<dyn Duplex>, endpoint: &Endpoint) -> Output {
             None => return Err(CheckFailure::NotGrpc(head.status)),
             Some(code) if code != "0" => {
                 let message = field("grpc-message").unwrap_or_default();
-                return Err(CheckFailure::Unhealthy(format!("gRPC status {code}: {message}")));
+                return Err(CheckFailure::Refused(format!("gRPC status {code}: {message}")));
             }
             Some(_) => {}
         }

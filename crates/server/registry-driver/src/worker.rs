@@ -110,15 +110,16 @@ impl Worker {
             drop(tokio::task::spawn_blocking(profile::heap::release_free_memory));
         }
         if self.writer.is_ready(&view) {
-            let mut batch = readers.checks.as_ref().map(Checks::writes).unwrap_or_default();
-            batch.extend(self.export_writes(&view)?.into_iter().map(|write| (write, None)));
+            let may_put = view.alarms().all().is_empty();
+            let mut batch = readers.checks.as_ref().filter(|_| may_put).map(Checks::writes).unwrap_or_default();
+            batch.extend(self.export_writes(&view, may_put)?.into_iter().map(|write| (write, None)));
             self.writer.start(batch);
         }
         Ok(())
     }
 
     /// An instance stays in the set until its copy is found right, whoever has written it.
-    fn export_writes(&mut self, view: &StateView) -> Result<Vec<Write>, mvcc::Error> {
+    fn export_writes(&mut self, view: &StateView, may_put: bool) -> Result<Vec<Write>, mvcc::Error> {
         let mut writes = Vec::new();
         for (export, doubtful) in &mut self.readers.exports {
             let (mut right, end) = (Vec::new(), writes.len() + BATCH_MAX);
@@ -130,7 +131,7 @@ impl Worker {
                     logging::warn("an instance is not exported, since somebody else has written its key", &[key]);
                 }
                 match export.write(id, self.follower.mod_revision(&id.key()), instance, copy.as_ref()) {
-                    Some(write) => writes.push(write),
+                    Some(write) => writes.extend((may_put || write.value.is_none()).then_some(write)),
                     None => right.push(id.clone()),
                 }
                 if writes.len() == end {

@@ -4,7 +4,7 @@
 use futures_util::future::join_all;
 use member::failure::Failure;
 use member::handle::MemberHandle;
-use proto::etcdserverpb::InternalRaftRequest;
+use proto::etcdserverpb::{AlarmType, InternalRaftRequest};
 use registry::checker::Verdict;
 use registry::{InstanceId, Status, Write};
 use state::command::Caller;
@@ -31,12 +31,13 @@ impl Writer {
         Writer { handle, batch: None }
     }
 
+    /// During the alarm NOSPACE, only deletions may follow.
     pub fn is_ready(&self, view: &StateView) -> bool {
         let shared = &self.handle.shared;
         self.batch.as_ref().is_none_or(JoinHandle::is_finished)
             && *shared.published.leader.borrow() != 0
             && !view.members().is_learner(shared.identity.member_id)
-            && view.alarms().all().is_empty()
+            && view.alarms().all().iter().all(|alarm| alarm.alarm() == AlarmType::Nospace)
     }
 
     pub fn start(&mut self, batch: Vec<Item>) {

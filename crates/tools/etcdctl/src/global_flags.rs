@@ -48,7 +48,7 @@ pub fn check_tls_files(flags: &Values) -> Result<(), Exit> {
 /// The endpoints from `--discovery-srv`, or from `--endpoints` if it is not set or finds none.
 pub async fn endpoints(flags: &Values) -> Result<Vec<String>, Exit> {
     let (domain, service) = (flags.get(DISCOVERY_SRV), flags.get(DISCOVERY_SRV_NAME));
-    let given = || gotext::split_endpoints(flags.get(ENDPOINTS));
+    let given = || gotext::split_endpoints(flags.get(ENDPOINTS)).into_iter().map(without_login).collect();
     if domain.is_empty() {
         return Ok(given());
     }
@@ -56,6 +56,13 @@ pub async fn endpoints(flags: &Values) -> Result<Vec<String>, Exit> {
     let query = SrvQuery { domain, service, insecure: flags.get(INSECURE_DISCOVERY) };
     let found = dns::discover_endpoints(&resolver, query).await.map_err(Exit::error)?;
     Ok(if found.is_empty() { given() } else { found })
+}
+
+/// A user and a password in a URL have no effect, and must not appear in messages and reports.
+fn without_login(endpoint: String) -> String {
+    let Some((scheme @ ("http" | "https"), rest)) = endpoint.split_once("://") else { return endpoint };
+    let authority = rest.split('/').next().unwrap_or(rest);
+    format!("{scheme}://{}", &rest[authority.rfind('@').map_or(0, |at| at + 1)..])
 }
 
 /// The TLS configuration for gRPC. `None` if no flag asks for TLS; the scheme of an endpoint may still do so.

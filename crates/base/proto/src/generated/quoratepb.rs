@@ -1000,6 +1000,9 @@ pub struct ServiceFacts {
     pub instances: i64,
     #[prost(int64, tag = "6")]
     pub critical_instances: i64,
+    /// Critical instances that are not deregistered, because so many checks fail at once.
+    #[prost(int64, tag = "7")]
+    pub held_removals: i64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AutopilotStatusRequest {}

@@ -3758,6 +3758,14 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
+            Field {
+                number: 7,
+                name: "held_removals",
+                camel: "heldRemovals",
+                kind: FieldType::Int64,
+                repeated: false,
+                oneof: None,
+            },
         ],
     },
     Message {

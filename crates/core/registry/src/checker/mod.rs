@@ -1,13 +1,16 @@
 //! Decides, on one member, which checks to run and what to write.
 //!
-//! The voters divide the checks among themselves, whoever leads. A failure counts only if a second member sees it
-//! too, unless no other member runs checks. Nothing is written while no state changes.
+//! The voters divide the checks among themselves, whoever leads. A failure that a network could cause counts only if a
+//! second member sees it too, unless no other member runs checks. Nothing is written while no state changes.
+//!
+//! Only time in which this member could have seen an instance recover counts towards its removal.
 
 mod peers;
 mod results;
 #[cfg(test)]
 mod simulation;
 mod tracked;
+mod waiting;
 
 pub use self::peers::{Outcome, Reply, Request, Response};
 pub use self::results::{results_request, with_last_results};
@@ -15,8 +18,10 @@ pub use self::tracked::Verdict;
 
 use self::peers::{Answer, Peer, PeerState, Question, rank};
 use self::tracked::{Phase, Streak, Tracked};
+use self::waiting::Waiting;
+use crate::mass_failure::Tally;
 use crate::{Catalog, Check, InstanceId, Probe, Write};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The time between two requests to another member.
 pub const EXCHANGE_INTERVAL_MS: u64 = 100;
@@ -26,6 +31,8 @@ const TAKEOVER_MS: u64 = 400;
 const FIRST_CALL_SPACING_MS: u64 = 1;
 /// What a second opinion may take beyond the check's timeout.
 const CONFIRMATION_SLACK_MS: u64 = 5000;
+/// After a longer step of the clock, the process was suspended or the clock was set.
+const CLOCK_STEP_MS_MAX: u64 = 5000;
 
 /// A call to make. It is handed back with its outcome.
 #[derive(Clone, Debug)]
@@ -46,8 +53,11 @@ pub struct Checker {
     /// In boxes, since the nodes of the map are half empty.
     tracked: BTreeMap<InstanceId, Box<Tracked>>,
     schedule: BTreeSet<(u64, InstanceId)>,
-    /// At most two for each check.
-    waiting: VecDeque<Call>,
+    waiting: Waiting,
+    tally: Tally,
+    is_removal_paused: bool,
+    /// When something has last stopped all removals.
+    removal_held_ms: u64,
     verdicts: BTreeMap<InstanceId, Verdict>,
     /// The earliest time for the next new instance to be called before its round.
     first_call_ms: u64,
@@ -63,7 +73,10 @@ impl Checker {
             peers: BTreeMap::new(),
             tracked: BTreeMap::new(),
             schedule: BTreeSet::new(),
-            waiting: VecDeque::new(),
+            waiting: Waiting::default(),
+            tally: Tally::default(),
+            is_removal_paused: false,
+            removal_held_ms: now_ms,
             verdicts: BTreeMap::new(),
             first_call_ms: 0,
             now_ms,
@@ -82,12 +95,17 @@ impl Checker {
         }
     }
 
+    pub fn pause_removal(&mut self, is_paused: bool) {
+        self.is_removal_paused = is_paused;
+    }
+
     /// Takes a change of an instance or of its heartbeat.
     pub fn update(&mut self, id: &InstanceId, catalog: &Catalog) {
         let new = catalog.get(id).and_then(|instance| Tracked::new(instance, self.now_ms)).map(Box::new);
         let old = self.tracked.remove(id).inspect(|old| {
             self.schedule.remove(&(old.due_ms, id.clone()));
         });
+        self.tally.replace(old.as_ref().map(|old| &*old.instance), new.as_ref().map(|new| &*new.instance));
         let verdict = self.verdicts.remove(id);
         let Some(mut tracked) = new else { return self.forget(id, old.as_deref()) };
         match old {
@@ -98,6 +116,9 @@ impl Checker {
                 }
                 let instance = tracked.instance;
                 tracked = old;
+                if !is_same_state || tracked.instance.record.maintenance.is_some() {
+                    tracked.state_since_ms = self.now_ms;
+                }
                 tracked.instance = instance;
             }
             old => {
@@ -117,7 +138,7 @@ impl Checker {
 
     fn forget(&mut self, id: &InstanceId, old: Option<&Tracked>) {
         if old.is_some_and(|old| old.is_asked || old.phase == Phase::Calling) {
-            self.waiting.retain(|call| call.id != *id);
+            self.waiting.remove(id);
         }
         for peer in self.peers.values_mut() {
             peer.questions.remove(id);
@@ -134,6 +155,11 @@ impl Checker {
                 tracked.due_ms = tracked.due_ms.min(tracked.start_of(tracked.round_at(now_ms) + 1));
             }
             self.schedule = self.tracked.iter().map(|(id, tracked)| (tracked.due_ms, id.clone())).collect();
+        }
+        let has_jumped = now_ms.abs_diff(self.now_ms) > CLOCK_STEP_MS_MAX;
+        if has_jumped || !self.is_active || self.is_removal_paused || self.tally.held_removals() > 0 {
+            self.removal_held_ms = now_ms;
+            self.verdicts.retain(|_, verdict| *verdict != Verdict::Deregister);
         }
         self.now_ms = now_ms;
         while self.schedule.first().is_some_and(|(due_ms, _)| *due_ms <= now_ms) {
@@ -173,11 +199,11 @@ impl Checker {
                 return next_ms;
             }
             let output = format!("{} heartbeat within {secs} s", if is_passing { "a" } else { "no" });
-            self.count(id, round, Outcome { is_passing, output });
+            self.count(id, round, Outcome { is_passing, output, is_own_report: false });
         } else if tracked.phase == Phase::Idle && tracked.begun_round != Some(round) {
             (tracked.phase, tracked.begun_round) = (Phase::Calling, Some(round));
             let (check, fingerprint) = (tracked.check().clone(), tracked.fingerprint);
-            self.waiting.push_back(Call { id: id.clone(), check, fingerprint, round, asked_by: None });
+            self.waiting.push(Call { id: id.clone(), check, fingerprint, round, asked_by: None });
         }
         next_ms
     }
@@ -201,12 +227,13 @@ impl Checker {
         tracked.start_of(round + 1)
     }
 
-    /// The next call to make. The caller decides how many it makes at a time.
-    pub fn next_call(&mut self) -> Option<Call> {
-        self.waiting.pop_front()
+    /// The next call to make, if there is room for it among `calls_max` unfinished ones.
+    pub fn next_call(&mut self, calls_max: usize) -> Option<Call> {
+        self.waiting.start(calls_max)
     }
 
     pub fn finish(&mut self, call: Call, outcome: Outcome) {
+        self.waiting.finish(&call);
         let Call { id, round, .. } = call;
         let Some(tracked) = self.tracked.get_mut(&id).filter(|tracked| tracked.fingerprint == call.fingerprint) else {
             return;
@@ -218,7 +245,11 @@ impl Checker {
             return self.answer(member, id, round, Some(outcome));
         }
         tracked.phase = Phase::Idle;
-        if outcome.is_passing { self.count(&id, round, outcome) } else { self.confirm(&id, round, outcome) }
+        if outcome.is_passing || outcome.is_own_report {
+            self.count(&id, round, outcome)
+        } else {
+            self.confirm(&id, round, outcome)
+        }
     }
 
     fn confirm(&mut self, id: &InstanceId, round: u64, own: Outcome) {
@@ -240,7 +271,8 @@ impl Checker {
 
     fn count(&mut self, id: &InstanceId, round: u64, outcome: Outcome) {
         let now_ms = self.now_ms;
-        match self.tracked_mut(id).count(now_ms, round, outcome).filter(|_| self.is_active) {
+        let removal_held_ms = self.removal_held_ms;
+        match self.tracked_mut(id).count(now_ms, removal_held_ms, round, outcome).filter(|_| self.is_active) {
             Some(verdict) => self.verdicts.insert(id.clone(), verdict),
             None => self.verdicts.remove(id),
         };
@@ -277,7 +309,7 @@ impl Checker {
             };
             tracked.is_asked = true;
             let check = tracked.check().clone();
-            self.waiting.push_front(Call { id, check, fingerprint, round, asked_by: Some((from, failures)) });
+            self.waiting.push(Call { id, check, fingerprint, round, asked_by: Some((from, failures)) });
         }
         let answers = self.peers.get_mut(&from).map(|peer| peers::take(&mut peer.answers));
         let last = |path: &str| self.tracked.get(&InstanceId::parse(path).ok()?)?.last.clone();

@@ -52,6 +52,9 @@ pub struct Answer {
 pub struct Outcome {
     pub is_passing: bool,
     pub output: String,
+    /// The instance itself has said that it is not well. A second call would only be another sample of it.
+    #[serde(skip)]
+    pub is_own_report: bool,
 }
 
 /// How a request has ended.

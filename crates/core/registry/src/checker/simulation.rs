@@ -33,6 +33,11 @@ struct World {
     /// Writes are lost until then.
     elected_ms: u64,
     calls: usize,
+    calls_max: usize,
+    has_quorum: bool,
+    is_paused: bool,
+    /// How the first instance answers its calls, in turn; empty for no such pattern.
+    answers: std::collections::VecDeque<bool>,
 }
 
 fn id(number: usize) -> InstanceId {
@@ -54,8 +59,21 @@ impl World {
             reaches_services: true,
         };
         let members = (0..size).map(|_| member(random.random())).collect();
-        let (store, log, down) = Default::default();
-        let mut world = World { random, now_ms, members, store, log, down, elected_ms: 0, calls: 0 };
+        let (store, log, down, answers) = Default::default();
+        let mut world = World {
+            random,
+            now_ms,
+            members,
+            store,
+            log,
+            down,
+            elected_ms: 0,
+            calls: 0,
+            calls_max: 2048,
+            has_quorum: true,
+            is_paused: false,
+            answers,
+        };
         for number in 0..INSTANCES {
             world.set(id(number).key(), Some(format!(r#"{{"address":"a","port":1,"check":{check}}}"#).into()));
         }
@@ -97,7 +115,8 @@ impl World {
     fn step(&mut self, index: usize) {
         let voters: Vec<u64> = self.members.iter().map(|member| member.id).collect();
         let member = &mut self.members[index];
-        member.checker.set_members(&voters, true);
+        member.checker.set_members(&voters, self.has_quorum);
+        member.checker.pause_removal(self.is_paused);
         // A member's copy lags at times.
         if member.applied == 0 || self.random.random_ratio(3, 4) {
             for (key, pair) in &self.log[std::mem::replace(&mut member.applied, self.log.len())..] {
@@ -106,14 +125,20 @@ impl World {
             }
         }
         member.checker.advance(self.now_ms, &member.catalog);
-        while let Some(call) = member.checker.next_call() {
-            let took_ms = if member.reaches_services { self.random.random_range(0..60) } else { call.check.timeout_ms };
+        while let Some(call) = member.checker.next_call(self.calls_max) {
+            let hangs = !member.reaches_services || call.id.service().starts_with("hanging");
+            let took_ms = if !hangs { self.random.random_range(0..60) } else { call.check.timeout_ms };
             member.calls.push((self.now_ms + took_ms, call));
             self.calls += 1;
         }
         for (_, call) in member.calls.extract_if(.., |(end_ms, _)| *end_ms <= self.now_ms) {
             let is_passing = member.reaches_services && !self.down.contains(&call.id);
-            member.checker.finish(call, Outcome { is_passing, output: "é".repeat(200) });
+            let answer = if call.id == id(0) { self.answers.pop_front() } else { None };
+            self.answers.extend(answer);
+            let is_passing = answer.unwrap_or(is_passing);
+            member
+                .checker
+                .finish(call, Outcome { is_passing, output: "é".repeat(200), is_own_report: answer.is_some() });
         }
         let writes: Vec<Write> = member.checker.writes().map(|(.., write)| write).collect();
         for write in writes {
@@ -266,7 +291,9 @@ fn heartbeats_decide_a_ttl_check_and_a_long_failure_deregisters() {
     assert_eq!(world.count(Status::Pending), INSTANCES);
     world.run(1700);
     assert_eq!(world.count(Status::Critical), INSTANCES);
-    world.set(id(0).heartbeat_key(), Some(Vec::new()));
+    for number in [0].into_iter().chain(3..INSTANCES) {
+        world.set(id(number).heartbeat_key(), Some(Vec::new()));
+    }
     let paused = Instance::read(&id(1), &world.store[&id(1).key()].value, 0, 0).unwrap();
     world.set(id(1).key(), paused.with_maintenance(Some(String::new())).unwrap().put().value);
     world.run(8000);
@@ -288,4 +315,91 @@ fn a_new_registration_with_the_same_check_keeps_the_count_of_failures() {
         world.run(INTERVAL_MS);
     }
     assert_eq!(world.status(0), Some(Status::Critical));
+}
+
+#[test]
+fn only_time_in_which_a_recovery_would_be_seen_counts_towards_removal() {
+    fn set_maintenance(world: &mut World, reason: Option<String>) {
+        let instance = Instance::read(&id(0), &world.store[&id(0).key()].value, 0, 0).unwrap();
+        world.set(id(0).key(), instance.with_maintenance(reason).unwrap().put().value);
+    }
+    let outages: [fn(&mut World); 6] = [
+        |world| {
+            world.members.iter_mut().for_each(|member| member.reaches_services = false);
+            world.run(60_000);
+            world.members.iter_mut().for_each(|member| member.reaches_services = true);
+        },
+        |world| {
+            world.is_paused = true;
+            world.run(60_000);
+            world.is_paused = false;
+        },
+        |world| {
+            world.has_quorum = false;
+            world.run(60_000);
+            world.has_quorum = true;
+        },
+        |world| {
+            set_maintenance(world, Some(String::new()));
+            world.run(60_000);
+            set_maintenance(world, None);
+        },
+        // All processes are suspended, or the cluster is restored.
+        |world| world.now_ms += 60_000,
+        |world| {
+            world.now_ms += 60_000;
+            for member in &mut world.members {
+                member.checker = Checker::new(member.id, world.now_ms);
+                member.calls.clear();
+                member.applied = 0;
+            }
+        },
+    ];
+    for (number, outage) in outages.into_iter().enumerate() {
+        for size in [1, 3] {
+            let mut world =
+                World::new(number as u64, size, r#"{"target":"tcp","interval":"2s","deregister_after":"15s"}"#);
+            world.down.insert(id(0));
+            world.run(6000);
+            outage(&mut world);
+            world.run(14_000);
+            let counts = [Status::Critical, Status::Passing].map(|status| world.count(status));
+            assert_eq!(counts, [1, INSTANCES - 1], "outage {number} of {size} members");
+            world.run(8000);
+            assert_eq!(world.status(0), None, "outage {number} of {size} members");
+        }
+    }
+}
+
+#[test]
+fn an_instance_that_answers_unevenly_gets_the_same_states_from_three_members_as_from_one() {
+    for pattern in 1..63_u8 {
+        let changes = [1, 3].map(|size| {
+            let mut world = World::new(1, size, CHECK);
+            world.run(INTERVAL_MS);
+            world.answers = (0..6).map(|bit| pattern >> bit & 1 == 1).collect();
+            let writes = world.log.len();
+            world.run(18 * INTERVAL_MS);
+            world.log.len() - writes
+        });
+        assert_eq!(changes[0], changes[1], "{pattern:06b}");
+    }
+}
+
+#[test]
+fn hanging_checks_of_others_delay_no_verdict_for_long() {
+    for (services, timeout_secs, delay_ms_max) in [(1, 60, 0), (1, 2, 0), (300, 60, 0), (100, 2, 3 * 4000)] {
+        let mut world = World::new(1, 1, CHECK);
+        world.calls_max = 64;
+        for number in 0..600 {
+            let check = format!(r#"{{"target":"tcp","interval":"{timeout_secs}s","timeout":"{timeout_secs}s"}}"#);
+            let id = InstanceId::new(&format!("hanging{}", number % services), &format!("i{number}")).unwrap();
+            world.set(id.key(), Some(format!(r#"{{"address":"a","port":1,"check":{check}}}"#).into()));
+        }
+        (1..INSTANCES).for_each(|number| world.set(id(number).key(), None));
+        world.run(3000);
+        world.down.insert(id(0));
+        world.run(FAILURES * INTERVAL_MS + 500 + delay_ms_max);
+        assert_eq!(world.status(0), Some(Status::Critical), "{services} services with {timeout_secs} s");
+    }
 }

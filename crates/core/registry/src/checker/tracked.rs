@@ -11,6 +11,9 @@ pub(super) struct Tracked {
     pub fingerprint: u64,
     /// When this member has learned of the check.
     pub since_ms: u64,
+    /// When this member has learned of the instance's state, or of the end of its maintenance. A stored time may be from
+    /// before an outage or a restore.
+    pub state_since_ms: u64,
     /// Its place in the schedule.
     pub due_ms: u64,
     pub phase: Phase,
@@ -64,6 +67,7 @@ impl Tracked {
             fingerprint: crate::hash(&[called.as_bytes()]),
             offset_ms: crate::hash(&[id.path().as_bytes()]) % check.interval_ms,
             since_ms,
+            state_since_ms: since_ms,
             due_ms: 0,
             phase: Phase::Idle,
             begun_round: None,
@@ -93,15 +97,15 @@ impl Tracked {
     }
 
     /// Counts a result. The first one of a check applies at once.
-    pub fn count(&mut self, now_ms: u64, round: u64, outcome: Outcome) -> Option<Verdict> {
-        let Outcome { is_passing, mut output } = outcome;
+    pub fn count(&mut self, now_ms: u64, removal_held_ms: u64, round: u64, outcome: Outcome) -> Option<Verdict> {
+        let Outcome { is_passing, mut output, .. } = outcome;
         output.truncate(output.floor_char_boundary(OUTPUT_BYTES_MAX));
         self.last = Some(Change { passing: is_passing, time_ms: now_ms, output });
         self.streak = self.streak.with(is_passing, round);
         let needed = if is_passing { self.check().successes } else { self.check().failures };
         match self.instance.record.changes.first() {
             Some(last) if last.passing == is_passing => {
-                let is_overdue = |after_ms| now_ms.saturating_sub(last.time_ms) >= after_ms;
+                let is_overdue = |after_ms| now_ms.saturating_sub(self.state_since_ms.max(removal_held_ms)) >= after_ms;
                 let may_go = !is_passing && self.instance.record.maintenance.is_none();
                 (may_go && self.check().deregister_after_ms.is_some_and(is_overdue)).then_some(Verdict::Deregister)
             }

@@ -106,6 +106,14 @@ impl Zones {
     }
 
     fn resolve(&self, question: &Question<'_>, random: &mut SmallRng) -> Resolution {
+        if question.kind == RecordType::ANY {
+            // RFC 8482 lets a server choose one type.
+            use RecordType::{A, AAAA, MX, PTR, SOA, SRV, TXT};
+            let mut of_kind = |kind| self.resolve(&Question { kind, ..*question }, random);
+            let mut resolutions = [A, AAAA, TXT, MX, PTR, SOA, SRV].into_iter().map(&mut of_kind);
+            let is_final = |found: &Resolution| !found.found.answers.is_empty() || found.code != ResponseCode::NoError;
+            return resolutions.find(is_final).unwrap_or_else(|| of_kind(A));
+        }
         let mut resolution = self.follow(question, random);
         if matches!(question.kind, RecordType::SRV | RecordType::MX | RecordType::NS) {
             self.add_addresses(&mut resolution.found, question.records_max, random);
@@ -155,7 +163,12 @@ impl Zones {
             if answers.iter().all(|record| record.name != name) {
                 let records_max = question.records_max.saturating_sub(answers.len()).max(1);
                 let target = Question { name: &name, kind: question.kind, records_max };
-                answers.extend(self.resolve_name(&target, random).found.answers);
+                let Resolution { code, found, authority } = self.resolve_name(&target, random);
+                answers.extend(found.answers);
+                // The last name of the chain decides (RFC 6604), unless it is in the zone of somebody else.
+                if code != ResponseCode::Refused {
+                    (resolution.code, resolution.authority) = (code, authority);
+                }
             }
         }
         resolution

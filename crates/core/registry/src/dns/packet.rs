@@ -1,13 +1,16 @@
 //! From the bytes of a request to those of its response: errors, EDNS, and sizes.
 
 use super::{Question, Resolution, Zones};
-use hickory_proto::op::{Edns, Message, MessageType, Metadata, OpCode, Query, ResponseCode};
-use hickory_proto::rr::{DNSClass, RecordType};
-use hickory_proto::serialize::binary::{BinDecodable, BinDecoder};
+use hickory_proto::ProtoError;
+use hickory_proto::op::{Edns, Header, HeaderCounts, Message, MessageType, Metadata, OpCode, Query, ResponseCode};
+use hickory_proto::rr::{DNSClass, Record, RecordType};
+use hickory_proto::serialize::binary::{BinDecodable, BinDecoder, BinEncodable, BinEncoder};
 use rand::rngs::SmallRng;
 use std::net::IpAddr;
 
 const HEADER_BYTES: usize = 12;
+/// A compressed name that refers to the name of the question.
+const QUESTION_POINTER: u16 = 0xc000 | HEADER_BYTES as u16;
 /// What passes nearly every network without fragments.
 const UDP_BYTES_MAX: u16 = 1232;
 /// Below the size at which the encoder would leave out records by itself.
@@ -53,9 +56,7 @@ impl Zones {
         let records: u32 = header[4..].chunks(2).map(|count| u32::from(count[0]) << 8 | u32::from(count[1])).sum();
         let request =
             (records <= 4).then(|| Message::from_vec(bytes).ok().or_else(|| without_options(bytes))).flatten();
-        let Some(request) = request.filter(|request| request.queries.len() == 1) else {
-            return Some(format_error(header));
-        };
+        let Some(request) = request else { return Some(unreadable(header)) };
         let bytes_max = match transport {
             Transport::Tcp => TCP_BYTES_MAX,
             Transport::Udp(source) => {
@@ -69,22 +70,21 @@ impl Zones {
     fn response(&self, request: &Message, bytes_max: usize, random: &mut SmallRng) -> Message {
         let mut response = Message::new(request.metadata.id, MessageType::Response, request.metadata.op_code);
         response.metadata = Metadata::response_from_request(&request.metadata);
-        response.queries.clone_from(&request.queries);
+        response.queries.extend(request.queries.first().filter(|_| request.queries.len() == 1).cloned());
         if let Some(asked) = &request.edns {
             let mut edns = Edns::new();
             edns.set_max_payload(UDP_BYTES_MAX).set_dnssec_ok(asked.flags().dnssec_ok);
             response.set_edns(edns);
         }
-        let query = &request.queries[0];
-        response.metadata.response_code = match query.query_type {
+        response.metadata.response_code = match &request.queries[..] {
             _ if request.version() > 0 => ResponseCode::BADVERS,
             _ if request.metadata.op_code != OpCode::Query => ResponseCode::NotImp,
-            _ if query.query_class != DNSClass::IN => ResponseCode::Refused,
-            RecordType::AXFR | RecordType::IXFR => ResponseCode::Refused,
-            kind => {
-                // RFC 8482 lets a server choose one type.
-                let kind = if kind == RecordType::ANY { RecordType::A } else { kind };
-                let question = Question { name: &query.name, kind, records_max: bytes_max / RECORD_BYTES_MIN + 1 };
+            [] | [_, _, ..] => ResponseCode::FormErr,
+            [query] if query.query_class != DNSClass::IN => ResponseCode::Refused,
+            [query] if matches!(query.query_type, RecordType::AXFR | RecordType::IXFR) => ResponseCode::Refused,
+            [query] => {
+                let records_max = bytes_max / RECORD_BYTES_MIN + 1;
+                let question = Question { name: &query.name, kind: query.query_type, records_max };
                 let Resolution { code, found, authority } = self.resolve(&question, random);
                 response.metadata.authoritative = code != ResponseCode::Refused;
                 (response.answers, response.additionals) = (found.answers, found.additionals);
@@ -110,21 +110,55 @@ fn without_options(bytes: &[u8]) -> Option<Message> {
 }
 
 /// The header alone, with the ID, the operation and the flag RD of the request.
-fn format_error(header: &[u8]) -> Vec<u8> {
+fn unreadable(header: &[u8]) -> Vec<u8> {
+    let code = if header[2] & 0x78 == 0 { ResponseCode::FormErr } else { ResponseCode::NotImp };
     let mut response = vec![0; HEADER_BYTES];
-    response[..4].copy_from_slice(&[header[0], header[1], 0x80 | header[2] & 0x79, ResponseCode::FormErr.low()]);
+    response[..4].copy_from_slice(&[header[0], header[1], 0x80 | header[2] & 0x79, code.low()]);
     response
+}
+
+/// The library compresses only its first names, which would double the size of a long answer.
+fn to_bytes(response: &Message) -> Result<Vec<u8>, ProtoError> {
+    let ([query], [_, _, ..]) = (&response.queries[..], &response.answers[..]) else { return response.to_vec() };
+    let mut bytes = Vec::with_capacity(512);
+    let mut encoder = BinEncoder::new(&mut bytes);
+    let counts = HeaderCounts {
+        queries: 1,
+        answers: response.answers.len() as u16,
+        authorities: response.authorities.len() as u16,
+        additionals: response.additionals.len() as u16 + u16::from(response.edns.is_some()),
+    };
+    Header { metadata: response.metadata, counts }.emit(&mut encoder)?;
+    query.emit(&mut encoder)?;
+    let options = response.edns.as_ref().map(Record::from);
+    for record in response.answers.iter().chain(&response.authorities).chain(&response.additionals).chain(&options) {
+        if !record.name.eq_case(&query.name) || query.name.is_root() {
+            record.emit(&mut encoder)?;
+            continue;
+        }
+        encoder.emit_u16(QUESTION_POINTER)?;
+        record.record_type().emit(&mut encoder)?;
+        record.dns_class.emit(&mut encoder)?;
+        encoder.emit_u32(record.ttl)?;
+        let length = encoder.place::<u16>()?;
+        record.data.emit(&mut encoder)?;
+        let data_bytes = encoder.len_since_place(&length) as u16;
+        length.replace(&mut encoder, data_bytes)?;
+    }
+    Ok(bytes)
 }
 
 /// Leaves out records until the response fits. Only missing additional records need no flag (RFC 2181, 9). Over TCP
 /// the flag would have no use, so the client gets a part of the answers.
 fn encode(mut response: Message, bytes_max: usize, transport: Transport) -> Option<Vec<u8>> {
     loop {
-        let bytes = response.to_vec().ok()?;
-        if bytes.len() <= bytes_max {
-            return Some(bytes);
-        }
-        let fitting = |count: usize| (count * bytes_max / bytes.len()).min(count - 1);
+        let length = match to_bytes(&response) {
+            Ok(bytes) if bytes.len() <= bytes_max => return Some(bytes),
+            Ok(bytes) => bytes.len(),
+            // It exceeds the largest message, by an unknown amount.
+            Err(_) => bytes_max + bytes_max / 8,
+        };
+        let fitting = |count: usize| (count * bytes_max / length).min(count - 1);
         if !response.additionals.is_empty() {
             response.additionals.clear();
             continue;

@@ -13,9 +13,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// The instances that are shown, by service. No service is empty.
 #[derive(Debug, Default)]
-pub(super) struct Services(BTreeMap<String, BTreeMap<InstanceId, Arc<Instance>>>);
+pub(super) struct Services {
+    /// The instances that are shown, by service. No service is empty.
+    instances: BTreeMap<String, BTreeMap<InstanceId, Arc<Instance>>>,
+    /// For the tag `v1.2`, `_NAME._v1.2` has the parents `_v1.2` and `2`. Each comes with the number of its uses.
+    tag_parents: BTreeMap<String, usize>,
+}
+
+fn tag_parents(instance: &Instance) -> impl Iterator<Item = String> {
+    instance.record.tags.iter().filter(|tag| tag.contains('.')).flat_map(|tag| {
+        let ends = tag.match_indices('.').map(|(at, _)| tag[at + 1..].to_ascii_lowercase());
+        ends.chain([format!("_{}", tag.to_ascii_lowercase())])
+    })
+}
 
 /// Whether a name belongs to the services even if a zone of SkyDNS covers it too.
 pub(super) fn is_reserved(labels: &[String]) -> bool {
@@ -24,13 +35,21 @@ pub(super) fn is_reserved(labels: &[String]) -> bool {
 
 impl Services {
     pub fn set(&mut self, id: &InstanceId, instance: Option<Arc<Instance>>) {
-        let instances = self.0.entry(id.service().to_owned()).or_default();
-        match instance {
+        for parent in instance.iter().flat_map(|instance| tag_parents(instance)) {
+            *self.tag_parents.entry(parent).or_default() += 1;
+        }
+        let instances = self.instances.entry(id.service().to_owned()).or_default();
+        let old = match instance {
             Some(instance) => instances.insert(id.clone(), instance),
             None => instances.remove(id),
         };
         if instances.is_empty() {
-            self.0.remove(id.service());
+            self.instances.remove(id.service());
+        }
+        for parent in old.iter().flat_map(|instance| tag_parents(instance)) {
+            if *self.tag_parents.entry(parent.clone()).and_modify(|uses| *uses -= 1).or_default() == 0 {
+                self.tag_parents.remove(&parent);
+            }
         }
     }
 
@@ -44,6 +63,18 @@ impl Services {
         random: &mut SmallRng,
     ) -> Option<Found> {
         let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
+        let is_parent =
+            || self.tag_parents.contains_key(&labels.strip_suffix(&["service"]).unwrap_or(&labels).join("."));
+        self.find_records(&labels, question, options, random).or_else(|| is_parent().then(Found::default))
+    }
+
+    fn find_records(
+        &self,
+        labels: &[&str],
+        question: &Question<'_>,
+        options: &Options,
+        random: &mut SmallRng,
+    ) -> Option<Found> {
         let (service, tag) = match labels[..] {
             [] | ["service" | "addr"] => return Some(Found::default()),
             [tag] | [tag, "service"] if tag.starts_with('_') => return Some(Found::default()),
@@ -59,7 +90,7 @@ impl Services {
             [ref tag @ .., service, "service"] => (service, tag.join(".")),
             _ => return None,
         };
-        let all = self.0.get(service)?;
+        let all = self.instances.get(service)?;
         let has_tag = |instance: &&Instance| {
             tag.is_empty() || instance.record.tags.iter().any(|own| own.eq_ignore_ascii_case(&tag))
         };
@@ -70,7 +101,13 @@ impl Services {
         }
         Some(match question.kind {
             RecordType::SRV => locations(instances, question, options, random),
-            _ => Found { answers: addresses(instances, question, options.ttl_secs, random), additionals: Vec::new() },
+            _ => {
+                let mut answers = addresses(instances, question, options.ttl_secs, random);
+                // Resolvers ask for A first, and would then look for the SRV records at the target of an alias.
+                let is_for_locations = labels[0].starts_with('_');
+                answers.retain(|record| !is_for_locations || record.record_type() != RecordType::CNAME);
+                Found { answers, additionals: Vec::new() }
+            }
         })
     }
 }

@@ -9,7 +9,7 @@ use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
 use std::ops::Bound;
 
@@ -79,6 +79,12 @@ impl Entry {
         Record::from_rdata(name.clone(), self.fields.ttl, data)
     }
 
+    /// The text that makes it a TXT record. external-dns notes its ownership in the text of an alias, which stays one.
+    fn text(&self, kind: RecordType) -> &[u8] {
+        let is_note = kind != RecordType::TXT && self.fields.text.contains("heritage=external-dns");
+        if is_note { b"" } else { self.fields.text.as_bytes() }
+    }
+
     /// The name in SRV, MX and NS records.
     fn server(&self) -> Name {
         let name = if let Target::Name(name) = &self.target { name } else { &self.name };
@@ -141,6 +147,10 @@ impl SkyDns {
             RecordType::NS if name == zone => search.servers(question, &entries, &weights),
             _ => Found::default(),
         };
+        let may_repeat = search.lookups_left < LOOKUPS_MAX || kind == RecordType::TXT;
+        for records in [&mut found.answers, &mut found.additionals] {
+            make_sets(records, may_repeat);
+        }
         // An alias must stay before its target.
         if found.answers.iter().all(|record| record.record_type() == kind) {
             found.answers.shuffle(random);
@@ -166,6 +176,23 @@ impl SkyDns {
         });
         Some(of_one_group(found.into_iter().map(|(_, entry)| entry).collect()))
     }
+}
+
+/// The records of one name and type have one TTL and no duplicates (RFC 2181, 5).
+fn make_sets(records: &mut Vec<Record>, may_repeat: bool) {
+    if may_repeat {
+        let mut seen = HashSet::new();
+        records.retain(|record| seen.insert((record.name.clone(), record.data.clone())));
+    }
+    if records.windows(2).all(|pair| pair[0].ttl == pair[1].ttl) {
+        return;
+    }
+    let set_of = |record: &Record| (record.name.clone(), record.record_type());
+    let mut lowest = HashMap::<_, u32>::new();
+    for record in &*records {
+        lowest.entry(set_of(record)).and_modify(|ttl| *ttl = record.ttl.min(*ttl)).or_insert(record.ttl);
+    }
+    records.iter_mut().for_each(|record| record.ttl = lowest[&set_of(record)]);
 }
 
 /// `None` if a label would be taken for several.
@@ -198,32 +225,59 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
+    fn is_served(&self, name: &Name) -> bool {
+        self.zones.iter().any(|zone| zone.zone_of(name))
+    }
+
+    /// The one alias of a name. There is none if other records stand beside it, as they do at the top of a zone
+    /// (RFC 2181, 10.1). Of several targets outside of the zones, the first counts.
+    fn alias<'e>(&self, name: &Name, kind: RecordType, entries: &[&'e Entry]) -> Option<(&'e Entry, &'e Name)> {
+        let mut aliases = Vec::new();
+        for entry in entries {
+            match &entry.target {
+                Target::Name(target) if kind == RecordType::CNAME || entry.text(kind).is_empty() => {
+                    aliases.push((*entry, target))
+                }
+                Target::Address(_) => return None,
+                _ if kind == RecordType::TXT => return None,
+                _ => {}
+            }
+        }
+        let first = *aliases.first().filter(|_| kind != RecordType::PTR && !self.zones.contains(name))?;
+        let is_single = aliases.iter().all(|(_, target)| *target == first.1);
+        (is_single || !aliases.iter().any(|(_, target)| self.is_served(target))).then_some(first)
+    }
+
     fn records(&mut self, name: &Name, kind: RecordType, entries: &[&Entry]) -> Vec<Record> {
+        if let Some((entry, target)) = self.alias(name, kind, entries) {
+            let alias = entry.record(name, RData::CNAME(CNAME(target.clone())));
+            // The client's resolver follows an alias that leaves the zones.
+            if kind == RecordType::CNAME || !self.is_served(target) {
+                return vec![alias];
+            }
+            let followed = self.follow(target, kind);
+            return (!followed.is_empty()).then_some(alias).into_iter().chain(followed).collect();
+        }
         let (mut records, mut addresses) = (Vec::new(), BTreeSet::new());
         for entry in entries {
-            let alias = |target: &Name| entry.record(name, RData::CNAME(CNAME(target.clone())));
-            // external-dns notes its ownership in the text of an alias, which must not make it a TXT record alone.
-            let is_note = kind != RecordType::TXT && entry.fields.text.contains("heritage=external-dns");
-            let text = if is_note { "" } else { &entry.fields.text };
-            match (&entry.target, kind, text.as_bytes()) {
+            match (&entry.target, kind, entry.text(kind)) {
                 _ if records.len() >= self.records_max => break,
                 (Target::Address(address), ..) if is_asked_for(*address, kind) && addresses.insert(*address) => {
                     records.push(address_record(name, entry.fields.ttl, *address));
                 }
-                (Target::Name(target), RecordType::CNAME, _) => records.push(alias(target)),
                 (Target::Name(target), RecordType::PTR, _) => {
                     records.push(entry.record(name, RData::PTR(PTR(target.clone()))))
                 }
                 (Target::Name(_) | Target::None, RecordType::TXT, text @ [_, ..]) => {
                     records.push(entry.record(name, RData::TXT(TXT::from_bytes(text.chunks(255).collect()))));
                 }
-                // The client's resolver follows an alias that leaves the zones.
-                (Target::Name(target), _, []) if !self.zones.iter().any(|zone| zone.zone_of(target)) => {
-                    records.push(alias(target))
-                }
-                (Target::Name(target), _, []) => {
-                    let followed = self.follow(target, kind);
-                    records.extend((!followed.is_empty()).then(|| alias(target)).into_iter().chain(followed));
+                // It can't be an alias, so the name gets the records of the target.
+                (Target::Name(target), _, []) if kind != RecordType::CNAME => {
+                    let followed = self.follow(target, kind).into_iter().filter(|record| record.record_type() == kind);
+                    let own = |record: Record| {
+                        Record::from_rdata(name.clone(), record.ttl.min(entry.fields.ttl), record.data)
+                    };
+                    records.extend(followed.map(own));
                 }
                 _ => {}
             }
@@ -232,8 +286,8 @@ impl Search<'_> {
     }
 
     fn follow(&mut self, name: &Name, kind: RecordType) -> Vec<Record> {
-        let is_served = self.zones.iter().any(|zone| zone.zone_of(name));
-        if !is_served || self.lookups_left == 0 || self.chain.len() > CHAIN_MAX || self.chain.contains(name) {
+        if !self.is_served(name) || self.lookups_left == 0 || self.chain.len() > CHAIN_MAX || self.chain.contains(name)
+        {
             return Vec::new();
         }
         self.lookups_left -= 1;

@@ -6,8 +6,8 @@ use rand::{Rng, SeedableRng};
 const NEAR: Transport = Transport::Udp(IpAddr::V4(std::net::Ipv4Addr::LOCALHOST));
 const FAR: Transport = Transport::Udp(IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1)));
 
-fn zones() -> Zones {
-    let mut zones = Zones::new(Options {
+fn zones_options() -> Options {
+    Options {
         domain: parse_domain("Q").unwrap(),
         services: ServiceFilter::parse(&["web".into(), "db".into(), "big".into(), "to*".into()]).unwrap(),
         ttl_secs: 0,
@@ -15,7 +15,11 @@ fn zones() -> Zones {
         skydns_prefix: "/skydns/".into(),
         own_addresses: [[10, 9, 9, 9].into()].into(),
         udp_networks: Networks::parse(&["127.0.0.0/8"]).unwrap(),
-    });
+    }
+}
+
+fn zones() -> Zones {
+    let mut zones = Zones::new(zones_options());
     let listed = [
         ("web/a", r#"{"address":"10.0.0.1","port":80,"tags":["V2","eu.west"],"weight":3}"#),
         ("web/b", r#"{"address":"10.0.0.2","port":81}"#),
@@ -104,7 +108,12 @@ fn names_have_their_answers() {
         ("to-web.service.q.", CNAME, "NoError web.service.q."),
         ("to-sky.service.q.", A, "NoError 10.0.0.1, nice.sky., v2.web.service.q."),
         ("to-self.service.q.", A, "NoError to-self.service.q."),
-        ("to-secret.service.q.", A, "NoError secret.service.q."),
+        ("to-secret.service.q.", A, "NXDomain secret.service.q. SOA"),
+        ("to-web.service.q.", AAAA, "NoError web.service.q. SOA"),
+        ("_db._tcp.service.q.", A, "NoError SOA"),
+        ("_eu.west.service.q.", A, "NoError SOA"),
+        ("west.q.", A, "NoError SOA"),
+        ("q.", ANY, "NoError ns.dns.q. hostmaster.q. 0 7200 1800 86400 0"),
         ("ingress.sky.", A, "NoError 10.2.0.1, web.sky."),
         ("ingress.sky.", TXT, "NoError heritage=external-dns"),
         ("loop.sky.", A, "NoError SOA"),
@@ -210,4 +219,61 @@ fn the_group_of_the_shortest_names_selects_the_others() {
 fn a_record_of_skydns_sets_its_ttl() {
     let (response, _) = ask(&zones(), &request("x.web.sky.", RecordType::A, None), NEAR, 1);
     assert_eq!(response.answers[0].ttl, 60);
+}
+
+#[test]
+fn a_thousand_locations_fit_into_one_response() {
+    let mut zones = zones();
+    for number in 1000..5000 {
+        zones.set_instance(&InstanceId::new("big", &number.to_string()).unwrap(), None);
+    }
+    let (response, _) = ask(&zones, &request("_big._tcp.service.q.", RecordType::SRV, Some(512)), Transport::Tcp, 1);
+    assert_eq!((response.answers.len(), response.edns.is_some()), (1000, true));
+}
+
+#[test]
+fn a_request_without_a_question_gets_its_error_and_its_options() {
+    for (operation, wanted) in [(OpCode::Query, ResponseCode::FormErr), (OpCode::Unknown(15), ResponseCode::NotImp)] {
+        let mut request = Message::new(7, MessageType::Query, operation);
+        request.edns = Some(Edns::new());
+        let (response, _) = ask(&zones(), &request, NEAR, 1);
+        assert_eq!((response.metadata.response_code, response.edns.is_some()), (wanted, true));
+    }
+}
+
+#[test]
+fn random_keys_of_skydns_give_valid_sets_of_records() {
+    use RecordType::*;
+    let mut random = SmallRng::seed_from_u64(1);
+    let mut aliases = 0;
+    for _ in 0..300 {
+        let mut zones = Zones::new(zones_options());
+        let mut pick = |words: &[&'static str]| words[random.random_range(0..words.len())];
+        for _ in 0..7 {
+            let path = format!("/skydns/sky/{}{}", pick(&["a", "b", "c", "apex"]), pick(&["", "/1", "/2"]));
+            let host =
+                pick(&["10.0.0.1", "10.0.0.2", "fd00::1", "a.sky", "b.sky", "sky", "one.example", "two.example"]);
+            let json =
+                format!(r#"{{"host":"{host}","ttl":{},"text":"{}"}}"#, pick(&["10", "20"]), pick(&["", "", "", "t"]));
+            zones.set_skydns(path.as_bytes(), Some(json.as_bytes()), None).unwrap();
+        }
+        for (name, kind) in ["sky.", "a.sky.", "b.sky."]
+            .into_iter()
+            .flat_map(|name| [A, AAAA, TXT, CNAME, SRV].map(|kind| (name, kind)))
+        {
+            let (response, _) = ask(&zones, &request(name, kind, None), Transport::Tcp, 1);
+            for records in [&response.answers, &response.additionals] {
+                for (at, record) in records.iter().enumerate() {
+                    let is_alias = record.record_type() == CNAME;
+                    aliases += usize::from(is_alias);
+                    assert!(!is_alias || record.name.iter().len() > 1, "an alias at the top: {response}");
+                    for other in records[..at].iter().filter(|other| other.name == record.name) {
+                        assert!(!is_alias && other.record_type() != CNAME && other.data != record.data, "{response}");
+                        assert!(other.record_type() != record.record_type() || other.ttl == record.ttl, "{response}");
+                    }
+                }
+            }
+        }
+    }
+    assert!(aliases > 100, "{aliases}");
 }

@@ -76,6 +76,7 @@ impl RegistryService {
             (Some(Probe::Call(registry::Endpoint { host: Host::Address(address), .. })), Some(checks)) => {
                 checks.networks.permit_check(*address).map_err(refused)
             }
+            (Some(Probe::Call(endpoint)), _) => endpoint.check_sendable().map_err(invalid),
             _ => Ok(()),
         }
     }

@@ -104,7 +104,13 @@ impl Threads {
         let clients = ClientThreads::start(&member.shared, batches.into_iter().zip(feed_ends).collect(), &http, clock)?;
 
         let handle = clients.for_peers(&member.shared, clock);
-        let service_checks = services.start(clients.for_peers(&member.shared, clock), doctor.services.clone())?;
+        let settings = autopilot.clone();
+        let is_paused = move || settings.stored().is_ok_and(|stored| stored.is_paused);
+        let service_checks = services.start(
+            clients.for_peers(&member.shared, clock),
+            doctor.services.clone(),
+            Box::new(is_paused.clone()),
+        )?;
         let integrity = doctor.integrity.clone();
         let running =
             Running { handle: handle.clone(), doctor: doctor.clone(), autopilot: autopilot.clone(), service_checks };
@@ -112,8 +118,6 @@ impl Threads {
         if let Some(join) = join {
             peers.transport().spawn(Box::pin(join.follow_up(handle.clone(), autopilot.clone(), member.phase.clone())));
         }
-        let settings = autopilot.clone();
-        let is_paused = move || settings.stored().is_ok_and(|stored| stored.is_paused);
         peers.transport().spawn(Box::pin(integrity.clone().start(handle.clone(), is_paused)?));
         crate::jobs::start(config, &handle, &autopilot, peers.transport());
         lines::now_serving(config, member.shared.identity.member_id);

@@ -111,8 +111,14 @@ async fn keep(ctx: &Context, mut instance: Instance, ttl: i64, session: &mut Ses
     // A watch misses a key that has gone with a restore from a snapshot, so the key is also read once in each TTL.
     let period = std::time::Duration::from_secs(ttl.unsigned_abs());
     loop {
-        while !matches!(tokio::time::timeout(period, follow(ctx, &mut instance)).await, Ok(Ok(()))) {
-            tokio::time::sleep(RETRY_PAUSE).await;
+        let gone = async {
+            while !matches!(tokio::time::timeout(period, follow(ctx, &mut instance)).await, Ok(Ok(()))) {
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        };
+        tokio::select! {
+            () = gone => {}
+            () = renew_after_outage(ctx, session) => {}
         }
         cli::errln!("The instance {} is no longer registered; registering it again.", instance.id);
         *session = loop {
@@ -121,6 +127,17 @@ async fn keep(ctx: &Context, mut instance: Instance, ttl: i64, session: &mut Ses
                 Err(_) => tokio::time::sleep(RETRY_PAUSE).await,
             }
         };
+    }
+}
+
+/// A session gives its lease up if no member answers for its TTL. But a new leader extends all leases, so this goes on
+/// trying. Never returns.
+async fn renew_after_outage(ctx: &Context, session: &Session) {
+    session.lost().await;
+    loop {
+        let mut keep_alive = ctx.client.keep_alive(session.lease());
+        while let Ok(Some(_)) = keep_alive.next().await {}
+        tokio::time::sleep(RETRY_PAUSE / 4).await;
     }
 }
 
