@@ -95,3 +95,29 @@ async fn a_full_backend_refuses_until_it_is_emptied() {
     assert_eq!(get(&mut server.kv().await, "small").await.kvs[0].value, "again");
     server.stop();
 }
+
+#[tokio::test]
+async fn a_backup_that_stalls_does_not_fill_the_quota() {
+    let scratch = TempDir::new("quota-held");
+    let data = scratch.path().join("m1.etcd");
+    let server = Server::start(&data, &["--quota-backend-bytes", &QUOTA.to_string()]).await;
+    let mut kv = server.kv().await;
+    let mut rewrite = async || {
+        let mut revision = 0;
+        for number in 0..24 {
+            let response = put(&mut kv, &format!("k{number}"), vec![b'x'; 256 << 10]).await.expect("there is space");
+            revision = response.header.expect("a header").revision;
+        }
+        kv.compact(CompactionRequest { revision, physical: true }).await.expect("a compaction");
+    };
+    rewrite().await;
+    let mut backup = server.maintenance().await.snapshot(SnapshotRequest {}).await.expect("a backup").into_inner();
+    backup.message().await.expect("its first part");
+    for _ in 0..5 {
+        rewrite().await;
+    }
+    assert!(db_bytes(&data) > QUOTA, "the backup holds no pages");
+    while backup.message().await.expect("it goes on").is_some() {}
+    rewrite().await;
+    server.stop();
+}

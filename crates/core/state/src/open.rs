@@ -79,7 +79,16 @@ pub(crate) fn open(options: StateOptions, occasion: Occasion) -> Result<State> {
         tables: published.clone(),
         release: config.release,
     });
-    Ok(State { store, tables, config, applied, reader, published, digests: Default::default() })
+    Ok(State {
+        store,
+        tables,
+        config,
+        applied,
+        reader,
+        published,
+        digests: Default::default(),
+        counts_spare_pages: false,
+    })
 }
 
 fn load(store: &mut Store, options: &StateOptions, occasion: Occasion) -> Result<Tables> {

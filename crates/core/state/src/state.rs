@@ -32,6 +32,8 @@ pub struct State {
     pub(crate) reader: StateReader,
     pub(crate) published: TablesSnapshot,
     pub(crate) digests: Digests,
+    /// Whether the quota counts the whole file, because the disk is nearly full. See [`mvcc::Image::needed_size`].
+    pub counts_spare_pages: bool,
 }
 
 impl State {
@@ -131,7 +133,8 @@ impl State {
         decoded: DecodedEntry,
         response_mode: ResponseMode,
     ) -> Result<(EntryResult, Vec<Effect>)> {
-        let backend_bytes = self.store.image().size();
+        let image = self.store.image();
+        let backend_bytes = if self.counts_spare_pages { image.size() } else { image.needed_size() };
         let before = self.store.image().revision();
         let entry_id = EntryId { term: entry.term, index: entry.index };
         let may_change_keys = !matches!(decoded.command, Command::Empty | Command::ConfChange(_) | Command::V2(_));

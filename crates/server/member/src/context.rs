@@ -57,11 +57,21 @@ impl MemberContext {
 
     /// Lets responses that wait for their clients give up their old views. Never ends.
     pub async fn refresh_views(self: Arc<Self>) {
+        let mut lacked_room = false;
         loop {
             tokio::time::sleep(crate::pins::REFRESH_INTERVAL).await;
             let view = self.published.reader.view();
             self.gauges.pins.refresh(std::time::Instant::now(), view.kv(), view.kv().size());
             self.hubs.move_views(view.kv());
+            // The writes of other members' clients meet the quota only in the applier.
+            let lacks_room =
+                !self.settings.quota.fits(view.kv().size(), 1) && !self.settings.has_room_for_spare_pages();
+            drop(view);
+            if std::mem::replace(&mut lacked_room, lacks_room) || lacks_room {
+                let call = self.call_applier(move |applier| applier.count_spare_pages(lacks_room));
+                // The call is queued, and the views must not wait for an applier that hangs.
+                drop(tokio::time::timeout(crate::pins::REFRESH_INTERVAL, call).await);
+            }
         }
     }
 
@@ -118,6 +128,12 @@ impl Settings {
             dialing,
             service_checks: config.services.checks.clone(),
         }
+    }
+
+    /// Whether the disk can afford a file beyond the quota, for pages that no current data needs.
+    pub(crate) fn has_room_for_spare_pages(&self) -> bool {
+        const FREE_BYTES_MIN: u64 = 256 << 20;
+        runtime::files::free_bytes(&self.database).is_some_and(|free| free > FREE_BYTES_MIN)
     }
 }
 

@@ -8,7 +8,6 @@ use super::outbox::Outbox;
 use super::replies::Reply;
 use super::watch::hub::WatchHub;
 use super::watch::key_watchers::KeyWatchers;
-use crate::context::Settings;
 use ::peer::PeerClient;
 use admission::semaphore::{Capacity, FairSemaphore};
 use bytes::Bytes;
@@ -26,11 +25,6 @@ use telemetry::logging::lines::{self, DatabaseSize};
 use telemetry::metrics::Op;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
-
-/// So many of the pages that no current data needs count towards the quota. Every commit leaves some.
-const SPARE_BYTES_COUNTED: u64 = 1 << 20;
-/// With less free space on the disk, all of them count.
-const FREE_BYTES_MIN: u64 = 256 << 20;
 
 /// Election timeouts without a leader after which streams that require one are cancelled.
 const LEADERLESS_TIMEOUTS_MAX: u32 = 3;
@@ -171,11 +165,10 @@ impl MemberHandle {
     /// alarm and fails only once that is applied, so that its client finds the alarm.
     pub async fn check_quota(&self, cost_bytes: u64) -> Result<(), Failure> {
         let view = self.view();
-        let Settings { quota, database, .. } = &self.shared.settings;
-        // A transfer, a backup or a slow reader lets the file grow, and it shrinks only after the next compaction.
-        let has_spare_pages = || quota.fits(view.kv().needed_size() + SPARE_BYTES_COUNTED, cost_bytes);
-        let has_room = || runtime::files::free_bytes(database).is_some_and(|free| free > FREE_BYTES_MIN + cost_bytes);
-        if quota.fits(view.kv().expected_size(), cost_bytes) || (has_spare_pages() && has_room()) {
+        let settings = &self.shared.settings;
+        let fits = |bytes: u64| settings.quota.fits(bytes, cost_bytes);
+        let needed_bytes = || view.kv().needed_size() + view.kv().unwritten_data_bytes();
+        if fits(view.kv().expected_size()) || (fits(needed_bytes()) && settings.has_room_for_spare_pages()) {
             return Ok(());
         }
         let member_id = self.shared.identity.member_id;

@@ -159,12 +159,16 @@ impl Image {
         self.size().max(self.size_in_use() + self.unwritten_data_bytes())
     }
 
-    /// Like [`Image::expected_size`], without the pages that are free or that only older views need.
+    /// Like [`Image::size`], without most of the pages that are free or that only older views need. A transfer, a backup or
+    /// a slow reader lets the file grow by those, and it shrinks only after the next compaction.
     pub fn needed_size(&self) -> u64 {
-        self.size_in_use().saturating_sub(self.layers.file.held_bytes()) + self.unwritten_data_bytes()
+        /// Every commit leaves some such pages.
+        const SPARE_BYTES_COUNTED: u64 = 1 << 20;
+        self.size().min(self.size_in_use().saturating_sub(self.layers.file.held_bytes()) + SPARE_BYTES_COUNTED)
     }
 
-    fn unwritten_data_bytes(&self) -> u64 {
+    /// The keys and values that are not in the file yet.
+    pub fn unwritten_data_bytes(&self) -> u64 {
         self.layers.overlays().map(|overlay| overlay.data_bytes() as u64).sum()
     }
 
