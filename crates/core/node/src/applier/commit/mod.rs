@@ -33,6 +33,11 @@ impl Applier {
         Ok(out)
     }
 
+    /// See [`state::State::counts_spare_pages`].
+    pub fn count_spare_pages(&mut self, do_count: bool) {
+        self.state.counts_spare_pages = do_count;
+    }
+
     /// Takes the result of a commit job.
     pub fn committed(&mut self, done: CommitResult, now: Now) -> Result<ApplierOutput, ApplierError> {
         let mut out = ApplierOutput::default();

@@ -129,6 +129,10 @@ impl ScriptRunner {
                     self.handle(Event::Propose(proposal));
                 }
             }
+            "revoke" => {
+                let data = crate::requests::lease_revoke(ticket, lease, None);
+                self.handle(Event::Propose(Proposal { ticket, data, kind: ProposalKind::Client }));
+            }
             "read" => {
                 case.parsed_list("tickets").into_iter().for_each(|ticket| self.handle(Event::ReadIndex { ticket }));
             }
