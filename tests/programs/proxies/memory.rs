@@ -4,8 +4,9 @@ use super::{Proxy, Stream};
 use crate::common::{Server, until};
 use crate::wire::{DATA, END_HEADERS, END_STREAM, HEADERS, NO_WINDOW, connect_with, frame, head_of, message};
 use futures_util::future::join_all;
+use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::watch_request::RequestUnion;
-use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, WatchCreateRequest, WatchRequest};
+use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest, WatchCreateRequest, WatchRequest};
 use std::io::Write;
 use std::net::TcpStream;
 use testkit::TempDir;
@@ -173,4 +174,32 @@ async fn leaked_connections_make_room_for_new_ones() {
         Ok("OK")
     );
     server.stop();
+}
+
+#[tokio::test]
+async fn ten_thousand_watched_keys_fit_into_256_mib() {
+    const WATCHED: usize = 10_000;
+    let scratch = TempDir::new("proxy-watches");
+    let server = Server::start(&scratch.path().join("m1.etcd"), &[]).await;
+    // The default budget is a quarter of the memory.
+    let proxy = Proxy::start("grpc-proxy", &["--endpoints", &server.url(), "--response-memory-budget=64MiB"]).await;
+    let key = |number: usize| format!("/routes/{number:05}");
+    let watch = async |first: usize| {
+        let mut stream = Stream::open(proxy.channel().await).await;
+        for number in first..first + WATCHED / 20 {
+            let created = stream.create(WatchCreateRequest { key: key(number).into(), ..Default::default() }).await;
+            assert!(!created.canceled, "{created:?}");
+        }
+        stream
+    };
+    let mut streams = join_all((0..WATCHED).step_by(WATCHED / 20).map(watch)).await;
+    for first in (0..WATCHED).step_by(125) {
+        let put = |number| Request::RequestPut(PutRequest { key: key(number).into(), ..Default::default() });
+        let success = (first..first + 125).map(put).map(proto::keys::operation).collect();
+        server.kv().await.txn(TxnRequest { success, ..Default::default() }).await.expect("written");
+    }
+    for stream in &mut streams {
+        assert_eq!(stream.values(WATCHED / 20).await.len(), WATCHED / 20);
+    }
+    assert!(peak_bytes(&proxy) < 256 << 20, "{}", peak_bytes(&proxy));
 }

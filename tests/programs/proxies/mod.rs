@@ -1,6 +1,8 @@
 //! The proxies: `etcd grpc-proxy` and `etcd gateway`.
 
+mod comparison;
 mod leasing;
+mod links;
 mod memory;
 mod refusals;
 mod sharing;

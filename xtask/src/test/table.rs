@@ -254,6 +254,16 @@ fn faults() -> Vec<Suite> {
             Background,
             "{checked}/sim --soak --steps 300000",
         ),
+        suite(
+            "proxy-comparison",
+            "what works at a member works through the gRPC proxy, with many more seeds than in `cargo test`",
+        )
+        .full(
+            600,
+            Alone,
+            "QUORATE_SEEDS=300 cargo test --test programs proxies::comparison | tee $TMPDIR/out
+                 grep -q ' 1 passed' $TMPDIR/out",
+        ),
         suite("usage", "the counted usage equals a full count after many more writes than in `cargo test`")
             .needs(&[Built(Build::Debug), CargoLock])
             .full(
