@@ -59,6 +59,51 @@ export default function () {
     assert.deepEqual(await member.bytes("app/keyboard"), Buffer.from("ab"));
   });
 
+  test("Tab indents, Escape and Tab leave, and undo goes by words and across Indent", async () => {
+    const { keyboard } = tab.page;
+    await edit("app/typed.json", '{"a":1}');
+    const area = tab.role("textbox", "Value");
+    const after = async (...keys) => {
+      for (const key of keys) await keyboard.press(key);
+      return area.inputValue();
+    };
+    await keyboard.press("End");
+    await keyboard.press("ArrowLeft");
+    await keyboard.type(',"b":"one two three"');
+    await tab.press("Indent");
+    const indented = await area.inputValue();
+    assert.equal(await after("Tab"), `  ${indented}`);
+    assert.equal(await after("Control+a", "Tab"), `  ${indented}`.replace(/^/gm, "  "));
+    assert.equal(await after("Shift+Tab", "Shift+Tab"), indented.replace(/^ +/gm, ""));
+    assert.equal(await after(...Array(4).fill("Control+z")), indented);
+    assert.equal(await after("Control+z"), '{"a":1,"b":"one two three"}');
+    assert.equal(await after("Control+z"), '{"a":1,"b":"one two }');
+    assert.equal(await after("Control+z", "Control+z", "Control+z"), '{"a":1}');
+    assert.equal(await after(...Array(3).fill("Control+Shift+z"), "Control+y"), indented);
+    assert.equal(await after("Escape", "Tab"), indented);
+    assert.equal(await area.evaluate((element) => element === document.activeElement), false);
+    await save();
+  });
+
+  test("pasted line ends stay, and a conflict shows both versions", async () => {
+    await edit("app/pasted", "a\nb\n");
+    await tab.page.keyboard.press("ArrowDown");
+    await tab.role("textbox", "Value").evaluate((area) => {
+      const clipboardData = new DataTransfer();
+      clipboardData.setData("text/plain", "x\r\ny\r\n");
+      area.dispatchEvent(new ClipboardEvent("paste", { clipboardData, cancelable: true }));
+    });
+    await tab.page.keyboard.type("z");
+    await member.put("app/pasted", "a\ntheirs\n");
+    await tab.press("Review changes");
+    await tab.press("Save");
+    await tab.sees("Their version, of revision");
+    await tab.inspect("conflict");
+    await tab.press("Overwrite");
+    await tab.sees("Saved at revision");
+    assert.equal(await member.get("app/pasted"), "a\nx\r\ny\r\nzb\n");
+  });
+
   test("JSON is indented on request, checked, and compared before it is saved", async () => {
     await edit("app/shop.json", JSON_VALUE);
     const area = tab.role("textbox", "Value");
@@ -125,9 +170,12 @@ export default function () {
   test("Esc, Cancel, Back and a reload ask before an edit is lost", async () => {
     await tab.visit("overview");
     await edit("app/kept", "stored");
-    await tab.page.keyboard.press("Escape");
+    // The first one only lets Tab leave the text.
+    for (const key of ["Escape", "Escape"]) await tab.page.keyboard.press(key);
     await tab.press("Edit");
     await tab.fill("Value", "typed");
+    await tab.page.keyboard.press("Escape");
+    await tab.page.keyboard.press("Tab");
     const question = tab.page.getByRole("dialog", { name: "Discard your changes?" });
     for (let round = 0; round < 3; round++)
       for (const state of ["visible", "detached"]) await tab.page.keyboard.press("Escape").then(() => question.waitFor({ state }));

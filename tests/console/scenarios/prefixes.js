@@ -5,6 +5,8 @@ import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, afterEach, before, test } from "node:test";
+import { readExport } from "../../../crates/server/console/assets/lib/export-yaml.js";
+import { readKeys } from "../../../crates/server/console/assets/lib/keyfile.js";
 import { PHONE, Tab } from "../support/browser.js";
 import { base64, startWithUsers } from "../support/cluster.js";
 import { options } from "../support/options.js";
@@ -133,6 +135,7 @@ export default function () {
     await more({ prefix: "app/out/" }, "Export");
     await tab.inspect("export");
     const file = await exported("YAML");
+    assert.deepEqual(readExport(file), readKeys(ofEtcdctl("app/out/", "json")), "the page's own reader, for large files");
     await more({ prefix: "app/out/" }, "Export");
     assert.deepEqual([file, await exported("JSON")], [ofEtcdctl("app/out/", "yaml"), ofEtcdctl("app/out/", "json")]);
 
@@ -143,6 +146,8 @@ export default function () {
     await tab.sees("the export is cut off");
     await review("consul.json", '[{"key": "other/a", "flags": 0, "value": "MQ=="}]');
     await tab.sees("“other/a” does not begin with the prefix");
+    await review("whole.yaml", "app/in/a: 1");
+    await tab.sees("all its keys begin with the prefix");
     await review("twice.env", "a=1\na=2");
     await tab.sees("Line 2: duplicate key");
     await tab.inspect("import");
@@ -158,15 +163,18 @@ export default function () {
     assert.equal((await member.call("kv/range", { key: base64("app/in/empty") })).kvs[0].version, "1");
   });
 
-  test("keys that are more than a request holds are exported, and imported as JSON", async () => {
+  test("keys that are more than a request holds are exported and imported", async () => {
     for (const name of "abc") await member.put(`app/large/${name}`, `${name.repeat(400_000)}\n# line`);
     await more({ prefix: "app/large/" }, "Export");
     assert((await exported("YAML")).equals(ofEtcdctl("app/large/", "yaml")));
     await more({ prefix: "app/large/" }, "Import");
     await tab.fill("Under the prefix", "app/large2/");
-    await review("keys.yaml", ofEtcdctl("app/large/", "yaml"));
+    await review("keys.yaml", `${ofEtcdctl("app/large/", "yaml")}nested:\n  a: 1\n`);
     await tab.sees("use etcdctl import");
     await review("keys.json", ofEtcdctl("app/large/", "json"));
+    await tab.role("button", "Change 3 keys").waitFor();
+    await tab.press("Back");
+    await review("keys.yaml", ofEtcdctl("app/large/", "yaml"));
     await tab.press("Change 3 keys");
     await tab.sees("3 keys changed");
     assert(ofEtcdctl("app/large2/", "json").equals(ofEtcdctl("app/large/", "json")));

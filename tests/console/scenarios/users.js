@@ -52,6 +52,16 @@ export default function () {
     assert.equal(await tab.role("button", /^(New|Edit|Delete)/).count(), 0);
   });
 
+  test("a user who can't have a password is offered none", async (t) => {
+    await member.call("auth/user/add", { name: "aaa", options: { no_password: true } });
+    const tab = await Tab.openAs(t, member, "root");
+    await tab.visit("users");
+    await tab.role("button", /^Edit.*aaa/).click();
+    await tab.sees("can't have a password");
+    assert.equal(await tab.page.locator("dialog input[type=password]").count(), 0);
+    await member.call("auth/user/delete", { name: "aaa" });
+  });
+
   test("root adds, changes and deletes a role and a user", async (t) => {
     const tab = await Tab.openAs(t, member, "root");
     const permissions = async () => (await member.call("auth/role/get", { role: "shop" })).perm;

@@ -10,6 +10,8 @@ pub enum Format {
     Folder,
     Toml,
     Env,
+    /// Of Java.
+    Properties,
     /// The output of `etcdctl get -w json`.
     Etcd,
     /// The output of `consul kv export`.
@@ -18,9 +20,9 @@ pub enum Format {
 
 impl Format {
     pub const WRITTEN: [Format; 4] = [Format::Yaml, Format::Json, Format::JsonLines, Format::Folder];
-    pub const READ: [Format; 8] = {
+    pub const READ: [Format; 9] = {
         use Format::*;
-        [Yaml, Json, JsonLines, Folder, Toml, Env, Etcd, Consul]
+        [Yaml, Json, JsonLines, Folder, Toml, Env, Properties, Etcd, Consul]
     };
 
     pub fn name(self) -> &'static str {
@@ -31,6 +33,7 @@ impl Format {
             Format::Folder => "folder",
             Format::Toml => "toml",
             Format::Env => "env",
+            Format::Properties => "properties",
             Format::Etcd => "etcd",
             Format::Consul => "consul",
         }
@@ -51,6 +54,13 @@ impl Format {
         name.split('.').skip(1).filter_map(Format::of_extension).last()
     }
 
+    /// Whether the name ends with what seems to be the extension of some format. That of `mktemp` does not.
+    pub(crate) fn has_extension(path: &Path) -> bool {
+        let extension = path.extension().unwrap_or_default().as_encoded_bytes();
+        let has_one_case = extension.to_ascii_lowercase() == extension || extension.to_ascii_uppercase() == extension;
+        has_one_case && extension.first().is_some_and(u8::is_ascii_alphabetic)
+    }
+
     fn of_extension(extension: &str) -> Option<Format> {
         match extension {
             "yaml" | "yml" => Some(Format::Yaml),
@@ -58,6 +68,7 @@ impl Format {
             "jsonl" | "ndjson" => Some(Format::JsonLines),
             "toml" => Some(Format::Toml),
             "env" => Some(Format::Env),
+            "properties" => Some(Format::Properties),
             _ => None,
         }
     }

@@ -100,13 +100,20 @@ fn written_files_are_easy_to_read() {
 
 #[test]
 fn trees_become_keys_and_values_stay_as_typed() {
-    use Format::{Env, Json, Toml, Yaml};
+    use Format::{Env, Json, Properties, Toml, Yaml};
     for (format, text, expected) in [
         (Yaml, "a: no\nb: 010\nc: 1e3\nd:\ne: ~\n1.0: 0x1F", "1.0=0x1F|a=no|b=010|c=1e3|d=|e=~"),
         (Yaml, "db:\n  hosts: [a, {b: c}]\n  none: {}\n---\nx: |\n  y\n---\n", "db/hosts/0=a|db/hosts/1/b=c|x=y\n"),
         (Yaml, "d: &d {a: 1, m: {x: 1}}\np:\n  <<: *d\n  m: {y: 2}\n", "d/a=1|d/m/x=1|p/a=1|p/m/y=2"),
         (Yaml, "a: &a {k: &v 1}\nb: {<<: [*a, {k: 2, l: *v}]}\n", "a/k=1|b/k=1|b/l=1"),
         (Yaml, "# nothing\n", ""),
+        (Yaml, "a:\n  b: [\n    \"x\",\n  'y'\n  ]\n  c: {\n\"d\": \"e\nf\"\n}\n", "a/b/0=x|a/b/1=y|a/c/d=e f"),
+        (
+            Properties,
+            "# c\\\n! c\n a = 1 #x \nb:Error: no\nc d\ne\na\\ b\\=\\:==\\t",
+            "a=1 #x |a b=:==\t|b=Error: no|c=d|e=",
+        ),
+        (Properties, "a=1\na=x\\\n   #y\\\\\nb=\\u00e9\\ud83d\\ude00\\q\\", "a=x#y\\|b=é😀q"),
         (Env, "A=`a\nB=\"c\"`\n'C'=1\nD=\"x\"#c", "A=a\nB=\"c\"|C=1|D=x"),
         (Env, "A='a\\'s\\''\nB='b'\\''s'\nC='c'\"'\"'s'\nD='d:\\' # it's", "A=a's'|B=b's|C=c's|D=d:\\"),
         (Toml, "a = 0xFf_0\nb = -0\nc = 99999999999999999999", "a=0xFf_0|b=-0|c=99999999999999999999"),
@@ -141,7 +148,11 @@ fn the_output_of_other_tools_is_recognised() {
         r#"{"header":{"cluster_id":1},"kvs":[{"key":"YQ==","version":1,"value":"Yg=="},{"key":"Yw=="}],"count":2}"#;
     assert_eq!(read(None, etcd), "a=b|c=");
     let consul = "[\n\t{\n\t\t\"key\": \"a/\",\n\t\t\"flags\": 0,\n\t\t\"value\": null\n\t},{\"key\":\"a/b\",\"value\":\"Yg==\"}\n]";
-    assert_eq!(read(None, consul), "a/=|a/b=b");
+    assert_eq!(read(Some(Format::Consul), consul), "a/=|a/b=b");
+    assert_eq!(read(None, consul.replace("\"a/b\",", "\"a/b\",\"flags\":0,")), "a/=|a/b=b");
+    for pairs in [r#"[{"key": "port", "value": "8080"}]"#, r#"[{"key": "a", "value": "no base64"}]"#] {
+        assert!(read(None, pairs).contains("set --format consul"), "{pairs}");
+    }
     assert_eq!(read(None, r#"{"key": "a", "other": "b"}"#), "key=a|other=b");
     assert_eq!(read(None, "{\n  \"key\": \"a\",\n  \"value\": \"b\"\n}"), "key=a|value=b");
     assert_eq!(read(None, "{a: b}"), "a=b");
@@ -264,5 +275,92 @@ fn exports_can_be_joined_sorted_and_added_to() {
     for text in [yaml, lines] {
         assert_eq!(read(None, text.lines().rev().collect::<Vec<_>>().join("\n")), "a=1|b=1|c=1");
         assert_eq!(read(None, text), "a=1|b=1|c=1");
+    }
+}
+
+#[test]
+fn a_name_with_an_unknown_extension_is_refused_unless_the_content_tells() {
+    let read =
+        |name: &str, bytes: &[u8]| shown(Source::named(Box::new(Cursor::new(bytes.to_vec())), Path::new(name), None));
+    for name in ["app.json5", "APP.INI", "a.conf"] {
+        assert!(read(name, b"a: 1").ends_with("rename it, or set --format"), "{name}");
+        assert_eq!(read(name, br#"{"a": 1}"#), "a=1");
+        assert_eq!(read(name, &written(Format::Yaml, [(&b"a"[..], &b"1"[..])])), "a=1");
+    }
+    for name in ["config", "/dev/fd/63", "tmp.x7GkQ2abCd", "app.yaml.tmpl", "app-1.2"] {
+        assert_eq!(read(name, b"a: 1"), "a=1", "{name}");
+    }
+    assert_eq!(read("latin.properties", b"a=\xe9"), "a=é");
+}
+
+#[test]
+fn likely_slips_are_found() {
+    let doubt = |prefix: &str, prunes: bool, format: Format, text: &str| {
+        let mut guard = Guard::new(prefix.as_bytes(), prunes, !format.has_whole_keys());
+        let source = Source::of_stream(Box::new(Cursor::new(text.to_owned())), Some(format)).unwrap();
+        let gaps = source
+            .read(&mut |entry| {
+                guard.note(&entry.key);
+                Ok(())
+            })
+            .unwrap();
+        let found =
+            guard.prefix_doubt().map(|text| Doubt { text, is_grave: true }).or_else(|| guard.content_doubt(&gaps));
+        found.map_or(String::new(), |found| {
+            format!("{} {}", if found.is_grave { "refused" } else { "warned" }, found.text)
+        })
+    };
+    let leased = r#"{"kvs":[{"key":"YQ==","value":"Yg==","lease":7},{"key":"Yg==","lease":0}]}"#;
+    for (prefix, prunes, format, text, wanted) in [
+        ("/", true, Format::Yaml, "a: 1", "refused --prune under \"/\""),
+        ("/w/", true, Format::Yaml, "/w/a: 1", "refused all its keys begin"),
+        ("/w/", false, Format::Yaml, "/w/a: 1", "warned all its keys begin"),
+        (
+            "/w/",
+            false,
+            Format::Yaml,
+            "a: 1\n---\nspring:\n  config.activate:\n    on-profile: prod\nb: 2",
+            "refused its documents",
+        ),
+        ("/w/", false, Format::Properties, "a=1\n#---\nspring.profiles=prod\na=2", "refused its documents"),
+        ("", false, Format::Etcd, leased, "warned 1 of its keys had a lease"),
+    ] {
+        let found = doubt(prefix, prunes, format, text);
+        assert!(found.starts_with(wanted), "{text}: {found}");
+    }
+    assert_eq!(doubt("/", false, Format::Yaml, "spring.profiles: prod"), "");
+    assert_eq!(doubt("/w/", true, Format::Yaml, "spring.profiles.active: prod\n---\na: 1"), "");
+}
+
+#[test]
+fn an_export_is_private_and_touches_only_the_files_that_change() {
+    use std::os::unix::fs::MetadataExt;
+    let scratch = TempDir::new("untouched");
+    let root = scratch.path().join("keys");
+    let mut pairs: Pairs = ["a", "d/b", "nul.txt", "COM1/x", "common"].map(|key| (key.into(), b"1".to_vec())).into();
+    write_folder(&root, &pairs);
+    assert_eq!(files(&root), ["%43OM1/x", "%6Eul.txt", "a", "common", "d/b"]);
+    let metadata = |path: &str| root.join(path).symlink_metadata().unwrap();
+    assert_eq!(["", "d", "d/b"].map(|path| metadata(path).mode() & 0o777), [0o700, 0o700, 0o600]);
+    symlink("a", root.join("link")).and_then(|()| symlink("d", root.join("e"))).unwrap();
+    fs::write(root.join(".gitlab-ci.yml"), "x").unwrap();
+    pairs.extend(["link", "e/b"].map(|key| (key.into(), b"1".to_vec())));
+    let inodes = || ["a", "d/b", "link", "e"].map(|path| metadata(path).ino());
+    let before = inodes();
+    write_folder(&root, &pairs);
+    assert_eq!(inodes(), before);
+    pairs.insert(b"a".to_vec(), b"2".to_vec());
+    write_folder(&root, &pairs);
+    assert_eq!((pairs_of(Source::open(&root, None)), inodes()[1]), (Ok(pairs), before[1]));
+    assert!(Source::open(&root, None).unwrap().read(&mut |_| Ok(())).unwrap().hides(b".gitlab-ci.yml"));
+}
+
+#[test]
+fn names_that_differ_only_in_case_are_found() {
+    let scratch = TempDir::new("case");
+    for (keys, wanted) in [(["Db/a", "db/b"], Some("db")), (["x/AB", "x/Ab"], Some("x/Ab")), (["Db/a", "Db/b"], None)] {
+        let mut writer = FolderWriter::create(scratch.path()).unwrap();
+        keys.iter().for_each(|key| writer.write(key.as_bytes(), b"").unwrap());
+        assert_eq!(writer.case_conflict(), wanted.map(Path::new));
     }
 }

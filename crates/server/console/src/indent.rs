@@ -3,7 +3,9 @@
 //!
 //! It looks at lines, and so can be wrong. The parser therefore compares the result with the original.
 
-use saphyr_parser::Parser;
+use std::mem::{Discriminant, discriminant};
+
+use granit_parser::{Event, Parser};
 
 const STEP: usize = 2;
 /// Each level adds blanks to all lines below it.
@@ -20,9 +22,14 @@ pub fn indent(text: &str) -> Option<String> {
             write_block(&block.collect::<Vec<_>>(), new + STEP, &mut out);
         }
     }
-    let events = |text| Parser::new_from_str(text).map(|event| event.ok().map(|(event, _)| event));
+    let events = |text| Parser::new_from_str(text).map(|event| event.ok().map(|(event, _)| meaning(event)));
     let is_same = events(text).zip(events(&out)).all(|(old, new)| old.is_some() && old == new);
     is_same.then(|| format!("{mark}{out}"))
+}
+
+/// What a change of blanks can change in an event.
+fn meaning(event: Event<'_>) -> (Discriminant<Event<'_>>, String) {
+    (discriminant(&event), if let Event::Scalar { value, .. } = event { value.into_owned() } else { String::new() })
 }
 
 /// A column of the original, and what it becomes.

@@ -1,11 +1,11 @@
-//! `/api/read-file` and `/api/write-yaml`: files of keys in the formats of `etcdctl import` and `export`. Both only
-//! convert what the page sends. The page reads and writes the keys itself, with the rights of its user.
+//! `/api/read-file`, `/api/check-import` and `/api/write-yaml`: files of keys as in `etcdctl import` and `export`. They only
+//! convert and check what the page sends. The page reads and writes the keys itself, with the rights of its user.
 
 use super::keys::Base64;
 use super::yaml::parse_in_turn;
 use super::{Caller, Console, base64};
 use bytes::Bytes;
-use keyfiles::{Entry, Error, FileWriter, Format, Gaps, Source};
+use keyfiles::{Doubt, Entry, Error, FileWriter, Format, Gaps, Guard, Source};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::HashMap;
@@ -25,6 +25,24 @@ pub struct ReadRequest {
     /// Only tells the format.
     name: String,
     content: Base64,
+    /// Without it, nothing is checked but the format.
+    import: Option<Import>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Import {
+    prefix: Base64,
+    prunes: bool,
+}
+
+/// For a file that the page has read itself.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CheckRequest {
+    import: Import,
+    /// A sample of its keys.
+    names: Vec<Base64>,
 }
 
 #[derive(Deserialize)]
@@ -37,15 +55,37 @@ pub async fn read(console: &Console, caller: &Caller, request: ReadRequest) -> R
     if request.content.0.len() > FILE_KIB_MAX << 10 {
         return Err(Status::invalid_argument(format!("files are read up to {FILE_KIB_MAX} KiB")));
     }
-    let keys = parse_in_turn(console, caller, move || keys_of(&request.name, request.content.0)).await?;
-    keys.map_err(|error| Status::invalid_argument(error.to_string()))
+    let read = move || keys_of(&request.name, request.content.0, request.import.as_ref());
+    parse_in_turn(console, caller, read).await?.map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
-fn keys_of(name: &str, content: Bytes) -> keyfiles::Result<Value> {
+pub async fn check(console: &Console, caller: &Caller, request: CheckRequest) -> Result<Value, Status> {
+    let check = move || {
+        let mut guard = Guard::new(&request.import.prefix.0, request.import.prunes, true);
+        request.names.iter().for_each(|name| guard.note(&name.0));
+        warning_of(&guard, &Gaps::default())
+    };
+    let warning = parse_in_turn(console, caller, check).await?;
+    Ok(json!({ "warning": warning.map_err(|error| Status::invalid_argument(error.to_string()))? }))
+}
+
+/// Errs with what `etcdctl import` refuses.
+fn warning_of(guard: &Guard<'_>, gaps: &Gaps) -> keyfiles::Result<Option<String>> {
+    match guard.prefix_doubt().map(|text| Doubt { text, is_grave: true }).or_else(|| guard.content_doubt(gaps)) {
+        Some(Doubt { text, is_grave: true }) => {
+            Err(Error::Whole(format!("this import is refused: {text}. If it is meant, use etcdctl import --force")))
+        }
+        doubt => Ok(doubt.map(|doubt| doubt.text)),
+    }
+}
+
+fn keys_of(name: &str, content: Bytes, import: Option<&Import>) -> keyfiles::Result<Value> {
     let source = Source::named(Box::new(Cursor::new(content)), Path::new(name), None)?;
     let has_whole_keys = source.format().has_whole_keys();
     let (mut pairs, mut lines, mut bytes) = (Vec::new(), HashMap::new(), 0);
+    let mut guard = import.map(|import| Guard::new(&import.prefix.0, import.prunes, !has_whole_keys));
     let gaps = source.read(&mut |Entry { key, line, value }| {
+        guard.iter_mut().for_each(|guard| guard.note(&key));
         bytes += key.len() + value.len() + KEY_OVERHEAD_BYTES;
         if bytes > KEYS_MIB_MAX << 20 {
             return Err(Error::at(line, format!("the keys take more than {KEYS_MIB_MAX} MiB; use etcdctl import")));
@@ -56,8 +96,10 @@ fn keys_of(name: &str, content: Bytes) -> keyfiles::Result<Value> {
         pairs.push(json!([base64(&key), base64(&value)]));
         Ok(())
     })?;
+    let warning = guard.map(|guard| warning_of(&guard, &gaps)).transpose()?.flatten();
     let Gaps { lacks_keys, lacks_values, .. } = gaps;
     let mut answer = json!({ "whole_keys": has_whole_keys, "lacks_keys": lacks_keys, "lacks_values": lacks_values });
+    answer["warning"] = warning.into();
     answer["pairs"] = pairs.into();
     Ok(answer)
 }
@@ -77,7 +119,7 @@ mod tests {
 
     #[test]
     fn a_name_only_tells_the_format_and_a_small_file_makes_few_bytes() {
-        let read = |name, text: String| keys_of(name, text.into()).map_err(|error| error.to_string());
+        let read = |name, text: String| keys_of(name, text.into(), None).map_err(|error| error.to_string());
         for (name, text) in [("/", "a: 1"), ("/etc/a.toml", "a = 1"), (".env", "a=1")] {
             assert_eq!(read(name, text.into()).unwrap()["pairs"], json!([["YQ==", "MQ=="]]), "{name}");
         }

@@ -180,6 +180,8 @@ impl Console {
             "/api/check-yaml" => yaml::check(self, &caller, self.parse(&caller, body).await?).await,
             "/api/indent-yaml" => yaml::indent(self, &caller, self.parse(&caller, body).await?).await,
             "/api/read-file" => keyfile::read(self, &caller, self.parse(&caller, body).await?).await,
+            "/api/check-import" => keyfile::check(self, &caller, self.parse(&caller, body).await?).await,
+            "/api/has-password" => session::has_password(self, &caller, self.parse(&caller, body).await?).await,
             "/api/write-yaml" => keyfile::write(self, &caller, self.parse(&caller, body).await?).await,
             "/api/common-flags" => session::common_flags(self, &caller).await,
             "/api/move-leader" => maintenance::move_leader(self, &caller, self.parse(&caller, body).await?).await,

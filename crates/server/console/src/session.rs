@@ -43,6 +43,19 @@ pub async fn common_flags(console: &Console, caller: &Caller) -> Result<Value, S
     Ok(json!({ "flags": console.shared.common_flags }))
 }
 
+#[derive(serde::Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct UserRequest {
+    name: String,
+}
+
+/// A user who was added without a password can never get one, and etcd's API doesn't tell which users those are.
+pub async fn has_password(console: &Console, caller: &Caller, request: UserRequest) -> Result<Value, Status> {
+    caller.credentials().require(&console.handle, Method::UserList.privilege()).await.map_err(status)?;
+    let view = console.handle.view();
+    Ok(json!({ "has_password": view.auth().user(&request.name).is_none_or(|user| !user.has_no_password()) }))
+}
+
 fn permission(permission: &Permission) -> Value {
     json!({
         "key": base64(&permission.key),

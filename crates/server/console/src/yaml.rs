@@ -1,12 +1,12 @@
 //! `/api/check-yaml` and `/api/indent-yaml`, for a text that is being edited. Browsers have no parser of YAML.
 //!
-//! The check follows the parser's events and builds no tree, so aliases are not expanded and nesting needs no stack.
+//! The check follows the parser's events and builds no tree, so aliases are not expanded.
 
 use super::{Caller, Console};
+use granit_parser::{Event, Parser, ScalarStyle, ScanError};
 use member::failure::status;
 use member::handle::on_reader_thread;
 use proto::calls::Method;
-use saphyr_parser::{Event, Parser, ScalarStyle, ScanError};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::HashSet;
@@ -76,22 +76,26 @@ fn read(text: &str) -> Result<(), ScanError> {
     let mut open: Vec<Option<Mapping>> = Vec::new();
     for event in Parser::new_from_str(text.trim_start_matches('\u{feff}')) {
         let (event, span) = event?;
-        let is_node =
-            matches!(event, Event::Scalar(..) | Event::Alias(_) | Event::MappingStart(..) | Event::SequenceStart(..));
+        let is_node = matches!(
+            event,
+            Event::Scalar { .. } | Event::Alias { .. } | Event::MappingStart { .. } | Event::SequenceStart { .. }
+        );
         if is_node && let Some(Some(mapping)) = open.last_mut() {
             mapping.is_in_pair = !mapping.is_in_pair;
             if mapping.is_in_pair
-                && let Event::Scalar(key, style, ..) = &event
+                && let Event::Scalar { value: key, style, .. } = &event
                 && key != "<<"
-                && !mapping.keys.insert((key.to_string(), *style != ScalarStyle::Plain && may_be_no_string(key)))
+                && !mapping
+                    .keys
+                    .insert((key.to_string(), !matches!(style, ScalarStyle::Plain { .. }) && may_be_no_string(key)))
             {
                 return Err(ScanError::new(span.start, format!("the key “{key}” appears twice")));
             }
         }
         match event {
-            Event::MappingStart(..) => open.push(Some(Mapping::default())),
-            Event::SequenceStart(..) => open.push(None),
-            Event::MappingEnd | Event::SequenceEnd => drop(open.pop()),
+            Event::MappingStart { .. } => open.push(Some(Mapping::default())),
+            Event::SequenceStart { .. } => open.push(None),
+            Event::MappingEnd { .. } | Event::SequenceEnd { .. } => drop(open.pop()),
             _ => {}
         }
     }
@@ -112,7 +116,8 @@ mod tests {
             ("\u{feff}a: a\r\nb: [a, a]\r\nc: {a: 1}\r\n---\r\na: !Ref x\r\n", None),
             ("1: x\n'1': y\nbig: 123456789012345678901234567890123456789012345\n", None),
             (&format!("a0: &a0 x\n{laughs}"), None),
-            (&"- ".repeat(10_000), None),
+            (&"- ".repeat(200), None),
+            (&"- ".repeat(10_000), Some(1)),
             ("a: 1\nb:\n  a: [2]\n\"a\": 3\n", Some(4)),
             ("a: 1\n  b: 2\n", Some(2)),
             ("a: 1\nb: *none\n", Some(2)),

@@ -103,3 +103,16 @@ fn a_file_that_is_a_mount_point_is_overwritten() {
     assert_eq!((code, fs::read_to_string(setup.path("host.yaml")).unwrap()), (0, exported("a: 1\n")), "{said}");
     assert_eq!(fs::read_dir(setup.path("")).unwrap().count(), 2);
 }
+
+#[test]
+fn a_new_file_is_private_and_an_unchanged_one_stays() {
+    use std::os::unix::fs::MetadataExt;
+    let setup = Setup::new(&[]);
+    setup.ok("put a/b secret");
+    let export = || {
+        setup.ok("export a/ a.yaml");
+        setup.path("a.yaml").metadata().unwrap()
+    };
+    let first = export();
+    assert_eq!((first.mode() & 0o777, export().ino()), (0o600, first.ino()));
+}

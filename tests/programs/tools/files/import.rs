@@ -241,3 +241,31 @@ fn a_transaction_whose_answer_is_late_counts_once() {
     let said = setup.ok("import p/ a.yaml --prune --command-timeout=4s");
     assert!(said.contains("Wrote 3 changes in 1 transaction; the revision is 3."), "{said}");
 }
+
+#[test]
+fn of_two_imports_at_once_the_later_one_fails_if_it_relied_on_a_changed_key() {
+    let setup = Setup::new(&[]);
+    let lines = |word: &str| format!("{}\\n", word.repeat(60)).repeat(30);
+    let texts = |word: &str| (0..100).map(|number| format!("text{number}=\"{}\"\n", lines(word))).collect::<String>();
+    setup.write("old.env", format!("host=1\nuser=1\n{}", texts("a")));
+    setup.write("new.env", format!("host=2\nuser=1\n{}", texts("b")));
+    for (flags, change, fails) in [
+        ("", "put a/user 2", true),
+        ("", "del a/user", true),
+        ("", "put a/other 1", false),
+        (" --prune", "put a/other 1", true),
+        (" --prune", "put elsewhere 1", false),
+    ] {
+        setup.ok("import a/ old.env --prune --diff none");
+        let mut command = setup.command(&format!("import a/ new.env{flags}"));
+        let mut import = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        // The differences are more than a pipe holds, so the import waits between its comparison and its write.
+        let mut out = BufReader::new(import.stdout.take().unwrap());
+        out.read_line(&mut String::new()).unwrap();
+        setup.ok(change);
+        out.read_to_string(&mut String::new()).unwrap();
+        let ended = import.wait_with_output().unwrap();
+        let is_named = String::from_utf8_lossy(&ended.stderr).contains("somebody else has changed the key \"a/");
+        assert_eq!((ended.status.code(), is_named), (Some(i32::from(fails)), fails), "{flags} {change}: {ended:?}");
+    }
+}

@@ -27,15 +27,20 @@ pub fn read(root: &Path, sink: Sink<'_>) -> Result<Gaps> {
     if root.join(STAGING).exists() {
         return Err(Error::Whole(format!("an export has not finished; run it again, or remove {STAGING}")));
     }
+    read_files(root, sink)
+}
+
+/// `root` must be canonical.
+fn read_files(root: &Path, sink: Sink<'_>) -> Result<Gaps> {
     let (is_mount, mut gaps) = (root.join(MOUNT_LINK).is_symlink(), Gaps::default());
     let is_ignored = |path: &Path| {
         let name = path.file_name().unwrap_or_default();
         if is_mount {
             return name.as_encoded_bytes().starts_with(b"..");
         }
-        if names::is_worth_mention(name) {
-            gaps.hidden.extend(path.strip_prefix(root).map(names::key_of));
-        }
+        let key = || path.strip_prefix(root).map(names::key_of);
+        gaps.hidden.extend(names::is_worth_mention(name).then(key).into_iter().flatten());
+        gaps.ignored.extend(names::is_ignored(name).then(key).into_iter().flatten());
         names::is_ignored(name)
     };
     for entry in entries_but(WalkDir::new(root).follow_links(true), is_ignored) {

@@ -32,7 +32,8 @@ pub fn is_ignored(name: &OsStr) -> bool {
 pub fn is_worth_mention(name: &OsStr) -> bool {
     let name = name.to_string_lossy();
     name.starts_with('.')
-        && ![".git", ".hg", ".svn", ".DS_Store", ".#", "._"].iter().any(|start| name.starts_with(start))
+        && ![".git", ".gitignore", ".gitattributes", ".gitmodules", ".gitkeep", ".DS_Store"].contains(&&*name)
+        && ![".hg", ".svn", ".#", "._"].iter().any(|start| name.starts_with(start))
         && ![".swp", ".swo", "~", ".keep"].iter().any(|end| name.ends_with(end))
 }
 
@@ -71,7 +72,7 @@ pub fn key_of(path: &Path) -> Vec<u8> {
     key
 }
 
-/// Escapes the ends of a name that would be ignored, or that Windows would trim.
+/// Escapes the ends of a name that would be ignored, or that Windows would trim or take for a device.
 fn guarded(mut name: String) -> String {
     if name.is_empty() {
         return EMPTY_NAME.to_owned();
@@ -79,10 +80,18 @@ fn guarded(mut name: String) -> String {
     if let Some(last) = name.bytes().last().filter(|last| b"~. ".contains(last)) {
         name.replace_range(name.len() - 1.., &escaped(&[last]));
     }
-    if is_ignored(name.as_ref()) {
+    if is_ignored(name.as_ref()) || is_device(&name) {
         name.replace_range(..1, &escaped(&name.as_bytes()[..1]));
     }
     name
+}
+
+/// Windows ignores the case, an extension, and blanks before that.
+fn is_device(name: &str) -> bool {
+    let stem = name.split('.').next().unwrap_or(name).trim_end().to_ascii_uppercase();
+    let port = stem.strip_prefix("COM").or_else(|| stem.strip_prefix("LPT"));
+    let is_port = port.is_some_and(|number| number.chars().count() == 1 && "0123456789¹²³".contains(number));
+    is_port || ["CON", "PRN", "AUX", "NUL", "CONIN$", "CONOUT$"].contains(&&*stem)
 }
 
 fn escaped(bytes: &[u8]) -> String {

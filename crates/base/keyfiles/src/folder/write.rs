@@ -1,22 +1,28 @@
 //! Writes a folder. The new files are gathered apart, and replace the old ones only when all are there.
 
+use std::collections::HashMap;
 use std::fs::{self, DirBuilder, File, Metadata, Permissions};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
 use gotext::io_error_text;
 use walkdir::WalkDir;
 
 use super::names::{self, VALUE_SUFFIX};
-use super::{STAGING, entries, walk_error};
-use crate::{Error, Result};
+use super::{STAGING, entries, read_files, walk_error};
+use crate::{Entry, Error, Result};
 
 pub struct FolderWriter {
     root: PathBuf,
     staging: PathBuf,
     /// Whether the old files may be incomplete. The staging folder then stays after a failure, as the sign of that.
     is_damaged: bool,
+    files: u64,
+    /// The hash of each path with a capital letter, by its hash in lower case. Such a path comes before its twins.
+    capitalized: HashMap<u64, u64>,
+    case_conflict: Option<PathBuf>,
 }
 
 impl FolderWriter {
@@ -26,23 +32,33 @@ impl FolderWriter {
     }
 
     pub fn create(root: &Path) -> Result<FolderWriter> {
-        fs::create_dir_all(root)?;
+        create_folders(root)?;
         let staging = root.join(STAGING);
         let is_damaged = staging.symlink_metadata().is_ok();
         if is_damaged {
             fs::remove_dir_all(&staging)?;
         }
         DirBuilder::new().mode(0o700).create(&staging)?;
-        Ok(FolderWriter { root: root.to_owned(), staging, is_damaged })
+        Ok(FolderWriter {
+            root: root.to_owned(),
+            staging,
+            is_damaged,
+            files: 0,
+            capitalized: HashMap::new(),
+            case_conflict: None,
+        })
     }
 
     /// Keys must come in their order.
     pub fn write(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
         let name = names::path_of(key);
         let path = self.staging.join(&name);
-        let file = File::create_new(&path).or_else(|error| match error.kind() {
+        self.files += 1;
+        self.note_case(&name);
+        let create = || File::options().write(true).create_new(true).mode(0o600).open(&path);
+        let file = create().or_else(|error| match error.kind() {
             ErrorKind::NotFound | ErrorKind::NotADirectory => {
-                path.parent().map_or(Ok(()), make_folder).and_then(|()| File::create_new(&path))
+                path.parent().map_or(Ok(()), make_folder).and_then(|()| create())
             }
             _ => Err(error),
         });
@@ -52,15 +68,50 @@ impl FolderWriter {
         })
     }
 
+    fn note_case(&mut self, name: &Path) {
+        let hash = |text: &str| BuildHasherDefault::<DefaultHasher>::default().hash_one(text);
+        for path in name.ancestors() {
+            let text = path.to_string_lossy();
+            let lower = text.to_lowercase();
+            match self.capitalized.get(&hash(&lower)) {
+                Some(first) if *first != hash(&text) => _ = self.case_conflict.get_or_insert_with(|| path.to_owned()),
+                None if lower != text => _ = self.capitalized.insert(hash(&lower), hash(&text)),
+                _ => {}
+            }
+        }
+    }
+
+    /// A path that differs from another one only in case. Most disks of Windows and macOS take them for one.
+    pub fn case_conflict(&self) -> Option<&Path> {
+        self.case_conflict.as_deref()
+    }
+
+    /// Whether an import of the old files would give the new keys and values.
+    fn is_unchanged(&self) -> bool {
+        let mut files = 0;
+        let mut compare = |Entry { key, value, .. }| {
+            let path = self.staging.join(names::path_of(&key));
+            let new = fs::read(if path.is_dir() { beside_folder(&path) } else { path })?;
+            files += 1;
+            if new == value { Ok(()) } else { Err(Error::Whole("a value differs".into())) }
+        };
+        self.root.canonicalize().is_ok_and(|root| read_files(&root, &mut compare).is_ok()) && files == self.files
+    }
+
     /// Replaces the files that an import would read, and leaves the others, such as those of git. Follows no link.
     /// Returns the number of old files that have no successor.
     pub fn finish(mut self) -> Result<u64> {
-        self.is_damaged = true;
+        self.is_damaged = !self.is_unchanged();
+        if !self.is_damaged {
+            return Ok(0);
+        }
         let (mut folders, mut removed) = (Vec::new(), 0);
         for entry in entries(WalkDir::new(&self.root)) {
             let entry = entry.map_err(|error| walk_error(&self.root, &error))?;
             let old = entry.metadata().map_err(|error| walk_error(&self.root, &error))?;
             let new = self.staging.join(entry.path().strip_prefix(&self.root).expect("a walk stays below its root"));
+            let is_same = |found: Metadata| old.is_file() && found.is_file() && found.len() == old.len();
+            let is_kept = new.metadata().is_ok_and(is_same) && fs::read(entry.path()).ok() == Some(fs::read(&new)?);
             match new.metadata() {
                 Ok(found) if found.file_type() == old.file_type() => inherit_access(&new, &old)?,
                 Ok(_) => {}
@@ -68,7 +119,11 @@ impl FolderWriter {
             }
             // A walk is done with a folder when it comes to an entry that is no deeper.
             folders.drain((entry.depth() - 1).min(folders.len())..).rev().try_for_each(remove_if_empty)?;
-            if entry.file_type().is_dir() { folders.push(entry.into_path()) } else { fs::remove_file(entry.path())? }
+            if entry.file_type().is_dir() {
+                folders.push(entry.into_path());
+            } else {
+                fs::remove_file(if is_kept { &new } else { entry.path() })?;
+            }
         }
         folders.into_iter().rev().try_for_each(remove_if_empty)?;
         move_content(&self.staging, &self.root)?;
@@ -96,7 +151,12 @@ fn make_folder(path: &Path) -> io::Result<()> {
     if let Some(file) = path.ancestors().find(|above| above.exists()).filter(|above| above.is_file()) {
         fs::rename(file, beside_folder(file))?;
     }
-    fs::create_dir_all(path)
+    create_folders(path)
+}
+
+/// Values may be secrets.
+fn create_folders(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
 
 fn beside_folder(path: &Path) -> PathBuf {

@@ -3,6 +3,7 @@
 mod comments;
 mod env;
 mod json;
+mod properties;
 mod records;
 mod text;
 mod toml;
@@ -20,6 +21,7 @@ use base64::engine::general_purpose::STANDARD;
 use self::json::JsonTokens;
 use self::text::Text;
 use self::tree::{Token, Tokens};
+use crate::marks::YAML_FIRST;
 use crate::{Error, Format, Result, Sink, folder};
 
 /// So much of a file is enough to tell its format.
@@ -30,6 +32,8 @@ const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
 /// An open file or folder whose format is known.
 pub struct Source {
     format: Format,
+    /// Whether the caller or the name has told the format.
+    is_stated: bool,
     content: Content,
 }
 
@@ -40,7 +44,13 @@ pub struct Gaps {
     pub lacks_keys: bool,
     /// The output of `get` has keys, but no value.
     pub lacks_values: bool,
-    /// The keys of the hidden files and folders that were ignored, except those of git, editors and desktops.
+    /// How many keys of the output of `get` had a lease.
+    pub leased_keys: u64,
+    /// The number of documents that were read as one, if the format has such a thing.
+    pub documents: u64,
+    /// The keys of the files and folders that were ignored.
+    pub ignored: BTreeSet<Vec<u8>>,
+    /// The same without those of git, editors and desktops.
     pub hidden: BTreeSet<Vec<u8>>,
 }
 
@@ -48,12 +58,12 @@ impl Gaps {
     /// Whether an ignored file, or a file in an ignored folder, would have this key.
     pub fn hides(&self, key: &[u8]) -> bool {
         let mut ends = (0..=key.len()).filter(|at| key.get(*at).is_none_or(|byte| *byte == b'/'));
-        ends.any(|end| self.hidden.contains(&key[..end]))
+        ends.any(|end| self.ignored.contains(&key[..end]))
     }
 }
 
 enum Content {
-    Text(Text),
+    Stream(Box<dyn Read>),
     Folder(PathBuf),
 }
 
@@ -61,7 +71,7 @@ impl Source {
     /// Without a format, the name and the beginning of the file decide.
     pub fn open(path: &Path, format: Option<Format>) -> Result<Source> {
         if format.or_else(|| Format::of_path(path)) == Some(Format::Folder) {
-            return Ok(Source { format: Format::Folder, content: Content::Folder(path.to_owned()) });
+            return Ok(Source { format: Format::Folder, is_stated: true, content: Content::Folder(path.to_owned()) });
         }
         Source::named(Box::new(File::open(path)?), path, format)
     }
@@ -71,7 +81,7 @@ impl Source {
         let named = Format::of_name(name);
         // Several formats are JSON.
         let format = format.or(named.filter(|named| *named != Format::Json));
-        Source::new(stream, format, named.unwrap_or(Format::Yaml))
+        Source::new(stream, format, named.or((!Format::has_extension(name)).then_some(Format::Yaml)))
     }
 
     /// Without a format, the beginning decides between the formats of JSON and YAML.
@@ -79,10 +89,10 @@ impl Source {
         if format == Some(Format::Folder) {
             return Err(Error::Whole("it is not a directory".into()));
         }
-        Source::new(stream, format, Format::Yaml)
+        Source::new(stream, format, Some(Format::Yaml))
     }
 
-    fn new(mut stream: Box<dyn Read>, format: Option<Format>, fallback: Format) -> Result<Source> {
+    fn new(mut stream: Box<dyn Read>, format: Option<Format>, fallback: Option<Format>) -> Result<Source> {
         let mut head = Vec::new();
         stream.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
         if head.starts_with(GZIP_MAGIC) {
@@ -92,8 +102,14 @@ impl Source {
             stream.read_to_end(&mut head)?;
             head = gotext::decode_text(head).map_err(Error::Whole)?.into_bytes();
         }
-        let format = format.or_else(|| json_format(&head)).unwrap_or(fallback);
-        Ok(Source { format, content: Content::Text(Text::new(Box::new(Cursor::new(head).chain(stream)))) })
+        let is_stated = format.is_some();
+        // An export is YAML whatever its name, unless that stands for another format.
+        let of_export =
+            || head.windows(YAML_FIRST.len()).any(|text| text == YAML_FIRST.as_bytes()).then_some(Format::Yaml);
+        let Some(format) = format.or_else(|| json_format(&head)).or(fallback).or_else(of_export) else {
+            return Err(Error::Whole("its extension is not that of a known format; rename it, or set --format".into()));
+        };
+        Ok(Source { format, is_stated, content: Content::Stream(Box::new(Cursor::new(head).chain(stream))) })
     }
 
     pub fn format(&self) -> Format {
@@ -102,19 +118,26 @@ impl Source {
 
     /// After an error, the entries so far mean nothing. [`crate::Sorter`] finds the duplicate keys that this does not.
     pub fn read(self, sink: Sink<'_>) -> Result<Gaps> {
-        let text = match self.content {
+        let mut stream = match self.content {
             Content::Folder(path) => return folder::read(&path, sink),
-            Content::Text(text) => text,
+            Content::Stream(stream) => stream,
         };
+        let of_documents = |documents| Gaps { documents, ..Gaps::default() };
+        if self.format == Format::Properties {
+            let mut bytes = Vec::new();
+            stream.read_to_end(&mut bytes)?;
+            return properties::read(bytes, sink).map(of_documents);
+        }
+        let text = Text::new(stream);
         match self.format {
-            Format::Yaml => tree::read(&mut yaml::tokens(text), sink),
-            Format::Json => tree::read(&mut JsonTokens::not_empty(text)?, sink),
-            Format::JsonLines => records::read_lines(&mut JsonTokens::new(text), sink),
+            Format::Yaml => return tree::read(&mut yaml::tokens(text), sink).map(of_documents),
+            Format::Json => return tree::read(&mut JsonTokens::not_empty(text)?, sink).map(of_documents),
             Format::Etcd => return records::read_etcd(&mut JsonTokens::not_empty(text)?, sink),
-            Format::Consul => records::read_consul(&mut JsonTokens::not_empty(text)?, sink),
+            Format::JsonLines => records::read_lines(&mut JsonTokens::new(text), sink),
+            Format::Consul => records::read_consul(&mut JsonTokens::not_empty(text)?, !self.is_stated, sink),
             Format::Toml => toml::read(&text.into_string()?, sink),
             Format::Env => env::read(text, sink),
-            Format::Folder => unreachable!("a folder has no text"),
+            Format::Folder | Format::Properties => unreachable!("both have been read above"),
         }?;
         Ok(Gaps::default())
     }

@@ -15,7 +15,29 @@ enum Field {
     EncodedValue,
     First,
     Last,
+    Flags,
+    Lease,
     Ignored,
+}
+
+/// One object.
+struct Record {
+    key: Vec<u8>,
+    /// Not decoded yet if `is_value_encoded`.
+    value: Option<Vec<u8>>,
+    is_value_encoded: bool,
+    line: u64,
+    has_flags: bool,
+    has_lease: bool,
+}
+
+impl Record {
+    /// Both tools leave out an empty value, or write `null`.
+    fn into_entry(self) -> Result<Entry> {
+        let value = self.value.unwrap_or_default();
+        let value = if self.is_value_encoded { from_base64(&value, self.line)? } else { value };
+        Ok(Entry { key: self.key, line: self.line, value })
+    }
 }
 
 /// The meaning of each name; `None` for an unknown one.
@@ -34,21 +56,34 @@ pub fn read_lines(tokens: &mut dyn Tokens, sink: Sink<'_>) -> Result<()> {
     let (mut marks, mut line) = (Marks::default(), 1);
     while let Some(first) = tokens.next()? {
         line = first.0;
-        let (key, value) = record(tokens, first, fields, &mut marks)?;
-        sink(Entry { key, line, value: value.ok_or_else(|| Error::at(line, "\"value\" is missing"))? })?;
+        let record = record(tokens, first, fields, &mut marks)?;
+        if record.value.is_none() {
+            return Err(Error::at(line, "\"value\" is missing"));
+        }
+        sink(record.into_entry()?)?;
     }
     marks.check_fields(line)
 }
 
-pub fn read_consul(tokens: &mut dyn Tokens, sink: Sink<'_>) -> Result<()> {
+/// Many programs write lists of keys and plain values. If the format `is_guessed`, only the flags show that it is Consul's.
+pub fn read_consul(tokens: &mut dyn Tokens, is_guessed: bool, sink: Sink<'_>) -> Result<()> {
     let fields: Fields = |name| match name {
         b"key" => Some(Field::Key),
         b"value" => Some(Field::EncodedValue),
-        b"flags" | b"namespace" | b"partition" => Some(Field::Ignored),
+        b"flags" => Some(Field::Flags),
+        b"namespace" | b"partition" => Some(Field::Ignored),
         _ => None,
     };
+    let mut take = |record: Record| {
+        if is_guessed && !record.has_flags {
+            let advice =
+                "for values in base64, set --format consul; for plain ones, convert the file with `jq from_entries`";
+            return Err(Error::Whole(format!("it is unclear whether this list has plain values; {advice}")));
+        }
+        sink(record.into_entry()?)
+    };
     while let Some(first) = tokens.next()? {
-        list(tokens, first, fields, sink).map_err(|error| match error {
+        list(tokens, first, fields, &mut take).map_err(|error| match error {
             Error::Line { line, reason } => {
                 Error::at(line, format!("{reason} (read as the output of consul kv export)"))
             }
@@ -62,11 +97,15 @@ pub fn read_etcd(tokens: &mut dyn Tokens, sink: Sink<'_>) -> Result<Gaps> {
     let fields: Fields = |name| match name {
         b"key" => Some(Field::EncodedKey),
         b"value" => Some(Field::EncodedValue),
-        b"create_revision" | b"mod_revision" | b"version" | b"lease" => Some(Field::Ignored),
+        b"create_revision" | b"mod_revision" | b"version" => Some(Field::Ignored),
+        b"lease" => Some(Field::Lease),
         _ => None,
     };
     let (mut counted, mut listed, mut has_value) = (0u64, 0, false);
-    let sink: Sink<'_> = &mut |entry| {
+    let mut leased_keys = 0;
+    let mut take = |record: Record| {
+        leased_keys += u64::from(record.has_lease);
+        let entry = record.into_entry()?;
         listed += 1;
         has_value |= !entry.value.is_empty();
         sink(entry)
@@ -77,7 +116,7 @@ pub fn read_etcd(tokens: &mut dyn Tokens, sink: Sink<'_>) -> Result<Gaps> {
         }
         while let (line, Token::Text(name)) = tokens.inner()? {
             match &name[..] {
-                b"kvs" => tokens.inner().and_then(|first| list(tokens, first, fields, sink))?,
+                b"kvs" => tokens.inner().and_then(|first| list(tokens, first, fields, &mut take))?,
                 b"more" if tokens.inner()?.1 == Token::Text(b"true".to_vec()) => {
                     return Err(Error::at(line, "keys are missing, because get had a --limit"));
                 }
@@ -88,7 +127,7 @@ pub fn read_etcd(tokens: &mut dyn Tokens, sink: Sink<'_>) -> Result<Gaps> {
             }
         }
     }
-    Ok(Gaps { lacks_keys: counted > listed, lacks_values: listed > 0 && !has_value, ..Gaps::default() })
+    Ok(Gaps { lacks_keys: counted > listed, lacks_values: listed > 0 && !has_value, leased_keys, ..Gaps::default() })
 }
 
 fn count(tokens: &mut dyn Tokens) -> Result<u64> {
@@ -97,7 +136,12 @@ fn count(tokens: &mut dyn Tokens) -> Result<u64> {
     String::from_utf8_lossy(&text).parse().map_err(|_| Error::at(line, "\"count\" must be a number"))
 }
 
-fn list(tokens: &mut dyn Tokens, (line, first): (u64, Token), fields: Fields, sink: Sink<'_>) -> Result<()> {
+fn list(
+    tokens: &mut dyn Tokens,
+    (line, first): (u64, Token),
+    fields: Fields,
+    take: &mut dyn FnMut(Record) -> Result<()>,
+) -> Result<()> {
     if first != Token::List {
         return Err(Error::at(line, "expected a list"));
     }
@@ -106,33 +150,29 @@ fn list(tokens: &mut dyn Tokens, (line, first): (u64, Token), fields: Fields, si
         if first == Token::End {
             return Ok(());
         }
-        // Both tools leave out an empty value, or write `null`.
-        let (key, value) = record(tokens, (line, first), fields, &mut Marks::default())?;
-        sink(Entry { key, line, value: value.unwrap_or_default() })?;
+        take(record(tokens, (line, first), fields, &mut Marks::default())?)?;
     }
 }
 
-fn record(
-    tokens: &mut dyn Tokens,
-    (line, first): (u64, Token),
-    fields: Fields,
-    marks: &mut Marks,
-) -> Result<(Vec<u8>, Option<Vec<u8>>)> {
+fn record(tokens: &mut dyn Tokens, (line, first): (u64, Token), fields: Fields, marks: &mut Marks) -> Result<Record> {
     if first != Token::Map {
         return Err(Error::at(line, "expected an object with \"key\" and \"value\""));
     }
-    let (mut key, mut value) = (None, None);
+    let mut key = None;
+    let mut record =
+        Record { key: Vec::new(), value: None, is_value_encoded: false, line, has_flags: false, has_lease: false };
     while let (line, Token::Text(name)) = tokens.inner()? {
         let field = fields(&name).ok_or_else(|| unknown(&name, line))?;
         marks.first += u64::from(matches!(field, Field::First));
         marks.last += u64::from(matches!(field, Field::Last));
-        let (slot, is_encoded) = match field {
-            Field::Key => (&mut key, false),
-            Field::EncodedKey => (&mut key, true),
-            Field::Value => (&mut value, false),
-            Field::EncodedValue => (&mut value, true),
-            Field::First | Field::Last | Field::Ignored => {
-                tokens.take_value(&mut drop)?;
+        record.has_flags |= matches!(field, Field::Flags);
+        let is_encoded = matches!(field, Field::EncodedKey);
+        let slot = match field {
+            Field::Key | Field::EncodedKey => &mut key,
+            Field::Value | Field::EncodedValue => &mut record.value,
+            Field::First | Field::Last | Field::Flags | Field::Lease | Field::Ignored => {
+                let is_lease = |token: &Token| matches!((&field, token), (Field::Lease, Token::Text(id)) if id != b"0");
+                tokens.take_value(&mut |(_, token)| record.has_lease |= is_lease(&token))?;
                 continue;
             }
         };
@@ -145,8 +185,9 @@ fn record(
         if slot.replace(bytes).is_some() {
             return Err(Error::at(line, format!("{} is given twice", quote_bytes(&name))));
         }
+        record.is_value_encoded |= matches!(field, Field::EncodedValue);
     }
-    Ok((key.ok_or_else(|| Error::at(line, "\"key\" is missing"))?, value))
+    Ok(Record { key: key.ok_or_else(|| Error::at(line, "\"key\" is missing"))?, ..record })
 }
 
 fn unknown(name: &[u8], line: u64) -> Error {

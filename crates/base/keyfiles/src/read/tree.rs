@@ -55,10 +55,12 @@ impl Token {
     }
 }
 
-/// Reads all documents of a file as one tree.
-pub fn read(source: &mut dyn Tokens, sink: Sink<'_>) -> Result<()> {
+/// Reads all documents of a file as one tree. Returns their number.
+pub fn read(source: &mut dyn Tokens, sink: Sink<'_>) -> Result<u64> {
+    let mut documents = 0;
     let mut tree = Tree { source, again: Vec::new(), sink, depth: 0 };
     while let Some((line, token)) = tree.next()? {
+        documents += u64::from(token == Token::Map);
         match token {
             Token::Map => tree.members(b"", &mut Names::default(), Role::Own)?,
             Token::Text(text) if text.is_empty() => {}
@@ -70,7 +72,7 @@ pub fn read(source: &mut dyn Tokens, sink: Sink<'_>) -> Result<()> {
             }
         }
     }
-    Ok(())
+    Ok(documents)
 }
 
 struct Tree<'a, 'b> {

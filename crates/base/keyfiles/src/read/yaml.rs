@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::rc::Rc;
 
-use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, Span, Tag};
+use granit_parser::{Event, Parser, ScalarStyle, ScanError, Span, Tag};
 
 use super::from_base64;
 use super::text::Text;
@@ -71,16 +71,20 @@ impl<P: Iterator<Item = std::result::Result<(Event<'static>, Span), ScanError>>>
                 return Err(error);
             }
             let Some(event) = event else { return Ok(None) };
-            let (event, span) = event.map_err(|error| Error::at(error.marker().line() as u64, reason(&error)))?;
+            let (event, span) = event.map_err(|error| Error::at(error.marker().line() as u64, error.info()))?;
             let line = span.start.line() as u64;
             let (token, anchor) = match event {
-                Event::Scalar(text, style, anchor, tag) => {
+                Event::Scalar { value: text, style, anchor_id: anchor, tag, .. } => {
                     (scalar(text.into_owned(), style, tag.as_deref(), line)?, anchor)
                 }
-                Event::MappingStart(anchor, tag) => (check_tag(tag.as_deref(), line).map(|()| Token::Map)?, anchor),
-                Event::SequenceStart(anchor, tag) => (check_tag(tag.as_deref(), line).map(|()| Token::List)?, anchor),
-                Event::MappingEnd | Event::SequenceEnd => (Token::End, 0),
-                Event::Alias(id) => {
+                Event::MappingStart { anchor_id: anchor, tag, .. } => {
+                    (check_tag(tag.as_deref(), line).map(|()| Token::Map)?, anchor)
+                }
+                Event::SequenceStart { anchor_id: anchor, tag, .. } => {
+                    (check_tag(tag.as_deref(), line).map(|()| Token::List)?, anchor)
+                }
+                Event::MappingEnd { .. } | Event::SequenceEnd { .. } => (Token::End, 0),
+                Event::Alias { anchor_id: id, .. } => {
                     let tokens =
                         self.anchors.complete.get(&id).ok_or_else(|| Error::at(line, "an alias contains itself"))?;
                     self.anchors.replayed = (tokens.clone(), line);
@@ -119,19 +123,16 @@ impl Anchors {
     }
 }
 
-fn reason(error: &ScanError) -> String {
-    let is_escape = error.info().contains("invalid Unicode character escape");
-    let hint = if is_escape { r"; write a pair such as \ud83d\ude00 as \U0001f600, or as the character" } else { "" };
-    format!("{}{hint}", error.info())
-}
-
 fn scalar(text: String, style: ScalarStyle, tag: Option<&Tag>, line: u64) -> Result<Token> {
     check_tag(tag, line)?;
+    let is_plain = matches!(style, ScalarStyle::Plain { .. });
     Ok(match tag {
-        Some(tag) if tag.suffix == "binary" => Token::Text(from_base64(text.as_bytes(), line)?),
-        None if style == ScalarStyle::Plain && text == "<<" => Token::Merge,
+        Some(tag) if tag.suffix() == "binary" => Token::Text(from_base64(text.as_bytes(), line)?),
+        // The parser gives "~" for a value that was left out.
+        _ if matches!(style, ScalarStyle::Plain { implicit: true, .. }) => Token::Text(Vec::new()),
+        None if is_plain && text == "<<" => Token::Merge,
         // Text that is copied from a web page has these in place of blanks, and YAML takes them for letters.
-        _ if style == ScalarStyle::Plain && (text.starts_with('\u{a0}') || text.contains(":\u{a0}")) => {
+        _ if is_plain && (text.starts_with('\u{a0}') || text.contains(":\u{a0}")) => {
             return Err(Error::at(line, "a no-break space (U+00A0) stands where a blank should be"));
         }
         _ => Token::Text(text.into_bytes()),
@@ -141,8 +142,8 @@ fn scalar(text: String, style: ScalarStyle, tag: Option<&Tag>, line: u64) -> Res
 /// A tag such as `!include` or `!vault` says that the text is not the value.
 fn check_tag(tag: Option<&Tag>, line: u64) -> Result<()> {
     match tag {
-        Some(tag) if !tag.is_yaml_core_schema() => {
-            let tag = format!("{}{}", tag.handle, tag.suffix);
+        Some(tag) if tag.suffix_in_namespace("tag:yaml.org,2002:").is_none() => {
+            let tag = format!("{}{}", tag.handle(), tag.suffix());
             Err(Error::at(line, format!("unknown tag {tag}; put a value that begins with ! in quotes")))
         }
         _ => Ok(()),

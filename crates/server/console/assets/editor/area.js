@@ -1,16 +1,18 @@
 // A text area with colours and line numbers. Its own text is transparent, and lies exactly over a coloured copy. So
-// typing, selecting, undoing, finding and screen readers work as in any text area.
+// typing, selecting, finding and screen readers work as in any text area.
 
 import { highlighter } from "../lib/syntax.js";
 import { h } from "../ui/dom.js";
 import { VERBATIM } from "../ui/forms.js";
 import { coloured } from "../ui/value.js";
+import { History } from "./history.js";
+import { restoreLineEnds, withLf } from "./line-ends.js";
 
 /** @import { Problem } from "../lib/json.js" */
+/** @import { State } from "./history.js" */
 
 /** Above these, drawing the copy would delay typing, so the text area is shown as it is. */
 const [LINES_MAX, LENGTH_MAX] = [3000, 300_000];
-const REPLACEMENTS_MAX = 10;
 
 export class CodeArea {
   control = h("textarea", { ...VERBATIM, "aria-label": "Value", dir: "ltr" });
@@ -18,11 +20,41 @@ export class CodeArea {
   element = h("div", { class: "code" }, h("div", {}, this.#copy, this.control));
   /** What each line of the copy shows. @type {string[]} */
   #drawn = [];
-  /** The browser can't undo what a script has put in. @type {{before: string, after: string}[]} */
-  #replaced = [];
+  #history = new History();
+  /** The text whose line ends are kept. */
+  #lineEnds = "";
+  /** As of the last event before an input. */
+  #before = this.#state();
+  /** After Escape, Tab leaves the area. */
+  #isReleased = false;
 
   constructor() {
     this.control.onkeydown = (event) => this.#onKey(event);
+    this.control.onpaste = (event) => this.#onPaste(event);
+    this.control.onblur = () => void (this.#isReleased = false);
+    this.control.onbeforeinput = (event) => {
+      this.#before = this.#state();
+      if (!event.inputType.startsWith("history")) return;
+      event.preventDefault();
+      this.#step(event.inputType === "historyUndo" ? "undo" : "redo");
+    };
+    this.control.addEventListener("input", (event) => {
+      if (event instanceof InputEvent)
+        this.#history.note(this.#before, event.inputType, event.data ?? "", this.control.selectionEnd);
+    });
+  }
+
+  /** Begins with another text, which can't be undone. @param {string} text */
+  load(text) {
+    this.#history = new History();
+    this.#lineEnds = text;
+    this.control.value = withLf(text);
+    this.control.setSelectionRange(0, 0);
+  }
+
+  /** With its own line ends. */
+  text() {
+    return restoreLineEnds(this.#lineEnds, this.control.value);
   }
 
   /** Replaces only the lines between the first and the last that have changed. @param {string} format */
@@ -62,32 +94,91 @@ export class CodeArea {
   /** @param {string} text */
   replaceAll(text) {
     if (text === this.control.value) return;
-    this.#replaced = [...this.#replaced.slice(-REPLACEMENTS_MAX), { before: this.control.value, after: text }];
-    this.#set(text);
-  }
-
-  /** @param {string} text */
-  #set(text) {
-    this.control.value = text;
-    this.control.setSelectionRange(0, 0);
-    this.control.focus();
-    this.control.dispatchEvent(new Event("input", { bubbles: true }));
+    this.#edit({ text, start: 0, end: 0 });
     this.element.scrollTop = this.control.scrollTop = 0;
   }
 
-  /** Tab is left alone, because it is the way out by keyboard. @param {KeyboardEvent} event */
+  /** @returns {State} */
+  #state() {
+    const { value: text, selectionStart: start, selectionEnd: end } = this.control;
+    return { text, start, end, lineEnds: this.#lineEnds };
+  }
+
+  /** One step that can be undone. @param {Partial<State>} change */
+  #edit(change) {
+    this.#history.note(this.#state(), "", "", -1);
+    this.#show({ ...this.#state(), ...change });
+  }
+
+  /** @param {State} state */
+  #show({ text, start, end, lineEnds }) {
+    this.#lineEnds = lineEnds;
+    this.control.value = text;
+    this.control.setSelectionRange(start, end);
+    this.control.focus();
+    this.control.dispatchEvent(new Event("input", { bubbles: true }));
+  }
+
+  /** @param {"undo" | "redo"} direction */
+  #step(direction) {
+    const state = this.#history.step(direction, this.#state());
+    if (state) this.#show(state);
+  }
+
+  /** @param {KeyboardEvent} event */
   #onKey(event) {
-    const [isCommand, isEnter] = [event.ctrlKey || event.metaKey, event.key === "Enter" && !event.isComposing];
-    if (isCommand && event.key === "z" && this.#replaced.at(-1)?.after === this.control.value)
-      this.#set(this.#replaced.pop()?.before ?? "");
-    else if (isCommand || !isEnter || !this.#breakLine()) return;
+    if (event.isComposing || event.key === "Shift") return;
+    const wasReleased = this.#isReleased;
+    this.#isReleased = event.key === "Escape";
+    const command = (event.ctrlKey || event.metaKey) && !event.altKey ? event.key.toLowerCase() : "";
+    if (command === "z" || command === "y") this.#step(command === "y" || event.shiftKey ? "redo" : "undo");
+    else if (command) return;
+    // The second Escape closes the dialog.
+    else if (event.key === "Escape" && !wasReleased) event.stopPropagation();
+    else if (event.key === "Tab" && !wasReleased) this.#indent(event.shiftKey);
+    else if (event.key !== "Enter" || !this.#breakLine()) return;
     event.preventDefault();
   }
 
-  /** Gives the new line the indentation of the present one, in a way that can be undone. */
+  /** Indents with tabs only if the text does, since YAML has none. @param {boolean} isBack */
+  #indent(isBack) {
+    const { text, start, end } = this.#state();
+    const unit = /^\t/m.test(text) ? "\t" : "  ";
+    if (!isBack && start === end) return this.#insert(unit);
+    const first = text.slice(0, start).lastIndexOf("\n") + 1;
+    const last = start === end ? `${text}\n`.indexOf("\n", end) : end;
+    const change = (/** @type {string} */ line) => (isBack ? line.replace(/^(\t| {1,2})/, "") : line && unit + line);
+    const lines = text.slice(first, last).split("\n").map(change).join("\n");
+    const moved = Math.max(first, end + lines.length - (last - first));
+    this.#edit({ text: text.slice(0, first) + lines + text.slice(last), start: start === end ? moved : first, end: moved });
+  }
+
+  /** A text area would turn the line ends of a pasted text into LF. @param {ClipboardEvent} event */
+  #onPaste(event) {
+    const pasted = event.clipboardData?.getData("text/plain") ?? "";
+    if (!pasted.includes("\r")) return;
+    event.preventDefault();
+    const { text, start, end } = this.#state();
+    const whole = this.text();
+    const ends = whole.match(/\r\n|\r|\n/g) ?? [];
+    const placeOf = (/** @type {number} */ at) =>
+      at + ends.slice(0, text.slice(0, at).split("\n").length - 1).filter((each) => each.length > 1).length;
+    const head = whole.slice(0, placeOf(start)) + pasted;
+    const lineEnds = head + whole.slice(placeOf(end));
+    this.#edit({ text: withLf(lineEnds), start: withLf(head).length, end: withLf(head).length, lineEnds });
+  }
+
+  /** Gives the new line the indentation of the present one. */
   #breakLine() {
     const before = this.control.value.slice(0, this.control.selectionStart);
     const indent = /^[ \t]*/.exec(before.slice(before.lastIndexOf("\n") + 1))?.[0];
-    return Boolean(indent) && document.execCommand("insertText", false, `\n${indent}`);
+    if (indent) this.#insert(`\n${indent}`);
+    return Boolean(indent);
+  }
+
+  /** As if it were typed, so that the area scrolls to it. The command has no event before its input. @param {string} text */
+  #insert(text) {
+    this.#before = this.#state();
+    document.execCommand("insertText", false, text);
   }
 }

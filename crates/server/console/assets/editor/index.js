@@ -8,7 +8,7 @@ import { h, update } from "../ui/dom.js";
 import { choice } from "../ui/forms.js";
 import { button, muted } from "../ui/parts.js";
 import { CodeArea } from "./area.js";
-import { describeLineEnds, restoreLineEnds, withLf } from "./line-ends.js";
+import { describeLineEnds } from "./line-ends.js";
 
 /** @import { Bytes } from "../lib/bytes.js" */
 /** @import { Problem } from "../lib/json.js" */
@@ -40,8 +40,6 @@ export class Editor {
   #tools = h("div", { class: "actions" });
   #verdict = h("div", { role: "status" });
   #facts = h("div", { class: "muted" });
-  /** The text whose line ends are kept. */
-  #original = "";
   /** @type {Format} */
   #format;
   #isChosen = false;
@@ -65,14 +63,13 @@ export class Editor {
       if (!this.#isChosen && this.#format === "Text") this.#format = guessFormat(key(), this.control.value);
       this.#changed();
     };
-    this.#load(text ?? toHex(value));
+    this.#area.load(text ?? toHex(value));
     this.#changed();
   }
 
   /** Throws if hexadecimal digits are wrong. @returns {Bytes} */
   read() {
-    const { value } = this.control;
-    return this.#format === "Hex" ? fromHex(value) : fromText(restoreLineEnds(this.#original, value));
+    return this.#format === "Hex" ? fromHex(this.control.value) : fromText(this.#area.text());
   }
 
   /** What is wrong with the text, in a sentence. If it can't be checked, that is no reason not to save it. */
@@ -81,19 +78,13 @@ export class Editor {
     return problem && `This is not valid ${this.#format}. Line ${problem.line}: ${problem.message}`;
   }
 
-  /** @param {string} text */
-  #load(text) {
-    [this.#original, this.control.value] = [text, withLf(text)];
-    this.control.setSelectionRange(0, 0);
-  }
-
   /** @param {Format} format */
   #choose(format) {
     try {
       if ((format === "Hex") !== (this.#format === "Hex")) {
         const text = format === "Hex" ? toHex(this.read()) : toReadable(this.read());
         if (text === null) throw new Error("These bytes are not text, so they can only be edited as hex.");
-        this.#load(text);
+        this.#area.load(text);
       }
       [this.#format, this.#isChosen] = [format, true];
       this.#changed();
@@ -149,7 +140,7 @@ export class Editor {
       const bytes = this.read();
       update(
         this.#facts,
-        [size(bytes.length), format !== "Hex" && describeLineEnds(bytes)].filter(Boolean).join(" · "),
+        [size(bytes.length), format !== "Hex" && describeLineEnds(bytes), "Esc, then Tab leaves"].filter(Boolean).join(" · "),
       );
       const problem = await problemOf(format, text);
       if (timer !== this.#timer) return;

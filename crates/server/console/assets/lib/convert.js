@@ -2,14 +2,17 @@
 
 import { call, mapCalls } from "./api.js";
 import { escaped, fromBase64, toBase64 } from "./bytes.js";
+import { isExport, readExport } from "./export-yaml.js";
 import { readKeys } from "./keyfile.js";
 import { TRANSACTION_BYTES_MAX } from "./plan.js";
 
 /** @import { Bytes } from "./bytes.js" */
 
-/** The member reads no more. The page reads larger files itself, if they are JSON. */
+/** The member reads no more. The page reads larger files itself, if they are JSON or exports. */
 const FILE_BYTES_MAX = 512 << 10;
 const PAIR_OVERHEAD = 16;
+/** So many names of such a file go to the member, and so much of each beyond the prefix. */
+const [SAMPLE_NAMES, SAMPLE_BYTES] = [200, 100];
 
 /** @param {[name: Bytes, value: Bytes][]} pairs @param {AbortSignal} signal */
 export async function writeYaml(pairs, signal) {
@@ -34,22 +37,28 @@ export async function writeYaml(pairs, signal) {
 }
 
 /**
- * The values of a file by their whole keys. Throws if anything is wrong.
+ * The values of a file by their whole keys. Throws if anything is wrong, or if `etcdctl import` would refuse it.
  * @param {string} name
  * @param {Uint8Array} file
  * @param {{prefix: Bytes, prunes: boolean, signal: AbortSignal}} options
- * @returns {Promise<Map<Bytes, Bytes>>}
+ * @returns {Promise<{keys: Map<Bytes, Bytes>, warning: string | null}>}
  */
 export async function readFile(name, file, { prefix, prunes, signal }) {
-  if (file.length > FILE_BYTES_MAX) return new Map([...readKeys(file)].map(([key, value]) => [prefix + key, value]));
+  const asked = { prefix: toBase64(prefix), prunes };
+  if (file.length > FILE_BYTES_MAX) {
+    const pairs = [...(isExport(file) ? readExport(file) : readKeys(file))];
+    const step = Math.ceil(pairs.length / SAMPLE_NAMES);
+    const sample = pairs.filter((_, i) => i % step === 0);
+    const names = sample.map(([key]) => toBase64(key.slice(0, prefix.length + SAMPLE_BYTES)));
+    const { warning } = await call("api/check-import", { import: asked, names }, signal);
+    return { keys: new Map(pairs.map(([key, value]) => [prefix + key, value])), warning };
+  }
   const content = toBase64(Array.from(file, (byte) => String.fromCharCode(byte)).join(""));
-  const found = await call("api/read-file", { name, content }, signal);
-  if (found.lacks_values) throw new Error("All values in the file are empty, as after get --keys-only.");
-  if (found.lacks_keys && prunes) throw new Error("The file lists fewer keys than it counts, so none are deleted by it.");
+  const found = await call("api/read-file", { name, content, import: asked }, signal);
   const start = found.whole_keys ? "" : prefix;
   const keys = new Map(found.pairs.map(([key, value]) => [start + fromBase64(key), fromBase64(value)]));
   const outside = [...keys.keys()].find((key) => !key.startsWith(prefix));
   if (outside !== undefined)
     throw new Error(`This file has whole keys, and “${escaped(outside)}” does not begin with the prefix.`);
-  return keys;
+  return { keys, warning: found.warning };
 }

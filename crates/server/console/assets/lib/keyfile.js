@@ -33,7 +33,7 @@ export function writeKeys(pairs) {
 }
 
 /** @param {Uint8Array} file */
-function decode(file) {
+export function decode(file) {
   const encoding = { "255,254": "utf-16le", "254,255": "utf-16be" }[file.subarray(0, 2).join()] ?? "utf-8";
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(file);
@@ -80,7 +80,7 @@ function collectFields(fields, path, keys) {
 const LINES = /^\s*\{[ \t]*"(?:key|value)(?:_base64)?":[^\n]*"(?:key|value)(?:_base64)?":/;
 
 const otherFormat = () =>
-  new Error("A file of this size must be a JSON object of keys and values. For other formats, use etcdctl import.");
+  new Error("A file of this size must be an export, or a JSON object of keys and values. For other formats, use etcdctl import.");
 
 /** The values by their names. Throws if anything is wrong. @param {Uint8Array} file */
 export function readKeys(file) {

@@ -29,6 +29,10 @@ pub struct Done {
     pub changes: u64,
     pub transactions: u64,
     pub revision: i64,
+    /// Those of all transactions.
+    pub revisions: Vec<i64>,
+    /// Whether a response was lost, so that one of the revisions may be later than its transaction.
+    pub is_in_doubt: bool,
 }
 
 pub fn fits_one_transaction(plan: &Plan, ops_max: usize) -> bool {
@@ -47,6 +51,8 @@ pub async fn apply(ctx: &Context, plan: Plan, ops_max: usize, order: Order) -> R
                 done.changes += txn.success.len() as u64;
                 done.transactions += 1;
                 done.revision = response.header.map_or(0, |header| header.revision);
+                done.revisions.push(done.revision);
+                done.is_in_doubt |= is_in_doubt;
                 progress.show_text(&format!("writing: {} of {total} changes", done.changes), false);
                 continue;
             }

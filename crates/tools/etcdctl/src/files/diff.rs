@@ -66,7 +66,7 @@ impl Diff {
 
 fn lines(change: &Change, detail: Detail) -> String {
     let (sign, key) = match change {
-        Change::None => return String::new(),
+        Change::None(_) => return String::new(),
         Change::Add { key, .. } => ('+', key),
         Change::Replace { old, .. } => ('~', &old.key),
         Change::Delete(old) => ('-', &old.key),

@@ -1,7 +1,7 @@
 //! `export`
 
 use std::fs::{File, Metadata, Permissions};
-use std::io::{self, BufWriter, IsTerminal, Seek, Write};
+use std::io::{self, BufRead, BufReader, BufWriter, IsTerminal, Seek, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
@@ -194,16 +194,24 @@ impl Output {
                 replacement.map_or(Ok(()), Replacement::finish)?;
                 Ok(0)
             }
-            Output::Folder(writer) => writer.finish(),
+            Output::Folder(writer) => {
+                if let Some(path) = writer.case_conflict() {
+                    let path = quote_bytes(path.as_os_str().as_encoded_bytes());
+                    cli::errln!(
+                        "Warning: {path} differs from another name only in case, so Windows and macOS may mix them up."
+                    );
+                }
+                writer.finish()
+            }
         }
     }
 }
 
 impl Replacement {
-    /// The new file gets the permissions of the old one, and a link keeps leading to it.
+    /// The new file gets the permissions of the old one, and a link keeps leading to it. Values may be secrets.
     fn of(path: &Path) -> io::Result<Replacement> {
         let target = path.canonicalize().or_else(|_| std::path::absolute(path))?;
-        let permissions = target.metadata().map_or(Permissions::from_mode(0o666), |old| old.permissions());
+        let permissions = target.metadata().map_or(Permissions::from_mode(0o600), |old| old.permissions());
         let folder = target.parent().unwrap_or(Path::new("/")).canonicalize()?;
         let created = tempfile::Builder::new().prefix(".export-").permissions(permissions).tempfile_in(folder)?;
         let (file, temporary) = created.into_parts();
@@ -212,6 +220,10 @@ impl Replacement {
 
     fn finish(self) -> io::Result<()> {
         let Replacement { mut file, temporary, target } = self;
+        // Programs that watch the file must not be woken for nothing.
+        if has_same_content(&temporary, &target).unwrap_or(false) {
+            return Ok(());
+        }
         file.sync_all()?;
         if let Ok(old) = target.metadata() {
             keyfiles::inherit_access(&temporary, &old)?;
@@ -226,5 +238,18 @@ impl Replacement {
             }
             outcome => outcome.map_err(|failure| failure.error),
         }
+    }
+}
+
+fn has_same_content(one: &Path, other: &Path) -> io::Result<bool> {
+    let mut files = [BufReader::new(File::open(one)?), BufReader::new(File::open(other)?)];
+    loop {
+        let [one, other] = &mut files;
+        let (one_bytes, other_bytes) = (one.fill_buf()?, other.fill_buf()?);
+        let length = one_bytes.len().min(other_bytes.len());
+        if length == 0 || one_bytes[..length] != other_bytes[..length] {
+            return Ok(one_bytes.is_empty() && other_bytes.is_empty());
+        }
+        files.iter_mut().for_each(|file| file.consume(length));
     }
 }

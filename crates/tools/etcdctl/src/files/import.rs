@@ -8,8 +8,9 @@ use cli::{Command, Invocation, Values};
 use ctl_common::archive::progress::ProgressLine;
 use ctl_common::print;
 use gotext::quote_bytes;
-use keyfiles::{Entry, Error, Format, Gaps, Sorted, Sorter, Source};
+use keyfiles::{Doubt, Entry, Error, Format, Gaps, Guard, Sorted, Sorter, Source};
 
+use super::bystanders::Bystanders;
 use super::diff::{Detail, Diff};
 use super::pages::Pages;
 use super::plan::{Change, Order, Plan};
@@ -18,7 +19,7 @@ use crate::context::{self, Context};
 
 cli::flags! {
     FLAGS:
-    FORMAT.with_help("yaml, json, jsonl, folder, toml, env, etcd or consul (default: chosen by the file name and content)");
+    FORMAT.with_help("yaml, json, jsonl, folder, toml, env, properties, etcd or consul (default: chosen by the file name and content)");
     DRY_RUN: bool = "dry-run", "false", "only show the differences; exit with 10 if there are any";
     PRUNE: bool = "prune", "false", "delete keys under the prefix that are not in the file";
     DELETE_FIRST: bool = "delete-first", "false", "with --prune, delete before the other changes, to stay within a quota";
@@ -37,8 +38,8 @@ pub const COMMAND: Command = Command {
     long: "Writes the keys of a file or directory under a prefix.\n\n\
            The command shows the differences first, and writes only those. It uses one transaction if they fit. If a key\n\
            has changed since the comparison, the command fails and does not overwrite it.\n\n\
-           It reads the files of 'export', nested YAML, JSON and TOML, and .env files. It also reads the output of\n\
-           'get -w json' and 'consul kv export'. Each value is stored as it is written in the file.",
+           It reads the files of 'export', nested YAML, JSON and TOML, and .env and .properties files. It also reads the\n\
+           output of 'get -w json' and 'consul kv export'. Each value is stored as it is written in the file.",
     example: concat!(
         "  @NAME@ import /app/ app.yaml --dry-run\n",
         "  @NAME@ import /app/ config/ --prune\n",
@@ -72,27 +73,24 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let pages = Pages::open(ctx, &arguments.prefix, flags.get(REV)).await?;
         let newest = if flags.get(REV) > 0 { Some(Pages::open(ctx, &arguments.prefix, 0).await?) } else { None };
         let pruning = flags.get(PRUNE).then_some(&gaps);
-        let plan = compare(entries, (pages, newest), &arguments, pruning, Diff::new(detail)).await?;
-        conclude(ctx, plan, flags).await
+        let mut plan = compare(entries, (pages, newest), &arguments, pruning, Diff::new(detail)).await?;
+        let unchanged_keys = std::mem::take(&mut plan.unchanged_keys);
+        // With --rev, the changes of others are to stay.
+        let bystanders = Bystanders::new(&arguments.prefix, plan.revision, pruning, unchanged_keys);
+        conclude(ctx, plan, (flags.get(REV) <= 0).then_some(bystanders), flags).await
     })
 }
 
 /// Refuses what is nearly always a slip: a missing slash, or a variable of the shell that is not set.
 fn check_prefix(prefix: &[u8], flags: &Values) -> Result<(), Exit> {
-    let reason = match prefix.last() {
+    let lacks_slash =
+        prefix.ends_with(b"/") && flags.get(FROM_PREFIX).ends_with(|last: char| last.is_ascii_alphanumeric());
+    let reason = match Guard::new(prefix, flags.get(PRUNE), false).prefix_doubt() {
         _ if flags.get(FORCE) => return Ok(()),
-        Some(b'/') if flags.get(FROM_PREFIX).ends_with(|last: char| last.is_ascii_alphanumeric()) => {
-            "the prefix ends with /, but --from-prefix does not; add the /, or --force".into()
-        }
-        None if flags.get(PRUNE) => {
-            "--prune with an empty prefix may delete any key of the cluster; add --force".into()
-        }
-        Some(last) if last.is_ascii_alphanumeric() => format!(
-            "the keys would follow {} without a separator; write {}, or add --force",
-            quote_bytes(prefix),
-            quote_bytes(&[prefix, b"/"].concat())
-        ),
-        _ => return Ok(()),
+        _ if lacks_slash => "the prefix ends with /, but --from-prefix does not; add the /, or --force".into(),
+        Some(doubt) if doubt.contains(';') => format!("{doubt}, or add --force"),
+        Some(doubt) => format!("{doubt}; add --force"),
+        None => return Ok(()),
     };
     Err(Exit::bad_args(reason))
 }
@@ -106,8 +104,8 @@ fn read(arguments: &Arguments, flags: &Values) -> keyfiles::Result<(Sorted, Gaps
     let is_stated = flags.is_given(FROM_PREFIX) || !source.format().has_whole_keys();
     let from = if is_stated { flags.get(FROM_PREFIX).as_bytes() } else { &arguments.prefix };
     let (mut sorter, mut keys, mut progress) = (Sorter::default(), 0u64, ProgressLine::default());
-    let (trims, prefix) = (flags.get(TRIM), &arguments.prefix);
-    let mut seem_whole = prefix.ends_with(b"/") && !flags.is_given(FROM_PREFIX) && is_stated;
+    let trims = flags.get(TRIM);
+    let mut guard = Guard::new(&arguments.prefix, flags.get(PRUNE), !flags.is_given(FROM_PREFIX) && is_stated);
     let gaps = source.read(&mut |Entry { mut key, line, mut value }| {
         if !key.starts_with(from) {
             let (key, from) = (quote_bytes(&key), quote_bytes(from));
@@ -119,41 +117,21 @@ fn read(arguments: &Arguments, flags: &Values) -> keyfiles::Result<(Sorted, Gaps
         }
         while trims && value.pop_if(|last| matches!(last, b'\n' | b'\r')).is_some() {}
         keys += 1;
-        seem_whole &= key.starts_with(prefix) || key.starts_with(b"/");
+        guard.note(&key);
         if keys % 100 == 0 {
             progress.show_text(&format!("reading: {keys} keys"), false);
         }
         sorter.push(Entry { key, line, value })
     })?;
     drop(progress);
-    check_content(keys, seem_whole, &gaps, flags)?;
+    if let Some(Doubt { text, is_grave }) = guard.content_doubt(&gaps) {
+        if is_grave && !flags.get(FORCE) {
+            return Err(Error::Whole(format!("{text}; if that is meant, add --force")));
+        }
+        cli::errln!("Warning: check the input: {text}.");
+    }
     warn_of_hidden(&gaps);
     Ok((sorter.finish()?, gaps))
-}
-
-/// Refuses what is probably a slip if it would lose keys or values, and otherwise warns of it.
-fn check_content(keys: u64, seem_whole: bool, gaps: &Gaps, flags: &Values) -> keyfiles::Result<()> {
-    let prunes = flags.get(PRUNE);
-    let (doubt, is_grave) = if gaps.lacks_values {
-        ("all values are empty, as after get --keys-only", true)
-    } else if gaps.lacks_keys {
-        ("it lists fewer keys than its \"count\", as after get --count-only or a filter", prunes || keys == 0)
-    } else if keys == 0 {
-        ("it has no keys", prunes)
-    } else if seem_whole {
-        (
-            "all its keys begin with the prefix or with /, and would get the prefix before that (see --from-prefix)",
-            prunes,
-        )
-    } else {
-        return Ok(());
-    };
-    if is_grave && !flags.get(FORCE) {
-        let risk = if prunes && !gaps.lacks_values { ", so --prune may delete keys by mistake" } else { "" };
-        return Err(Error::Whole(format!("{doubt}{risk}; if that is meant, add --force")));
-    }
-    cli::errln!("Warning: check the input: {doubt}.");
-    Ok(())
 }
 
 fn warn_of_hidden(Gaps { hidden, .. }: &Gaps) {
@@ -213,7 +191,7 @@ async fn compare(
         }
         note(match old {
             None => Change::Add { key: key.into(), value: entry.value.into() },
-            Some(old) if old.value == entry.value => Change::None,
+            Some(old) if old.value == entry.value => Change::None(old.key),
             Some(old) => Change::Replace { old, value: entry.value.into() },
         })
         .await?;
@@ -228,7 +206,7 @@ async fn compare(
 /// Checks a change against the newest keys. What an earlier run has written counts as done; any other write is a conflict.
 async fn unless_done(change: Change, newest: &mut Pages<'_>, revision: i64) -> Result<Change, Exit> {
     let (key, compared, wanted) = match &change {
-        Change::None => return Ok(change),
+        Change::None(_) => return Ok(change),
         Change::Add { key, value } => (key, 0, Some(value)),
         Change::Replace { old, value } => (&old.key, old.mod_revision, Some(value)),
         Change::Delete(old) => (&old.key, old.mod_revision, None),
@@ -236,7 +214,7 @@ async fn unless_done(change: Change, newest: &mut Pages<'_>, revision: i64) -> R
     newest.skip_to(key);
     let now = newest.next_up_to(key).await?;
     if now.as_ref().map(|pair| &pair.value) == wanted {
-        return Ok(Change::None);
+        return Ok(Change::None(key.clone()));
     }
     if now.map_or(0, |pair| pair.mod_revision) != compared {
         let key = quote_bytes(key);
@@ -245,7 +223,7 @@ async fn unless_done(change: Change, newest: &mut Pages<'_>, revision: i64) -> R
     Ok(change)
 }
 
-async fn conclude(ctx: &Context, plan: Plan, flags: &Values) -> Result<(), Exit> {
+async fn conclude(ctx: &Context, plan: Plan, bystanders: Option<Bystanders<'_>>, flags: &Values) -> Result<(), Exit> {
     let Plan { added, replaced, deleted, unchanged, revision, .. } = plan;
     if plan.changes() == 0 {
         return cli::print(&format!(
@@ -269,5 +247,9 @@ async fn conclude(ctx: &Context, plan: Plan, flags: &Values) -> Result<(), Exit>
     let order = if flags.get(DELETE_FIRST) { Order::DeletionsFirst } else { Order::PutsFirst };
     let done = apply::apply(ctx, plan, ops_max, order).await?;
     let (changes, transactions) = (counted(done.changes, "change"), counted(done.transactions, "transaction"));
-    cli::print(&format!("Wrote {changes} in {transactions}; the revision is {}.\n", done.revision))
+    cli::print(&format!("Wrote {changes} in {transactions}; the revision is {}.\n", done.revision))?;
+    match bystanders {
+        Some(bystanders) => bystanders.check(ctx, &done).await,
+        None => Ok(()),
+    }
 }

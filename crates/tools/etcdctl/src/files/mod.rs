@@ -2,6 +2,7 @@
 //! formats.
 
 mod apply;
+mod bystanders;
 mod diff;
 pub mod edit;
 pub mod export;

@@ -14,7 +14,7 @@ pub const TXN_BYTES_MAX: usize = (1536 - 16) << 10;
 
 /// What happens to one key.
 pub enum Change {
-    None,
+    None(Bytes),
     Add { key: Bytes, value: Bytes },
     Replace { old: KeyValue, value: Bytes },
     Delete(KeyValue),
@@ -27,7 +27,7 @@ impl Change {
             Request::RequestPut(PutRequest { key: key.clone(), value, ignore_lease, ..PutRequest::default() })
         };
         let (request, mod_revision, key) = match self {
-            Change::None => return TxnRequest::default(),
+            Change::None(_) => return TxnRequest::default(),
             Change::Add { key, value } => (put(&key, value, false), 0, key),
             Change::Replace { old, value } => (put(&old.key, value, old.lease != 0), old.mod_revision, old.key),
             Change::Delete(KeyValue { key, mod_revision, .. }) => {
@@ -56,6 +56,7 @@ pub struct Plan {
     pub replaced: u64,
     pub deleted: u64,
     pub unchanged: u64,
+    pub unchanged_keys: Spool,
     /// The size of all changes as one transaction.
     pub bytes: usize,
     /// Changes that the members may refuse for their size come first, so that nothing else is written then.
@@ -75,9 +76,9 @@ impl Plan {
 
     pub fn add(&mut self, change: Change) -> keyfiles::Result<()> {
         let (count, spool) = match change {
-            Change::None => {
+            Change::None(key) => {
                 self.unchanged += 1;
-                return Ok(());
+                return self.unchanged_keys.push(&key);
             }
             Change::Add { .. } => (&mut self.added, &mut self.puts),
             Change::Replace { .. } => (&mut self.replaced, &mut self.puts),

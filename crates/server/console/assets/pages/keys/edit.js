@@ -40,10 +40,11 @@ async function save(draft, seen, context) {
     : seen
       ? "Somebody has changed this key meanwhile."
       : "This key exists already.";
-  const warning = `${cause} Nothing was saved.${theirs ? " The difference shows what you would overwrite." : ""}`;
+  const warning = `${cause} Nothing was saved.${theirs ? " Both versions follow." : ""}`;
+  const theirChange = theirs && (await diffView(seen?.value ?? "", theirs.value, `Their version, of revision ${count(theirs.modified)}`));
   const step = await review(draft, theirs, context);
   const confirm = theirs ? "Overwrite" : "Create again";
-  return { ...step, body: [notice("bad", warning), step.body], confirm, danger: theirs !== null };
+  return { ...step, body: [notice("bad", warning), theirChange, step.body], confirm, danger: theirs !== null };
 }
 
 /** @param {Draft} draft @param {Entry | null} stored @param {Context} context @returns {Promise<Step>} */

@@ -9,10 +9,10 @@ import { etcdctl } from "../../lib/shell.js";
 import { h, update } from "../../ui/dom.js";
 import { download } from "../../ui/download.js";
 import { checkbox, choice, field, input, keyIn, openDialog } from "../../ui/forms.js";
-import { command, report } from "../../ui/parts.js";
+import { command, notice, report } from "../../ui/parts.js";
 import { describeRange, keyText } from "../../ui/ranges.js";
 import { prefixConfirmation } from "./delete.js";
-import { reviewStep, separatorWarning } from "./review.js";
+import { reviewStep } from "./review.js";
 
 /** @import { Bytes, KeyRange } from "../../lib/bytes.js" */
 /** @import { Change } from "../../lib/plan.js" */
@@ -73,7 +73,7 @@ export function importKeys(start, context) {
     const content = await file.arrayBuffer().catch(() => {
       throw new Error("The file can't be read, or has changed. Choose it again.");
     });
-    const wanted = await readFile(file.name, new Uint8Array(content), {
+    const { keys: wanted, warning } = await readFile(file.name, new Uint8Array(content), {
       prefix,
       prunes: prune.checked,
       signal: dialog.signal,
@@ -82,7 +82,6 @@ export function importKeys(start, context) {
     if (wanted.size > KEYS_MAX) throw tooMuch();
     if (!wanted.size) throw new Error("The file has no keys.");
     if (wanted.has("")) throw new Error("The file has an empty name, which needs a prefix.");
-    if (prune.checked && !prefix) throw new Error("Deleting the other keys needs a prefix.");
     const { changes, deleted, equal } = await plan(wanted, prune.checked ? prefixRange(prefix) : null, dialog.signal);
     /** @param {boolean} isComplete */
     function finish(isComplete) {
@@ -93,11 +92,11 @@ export function importKeys(start, context) {
       reviewStep(changes, { verb: "Change", equal, dialog, finish }),
       prefixConfirmation(prefix, deleted),
     ];
-    const body = [separatorWarning(prefix), step.body, confirmation.element];
+    const body = [warning && notice("warn", `Check the file: ${warning}.`), step.body, confirmation.element];
     return { ...step, body, run: async () => (confirmation.check(), step.run?.()) };
   }
   const body = [
-    field("File", picker, { hint: "YAML, JSON, TOML or .env. Nested names become folders." }),
+    field("File", picker, { hint: "YAML, JSON, TOML, .env or .properties. Nested names become folders." }),
     field("Under the prefix", name),
     checkbox("Delete the keys under the prefix that the file lacks", prune),
   ];

@@ -27,7 +27,10 @@ function touched(body) {
 }
 
 /** @param {User | null} user @param {string[]} allRoles */
-export function editUser(user, allRoles) {
+export async function editUser(user, allRoles) {
+  // If this fails, saving fails too, and says why.
+  const known = user && (await call("api/has-password", { name: user.name }).catch(() => null));
+  const mayHavePassword = known?.has_password ?? true;
   const name = input(user?.name ?? "", { required: true, readonly: user !== null, autofocus: !user });
   const [password, again] = [0, 1].map(() => input("", { type: "password", autocomplete: "new-password" }));
   const [held, boxes] = [new Set(user?.roles), allRoles.map((value) => h("input", { type: "checkbox", value }))];
@@ -63,12 +66,14 @@ export function editUser(user, allRoles) {
     "div",
     { class: "stack" },
     field("Name", name),
-    h(
-      "div",
-      { class: "pair" },
-      field(user ? "New password" : "Password", password, { hint }),
-      field("Password again", again),
-    ),
+    mayHavePassword
+      ? h(
+          "div",
+          { class: "pair" },
+          field(user ? "New password" : "Password", password, { hint }),
+          field("Password again", again),
+        )
+      : h("p", { class: "muted" }, "This user logs in only with a client certificate, and can't have a password."),
     h(
       "fieldset",
       { class: "options" },

@@ -1,0 +1,79 @@
+//! Finds the likely slips of an import. `etcdctl` and the console both ask it, and only `etcdctl` can be forced.
+
+use gotext::quote_bytes;
+
+use crate::Gaps;
+
+/// What an import has been asked to do, and what its keys have shown so far.
+pub struct Guard<'a> {
+    prefix: &'a [u8],
+    prunes: bool,
+    keys: u64,
+    seem_whole: bool,
+    has_profile: bool,
+}
+
+/// Something that is probably not meant.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Doubt {
+    pub text: String,
+    /// Whether it could lose or mix up keys or values, so that the import is refused.
+    pub is_grave: bool,
+}
+
+impl<'a> Guard<'a> {
+    /// If the user has said which prefix the keys of the file have, `may_be_whole` is false.
+    pub fn new(prefix: &'a [u8], prunes: bool, may_be_whole: bool) -> Guard<'a> {
+        Guard { prefix, prunes, keys: 0, seem_whole: may_be_whole && prefix.ends_with(b"/"), has_profile: false }
+    }
+
+    /// A missing slash, or a variable of the shell that is not set. Both are grave.
+    pub fn prefix_doubt(&self) -> Option<String> {
+        let shown = quote_bytes(self.prefix);
+        match self.prefix {
+            [] if self.prunes => Some("--prune with an empty prefix may delete any key of the cluster".into()),
+            b"/" if self.prunes => {
+                Some(format!("--prune under {shown} may delete the keys of Kubernetes and of Quorate"))
+            }
+            [.., last] if last.is_ascii_alphanumeric() => {
+                let better = quote_bytes(&[self.prefix, b"/"].concat());
+                Some(format!("the keys would follow {shown} without a separator; write {better}"))
+            }
+            _ => None,
+        }
+    }
+
+    /// Takes a key without the prefix.
+    pub fn note(&mut self, key: &[u8]) {
+        self.keys += 1;
+        self.seem_whole &= key.starts_with(self.prefix) || key.starts_with(b"/");
+        if key.starts_with(b"spring") {
+            let name = String::from_utf8_lossy(key).replace('/', ".");
+            self.has_profile |= name == "spring.profiles" || name.starts_with("spring.config.activate.on-");
+        }
+    }
+
+    /// After all keys.
+    pub fn content_doubt(&self, gaps: &Gaps) -> Option<Doubt> {
+        let (text, is_grave) = if gaps.lacks_values {
+            return Some(Doubt { text: "all values are empty, as after get --keys-only".into(), is_grave: true });
+        } else if self.has_profile && gaps.documents > 1 {
+            let text = "its documents are for different profiles of Spring, and would be mixed; split the file".into();
+            return Some(Doubt { text, is_grave: true });
+        } else if gaps.lacks_keys {
+            ("it lists fewer keys than its \"count\", as after get --count-only or a filter", self.keys == 0)
+        } else if self.keys == 0 {
+            ("it has no keys", false)
+        } else if self.seem_whole {
+            (
+                "all its keys begin with the prefix or with /, and would get the prefix before that (see --from-prefix)",
+                false,
+            )
+        } else {
+            let text = format!("{} of its keys had a lease, and the import gives them none", gaps.leased_keys);
+            return (gaps.leased_keys > 0).then_some(Doubt { text, is_grave: false });
+        };
+        let risk = if self.prunes { ", so --prune may delete keys by mistake" } else { "" };
+        Some(Doubt { text: format!("{text}{risk}"), is_grave: is_grave || self.prunes })
+    }
+}
