@@ -116,3 +116,61 @@ def a_member_that_reaches_no_service_takes_none_out(w: World) -> None:
     same(0 < failures < calls, True)
     gauges = ["service_instances", "service_critical_instances", "services_down"]
     eventually("the gauges", lambda: metrics(w.servers[0], *gauges) == [len(ids), len(ids), 1])
+
+
+@scenario
+def a_mass_failure_and_a_pause_remove_nothing(w: World) -> None:
+    w.start("--service-check-networks=127.0.0.0/8")
+    mock = w.mock()
+    for id in "abc":
+        register(w, id, mock.address, "http:/health", "--deregister-after=3s")
+    mock.status = 503
+    eventually("the finding", lambda: "Many health checks fail at once" in w.attempt(*w.command("doctor")).stdout)
+    await_calls(mock, 3 * 5)
+    w.ctl("autopilot", "pause")
+    w.ctl("service", "deregister", "web", "c")
+    await_calls(mock, 2 * 5)
+    same(sorted(w.listed()), ["a", "b"])
+    w.ctl("autopilot", "resume")
+    eventually("the removal", lambda: not w.listed())
+
+
+@scenario
+def checks_follow_the_hosts_file_and_pass_a_silent_address(w: World) -> None:
+    hosts = w.folder / "hosts"
+    hosts.write_text("127.0.0.1 localhost\n")
+    program = w.folder / "etcd"
+    program.write_text(f"""#!/bin/sh\nexec unshare -m sh -c 'mount --bind {hosts} /etc/hosts && exec {w.ours}/etcd "$@"' sh "$@"\n""")
+    program.chmod(0o755)
+    w.start("--service-check-networks=127.0.0.0/8", program=program)
+    mock = w.mock("127.0.0.3")
+    # With a full backlog, it drops the packets of new connections.
+    w.enter_context(socket.create_server(("127.0.0.2", mock.server_port), backlog=0))
+    w.enter_context(socket.create_connection(("127.0.0.2", mock.server_port)))
+    hosts.write_text("127.0.0.1 web.test\n")
+    register(w, "a", f"web.test:{mock.server_port}", 'http:/a?b="c"', "--check-interval=2s", "--check-timeout=2s")
+    w.await_status("a", "critical")
+    hosts.write_text("127.0.0.2 web.test\n127.0.0.3 web.test\n")
+    w.await_status("a", "passing")
+    w.refused("can't be checked", "service", "register", "web", "web-.test:443", "--check=https")
+
+
+@scenario
+def a_wildcard_address_answers_from_the_address_that_was_asked(w: World) -> None:
+    ports = [w.other_port(1), w.other_port(2)]
+    w.start(f"--listen-dns-urls=udp://0.0.0.0:{ports[0]},udp://[::]:{ports[1]}")
+    w.ctl("service", "register", "web", "10.0.0.1:80")
+    for port in ports:
+        command = ["dig", "@127.0.0.9", "-b", "127.0.0.1", "-p", str(port), "+short", "+tries=1", "web.service.quorate"]
+        eventually("an answer", partial(lambda words: w.attempt(*words).stdout == "10.0.0.1\n", command))
+
+
+@scenario
+def exported_keys_are_deleted_while_the_database_is_full(w: World) -> None:
+    w.start("--export-services=web", "--export-grpc-prefix=out/")
+    w.ctl("service", "register", "web", "10.0.0.1:80", "--id=a")
+    eventually("the export", lambda: "out/web/a" in w.ctl("get", "--prefix", "out/"))
+    member = w.servers[0].call("maintenance/status", {})["header"]["member_id"]
+    w.servers[0].call("maintenance/alarm", {"action": "ACTIVATE", "alarm": "NOSPACE", "memberID": member})
+    w.ctl("service", "deregister", "web", "a")
+    eventually("the deletion", lambda: not w.ctl("get", "--prefix", "out/"))

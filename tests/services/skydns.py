@@ -48,8 +48,20 @@ def answers(w: World, port: int, questions: list[str]) -> list[Answer]:
     return found
 
 
+def without_ttls(answer: Answer) -> Answer:
+    return answer[0], sorted({re.sub(r" \d+ IN ", " 0 IN ", record, count=1) for record in answer[1]})
+
+
 def is_listed_difference(question: str, ours: Answer, theirs: Answer) -> bool:
-    kind, differing = question.split()[1], {record.split()[3] for record in set(ours[1]) ^ set(theirs[1])}
+    ours, theirs = without_ttls(ours), without_ttls(theirs)
+    if ours == theirs:
+        return True
+    asked, kind = question.split()
+    has_alias = any(record.startswith(f"{asked}. 0 IN CNAME ") for record in theirs[1])
+    if kind in ["A", "AAAA", "TXT"] and has_alias:
+        data = [{tuple(record.split()[3:]) for record in records if record.split()[3] != "CNAME"} for _, records in (ours, theirs)]
+        return ours[0] == theirs[0] and data[0] == data[1]
+    differing = {record.split()[3] for record in set(ours[1]) ^ set(theirs[1])}
     if kind in ["CNAME", "PTR"]:
         return (ours, theirs) == (("NOERROR", []), ("NXDOMAIN", []))
     if kind == "SRV":

@@ -107,11 +107,11 @@ class World(Cluster):
         """For a program that is not a member."""
         return self.port(9, number)
 
-    def start(self, *flags: str, size: int = 1, own_flags: Mapping[int, str] | None = None) -> None:
+    def start(self, *flags: str, size: int = 1, own_flags: Mapping[int, str] | None = None, program: Path | None = None) -> None:
         for member in range(size):
             words = [f"--listen-dns-urls=dns://127.0.0.1:{self.dns_port(member)}", "--dns-services=*", *flags]
             words += [own_flags[member]] if own_flags and member in own_flags else []
-            self.add(member, self.ours / "etcd", *words, among=range(size))
+            self.add(member, program or self.ours / "etcd", *words, among=range(size))
         for server in self.servers.values():
             server.ready()
 

@@ -11,10 +11,11 @@ use crate::options::{Extent, Options};
 use crate::{BoxError, flags};
 
 /// Several seeds have tested nothing without these.
-const BASIC_EVENTS: [&str; 6] = [
+const BASIC_EVENTS: [&str; 7] = [
     "cluster founded",
     "write acknowledged",
     "lease renewed",
+    "instance looked up",
     "members compared",
     "writes checked",
     "settings checked",

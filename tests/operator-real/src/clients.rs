@@ -1,14 +1,15 @@
-//! The writer and the lease holder. Each machine has a thread for both, so a member that hangs delays no other.
+//! The writer, the lease holder and a registered service. Each machine has a thread for them, so a member that hangs delays
+//! no other.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use operator::{ClientEvent, LEASE_TTL, MACHINES_MAX, Machine, Service};
 use serde_json::json;
 
-use crate::gateway::{Gateway, number};
+use crate::gateway::{Gateway, encode, number};
 
 const KEYS: &str = "load/";
 const WRITE_INTERVAL: Duration = Duration::from_millis(350);
@@ -17,6 +18,11 @@ const WRITES_PER_RENEWAL: u64 = 5;
 const WRITES_PER_LARGE_ONE: u64 = 10;
 const LARGE_VALUE_BYTES: usize = 2000;
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// It belongs to no machine, so no partition hides the service.
+pub const SERVICE_ADDRESS: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(127, 99, 0, 1), 8080);
+const INSTANCE_KEY: &str = "/quorate/services/web/a";
+/// Written together with the instance, so that a cluster which never had it, or was restored, lacks both.
+const REGISTERED_KEY: &str = "registered";
 
 #[derive(Clone)]
 pub struct Clients {
@@ -43,10 +49,30 @@ pub fn read_keys(gateway: Gateway) -> Option<BTreeSet<u64>> {
     gateway.read_folder(KEYS)?.keys().map(|key| key.parse().ok()).collect()
 }
 
+/// Registers the instance if this cluster has never had it, and otherwise looks for it.
+fn keep_instance(gateway: Gateway) -> Option<ClientEvent> {
+    let check = json!({"target": "tcp", "interval": "2s", "timeout": "2s", "deregister_after": "8s"});
+    let instance = json!({"address": SERVICE_ADDRESS.ip(), "port": SERVICE_ADDRESS.port(), "check": check});
+    let put = |key: &str, value: &str| json!({"request_put": {"key": encode(key), "value": encode(value)}});
+    let response = gateway.call(
+        "kv/txn",
+        json!({
+            "compare": [{"key": encode(REGISTERED_KEY), "target": "VERSION", "result": "EQUAL", "version": 0}],
+            "success": [put(REGISTERED_KEY, ""), put(INSTANCE_KEY, &instance.to_string())],
+            "failure": [{"request_range": {"key": encode(INSTANCE_KEY), "count_only": true}}],
+        }),
+    )?;
+    let found = response["responses"][0].get("response_range")?;
+    let cluster = number(&response["header"]["cluster_id"]);
+    Some(ClientEvent::LookedUp { cluster, is_registered: number::<u64>(&found["count"]) > 0 })
+}
+
 impl Clients {
     /// The threads end with the process.
     pub fn start(began: Instant) -> Clients {
         let clients = Clients { began, shared: Arc::default() };
+        let service = TcpListener::bind(SERVICE_ADDRESS).expect("the namespace is new");
+        std::thread::spawn(move || service.incoming().for_each(drop));
         for machine in 1..=MACHINES_MAX {
             let clients = clients.clone();
             std::thread::spawn(move || clients.work(machine));
@@ -94,7 +120,8 @@ impl Clients {
             let Some(cluster) = written else { continue };
             if turn.is_multiple_of(WRITES_PER_RENEWAL) {
                 let event = self.keep_lease(gateway, cluster);
-                self.shared().events.extend(event);
+                let of_instance = keep_instance(gateway);
+                self.shared().events.extend(event.into_iter().chain(of_instance));
             }
         }
     }

@@ -6,8 +6,9 @@ use operator::{DEAD_AFTER, FlagType, Flags, STABLE_AFTER, flag_values};
 use crate::BoxError;
 
 /// The flags that all members of Quorate have.
-pub fn autopilot() -> [String; 3] {
+pub fn autopilot() -> [String; 4] {
     [
+        format!("--service-check-networks={}", crate::clients::SERVICE_ADDRESS.ip()),
         "--autopilot".to_owned(),
         format!("--autopilot-dead-after={}ms", DEAD_AFTER.as_millis()),
         format!("--autopilot-stable-after={}ms", STABLE_AFTER.as_millis()),

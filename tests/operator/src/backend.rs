@@ -180,6 +180,8 @@ pub enum ClientEvent {
     Renewed { cluster: u64, lease: i64, sent_at: Duration },
     /// A renewal was answered with "not found". The holder then takes a new lease.
     Expired { cluster: u64, lease: i64, answered_at: Duration },
+    /// The cluster once had the instance of a service that runs, and that all members can reach.
+    LookedUp { cluster: u64, is_registered: bool },
 }
 
 impl MemberState {

@@ -40,7 +40,7 @@ struct Check {
 
 const AT_ONCE: Duration = Duration::ZERO;
 
-const CHECKS: [Check; 10] = [
+const CHECKS: [Check; 11] = [
     Check { name: "no server crashes", promise: Promise::Unconditional, patience: AT_ONCE, find: crashes },
     Check {
         name: "members agree at equal indexes",
@@ -49,6 +49,12 @@ const CHECKS: [Check; 10] = [
         find: agreement::differences,
     },
     Check { name: "a renewed lease lives", promise: Promise::OneHistory, patience: AT_ONCE, find: lost_leases },
+    Check {
+        name: "an instance that runs stays registered",
+        promise: Promise::OneHistory,
+        patience: AT_ONCE,
+        find: removed_instances,
+    },
     Check {
         name: "no cluster is founded beside another",
         promise: Promise::Unconditional,
@@ -166,4 +172,12 @@ fn lost_leases(evidence: &mut Evidence) -> Vec<Objection> {
         (age < LEASE_TTL).then(|| Objection { subject: lease.to_string(), detail })
     };
     evidence.look.client_events.iter().filter_map(lost).collect()
+}
+
+fn removed_instances(evidence: &mut Evidence) -> Vec<Objection> {
+    let removed = |event: &ClientEvent| {
+        let ClientEvent::LookedUp { cluster, is_registered: false } = event else { return None };
+        Some(Objection { subject: format!("{cluster:x}"), detail: format!("the cluster {cluster:x} has removed it") })
+    };
+    evidence.look.client_events.iter().filter_map(removed).collect()
 }

@@ -257,6 +257,7 @@ impl Record {
                 self.count("lease renewed");
             }
             ClientEvent::Expired { .. } => {}
+            ClientEvent::LookedUp { .. } => self.count("instance looked up"),
         }
     }
 }

@@ -183,6 +183,11 @@ fn make_sets(records: &mut Vec<Record>, may_repeat: bool) {
     if may_repeat {
         let mut seen = HashSet::new();
         records.retain(|record| seen.insert((record.name.clone(), record.data.clone())));
+        // The address in a key is listed under the name of that key, even if the keys below it make that name an alias.
+        let is_alias = |record: &Record| record.record_type() == RecordType::CNAME;
+        let taken: HashSet<Name> =
+            records.iter().filter(|record| !is_alias(record)).map(|it| it.name.clone()).collect();
+        records.retain(|record| !is_alias(record) || !taken.contains(&record.name));
     }
     if records.windows(2).all(|pair| pair[0].ttl == pair[1].ttl) {
         return;
