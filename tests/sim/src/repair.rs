@@ -158,9 +158,10 @@ impl Simulation {
 
     /// Whether a member is damaged, and too few are sound for a repair. A single damaged voter among three must be repaired.
     pub fn is_beyond_repair(&self) -> bool {
+        // A damaged member restarts again and again, so it may be down or may not have met its damage yet.
         let is_damaged = |member: &usize| {
-            let facts = self.integrity_facts(*member);
-            facts.map_or(self.hosts[*member].damage.keeps_from_starting, |facts| !facts.damage.is_empty())
+            let knows_damage = self.integrity_facts(*member).is_some_and(|facts| !facts.damage.is_empty());
+            knows_damage || (self.hosts[*member].damage.has_any && self.state_text(*member).is_none())
         };
         let damaged = self.members().filter(is_damaged).count();
         // A donor's database must reach the log of a damaged member. Without a majority, it may never get that far.
