@@ -44,6 +44,9 @@ def each_kind_of_check_passes_and_fails(w: World) -> None:
     for id, _, _, status, output in cases:
         contains(w.await_status(id, status), output)
     w.await_status("unverified", "passing")
+    # So many failures would stop the removal.
+    for id in [id for id, _, _, status, _ in cases if status == "critical"]:
+        w.ctl("service", "deregister", "web", id)
     ending = w.mock()
     register(w, "ending", ending.address, "http:/health", "--deregister-after=3s")
     w.await_status("ending", "passing")

@@ -72,10 +72,10 @@ impl Catalog {
             *has_failed |= instance.status() == Status::Critical;
         }
         let down = || services.iter().filter(|(_, state)| **state == (false, true)).map(|(name, _)| (*name).to_owned());
-        let mut tally = crate::mass_failure::Tally::default();
-        self.instances.values().for_each(|instance| tally.replace(None, Some(instance)));
+        let mut holds = crate::mass_failure::Holds::default();
+        self.instances.values().for_each(|instance| holds.replace(None, Some(instance)));
         ServiceFacts {
-            held_removals: tally.held_removals() as i64,
+            held_removals: holds.held_removals() as i64,
             down: down().count() as i64,
             down_names: down().take(NAMES_MAX).collect(),
             invalid_keys: invalid_keys as i64,

@@ -1,39 +1,109 @@
 //! Whether so many checks fail that the members are more likely to be blind than the instances to be gone.
+//!
+//! Calls and heartbeats go in opposite directions, so the success of one kind says nothing about the other.
 
-use crate::{Instance, Status};
+use std::collections::BTreeMap;
+
+use crate::{Check, Instance, Probe, Status};
 
 const CRITICAL_MIN: usize = 3;
 /// One in so many.
 const CRITICAL_SHARE_MIN: usize = 3;
+/// The time to confirm and store a change of state.
+const CHANGE_MS: u64 = 1000;
 
-/// Counts the instances with a check, except those in maintenance.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Tally {
+/// Decides which removals are held back.
+#[derive(Debug, Default)]
+pub(crate) struct Holds {
+    calls: Tally,
+    heartbeats: Tally,
+}
+
+/// Counts the instances with one kind of check, except those in maintenance.
+#[derive(Debug, Default)]
+struct Tally {
     checked: usize,
     critical: usize,
     /// The critical ones that have a time until deregistration.
     removable: usize,
+    /// The number of instances by the longest time that they take to become critical.
+    by_detection_ms: BTreeMap<u64, usize>,
+    /// When something has last stopped the removals.
+    held_ms: u64,
 }
 
-impl Tally {
-    fn of(instance: &Instance) -> Tally {
-        let Some(check) = instance.check.as_ref().filter(|_| instance.status() != Status::Maintenance) else {
-            return Tally::default();
-        };
-        let critical = usize::from(instance.status() == Status::Critical);
-        Tally { checked: 1, critical, removable: if check.deregister_after_ms.is_some() { critical } else { 0 } }
-    }
-
+impl Holds {
     pub fn replace(&mut self, old: Option<&Instance>, new: Option<&Instance>) {
-        let [old, new] = [old, new].map(|instance| instance.map(Tally::of).unwrap_or_default());
-        self.checked = self.checked + new.checked - old.checked;
-        self.critical = self.critical + new.critical - old.critical;
-        self.removable = self.removable + new.removable - old.removable;
+        for (instance, step) in [(old, -1), (new, 1)] {
+            let Some(instance) = instance.filter(|instance| instance.status() != Status::Maintenance) else { continue };
+            let Some(check) = &instance.check else { continue };
+            let tally = if matches!(check.probe, Probe::Call(_)) { &mut self.calls } else { &mut self.heartbeats };
+            tally.add(check, instance.status() == Status::Critical, step);
+        }
     }
 
     /// How many instances are not removed because of a mass failure.
     pub fn held_removals(&self) -> usize {
-        let is_mass_failure = self.critical >= CRITICAL_MIN && self.critical * CRITICAL_SHARE_MIN >= self.checked;
-        if is_mass_failure { self.removable } else { 0 }
+        [&self.calls, &self.heartbeats]
+            .iter()
+            .filter(|tally| tally.is_mass_failure())
+            .map(|tally| tally.removable)
+            .sum()
+    }
+
+    /// Notes the time if removals are held now. Returns whether any are.
+    pub fn advance(&mut self, now_ms: u64, holds_all: bool) -> bool {
+        for tally in [&mut self.calls, &mut self.heartbeats] {
+            if holds_all || tally.is_mass_failure() {
+                tally.held_ms = now_ms;
+            }
+        }
+        holds_all || self.held_removals() > 0
+    }
+
+    /// When an instance may be removed that has been critical since this time. If its failure was the first sign of a mass
+    /// failure, slower checks have shown that by then.
+    pub fn removal_ms(&self, check: &Check, critical_since_ms: u64) -> Option<u64> {
+        let (tally, failing_ms) = match check.probe {
+            Probe::Call(_) => (&self.calls, check.interval_ms * u64::from(check.failures - 1)),
+            Probe::Ttl { .. } => (&self.heartbeats, 0),
+        };
+        let doubt_ms = tally.mass_detection_ms().saturating_sub(failing_ms);
+        Some(critical_since_ms.max(tally.held_ms) + check.deregister_after_ms?.max(doubt_ms))
+    }
+}
+
+impl Tally {
+    fn add(&mut self, check: &Check, is_critical: bool, step: isize) {
+        let add = |count: &mut usize, applies: bool| *count = count.wrapping_add_signed(step * isize::from(applies));
+        add(&mut self.checked, true);
+        add(&mut self.critical, is_critical);
+        add(&mut self.removable, is_critical && check.deregister_after_ms.is_some());
+        let detection_ms = match check.probe {
+            Probe::Call(_) => check.interval_ms * u64::from(check.failures) + 2 * check.timeout_ms,
+            Probe::Ttl { secs } => secs * 1000 + check.interval_ms,
+        };
+        add(self.by_detection_ms.entry(detection_ms).or_default(), true);
+        if self.by_detection_ms[&detection_ms] == 0 {
+            self.by_detection_ms.remove(&detection_ms);
+        }
+    }
+
+    fn mass(&self) -> usize {
+        self.checked.div_ceil(CRITICAL_SHARE_MIN).max(CRITICAL_MIN)
+    }
+
+    fn is_mass_failure(&self) -> bool {
+        self.critical >= self.mass()
+    }
+
+    /// The longest time from the failure of all instances until enough are critical; 0 if they are too few for that.
+    fn mass_detection_ms(&self) -> u64 {
+        let mut critical = 0;
+        let last = self.by_detection_ms.iter().find(|(_, count)| {
+            critical += **count;
+            critical >= self.mass()
+        });
+        last.map_or(0, |(detection_ms, _)| detection_ms + CHANGE_MS)
     }
 }

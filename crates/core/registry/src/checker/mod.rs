@@ -19,7 +19,7 @@ pub use self::tracked::Verdict;
 use self::peers::{Answer, Peer, PeerState, Question, rank};
 use self::tracked::{Phase, Streak, Tracked};
 use self::waiting::Waiting;
-use crate::mass_failure::Tally;
+use crate::mass_failure::Holds;
 use crate::{Catalog, Check, InstanceId, Probe, Write};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,10 +54,8 @@ pub struct Checker {
     tracked: BTreeMap<InstanceId, Box<Tracked>>,
     schedule: BTreeSet<(u64, InstanceId)>,
     waiting: Waiting,
-    tally: Tally,
+    holds: Holds,
     is_removal_paused: bool,
-    /// When something has last stopped all removals.
-    removal_held_ms: u64,
     verdicts: BTreeMap<InstanceId, Verdict>,
     /// The earliest time for the next new instance to be called before its round.
     first_call_ms: u64,
@@ -74,9 +72,8 @@ impl Checker {
             tracked: BTreeMap::new(),
             schedule: BTreeSet::new(),
             waiting: Waiting::default(),
-            tally: Tally::default(),
+            holds: Holds::default(),
             is_removal_paused: false,
-            removal_held_ms: now_ms,
             verdicts: BTreeMap::new(),
             first_call_ms: 0,
             now_ms,
@@ -105,7 +102,7 @@ impl Checker {
         let old = self.tracked.remove(id).inspect(|old| {
             self.schedule.remove(&(old.due_ms, id.clone()));
         });
-        self.tally.replace(old.as_ref().map(|old| &*old.instance), new.as_ref().map(|new| &*new.instance));
+        self.holds.replace(old.as_ref().map(|old| &*old.instance), new.as_ref().map(|new| &*new.instance));
         let verdict = self.verdicts.remove(id);
         let Some(mut tracked) = new else { return self.forget(id, old.as_deref()) };
         match old {
@@ -157,9 +154,9 @@ impl Checker {
             self.schedule = self.tracked.iter().map(|(id, tracked)| (tracked.due_ms, id.clone())).collect();
         }
         let has_jumped = now_ms.abs_diff(self.now_ms) > CLOCK_STEP_MS_MAX;
-        if has_jumped || !self.is_active || self.is_removal_paused || self.tally.held_removals() > 0 {
-            self.removal_held_ms = now_ms;
-            self.verdicts.retain(|_, verdict| *verdict != Verdict::Deregister);
+        if self.holds.advance(now_ms, has_jumped || !self.is_active || self.is_removal_paused) {
+            let is_due = |id: &InstanceId| self.tracked[id].is_overdue(now_ms, &self.holds);
+            self.verdicts.retain(|id, verdict| *verdict != Verdict::Deregister || is_due(id));
         }
         self.now_ms = now_ms;
         while self.schedule.first().is_some_and(|(due_ms, _)| *due_ms <= now_ms) {
@@ -271,8 +268,8 @@ impl Checker {
 
     fn count(&mut self, id: &InstanceId, round: u64, outcome: Outcome) {
         let now_ms = self.now_ms;
-        let removal_held_ms = self.removal_held_ms;
-        match self.tracked_mut(id).count(now_ms, removal_held_ms, round, outcome).filter(|_| self.is_active) {
+        let is_overdue = self.tracked[id].is_overdue(now_ms, &self.holds);
+        match self.tracked_mut(id).count(now_ms, is_overdue, round, outcome).filter(|_| self.is_active) {
             Some(verdict) => self.verdicts.insert(id.clone(), verdict),
             None => self.verdicts.remove(id),
         };

@@ -372,6 +372,28 @@ fn only_time_in_which_a_recovery_would_be_seen_counts_towards_removal() {
 }
 
 #[test]
+fn a_blind_checker_removes_nothing_whatever_the_mix_of_checks() {
+    for seed in 0..40 {
+        let mut world = World::new(seed, 1 + seed as usize % 2 * 2, CHECK);
+        let called = world.random.random_range(3..=INSTANCES);
+        for number in 0..INSTANCES * 3 {
+            let check = if number < called {
+                let (secs, failures) = (world.random.random_range(1..12), world.random.random_range(1..4));
+                format!(r#"{{"target":"tcp","interval":"{secs}s","failures":{failures},"deregister_after":"1s"}}"#)
+            } else {
+                world.set(format!("{}/heartbeat", id(number).key()), Some(Vec::new()));
+                r#"{"target":"ttl:1h"}"#.to_owned()
+            };
+            world.set(id(number).key(), Some(format!(r#"{{"address":"a","port":1,"check":{check}}}"#).into()));
+        }
+        world.run(12_000);
+        world.members.iter_mut().for_each(|member| member.reaches_services = false);
+        world.run(50_000);
+        assert_eq!(world.count(Status::Critical), called, "seed {seed}");
+    }
+}
+
+#[test]
 fn an_instance_that_answers_unevenly_gets_the_same_states_from_three_members_as_from_one() {
     for pattern in 1..63_u8 {
         let changes = [1, 3].map(|size| {

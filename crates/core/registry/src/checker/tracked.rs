@@ -1,6 +1,7 @@
 //! The state of one check on one member.
 
 use super::Outcome;
+use crate::mass_failure::Holds;
 use crate::{Change, Check, Instance, OUTPUT_BYTES_MAX, Write};
 use std::sync::Arc;
 
@@ -97,7 +98,7 @@ impl Tracked {
     }
 
     /// Counts a result. The first one of a check applies at once.
-    pub fn count(&mut self, now_ms: u64, removal_held_ms: u64, round: u64, outcome: Outcome) -> Option<Verdict> {
+    pub fn count(&mut self, now_ms: u64, is_overdue: bool, round: u64, outcome: Outcome) -> Option<Verdict> {
         let Outcome { is_passing, mut output, .. } = outcome;
         output.truncate(output.floor_char_boundary(OUTPUT_BYTES_MAX));
         self.last = Some(Change { passing: is_passing, time_ms: now_ms, output });
@@ -105,13 +106,17 @@ impl Tracked {
         let needed = if is_passing { self.check().successes } else { self.check().failures };
         match self.instance.record.changes.first() {
             Some(last) if last.passing == is_passing => {
-                let is_overdue = |after_ms| now_ms.saturating_sub(self.state_since_ms.max(removal_held_ms)) >= after_ms;
                 let may_go = !is_passing && self.instance.record.maintenance.is_none();
-                (may_go && self.check().deregister_after_ms.is_some_and(is_overdue)).then_some(Verdict::Deregister)
+                (may_go && is_overdue).then_some(Verdict::Deregister)
             }
             Some(_) if self.streak.count < needed => None,
             _ => self.last.clone().map(Verdict::Change),
         }
+    }
+
+    /// Whether the instance has been in its state for long enough to be removed, if that state is critical.
+    pub fn is_overdue(&self, now_ms: u64, holds: &Holds) -> bool {
+        holds.removal_ms(self.check(), self.state_since_ms).is_some_and(|removal_ms| removal_ms <= now_ms)
     }
 
     pub fn write(&self, verdict: &Verdict) -> Write {
