@@ -8,6 +8,7 @@ mod refusals;
 mod sharing;
 mod users;
 mod views;
+mod waiters;
 
 use std::net::TcpStream;
 use std::process::{Child, Command, Output, Stdio};

@@ -17,7 +17,7 @@ use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
 use httpserver::framing::length_prefixed;
 use prost::Message;
-use proto::calls::Flow;
+use proto::calls::{Flow, Method};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
@@ -103,13 +103,25 @@ impl Upstream {
     }
 
     pub fn client(&self) -> Client {
-        Client::clone(&self.client_for(&Caller::default()))
+        Client::clone(&self.common_client())
+    }
+
+    fn common_client(&self) -> Arc<Client> {
+        self.client.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     fn client_for(&self, caller: &Caller) -> Arc<Client> {
-        let common = self.client.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let common = self.common_client();
         let Some(token) = caller.token() else { return common };
         self.users().client_for(token, common)
+    }
+
+    fn client_for_call(&self, call: &Call) -> Arc<Client> {
+        if matches!(call.method, Method::Lock | Method::Campaign | Method::Observe) {
+            let common = self.common_client();
+            return self.users().client_for_waiter(common);
+        }
+        self.client_for(&call.caller())
     }
 
     pub fn users(&self) -> MutexGuard<'_, Users> {
@@ -130,12 +142,7 @@ impl Upstream {
     }
 
     /// Waits for a connection to a member.
-    async fn connection(
-        &self,
-        caller: &Caller,
-        deadline: Option<Instant>,
-    ) -> Result<(Arc<Client>, Connection), Status> {
-        let client = self.client_for(caller);
+    async fn connection(client: Arc<Client>, deadline: Option<Instant>) -> Result<(Arc<Client>, Connection), Status> {
         let connecting = tokio::time::timeout(CONNECT_TIMEOUT, client.connection());
         match with_deadline(deadline, connecting).await? {
             Ok(connection) => Ok((client, connection)),
@@ -152,7 +159,7 @@ impl Upstream {
         let mut attempts = 0;
         let mut route = Route::new(&call.metadata, call.method.flow() == Flow::Unary);
         loop {
-            let (client, offered) = self.connection(&call.caller(), call.deadline).await?;
+            let (client, offered) = Self::connection(self.client_for_call(call), call.deadline).await?;
             let (mut connection, metadata) = route.next(&client, offered, call.metadata.clone());
             let error = match with_deadline(call.deadline, send_on(&mut connection, call, metadata)).await? {
                 Ok(response) => match check_status(response.headers()) {
@@ -201,7 +208,7 @@ impl Upstream {
     /// Makes a call at each member that can be reached. Returns the encoded responses, of which there is at least one.
     pub async fn call_all(&self, call: &Call) -> Result<Vec<Bytes>, Status> {
         // A user's own connections may be too new to be all open.
-        let (client, _) = self.connection(&Caller::default(), call.deadline).await?;
+        let (client, _) = Self::connection(self.common_client(), call.deadline).await?;
         let ask = async |mut connection: Connection| {
             let response =
                 with_deadline(call.deadline, send_on(&mut connection, call, call.metadata.clone())).await??;
@@ -241,7 +248,7 @@ impl Upstream {
     {
         let mut route = Route::new(&caller.metadata(), true);
         loop {
-            let (client, offered) = self.connection(caller, None).await?;
+            let (client, offered) = Self::connection(self.client_for(caller), None).await?;
             let (mut connection, metadata) = route.next(&client, offered, caller.metadata());
             let (requests, body) = request_stream(first.clone());
             let opened = exchange(&mut connection, http_request(PathAndQuery::from_static(path), metadata, body)).await;

@@ -1,5 +1,8 @@
 //! Gives each user connections of its own to the members. A member charges what it holds to connections, and holds one
 //! back that has its share, so users on one connection would wait for each other.
+//!
+//! Calls that wait for a lock or an election have further connections. A member may limit the streams of a connection, and
+//! the waiters must leave room for the holder's renewals and for its release.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -13,6 +16,9 @@ use tokio::time::Instant;
 const USERS_MAX: usize = 64;
 /// The same for a token that the proxy has not seen issued. It may be invalid, so it must leave room for users.
 const USERS_MAX_FOR_TOKENS: usize = 48;
+/// So many waiting calls share a client, until there are [`WAITING_CLIENTS_MAX`] of those.
+const WAITERS_PER_CLIENT: usize = 8;
+const WAITING_CLIENTS_MAX: usize = 32;
 /// At least so many of the tokens that were used last are known.
 const TOKENS_MIN: usize = 16 << 10;
 /// Connections without calls are closed after this time.
@@ -25,6 +31,7 @@ pub struct Users {
     recent_names: HashMap<u64, Arc<str>>,
     older_names: HashMap<u64, Arc<str>>,
     connected: HashMap<Owner, Connected>,
+    waiting: Vec<Connected>,
 }
 
 #[derive(PartialEq, Eq, Hash)]
@@ -38,6 +45,16 @@ struct Connected {
     /// Each call in progress has a clone.
     client: Arc<Client>,
     last_call: Instant,
+}
+
+impl Connected {
+    fn calls(&self) -> usize {
+        Arc::strong_count(&self.client) - 1
+    }
+
+    fn is_in_use(&self) -> bool {
+        self.calls() > 0 || self.last_call.elapsed() < IDLE_TIME
+    }
 }
 
 impl Users {
@@ -71,8 +88,26 @@ impl Users {
         client
     }
 
+    /// The client for a call that may wait for any time.
+    pub fn client_for_waiter(&mut self, common: Arc<Client>) -> Arc<Client> {
+        self.waiting.retain(|own| own.client.endpoints() == common.endpoints());
+        if self.waiting.len() < WAITING_CLIENTS_MAX
+            && self.waiting.iter().all(|own| own.calls() >= WAITERS_PER_CLIENT)
+            && let Ok(client) = super::upstream::new_client(common.config().clone())
+        {
+            self.waiting.push(Connected { client: Arc::new(client), last_call: Instant::now() });
+        }
+        // The first with room is taken, so that the later ones become idle.
+        let least_busy = self.waiting.iter_mut().min_by_key(|own| own.calls().max(WAITERS_PER_CLIENT - 1));
+        least_busy.map_or(common, |own| {
+            own.last_call = Instant::now();
+            own.client.clone()
+        })
+    }
+
     pub fn close_idle(&mut self) {
-        self.connected.retain(|_, own| Arc::strong_count(&own.client) > 1 || own.last_call.elapsed() < IDLE_TIME);
+        self.connected.retain(|_, own| own.is_in_use());
+        self.waiting.retain(Connected::is_in_use);
     }
 }
 
