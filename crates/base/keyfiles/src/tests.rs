@@ -128,6 +128,11 @@ fn trees_become_keys_and_values_stay_as_typed() {
             "a = 1e3\nb = 1_000\nc = +0.50\n[[t.u]]\nd = 1979-05-27 07:32:00Z\n'e f' = 'x'",
             "a=1e3|b=1_000|c=+0.50|t/u/0/d=1979-05-27 07:32:00Z|t/u/0/e f=x",
         ),
+        (Yaml, "a: |\n  é\nb: |\n  é", "a=é\n|b=é"),
+        (Yaml, "a: >+\n  x\n  y", "a=x y"),
+        (Yaml, "a: |\n  x\n# c", "a=x\n"),
+        (Yaml, "a: |\n  x\n  ", "a=x\n"),
+        (Yaml, "a: |+\n  x\n\nb: 1", "a=x\n\n|b=1"),
         (
             Env,
             "# c\nexport A = 010 # c\nB=a#b=$C\nC=\"x\\n\\\"\ny\" # c\nD='\\n'\nE=\nF=é",

@@ -97,9 +97,7 @@ fn keys_of(name: &str, content: Bytes, import: Option<&Import>) -> keyfiles::Res
         Ok(())
     })?;
     let warning = guard.map(|guard| warning_of(&guard, &gaps)).transpose()?.flatten();
-    let Gaps { lacks_keys, lacks_values, .. } = gaps;
-    let mut answer = json!({ "whole_keys": has_whole_keys, "lacks_keys": lacks_keys, "lacks_values": lacks_values });
-    answer["warning"] = warning.into();
+    let mut answer = json!({ "whole_keys": has_whole_keys, "warning": warning });
     answer["pairs"] = pairs.into();
     Ok(answer)
 }

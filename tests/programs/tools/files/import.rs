@@ -177,6 +177,8 @@ fn the_hidden_files_of_a_mounted_secret_are_keys() {
     }
     assert!(!setup.ok("import p/ in --prune").contains("Warning"));
     assert_eq!(setup.pairs("p/"), [".dockerconfigjson", "a"].map(|key| (key.into(), "1".into())).into());
+    setup.ok("export p/ in --replace");
+    assert!(setup.path("in/a").is_symlink() && !setup.path("in/%2Edockerconfigjson").exists());
 }
 
 #[test]

@@ -36,7 +36,7 @@ fn read_files(root: &Path, sink: Sink<'_>) -> Result<Gaps> {
     let is_ignored = |path: &Path| {
         let name = path.file_name().unwrap_or_default();
         if is_mount {
-            return name.as_encoded_bytes().starts_with(b"..");
+            return name.as_encoded_bytes().starts_with(b"..") || name == STAGING;
         }
         let key = || path.strip_prefix(root).map(names::key_of);
         gaps.hidden.extend(names::is_worth_mention(name).then(key).into_iter().flatten());

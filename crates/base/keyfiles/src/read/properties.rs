@@ -16,7 +16,8 @@ pub fn read(bytes: Vec<u8>, sink: Sink<'_>) -> Result<u64> {
     let mut entries = BTreeMap::new();
     let mut documents = 1;
     while let Some((line, first)) = lines.next() {
-        if first.is_empty() || first.starts_with(['#', '!']) {
+        // After a lone backslash, the next line is still the start of a statement.
+        if first.is_empty() || first == "\\" || first.starts_with(['#', '!']) {
             documents += u64::from(first[first.len().min(1)..].trim_end() == "---");
             continue;
         }

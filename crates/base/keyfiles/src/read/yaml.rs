@@ -21,17 +21,22 @@ pub fn tokens(mut text: Text) -> impl Tokens {
     // The parser's input can't fail, so it ends at an error, and the error waits here.
     let failure = Rc::new(Cell::new(None));
     let seen = failure.clone();
+    let unended_line = Rc::new(Cell::new(None));
+    let noted_line = unended_line.clone();
     let mut marks = Marks::default();
     let mut next_line = move || match text.next_line()? {
         Some(line) => {
             marks.note_yaml(&line);
+            if !line.ends_with(['\n', '\r']) && !line.trim_matches(' ').is_empty() {
+                noted_line.set(Some((text.line() as usize, line.chars().count())));
+            }
             Ok(Some(line))
         }
         None => marks.check_yaml(text.line()).map(|()| None),
     };
     let lines = std::iter::from_fn(move || next_line().map_err(|error| seen.set(Some(error))).ok().flatten());
     let chars = lines.fuse().flat_map(into_chars);
-    YamlTokens { events: Parser::new_from_iter(chars), failure, anchors: Anchors::default() }
+    YamlTokens { events: Parser::new_from_iter(chars), failure, unended_line, anchors: Anchors::default() }
 }
 
 fn into_chars(line: String) -> impl Iterator<Item = char> {
@@ -42,6 +47,8 @@ fn into_chars(line: String) -> impl Iterator<Item = char> {
 struct YamlTokens<P> {
     events: P,
     failure: Rc<Cell<Option<Error>>>,
+    /// The number and the length of the last line, if it has text and no line end.
+    unended_line: Rc<Cell<Option<(usize, usize)>>>,
     anchors: Anchors,
 }
 
@@ -75,7 +82,14 @@ impl<P: Iterator<Item = std::result::Result<(Event<'static>, Span), ScanError>>>
             let line = span.start.line() as u64;
             let (token, anchor) = match event {
                 Event::Scalar { value: text, style, anchor_id: anchor, tag, .. } => {
-                    (scalar(text.into_owned(), style, tag.as_deref(), line)?, anchor)
+                    let mut text = text.into_owned();
+                    // The parser ends a block with a line end that the file doesn't have. libyaml adds none.
+                    let is_block = matches!(style, ScalarStyle::Literal { .. } | ScalarStyle::Folded { .. });
+                    let is_last = self.unended_line.get() == Some((span.end.line(), span.end.col()));
+                    if is_block && is_last && text.ends_with('\n') {
+                        text.pop();
+                    }
+                    (scalar(text, style, tag.as_deref(), line)?, anchor)
                 }
                 Event::MappingStart { anchor_id: anchor, tag, .. } => {
                     (check_tag(tag.as_deref(), line).map(|()| Token::Map)?, anchor)
