@@ -43,13 +43,14 @@ fn suggestions_have_the_order_of_the_table() {
 }
 
 /// The groups of etcd that have got more commands, with those of etcd.
-const OF_ETCD: [(&str, &str); 2] = [
+const OF_ETCD: [(&str, &str); 3] = [
     (
         "",
         "alarm auth check compaction completion defrag del downgrade elect endpoint get help lease lock make-mirror member \
          move-leader options put role snapshot txn user version watch",
     ),
     ("member", "add list promote remove update"),
+    ("snapshot", "save"),
 ];
 
 /// The groups with their commands of generations 0 and 1. This list never changes.

@@ -35,6 +35,8 @@ pub const COMMAND: Command = Command {
         },
         Command {
             name: "status",
+            // etcd 3.6 lacks it, so `snapshot s` saves.
+            generation: 1,
             args_usage: "<filename>",
             short: "Shows the hash, revision and size of a snapshot file",
             deprecated: true,
