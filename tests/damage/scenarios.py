@@ -427,6 +427,22 @@ def a_member_that_differs_and_lags_keeps_its_database(c: Cluster) -> None:
 
 
 @scenario
+def only_an_operator_gives_up_a_database_that_differs(c: Cluster) -> None:
+    c.start()
+    restart_with(c, 1, lambda: spoil_without_checksums(c, 1))
+    retry("m1 knows it", lambda: (c.servers[1].dir / "member/differs").exists())
+    for secs in (1, 2):
+        (c.servers[1].dir / f"differed-{secs}").mkdir()
+    aside = c.db(1).with_name("aside")
+    c.db(1).rename(aside)
+    c.servers[1].await_line("may be the only right copy")
+    aside.rename(c.db(1))
+    c.ctl("member", "repair", "m1", at=[0])
+    retry("m1 is repaired", lambda: c.set_aside(1) and c.get(1) == ACCOUNT)
+    check(len(c.set_aside(1, "differed")) == 3, "a database that has differed is gone")
+
+
+@scenario
 def a_difference_from_members_of_etcd_ends_with_their_snapshot(c: Cluster) -> None:
     for member in range(3):
         c.launch(member, programs=None if member == 1 else c.etcd)

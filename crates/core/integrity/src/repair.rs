@@ -27,6 +27,10 @@ pub enum Obstacle {
     OldCopies,
     #[error("its data directory is gone")]
     LostDirectory,
+    #[error(
+        "its data also differs from that of the others, and may be the only right copy; save a snapshot of it first"
+    )]
+    Differs,
     #[error("the cluster has no other member")]
     Alone,
     #[error("no other member that answers runs Quorate and has verified, undamaged and undisputed data")]
@@ -82,6 +86,9 @@ impl Situation<'_> {
         let donor = self.donor();
         if donor != Err(Obstacle::Alone) {
             self.allows_automation(is_enabled)?;
+        }
+        if donor.as_ref().is_ok_and(|donor| self.is_blamed(self.own.id) || self.own.differing_ids.contains(donor)) {
+            return Err(Obstacle::Differs);
         }
         match self.others.iter().find(|other| other.wants_repair && other.id < self.own.id) {
             Some(first) => donor.and(Err(Obstacle::Waits(first.id))),

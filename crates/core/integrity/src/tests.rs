@@ -254,6 +254,12 @@ fn a_repair_needs_a_sound_donor_and_its_turn() {
     ] {
         assert_eq!(decide(&own, &[unfit], true), Err(Obstacle::NoDonor));
     }
+    for differing in [
+        IntegrityFacts { differing_ids: vec![1], ..own.clone() },
+        IntegrityFacts { outvoted_ids: vec![2], ..own.clone() },
+    ] {
+        assert_eq!(decide(&differing, &[verified(1)], true), Err(Obstacle::Differs));
+    }
     let wanting = |id| IntegrityFacts { wants_repair: true, ..damaged(verified(id)) };
     assert_eq!(decide(&own, &[wanting(1), verified(3)], true), Err(Obstacle::Waits(1)));
     assert_eq!(decide(&own, &[verified(1), wanting(3)], true), Ok(1));

@@ -33,6 +33,8 @@ pub enum FetchError {
     NoSpace { free: u64, needed: u64 },
     #[error(transparent)]
     Staging(#[from] StagingError),
+    #[error("cannot keep the old database: {0}")]
+    NotKept(std::io::Error),
     #[error("the data directory is gone")]
     LostDirectory,
     #[error("this member is stopping")]

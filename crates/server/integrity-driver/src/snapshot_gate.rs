@@ -22,6 +22,8 @@ const WAIT_MAX: Duration = Duration::from_secs(3);
 /// How the directories begin that keep a database which is known to differ, or else a verified one.
 const DIFFERED: &str = "differed-";
 const OVERWRITTEN: &str = "overwritten-";
+/// Only an operator deletes a database that has differed, so a member refuses to set aside more than these.
+const DIFFERED_MAX: usize = 8;
 
 #[derive(Default)]
 pub(crate) struct SnapshotGate {
@@ -65,18 +67,28 @@ impl IntegrityDriver {
         }
         let has_data = self.member.published.reader.view().applied_entry().index > 0 && self.dir.db().exists();
         let own = self.facts();
-        let differs = integrity::is_outvoted(&own) || own.disputed || self.has_lost_verdict.load(Ordering::Relaxed);
+        let differs = self.may_differ();
         let is_doubtful = own.verified && !senders.confirmed.contains(&sender);
         if !has_data || !(differs || is_doubtful) {
             return Ok(());
         }
         // Copies that are only a precaution must not displace one that is known to have other data.
-        let copy = self.keep_database(if differs { DIFFERED } else { OVERWRITTEN }).map_err(|error| {
-            io::Error::other(format!("cannot keep the old database: {error}; save a snapshot, and replace this member"))
-        })?;
+        let copy = self
+            .keep_database(if differs { DIFFERED } else { OVERWRITTEN })
+            .map_err(|error| io::Error::other(format!("cannot keep the old database: {error}")))?;
         let fields = [("sender", Value::id(sender)), ("path", copy.display().to_string().into())];
         logging::warn("keeping the old database, since the snapshot of the leader may have other data", &fields);
         Ok(())
+    }
+
+    fn may_differ(&self) -> bool {
+        let own = self.facts();
+        integrity::is_outvoted(&own) || own.disputed || self.has_lost_verdict.load(Ordering::Relaxed)
+    }
+
+    /// Keeps a database that differs beyond the copy that its repair makes, which later repairs delete.
+    pub(crate) fn keep_if_different(&self) -> io::Result<()> {
+        if self.may_differ() && self.dir.db().exists() { self.keep_database(DIFFERED).map(drop) } else { Ok(()) }
     }
 
     /// A second name costs no space or time now, and leaves the member as it is if the transfer fails.
@@ -87,13 +99,20 @@ impl IntegrityDriver {
         if let Some(copy) = copies.last().map(|dir| dir.join("db")).filter(is_database) {
             return Ok(copy);
         }
+        if prefix == DIFFERED && copies.count() >= DIFFERED_MAX {
+            let text =
+                format!("there are {DIFFERED_MAX} directories {DIFFERED}*; delete those that you no longer need");
+            return Err(io::Error::other(text));
+        }
         let dir = copies.next(runtime::clock::unix_secs().unsigned_abs());
         let copy = dir.join("db");
         std::fs::DirBuilder::new().mode(0o700).create(&dir)?;
         std::fs::hard_link(self.dir.db(), &copy).inspect_err(|_| drop(std::fs::remove_dir(&dir)))?;
         runtime::files::sync_parent(&copy)?;
         runtime::files::sync_parent(&dir)?;
-        copies.remove_oldest(&RealDisk)?;
+        if prefix != DIFFERED {
+            copies.remove_oldest(&RealDisk)?;
+        }
         Ok(copy)
     }
 }

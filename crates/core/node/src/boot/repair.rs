@@ -203,6 +203,10 @@ impl<'a> SetAside<'a> {
         Ok(SetAside { data_dir, prefix, times })
     }
 
+    pub fn count(&self) -> usize {
+        self.times.len()
+    }
+
     pub fn last(&self) -> Option<PathBuf> {
         self.times.last().map(|secs| self.path_of(*secs))
     }
