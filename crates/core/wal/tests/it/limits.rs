@@ -26,7 +26,7 @@ fn the_largest_entry_that_is_allowed_fits_the_limit_of_old_readers() {
 #[test]
 fn a_segment_grows_beyond_its_size_while_the_directory_is_away() {
     let (disk, here, away) = (shared(&MemDisk::new(0)), Path::new("/wal"), Path::new("/away"));
-    let options = Options { segment_bytes: 4096, ..Options::default() };
+    let options = Options { segment_bytes: 4096 };
     let mut wal = Wal::create(disk.clone(), here, 1, 1, options).unwrap();
     let entries: Vec<Entry> = (1..=9).map(|index| entry(index, 1, vec![index as u8; 3000])).collect();
     wal.prepare_next().unwrap();
