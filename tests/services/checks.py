@@ -122,6 +122,20 @@ def a_member_that_reaches_no_service_takes_none_out(w: World) -> None:
 
 
 @scenario
+def checks_that_are_forbidden_remove_nothing_and_checks_that_are_off_are_reported(w: World) -> None:
+    w.start("--service-check-networks=127.0.0.0/8")
+    register(w, "a", w.mock().address, "http:/health", "--deregister-after=1s")
+    w.await_status("a", "passing")
+    w.servers[0].stop()
+    w.start("--service-check-networks=10.0.0.0/8")
+    eventually("six checks", lambda: metrics(w.servers[0], "service_checks_failed_total")[0] >= 6)
+    contains(w.await_status("a", "critical"), "is outside of")
+    w.servers[0].stop()
+    w.start()
+    eventually("the finding", lambda: "No member runs the health checks" in w.attempt(*w.command("doctor")).stdout)
+
+
+@scenario
 def a_mass_failure_and_a_pause_remove_nothing(w: World) -> None:
     w.start("--service-check-networks=127.0.0.0/8")
     mock = w.mock()

@@ -28,6 +28,12 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
             .remedy("Fix the network to the services. If the instances are gone, deregister them yourself. To see why they fail:");
         findings.push(finding.run(LIST));
     }
+    if let Some(unchecked @ 1..) = all().map(|(_, facts)| facts.unchecked_instances).min() {
+        let finding = warning("checks-off", "No member runs the health checks")
+            .because(format!("Checks are registered for {}.", count(unchecked, "instance")))
+            .so("Clients go on getting an instance that has failed, and don't get one that has recovered.");
+        findings.push(finding.remedy("Start the members with --service-check-networks."));
+    }
     // Only members with DNS look at the keys of SkyDNS.
     let invalid = all().filter(|(_, facts)| facts.invalid_keys > 0);
     if let Some((_, most)) = invalid.max_by_key(|(index, facts)| (facts.invalid_keys, *index)) {

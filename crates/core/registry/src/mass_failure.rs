@@ -9,7 +9,9 @@ use crate::{Check, Instance, Probe, Status};
 const CRITICAL_MIN: usize = 3;
 /// One in so many.
 const CRITICAL_SHARE_MIN: usize = 3;
-/// The time to confirm and store a change of state.
+/// The time that a question to another member and its answer take.
+const CONFIRMATION_MS: u64 = 500;
+/// The time to store a change of state.
 const CHANGE_MS: u64 = 1000;
 
 /// Decides which removals are held back.
@@ -80,7 +82,12 @@ impl Tally {
         add(&mut self.critical, is_critical);
         add(&mut self.removable, is_critical && check.deregister_after_ms.is_some());
         let detection_ms = match check.probe {
-            Probe::Call(_) => check.interval_ms * u64::from(check.failures) + 2 * check.timeout_ms,
+            // Two members wait for each failure in turn, and the rounds that begin meanwhile are left out.
+            Probe::Call(_) => {
+                let failure_ms = 2 * check.timeout_ms + CONFIRMATION_MS;
+                let pause_ms = failure_ms.next_multiple_of(check.interval_ms);
+                check.interval_ms + pause_ms * u64::from(check.failures - 1) + failure_ms
+            }
             Probe::Ttl { secs } => secs * 1000 + check.interval_ms,
         };
         add(self.by_detection_ms.entry(detection_ms).or_default(), true);

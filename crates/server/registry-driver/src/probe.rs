@@ -35,6 +35,9 @@ enum CheckFailure {
     /// Why each address was refused or did not answer.
     #[error("{}", .0.join("; "))]
     NoConnection(Vec<String>),
+    /// Why none of the addresses may be called.
+    #[error("{}", .0.join("; "))]
+    Forbidden(Vec<String>),
     #[error("{0}")]
     BadRedirect(String),
     #[error("more than {REDIRECTS_MAX} redirects")]
@@ -97,8 +100,10 @@ impl Prober {
         let output = output.unwrap_or(Err(CheckFailure::Timeout(check.timeout_ms)));
         let is_passing = output.is_ok();
         let is_own_report = matches!(output, Err(CheckFailure::Unhealthy(_)));
+        let is_forbidden = matches!(output, Err(CheckFailure::Forbidden(_)));
         let text = output.unwrap_or_else(|failure| failure.to_string());
-        Outcome { is_passing, is_own_report, output: text[..text.floor_char_boundary(OUTPUT_BYTES_MAX)].to_owned() }
+        let output = text[..text.floor_char_boundary(OUTPUT_BYTES_MAX)].to_owned();
+        Outcome { is_passing, output, is_own_report, is_forbidden }
     }
 
     async fn connect(&self, endpoint: &Endpoint, check: &Check) -> Result<Box<dyn Duplex>, CheckFailure> {
@@ -113,6 +118,9 @@ impl Prober {
                 Ok(()) => permitted.push(SocketAddr::new(address, endpoint.port)),
                 Err(refusal) => errors.push(refusal),
             }
+        }
+        if permitted.is_empty() {
+            return Err(CheckFailure::Forbidden(errors));
         }
         let stream = netio::connect_first(permitted, None).await.map_err(|failures| {
             errors.extend(failures.iter().map(|(at, error)| format!("{at}: {}", gotext::io_error_text(error))));

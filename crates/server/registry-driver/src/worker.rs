@@ -101,7 +101,9 @@ impl Worker {
         readers.zones.iter().for_each(|zones| zones.publish(view.revision()));
         readers.checks.iter_mut().for_each(|checks| checks.tick(&view, &readers.catalog));
         if readers.are_facts_stale && self.facts_made.is_none_or(|made| made.elapsed() >= FACTS_INTERVAL) {
-            let facts = readers.catalog.facts(readers.zones.as_ref().map(|zones| zones.read()).as_deref());
+            let facts = readers
+                .catalog
+                .facts(readers.zones.as_ref().map(|zones| zones.read()).as_deref(), readers.checks.is_some());
             self.facts.send_replace(Some(facts));
             (readers.are_facts_stale, self.facts_made) = (false, Some(Instant::now()));
         }

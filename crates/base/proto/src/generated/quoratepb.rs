@@ -1003,6 +1003,9 @@ pub struct ServiceFacts {
     /// Critical instances that are not deregistered, because so many checks fail at once.
     #[prost(int64, tag = "7")]
     pub held_removals: i64,
+    /// Instances with a check, if this member runs no checks.
+    #[prost(int64, tag = "8")]
+    pub unchecked_instances: i64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AutopilotStatusRequest {}

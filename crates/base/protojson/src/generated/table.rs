@@ -3766,6 +3766,14 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
+            Field {
+                number: 8,
+                name: "unchecked_instances",
+                camel: "uncheckedInstances",
+                kind: FieldType::Int64,
+                repeated: false,
+                oneof: None,
+            },
         ],
     },
     Message {

@@ -196,7 +196,7 @@ impl Checker {
                 return next_ms;
             }
             let output = format!("{} heartbeat within {secs} s", if is_passing { "a" } else { "no" });
-            self.count(id, round, Outcome { is_passing, output, is_own_report: false });
+            self.count(id, round, Outcome { is_passing, output, is_own_report: false, is_forbidden: false });
         } else if tracked.phase == Phase::Idle && tracked.begun_round != Some(round) {
             (tracked.phase, tracked.begun_round) = (Phase::Calling, Some(round));
             let (check, fingerprint) = (tracked.check().clone(), tracked.fingerprint);

@@ -55,6 +55,9 @@ pub struct Outcome {
     /// The instance itself has said that it is not well. A second call would only be another sample of it.
     #[serde(skip)]
     pub is_own_report: bool,
+    /// The member may not call the address, so it has learned nothing about the instance.
+    #[serde(default)]
+    pub is_forbidden: bool,
 }
 
 /// How a request has ended.

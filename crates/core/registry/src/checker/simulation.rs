@@ -136,9 +136,10 @@ impl World {
             let answer = if call.id == id(0) { self.answers.pop_front() } else { None };
             self.answers.extend(answer);
             let is_passing = answer.unwrap_or(is_passing);
-            member
-                .checker
-                .finish(call, Outcome { is_passing, output: "é".repeat(200), is_own_report: answer.is_some() });
+            member.checker.finish(
+                call,
+                Outcome { is_passing, output: "é".repeat(200), is_own_report: answer.is_some(), is_forbidden: false },
+            );
         }
         let writes: Vec<Write> = member.checker.writes().map(|(.., write)| write).collect();
         for write in writes {
@@ -373,13 +374,15 @@ fn only_time_in_which_a_recovery_would_be_seen_counts_towards_removal() {
 
 #[test]
 fn a_blind_checker_removes_nothing_whatever_the_mix_of_checks() {
-    for seed in 0..40 {
+    for seed in 0..60 {
         let mut world = World::new(seed, 1 + seed as usize % 2 * 2, CHECK);
         let called = world.random.random_range(3..=INSTANCES);
         for number in 0..INSTANCES * 3 {
             let check = if number < called {
                 let (secs, failures) = (world.random.random_range(1..12), world.random.random_range(1..4));
-                format!(r#"{{"target":"tcp","interval":"{secs}s","failures":{failures},"deregister_after":"1s"}}"#)
+                let timeout_ms = secs * world.random.random_range(100..=1000);
+                let times = format!(r#""interval":"{secs}s","timeout":"{timeout_ms}ms","deregister_after":"1s""#);
+                format!(r#"{{"target":"tcp","failures":{failures},{times}}}"#)
             } else {
                 world.set(format!("{}/heartbeat", id(number).key()), Some(Vec::new()));
                 r#"{"target":"ttl:1h"}"#.to_owned()
@@ -388,7 +391,7 @@ fn a_blind_checker_removes_nothing_whatever_the_mix_of_checks() {
         }
         world.run(12_000);
         world.members.iter_mut().for_each(|member| member.reaches_services = false);
-        world.run(50_000);
+        world.run(130_000);
         assert_eq!(world.count(Status::Critical), called, "seed {seed}");
     }
 }

@@ -99,14 +99,17 @@ impl Tracked {
 
     /// Counts a result. The first one of a check applies at once.
     pub fn count(&mut self, now_ms: u64, is_overdue: bool, round: u64, outcome: Outcome) -> Option<Verdict> {
-        let Outcome { is_passing, mut output, .. } = outcome;
+        let Outcome { is_passing, mut output, is_forbidden, .. } = outcome;
+        if is_forbidden {
+            self.state_since_ms = now_ms;
+        }
         output.truncate(output.floor_char_boundary(OUTPUT_BYTES_MAX));
         self.last = Some(Change { passing: is_passing, time_ms: now_ms, output });
         self.streak = self.streak.with(is_passing, round);
         let needed = if is_passing { self.check().successes } else { self.check().failures };
         match self.instance.record.changes.first() {
             Some(last) if last.passing == is_passing => {
-                let may_go = !is_passing && self.instance.record.maintenance.is_none();
+                let may_go = !is_passing && !is_forbidden && self.instance.record.maintenance.is_none();
                 (may_go && is_overdue).then_some(Verdict::Deregister)
             }
             Some(_) if self.streak.count < needed => None,

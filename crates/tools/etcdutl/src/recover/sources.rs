@@ -167,6 +167,7 @@ impl Sources {
             if let Ok(Some(Combined::Replayed(mut summary, replayed))) =
                 combine(unverified, Base::Directory(base), scratch)
             {
+                summary.warnings.extend(unverified.is_refuted().then(|| format!("{REFUTED}; keep its directory")));
                 summary
                     .warnings
                     .push(format!("is unverified, so its log is applied to the database of {}", base.name()));
