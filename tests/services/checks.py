@@ -44,7 +44,7 @@ def each_kind_of_check_passes_and_fails(w: World) -> None:
     for id, _, _, status, output in cases:
         contains(w.await_status(id, status), output)
     w.await_status("unverified", "passing")
-    # So many failures would stop the removal.
+    # So many failures stop the removal, until none of them is left.
     for id in [id for id, _, _, status, _ in cases if status == "critical"]:
         w.ctl("service", "deregister", "web", id)
     ending = w.mock()
@@ -138,18 +138,19 @@ def checks_that_are_forbidden_remove_nothing_and_checks_that_are_off_are_reporte
 @scenario
 def a_mass_failure_and_a_pause_remove_nothing(w: World) -> None:
     w.start("--service-check-networks=127.0.0.0/8")
-    mock = w.mock()
-    for id in "abc":
-        register(w, id, mock.address, "http:/health", "--deregister-after=3s")
-    mock.status = 503
+    mock, recovering = w.mock(), w.mock()
+    for id, server in [("a", mock), ("b", mock), ("c", recovering)]:
+        register(w, id, server.address, "http:/health", "--deregister-after=3s")
+    mock.status = recovering.status = 503
     eventually("the finding", lambda: "Many health checks fail at once" in w.attempt(*w.command("doctor")).stdout)
-    await_calls(mock, 3 * 5)
+    await_calls(mock, 2 * 7)
     w.ctl("autopilot", "pause")
-    w.ctl("service", "deregister", "web", "c")
-    await_calls(mock, 2 * 5)
-    same(sorted(w.listed()), ["a", "b"])
+    recovering.status = 200
+    w.await_status("c", "passing")
+    await_calls(mock, 2 * 7)
+    same(sorted(w.listed()), ["a", "b", "c"])
     w.ctl("autopilot", "resume")
-    eventually("the removal", lambda: not w.listed())
+    eventually("the removal", lambda: list(w.listed()) == ["c"])
 
 
 @scenario

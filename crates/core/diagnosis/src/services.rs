@@ -21,7 +21,7 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
                 .run(LIST),
         );
     }
-    if let Some((_, newest)) = all().max_by_key(|(index, _)| *index).filter(|(_, newest)| newest.held_removals > 0) {
+    if let Some((_, newest)) = all().filter(|(_, facts)| facts.held_removals > 0).max_by_key(|(index, _)| *index) {
         let finding = warning("checks-failing", "Many health checks fail at once")
             .because(format!("{} of {} are critical.", newest.critical_instances, count(newest.instances, "instance")))
             .so("The members may be unable to reach the services, so they deregister no instance.")

@@ -1,5 +1,6 @@
 //! All keys of the registry, in memory.
 
+use crate::checker::Checker;
 use crate::dns::Zones;
 use crate::instance::{Instance, Status};
 use crate::names::{InstanceId, Key};
@@ -60,7 +61,7 @@ impl Catalog {
     }
 
     /// For the doctor. A service whose instances are all new or in maintenance has not failed.
-    pub fn facts(&self, zones: Option<&Zones>, runs_checks: bool) -> ServiceFacts {
+    pub fn facts(&self, zones: Option<&Zones>, checker: Option<&Checker>) -> ServiceFacts {
         let invalid_keys = self.invalid.len() + zones.map_or(0, |zones| zones.invalid_keys().len());
         let invalid = self.invalid.iter().cloned().chain(zones.into_iter().flat_map(Zones::invalid_keys));
         let name = |key: Vec<u8>| key[..key.len().min(KEY_BYTES_MAX)].to_vec().into();
@@ -72,11 +73,10 @@ impl Catalog {
             *has_failed |= instance.status() == Status::Critical;
         }
         let down = || services.iter().filter(|(_, state)| **state == (false, true)).map(|(name, _)| (*name).to_owned());
-        let mut holds = crate::mass_failure::Holds::default();
-        self.instances.values().for_each(|instance| holds.replace(None, Some(instance)));
         ServiceFacts {
-            unchecked_instances: self.instances.values().filter(|it| !runs_checks && it.check.is_some()).count() as i64,
-            held_removals: holds.held_removals() as i64,
+            unchecked_instances: self.instances.values().filter(|it| checker.is_none() && it.check.is_some()).count()
+                as i64,
+            held_removals: checker.map_or(0, Checker::held_removals) as i64,
             down: down().count() as i64,
             down_names: down().take(NAMES_MAX).collect(),
             invalid_keys: invalid_keys as i64,
@@ -97,7 +97,7 @@ mod tests {
         let mut put = |path: &str, value: Option<&'static str>| {
             let pair = value.map(|value| KeyValue { value: value.into(), ..KeyValue::default() });
             let is_refused = catalog.apply(format!("/quorate/services/{path}").as_bytes(), pair.as_ref()).1.is_some();
-            let facts = catalog.facts(None, true);
+            let facts = catalog.facts(None, None);
             (is_refused, facts.invalid_keys, facts.down_names.join(","))
         };
         let failed = r#"{"address":"a","port":1,"check":{"target":"tcp"},"changes":[{"passing":false,"time_ms":1,"output":""}]}"#;

@@ -30,17 +30,22 @@ struct Tally {
     removable: usize,
     /// The number of instances by the longest time that they take to become critical.
     by_detection_ms: BTreeMap<u64, usize>,
+    /// So many have been critical, and none has recovered since. Instances that leave prove nothing about the others.
+    has_failed_in_mass: bool,
     /// When something has last stopped the removals.
     held_ms: u64,
 }
 
 impl Holds {
     pub fn replace(&mut self, old: Option<&Instance>, new: Option<&Instance>) {
+        let has_recovered =
+            [old, new].map(|it| it.map(Instance::status)) == [Some(Status::Critical), Some(Status::Passing)];
         for (instance, step) in [(old, -1), (new, 1)] {
             let Some(instance) = instance.filter(|instance| instance.status() != Status::Maintenance) else { continue };
             let Some(check) = &instance.check else { continue };
             let tally = if matches!(check.probe, Probe::Call(_)) { &mut self.calls } else { &mut self.heartbeats };
             tally.add(check, instance.status() == Status::Critical, step);
+            tally.has_failed_in_mass &= !has_recovered;
         }
     }
 
@@ -48,7 +53,7 @@ impl Holds {
     pub fn held_removals(&self) -> usize {
         [&self.calls, &self.heartbeats]
             .iter()
-            .filter(|tally| tally.is_mass_failure())
+            .filter(|tally| tally.has_failed_in_mass)
             .map(|tally| tally.removable)
             .sum()
     }
@@ -56,7 +61,8 @@ impl Holds {
     /// Notes the time if removals are held now. Returns whether any are.
     pub fn advance(&mut self, now_ms: u64, holds_all: bool) -> bool {
         for tally in [&mut self.calls, &mut self.heartbeats] {
-            if holds_all || tally.is_mass_failure() {
+            tally.has_failed_in_mass = tally.critical >= if tally.has_failed_in_mass { 1 } else { tally.mass() };
+            if holds_all || tally.has_failed_in_mass {
                 tally.held_ms = now_ms;
             }
         }
@@ -98,10 +104,6 @@ impl Tally {
 
     fn mass(&self) -> usize {
         self.checked.div_ceil(CRITICAL_SHARE_MIN).max(CRITICAL_MIN)
-    }
-
-    fn is_mass_failure(&self) -> bool {
-        self.critical >= self.mass()
     }
 
     /// The longest time from the failure of all instances until enough are critical; 0 if they are too few for that.

@@ -101,9 +101,8 @@ impl Worker {
         readers.zones.iter().for_each(|zones| zones.publish(view.revision()));
         readers.checks.iter_mut().for_each(|checks| checks.tick(&view, &readers.catalog));
         if readers.are_facts_stale && self.facts_made.is_none_or(|made| made.elapsed() >= FACTS_INTERVAL) {
-            let facts = readers
-                .catalog
-                .facts(readers.zones.as_ref().map(|zones| zones.read()).as_deref(), readers.checks.is_some());
+            let checker = readers.checks.as_ref().map(|checks| &checks.checker);
+            let facts = readers.catalog.facts(readers.zones.as_ref().map(|zones| zones.read()).as_deref(), checker);
             self.facts.send_replace(Some(facts));
             (readers.are_facts_stale, self.facts_made) = (false, Some(Instant::now()));
         }

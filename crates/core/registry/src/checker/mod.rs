@@ -96,6 +96,11 @@ impl Checker {
         self.is_removal_paused = is_paused;
     }
 
+    /// How many instances are not removed because of a mass failure.
+    pub fn held_removals(&self) -> usize {
+        self.holds.held_removals()
+    }
+
     /// Takes a change of an instance or of its heartbeat.
     pub fn update(&mut self, id: &InstanceId, catalog: &Catalog) {
         let new = catalog.get(id).and_then(|instance| Tracked::new(instance, self.now_ms)).map(Box::new);

@@ -393,6 +393,10 @@ fn a_blind_checker_removes_nothing_whatever_the_mix_of_checks() {
         world.members.iter_mut().for_each(|member| member.reaches_services = false);
         world.run(130_000);
         assert_eq!(world.count(Status::Critical), called, "seed {seed}");
+        // The leases of the others end.
+        (1..called).for_each(|number| world.set(id(number).key(), None));
+        world.run(40_000);
+        assert_eq!(world.status(0), Some(Status::Critical), "seed {seed}");
     }
 }
 
