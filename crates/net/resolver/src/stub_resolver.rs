@@ -221,7 +221,12 @@ impl StubResolver {
                     lookups.push(server.lookup(name.clone(), record_type));
                 }
                 match tokio::time::timeout(FALLBACK_DELAY, lookups.next()).await {
-                    Ok(Some(response @ Response::Failed { .. })) => failed = response,
+                    // As in Go, the error is that of the last server in the order, whichever fails last.
+                    Ok(Some(Response::Failed { server, reason })) => {
+                        if last_asked.is_some_and(|last| last.address.to_string() == server) {
+                            failed = Response::Failed { server, reason };
+                        }
+                    }
                     Ok(Some(response)) => return response,
                     Ok(None) => break,
                     Err(_slow) => {
