@@ -77,11 +77,16 @@ async fn renewals_overlap_avoid_a_silent_url_and_show_a_blocked_path_in_the_heal
     assert!(responses.message().await.expect("no error").is_none());
 
     door.abort();
-    let renewal = tokio_stream::iter([LeaseKeepAliveRequest { id: 1 }]);
-    let _waiting = leases.lease_keep_alive(renewal).await.expect("a stream");
+    let mut waiting = Vec::new();
     let health = || http(cluster.ports[1], "GET", "/health");
     let is_named = |(status, body): &(u16, String)| *status == 503 && body.contains("can't be forwarded to the leader");
-    until("the cause in the health check", async || Some(health()).filter(is_named)).await;
+    until("the cause in the health check", async || {
+        // The relay's connections end a moment later, so the first renewals may still get through.
+        let renewal = tokio_stream::iter([LeaseKeepAliveRequest { id: 1 }]);
+        waiting.push(leases.lease_keep_alive(renewal).await.expect("a stream"));
+        Some(health()).filter(is_named)
+    })
+    .await;
     let _door = relay(cluster.ports[0] + 1, hidden, 0).await;
     until("health", async || (health().0 == 200).then_some(())).await;
 
