@@ -142,7 +142,7 @@ def a_mass_failure_and_a_pause_remove_nothing(w: World) -> None:
     for id, server in [("a", mock), ("b", mock), ("c", recovering)]:
         register(w, id, server.address, "http:/health", "--deregister-after=3s")
     mock.status = recovering.status = 503
-    eventually("the finding", lambda: "Many health checks fail at once" in w.attempt(*w.command("doctor")).stdout)
+    eventually("the finding", lambda: "Health checks fail, and no instance is removed" in w.attempt(*w.command("doctor")).stdout)
     await_calls(mock, 2 * 7)
     w.ctl("autopilot", "pause")
     recovering.status = 200

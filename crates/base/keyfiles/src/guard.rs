@@ -30,17 +30,19 @@ impl<'a> Guard<'a> {
     /// A missing slash, or a variable of the shell that is not set. Both are grave.
     pub fn prefix_doubt(&self) -> Option<String> {
         let shown = quote_bytes(self.prefix);
-        match self.prefix {
-            [] if self.prunes => Some("--prune with an empty prefix may delete any key of the cluster".into()),
-            b"/" if self.prunes => {
-                Some(format!("--prune under {shown} may delete the keys of Kubernetes and of Quorate"))
-            }
+        let owners = match self.prefix {
             [.., last] if last.is_ascii_alphanumeric() => {
                 let better = quote_bytes(&[self.prefix, b"/"].concat());
-                Some(format!("the keys would follow {shown} without a separator; write {better}"))
+                return Some(format!("the keys would follow {shown} without a separator, unlike with {better}"));
             }
-            _ => None,
-        }
+            _ if !self.prunes => return None,
+            [] => return Some("--prune with an empty prefix may delete any key of the cluster".into()),
+            b"/" => "Kubernetes and of Quorate",
+            b"/quorate/" => "Quorate",
+            prefix if prefix.starts_with(b"/registry/") => "Kubernetes",
+            _ => return None,
+        };
+        Some(format!("--prune under {shown} may delete the keys of {owners}"))
     }
 
     /// Takes a key without the prefix.

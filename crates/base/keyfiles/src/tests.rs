@@ -295,6 +295,7 @@ fn a_name_with_an_unknown_extension_is_refused_unless_the_content_tells() {
     for name in ["config", "/dev/fd/63", "tmp.x7GkQ2abCd", "app.yaml.tmpl", "app-1.2"] {
         assert_eq!(read(name, b"a: 1"), "a=1", "{name}");
     }
+    assert_eq!(read("continued.properties", b"\\\n#b=2\na=1"), "a=1");
     assert_eq!(read("latin.properties", b"a=\xe9"), "a=é");
 }
 
@@ -318,6 +319,8 @@ fn likely_slips_are_found() {
     let leased = r#"{"kvs":[{"key":"YQ==","value":"Yg==","lease":7},{"key":"Yg==","lease":0}]}"#;
     for (prefix, prunes, format, text, wanted) in [
         ("/", true, Format::Yaml, "a: 1", "refused --prune under \"/\""),
+        ("/quorate/", true, Format::Yaml, "a: 1", "refused --prune under"),
+        ("/registry/pods/", true, Format::Yaml, "a: 1", "refused --prune under"),
         ("/w/", true, Format::Yaml, "/w/a: 1", "refused all its keys begin"),
         ("/w/", false, Format::Yaml, "/w/a: 1", "warned all its keys begin"),
         (

@@ -22,7 +22,7 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
         );
     }
     if let Some((_, newest)) = all().filter(|(_, facts)| facts.held_removals > 0).max_by_key(|(index, _)| *index) {
-        let finding = warning("checks-failing", "Many health checks fail at once")
+        let finding = warning("checks-failing", "Health checks fail, and no instance is removed")
             .because(format!("{} of {} are critical.", newest.critical_instances, count(newest.instances, "instance")))
             .so("The members may be unable to reach the services, so they deregister no instance.")
             .remedy("Fix the network to the services. If the instances are gone, deregister them yourself. To see why they fail:");

@@ -25,6 +25,7 @@ pub(crate) struct Holds {
 #[derive(Debug, Default)]
 struct Tally {
     checked: usize,
+    passing: usize,
     critical: usize,
     /// The critical ones that have a time until deregistration.
     removable: usize,
@@ -32,6 +33,8 @@ struct Tally {
     by_detection_ms: BTreeMap<u64, usize>,
     /// So many have been critical, and none has recovered since. Instances that leave prove nothing about the others.
     has_failed_in_mass: bool,
+    /// Instances were critical before this member knew them, and none is passing. They may be what a mass failure has left.
+    has_inherited_failure: bool,
     /// When something has last stopped the removals.
     held_ms: u64,
 }
@@ -44,25 +47,25 @@ impl Holds {
             let Some(instance) = instance.filter(|instance| instance.status() != Status::Maintenance) else { continue };
             let Some(check) = &instance.check else { continue };
             let tally = if matches!(check.probe, Probe::Call(_)) { &mut self.calls } else { &mut self.heartbeats };
-            tally.add(check, instance.status() == Status::Critical, step);
+            tally.add(check, instance.status(), step);
+            tally.has_inherited_failure |= old.is_none() && instance.status() == Status::Critical;
             tally.has_failed_in_mass &= !has_recovered;
+            // A member that catches up takes the whole failure between two steps of its clock.
+            tally.has_failed_in_mass |= old.is_some() && step > 0 && tally.critical >= tally.mass();
         }
     }
 
     /// How many instances are not removed because of a mass failure.
     pub fn held_removals(&self) -> usize {
-        [&self.calls, &self.heartbeats]
-            .iter()
-            .filter(|tally| tally.has_failed_in_mass)
-            .map(|tally| tally.removable)
-            .sum()
+        [&self.calls, &self.heartbeats].iter().filter(|tally| tally.holds()).map(|tally| tally.removable).sum()
     }
 
     /// Notes the time if removals are held now. Returns whether any are.
     pub fn advance(&mut self, now_ms: u64, holds_all: bool) -> bool {
         for tally in [&mut self.calls, &mut self.heartbeats] {
             tally.has_failed_in_mass = tally.critical >= if tally.has_failed_in_mass { 1 } else { tally.mass() };
-            if holds_all || tally.has_failed_in_mass {
+            tally.has_inherited_failure &= tally.passing == 0 && tally.critical > 0;
+            if holds_all || tally.holds() {
                 tally.held_ms = now_ms;
             }
         }
@@ -82,9 +85,15 @@ impl Holds {
 }
 
 impl Tally {
-    fn add(&mut self, check: &Check, is_critical: bool, step: isize) {
+    fn holds(&self) -> bool {
+        self.has_failed_in_mass || self.has_inherited_failure
+    }
+
+    fn add(&mut self, check: &Check, status: Status, step: isize) {
+        let is_critical = status == Status::Critical;
         let add = |count: &mut usize, applies: bool| *count = count.wrapping_add_signed(step * isize::from(applies));
         add(&mut self.checked, true);
+        add(&mut self.passing, status == Status::Passing);
         add(&mut self.critical, is_critical);
         add(&mut self.removable, is_critical && check.deregister_after_ms.is_some());
         let detection_ms = match check.probe {

@@ -116,7 +116,7 @@ fn a_refused_import_writes_nothing() {
         ("p/ whole.yaml --prune", 3, "all its keys begin with the prefix or with /"),
         ("p/ empty.yaml --prune", 3, "it has no keys"),
         ("'' good.toml --prune", 128, "--prune with an empty prefix"),
-        ("p good.toml", 128, "write \"p/\", or add --force"),
+        ("p good.toml", 128, "unlike with \"p/\"; if that is meant, add --force"),
         ("p/ good.toml --format xml", 128, "--format must be one of"),
         ("p/ good.toml", 1, "too many operations in txn request; lower --max-txn-ops\nNothing was written."),
         ("p/ large", 1, "the key \"p/z\" needs a request of 1.6 MB: etcdserver: request is too large\nNothing was"),
@@ -142,6 +142,11 @@ fn a_failed_export_leaves_the_old_files() {
     assert_eq!(std::fs::read_dir(setup.path("keys")).unwrap().count(), 1);
     setup.fails("export p/ keys/a --rev 9", 1, "required revision is a future revision");
     assert_eq!(std::fs::read(setup.path("keys/a")).unwrap(), b"old");
+    std::fs::create_dir_all(setup.path("lib/m1/member/snap")).unwrap();
+    std::fs::write(setup.path("lib/m1/member/snap/db"), "data").unwrap();
+    for folder in ["lib", "lib/m1", "lib/m1/member/snap"] {
+        setup.fails(&format!("export p/ {folder} --replace"), 1, "it would replace the data of a member");
+    }
     setup.fails("export p/ /dev/full", 1, "Error: write /dev/full: no space left on device");
     setup.fails("export p/ keys.jsonl.gz", 128, "export does not compress");
     setup.fails("export p/ keys.toml", 128, "export writes yaml, json, jsonl, folder");

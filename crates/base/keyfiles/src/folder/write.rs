@@ -32,6 +32,9 @@ impl FolderWriter {
     }
 
     pub fn create(root: &Path) -> Result<FolderWriter> {
+        if let Some(member) = member_folder(root) {
+            return Err(Error::Whole(format!("it would replace the data of a member, in {}", member.display())));
+        }
         create_folders(root)?;
         let staging = root.join(STAGING);
         let is_damaged = staging.symlink_metadata().is_ok();
@@ -144,6 +147,14 @@ impl Drop for FolderWriter {
             let _stays = fs::remove_dir_all(&self.staging);
         }
     }
+}
+
+/// The folder `member` of a data directory that is above `root`, or up to two levels below it.
+fn member_folder(root: &Path) -> Option<PathBuf> {
+    let root = root.canonicalize().ok()?;
+    let below = WalkDir::new(&root).max_depth(3).into_iter().flatten().map(walkdir::DirEntry::into_path);
+    let mut near = root.ancestors().map(Path::to_owned).chain(below);
+    near.find(|path| path.ends_with("member") && path.join("snap/db").is_file())
 }
 
 /// A key comes before the keys below it, so its file may have to make way.

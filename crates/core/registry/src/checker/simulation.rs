@@ -100,6 +100,14 @@ impl World {
         (0..INSTANCES).filter(|number| self.status(*number) == Some(status)).count()
     }
 
+    fn restart(&mut self) {
+        for member in &mut self.members {
+            member.checker = Checker::new(member.id, self.now_ms);
+            member.calls.clear();
+            member.applied = 0;
+        }
+    }
+
     fn run(&mut self, duration_ms: u64) {
         for _ in 0..duration_ms / STEP_MS {
             self.now_ms += STEP_MS;
@@ -349,11 +357,7 @@ fn only_time_in_which_a_recovery_would_be_seen_counts_towards_removal() {
         |world| world.now_ms += 60_000,
         |world| {
             world.now_ms += 60_000;
-            for member in &mut world.members {
-                member.checker = Checker::new(member.id, world.now_ms);
-                member.calls.clear();
-                member.applied = 0;
-            }
+            world.restart();
         },
     ];
     for (number, outage) in outages.into_iter().enumerate() {
@@ -397,6 +401,13 @@ fn a_blind_checker_removes_nothing_whatever_the_mix_of_checks() {
         (1..called).for_each(|number| world.set(id(number).key(), None));
         world.run(40_000);
         assert_eq!(world.status(0), Some(Status::Critical), "seed {seed}");
+        // The members catch up from the log, or begin with the newest keys.
+        if seed % 3 == 0 {
+            world.log.retain(|(key, pair)| world.store.get(key) == pair.as_ref());
+        }
+        world.restart();
+        world.run(40_000);
+        assert_eq!(world.status(0), Some(Status::Critical), "seed {seed}, after a restart");
     }
 }
 

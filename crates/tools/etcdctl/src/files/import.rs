@@ -88,8 +88,7 @@ fn check_prefix(prefix: &[u8], flags: &Values) -> Result<(), Exit> {
     let reason = match Guard::new(prefix, flags.get(PRUNE), false).prefix_doubt() {
         _ if flags.get(FORCE) => return Ok(()),
         _ if lacks_slash => "the prefix ends with /, but --from-prefix does not; add the /, or --force".into(),
-        Some(doubt) if doubt.contains(';') => format!("{doubt}, or add --force"),
-        Some(doubt) => format!("{doubt}; add --force"),
+        Some(doubt) => format!("{doubt}; if that is meant, add --force"),
         None => return Ok(()),
     };
     Err(Exit::bad_args(reason))
