@@ -443,6 +443,23 @@ def only_an_operator_gives_up_a_database_that_differs(c: Cluster) -> None:
 
 
 @scenario
+def a_member_that_has_differed_and_cannot_start_keeps_its_database(c: Cluster) -> None:
+    c.start()
+    restart_with(c, 1, lambda: spoil_without_checksums(c, 1))
+    retry("m1 knows it", lambda: (c.servers[1].dir / "member/differs").exists())
+    c.servers[1].stop()
+    overwrite(c.db(1), 0, bytes(2 * PAGE_BYTES))
+    # The others forget the difference, which would keep m1 from its repair.
+    for other in (0, 2):
+        c.servers[other].stop()
+        (c.servers[other].dir / "member/differs").unlink(missing_ok=True)
+    for member in (0, 2, 1):
+        c.servers[member].start()
+    retry("m1 is repaired", lambda: c.set_aside(1) and c.get(1) == ACCOUNT)
+    check(len(c.set_aside(1, "differed")) == 1, "later repairs would delete the database that has differed")
+
+
+@scenario
 def a_difference_from_members_of_etcd_ends_with_their_snapshot(c: Cluster) -> None:
     for member in range(3):
         c.launch(member, programs=None if member == 1 else c.etcd)

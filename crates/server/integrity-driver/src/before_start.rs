@@ -14,6 +14,7 @@ use telemetry::logging;
 use wal::{MemberDir, WalError};
 
 use crate::fetch::{self, FetchError};
+use crate::snapshot_gate::keep_if_different;
 use crate::survey::Peers;
 
 /// Long enough for the others to start after a power failure, and to compare themselves. Then the process ends, so that
@@ -54,6 +55,9 @@ pub async fn fetch_database(config: &Config, dialing: Dialing) -> Result<(), Unr
             Err(Obstacle::Paused) if is_stuck && began.elapsed() > PATIENCE / 2 => situation.donor(),
             donor => donor,
         };
+        if donor.is_ok() {
+            keep_if_different(&dir, dir.difference_mark().exists()).map_err(FetchError::NotKept)?;
+        }
         let failure: Unrepaired = match donor {
             Err(Obstacle::Paused) if is_stuck => Obstacle::Paused.into(),
             Ok(donor) => match fetch::fetch(&peers, &survey, donor, &dir, known.snapshot_index).await {

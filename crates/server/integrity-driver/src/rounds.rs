@@ -16,6 +16,7 @@ use tokio::time::{sleep, timeout};
 use crate::directory::{identity, is_written};
 use crate::fetch::{self, FetchError};
 use crate::hashes::ToldHashes;
+use crate::snapshot_gate::keep_if_different;
 use crate::survey::Survey;
 use crate::{IntegrityDriver, RepairOrder, difference_mark, lock, publish_verdict};
 
@@ -265,7 +266,7 @@ impl Rounds<'_> {
 
     async fn replace_database(&self, survey: &Survey, donor: u64) -> Result<(), FetchError> {
         let IntegrityDriver { member, peers, dir, directory, .. } = self.driver;
-        self.driver.keep_if_different().map_err(FetchError::NotKept)?;
+        keep_if_different(&self.driver.dir, self.driver.may_differ()).map_err(FetchError::NotKept)?;
         // The log must still continue the new database when that is installed.
         let index_min = member.call_applier(|applier| applier.hold_snapshot_files(true)).await;
         let index = fetch::fetch(peers, survey, donor, dir, index_min.ok_or(FetchError::Stopped)?).await?;

@@ -13,6 +13,7 @@ use integrity::Senders;
 use node::boot::repair::SetAside;
 use telemetry::logging::{self, Value};
 use tokio::sync::Notify;
+use wal::MemberDir;
 
 use crate::directory::identity;
 use crate::{IntegrityDriver, lock};
@@ -73,46 +74,44 @@ impl IntegrityDriver {
             return Ok(());
         }
         // Copies that are only a precaution must not displace one that is known to have other data.
-        let copy = self
-            .keep_database(if differs { DIFFERED } else { OVERWRITTEN })
+        let copy = keep_database(&self.dir, if differs { DIFFERED } else { OVERWRITTEN })
             .map_err(|error| io::Error::other(format!("cannot keep the old database: {error}")))?;
         let fields = [("sender", Value::id(sender)), ("path", copy.display().to_string().into())];
         logging::warn("keeping the old database, since the snapshot of the leader may have other data", &fields);
         Ok(())
     }
 
-    fn may_differ(&self) -> bool {
+    pub(crate) fn may_differ(&self) -> bool {
         let own = self.facts();
         integrity::is_outvoted(&own) || own.disputed || self.has_lost_verdict.load(Ordering::Relaxed)
     }
+}
 
-    /// Keeps a database that differs beyond the copy that its repair makes, which later repairs delete.
-    pub(crate) fn keep_if_different(&self) -> io::Result<()> {
-        if self.may_differ() && self.dir.db().exists() { self.keep_database(DIFFERED).map(drop) } else { Ok(()) }
-    }
+/// Keeps a database that differs beyond the copy that its repair makes, which later repairs delete.
+pub(crate) fn keep_if_different(member: &MemberDir, may_differ: bool) -> io::Result<()> {
+    if may_differ && member.db().exists() { keep_database(member, DIFFERED).map(drop) } else { Ok(()) }
+}
 
-    /// A second name costs no space or time now, and leaves the member as it is if the transfer fails.
-    fn keep_database(&self, prefix: &str) -> io::Result<PathBuf> {
-        let copies = SetAside::list(&RealDisk, self.dir.data_dir(), prefix)?;
-        let database = identity(&self.dir.db())?;
-        let is_database = |copy: &PathBuf| identity(copy).is_ok_and(|found| found == database);
-        if let Some(copy) = copies.last().map(|dir| dir.join("db")).filter(is_database) {
-            return Ok(copy);
-        }
-        if prefix == DIFFERED && copies.count() >= DIFFERED_MAX {
-            let text =
-                format!("there are {DIFFERED_MAX} directories {DIFFERED}*; delete those that you no longer need");
-            return Err(io::Error::other(text));
-        }
-        let dir = copies.next(runtime::clock::unix_secs().unsigned_abs());
-        let copy = dir.join("db");
-        std::fs::DirBuilder::new().mode(0o700).create(&dir)?;
-        std::fs::hard_link(self.dir.db(), &copy).inspect_err(|_| drop(std::fs::remove_dir(&dir)))?;
-        runtime::files::sync_parent(&copy)?;
-        runtime::files::sync_parent(&dir)?;
-        if prefix != DIFFERED {
-            copies.remove_oldest(&RealDisk)?;
-        }
-        Ok(copy)
+/// A second name costs no space or time now, and leaves the member as it is if the transfer fails.
+fn keep_database(member: &MemberDir, prefix: &str) -> io::Result<PathBuf> {
+    let copies = SetAside::list(&RealDisk, member.data_dir(), prefix)?;
+    let database = identity(&member.db())?;
+    let is_database = |copy: &PathBuf| identity(copy).is_ok_and(|found| found == database);
+    if let Some(copy) = copies.last().map(|dir| dir.join("db")).filter(is_database) {
+        return Ok(copy);
     }
+    if prefix == DIFFERED && copies.count() >= DIFFERED_MAX {
+        let text = format!("there are {DIFFERED_MAX} directories {DIFFERED}*; delete those that you no longer need");
+        return Err(io::Error::other(text));
+    }
+    let dir = copies.next(runtime::clock::unix_secs().unsigned_abs());
+    let copy = dir.join("db");
+    std::fs::DirBuilder::new().mode(0o700).create(&dir)?;
+    std::fs::hard_link(member.db(), &copy).inspect_err(|_| drop(std::fs::remove_dir(&dir)))?;
+    runtime::files::sync_parent(&copy)?;
+    runtime::files::sync_parent(&dir)?;
+    if prefix != DIFFERED {
+        copies.remove_oldest(&RealDisk)?;
+    }
+    Ok(copy)
 }
