@@ -38,7 +38,7 @@ impl<'a> Guard<'a> {
             _ if !self.prunes => return None,
             [] => return Some("--prune with an empty prefix may delete any key of the cluster".into()),
             b"/" => "Kubernetes and of Quorate",
-            b"/quorate/" => "Quorate",
+            prefix if prefix.starts_with(b"/quorate/") => "Quorate",
             prefix if prefix.starts_with(b"/registry/") => "Kubernetes",
             _ => return None,
         };

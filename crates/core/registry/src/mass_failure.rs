@@ -19,6 +19,8 @@ const CHANGE_MS: u64 = 1000;
 pub(crate) struct Holds {
     calls: Tally,
     heartbeats: Tally,
+    /// The number of instances that answer their calls, by service.
+    reached: BTreeMap<String, usize>,
 }
 
 /// Counts the instances with one kind of check, except those in maintenance.
@@ -46,13 +48,22 @@ impl Holds {
         for (instance, step) in [(old, -1), (new, 1)] {
             let Some(instance) = instance.filter(|instance| instance.status() != Status::Maintenance) else { continue };
             let Some(check) = &instance.check else { continue };
-            let tally = if matches!(check.probe, Probe::Call(_)) { &mut self.calls } else { &mut self.heartbeats };
+            let is_call = matches!(check.probe, Probe::Call(_));
+            if is_call && instance.is_healthy() {
+                add_to(&mut self.reached, instance.id.service().to_owned(), step);
+            }
+            let tally = if is_call { &mut self.calls } else { &mut self.heartbeats };
             tally.add(check, instance.status(), step);
             tally.has_inherited_failure |= old.is_none() && instance.status() == Status::Critical;
             tally.has_failed_in_mass &= !has_recovered;
             // A member that catches up takes the whole failure between two steps of its clock.
             tally.has_failed_in_mass |= old.is_some() && step > 0 && tally.critical >= tally.mass();
         }
+    }
+
+    /// If not, silence says nothing about its instances, however few they are.
+    pub fn is_reached(&self, service: &str) -> bool {
+        self.reached.contains_key(service)
     }
 
     /// How many instances are not removed because of a mass failure.
@@ -96,19 +107,7 @@ impl Tally {
         add(&mut self.passing, status == Status::Passing);
         add(&mut self.critical, is_critical);
         add(&mut self.removable, is_critical && check.deregister_after_ms.is_some());
-        let detection_ms = match check.probe {
-            // Two members wait for each failure in turn, and the rounds that begin meanwhile are left out.
-            Probe::Call(_) => {
-                let failure_ms = 2 * check.timeout_ms + CONFIRMATION_MS;
-                let pause_ms = failure_ms.next_multiple_of(check.interval_ms);
-                check.interval_ms + pause_ms * u64::from(check.failures - 1) + failure_ms
-            }
-            Probe::Ttl { secs } => secs * 1000 + check.interval_ms,
-        };
-        add(self.by_detection_ms.entry(detection_ms).or_default(), true);
-        if self.by_detection_ms[&detection_ms] == 0 {
-            self.by_detection_ms.remove(&detection_ms);
-        }
+        add_to(&mut self.by_detection_ms, detection_ms(check), step);
     }
 
     fn mass(&self) -> usize {
@@ -123,5 +122,26 @@ impl Tally {
             critical >= self.mass()
         });
         last.map_or(0, |(detection_ms, _)| detection_ms + CHANGE_MS)
+    }
+}
+
+/// The longest time that an instance takes to become critical.
+pub(crate) fn detection_ms(check: &Check) -> u64 {
+    match check.probe {
+        // Two members wait for each failure in turn, and the rounds that begin meanwhile are left out.
+        Probe::Call(_) => {
+            let failure_ms = 2 * check.timeout_ms + CONFIRMATION_MS;
+            let pause_ms = failure_ms.next_multiple_of(check.interval_ms);
+            check.interval_ms + pause_ms * u64::from(check.failures - 1) + failure_ms
+        }
+        Probe::Ttl { secs } => secs * 1000 + check.interval_ms,
+    }
+}
+
+/// The map holds no zeros.
+fn add_to<K: Ord>(counts: &mut BTreeMap<K, usize>, key: K, step: isize) {
+    let count = counts.remove(&key).unwrap_or(0).wrapping_add_signed(step);
+    if count > 0 {
+        counts.insert(key, count);
     }
 }

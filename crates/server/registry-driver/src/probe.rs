@@ -32,9 +32,12 @@ const BODY_WAIT: Duration = Duration::from_millis(100);
 enum CheckFailure {
     #[error("no response within {}", gotext::format_duration(i128::from(*.0) * 1_000_000))]
     Timeout(u64),
-    /// Why each address was refused or did not answer.
+    /// Why each address failed, if one has refused the connection.
     #[error("{}", .0.join("; "))]
     NoConnection(Vec<String>),
+    /// Why the name was not found, or why each address failed otherwise.
+    #[error("{}", .0.join("; "))]
+    Unreached(Vec<String>),
     /// Why none of the addresses may be called.
     #[error("{}", .0.join("; "))]
     Forbidden(Vec<String>),
@@ -53,7 +56,7 @@ enum CheckFailure {
     Refused(String),
     #[error("HTTP {0}, which is not a response of gRPC")]
     NotGrpc(http::StatusCode),
-    /// Of the resolver, TLS or HTTP.
+    /// Of TLS or HTTP.
     #[error("{0}")]
     Transport(String),
 }
@@ -101,15 +104,19 @@ impl Prober {
         let is_passing = output.is_ok();
         let is_own_report = matches!(output, Err(CheckFailure::Unhealthy(_)));
         let is_forbidden = matches!(output, Err(CheckFailure::Forbidden(_)));
+        let is_silent = matches!(output, Err(CheckFailure::Timeout(_) | CheckFailure::Unreached(_)));
         let text = output.unwrap_or_else(|failure| failure.to_string());
         let output = text[..text.floor_char_boundary(OUTPUT_BYTES_MAX)].to_owned();
-        Outcome { is_passing, output, is_own_report, is_forbidden }
+        Outcome { is_passing, output, is_own_report, is_forbidden, is_silent }
     }
 
     async fn connect(&self, endpoint: &Endpoint, check: &Check) -> Result<Box<dyn Duplex>, CheckFailure> {
         let addresses = match &endpoint.host {
             Host::Address(address) => vec![*address],
-            Host::Name(name) => self.resolver.current().addresses(name).await.map_err(transport)?,
+            Host::Name(name) => {
+                let found = self.resolver.current().addresses(name).await;
+                found.map_err(|error| CheckFailure::Unreached(vec![transport(error).to_string()]))?
+            }
         };
         let mut errors = Vec::new();
         let mut permitted = Vec::new();
@@ -124,7 +131,8 @@ impl Prober {
         }
         let stream = netio::connect_first(permitted, None).await.map_err(|failures| {
             errors.extend(failures.iter().map(|(at, error)| format!("{at}: {}", gotext::io_error_text(error))));
-            CheckFailure::NoConnection(errors)
+            let is_refused = failures.iter().any(|(_, error)| error.kind() == std::io::ErrorKind::ConnectionRefused);
+            if is_refused { CheckFailure::NoConnection(errors) } else { CheckFailure::Unreached(errors) }
         })?;
         if !endpoint.is_tls {
             return Ok(Box::new(stream));

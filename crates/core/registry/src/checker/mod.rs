@@ -201,7 +201,7 @@ impl Checker {
                 return next_ms;
             }
             let output = format!("{} heartbeat within {secs} s", if is_passing { "a" } else { "no" });
-            self.count(id, round, Outcome { is_passing, output, is_own_report: false, is_forbidden: false });
+            self.count(id, round, Outcome { is_passing, output, ..Outcome::default() });
         } else if tracked.phase == Phase::Idle && tracked.begun_round != Some(round) {
             (tracked.phase, tracked.begun_round) = (Phase::Calling, Some(round));
             let (check, fingerprint) = (tracked.check().clone(), tracked.fingerprint);
@@ -273,8 +273,8 @@ impl Checker {
 
     fn count(&mut self, id: &InstanceId, round: u64, outcome: Outcome) {
         let now_ms = self.now_ms;
-        let is_overdue = self.tracked[id].is_overdue(now_ms, &self.holds);
-        match self.tracked_mut(id).count(now_ms, is_overdue, round, outcome).filter(|_| self.is_active) {
+        let tracked = self.tracked.get_mut(id).expect("invariant: the caller has found it among the checks");
+        match tracked.count(now_ms, &self.holds, round, outcome).filter(|_| self.is_active) {
             Some(verdict) => self.verdicts.insert(id.clone(), verdict),
             None => self.verdicts.remove(id),
         };

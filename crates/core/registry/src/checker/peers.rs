@@ -48,7 +48,7 @@ pub struct Answer {
 }
 
 /// The result of one call.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {
     pub is_passing: bool,
     pub output: String,
@@ -58,6 +58,9 @@ pub struct Outcome {
     /// The member may not call the address, so it has learned nothing about the instance.
     #[serde(default)]
     pub is_forbidden: bool,
+    /// Nothing has come from the instance's host, so it may be the network that has failed.
+    #[serde(default)]
+    pub is_silent: bool,
 }
 
 /// How a request has ended.

@@ -36,6 +36,8 @@ struct World {
     calls_max: usize,
     has_quorum: bool,
     is_paused: bool,
+    /// Otherwise connections are refused, by a host or by a firewall.
+    is_failure_silent: bool,
     /// How the first instance answers its calls, in turn; empty for no such pattern.
     answers: std::collections::VecDeque<bool>,
 }
@@ -72,6 +74,7 @@ impl World {
             calls_max: 2048,
             has_quorum: true,
             is_paused: false,
+            is_failure_silent: false,
             answers,
         };
         for number in 0..INSTANCES {
@@ -144,10 +147,9 @@ impl World {
             let answer = if call.id == id(0) { self.answers.pop_front() } else { None };
             self.answers.extend(answer);
             let is_passing = answer.unwrap_or(is_passing);
-            member.checker.finish(
-                call,
-                Outcome { is_passing, output: "é".repeat(200), is_own_report: answer.is_some(), is_forbidden: false },
-            );
+            let (output, is_own_report) = ("é".repeat(200), answer.is_some());
+            let is_silent = !is_passing && self.is_failure_silent;
+            member.checker.finish(call, Outcome { is_passing, output, is_own_report, is_silent, is_forbidden: false });
         }
         let writes: Vec<Write> = member.checker.writes().map(|(.., write)| write).collect();
         for write in writes {
@@ -408,6 +410,27 @@ fn a_blind_checker_removes_nothing_whatever_the_mix_of_checks() {
         world.restart();
         world.run(40_000);
         assert_eq!(world.status(0), Some(Status::Critical), "seed {seed}, after a restart");
+    }
+}
+
+#[test]
+fn silence_removes_an_instance_only_while_another_of_its_service_is_reached() {
+    for seed in 0..12 {
+        let check = format!(r#"{{"target":"tcp","interval":"{}s","deregister_after":"1s"}}"#, 1 + seed);
+        let mut world = World::new(seed, 1 + seed as usize % 2 * 2, &check);
+        let other = InstanceId::new("other", "a").unwrap();
+        world.set(other.key(), Some(world.store[&id(0).key()].value.to_vec()));
+        (2..INSTANCES).for_each(|number| world.set(id(number).key(), None));
+        world.run(15_000);
+        world.is_failure_silent = true;
+        world.down.extend([id(0), id(1)]);
+        world.run(120_000);
+        world.restart();
+        world.run(60_000);
+        assert_eq!(world.count(Status::Critical), 2, "seed {seed}");
+        world.down.remove(&id(1));
+        world.run(150_000);
+        assert_eq!([0, 1].map(|number| world.status(number)), [None, Some(Status::Passing)], "seed {seed}");
     }
 }
 

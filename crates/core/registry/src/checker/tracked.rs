@@ -1,7 +1,7 @@
 //! The state of one check on one member.
 
 use super::Outcome;
-use crate::mass_failure::Holds;
+use crate::mass_failure::{Holds, detection_ms};
 use crate::{Change, Check, Instance, OUTPUT_BYTES_MAX, Write};
 use std::sync::Arc;
 
@@ -98,19 +98,21 @@ impl Tracked {
     }
 
     /// Counts a result. The first one of a check applies at once.
-    pub fn count(&mut self, now_ms: u64, is_overdue: bool, round: u64, outcome: Outcome) -> Option<Verdict> {
-        let Outcome { is_passing, mut output, is_forbidden, .. } = outcome;
-        if is_forbidden {
+    pub fn count(&mut self, now_ms: u64, holds: &Holds, round: u64, outcome: Outcome) -> Option<Verdict> {
+        let Outcome { is_passing, mut output, is_forbidden, is_silent, .. } = outcome;
+        if is_forbidden || is_silent && !holds.is_reached(self.instance.id.service()) {
             self.state_since_ms = now_ms;
         }
+        // By then, the other instances of the service have shown whether they are still reached.
+        let is_in_doubt = is_silent && now_ms < self.state_since_ms + detection_ms(self.check());
         output.truncate(output.floor_char_boundary(OUTPUT_BYTES_MAX));
         self.last = Some(Change { passing: is_passing, time_ms: now_ms, output });
         self.streak = self.streak.with(is_passing, round);
         let needed = if is_passing { self.check().successes } else { self.check().failures };
         match self.instance.record.changes.first() {
             Some(last) if last.passing == is_passing => {
-                let may_go = !is_passing && !is_forbidden && self.instance.record.maintenance.is_none();
-                (may_go && is_overdue).then_some(Verdict::Deregister)
+                let may_go = !is_passing && !is_forbidden && !is_in_doubt && self.instance.record.maintenance.is_none();
+                (may_go && self.is_overdue(now_ms, holds)).then_some(Verdict::Deregister)
             }
             Some(_) if self.streak.count < needed => None,
             _ => self.last.clone().map(Verdict::Change),
