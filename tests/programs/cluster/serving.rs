@@ -195,6 +195,28 @@ async fn without_a_leader_reads_end_after_two_timeouts() {
     cluster.take(rest).stop();
 }
 
+#[tokio::test]
+async fn a_watcher_gets_the_changes_in_a_snapshot_without_a_later_write() {
+    let flags = ["--snapshot-count", "20", "--snapshot-catchup-entries", "5"];
+    let mut cluster = Cluster::form("watched-snapshot", &flags).await;
+    let mut answers = watch(&cluster, 0, false).await;
+    cluster.server(0).signal("-STOP");
+    // Their new connections to it carry no entries.
+    (1..3).for_each(|index| cluster.take(index).kill());
+    for index in [1, 2] {
+        cluster.start(index, "new", &cluster.names(3));
+    }
+    cluster.serves(1).await;
+    cluster.put(1, "a", "1").await.expect("put");
+    for _ in 0..60 {
+        cluster.put(1, "other", "1").await.expect("put");
+    }
+    cluster.server(0).signal("-CONT");
+    let answer = tokio::time::timeout(std::time::Duration::from_secs(60), answers.message()).await;
+    assert_eq!(answer.expect("the event arrives").expect("an answer").expect("an answer").events.len(), 1);
+    assert!(cluster.server(0).log().contains("received and saved database snapshot"));
+}
+
 /// Creates a watch of "a" and waits for the first response.
 async fn watch(cluster: &Cluster, index: usize, needs_leader: bool) -> Streaming<WatchResponse> {
     let create = WatchCreateRequest { key: "a".into(), ..Default::default() };

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use disk::{Disk, MemDisk};
-use mvcc::watch::{Hub, HubConfig};
+use mvcc::watch::{Hub, HubConfig, Router};
 use node::{
     ApplyBatch, BootError, BootOptions, BootedMember, CommitJob, Config, ExistingCluster, InitialMember, LogBatch, Now,
     boot,
@@ -43,6 +43,7 @@ pub enum Task {
 pub struct Running {
     pub booted: BootedMember,
     pub hub: Hub,
+    pub router: Router,
     pub log_queue: VecDeque<LogBatch>,
     pub log_busy: bool,
     /// Only with an injected bug: the commit index that was reported before its sync.
@@ -73,11 +74,13 @@ impl Running {
             fragment_bytes: 1 << 10,
             ..HubConfig::default()
         };
-        let hub = Hub::new(view.kv(), config);
+        let router = Router::default();
+        let hub = Hub::new(view.kv(), config, router.add_route());
         drop(view);
         Self {
             booted,
             hub,
+            router,
             log_queue: VecDeque::new(),
             log_busy: false,
             reported_commit: 0,

@@ -3,7 +3,7 @@
 use super::{BoxError, Round, scattered};
 use bytes::{Bytes, BytesMut};
 use disk::MemDisk;
-use mvcc::watch::{Hub, HubConfig};
+use mvcc::watch::{Hub, HubConfig, Route};
 use mvcc::{EntryId, EventBatch, Options, RangeQuery, Store};
 use proto::etcdserverpb::WatchCreateRequest;
 use std::path::Path;
@@ -80,7 +80,7 @@ pub fn range() -> Result<Round, BoxError> {
 pub fn fan_out() -> Result<Round, BoxError> {
     let mut store = filled()?;
     let view = store.reader().view();
-    let mut hub = Hub::new(&view, HubConfig::default());
+    let mut hub = Hub::new(&view, HubConfig::default(), Route::default());
     let stream = hub.open_stream(Duration::ZERO, Duration::MAX);
     let create = WatchCreateRequest { key: key(0).into(), ..Default::default() };
     (0..WATCHERS).for_each(|_| hub.create(stream, &create, view.revision()));

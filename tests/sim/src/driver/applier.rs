@@ -75,7 +75,10 @@ impl Simulation {
             self.statistics.snapshots_installed += 1;
             running.hub.reset(running.booted.reader.view().kv());
         }
-        if let Some(events) = &output.events
+        let mut deliveries = Vec::new();
+        output.events.iter().for_each(|events| running.router.route(events, &mut deliveries));
+        deliveries.iter().for_each(|(_, quiet)| running.hub.skip(*quiet));
+        if let Some(events) = output.events.as_ref().filter(|_| !deliveries.is_empty())
             && let Err(error) = running.hub.publish(events)
             && !error.is_damage()
         {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::response::StreamResponse;
+use super::router::Route;
 use super::stream::{QueueMemory, Stream, WatchEntry};
 use super::sync::SyncQueue;
 use super::watcher::{Phase, Watcher, Watchers};
@@ -83,6 +84,10 @@ pub struct Hub {
     pub(super) raft_term: u64,
     /// Synced watchers have received the events up to this revision.
     pub(super) revision: i64,
+    /// It knows the target of each watcher, in any phase.
+    pub(super) route: Route,
+    /// Batches up to this revision were routed before the route knew all targets.
+    pub(super) announced_at: i64,
     pub(super) streams: HashMap<StreamId, Stream, BuildHasherDefault<bolt::IdHasher>>,
     pub(super) watchers: Watchers,
     pub(super) sync_queue: SyncQueue,
@@ -124,15 +129,13 @@ impl Queued {
 
 impl Hub {
     /// Creates a hub that receives the batches after this view.
-    pub fn new(view: &View, config: HubConfig) -> Hub {
-        Hub::at(view.revision(), config)
-    }
-
-    pub(super) fn at(revision: i64, config: HubConfig) -> Hub {
+    pub fn new(view: &View, config: HubConfig, route: Route) -> Hub {
         Hub {
             config,
             raft_term: 0,
-            revision,
+            revision: view.revision(),
+            route,
+            announced_at: 0,
             streams: HashMap::default(),
             watchers: Watchers::default(),
             sync_queue: SyncQueue::default(),
@@ -285,6 +288,9 @@ impl Hub {
 
     pub(super) fn remove_watcher(&mut self, number: u32) -> Option<Watcher> {
         let watcher = self.watchers.remove(number)?;
+        if !self.watchers.has_target(&watcher.target) {
+            self.route.withdraw(&watcher.target);
+        }
         if watcher.phase == Phase::Unsynced {
             self.sync_queue.leave(number, watcher.next);
         }

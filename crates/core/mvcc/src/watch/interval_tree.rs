@@ -64,6 +64,11 @@ impl IntervalTree {
         moved
     }
 
+    /// The members with exactly this range, by slot.
+    pub(super) fn members(&self, start: &Bytes, end: &RangeEnd) -> &[u32] {
+        self.find(start, end).map_or(&[], |at| &self.node(at).members)
+    }
+
     /// Appends all members whose range contains the key to `found`.
     pub(super) fn find_all(&self, key: &[u8], found: &mut Vec<u32>) {
         if self.root != NIL {

@@ -1,8 +1,8 @@
 //! Watchers of key changes.
 //!
-//! A [`Hub`] is a plain data structure for one thread. Every thread that serves clients has its own hub, so hubs need
-//! no locks. It receives the published [`EventBatch`](crate::EventBatch)es in order and holds many streams with many
-//! watchers each.
+//! A [`Hub`] is a plain data structure for one thread. Every thread that serves clients has its own hub. It holds many
+//! streams with many watchers each, and receives in order those [`EventBatch`](crate::EventBatch)es that the [`Router`]
+//! finds to concern them.
 //!
 //! * A **synced** watcher receives each batch as it is published. The watchers of an event are found by one hash
 //!   look-up and one search in an interval tree.
@@ -26,6 +26,7 @@ mod publish;
 mod requests;
 mod response;
 mod responses;
+mod router;
 mod stored;
 mod stream;
 mod sync;
@@ -37,6 +38,7 @@ mod tests;
 
 pub use hub::{CallerNumber, Hub, HubConfig, HubStats, StreamId};
 pub use response::{Events, HeldEvents, ResponseKind, StreamResponse};
+pub use router::{Interest, Quiet, Route, Router};
 pub use stored::StoredEvents;
 pub use stream::QueueMemory;
 pub use sync::SyncError;

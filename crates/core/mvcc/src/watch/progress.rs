@@ -14,6 +14,7 @@ impl Hub {
 
     /// Sends the progress notifications that are due.
     pub fn tick(&mut self, now: Duration) {
+        self.skip(self.route.quiet(0));
         while let Some((at, id)) = self.ticks.first().copied().filter(|(at, _)| *at <= now) {
             self.ticks.remove(&(at, id));
             let Some(stream) = self.streams.get_mut(&id) else {

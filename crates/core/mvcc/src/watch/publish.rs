@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::encode::EventEncoder;
 use super::hub::Hub;
 use super::responses::ResponseBuilder;
+use super::router::Quiet;
 use super::watcher::Phase;
 use crate::event::EventBatch;
 use crate::view::View;
@@ -13,6 +14,13 @@ use crate::view::View;
 pub(super) type Hit = (u32, u32);
 
 impl Hub {
+    /// Passes over revisions that concern no watcher, unless a batch before them is still missing.
+    pub fn skip(&mut self, Quiet(after, until): Quiet) {
+        if self.revision >= after {
+            self.revision = self.revision.max(until);
+        }
+    }
+
     /// Sends a batch to the synced watchers. Batches must arrive in order. A known batch is skipped; after a gap, the
     /// watchers fall back to history. Fails only if a previous value cannot be read from disk.
     pub fn publish(&mut self, batch: &Arc<EventBatch>) -> crate::Result<()> {
@@ -38,6 +46,7 @@ impl Hub {
     /// watchers continue in the history of this view, or end if their revision is compacted there. Later batches up to
     /// the revision of the view are skipped.
     pub fn reset(&mut self, view: &View) {
+        self.skip(self.route.quiet(0));
         self.fall_back(view.revision());
         self.respond_to_waiting_progress_requests();
     }

@@ -29,9 +29,8 @@ impl Hub {
 
     /// Creates a watcher, or responds with the reason why not.
     pub fn create(&mut self, stream: StreamId, request: &WatchCreateRequest, published: i64) {
-        let revision = published.max(self.revision);
-        match self.try_create(stream, request, revision) {
-            Ok(id) => {
+        match self.try_create(stream, request, published) {
+            Ok((id, revision)) => {
                 let mut output = StreamResponse::control(ResponseKind::Created, id, revision);
                 output.head.created = true;
                 self.push(stream, output);
@@ -49,13 +48,18 @@ impl Hub {
         self.push(stream, output);
     }
 
-    fn try_create(&mut self, id: StreamId, r: &WatchCreateRequest, revision: i64) -> Result<i64, &'static str> {
+    /// Returns the watcher's id, and the revision at its creation.
+    fn try_create(&mut self, id: StreamId, r: &WatchCreateRequest, published: i64) -> Result<(i64, i64), &'static str> {
         if r.start_revision < 0 {
             return Err(ClientError::Compacted.text());
         }
         let target = WatchTarget::new(&r.key, &r.range_end).ok_or(watch_reason::EMPTY_RANGE)?;
         let stream = self.streams.get_mut(&id).ok_or(watch_reason::DUPLICATE_ID)?;
         let watch_id = stream.pick_id(r.watch_id).ok_or(watch_reason::DUPLICATE_ID)?;
+        if !self.watchers.has_target(&target) {
+            self.announced_at = self.route.announce(&target);
+        }
+        let revision = published.max(self.revision).max(self.announced_at);
         let synced = r.start_revision == 0 || r.start_revision > revision;
         let next = if r.start_revision == 0 { revision + 1 } else { r.start_revision };
         let filtered = |kind: FilterType| r.filters.contains(&(kind as i32));
@@ -74,7 +78,7 @@ impl Hub {
         if !synced {
             self.enqueue(number);
         }
-        Ok(watch_id)
+        Ok((watch_id, revision))
     }
 
     /// Cancels a watcher and responds. Ignores an unknown id.
@@ -105,6 +109,7 @@ impl Hub {
     /// If all watchers of the stream are synced, responds with the revision up to which they have received everything;
     /// otherwise does not respond. If the hub has not received all published batches yet, the response waits for them.
     pub fn request_progress(&mut self, id: StreamId, published: i64) {
+        self.skip(self.route.quiet(published));
         if published <= self.revision {
             return self.respond_to_progress_request(id);
         }
@@ -135,6 +140,7 @@ impl Hub {
         if self.progress_waits.is_empty() {
             return;
         }
+        self.skip(self.route.quiet(0));
         for id in std::mem::take(&mut self.progress_waits) {
             let Some(stream) = self.streams.get_mut(&id) else {
                 continue;

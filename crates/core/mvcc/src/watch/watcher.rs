@@ -101,6 +101,10 @@ impl Watchers {
         Some(watcher)
     }
 
+    pub(super) fn has_target(&self, target: &WatchTarget) -> bool {
+        [&self.synced, &self.unsynced].iter().any(|index| !index.members(target).is_empty())
+    }
+
     pub(super) fn get(&self, number: u32) -> Option<&Watcher> {
         self.slots.get(number as usize)?.as_ref()
     }

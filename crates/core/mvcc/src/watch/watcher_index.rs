@@ -26,6 +26,10 @@ impl WatchTarget {
         })
     }
 
+    pub(super) fn is_range(&self) -> bool {
+        matches!(self, WatchTarget::Range(..))
+    }
+
     pub(super) fn contains(&self, key: &[u8]) -> bool {
         match self {
             WatchTarget::Key(own) => own == key,
@@ -75,6 +79,14 @@ impl WatcherIndex {
                 moved
             }
             WatchTarget::Range(start, end) => self.ranges.remove(start, end, index_slot),
+        }
+    }
+
+    /// The watchers with exactly this target, by slot.
+    pub(super) fn members(&self, target: &WatchTarget) -> &[u32] {
+        match target {
+            WatchTarget::Key(key) => self.keys.get(key).map_or(&[], Vec::as_slice),
+            WatchTarget::Range(start, end) => self.ranges.members(start, end),
         }
     }
 

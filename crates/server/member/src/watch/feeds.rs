@@ -1,8 +1,9 @@
-//! Delivers published batches of events to the watch hubs, over one bounded feed per client thread. A thread that falls
-//! behind misses batches and is notified of that, even if no other batch follows; its hub then reads the missing events
-//! from history. A thread without listeners is not woken at all.
+//! Delivers published batches of events to the client threads that they concern, over one bounded feed per thread. A
+//! thread that falls behind misses batches and is notified of that, even if no other batch follows; its hub then reads
+//! the missing events from history.
 
 use mvcc::EventBatch;
+use mvcc::watch::{Quiet, Route, Router};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::Notify;
@@ -16,6 +17,9 @@ const QUEUED_BYTES_MAX: usize = 16 << 20;
 /// The applier's ends.
 pub struct Feeds {
     feeds: Vec<Feed>,
+    router: Router,
+    /// Kept to reuse its allocation.
+    deliveries: Vec<(usize, Quiet)>,
     queued_bytes: Arc<AtomicUsize>,
 }
 
@@ -33,87 +37,73 @@ impl Drop for Queued {
 }
 
 struct Feed {
-    listeners: Listeners,
-    batches: mpsc::Sender<Arc<Queued>>,
+    batches: mpsc::Sender<(Quiet, Arc<Queued>)>,
     missed: Arc<Notify>,
 }
 
 /// A hub's end.
 pub struct FeedEnd {
-    listeners: Listeners,
-    batches: mpsc::Receiver<Arc<Queued>>,
+    route: Route,
+    batches: mpsc::Receiver<(Quiet, Arc<Queued>)>,
     missed: Arc<Notify>,
 }
 
-/// Counts the listeners of a client thread: watch streams, and locks and elections that wait.
-///
-/// To miss nothing, register first and take a view afterwards. A batch that was not fed, since there was no listener
-/// yet, was published before that view.
-#[derive(Clone, Debug, Default)]
-pub struct Listeners(Arc<AtomicUsize>);
-
-/// A registered listener, until it is dropped.
-#[derive(Debug)]
-pub struct Listener(Listeners);
-
-impl Listeners {
-    pub fn add(&self) -> Listener {
-        self.0.fetch_add(1, Ordering::SeqCst);
-        Listener(self.clone())
-    }
-
-    fn is_empty(&self) -> bool {
-        self.0.load(Ordering::SeqCst) == 0
-    }
-}
-
-impl Drop for Listener {
-    fn drop(&mut self) {
-        self.0.0.fetch_sub(1, Ordering::SeqCst);
-    }
-}
+/// A batch, and the revisions before it that did not concern the thread.
+pub type Delivery = (Quiet, Arc<EventBatch>);
 
 /// One feed per thread.
 pub fn feeds(threads: usize) -> (Feeds, Vec<FeedEnd>) {
+    let router = Router::default();
     let feed = || {
         let (sender, receiver) = mpsc::channel(BATCHES_MAX);
-        let (missed, listeners) = (Arc::new(Notify::new()), Listeners::default());
-        let feed = Feed { listeners: listeners.clone(), batches: sender, missed: missed.clone() };
-        (feed, FeedEnd { listeners, batches: receiver, missed })
+        let missed = Arc::new(Notify::new());
+        let feed = Feed { batches: sender, missed: missed.clone() };
+        (feed, FeedEnd { route: router.add_route(), batches: receiver, missed })
     };
     let (feeds, ends) = (0..threads).map(|_| feed()).unzip();
-    (Feeds { feeds, queued_bytes: Arc::default() }, ends)
+    (Feeds { feeds, router, deliveries: Vec::new(), queued_bytes: Arc::default() }, ends)
 }
 
 impl Feeds {
-    /// Sends a published batch to every hub that has listeners, without waiting.
-    pub fn feed(&self, batch: Arc<EventBatch>) {
-        let mut listening = self.feeds.iter().filter(|feed| !feed.listeners.is_empty()).peekable();
-        if listening.peek().is_none() {
+    /// Sends a published batch without waiting.
+    pub fn feed(&mut self, batch: Arc<EventBatch>) {
+        self.router.route(&batch, &mut self.deliveries);
+        if self.deliveries.is_empty() {
             return;
         }
         let bytes = batch.events.iter().map(|event| size_of_val(event) + event.record.len()).sum();
         let is_full = self.queued_bytes.fetch_add(bytes, Ordering::Relaxed) > QUEUED_BYTES_MAX;
         let queued = Arc::new(Queued { batch, bytes, total: self.queued_bytes.clone() });
-        for feed in listening {
+        for (thread, quiet) in self.deliveries.drain(..) {
+            let feed = &self.feeds[thread];
             let is_behind = is_full && feed.batches.capacity() < BATCHES_MAX;
             // If it is closed, the thread has stopped, and its watches with it.
-            if is_behind || matches!(feed.batches.try_send(queued.clone()), Err(TrySendError::Full(_))) {
+            if is_behind || matches!(feed.batches.try_send((quiet, queued.clone())), Err(TrySendError::Full(_))) {
                 feed.missed.notify_one();
             }
         }
     }
+
+    /// For the changes in an installed snapshot, which come in no batch.
+    pub fn notify_missed(&self) {
+        self.feeds.iter().for_each(|feed| feed.missed.notify_one());
+    }
 }
 
 impl FeedEnd {
-    /// The next batch; `None` once the applier has ended.
-    pub async fn next(&mut self) -> Option<Arc<EventBatch>> {
-        Some(self.batches.recv().await?.batch.clone())
+    /// `None` once the applier has ended.
+    pub async fn next(&mut self) -> Option<Delivery> {
+        self.batches.recv().await.map(|(quiet, queued)| (quiet, queued.batch.clone()))
     }
 
-    /// The listeners of this thread. Nothing is fed while there are none.
-    pub fn listeners(&self) -> Listeners {
-        self.listeners.clone()
+    /// `None` if no batch is queued.
+    pub fn try_next(&mut self) -> Option<Delivery> {
+        self.batches.try_recv().ok().map(|(quiet, queued)| (quiet, queued.batch.clone()))
+    }
+
+    /// The thread gets only the batches that it has asked for here.
+    pub fn route(&self) -> Route {
+        self.route.clone()
     }
 
     /// Notified when a batch was lost.
@@ -130,11 +120,13 @@ mod tests {
     #[tokio::test]
     async fn a_thread_that_falls_behind_is_notified() {
         let mut machine = Machine::empty();
-        let (feeds, mut ends) = feeds(1);
+        let (mut feeds, mut ends) = feeds(1);
         let mut end = ends.remove(0);
         let missed = end.missed();
+        feeds.feed(machine.put("first"));
+        end.next().await.expect("nothing is known of the revisions before the first batch");
         feeds.feed(machine.put("before anyone listened"));
-        let _listener = end.listeners().add();
+        let _interest = end.route().watch(b"", b"\0");
         for number in 0..BATCHES_MAX {
             feeds.feed(machine.put(&format!("{number}")));
         }
@@ -143,7 +135,7 @@ mod tests {
         feeds.feed(machine.put("lost"));
         missed.notified().await;
         for number in 0..BATCHES_MAX {
-            let batch = end.next().await.expect("a batch");
+            let (_, batch) = end.next().await.expect("a batch");
             assert_eq!(batch.events[0].kv.key, number.to_string());
         }
         drop(feeds);
@@ -153,13 +145,13 @@ mod tests {
     #[tokio::test]
     async fn large_batches_are_kept_only_for_a_thread_that_keeps_up() {
         let mut machine = Machine::empty();
-        let (feeds, mut ends) = feeds(2);
-        let _listeners: Vec<Listener> = ends.iter().map(|end| end.listeners().add()).collect();
+        let (mut feeds, mut ends) = feeds(2);
+        let _interests: Vec<_> = ends.iter().map(|end| end.route().watch(b"", b"\0")).collect();
         let key = "k".repeat(1 << 20);
         for _ in 0..40 {
             let batch = machine.put(&key);
             feeds.feed(batch.clone());
-            assert!(Arc::ptr_eq(&ends[0].next().await.expect("a batch"), &batch));
+            assert!(Arc::ptr_eq(&ends[0].next().await.expect("a batch").1, &batch));
         }
         ends[1].missed().notified().await;
         assert_eq!(ends[1].batches.len(), QUEUED_BYTES_MAX / key.len());

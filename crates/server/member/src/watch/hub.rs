@@ -1,13 +1,13 @@
 //! The watch hub of one client thread. It receives published batches, reads history in slices between them, and wakes
 //! the streams that have output.
 
-use super::feeds::{FeedEnd, Listener, Listeners};
+use super::feeds::{Delivery, FeedEnd};
 use super::key_watchers::KeyWatchers;
 use crate::context::MemberContext;
 use bytes::Bytes;
 use memory_budget::{Account, CallerId, Charge};
-use mvcc::watch::{CallerNumber, Hub, HubConfig, HubStats, QueueMemory, StreamId, StreamResponse, SyncError};
-use mvcc::{EventBatch, View};
+use mvcc::View;
+use mvcc::watch::{CallerNumber, Hub, HubConfig, HubStats, QueueMemory, Route, StreamId, StreamResponse, SyncError};
 use proto::etcdserverpb::WatchRequest;
 use runtime::clock::Clock;
 use std::collections::HashMap;
@@ -28,7 +28,6 @@ pub struct WatchHub {
     shared: Arc<MemberContext>,
     clock: Clock,
     progress_every: Duration,
-    listeners: Listeners,
     /// Wakes the feeding task after a watcher was added that reads history or wants progress notifications.
     feeder_wakeup: Arc<Notify>,
 }
@@ -119,24 +118,23 @@ impl Hubs {
 pub struct WatchStream {
     hub: WatchHub,
     id: StreamId,
-    _listener: Listener,
     /// Notified when there is output.
     pub woken: Arc<Notify>,
 }
 
 impl WatchHub {
-    /// A hub that starts at the current state. It is fed while there are `listeners`.
-    pub fn new(shared: Arc<MemberContext>, clock: Clock, progress_every: Duration, listeners: Listeners) -> WatchHub {
+    /// A hub that starts at the current state.
+    pub fn new(shared: Arc<MemberContext>, clock: Clock, progress_every: Duration, route: Route) -> WatchHub {
         let config = HubConfig {
             cluster_id: shared.identity.cluster_id,
             member_id: shared.identity.member_id,
             fragment_bytes: shared.settings.limits.receive_bytes_max(),
             ..HubConfig::default()
         };
-        let hub = Hub::new(shared.published.reader.view().kv(), config);
+        let hub = Hub::new(shared.published.reader.view().kv(), config, route);
         let inner = Arc::new(Mutex::new(Inner { hub, wakeups: HashMap::new() }));
         shared.hubs.add(&inner);
-        WatchHub { inner, shared, clock, progress_every, listeners, feeder_wakeup: Arc::new(Notify::new()) }
+        WatchHub { inner, shared, clock, progress_every, feeder_wakeup: Arc::new(Notify::new()) }
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
@@ -149,18 +147,12 @@ impl WatchHub {
         let jitter =
             self.progress_every.mul_f64(f64::from(self.clock.now().monotonic.subsec_nanos() % 1000) / 10_000.0);
         let woken = Arc::new(Notify::new());
-        let listener = self.listeners.add();
-        let view = self.shared.published.reader.view();
         let mut inner = self.lock();
-        if inner.wakeups.is_empty() {
-            // There may have been no listener: batches that were not fed will not arrive any more.
-            inner.hub.reset(view.kv());
-        }
         let id = inner.hub.open_stream(self.clock.now().monotonic, self.progress_every + jitter);
         inner.hub.set_caller(id, CallerNumber(BuildHasherDefault::<DefaultHasher>::default().hash_one(caller)));
         inner.hub.set_memory(id, Box::new(QueueCharge(account.response())));
         inner.wakeups.insert(id, woken.clone());
-        WatchStream { hub: self.clone(), id, _listener: listener, woken }
+        WatchStream { hub: self.clone(), id, woken }
     }
 
     /// Feeds the hub until the applier has ended.
@@ -176,13 +168,15 @@ impl WatchHub {
             tokio::select! {
                 biased;
                 () = missed.notified() => {
+                    // It moves the hub beyond the quiet revisions, which may be compacted.
+                    feed.try_next().iter().for_each(|delivery| self.publish(delivery));
                     self.catch_up();
                     key_watchers.notify_missed();
                 }
-                batch = feed.next() => match batch {
-                    Some(batch) => {
-                        self.publish(&batch);
-                        key_watchers.notify(&batch);
+                delivery = feed.next() => match delivery {
+                    Some(delivery) => {
+                        self.publish(&delivery);
+                        key_watchers.notify(&delivery.1);
                     }
                     None => return,
                 },
@@ -204,16 +198,21 @@ impl WatchHub {
 
     fn tick(&self) {
         let began = Instant::now();
-        self.lock().hub.tick(self.clock.now().monotonic);
+        let term = self.shared.published.reader.view().applied_entry().term;
+        let mut inner = self.lock();
+        inner.hub.set_raft_term(term);
+        inner.hub.tick(self.clock.now().monotonic);
+        drop(inner);
         self.wake();
         self.shared.metrics.watch_progress.observe(began.elapsed());
     }
 
-    fn publish(&self, batch: &Arc<EventBatch>) {
+    fn publish(&self, (quiet, batch): &Delivery) {
         let term = self.shared.published.reader.view().applied_entry().term;
         let outcome = {
             let mut inner = self.lock();
             inner.hub.set_raft_term(term);
+            inner.hub.skip(*quiet);
             inner.hub.publish(batch)
         };
         // Watchers whose events could not be read try again from history.

@@ -2,8 +2,8 @@
 //!
 //! To miss nothing, register first, then take a view, then wait.
 
-use super::feeds::{Listener, Listeners};
 use bytes::Bytes;
+use mvcc::watch::{Interest, Route};
 use mvcc::{Event, EventBatch};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -25,7 +25,7 @@ pub enum KeyNotice {
 
 /// All such watchers of a thread.
 #[derive(Clone, Default)]
-pub struct KeyWatchers(Arc<Mutex<Registry>>, Listeners);
+pub struct KeyWatchers(Arc<Mutex<Registry>>, Route);
 
 #[derive(Default)]
 struct Registry {
@@ -34,8 +34,15 @@ struct Registry {
     prefixes: ByName,
 }
 
-/// By key or prefix, then by number.
-type ByName = BTreeMap<Bytes, BTreeMap<u64, mpsc::Sender<KeyNotice>>>;
+/// By key or prefix.
+type ByName = BTreeMap<Bytes, Group>;
+
+/// The watchers of one key or prefix.
+struct Group {
+    /// By number.
+    senders: BTreeMap<u64, mpsc::Sender<KeyNotice>>,
+    _interest: Option<Interest>,
+}
 
 /// One watcher, removed on drop.
 pub struct KeyWatcher {
@@ -45,13 +52,11 @@ pub struct KeyWatcher {
     name: Bytes,
     is_prefix: bool,
     receiver: mpsc::Receiver<KeyNotice>,
-    _listener: Listener,
 }
 
 impl KeyWatchers {
-    /// For the thread that is fed while there are `listeners`.
-    pub fn new(listeners: Listeners) -> KeyWatchers {
-        KeyWatchers(Arc::default(), listeners)
+    pub fn new(route: Route) -> KeyWatchers {
+        KeyWatchers(Arc::default(), route)
     }
 
     /// Watches one key.
@@ -67,13 +72,16 @@ impl KeyWatchers {
 
     fn register(&self, name: Bytes, is_prefix: bool) -> KeyWatcher {
         let (sender, receiver) = mpsc::channel(NOTICES_MAX);
-        let _listener = self.1.add();
+        let new_group = || {
+            let range_end = if is_prefix { mvcc::prefix::range(&name).1 } else { Vec::new() };
+            Group { senders: BTreeMap::new(), _interest: self.1.watch(&name, &range_end) }
+        };
         let mut registry = self.lock();
         registry.next += 1;
         let number = registry.next;
-        registry.of_kind(is_prefix).entry(name.clone()).or_default().insert(number, sender);
+        registry.of_kind(is_prefix).entry(name.clone()).or_insert_with(new_group).senders.insert(number, sender);
         drop(registry);
-        KeyWatcher { registry: self.clone(), number, name, is_prefix, receiver, _listener }
+        KeyWatcher { registry: self.clone(), number, name, is_prefix, receiver }
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Registry> {
@@ -95,7 +103,7 @@ impl KeyWatchers {
     pub fn notify_missed(&self) {
         let registry = self.lock();
         let all = registry.keys.values().chain(registry.prefixes.values());
-        for sender in all.flat_map(BTreeMap::values) {
+        for sender in all.flat_map(|group| group.senders.values()) {
             // A full queue already leads to a new view.
             let _full = sender.try_send(KeyNotice::Missed);
         }
@@ -111,7 +119,7 @@ impl Registry {
         let key = &event.kv.key;
         let ends = key.iter().enumerate().filter(|(_, byte)| **byte == PREFIX_END);
         let below = ends.filter_map(|(at, _)| self.prefixes.get(&key[..=at]));
-        for sender in self.keys.get(key).into_iter().chain(below).flat_map(BTreeMap::values) {
+        for sender in self.keys.get(key).into_iter().chain(below).flat_map(|group| group.senders.values()) {
             // `KeyWatcher::next` detects a full queue itself.
             let _full = sender.try_send(KeyNotice::Changed(event.revision.main));
         }
@@ -137,7 +145,7 @@ impl Drop for KeyWatcher {
     fn drop(&mut self) {
         let mut registry = self.registry.lock();
         let names = registry.of_kind(self.is_prefix);
-        if let Some(senders) = names.get_mut(&self.name) {
+        if let Some(Group { senders, .. }) = names.get_mut(&self.name) {
             senders.remove(&self.number);
             if senders.is_empty() {
                 names.remove(&self.name);

@@ -11,7 +11,7 @@ use member::context::MemberContext;
 use member::handle::MemberHandle;
 use member::monitor::v2_stats::V2Stats;
 use member::replies::{ReplyBatch, deliver_batches};
-use member::watch::feeds::{FeedEnd, Listeners};
+use member::watch::feeds::FeedEnd;
 use member::watch::hub::WatchHub;
 use member::watch::key_watchers::KeyWatchers;
 use runtime::clock::Clock;
@@ -77,9 +77,9 @@ impl ClientThreads {
         let mut threads = ClientThreads { threads: Vec::new(), connection_queues: Vec::new(), stop };
         let readers = (READERS_MAX / receivers.len()).max(2);
         for (number, (batches, feed)) in receivers.into_iter().enumerate() {
-            let (listeners, progress_every) = (feed.listeners(), http.config.watch_progress_notify_interval);
-            let watch_hub = WatchHub::new(shared.clone(), clock, progress_every, listeners.clone());
-            let key_watchers = KeyWatchers::new(listeners);
+            let progress_every = http.config.watch_progress_notify_interval;
+            let watch_hub = WatchHub::new(shared.clone(), clock, progress_every, feed.route());
+            let key_watchers = KeyWatchers::new(feed.route());
             let handle = MemberHandle::new(shared.clone(), number, watch_hub, key_watchers, stopping.clone());
             let (sender, connections) = mpsc::unbounded_channel();
             let start = ThreadStart { handle, batches, feed, connections, http: http.clone(), stop: stopping.clone() };
@@ -91,7 +91,7 @@ impl ClientThreads {
 
     /// A handle for the thread of the peer protocol.
     pub fn for_peers(&self, shared: &Arc<MemberContext>, clock: Clock) -> MemberHandle {
-        let watch_hub = WatchHub::new(shared.clone(), clock, runtime::NEVER, Listeners::default());
+        let watch_hub = WatchHub::new(shared.clone(), clock, runtime::NEVER, Default::default());
         MemberHandle::new(shared.clone(), self.threads.len(), watch_hub, KeyWatchers::default(), self.stop.subscribe())
     }
 

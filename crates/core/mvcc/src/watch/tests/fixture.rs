@@ -10,7 +10,7 @@ use disk::MemDisk;
 use prost::Message;
 use proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 
-use crate::watch::{Hub, HubConfig, ResponseKind, StreamId};
+use crate::watch::{Hub, HubConfig, Quiet, ResponseKind, Router, StreamId};
 use crate::{EntryId, EventBatch, Options, Store, View};
 
 /// One change of a transaction.
@@ -23,16 +23,20 @@ pub(super) enum Op {
 pub(super) struct Fixture {
     pub(super) store: Store,
     pub(super) hub: Hub,
-    /// Published batches that the hub has not received yet.
-    pub(super) pending_batches: VecDeque<Arc<EventBatch>>,
+    router: Router,
+    /// Published batches that the router has not seen yet.
+    pub(super) unrouted_batches: VecDeque<Arc<EventBatch>>,
+    /// Batches that are on their way to the hub.
+    pub(super) pending_batches: VecDeque<(Quiet, Arc<EventBatch>)>,
     index: u64,
 }
 
 impl Fixture {
     pub(super) fn new(config: HubConfig) -> Fixture {
         let store = Store::open(Arc::new(MemDisk::new(1)), Path::new("/db"), Options::default()).unwrap();
-        let hub = Hub::new(&store.reader().view(), config);
-        Fixture { store, hub, pending_batches: VecDeque::new(), index: 0 }
+        let router = Router::default();
+        let hub = Hub::new(&store.reader().view(), config, router.add_route());
+        Fixture { store, hub, router, unrouted_batches: VecDeque::new(), pending_batches: VecDeque::new(), index: 0 }
     }
 
     pub(super) fn view(&self) -> View {
@@ -66,7 +70,16 @@ impl Fixture {
     }
 
     pub(super) fn publish(&mut self) {
-        self.pending_batches.extend(self.store.publish());
+        self.unrouted_batches.extend(self.store.publish());
+        self.route();
+    }
+
+    pub(super) fn route(&mut self) {
+        for batch in self.unrouted_batches.drain(..) {
+            let mut deliveries = Vec::new();
+            self.router.route(&batch, &mut deliveries);
+            self.pending_batches.extend(deliveries.into_iter().map(|(_, quiet)| (quiet, batch.clone())));
+        }
     }
 
     pub(super) fn compact(&mut self, revision: i64) -> crate::Result<()> {
@@ -84,7 +97,8 @@ impl Fixture {
 
     /// Feeds the held batches to the hub.
     pub(super) fn feed(&mut self) {
-        while let Some(batch) = self.pending_batches.pop_front() {
+        while let Some((quiet, batch)) = self.pending_batches.pop_front() {
+            self.hub.skip(quiet);
             self.hub.publish(&batch).unwrap();
         }
     }

@@ -86,7 +86,11 @@ impl Run {
     fn step(&mut self) {
         match self.rng.random_range(0..100) {
             0..35 => self.change(),
-            35..47 => self.fixture.publish(),
+            35..43 => self.fixture.publish(),
+            43..47 => {
+                let batch = self.fixture.store.publish();
+                self.fixture.unrouted_batches.extend(batch);
+            }
             47..57 => self.fixture.feed(),
             57..64 => self.create(),
             64..66 => self.cancel(),
@@ -96,7 +100,9 @@ impl Run {
             93 => {
                 self.compact();
             }
-            94 => self.fixture.pending_batches.clear(),
+            94 if self.rng.random() => self.fixture.pending_batches.clear(),
+            // The revisions of a snapshot bypass the router.
+            94 => self.fixture.unrouted_batches.clear(),
             95 => {
                 self.fixture.publish();
                 self.fixture.pending_batches.clear();
@@ -182,6 +188,11 @@ impl Run {
 
     fn create(&mut self) {
         let published = self.fixture.published();
+        // The applier may go on between the view and the request.
+        if self.rng.random_bool(0.3) {
+            self.change();
+            self.fixture.publish();
+        }
         let Some(client) = self.clients.choose_mut(&mut self.rng) else {
             return;
         };

@@ -249,3 +249,44 @@ fn a_queued_revision_outlasts_its_compaction_for_a_while() {
         assert_eq!(with_values.ok(), is_readable.then_some(80), "{compaction}, {moves}");
     }
 }
+
+#[test]
+fn a_hub_gets_only_the_batches_that_concern_it_and_still_knows_the_revision() {
+    let mut fixture = Fixture::new(HubConfig::default());
+    let stream = fixture.open();
+    let write = |fixture: &mut Fixture, key: &str| {
+        fixture.apply(&[put(key, "v")]);
+        fixture.publish();
+        let batches = fixture.pending_batches.len();
+        fixture.feed();
+        batches
+    };
+    write(&mut fixture, "first");
+    for (key, end) in [("k", ""), ("k", ""), ("p/", "p0")] {
+        fixture.hub.create(stream, &create(key, end, 0), 2);
+    }
+    assert_eq!(["k", "p/1", "p0", "kk"].map(|key| write(&mut fixture, key)), [1, 1, 0, 0]);
+    fixture.compact(6).unwrap();
+    fixture.drain(stream);
+    // Neither a progress request nor a loss takes the quiet revisions for missing ones.
+    fixture.hub.reset(&fixture.view());
+    assert!(!fixture.hub.needs_sync());
+    assert_eq!(write(&mut fixture, "other"), 0);
+    fixture.hub.request_progress(stream, 7);
+    assert_eq!(fixture.drain(stream)[0].header.unwrap().revision, 7);
+    // This revision is published, but not routed yet.
+    fixture.apply(&[put("other", "v")]);
+    fixture.hub.request_progress(stream, 8);
+    assert_eq!(fixture.drain(stream), []);
+    fixture.publish();
+    fixture.feed();
+    assert_eq!(fixture.drain(stream)[0].header.unwrap().revision, 8);
+    fixture.hub.cancel(stream, 0, 8);
+    assert_eq!(write(&mut fixture, "k"), 1);
+    for end in ["s", "t", "u"] {
+        fixture.hub.create(stream, &create("r", end, 0), 9);
+    }
+    assert_eq!(write(&mut fixture, "other"), 1, "it has too many ranges");
+    fixture.hub.close_stream(stream);
+    assert_eq!(["k", "p/1", "r"].map(|key| write(&mut fixture, key)), [0; 3]);
+}

@@ -1,0 +1,158 @@
+//! Finds the hubs that a batch concerns, so that a write wakes no other thread.
+//!
+//! Each thread announces the keys and ranges that it watches. A hub that gets no batches has an old revision. It learns
+//! from its [`Route`], or with the next batch that it gets, which revisions it may skip.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use super::watcher_index::{WatchTarget, WatcherIndex};
+use crate::event::EventBatch;
+
+/// Ranges may overlap, and the applier looks at all that contain a key. So a thread with more gets every batch.
+const RANGES_MAX: usize = if cfg!(test) { 3 } else { 256 };
+
+/// The applier's end.
+#[derive(Debug, Default)]
+pub struct Router(Arc<Mutex<Table>>);
+
+/// The end of one thread. By default, it belongs to a router that gets no batches.
+#[derive(Clone, Debug)]
+pub struct Route {
+    table: Arc<Mutex<Table>>,
+    number: u32,
+}
+
+/// No revision after the first and up to the second one concerns a hub.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Quiet(pub(super) i64, pub(super) i64);
+
+/// Keeps the batches with changes of a key or range coming, until it is dropped.
+#[derive(Debug)]
+pub struct Interest {
+    route: Route,
+    target: WatchTarget,
+}
+
+#[derive(Debug, Default)]
+struct Table {
+    /// Its members are the numbers of routes, once for each announcement.
+    index: WatcherIndex,
+    routes: Vec<RouteState>,
+    /// The last revision of the last batch.
+    routed: i64,
+    /// Kept to reuse its allocation.
+    found: Vec<u32>,
+}
+
+#[derive(Debug, Default)]
+struct RouteState {
+    /// Announcements that are in the index, and the ranges among them.
+    indexed: usize,
+    ranges: usize,
+    /// Announcements beyond [`RANGES_MAX`].
+    unindexed: usize,
+    /// It gets all batches up to this revision.
+    awaited: i64,
+    /// The last revision of the last batch that has concerned it.
+    concerned: i64,
+}
+
+fn lock(table: &Mutex<Table>) -> MutexGuard<'_, Table> {
+    table.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Router {
+    /// Routes are numbered from 0.
+    pub fn add_route(&self) -> Route {
+        let mut table = lock(&self.0);
+        table.routes.push(RouteState::default());
+        Route { table: self.0.clone(), number: table.routes.len() as u32 - 1 }
+    }
+
+    /// Appends the numbers of the routes that must get this batch, which is published. Their hubs skip the [`Quiet`]
+    /// revisions before they take it.
+    pub fn route(&self, batch: &EventBatch, deliveries: &mut Vec<(usize, Quiet)>) {
+        let Table { index, routes, routed, found } = &mut *lock(&self.0);
+        let (before, last) = (*routed, batch.last_revision());
+        *routed = last;
+        let mut deliver = |number: usize, route: &mut RouteState| {
+            deliveries.push((number, Quiet(std::mem::replace(&mut route.concerned, last), before)));
+        };
+        // The revisions of a snapshot come in no batch, and may concern anybody.
+        let has_gap = batch.first_revision() != before + 1;
+        let mut undecided = 0;
+        for (number, route) in routes.iter_mut().enumerate() {
+            if has_gap || route.unindexed > 0 || route.awaited > before {
+                deliver(number, route);
+            } else {
+                undecided += usize::from(route.indexed > 0);
+            }
+        }
+        for event in &batch.events {
+            if undecided == 0 {
+                return;
+            }
+            index.find_all(&event.kv.key, found);
+            for number in found.drain(..).map(|number| number as usize) {
+                if routes[number].concerned != last {
+                    deliver(number, &mut routes[number]);
+                    undecided -= 1;
+                }
+            }
+        }
+    }
+}
+
+impl Default for Route {
+    fn default() -> Route {
+        Router::default().add_route()
+    }
+}
+
+impl Route {
+    /// Takes a key and a range end as in a request; `None` if the range is empty. To miss nothing, take a view afterwards.
+    pub fn watch(&self, key: &[u8], range_end: &[u8]) -> Option<Interest> {
+        let target = WatchTarget::new(key, range_end)?;
+        self.announce(&target);
+        Some(Interest { route: self.clone(), target })
+    }
+
+    /// Returns the last revision that was routed without regard to the target.
+    pub(super) fn announce(&self, target: &WatchTarget) -> i64 {
+        let Table { index, routes, routed, .. } = &mut *lock(&self.table);
+        let (route, ranges) = (&mut routes[self.number as usize], usize::from(target.is_range()));
+        if route.ranges + ranges > RANGES_MAX {
+            route.unindexed += 1;
+        } else {
+            index.insert(target, self.number);
+            (route.indexed, route.ranges) = (route.indexed + 1, route.ranges + ranges);
+        }
+        *routed
+    }
+
+    pub(super) fn withdraw(&self, target: &WatchTarget) {
+        let Table { index, routes, .. } = &mut *lock(&self.table);
+        let route = &mut routes[self.number as usize];
+        match index.members(target).iter().position(|number| *number == self.number) {
+            Some(slot) => {
+                index.remove(target, slot as u32);
+                (route.indexed, route.ranges) = (route.indexed - 1, route.ranges - usize::from(target.is_range()));
+            }
+            None => route.unindexed -= 1,
+        }
+    }
+
+    /// The revisions since the last batch for this route. It gets all further batches up to `awaited`.
+    pub(super) fn quiet(&self, awaited: i64) -> Quiet {
+        let Table { routes, routed, .. } = &mut *lock(&self.table);
+        let route = &mut routes[self.number as usize];
+        route.awaited = route.awaited.max(awaited);
+        Quiet(route.concerned, *routed)
+    }
+}
+
+impl Drop for Interest {
+    fn drop(&mut self) {
+        self.route.withdraw(&self.target);
+    }
+}
