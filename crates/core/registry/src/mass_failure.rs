@@ -19,8 +19,8 @@ const CHANGE_MS: u64 = 1000;
 pub(crate) struct Holds {
     calls: Tally,
     heartbeats: Tally,
-    /// The number of instances that answer their calls, by service.
-    reached: BTreeMap<String, usize>,
+    /// The number of instances that answer their calls, by service and by the time that they take to become critical.
+    reached: BTreeMap<(String, u64), usize>,
 }
 
 /// Counts the instances with one kind of check, except those in maintenance.
@@ -50,7 +50,7 @@ impl Holds {
             let Some(check) = &instance.check else { continue };
             let is_call = matches!(check.probe, Probe::Call(_));
             if is_call && instance.is_healthy() {
-                add_to(&mut self.reached, instance.id.service().to_owned(), step);
+                add_to(&mut self.reached, (instance.id.service().to_owned(), detection_ms(check)), step);
             }
             let tally = if is_call { &mut self.calls } else { &mut self.heartbeats };
             tally.add(check, instance.status(), step);
@@ -61,9 +61,11 @@ impl Holds {
         }
     }
 
-    /// If not, silence says nothing about its instances, however few they are.
-    pub fn is_reached(&self, service: &str) -> bool {
-        self.reached.contains_key(service)
+    /// When the silence of an instance that has been critical since this time counts against it. If another instance of the
+    /// service is passing then, it has answered after that time. `None` if none is passing: the network may have failed.
+    pub fn silence_believed_ms(&self, service: &str, critical_since_ms: u64) -> Option<u64> {
+        let ((name, quickest_ms), _) = self.reached.range((service.to_owned(), 0)..).next()?;
+        (name == service).then_some(critical_since_ms.max(self.calls.held_ms) + quickest_ms + CHANGE_MS)
     }
 
     /// How many instances are not removed because of a mass failure.
@@ -126,7 +128,7 @@ impl Tally {
 }
 
 /// The longest time that an instance takes to become critical.
-pub(crate) fn detection_ms(check: &Check) -> u64 {
+fn detection_ms(check: &Check) -> u64 {
     match check.probe {
         // Two members wait for each failure in turn, and the rounds that begin meanwhile are left out.
         Probe::Call(_) => {

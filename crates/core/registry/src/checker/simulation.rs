@@ -415,21 +415,25 @@ fn a_blind_checker_removes_nothing_whatever_the_mix_of_checks() {
 
 #[test]
 fn silence_removes_an_instance_only_while_another_of_its_service_is_reached() {
-    for seed in 0..12 {
-        let check = format!(r#"{{"target":"tcp","interval":"{}s","deregister_after":"1s"}}"#, 1 + seed);
-        let mut world = World::new(seed, 1 + seed as usize % 2 * 2, &check);
-        let other = InstanceId::new("other", "a").unwrap();
-        world.set(other.key(), Some(world.store[&id(0).key()].value.to_vec()));
-        (2..INSTANCES).for_each(|number| world.set(id(number).key(), None));
+    for seed in 0..20 {
+        let mut world = World::new(seed, 1 + seed as usize % 2 * 2, CHECK);
+        (0..INSTANCES).for_each(|number| world.set(id(number).key(), None));
+        let others = (0..4).map(|number| InstanceId::new("other", &format!("i{number}")).unwrap());
+        for (number, instance) in [id(0), id(1)].into_iter().chain(others).enumerate() {
+            let (secs, failures) = (world.random.random_range(1..15), world.random.random_range(1..7));
+            let times = format!(r#""interval":"{secs}s","timeout":"1s","failures":{failures},"deregister_after":"1s""#);
+            let check = if number < 2 { format!(r#"{{"target":"tcp",{times}}}"#) } else { CHECK.to_owned() };
+            world.set(instance.key(), Some(format!(r#"{{"address":"a","port":1,"check":{check}}}"#).into()));
+        }
         world.run(15_000);
         world.is_failure_silent = true;
         world.down.extend([id(0), id(1)]);
-        world.run(120_000);
+        world.run(180_000);
         world.restart();
         world.run(60_000);
         assert_eq!(world.count(Status::Critical), 2, "seed {seed}");
         world.down.remove(&id(1));
-        world.run(150_000);
+        world.run(180_000);
         assert_eq!([0, 1].map(|number| world.status(number)), [None, Some(Status::Passing)], "seed {seed}");
     }
 }

@@ -1,7 +1,7 @@
 //! The state of one check on one member.
 
 use super::Outcome;
-use crate::mass_failure::{Holds, detection_ms};
+use crate::mass_failure::Holds;
 use crate::{Change, Check, Instance, OUTPUT_BYTES_MAX, Write};
 use std::sync::Arc;
 
@@ -100,11 +100,15 @@ impl Tracked {
     /// Counts a result. The first one of a check applies at once.
     pub fn count(&mut self, now_ms: u64, holds: &Holds, round: u64, outcome: Outcome) -> Option<Verdict> {
         let Outcome { is_passing, mut output, is_forbidden, is_silent, .. } = outcome;
-        if is_forbidden || is_silent && !holds.is_reached(self.instance.id.service()) {
+        let believed_ms = if is_silent {
+            holds.silence_believed_ms(self.instance.id.service(), self.state_since_ms)
+        } else {
+            Some(0)
+        };
+        if is_forbidden || believed_ms.is_none() {
             self.state_since_ms = now_ms;
         }
-        // By then, the other instances of the service have shown whether they are still reached.
-        let is_in_doubt = is_silent && now_ms < self.state_since_ms + detection_ms(self.check());
+        let is_in_doubt = believed_ms.is_none_or(|believed_ms| now_ms < believed_ms);
         output.truncate(output.floor_char_boundary(OUTPUT_BYTES_MAX));
         self.last = Some(Change { passing: is_passing, time_ms: now_ms, output });
         self.streak = self.streak.with(is_passing, round);
