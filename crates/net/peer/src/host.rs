@@ -1,7 +1,7 @@
 //! The interface between the transport and the member.
 //!
-//! Methods are called on the transport's thread and must return immediately, unless their documentation says that they
-//! may block.
+//! Methods are called on the transport's thread, and reports of lost messages and connections also on a thread that sends.
+//! They must return immediately, unless their documentation says that they may block.
 
 use std::io;
 use std::pin::Pin;

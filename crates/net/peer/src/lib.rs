@@ -2,7 +2,8 @@
 //! snapshots, and requests for members, versions, leases and hashes.
 //!
 //! [`Transport`] is the handle for other threads. All work is done by [`TransportTask::run`], on the thread that polls it,
-//! except that each snapshot transfer and each host name lookup occupies a thread of that runtime's blocking pool. The
+//! except that each snapshot transfer and each host name lookup occupies a thread of that runtime's blocking pool, and
+//! that [`Transport::send`] writes small messages itself. The
 //! transport uses the member through [`Host`], and reports events for metrics to [`Observer`]. [`PeerClient`] sends
 //! single requests to other members, from any runtime.
 //!

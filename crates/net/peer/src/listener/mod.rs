@@ -10,11 +10,12 @@ mod connection_limiter;
 mod handlers;
 mod raft;
 mod response;
+mod shared_task;
 mod snapshot;
 mod snapshot_pieces;
 
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use http::{Method, Request, StatusCode};
 use hyper::body::Incoming;
@@ -29,6 +30,7 @@ use crate::wire::{self, pieces, renewals};
 pub(crate) use connection_limiter::ConnectionLimiter;
 use handlers::announce_pipelining;
 use response::Response;
+pub(crate) use shared_task::SharedTask;
 use snapshot::SnapshotInput;
 pub(crate) use snapshot_pieces::Transfer;
 
@@ -38,6 +40,7 @@ struct RequestContext {
     shared: Arc<TransportContext>,
     /// The remote address for metrics and log lines.
     address: Arc<str>,
+    connection: Weak<SharedTask>,
 }
 
 /// Serves a connection until it ends.
@@ -69,7 +72,8 @@ pub(crate) async fn serve(shared: Arc<TransportContext>, socket: Accepted, secur
     };
     let Some(_permit) = connection_limiter::acquire(&shared, from) else { return too_many() };
     let read_timeout = shared.config.dialing.read_timeout;
-    let context = RequestContext { shared, address: address.clone() };
+    let task = Arc::new(SharedTask::new());
+    let context = RequestContext { shared, address: address.clone(), connection: Arc::downgrade(&task) };
     let service = service_fn(move |request| {
         let context = context.clone();
         async move { Ok::<_, Infallible>(route(context, request).await) }
@@ -81,9 +85,12 @@ pub(crate) async fn serve(shared: Arc<TransportContext>, socket: Accepted, secur
         // Also the limit for idle connections, because it starts with the end of the previous request.
         .header_read_timeout(read_timeout)
         .serve_connection(TokioIo::new(TimeoutStream::new(stream, None, Some(write_timeout))), service);
-    if let Err(error) = serving.await {
-        tracing::debug!("remote-addr" = %address, %error, "a connection on the peer endpoint failed");
-    }
+    let serving = async move {
+        if let Err(error) = serving.await {
+            tracing::debug!("remote-addr" = %address, %error, "a connection on the peer endpoint failed");
+        }
+    };
+    task.run(Box::pin(serving)).await;
 }
 
 /// Finds the handler by the path, then checks the method.

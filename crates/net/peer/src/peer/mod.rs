@@ -25,7 +25,7 @@ mod urls;
 
 use std::fmt::Display;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Instant;
 
 use proto::raftpb::{Message, MessageType};
@@ -33,6 +33,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 
 use crate::codec::clear_local_fields;
+use crate::listener::SharedTask;
 use crate::transport::{TransportContext, log_panic};
 use activity::Activity;
 pub(crate) use activity::{ActivityChange, Direction, StreamKind};
@@ -187,7 +188,7 @@ impl Peer {
     }
 
     /// Queues a message: an append for the append stream, others for the message stream. Appends also use the message
-    /// stream if theirs is closed. If both are closed, the message is posted.
+    /// stream if theirs is closed. If both are closed, the message is posted. [`Peer::write_streams`] must follow.
     pub fn send(&self, mut message: Message) -> Result<(), QueueFull> {
         clear_local_fields(&mut message);
         let append = message.msg_type == MessageType::MsgApp as i32;
@@ -203,6 +204,16 @@ impl Peer {
         }
         drop(stream_queue);
         self.pipeline.push(message)
+    }
+
+    /// Writes the queued messages on this thread, as far as the sockets take them at once.
+    pub fn write_streams(&self) {
+        for kind in StreamKind::ALL {
+            let idle_writer = self.stream_queue(kind).take_idle_writer();
+            if let Some((connection, waker)) = idle_writer {
+                connection.poll_or_wake(waker);
+            }
+        }
     }
 
     /// Reports that messages were dropped because a queue is full. `kind` is the type of one of them.
@@ -232,9 +243,9 @@ impl Peer {
     }
 
     /// Accepts a stream that the peer has opened.
-    pub fn open_stream(self: &Arc<Peer>, kind: StreamKind) -> StreamWriter {
+    pub fn open_stream(self: &Arc<Peer>, kind: StreamKind, connection: Weak<SharedTask>) -> StreamWriter {
         self.contacted.notify_waiters();
-        StreamWriter::attach(self.clone(), kind)
+        StreamWriter::attach(self.clone(), kind, connection)
     }
 
     fn record_stream(&self, direction: Direction, kind: StreamKind, open: bool, reason: &dyn Display) {

@@ -1,10 +1,12 @@
 //! The queue of an outgoing stream. Only one connection at a time takes messages from it.
 
 use std::collections::VecDeque;
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 
 use proto::raftpb::Message;
 
+use crate::listener::SharedTask;
 use crate::transport::memory_bytes;
 
 /// Limits for a single write.
@@ -19,6 +21,8 @@ pub(crate) struct StreamQueue {
     generation: u64,
     queue: VecDeque<Message>,
     bytes: usize,
+    connection: Weak<SharedTask>,
+    /// Set while the connection waits for messages. Otherwise it comes back for them by itself.
     waker: Option<Waker>,
     messages_max: usize,
     bytes_max: usize,
@@ -46,17 +50,21 @@ impl StreamQueue {
         }
         self.queue.push_back(message);
         self.bytes += memory_bytes;
-        if let Some(waker) = self.waker.take() {
-            waker.wake();
-        }
         Ok(())
+    }
+
+    /// The connection, if there are messages and it waits for them. The caller must poll or wake it.
+    pub fn take_idle_writer(&mut self) -> Option<(Arc<SharedTask>, Waker)> {
+        let waker = self.waker.take_if(|_| !self.queue.is_empty())?;
+        Some((self.connection.upgrade()?, waker))
     }
 
     /// Attaches a connection, and replaces the one before. Returns the new connection's number and, if there was one
     /// before, how many messages were lost with it.
-    pub fn attach(&mut self) -> (u64, Option<usize>) {
+    pub fn attach(&mut self, connection: Weak<SharedTask>) -> (u64, Option<usize>) {
         let lost = self.open.then(|| self.clear());
         self.open = true;
+        self.connection = connection;
         self.generation += 1;
         (self.generation, lost)
     }
@@ -120,10 +128,10 @@ mod tests {
     #[test]
     fn only_the_newest_connection_gets_messages() {
         let mut queue = StreamQueue::new(10, 1 << 20);
-        assert_eq!(queue.attach(), (1, None));
+        assert_eq!(queue.attach(Weak::new()), (1, None));
         assert_eq!(poll(&mut queue, 1), Poll::Pending);
         queue.push(Message::default()).unwrap();
-        assert_eq!(queue.attach(), (2, Some(1)));
+        assert_eq!(queue.attach(Weak::new()), (2, Some(1)));
         assert_eq!(poll(&mut queue, 1), Poll::Ready(None));
         assert_eq!(queue.detach(1), None);
         queue.push(Message::default()).unwrap();
@@ -138,7 +146,7 @@ mod tests {
     #[test]
     fn one_message_fits_regardless_of_its_size() {
         let mut queue = StreamQueue::new(2, 1000);
-        queue.attach();
+        queue.attach(Weak::new());
         let large = Message { context: vec![0; 5000].into(), ..Message::default() };
         assert_eq!(queue.push(large.clone()), Ok(()));
         assert_eq!(queue.push(Message::default()), Err(QueueFull));

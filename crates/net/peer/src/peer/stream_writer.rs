@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use super::{Direction, Peer, StreamKind};
 use crate::codec::{AppendEncoder, OutputBuffer, encode_link_heartbeat, encode_message};
 use crate::config::LINK_HEARTBEAT_INTERVAL;
+use crate::listener::SharedTask;
 
 /// The body of the response. It ends when another connection replaces it or when the peer is removed.
 pub(crate) struct StreamWriter {
@@ -25,8 +26,8 @@ pub(crate) struct StreamWriter {
 }
 
 impl StreamWriter {
-    pub(super) fn attach(peer: Arc<Peer>, kind: StreamKind) -> StreamWriter {
-        let (generation, lost) = peer.stream_queue(kind).attach();
+    pub(super) fn attach(peer: Arc<Peer>, kind: StreamKind, connection: Weak<SharedTask>) -> StreamWriter {
+        let (generation, lost) = peer.stream_queue(kind).attach(connection);
         let (local_member_id, remote_peer_id) = peer.ids();
         tracing::info!(from = local_member_id, to = remote_peer_id, "stream-type" = kind.name(), "set message encoder");
         if let Some(lost) = lost {

@@ -32,6 +32,8 @@ pub(crate) struct Pending {
     bytes: usize,
     /// Whether the inbox refuses further commands.
     closed: bool,
+    /// Whether the thread has found the inbox empty, and so has carried out all commands that it has taken.
+    is_awaited: bool,
 }
 
 /// The inbox of the transport's thread.
@@ -72,6 +74,12 @@ impl Inbox {
         Ok(())
     }
 
+    /// Whether all commands so far have been carried out.
+    pub fn is_idle(&self) -> bool {
+        let pending = self.lock();
+        pending.is_awaited && pending.commands.is_empty() && !pending.closed
+    }
+
     /// Closes the inbox and returns the remaining commands.
     pub fn close(&self) -> Vec<Command> {
         let mut pending = self.lock();
@@ -106,9 +114,12 @@ impl Inbox {
     /// Waits for commands and takes all of them.
     pub async fn recv(&self) -> Pending {
         loop {
-            let pending = std::mem::take(&mut *self.lock());
-            if !pending.commands.is_empty() || !pending.dropped.is_empty() {
-                return pending;
+            {
+                let mut pending = self.lock();
+                if !pending.commands.is_empty() || !pending.dropped.is_empty() {
+                    return std::mem::take(&mut pending);
+                }
+                pending.is_awaited = true;
             }
             self.not_empty.notified().await;
         }
@@ -135,6 +146,7 @@ mod tests {
         inbox.push_messages(vec![to(2), to(2), to(3)]);
         assert!(inbox.push(Command::Stop).is_ok());
         let pending = inbox.recv().await;
+        assert!(!inbox.is_idle(), "the thread is still at these commands");
         assert_eq!(pending.commands.len(), 2);
         assert_eq!(pending.dropped.into_iter().collect::<Vec<_>>(), [(2, 2), (3, 1)]);
         inbox.push_messages(vec![to(1); 4]);

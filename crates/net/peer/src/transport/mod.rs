@@ -29,6 +29,9 @@ use tokio::task::JoinSet;
 /// The time in which connections can send queued messages before they are closed.
 const DRAIN_TIME: Duration = Duration::from_millis(50);
 
+/// Messages up to this size are written by the thread that sends them, which takes less time than a thread switch.
+const DIRECT_BYTES_MAX: usize = 32 << 10;
+
 /// The peers by ID.
 type Peers = BTreeMap<u64, Arc<Peer>>;
 
@@ -99,7 +102,11 @@ impl Transport {
     /// unknown members. Reports lost messages with [`Host::unreachable`]. Of several accepting `MsgAppResp` messages to
     /// one member, only the last is sent. Snapshots must be sent with [`Transport::send_snapshot`].
     pub fn send(&self, messages: Vec<Message>) {
-        if !messages.is_empty() {
+        // They must not overtake other messages, or the member list that has their receiver.
+        if self.shared.inbox.is_idle() && messages.iter().map(memory_bytes).sum::<usize>() <= DIRECT_BYTES_MAX {
+            self.shared.dispatch(messages);
+            self.shared.write_streams();
+        } else if !messages.is_empty() {
             self.shared.inbox.push_messages(messages);
         }
     }
@@ -197,8 +204,10 @@ impl TransportTask {
                     }
                 }
             }
+            shared.write_streams();
         }
         // Lets the streams send the last messages.
+        shared.write_streams();
         tokio::time::sleep(DRAIN_TIME).await;
         // The peers stop first. Otherwise closed connections would be reported as lost.
         shared.stop_peers();

@@ -151,6 +151,13 @@ impl TransportContext {
         }
     }
 
+    /// Must follow [`TransportContext::dispatch`], once for any number of calls.
+    pub fn write_streams(&self) {
+        // Without the lock, because a stream that fails calls the host.
+        let peers: Vec<Arc<Peer>> = self.peers().values().cloned().collect();
+        peers.iter().for_each(|peer| peer.write_streams());
+    }
+
     pub fn send_snapshot(self: &Arc<TransportContext>, message: Message, database: Box<dyn SnapshotSource>) {
         let report = SnapshotReport::new(self, message.to);
         let Some(peer) = self.peer(message.to) else { return };
