@@ -1,4 +1,4 @@
-//! An API server with one connection to etcd.
+//! An API server. It has a client for each kind of object, and each client has a connection to every member.
 
 use super::{Kind, Objects, Work, histogram, record};
 use crate::BoxError;
@@ -12,39 +12,83 @@ use proto::etcdserverpb::response_op::Response;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::*;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::task::JoinSet;
 
 /// Objects in a page of a list.
 const PAGE_KEYS: i64 = 500;
-/// Kinds of objects that nobody changes during the measurement. API servers watch them as well.
-const QUIET_KINDS: usize = 97;
+/// As `tests/kubernetes/measure` counts them. The first clients are those of [`Kind::ALL`]. The last one, for events, has no
+/// watch. Nobody changes the kinds of the others.
+const CLIENTS: usize = 70;
+const WATCHES: usize = 62;
+const EVENT_BYTES: usize = 512;
 /// Objects, and bytes, in a transaction that creates them.
 const CREATED_KEYS: u64 = 100;
 const CREATED_BYTES: u64 = 64 << 10;
 const CREATING_CALLS: usize = 32;
 
 pub struct ApiServer {
-    connection: Connection,
+    number: usize,
+    clients: Vec<Client>,
     objects: Arc<Objects>,
+}
+
+/// Like Go's client, it calls the members in turn.
+struct Client {
+    links: Vec<Link>,
+    calls: AtomicUsize,
+}
+
+struct Link {
+    connection: Connection,
     range: Route,
     stream: Route,
     txn: Route,
-    /// The revision and the next key of the list that [`Work::ListPage`] continues.
-    list: tokio::sync::Mutex<(i64, Bytes)>,
+}
+
+impl Client {
+    async fn connect(urls: &[String], first: usize) -> Result<Client, BoxError> {
+        let mut links = Vec::new();
+        for url in urls {
+            let connection = Connection::open(url).await?;
+            links.push(Link {
+                range: connection.route("/etcdserverpb.KV/Range")?,
+                stream: connection.route("/etcdserverpb.KV/RangeStream")?,
+                txn: connection.route("/etcdserverpb.KV/Txn")?,
+                connection,
+            });
+        }
+        Ok(Client { links, calls: first.into() })
+    }
+
+    fn link(&self) -> &Link {
+        &self.links[self.calls.fetch_add(1, Ordering::Relaxed) % self.links.len()]
+    }
+
+    async fn txn(&self, request: &TxnRequest) -> Result<TxnResponse, BoxError> {
+        let link = self.link();
+        Ok(TxnResponse::decode(link.connection.call(&link.txn, request).await?)?)
+    }
+
+    async fn range(&self, request: &RangeRequest) -> Result<RangeResponse, BoxError> {
+        let link = self.link();
+        Ok(RangeResponse::decode(link.connection.call(&link.range, request).await?)?)
+    }
 }
 
 impl ApiServer {
-    pub async fn connect(url: &str, objects: Arc<Objects>) -> Result<ApiServer, BoxError> {
-        let connection = Connection::open(url).await?;
-        Ok(ApiServer {
-            objects,
-            range: connection.route("/etcdserverpb.KV/Range")?,
-            stream: connection.route("/etcdserverpb.KV/RangeStream")?,
-            txn: connection.route("/etcdserverpb.KV/Txn")?,
-            connection,
-            list: Default::default(),
-        })
+    /// API servers with different numbers watch a kind at different members.
+    pub async fn connect(urls: &[String], number: usize, objects: Arc<Objects>) -> Result<ApiServer, BoxError> {
+        let mut clients = Vec::new();
+        for client in 0..CLIENTS {
+            clients.push(Client::connect(urls, number + client).await?);
+        }
+        Ok(ApiServer { number, clients, objects })
+    }
+
+    fn client(&self, kind: Kind) -> &Client {
+        &self.clients[kind as usize]
     }
 
     /// Creates all objects.
@@ -72,27 +116,27 @@ impl ApiServer {
         let put =
             |number| PutRequest { key: self.objects.key(kind, number), value: value.clone(), ..Default::default() };
         let success = numbers.clone().map(|number| op(Request::RequestPut(put(number)))).collect();
-        let response = self.connection.call(&self.txn, &TxnRequest { success, ..Default::default() }).await?;
-        let revision = TxnResponse::decode(response)?.header.map_or(0, |header| header.revision);
+        let response = self.client(kind).txn(&TxnRequest { success, ..Default::default() }).await?;
+        let revision = response.header.map_or(0, |header| header.revision);
         numbers.for_each(|number| self.objects.set_revision(kind, number, revision));
         Ok(())
     }
 
-    pub async fn send(&self, work: Work, number: u64) -> Result<(), BoxError> {
+    pub async fn send(&self, work: Work, request: u64) -> Result<(), BoxError> {
         // Successive requests are for objects that are far apart.
-        let number = |kind| number.wrapping_mul(2_654_435_761) % self.objects.count(kind);
+        let number = |kind| request.wrapping_mul(2_654_435_761) % self.objects.count(kind);
         match work {
             Work::Renew => self.update(Kind::NodeLease, number(Kind::NodeLease)).await,
             Work::UpdatePod => self.update(Kind::Pod, number(Kind::Pod)).await,
             Work::GetPod => {
                 let key = self.objects.key(Kind::Pod, number(Kind::Pod));
-                let response = self.read(&RangeRequest { key, ..Default::default() }).await?;
+                let response = self.client(Kind::Pod).range(&RangeRequest { key, ..Default::default() }).await?;
                 if response.kvs.len() == 1 { Ok(()) } else { Err("a pod was not found".into()) }
             }
-            Work::ListPage => {
-                let mut list = self.list.lock().await;
-                *list = self.read_page(Kind::Pod, list.0, list.1.clone()).await?.unwrap_or_default();
-                Ok(())
+            Work::CreateEvent => {
+                let key = format!("/registry/events/default/event-{request:09}").into();
+                let response = self.clients[CLIENTS - 1].txn(&put_if(key, 0, vec![b'v'; EVENT_BYTES].into())).await?;
+                if response.succeeded { Ok(()) } else { Err("an event exists already".into()) }
             }
         }
     }
@@ -101,21 +145,8 @@ impl ApiServer {
     async fn update(&self, kind: Kind, number: u64) -> Result<(), BoxError> {
         let key = self.objects.key(kind, number);
         loop {
-            let compare = Compare {
-                result: CompareResult::Equal as i32,
-                target: CompareTarget::Mod as i32,
-                key: key.clone(),
-                target_union: Some(TargetUnion::ModRevision(self.objects.revision(kind, number))),
-                ..Default::default()
-            };
-            let put = PutRequest { key: key.clone(), value: self.objects.value(kind), ..Default::default() };
-            let get = RangeRequest { key: key.clone(), ..Default::default() };
-            let request = TxnRequest {
-                compare: vec![compare],
-                success: vec![op(Request::RequestPut(put))],
-                failure: vec![op(Request::RequestRange(get))],
-            };
-            let response = TxnResponse::decode(self.connection.call(&self.txn, &request).await?)?;
+            let request = put_if(key.clone(), self.objects.revision(kind, number), self.objects.value(kind));
+            let response = self.client(kind).txn(&request).await?;
             if response.succeeded {
                 let revision = response.header.map_or(0, |header| header.revision);
                 self.objects.set_revision(kind, number, revision);
@@ -129,10 +160,6 @@ impl ApiServer {
         }
     }
 
-    async fn read(&self, request: &RangeRequest) -> Result<RangeResponse, BoxError> {
-        Ok(RangeResponse::decode(self.connection.call(&self.range, request).await?)?)
-    }
-
     /// Reads a page at a revision; the first one at the latest revision, 0. Returns what the next page begins with.
     async fn read_page(&self, kind: Kind, revision: i64, key: Bytes) -> Result<Option<(i64, Bytes)>, BoxError> {
         let request = RangeRequest {
@@ -142,7 +169,7 @@ impl ApiServer {
             revision,
             ..Default::default()
         };
-        let response = self.read(&request).await?;
+        let response = self.client(kind).range(&request).await?;
         let Some(last) = response.kvs.last().filter(|_| response.more) else { return Ok(None) };
         let revision = if revision == 0 { response.header.map_or(0, |header| header.revision) } else { revision };
         Ok(Some((revision, [&last.key[..], b"\0"].concat().into())))
@@ -157,7 +184,8 @@ impl ApiServer {
                     range_end: prefix_end(kind.prefix()),
                     ..Default::default()
                 };
-                self.connection.drain(&self.stream, &all).await?;
+                let link = self.client(kind).link();
+                link.connection.drain(&link.stream, &all).await?;
                 continue;
             }
             let mut next = Some(Default::default());
@@ -168,11 +196,14 @@ impl ApiServer {
         Ok(())
     }
 
-    /// Watches all kinds of objects on one stream.
-    pub async fn open_watches(&self) -> Result<Watches, BoxError> {
-        let mut stream = self.connection.stream(&self.connection.route("/etcdserverpb.Watch/Watch")?).await?;
-        let quiet = (0..QUIET_KINDS).map(|number| format!("/registry/kind-{number:02}/"));
-        for prefix in Kind::ALL.map(|kind| kind.prefix().to_owned()).into_iter().chain(quiet) {
+    /// Opens a stream for each watched kind.
+    pub async fn open_watches(&self) -> Result<Vec<Watch>, BoxError> {
+        let quiet = (Kind::ALL.len()..WATCHES).map(|number| format!("/registry/kind-{number:02}/"));
+        let prefixes = Kind::ALL.map(|kind| kind.prefix().to_owned()).into_iter().chain(quiet);
+        let mut watches = Vec::new();
+        for (number, (client, prefix)) in self.clients.iter().zip(prefixes).enumerate() {
+            let connection = &client.links[(self.number + number) % client.links.len()].connection;
+            let mut stream = connection.stream(&connection.route("/etcdserverpb.Watch/Watch")?).await?;
             let create = WatchCreateRequest {
                 range_end: prefix_end(&prefix),
                 key: prefix.into(),
@@ -185,18 +216,19 @@ impl ApiServer {
             if !WatchResponse::decode(response)?.created {
                 return Err("no watcher was created".into());
             }
+            watches.push(Watch { stream, objects: self.objects.clone() });
         }
-        Ok(Watches { stream, objects: self.objects.clone() })
+        Ok(watches)
     }
 }
 
-/// The watches of an API server.
-pub struct Watches {
+/// The watch of one kind.
+pub struct Watch {
     stream: Stream,
     objects: Arc<Objects>,
 }
 
-impl Watches {
+impl Watch {
     /// Receives events for this time. Returns how long after its request each event arrived.
     pub async fn record_delays(mut self, time: Duration) -> Result<Histogram<u64>, BoxError> {
         let (end, mut delays) = (tokio::time::Instant::now() + time, histogram()?);
@@ -207,6 +239,24 @@ impl Watches {
             }
         }
         Ok(delays)
+    }
+}
+
+/// Writes the key if its last change has this revision, and otherwise reads it.
+fn put_if(key: Bytes, revision: i64, value: Bytes) -> TxnRequest {
+    let compare = Compare {
+        result: CompareResult::Equal as i32,
+        target: CompareTarget::Mod as i32,
+        key: key.clone(),
+        target_union: Some(TargetUnion::ModRevision(revision)),
+        ..Default::default()
+    };
+    let put = PutRequest { key: key.clone(), value, ..Default::default() };
+    let get = RangeRequest { key, ..Default::default() };
+    TxnRequest {
+        compare: vec![compare],
+        success: vec![op(Request::RequestPut(put))],
+        failure: vec![op(Request::RequestRange(get))],
     }
 }
 

@@ -1,4 +1,4 @@
-//! The requests of Kubernetes' API servers for a cluster of many nodes: renewed node leases, changed pods, lists and
+//! The requests of Kubernetes' API servers for a cluster of many nodes: renewed node leases, changed pods, events and
 //! watches; then the start of another API server, which reads everything.
 
 mod api_server;
@@ -22,8 +22,9 @@ const API_SERVERS: usize = 3;
 const RENEWAL_INTERVAL_SECS: f64 = 10.0;
 /// Changes of pods per second.
 const POD_UPDATES_PER_SEC: f64 = 200.0;
-const GETS_PER_SEC: f64 = 100.0;
-const PAGES_PER_SEC: f64 = 10.0;
+/// For each change of a pod, as `tests/kubernetes/measure` counts them in a rollout. Lists come from the API server's cache.
+const GETS_PER_UPDATE: f64 = 0.43;
+const EVENTS_PER_UPDATE: f64 = 0.43;
 /// The time that caches and the allocator get after the objects are written.
 const PAUSE: Duration = Duration::from_secs(2);
 
@@ -42,38 +43,39 @@ enum Work {
     Renew,
     UpdatePod,
     GetPod,
-    /// Reads a page of a list of all pods.
-    ListPage,
+    CreateEvent,
 }
 
 impl Kubernetes {
     pub async fn run(self, cluster: Cluster) -> Result<Figures, BoxError> {
         let objects = Arc::new(Objects::new(self.nodes, self.pods));
         let mut api_servers = Vec::new();
-        for url in cluster.urls().iter().cycle().take(API_SERVERS) {
-            api_servers.push(Arc::new(ApiServer::connect(url, objects.clone()).await?));
+        for number in 0..API_SERVERS {
+            api_servers.push(Arc::new(ApiServer::connect(&cluster.urls(), number, objects.clone()).await?));
         }
         api_servers[0].write_all().await?;
         crate::quiet_disk::wait().await?;
         let mut watches = JoinSet::new();
         for api_server in &api_servers {
-            watches.spawn(api_server.open_watches().await?.record_delays(self.time + PAUSE));
+            for watch in api_server.open_watches().await? {
+                watches.spawn(watch.record_delays(self.time + PAUSE));
+            }
         }
         tokio::time::sleep(PAUSE).await;
         cluster.reset_peak()?;
         let (before, start) = (cluster.usage()?, Instant::now());
-        let (renewals, updates, gets, pages) = tokio::try_join!(
+        let (renewals, updates, gets, events) = tokio::try_join!(
             self.send(&api_servers, Work::Renew, self.nodes as f64 / RENEWAL_INTERVAL_SECS),
             self.send(&api_servers, Work::UpdatePod, POD_UPDATES_PER_SEC),
-            self.send(&api_servers, Work::GetPod, GETS_PER_SEC),
-            self.send(&api_servers, Work::ListPage, PAGES_PER_SEC),
+            self.send(&api_servers, Work::GetPod, GETS_PER_UPDATE * POD_UPDATES_PER_SEC),
+            self.send(&api_servers, Work::CreateEvent, EVENTS_PER_UPDATE * POD_UPDATES_PER_SEC),
         )?;
         let (after, took) = (cluster.usage()?, start.elapsed());
         let mut delays = histogram()?;
         while let Some(watch) = watches.join_next().await {
             delays.add(&watch??)?;
         }
-        let another = ApiServer::connect(cluster.url(), objects).await?;
+        let another = ApiServer::connect(&cluster.urls(), API_SERVERS, objects).await?;
         let (began, start) = (cluster.usage()?, Instant::now());
         another.fill_caches(false).await?;
         let (pages_secs, middle, start_streamed) = (start.elapsed().as_secs_f64(), cluster.usage()?, Instant::now());
@@ -90,7 +92,7 @@ impl Kubernetes {
             ("renewal p99 us", p99(&renewals)),
             ("pod update p99 us", p99(&updates)),
             ("get p99 us", p99(&gets)),
-            ("page p99 us", p99(&pages)),
+            ("new event p99 us", p99(&events)),
             ("watch event p99 us", p99(&delays)),
             ("caches by pages s", pages_secs),
             ("caches by pages CPU s", (middle.cpu - began.cpu).as_secs_f64()),
