@@ -26,14 +26,17 @@ FOR_3_5 = {
 class ControlPlane:
     """The machines, with one API server, controller manager and scheduler on the first."""
 
-    def __init__(self, programs: pathlib.Path, network: Network, size: int, older: bool) -> None:
+    def __init__(self, programs: pathlib.Path, network: Network, size: int, older: bool, is_hurried: bool = True) -> None:
+        """If it is hurried, compactions come and events expire after ten seconds, so that a short test sees both."""
         addresses = [f"10.0.0.{number + 1}" for number in range(size)]
         self.machines = [Machine(programs, network, address, name=f"cp{number + 1}") for number, address in enumerate(addresses)]
         cluster = ",".join(f"{machine.name}=https://{machine.addresses[0]}:2380" for machine in self.machines)
-        store = {"etcd_servers": "https://127.0.0.1:2379"}
-        if size > 1:
+        store = {"etcd_servers": ",".join(f"https://{address}:2379" for address in (addresses if size > 1 else ["127.0.0.1"]))}
+        if is_hurried:
+            store |= {"etcd_compaction_interval": "10s", "event_ttl": "10s"}
+        if is_hurried and size > 1:
             # With several members the ConfigMaps are read and watched in etcd itself, without a cache between.
-            store = {"etcd_servers": ",".join(f"https://{address}:2379" for address in addresses), "watch_cache_sizes": "configmaps#0"}
+            store["watch_cache_sizes"] = "configmaps#0"
         self.kubelets = []
         for machine in self.machines:
             machine.write("/root/kubeadm.yaml", configuration(machine, f"{addresses[0]}:6443", cluster, store))
@@ -97,7 +100,7 @@ class ControlPlane:
 
 
 def configuration(machine: Machine, endpoint: str, cluster: str, store: dict[str, str]) -> str:
-    """Input for kubeadm. Compactions come every ten seconds, not every five minutes."""
+    """Input for kubeadm."""
     def flags(**values: str) -> list[dict[str, str]]:
         return [{"name": name.replace("_", "-"), "value": value} for name, value in values.items()]
     documents: list[dict[str, Any]] = [
@@ -105,6 +108,6 @@ def configuration(machine: Machine, endpoint: str, cluster: str, store: dict[str
          "nodeRegistration": {"name": machine.name, "criSocket": "unix:///run/none.sock"}},
         {"kind": "ClusterConfiguration", "kubernetesVersion": "v1.34.3", "controlPlaneEndpoint": endpoint,
          "etcd": {"local": {"extraArgs": flags(initial_cluster=cluster)}},
-         "apiServer": {"extraArgs": flags(etcd_compaction_interval="10s", event_ttl="10s", **store)}},
+         "apiServer": {"extraArgs": flags(**store)}},
     ]
     return "\n---\n".join(json.dumps({"apiVersion": "kubeadm.k8s.io/v1beta4", **document}) for document in documents)

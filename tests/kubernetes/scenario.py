@@ -1,4 +1,4 @@
-"""The test scenario: replaces etcd with Quorate under load, restarts the members, and switches back to etcd."""
+"""The test scenario: replaces etcd with Quorate under load, restarts the members, damages one, and switches back to etcd."""
 
 import collections
 import pathlib
@@ -8,7 +8,7 @@ import signal
 
 import load
 from api import ApiError, until_served
-from steady_state import SteadyState
+from steady_state import SteadyState, total
 from kubelet import enter_network
 from page import Page
 from plane import ControlPlane
@@ -22,7 +22,8 @@ CTL = "export PATH=/run/programs/kubernetes:$PATH KUBECONFIG=/etc/kubernetes/adm
 
 
 class Scenario:
-    def __init__(self, programs: pathlib.Path, size: int, release: str) -> None:
+    def __init__(self, programs: pathlib.Path, size: int, release: str, must_stream: bool) -> None:
+        self.must_stream = must_stream
         self.counts: collections.Counter[str] = collections.Counter()
         self.page = Page()
         self.network = Network()
@@ -51,11 +52,15 @@ class Scenario:
         self.page.type("Switch over", machines[0])
         self.use("2", 12)
         self.restart()
+        if len(machines) > 1:
+            self.damage(self.leader_last()[0])
         self.verify(changes)
         # The API server detects etcd's features only at its start.
         self.plane.kubelets[0].restart("kube-apiserver", signal.SIGKILL)
         changes = load.Load(self.api, "b")
         self.use("3", 14)
+        if self.must_stream:
+            self.has_streamed()
         for machine in self.leader_last():
             self.page.type("Switch back", machine)
         self.roll_out("4", 14)
@@ -127,6 +132,26 @@ class Scenario:
                 kubelet.restart("etcd", number)
                 self.counts["restarts"] += 1
         until_served(lambda: self.api.text("GET", "/readyz"))
+
+    def damage(self, machine: Machine) -> None:
+        """Destroys the database of a member while it is down. It must repair itself, under load."""
+        eventually("all data is verified", lambda: all(total(self.metrics(each), "quorate_data_verified") for each in self.plane.machines))
+        kubelet = self.plane.kubelets[self.plane.machines.index(machine)]
+        pod = kubelet.pods["etcd"]
+        with kubelet.lock:
+            starts = pod.starts
+            pod.process.stop(signal.SIGKILL)
+            machine.check("dd if=/dev/zero of=/var/lib/etcd/member/snap/db bs=8k count=1 conv=notrunc")
+        eventually(f"{machine.name} is back", lambda: pod.starts > starts and pod.ready)
+        machine.check("ls /var/lib/etcd/replaced-*/db")
+        self.counts["repairs"] += 1
+
+    def has_streamed(self) -> None:
+        """Without RangeStream, the API server would silently read pages."""
+        pattern = 'grpc_server_handled_total{grpc_code="OK",grpc_method="RangeStream"'
+        self.counts["calls of RangeStream"] = int(sum(total(self.metrics(machine), pattern) for machine in self.plane.machines))
+        if not self.counts["calls of RangeStream"]:
+            raise Failed("the API server has not called RangeStream")
 
     def verify(self, changes: load.Load) -> None:
         faults = changes.end()

@@ -27,7 +27,7 @@ class SteadyState:
         return {
             # The API server has detected RequestWatchProgress: it serves lists from the cache once etcd confirms that it is current.
             "consistent reads from the cache": total(metrics, 'apiserver_watch_cache_consistent_read_total{fallback="false".*success="true"'),
-            "progress notifications": total(metrics, "etcd_bookmark_counts"),
+            "progress notifications": total(metrics, "etcd_bookmark_(?:counts|total)"),
             "failed reads from the cache": total(metrics, 'apiserver_watch_cache_consistent_read_total{.*success="false"'),
             "reads that fell back to etcd": total(metrics, 'apiserver_watch_cache_consistent_read_total{fallback="true"'),
         }

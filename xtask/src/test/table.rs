@@ -116,15 +116,28 @@ fn source() -> Vec<Suite> {
              MYPYPATH=tests types tests/autopilot/{*.py,run}
              MYPYPATH=tests types tests/services/{*.py,run,cost}
              MYPYPATH=tests:tests/kubernetes types tests/chart/{*.py,run,render}
+             MYPYPATH=tests types tests/wakeups/run
+             MYPYPATH=tests types tests/kubernetes/upstream/{run,recorder/etcd}
+             MYPYPATH=tests:tests/tutorials types --follow-imports=silent tests/kubernetes/{measure,programs.py}
+             ruff check --no-cache --ignore E402 tests/wakeups/run tests/kubernetes/{measure,programs.py,upstream/{run,recorder/etcd}}
              ruff check --no-cache --ignore E402 tests/chart/{*.py,run,render} tests/{key-index,million-keys}/run
              ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,clumsy,damage,drill,monitoring,released,sharing}/{*.py,run}
              ruff check --no-cache --ignore E402 tests/services/{*.py,run,cost}",
         ),
+        suite("go-vet", "the Go code that starts servers for Kubernetes' tests has no warnings")
+            .needs(&[Installed("kubernetes-storage"), Program("go")])
+            .short(
+                20,
+                Percent(100),
+                "cd tests/kubernetes/upstream
+                 diff <(gofmt -l server envtest) /dev/null
+                 go vet go.etcd.io/etcd/server/v3/embed",
+            ),
         suite("shellcheck", "the scripts that run the tests and make a release have no warnings").needs(&[Program("shellcheck")]).short(
             5,
             Percent(90),
             "shellcheck .ci/run xtask/src/test/*.sh tests/{clippy,environment,install,harness.sh,console/install} \\
-             tests/{arm64,fuzz,sanitizer}/run tests/packages/publish \\
+             tests/{arm64,fuzz,sanitizer}/run tests/packages/publish tests/kubernetes/upstream/build \\
              packaging/{advisories,architecture,build,publish,release,sbom,version}",
         ),
     ]
@@ -402,6 +415,31 @@ fn users() -> Vec<Suite> {
             .needs(&[Root, Installed("kubernetes")])
             .short(210, Percent(90), "tests/kubernetes/run --ours {debug} {3.5}")
             .full(500, Percent(100), "tests/kubernetes/run --ours {checked} {3.5} {3.6} {3.7} --full"),
+        suite(
+            "kubernetes-1.37",
+            "the API server of Kubernetes 1.37 survives a switch, a repair and a restore; envtest works",
+        )
+        .needs(&[Root, Installed("kubernetes"), Installed("kubernetes-apiserver")])
+        .full(
+            200,
+            Percent(100),
+            "tests/kubernetes/run --ours {checked} {3.7} three-1.37
+                 tests/kubernetes/upstream/run --ours {checked} {3.7} envtest",
+        ),
+        suite("kubernetes-cost", "figures: CPU, memory and latency under a real control plane, compared with etcd")
+            .needs(&[Root, Installed("kubernetes"), Installed("kubernetes-apiserver"), Installed("kwok")])
+            .full(500, Alone, "tests/kubernetes/measure --ours {release} {3.7}"),
+        suite("kubernetes-storage", "the storage tests of Kubernetes' API server pass wherever they pass on etcd")
+            .needs(&[Root, Installed("kubernetes-storage")])
+            .short(90, Percent(40), "tests/kubernetes/upstream/run --ours {debug} {3.7} storage/etcd3")
+            .full(
+                900,
+                Percent(70),
+                "tests/kubernetes/upstream/run --ours {checked} {3.6} {3.7} --full 'pkg/storage/*'",
+            ),
+        suite("kubernetes-integration", "Kubernetes' integration tests pass wherever they pass on etcd")
+            .needs(&[Root, Installed("kubernetes-integration")])
+            .full(3600, Alone, "tests/kubernetes/upstream/run --ours {checked} {3.7} --full 'integration/*'"),
         suite("chart-render", "the Helm chart refuses wrong values; its commands and the Compose file's form clusters")
             .needs(&[
                 Root,
@@ -496,6 +534,9 @@ fn resources() -> Vec<Suite> {
         suite("clumsy", "clients that don't read, don't finish or leak harm nobody else, by any call and interface")
             .needs(&[Root])
             .full(1150, Percent(170), "tests/clumsy/run --ours {release} --full"),
+        suite("wakeups", "a write takes no more sleeps and system calls with 32 client threads than with 2")
+            .needs(&[Root, Program("strace")])
+            .short(30, Percent(120), "tests/wakeups/run --ours {debug}"),
         suite("sharing", "32 client threads change each shared word at most once in two requests")
             .needs(&[Root, Program("objdump")])
             .full(90, Percent(100), "tests/sharing/run --ours {release}"),
