@@ -426,7 +426,7 @@ fn users() -> Vec<Suite> {
             "tests/kubernetes/run --ours {checked} {3.7} three-1.37
                  tests/kubernetes/upstream/run --ours {checked} {3.7} envtest",
         ),
-        suite("kubernetes-cost", "figures: CPU, memory and latency under a real control plane, compared with etcd")
+        suite("kubernetes-cost", "figures: the store under a real control plane, compared with etcd")
             .needs(&[Root, Installed("kubernetes"), Installed("kubernetes-apiserver"), Installed("kwok")])
             .full(500, Alone, "tests/kubernetes/measure --ours {release} {3.7}"),
         suite("kubernetes-storage", "the storage tests of Kubernetes' API server pass wherever they pass on etcd")
