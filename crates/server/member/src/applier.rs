@@ -1,6 +1,6 @@
 //! The applier: it owns the state, applies entries, replies to clients, feeds the watch hubs, and starts commits and
-//! compaction sweeps when they are due. It runs on its own thread; a few puts are applied by the thread that learns
-//! that they are committed and durable.
+//! compaction sweeps when they are due. It runs on its own thread; a few puts are applied by the thread that made them
+//! durable.
 
 use super::archiver::ArchiveFeed;
 use super::inbox::Inbox;

@@ -8,7 +8,7 @@
 //! No thread polls its queue before it sleeps: 50 to 120 µs of polling gain nothing that can be measured.
 
 use super::applier::ApplierMessage;
-use super::log_writer::{LogMessage, SyncLatency, is_quickly_applied, is_quickly_written};
+use super::log_writer::{LogMessage, SyncLatency, is_quickly_written};
 use node::{Event, Node};
 use proto::errors::ClientError;
 use proto::raftpb::Message;
@@ -185,10 +185,7 @@ impl Inbox {
         // If the driver has ended, the messages are of no use.
         if taken > 0 && self.combiner.push(DriverMessage(DriverPayload::PeerMessages(traffic, messages, bytes))).is_ok()
         {
-            self.combiner.run();
-            // The log comes first, because its sync takes longest.
-            self.downstream.log.wake();
-            self.downstream.applier.run_if(is_quickly_applied);
+            self.run_driver();
         }
         lost
     }

@@ -17,8 +17,8 @@ use std::time::{Duration, Instant};
 use telemetry::logging;
 use telemetry::metrics::Op;
 
-/// Entries and bytes that the log writer or the peers' thread applies itself if the applier is idle: for so few that
-/// costs less than waking the applier's thread. Anything that takes longer would delay the next write or message.
+/// Entries and bytes that the log writer applies itself if the applier is idle: for so few that costs less than
+/// waking the applier's thread. Anything that takes longer would delay the next write to the log.
 const APPLIED_MAX: usize = 16;
 const APPLIED_BYTES_MAX: usize = 64 << 10;
 
@@ -144,7 +144,7 @@ impl Worker<LogMessage> for LogTask {
 }
 
 /// Whether the messages hold only a few puts and small transactions.
-pub fn is_quickly_applied(messages: &[ApplierMessage]) -> bool {
+fn is_quickly_applied(messages: &[ApplierMessage]) -> bool {
     let is_small = |data: &Bytes| op_of(data) == Op::Put || KeyRequest::is_small_txn(data);
     let (mut entries, mut bytes) = (0, 0);
     messages.iter().all(|message| match message {
