@@ -66,7 +66,7 @@ impl Wal {
             dir: dir.to_path_buf(),
             options,
             metadata: metadata(node_id, cluster_id),
-            locked: VecDeque::from([LockedSegment { name, path, file }]),
+            locked: VecDeque::from([LockedSegment { name, path, file, zeroed_end: 0 }]),
             encoder: Encoder::new(0),
             offset: 0,
             unsynced_bytes: 0,

@@ -29,6 +29,11 @@ pub const SEGMENT_BYTES: u64 = 64_000_000;
 /// The most saved bytes that are buffered until a sync, before they are written to the file.
 const BUFFER_BYTES: usize = 1 << 20;
 
+/// So much of the preallocated space is written ahead of the log, by [`Wal::zero_ahead`].
+static ZEROS: [u8; 64 << 10] = [0; _];
+/// Larger syncs would use up the zeros too soon to gain from them, and only write each block twice.
+const SMALL_SYNC_BYTES_MAX: u64 = 16 << 10;
+
 /// The segment size. Only tests use another than the default.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
@@ -46,6 +51,8 @@ struct LockedSegment {
     name: SegmentName,
     path: PathBuf,
     file: Arc<dyn File>,
+    /// The end of the last zeros that were written ahead of the log.
+    zeroed_end: u64,
 }
 
 /// The log of one member, open for appending. It keeps its segments locked until they are released or it is dropped.
@@ -182,19 +189,32 @@ impl Wal {
         must_sync
     }
 
-    /// Makes all saved records durable with one write and one `fdatasync`. Does nothing if there are none.
+    /// Makes all saved records durable with one `fdatasync`. Does nothing if there are none.
     pub fn sync(&mut self) -> Result<(), WalError> {
         self.run_unless_stopped(|wal| {
             wal.write_buffer()?;
             if wal.unsynced_bytes > 0 {
                 let buffered = wal.encoder.bytes().len();
                 assert!(buffered == 0, "the sync would miss {buffered} buffered bytes");
+                wal.zero_ahead()?;
                 let tail = wal.tail()?;
                 tail.file.sync_data().context("sync", &tail.path)?;
                 wal.unsynced_bytes = 0;
             }
             Ok(())
         })
+    }
+
+    /// Writes zeros over the zeros that follow the log. The first write to a preallocated block changes the file's
+    /// metadata, which the sync must then write too, usually through a journal. This way, many syncs share that cost.
+    fn zero_ahead(&mut self) -> Result<(), WalError> {
+        let tail = self.locked.back_mut().ok_or(WalError::Stopped)?;
+        if self.offset > tail.zeroed_end && self.unsynced_bytes <= SMALL_SYNC_BYTES_MAX {
+            let len = self.options.segment_bytes.saturating_sub(self.offset).min(ZEROS.len() as u64);
+            tail.file.write_all_at(self.offset, &ZEROS[..len as usize]).context("write", &tail.path)?;
+            tail.zeroed_end = self.offset + len;
+        }
+        Ok(())
     }
 
     /// Writes all saved records to the file without a sync.
@@ -286,7 +306,7 @@ impl Wal {
 
         self.offset = encoder.bytes().len() as u64;
         self.encoder = encoder.fork();
-        self.locked.push_back(LockedSegment { name, path, file });
+        self.locked.push_back(LockedSegment { name, path, file, zeroed_end: 0 });
         self.disk.sync_dir(&self.dir).context("sync", &self.dir)
     }
 
@@ -370,7 +390,7 @@ fn lock_segments(disk: &dyn Disk, dir: &Path, names: &[SegmentName]) -> Result<V
         let path = dir.join(name.file_name());
         let file = disk.open(&path, Open::Write).context("open", &path)?;
         lock_file(&*file, &path)?;
-        Ok(LockedSegment { name: *name, path, file })
+        Ok(LockedSegment { name: *name, path, file, zeroed_end: 0 })
     };
     names.iter().map(lock_segments).collect()
 }

@@ -6,7 +6,7 @@ use disk::MemDisk;
 use proto::raftpb::{Entry, HardState};
 use wal::{Options, RECORD_BYTES_OLD_READERS, Wal, record_len};
 
-use crate::common::{entry, shared};
+use crate::common::{entry, read, shared};
 
 #[test]
 fn the_largest_entry_that_is_allowed_fits_the_limit_of_old_readers() {
@@ -39,4 +39,27 @@ fn a_segment_grows_beyond_its_size_while_the_directory_is_away() {
     }
     wal.close().unwrap();
     assert_eq!(Wal::open(disk, here, &Default::default(), options).unwrap().contents.entries, entries);
+}
+
+#[test]
+fn zeros_are_written_ahead_of_small_syncs_only_and_never_beyond_the_segment() {
+    const SEGMENT_BYTES: u64 = 700_000;
+    for (entry_bytes, syncs, writes_of_zeros) in [(4000, 100, 5), (4000, 173, 10), (20_000, 30, 0)] {
+        let disk = MemDisk::new(0);
+        let mut wal =
+            Wal::create(shared(&disk), Path::new("/wal"), 1, 1, Options { segment_bytes: SEGMENT_BYTES }).unwrap();
+        let writes_before = disk.counters().writes;
+        for index in 1..=syncs {
+            wal.save(&HardState::default(), &[entry(index, 1, vec![7; entry_bytes])]).unwrap();
+            wal.sync().unwrap();
+        }
+        assert_eq!(disk.counters().writes - writes_before, syncs + writes_of_zeros, "{syncs} of {entry_bytes} bytes");
+        let (path, end) = wal.position();
+        let file = read(&disk, &path);
+        assert_eq!(file.len() as u64, SEGMENT_BYTES);
+        assert!(file[end as usize..].iter().all(|byte| *byte == 0));
+        drop(wal);
+        let opened = Wal::open(shared(&disk), Path::new("/wal"), &Default::default(), Options::default()).unwrap();
+        assert_eq!(opened.contents.entries.len() as u64, syncs);
+    }
 }
