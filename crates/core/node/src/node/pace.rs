@@ -3,6 +3,9 @@
 //! A round costs each member system calls and thread switches, however few requests it has. So requests gather while
 //! they would have to wait anyway: proposals for the leader's sync, reads for the round in progress. They wait only
 //! shortly, so with a slow disk or a long link the rounds overlap. No promise depends on these times.
+//!
+//! Under load, proposals also wait for the commit of the previous round, but at most as long again as the leader's sync
+//! took. That time grows with the wait for a core. So a busy leader saves rounds, and an idle one hardly waits for a link.
 
 use std::time::Duration;
 
@@ -14,6 +17,8 @@ use super::Node;
 const INTERVAL_MAX: Duration = Duration::from_millis(3);
 /// So many bytes of proposals are worth a round of their own.
 const GATHERED_BYTES_MAX: usize = 64 << 10;
+/// So many uncommitted entries count as load. A few clients never have that many.
+const LOAD_ENTRIES_MIN: u64 = 8;
 
 /// The next round of proposals. This member's own are in [`Node::batch`].
 #[derive(Debug, Default)]
@@ -23,6 +28,8 @@ pub(super) struct NextRound {
     /// Of all its proposals.
     pub bytes: usize,
     pub previous_began: Duration,
+    /// When entries last became durable on this member.
+    pub previous_synced: Duration,
 }
 
 impl Node {
@@ -31,13 +38,19 @@ impl Node {
         if self.batch.is_empty() && self.next_round.forwarded.is_empty() {
             return Duration::MAX;
         }
-        let is_syncing =
-            self.is_leader() && self.in_flight_entries > 0 && self.core.committed() < self.core.last_index();
-        let gathers = is_syncing
+        let uncommitted = self.core.last_index().saturating_sub(self.core.committed());
+        let may_gather = self.is_leader()
             && self.core.has_shortcuts()
             && self.stopping.is_none()
             && self.next_round.bytes < GATHERED_BYTES_MAX;
-        if gathers { self.next_round.previous_began + INTERVAL_MAX } else { Duration::ZERO }
+        let NextRound { previous_began, previous_synced, .. } = self.next_round;
+        if may_gather && uncommitted > 0 && self.in_flight_entries > 0 {
+            previous_began + INTERVAL_MAX
+        } else if may_gather && uncommitted >= LOAD_ENTRIES_MIN {
+            previous_began + INTERVAL_MAX.min(2 * previous_synced.saturating_sub(previous_began))
+        } else {
+            Duration::ZERO
+        }
     }
 
     /// When the waiting reads get their round; never if there are none.

@@ -201,6 +201,9 @@ impl Node {
             let Some(batch) = self.in_flight.pop_front() else { break };
             self.in_flight_bytes -= batch.bytes;
             self.in_flight_entries -= batch.entries.len();
+            if !batch.entries.is_empty() {
+                self.next_round.previous_synced = self.now;
+            }
             if let Some(snapshot) = batch.snapshot {
                 failpoint::hit!("raftBeforeApplySnap");
                 self.core.install_snapshot(&snapshot);
