@@ -11,6 +11,9 @@ use crate::event::EventBatch;
 /// Ranges may overlap, and the applier looks at all that contain a key. So a thread with more gets every batch.
 const RANGES_MAX: usize = if cfg!(test) { 3 } else { 256 };
 
+/// A larger batch goes to every thread with a watch, so that a new watch never waits long for the table.
+const MATCHED_EVENTS_MAX: usize = if cfg!(test) { 4 } else { 1024 };
+
 /// The applier's end.
 #[derive(Debug, Default)]
 pub struct Router(Arc<Mutex<Table>>);
@@ -80,9 +83,10 @@ impl Router {
         };
         // The revisions of a snapshot come in no batch, and may concern anybody.
         let has_gap = batch.first_revision() != before + 1;
+        let is_large = batch.events.len() > MATCHED_EVENTS_MAX;
         let mut undecided = 0;
         for (number, route) in routes.iter_mut().enumerate() {
-            if has_gap || route.unindexed > 0 || route.awaited > before {
+            if has_gap || route.unindexed > 0 || route.awaited > before || (is_large && route.indexed > 0) {
                 deliver(number, route);
             } else {
                 undecided += usize::from(route.indexed > 0);

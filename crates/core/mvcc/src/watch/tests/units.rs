@@ -283,6 +283,8 @@ fn a_hub_gets_only_the_batches_that_concern_it_and_still_knows_the_revision() {
     assert_eq!(fixture.drain(stream)[0].header.unwrap().revision, 8);
     fixture.hub.cancel(stream, 0, 8);
     assert_eq!(write(&mut fixture, "k"), 1);
+    fixture.apply(&["a", "b", "c", "d", "e"].map(|key| put(key, "v")));
+    assert_eq!(write(&mut fixture, "other"), 1, "the batch is too large to match");
     for end in ["s", "t", "u"] {
         fixture.hub.create(stream, &create("r", end, 0), 9);
     }
