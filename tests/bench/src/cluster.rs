@@ -267,6 +267,11 @@ impl Cluster {
         Ok(self.configs.first().ok_or("no member")?.data.join("fixtures/client/cert.pem"))
     }
 
+    /// The directory of each member's log.
+    pub fn log_dirs(&self) -> Vec<PathBuf> {
+        self.configs.iter().map(|config| config.data.join("member/wal")).collect()
+    }
+
     /// The client URL and the process ID of each member.
     pub fn pids(&self) -> Vec<(String, u32)> {
         self.urls().into_iter().zip(self.processes.iter().map(Process::pid)).collect()

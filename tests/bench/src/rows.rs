@@ -5,7 +5,7 @@ use crate::client::{Dataset, Operation};
 use crate::cluster::{Setup, Target, Transport};
 use crate::load::{Load, Pace, Until};
 use crate::measurement::benchmark::{Call, Endpoints};
-use crate::measurement::{Benchmark, Large, Measurement, Preloaded, Watch};
+use crate::measurement::{Benchmark, Kubernetes, Large, Measurement, Preloaded, Watch};
 use crate::table::{self, Figures};
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ pub struct Sizes {
 type Row = fn(Sizes) -> Measurement;
 
 /// The rows with the clients of this crate.
-const ROWS: [(&str, Row); 28] = [
+const ROWS: [(&str, Row); 29] = [
     ("put-1", |s| requests(s, Operation::Put, 1, 1)),
     ("put-100", |s| requests(s, Operation::Put, 100, 10)),
     ("put-1000", |s| requests(s, Operation::Put, 1000, 100)),
@@ -46,6 +46,9 @@ const ROWS: [(&str, Row); 28] = [
     ("spread-put-100", |s| Measurement::Spread(load(s, Operation::Put, 100, 9))),
     ("spread-range-100", |s| Measurement::Spread(load(s, Operation::Range, 100, 9))),
     ("ceiling", |s| Measurement::Ceiling(load(s, Operation::Put, 1000, 10))),
+    ("ceiling-kubernetes", |s| {
+        Measurement::KubernetesCeiling(Kubernetes { setup: Setup::tls(3), nodes: 500, pods: 15_000, time: s.time })
+    }),
     ("ending-leases", |_| Measurement::EndingLeases),
     ("put-100-tls", |s| tls(s, Operation::Put, 100, 10)),
     ("range-100-tls", |s| tls(s, Operation::Range, 100, 10)),

@@ -51,6 +51,7 @@ pub enum Measurement {
     Large(Large),
     Preloaded(Preloaded),
     Kubernetes(Kubernetes),
+    KubernetesCeiling(Kubernetes),
     /// Starts a member and sends it nothing.
     Idle,
 }
@@ -80,6 +81,9 @@ impl Measurement {
             Measurement::Preloaded(preloaded) => preloaded.run(Cluster::start(target, 1, port).await?).await,
             Measurement::Kubernetes(kubernetes) => {
                 kubernetes.run(Cluster::start_with(target, kubernetes.setup, port).await?).await
+            }
+            Measurement::KubernetesCeiling(kubernetes) => {
+                kubernetes.ceiling(Cluster::start_with(target, kubernetes.setup, port).await?).await
             }
             Measurement::Idle => idle(&Cluster::start(target, 1, port).await?).await,
         }

@@ -6,7 +6,7 @@ mod objects;
 
 use self::api_server::ApiServer;
 use self::objects::{Kind, Objects};
-use super::MIB;
+use super::{MIB, ceiling};
 use crate::BoxError;
 use crate::cluster::{Cluster, Setup};
 use crate::load::LATENCY_US_MAX;
@@ -27,6 +27,8 @@ const GETS_PER_UPDATE: f64 = 0.43;
 const EVENTS_PER_UPDATE: f64 = 0.43;
 /// The time that caches and the allocator get after the objects are written.
 const PAUSE: Duration = Duration::from_secs(2);
+/// Concurrent changes of pods that keep a cluster busy.
+const SATURATING_WRITERS: u64 = 300;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Kubernetes {
@@ -34,6 +36,13 @@ pub struct Kubernetes {
     pub nodes: u64,
     pub pods: u64,
     pub time: Duration,
+}
+
+struct ControlPlane {
+    objects: Arc<Objects>,
+    api_servers: Vec<Arc<ApiServer>>,
+    /// Each returns the delays of its events, in microseconds.
+    watches: JoinSet<Result<Histogram<u64>, BoxError>>,
 }
 
 /// The requests of the API servers.
@@ -48,20 +57,7 @@ enum Work {
 
 impl Kubernetes {
     pub async fn run(self, cluster: Cluster) -> Result<Figures, BoxError> {
-        let objects = Arc::new(Objects::new(self.nodes, self.pods));
-        let mut api_servers = Vec::new();
-        for number in 0..API_SERVERS {
-            api_servers.push(Arc::new(ApiServer::connect(&cluster.urls(), number, objects.clone()).await?));
-        }
-        api_servers[0].write_all().await?;
-        crate::quiet_disk::wait().await?;
-        let mut watches = JoinSet::new();
-        for api_server in &api_servers {
-            for watch in api_server.open_watches().await? {
-                watches.spawn(watch.record_delays(self.time + PAUSE));
-            }
-        }
-        tokio::time::sleep(PAUSE).await;
+        let ControlPlane { objects, api_servers, mut watches } = self.start(&cluster).await?;
         cluster.reset_peak()?;
         let (before, start) = (cluster.usage()?, Instant::now());
         let (renewals, updates, gets, events) = tokio::try_join!(
@@ -100,6 +96,56 @@ impl Kubernetes {
             ("caches by stream CPU s", streamed((end.cpu - middle.cpu).as_secs_f64())),
             ("peak MiB at the end", end.peak_bytes as f64 / MIB),
         ])
+    }
+
+    /// Changes pods as quickly as the cluster allows, and reports what that costs each of its threads.
+    pub async fn ceiling(self, cluster: Cluster) -> Result<Figures, BoxError> {
+        let ControlPlane { api_servers, mut watches, .. } = self.start(&cluster).await?;
+        let updates = async {
+            let (end, mut writers) = (Instant::now() + self.time, JoinSet::new());
+            for (first, api_server) in (0..SATURATING_WRITERS).zip(api_servers.iter().cycle().cloned()) {
+                writers.spawn(async move {
+                    let mut count = 0;
+                    while Instant::now() < end {
+                        api_server.send(Work::UpdatePod, first + count * SATURATING_WRITERS).await?;
+                        count += 1;
+                    }
+                    Ok::<u64, BoxError>(count)
+                });
+            }
+            let updates = writers.join_all().await.into_iter().sum::<Result<u64, _>>()?;
+            // The cost of events counts only if the watches have kept up.
+            let mut events = 0;
+            while let Some(delays) = watches.join_next().await {
+                events += delays??.len();
+            }
+            if events != updates * API_SERVERS as u64 {
+                return Err(format!("{API_SERVERS} watches have got {events} events for {updates} writes").into());
+            }
+            Ok(updates as f64)
+        };
+        let stages = [&ceiling::SERIAL_STAGES[..], &[ceiling::CLIENT_STAGE]].concat();
+        ceiling::measure(&cluster, &stages, updates).await
+    }
+
+    /// Writes the objects and opens the watches, which end a [`PAUSE`] after the measurement.
+    async fn start(&self, cluster: &Cluster) -> Result<ControlPlane, BoxError> {
+        let objects = Arc::new(Objects::new(self.nodes, self.pods));
+        let mut api_servers = Vec::new();
+        for number in 0..API_SERVERS {
+            api_servers.push(Arc::new(ApiServer::connect(&cluster.urls(), number, objects.clone()).await?));
+        }
+        api_servers[0].write_all().await?;
+        crate::quiet_disk::wait_for_purge(&cluster.log_dirs()).await?;
+        crate::quiet_disk::wait().await?;
+        let mut watches = JoinSet::new();
+        for api_server in &api_servers {
+            for watch in api_server.open_watches().await? {
+                watches.spawn(watch.record_delays(self.time + 2 * PAUSE));
+            }
+        }
+        tokio::time::sleep(PAUSE).await;
+        Ok(ControlPlane { objects, api_servers, watches })
     }
 
     /// Sends requests at a constant rate, in turn through all API servers. Returns their latency, from when they were due.
