@@ -13,6 +13,7 @@ from programs import Programs, metrics
 ROOT = "--user=root:secret"
 COMPACTED_REVISION = 30
 OLD_REVISION = 60
+EXPORTS = ("export.yaml", "export.json", "export.jsonl", "export/")
 
 
 def record(programs: Programs, folder: Path) -> None:
@@ -21,6 +22,9 @@ def record(programs: Programs, folder: Path) -> None:
         _fill(programs)
         _wait_for_archive(programs)
         facts = {"limits": _limits(programs), "contents": _contents(programs), "surface": sorted(_surface(programs, server))}
+        facts["services"] = _services(programs)
+        for name in EXPORTS:
+            programs.ctl(ROOT, "export", "/app/", f"{folder}/{name}")
         programs.ctl(ROOT, "snapshot", "save", folder / "snapshot.db")
         # The files of a process that stands still are those that a kill would leave.
         server.freeze()
@@ -55,6 +59,8 @@ class _Release:
         self.facts = json.loads((folder / "facts.json").read_text())
         # The first release had no archive, no audit log and no limits.
         self.has_archive = "limits" in self.facts
+        # Services, the autopilot's settings and exports came together.
+        self.has_services = "services" in self.facts
 
     def killed(self) -> Iterator[str]:
         yield from self._open(self.folder / "killed")
@@ -80,6 +86,8 @@ class _Release:
         lines_before = self._verify_audit_log() if self.has_archive else 0
         with self.programs.server(self.folder / "stopped", *flags) as server:
             yield from self._compare_and_write()
+            if self.has_services:
+                yield from self._settings_and_exports()
             if self.has_archive:
                 _wait_for_archive(self.programs)
             # Some metrics appear with the first compaction.
@@ -101,7 +109,20 @@ class _Release:
         yield from (f"another answer for: {part}" for part, value in self.facts["contents"].items() if contents[part] != value)
         if self.has_archive and _limits(self.programs) != self.facts["limits"]:
             yield "another answer for: limits"
+        if self.has_services and _services(self.programs) != self.facts["services"]:
+            yield "another answer for: services"
         self.programs.ctl(ROOT, "put", "/new", "after the upgrade")
+
+    def _settings_and_exports(self) -> Iterator[str]:
+        status = json.loads(self.programs.ctl(ROOT, "autopilot", "status", "-w", "json"))
+        if (status["paused"], status["size"]) != (True, 1):
+            yield f"the autopilot has lost its settings: {status}"
+        expected = self.programs.ctl(ROOT, "get", "--prefix", "/app/")
+        for number, name in enumerate(EXPORTS):
+            prefix = f"/imported-{number}/"
+            self.programs.ctl(ROOT, "import", prefix, self.folder / name)
+            if self.programs.ctl(ROOT, "get", "--prefix", prefix).replace(prefix, "/app/") != expected:
+                yield f"{name} is imported with other keys or values"
 
     def _read_archive(self, command: str, *args: Word) -> str:
         url = f"file://{self.folder}/archive"
@@ -129,6 +150,9 @@ def _fill(programs: Programs) -> None:
         f"compaction {COMPACTED_REVISION} --physical",
         "limit set quota /full/ --keys 1",
         "put /full/1 x",
+        "service register web 192.0.2.1:80 --tag v2 --meta zone=a --weight 3",
+        "autopilot set-size 1",
+        "autopilot pause",
         "user add root:secret",
         "role add root",
         "user grant-role root root",
@@ -157,6 +181,11 @@ def _contents(programs: Programs) -> dict[str, Any]:
 
 def _limits(programs: Programs) -> Any:
     return json.loads(programs.ctl(ROOT, "limit", "list", "-w", "json"))
+
+
+def _services(programs: Programs) -> Any:
+    instances = json.loads(programs.ctl(ROOT, "service", "list", "-w", "json"))["instances"]
+    return [{name: instance[name] for name in ("service", "id", "address", "port", "tags", "meta", "weight")} for instance in instances]
 
 
 def _surface(programs: Programs, server: Server) -> set[str]:
