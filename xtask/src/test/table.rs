@@ -7,7 +7,19 @@ use super::suite::Need::{Built, CargoLock, Disk, File, Installed, Program, Regis
 use super::suite::{Build, Suite, suite};
 
 pub fn suites() -> Vec<Suite> {
-    let groups = [builds, source, comparisons, mixed_clusters, faults, bad_input, users, resources, figures];
+    let groups = [
+        builds,
+        source,
+        comparisons,
+        mixed_clusters,
+        faults,
+        bad_input,
+        users,
+        kubernetes,
+        packages,
+        resources,
+        figures,
+    ];
     groups.into_iter().flat_map(|group: fn() -> Vec<Suite>| group()).collect()
 }
 
@@ -411,6 +423,14 @@ fn users() -> Vec<Suite> {
         suite("monitoring", "the metrics are etcd's, and Prometheus evaluates all alerts and dashboards")
             .needs(&[Installed("monitoring"), Program("curl")])
             .short(55, Percent(40), "tests/monitoring/run --ours {debug} {3.4} {3.5} {3.6} {3.7}"),
+        suite("console", "the console works in a browser and passes axe; its modules have the right types")
+            .needs(&[Installed("console"), Program("chromium")])
+            .short(265, Percent(60), "tests/console/run --ours {debug}"),
+    ]
+}
+
+fn kubernetes() -> Vec<Suite> {
+    vec![
         suite("kubernetes", "a control plane is switched from etcd to Quorate and back, as docs/kubernetes.md says")
             .needs(&[Root, Installed("kubernetes")])
             .short(210, Percent(90), "tests/kubernetes/run --ours {debug} {3.5}")
@@ -419,12 +439,13 @@ fn users() -> Vec<Suite> {
             "kubernetes-1.37",
             "the API server of Kubernetes 1.37 survives a switch, a repair and a restore; envtest works",
         )
-        .needs(&[Root, Installed("kubernetes"), Installed("kubernetes-apiserver")])
+        .needs(&[Root, Installed("kubernetes"), Installed("kubernetes-apiserver"), Program("go")])
         .full(
             200,
             Percent(100),
             "tests/kubernetes/run --ours {checked} {3.7} three-1.37
-                 tests/kubernetes/upstream/run --ours {checked} {3.7} envtest",
+                 tests/kubernetes/upstream/run --ours {checked} {3.7} envtest
+                 go vet -C tests/kubernetes/upstream ./envtest",
         ),
         suite("kubernetes-cost", "figures: the store under a real control plane, compared with etcd")
             .needs(&[Root, Installed("kubernetes"), Installed("kubernetes-apiserver"), Installed("kwok")])
@@ -453,9 +474,11 @@ fn users() -> Vec<Suite> {
         suite("chart", "on a real node, the Helm chart scales, upgrades, repairs and restores without losing a write")
             .needs(&[Root, Installed("helm"), Installed("kubernetes"), Installed("containerd"), Installed("stores")])
             .full(500, Percent(70), "tests/chart/run --ours {debug} {3.6}"),
-        suite("console", "the console works in a browser and passes axe; its modules have the right types")
-            .needs(&[Installed("console"), Program("chromium")])
-            .short(265, Percent(60), "tests/console/run --ours {debug}"),
+    ]
+}
+
+fn packages() -> Vec<Suite> {
+    vec![
         suite("packages", "the archive, the image and the packages install and run, also over etcd and earlier ones")
             .needs(&[
                 Root,
