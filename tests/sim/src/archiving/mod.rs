@@ -23,6 +23,8 @@ pub const LEFT_ALONE: Duration = Duration::from_secs(120);
 const TICK: Duration = Duration::from_millis(100);
 /// Few enough that a snapshot takes some ticks, in which its writer can be deposed.
 const STEPS_PER_TICK: usize = 2;
+/// After the faults, the store is faster than the clients even with the smallest objects. Otherwise it could not catch up.
+const CALM_STEPS_PER_TICK: usize = 20;
 
 /// The archive of a run.
 pub struct Archiving {
@@ -172,7 +174,8 @@ impl Simulation {
         drop(store);
         harm.flatten().into_iter().for_each(|harm| archiving.count(harm, 1));
         let checks_now = has_faults && !archiving.is_tampered && archiving.rng.permille(4);
-        for member in (0..self.hosts.len()).flat_map(|member| [member; STEPS_PER_TICK]) {
+        let steps = if has_faults { STEPS_PER_TICK } else { CALM_STEPS_PER_TICK };
+        for member in (0..self.hosts.len()).flat_map(|member| std::iter::repeat_n(member, steps)) {
             self.step_archiver(member);
         }
         if checks_now {

@@ -127,6 +127,7 @@ impl Simulation {
     /// Any reachable member that has applied the entry knows the answer.
     pub(super) fn answer_question(&mut self, member: usize, question: LearnerQuestion, asked_at: Duration) {
         let now = self.schedule.now();
+        self.last_question_at = now;
         let local = self.hosts[member].member_time(now);
         let answer_of = |peer: usize| {
             let view = self.hosts[peer].running.as_ref()?.booted.reader.view();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{END, SETTLE_AFTER_FAULTS, Simulation};
+use super::{END, QUESTIONS_MAX, SETTLE_AFTER_FAULTS, Simulation};
 use crate::archiving::LEFT_ALONE;
 use crate::event_counts::{EventCounts, EventKind};
 use crate::member::{Host, UNIX_MILLIS_AT_START};
@@ -97,8 +97,12 @@ impl Simulation {
         self.end_faults();
         // a stalled disk continues to hang while the other members work; memory must stay bounded meanwhile
         let stalls = self.hosts.iter().map(|host| host.sync_stalled_until);
-        let calm_end = stalls.fold(begin, Duration::max) + SETTLE_AFTER_FAULTS;
-        self.run_until(calm_end);
+        let mut calm_end = stalls.fold(begin, Duration::max) + SETTLE_AFTER_FAULTS;
+        // a member applies nothing while it waits to learn what became of a learner
+        while self.schedule.now() < calm_end {
+            self.run_until(calm_end);
+            calm_end = calm_end.max(self.last_question_at.min(begin + QUESTIONS_MAX) + SETTLE_AFTER_FAULTS);
+        }
         self.closing = true;
         let mut end = (calm_end + END).max(if self.options.tampers { begin + LEFT_ALONE } else { begin });
         self.run_until(end);

@@ -156,6 +156,8 @@ pub struct Simulation {
     /// The results of scripted calls by ticket.
     pub scenario_results: BTreeMap<u64, CallResult>,
     pub faults_over: bool,
+    /// When a member last asked what became of a learner.
+    pub last_question_at: Duration,
     /// Whether clients send no new requests.
     pub closing: bool,
     pub statistics: Statistics,
@@ -180,6 +182,8 @@ pub struct Statistics {
 
 /// The time for the members to stabilize after the faults.
 const SETTLE_AFTER_FAULTS: Duration = Duration::from_secs(20);
+/// After the faults, questions about learners may postpone the settling for this long. Without a leader, each takes 30 s.
+const QUESTIONS_MAX: Duration = Duration::from_secs(120);
 /// The time for the members to settle after the last request.
 const END: Duration = Duration::from_secs(10);
 /// A long run prints its progress after this number of events.
@@ -217,6 +221,7 @@ impl Simulation {
             archiving: options.archive.then(|| Archiving::new(options.seed, options.tampers)),
             scenario_results: BTreeMap::new(),
             faults_over: false,
+            last_question_at: Duration::ZERO,
             closing: false,
             statistics: Statistics::default(),
             options,
