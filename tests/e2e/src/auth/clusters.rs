@@ -266,7 +266,19 @@ impl AuthCluster {
             written??;
         }
         self.members[index].start()?;
+        // etcd updates its applied index only with the first entry after a snapshot. Until then it may refuse all of its
+        // own proposals as too many, also the one that completes its start. Quorate must manage without further entries.
+        if !self.members[index].name.starts_with("ours") {
+            let client = self.client(other, Some("root"));
+            writers.spawn(async move {
+                loop {
+                    put(&client, "bulk/later", "x").await?;
+                    tokio::time::sleep(Duration::from_millis(200)).await;
+                }
+            });
+        }
         self.answers(index, Some("root")).await?;
+        writers.shutdown().await;
         let url = format!("{}/metrics", self.members[index].address.client_url());
         let metrics = Command::new("curl").args(["-sS", &url]).output()?.stdout;
         let received = |line: &str| line.starts_with("etcd_network_snapshot_receive_success") && !line.ends_with(" 0");
