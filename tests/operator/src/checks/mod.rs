@@ -64,7 +64,8 @@ const CHECKS: [Check; 11] = [
     Check {
         name: "a cluster with a minority of the addresses is not ready",
         promise: Promise::Unconditional,
-        patience: Duration::from_secs(30),
+        // A member that has stopped still counts for 30 s, and the addresses are checked only every few seconds.
+        patience: Duration::from_secs(40),
         find: clusters::ready_minorities,
     },
     Check {
