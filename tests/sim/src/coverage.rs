@@ -41,7 +41,14 @@ const COMMON: [EventKind; 17] = [
 ];
 const COMMON_IN_ARCHIVE: [&str; 5] = ["outage", "expiry", "conflict", "follower wrote", "loss found"];
 
-/// So many runs must have all kinds.
+/// Only runs that damage files have these, and in them the other faults are rarer.
+const OF_DAMAGE: [EventKind; 4] =
+    [EventKind::FileDamaged, EventKind::Stalled, EventKind::StartRefused, EventKind::Repaired];
+/// So many runs with damage must have a repair, and all kinds of [`OF_DAMAGE`].
+const FEW_DAMAGED_RUNS: u64 = 10;
+const MANY_DAMAGED_RUNS: u64 = 200;
+
+/// So many runs must have all other kinds.
 const MANY_RUNS: u64 = 500;
 
 /// The events of a series of runs.
@@ -62,13 +69,23 @@ impl Coverage {
         }
     }
 
+    /// Like [`Coverage::missing`], for runs that damage files.
+    pub fn missing_of_damage(&self) -> Vec<String> {
+        let runs_min = |kind| if kind == EventKind::Repaired { FEW_DAMAGED_RUNS } else { MANY_DAMAGED_RUNS };
+        let kinds = OF_DAMAGE.into_iter().filter(|kind| self.counts.of(*kind) == 0 && self.runs >= runs_min(*kind));
+        kinds.map(|kind| format!("{kind:?}")).collect()
+    }
+
     /// The events that so many runs should have had, but had not.
     pub fn missing(&self) -> Vec<String> {
         let is_due = |is_usual: bool, is_common: bool| {
             self.runs >= MANY_RUNS || (is_common && self.runs >= SOME_RUNS) || (is_usual && self.runs >= FEW_RUNS)
         };
-        let kinds =
-            self.counts.missing().into_iter().filter(|kind| is_due(USUAL.contains(kind), COMMON.contains(kind)));
+        let kinds = self
+            .counts
+            .missing()
+            .into_iter()
+            .filter(|kind| !OF_DAMAGE.contains(kind) && is_due(USUAL.contains(kind), COMMON.contains(kind)));
         let in_archive = self.archive_counts.iter().filter(|(event, times)| {
             **times == 0 && is_due(USUAL_IN_ARCHIVE.contains(event), COMMON_IN_ARCHIVE.contains(event))
         });
@@ -83,15 +100,19 @@ mod tests {
     #[test]
     fn more_runs_must_have_more_kinds_of_events() {
         let mut counts = EventCounts::default();
-        let absent = [EventKind::Write, EventKind::DiskFull, EventKind::V2Expiry];
+        let absent =
+            [EventKind::Write, EventKind::DiskFull, EventKind::V2Expiry, EventKind::Stalled, EventKind::Repaired];
         EventKind::ALL.into_iter().filter(|kind| !absent.contains(kind)).for_each(|kind| counts.one(kind));
         let archive_counts = [("restore", 1), ("conflict", 0)].into();
         let report = Report { summary: String::new(), counts, archive_counts };
-        let missing = |runs| {
+        let coverage = |runs| {
             let mut coverage = Coverage::default();
             (0..runs).for_each(|_| coverage.add(&report));
-            coverage.missing().join(", ")
+            coverage
         };
+        assert_eq!(coverage(FEW_DAMAGED_RUNS).missing_of_damage(), ["Repaired"]);
+        assert_eq!(coverage(MANY_DAMAGED_RUNS).missing_of_damage(), ["Stalled", "Repaired"]);
+        let missing = |runs| coverage(runs).missing().join(", ");
         assert_eq!(missing(1), "");
         assert_eq!(missing(FEW_RUNS), "Write");
         assert_eq!(missing(SOME_RUNS), "Write, DiskFull, archive: conflict");

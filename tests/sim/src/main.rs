@@ -104,12 +104,7 @@ fn seeds(from: u64, count: u64, mode: Option<&str>) -> ExitCode {
     if !coverage.archive_counts.is_empty() {
         println!("and to the archive: {:?}", coverage.archive_counts);
     }
-    // With damage, other faults are rarer. Members must still have been repaired.
-    let is_unrepaired = count >= 10 && coverage.counts.of(sim::EventKind::Repaired) == 0;
-    let missing = match mode {
-        Some("--damage") => Vec::from_iter(is_unrepaired.then(|| "Repaired".to_owned())),
-        _ => coverage.missing(),
-    };
+    let missing = if mode == Some("--damage") { coverage.missing_of_damage() } else { coverage.missing() };
     if !missing.is_empty() {
         println!("FAILED: never happened in so many seeds, so nothing is known of it: {missing:?}");
     }

@@ -258,7 +258,7 @@ fn mixed_clusters() -> Vec<Suite> {
 
 fn faults() -> Vec<Suite> {
     vec![
-        // From 200 seeds on, the run fails if a kind of event has never occurred.
+        // From 500 seeds on, the run fails if a kind of event has never occurred.
         suite("sim", "simulated clusters keep all promises while messages, disks and members fail")
             .short(160, Background, "{debug}/sim --seeds 80")
             .full(1000, Background, "{checked}/sim --seeds 500"),
