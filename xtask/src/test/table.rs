@@ -340,9 +340,17 @@ fn faults() -> Vec<Suite> {
             .needs(&[Root, Program("nft"), Program("setpriv")])
             .short(120, Percent(60), "{debug}/operator-real --ours {debug} {3.5} {3.7} --from 40 --seeds 6 --jobs 4")
             .full(3700, Percent(100), "{checked}/operator-real --ours {checked} {3.5} {3.7} {previous} --minutes 60"),
-        suite("operator-upgrade", "a rolling upgrade from the last release keeps writes, members, size and pause")
+        suite("operator-upgrade", "an upgrade keeps writes, members, size and pause; `doctor` judges the last release")
             .needs(&[Root, Program("nft"), Program("setpriv")])
-            .full(100, Percent(40), "{checked}/operator-real --ours {checked} {3.7} {previous} --upgrade"),
+            .full(
+                200,
+                Percent(40),
+                "operator() { {checked}/operator-real --ours {checked} {3.7} {previous} \"$@\"; }
+                 operator --upgrade
+                 actions='cluster-size 3; dns 1,2,3; bootstrap previous 1,2,3'
+                 for machine in 1 2 3; do actions+=\"; settle; impair large $machine; wait 25000; partition none\"; done
+                 operator --replay \"$actions\"",
+            ),
         suite("archive", "archives in MinIO and Azurite restore after faults; a lost majority is recovered")
             .needs(&[Installed("stores"), Program("curl"), Program("openssl")])
             .short(150, Percent(60), "tests/archive/run --ours {debug} {3.7}")

@@ -9,7 +9,8 @@ use diagnosis::facts::is_same;
 use futures_util::future::join_all;
 use proto::errors::ClientError;
 use proto::etcdserverpb::{
-    AuthenticateRequest, HashKvRequest, HashKvResponse, Member, MemberListRequest, RangeRequest, StatusRequest,
+    AuthenticateRequest, HashKvRequest, HashKvResponse, LeaseRevokeRequest, Member, MemberListRequest, RangeRequest,
+    StatusRequest,
 };
 use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::{Attempt, ClusterFacts, Trial};
@@ -139,7 +140,7 @@ async fn open(ctx: &Context, facts: &ClusterFacts, cluster_id: u64, trial: &Tria
     }
 }
 
-/// Lists the alarms, which goes through the log and changes nothing, and makes a linearizable read.
+/// Makes a write that changes nothing, and a linearizable read.
 async fn use_member(facts: &ClusterFacts, mut session: Session) -> Session {
     let id = session.trial.member_id;
     let is_voter = facts.members.iter().any(|member| member.id == id && !member.is_learner);
@@ -152,12 +153,31 @@ async fn use_member(facts: &ClusterFacts, mut session: Session) -> Session {
         return session;
     }
     let client = &session.client;
-    let write = attempt(async || Ok(alarms(client).await?.header.unwrap_or_default().revision));
+    let write = attempt(async || commit_entry(client).await);
     let (write, read) = tokio::join!(write, attempt(async || read(client, false).await.map(|()| 0)));
     session.trial.revision = write.as_ref().map_or(0, |(_, revision)| *revision);
     session.trial.write = write.map(|(attempt, _)| attempt);
     session.trial.read = read.map(|(attempt, _)| attempt);
     session
+}
+
+/// Lists the alarms, which goes through the log and changes nothing. Returns the revision.
+async fn commit_entry(client: &Client) -> Result<i64, Error> {
+    let before = applied_index(client).await;
+    let revision = alarms(client).await?.header.unwrap_or_default().revision;
+    // Earlier releases of Quorate list them without an entry. A revocation always makes one, and no lease has the ID 0.
+    if before.is_some()
+        && applied_index(client).await == before
+        && let Err(error) = client.call(&methods::LEASE_REVOKE, LeaseRevokeRequest { id: 0 }).await
+        && error.known() != Some(ClientError::LeaseNotFound)
+    {
+        return Err(error);
+    }
+    Ok(revision)
+}
+
+async fn applied_index(client: &Client) -> Option<u64> {
+    Some(client.call(&methods::STATUS, StatusRequest {}).await.ok()?.raft_applied_index)
 }
 
 /// A learner takes no writes, so it must apply one that a voter has taken. That is the second after the voter's own
@@ -167,9 +187,9 @@ async fn use_learners(facts: &ClusterFacts, voter: Option<&Session>, sessions: &
     let learners: Vec<&mut Session> =
         sessions.iter_mut().filter(|session| is_learner(session.trial.member_id)).collect();
     let Some(voter) = voter.filter(|_| !learners.is_empty()).map(|voter| timed(&voter.client)) else { return };
-    let applied_index =
-        async |client: &Client| Some(client.call(&methods::STATUS, StatusRequest {}).await.ok()?.raft_applied_index);
-    let Some(index) = (if alarms(&voter).await.is_ok() { applied_index(&voter).await } else { None }) else { return };
+    let Some(index) = (if commit_entry(&voter).await.is_ok() { applied_index(&voter).await } else { None }) else {
+        return;
+    };
     let await_index = async |learner: &mut Session| {
         let (client, deadline) = (timed(&learner.client), Instant::now() + TIMEOUT - 2 * RETRY_PAUSE);
         // Without a status, as with users, nothing is known.
