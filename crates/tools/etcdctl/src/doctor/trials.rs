@@ -165,9 +165,9 @@ async fn use_member(facts: &ClusterFacts, mut session: Session) -> Session {
 async fn commit_entry(client: &Client) -> Result<i64, Error> {
     let before = applied_index(client).await;
     let revision = alarms(client).await?.header.unwrap_or_default().revision;
+    let has_applied_entry = before.zip(applied_index(client).await).is_some_and(|(before, after)| after > before);
     // Earlier releases of Quorate list them without an entry. A revocation always makes one, and no lease has the ID 0.
-    if before.is_some()
-        && applied_index(client).await == before
+    if !has_applied_entry
         && let Err(error) = client.call(&methods::LEASE_REVOKE, LeaseRevokeRequest { id: 0 }).await
         && error.known() != Some(ClientError::LeaseNotFound)
     {
