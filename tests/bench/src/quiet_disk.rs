@@ -23,7 +23,11 @@ const PURGE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub async fn wait_for_purge(log_dirs: &[PathBuf]) -> Result<(), BoxError> {
     let began = Instant::now();
     for dir in log_dirs {
-        while std::fs::read_dir(dir)?.count() > LOG_FILES_KEPT && began.elapsed() < PURGE_TIMEOUT {
+        while std::fs::read_dir(dir)?.count() > LOG_FILES_KEPT {
+            if began.elapsed() > PURGE_TIMEOUT {
+                eprintln!("{} still has surplus log files; measuring anyway", dir.display());
+                return Ok(());
+            }
             tokio::time::sleep(PURGE_POLL_INTERVAL).await;
         }
     }

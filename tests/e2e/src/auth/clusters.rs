@@ -277,7 +277,11 @@ impl AuthCluster {
                 }
             });
         }
-        self.answers(index, Some("root")).await?;
+        if let Err(silence) = self.answers(index, Some("root")).await {
+            // A writer that has failed is the cause of the silence.
+            writers.try_join_next().transpose()?.transpose()?;
+            return Err(silence);
+        }
         writers.shutdown().await;
         let url = format!("{}/metrics", self.members[index].address.client_url());
         let metrics = Command::new("curl").args(["-sS", &url]).output()?.stdout;
