@@ -12,7 +12,7 @@ from context import BUMP, Context
 from harness import CACHE, Word, check, retry
 from history import History
 from processes import Sandbox, ask
-from proxy import FAULTS
+from proxy import FAULTS, Proxy
 
 LAG_SECS_MAX = 10
 FAULT_SHARE = 0.15
@@ -57,6 +57,13 @@ def change_leader(sandbox: Sandbox, times: int, choose: random.Random) -> None:
         time.sleep(choose.choice([0, 0.5, 2]))
 
 
+def suffer_every_fault(proxy: Proxy, share_afterwards: float) -> None:
+    """Faults are drawn by lot, and a conflict needs a write. So no fixed time is sure to have them all."""
+    proxy.fault_share = 0.5
+    retry("every fault", lambda: all(proxy.seen[fault] for fault in FAULTS))
+    proxy.fault_share = share_afterwards
+
+
 def disaster(context: Context, start_store: StartStore, changes: int, outage_secs: int, moments: int) -> str:
     sandbox = context.sandbox
     choose = random.Random(context.options.seed)
@@ -71,6 +78,7 @@ def disaster(context: Context, start_store: StartStore, changes: int, outage_sec
     store.proxy.fault_share = FAULT_SHARE
 
     change_leader(sandbox, changes - changes // 3, choose)
+    suffer_every_fault(store.proxy, share_afterwards=FAULT_SHARE)
     ask(sandbox.leader(), "kv/compaction", {"revision": history.settle()})
     outage_end = time.time() + outage_secs
     store.proxy.is_away = True
@@ -101,8 +109,7 @@ def disaster(context: Context, start_store: StartStore, changes: int, outage_sec
             revision = choose.randint(history.acknowledged_before(begin), newest)
             check(archive.restore(history, "--to-revision", revision) == revision, f"another revision than {revision} was restored")
     archive.run("verify")
-    missing = [fault for fault in (*FAULTS, "listing in pages") if not store.proxy.seen[fault]]
-    check(not missing, f"the run was too short for these faults: {missing}")
+    check(store.proxy.seen["listing in pages"], "the archive had too few objects for a listing in pages")
     return f"{last} revisions, {newest} archived, {changes} changes of the leader, {moments} moments; {dict(store.proxy.seen)}"
 
 
@@ -125,9 +132,7 @@ def retention(context: Context, start_store: StartStore) -> str:
     history = History(sandbox, context.options.seed)
     archive.wait_for(2)
     first_newest = archive.revisions()[1]
-    store.proxy.fault_share = 0.5
-    retry("every fault", lambda: all(store.proxy.seen[fault] for fault in FAULTS))
-    store.proxy.fault_share = 0
+    suffer_every_fault(store.proxy, share_afterwards=0)
     retry("the retention", lambda: archive.revisions()[0] > first_newest)
     history.stop()
     last = history.settle()
