@@ -12,6 +12,7 @@ pub fn suites() -> Vec<Suite> {
         source,
         comparisons,
         mixed_clusters,
+        simulations,
         faults,
         bad_input,
         users,
@@ -256,7 +257,7 @@ fn mixed_clusters() -> Vec<Suite> {
     ]
 }
 
-fn faults() -> Vec<Suite> {
+fn simulations() -> Vec<Suite> {
     vec![
         // From 500 seeds on, the run fails if a kind of event has never occurred.
         suite("sim", "simulated clusters keep all promises while messages, disks and members fail")
@@ -279,6 +280,11 @@ fn faults() -> Vec<Suite> {
             Background,
             "{checked}/sim --soak --steps 300000",
         ),
+    ]
+}
+
+fn faults() -> Vec<Suite> {
+    vec![
         suite(
             "proxy-comparison",
             "what works at a member works through the gRPC proxy, with many more seeds than in `cargo test`",
