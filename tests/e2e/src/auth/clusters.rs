@@ -108,6 +108,10 @@ impl AuthCluster {
         Ok(())
     }
 
+    fn is_ours(&self, index: usize) -> bool {
+        self.members[index].name.starts_with("ours")
+    }
+
     fn client(&self, index: usize, user: Option<&str>) -> Client {
         let password = |user: &str| self.passwords.get(user).cloned().unwrap_or_default();
         self.client_with(index, user.map(|user| Credentials { user: user.to_owned(), password: password(user) }), None)
@@ -228,10 +232,14 @@ impl AuthCluster {
     }
 
     /// A token that one member issued is valid on the others.
-    async fn check_tokens(&self) -> Result<(), BoxError> {
+    async fn check_tokens(&mut self) -> Result<(), BoxError> {
         for from in 0..self.members.len() {
             let token = self.token(from, "late").await?;
             for to in 0..self.members.len() {
+                // etcd may refuse a token until it has applied the login. Quorate must wait for that by itself.
+                if !self.is_ours(to) {
+                    self.answers(to, Some("root")).await?;
+                }
                 let bearer = self.client_with(to, None, Some(token.clone()));
                 let outcome = put(&bearer, "late/token", "x").await;
                 outcome.map_err(|error| format!("a token of member {from} on member {to}: {error}"))?;
@@ -268,7 +276,7 @@ impl AuthCluster {
         self.members[index].start()?;
         // etcd updates its applied index only with the first entry after a snapshot. Until then it may refuse all of its
         // own proposals as too many, also the one that completes its start. Quorate must manage without further entries.
-        if !self.members[index].name.starts_with("ours") {
+        if !self.is_ours(index) {
             let client = self.client(other, Some("root"));
             writers.spawn(async move {
                 loop {
