@@ -239,9 +239,20 @@ def methods(crate: Crate, path: str, block: Json) -> Iterator[str]:
         yield function(writer, f"<{owner}>::{item['name']}", item["inner"]["function"], writer.parameters(block["generics"]))
 
 
+def reexport(crate: Crate, path: str, id_: int) -> str:
+    """Of another crate's item, rustdoc gives only the kind and the path."""
+    match kind := crate.doc["paths"][str(id_)]["kind"]:
+        case "function":
+            return f"const _: () = {{ let _same_signature = [{path}, {crate.path(id_)}]; }};"
+        case "struct" | "enum" | "type_alias":
+            return f"const _: fn({path}) -> {crate.path(id_)} = |x| x;"
+        case _:
+            raise NotImplementedError(f"{path} is a {kind} of another crate")
+
+
 def lines(crate: Crate, path: str, id_: int) -> Iterator[str]:
     if crate.is_foreign(id_):
-        yield f"const _: fn({path}) -> {crate.path(id_)} = |x| x;"
+        yield reexport(crate, path, id_)
         return
     writer = Writer(crate, {})
     kind, inner = variant(crate.item(id_)["inner"])

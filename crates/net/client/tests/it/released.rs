@@ -324,7 +324,7 @@ const _: fn() = || { fn has<T: Clone + Send + Sync + Unpin + std::fmt::Debug>() 
 const _: () = { fn f(a0: client::Config, a1: u32) -> Result<client::Client, client::Error> { <client::Client>::with_stream_window(a0, a1) } };
 const _: () = { fn f(a0: &client::Client) -> Vec<client::Connection> { <client::Client>::open_connections(a0) } };
 const _: () = { fn f(a0: &client::Connection) -> usize { <client::Connection>::endpoint_index(a0) } };
-const _: fn(client::concurrency::prefix_end) -> proto::keys::prefix_end = |x| x;
+const _: () = { let _same_signature = [client::concurrency::prefix_end, proto::keys::prefix_end]; };
 const _: client::Method<proto::quoratepb::AuditStatusRequest, proto::quoratepb::AuditStatusResponse> = client::methods::AUDIT_STATUS;
 const _: client::Method<proto::quoratepb::AutopilotStatusRequest, proto::quoratepb::AutopilotStatusResponse> = client::methods::AUTOPILOT_STATUS;
 const _: client::Method<proto::v3electionpb::CampaignRequest, proto::v3electionpb::CampaignResponse> = client::methods::CAMPAIGN;
