@@ -49,6 +49,14 @@ pub struct Metadata {
     pub mode: u32,
 }
 
+/// Tells a file from a copy of it, and from a later file with its name. It lasts across reboots and renames.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FileId {
+    pub inode: u64,
+    /// File systems reuse the number of an inode at once. 0 if they don't record the time.
+    pub created_unix_nanos: u64,
+}
+
 /// Directories and file names. Changes of names survive a power failure only after [`Disk::sync_dir`] of the directory
 /// that contains them.
 pub trait Disk: Send + Sync + 'static {
@@ -66,6 +74,20 @@ pub trait Disk: Send + Sync + 'static {
     fn remove_dir_all(&self, dir: &Path) -> io::Result<()>;
     /// Makes the names in `dir` durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
+
+    /// Gives a file a second name. Many file systems can't, and none can across mounts.
+    fn hard_link(&self, _existing: &Path, _new: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    fn file_id(&self, _path: &Path) -> io::Result<FileId> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// The free space of the file system that has this path; `None` if it is not known.
+    fn free_bytes(&self, _path: &Path) -> Option<u64> {
+        None
+    }
 
     /// Whether the path exists. Returns all errors except absence.
     fn exists(&self, path: &Path) -> io::Result<bool> {

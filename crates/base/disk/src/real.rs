@@ -5,14 +5,15 @@
 use std::fs;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd};
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::UNIX_EPOCH;
 
 use rustix::fs::{FallocateFlags, FlockOperation};
 use rustix::io::Errno;
 
-use crate::{Disk, File, Lock, Metadata, Open};
+use crate::{Disk, File, FileId, Lock, Metadata, Open};
 
 /// The files and directories of the machine.
 #[derive(Clone, Copy, Debug, Default)]
@@ -66,6 +67,22 @@ impl Disk for RealDisk {
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
         fs::File::open(dir)?.sync_all()
+    }
+
+    fn hard_link(&self, existing: &Path, new: &Path) -> io::Result<()> {
+        // A link to a symbolic link would not keep the content.
+        fs::hard_link(fs::canonicalize(existing)?, new)
+    }
+
+    fn file_id(&self, path: &Path) -> io::Result<FileId> {
+        let found = fs::metadata(path)?;
+        let created = found.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
+        Ok(FileId { inode: found.ino(), created_unix_nanos: created.as_nanos() as u64 })
+    }
+
+    fn free_bytes(&self, path: &Path) -> Option<u64> {
+        // Some network and FUSE file systems report no size at all.
+        rustix::fs::statvfs(path).ok().filter(|disk| disk.f_blocks > 0).map(|disk| disk.f_bavail * disk.f_frsize)
     }
 }
 

@@ -30,7 +30,7 @@ pub use marks::{Mark, Marks};
 pub use objects::{check_key, has_data};
 pub use replay::{Progress, Replay, Target, Workspace};
 pub use time::Time;
-pub use times::{EarlierTimes, SAVE_INTERVAL, TIMES_FILE, TimesFile};
+pub use times::{EarlierTimes, SAVE_INTERVAL, TimesFile};
 pub use typed_time::{TypedTime, Zones};
 pub use verify::Verified;
 pub use writer::{CLOCK_LEAD_MAX, Member, Notice, Now, Status, Writer, WriterOptions};

@@ -13,8 +13,6 @@ use disk::{Disk, File, Open};
 use crate::marks::{Marks, thin_out};
 use crate::time::Time;
 
-/// Its name in the directory `member`.
-pub const TIMES_FILE: &str = "archive-times";
 /// How often to call [`TimesFile::save`]. A saved time is later than the true one by this much at most.
 pub const SAVE_INTERVAL: Duration = Duration::from_millis(250);
 

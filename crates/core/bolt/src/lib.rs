@@ -26,7 +26,7 @@ mod stats;
 mod write;
 
 pub use check::{Problem, Report, ScannedPair};
-pub use checksums::Damage;
+pub use checksums::{Damage, Origin};
 pub use compact::compact_into;
 pub use db::{Db, Options};
 pub use error::{Error, Result};

@@ -25,7 +25,8 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
             None
         };
         let of_log = (!facts.log_damage.is_empty()).then(|| damaged_log(cluster, facts));
-        findings.extend(finding.into_iter().chain(of_log).map(|finding| finding.of(facts.id)));
+        let of_history = (!facts.diverged.is_empty()).then(|| diverged(cluster, facts));
+        findings.extend(finding.into_iter().chain(of_log).chain(of_history).map(|finding| finding.of(facts.id)));
     }
     let outvoted: BTreeSet<u64> = all(cluster).flat_map(|facts| &facts.outvoted_ids).copied().collect();
     let is_undamaged = |id: &u64| cluster.integrity_of(*id).is_none_or(integrity::is_undamaged);
@@ -108,7 +109,7 @@ fn lost(cluster: &Cluster<'_>, facts: &IntegrityFacts) -> Finding {
         .so("It no longer votes or takes writes. What it has open is lost when it stops.");
     if cluster.can_do_without(facts.id) && !integrity::is_outvoted(facts) && !facts.disputed {
         return finding.remedy(
-            "The others are a sound majority. Stop it, and move away what is left of its data directory. Then start it with \
+            "If it was only moved, put it back. The others are a sound majority, so otherwise stop it, and move away what is left of its data directory. Then start it with \
              --join, or replace it with `etcdctl member replace`.",
         );
     }
@@ -119,7 +120,7 @@ fn lost(cluster: &Cluster<'_>, facts: &IntegrityFacts) -> Finding {
         ""
     };
     finding.remedy(format!(
-        "Don't stop it: it may have the last copy. Run `etcdctl snapshot save` with {name} as the only endpoint.{login} \
+        "If it was only moved, put it back. Don't stop it: it may have the last copy. Run `etcdctl snapshot save` with {name} as the only endpoint.{login} \
          Then see docs/recovery.md."
     ))
 }
@@ -180,16 +181,32 @@ fn damaged_log(cluster: &Cluster<'_>, facts: &IntegrityFacts) -> Finding {
         .remedy("Check the disk. This finding ends when the member purges the segment.")
 }
 
+fn diverged(cluster: &Cluster<'_>, facts: &IntegrityFacts) -> Finding {
+    critical("writes-lost", format!("The cluster lacks writes that {} had committed", cluster.name(facts.id)))
+        .because(format!(
+            "A snapshot from the leader contradicted its database, which it has kept in {}.",
+            shown(facts.diverged.join(", ").as_bytes())
+        ))
+        .so("Acknowledged writes may be gone, as when a majority has started from older copies of its data.")
+        .remedy(
+            "Restore the file `db` there with `etcdutl snapshot restore --skip-hash-check`, and compare its keys with those of \
+             the cluster. This finding ends when you move that directory away.",
+        )
+}
+
 fn differing(cluster: &Cluster<'_>, id: u64) -> Finding {
     let name = cluster.name(id);
     let witness = cluster.integrity_of(id).filter(|facts| !facts.difference.is_empty());
     let witness = witness.or_else(|| all(cluster).find(|facts| facts.differing_ids.contains(&id)));
     let finding = critical("data-differs", format!("The data of {name} differs from that of the majority"))
         .because(witness.map_or("Its hash of a compaction differs.".to_owned(), |facts| evidence(cluster, facts)))
-        .so("Its clients may get other answers than those of the other members.");
+        .so(if cluster.integrity_of(id).is_some_and(|facts| facts.overruled) {
+            "It refuses writes and linearizable reads. Its serializable reads and snapshots have its own data."
+        } else {
+            "Its clients may get other answers than those of the other members."
+        });
     if cluster.integrity_of(id).is_some_and(|facts| facts.repairing) {
-        return finding
-            .remedy("It is being repaired. It waits up to 30 s with its restart while the others need its vote.");
+        return finding.remedy("It is being repaired.");
     }
     let caution = "It may still have the data that you want, for example after a restore, so compare the keys first.";
     if cluster.integrity_of(id).is_some() && has_donor(cluster, id) {
@@ -243,5 +260,7 @@ fn checks_of(cluster: &Cluster<'_>, facts: &IntegrityFacts) -> String {
     parts.extend((facts.scrub_percent < 100).then(|| format!("scrub at {}%", facts.scrub_percent)));
     let repairs = facts.repairs_in_last_day;
     parts.extend((repairs > 0).then(|| format!("{} in the last day", count(repairs, "repair"))));
+    let kept = shown(facts.kept.join(", ").as_bytes());
+    parts.extend((!facts.kept.is_empty()).then(|| format!("keeps old data until you delete it: {kept}")));
     format!("{}: {}", cluster.name(facts.id), parts.join("; "))
 }

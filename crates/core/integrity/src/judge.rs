@@ -17,6 +17,7 @@ pub struct Judge {
     pairs: BTreeMap<(u64, u64), Compared>,
     /// Of the last verdict. Silence of the minority or of the majority does not overturn it.
     outvoted_ids: Vec<u64>,
+    is_overruled: bool,
 }
 
 struct Compared {
@@ -37,10 +38,25 @@ pub struct Verdict {
     pub difference: String,
     pub outvoted_ids: Vec<u64>,
     pub is_disputed: bool,
+    pub is_overruled: bool,
     /// Whether the member's data is now known to be right.
     pub verifies: bool,
     /// Whether a difference awaits its confirmation.
     pub has_suspicion: bool,
+}
+
+impl Verdict {
+    /// Makes it a part of what the member knows about itself.
+    pub fn store_in(self, own: &mut IntegrityFacts) {
+        own.verdict_lost &= self.equal_ids.is_empty() && self.differing_ids.is_empty();
+        own.equal_ids = self.equal_ids;
+        own.equal_keys_ids = self.equal_keys_ids;
+        own.differing_ids = self.differing_ids;
+        own.difference = self.difference;
+        own.outvoted_ids = self.outvoted_ids;
+        own.disputed = self.is_disputed;
+        own.overruled = self.is_overruled;
+    }
 }
 
 impl Judge {
@@ -50,11 +66,19 @@ impl Judge {
             let outcome = Outcome::Differs(own.difference.clone());
             (pair(own.id, *other), Compared { outcome, at: Duration::ZERO, is_confirmed: true, is_by_hashes: false })
         };
-        Judge { pairs: own.differing_ids.iter().map(differing).collect(), outvoted_ids: own.outvoted_ids.clone() }
+        Judge {
+            pairs: own.differing_ids.iter().map(differing).collect(),
+            outvoted_ids: own.outvoted_ids.clone(),
+            is_overruled: own.overruled,
+        }
     }
 
     /// The data of this member has been replaced.
-    pub fn forget(&mut self, id: u64) {
+    pub fn forget(&mut self, own: &mut IntegrityFacts) {
+        let id = own.id;
+        Verdict::default().store_in(own);
+        own.verdict_lost = false;
+        self.is_overruled = false;
         self.pairs.retain(|(low, high), _| *low != id && *high != id);
         self.outvoted_ids.retain(|outvoted| *outvoted != id);
     }
@@ -77,6 +101,7 @@ impl Judge {
         }
         let verdict = self.decide(own_id, members, facts, factless_ids, now);
         self.outvoted_ids.clone_from(&verdict.outvoted_ids);
+        self.is_overruled = verdict.is_overruled;
         verdict
     }
 
@@ -109,7 +134,11 @@ impl Judge {
             Some(Outcome::Differs(difference)) => difference.clone(),
             _ => String::new(),
         };
+        let is_verified_majority = |id: &u64| round.is_verified(*id) && round.agrees_with_majority(*id);
+        let is_overruled =
+            outvoted_ids.contains(&own_id) && (self.is_overruled || differing_ids.iter().any(is_verified_majority));
         Verdict {
+            is_overruled,
             equal_ids: with_own(|outcome| *outcome == Outcome::Equal),
             equal_keys_ids: with_own(|outcome| *outcome == Outcome::EqualKeys),
             verifies: !is_doubted && round.has_witnesses(own_id, now),

@@ -11,7 +11,7 @@ mod tests;
 use proto::quoratepb::IntegrityFacts;
 
 pub use judge::{Judge, Verdict};
-pub use senders::Senders;
+pub use senders::{Admission, Senders};
 
 /// Whether the member knows of no fault in its database.
 pub fn is_undamaged(facts: &IntegrityFacts) -> bool {
@@ -28,6 +28,11 @@ pub fn is_refuted(facts: &IntegrityFacts) -> bool {
     is_outvoted(facts) || (facts.disputed && !facts.verified)
 }
 
+/// Whether the member's database must be kept when it is replaced, because it may be the only right copy.
+pub fn may_differ(facts: &IntegrityFacts) -> bool {
+    is_outvoted(facts) || facts.disputed || facts.verdict_lost
+}
+
 /// What a member must still know after a restart, when it may be unable to compare itself with those that it differs from.
 /// Otherwise the wrong side could overwrite the other one with raft's snapshots.
 pub fn lasting_facts(facts: &IntegrityFacts) -> Option<IntegrityFacts> {
@@ -37,6 +42,7 @@ pub fn lasting_facts(facts: &IntegrityFacts) -> Option<IntegrityFacts> {
         difference: facts.difference.clone(),
         outvoted_ids: is_outvoted(facts).then_some(facts.id).into_iter().collect(),
         disputed: facts.disputed,
+        overruled: facts.overruled,
         ..IntegrityFacts::default()
     })
 }

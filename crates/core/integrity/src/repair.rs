@@ -11,8 +11,6 @@ use crate::{applied_index, is_fit};
 pub const DAY: Duration = Duration::from_secs(24 * 3600);
 /// A member keeps this many replaced databases. So its own repairs never delete one of the last day.
 pub const REPAIRS_PER_DAY_MAX: usize = 2;
-/// Nothing deletes the data that a member has set aside to join anew, so it does that only while it has fewer copies.
-const OLD_COPIES_MAX: usize = 4;
 
 /// Why a member does not repair itself.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -23,7 +21,7 @@ pub enum Obstacle {
     Paused,
     #[error("the damage has come back after {REPAIRS_PER_DAY_MAX} repairs within a day; check the disk and the memory")]
     CameBack,
-    #[error("the data directory has {OLD_COPIES_MAX} folders with old data; delete those that you no longer need")]
+    #[error("the data directory has too many directories with old data; delete those that you no longer need")]
     OldCopies,
     #[error("its data directory is gone")]
     LostDirectory,
@@ -97,9 +95,9 @@ impl Situation<'_> {
     }
 
     /// Whether a member with a damaged log may set its data aside, and join as a new member.
-    pub fn may_rejoin(&self, is_enabled: bool, old_copies: usize) -> Result<(), Obstacle> {
+    pub fn may_rejoin(&self, is_enabled: bool, can_keep_more: bool) -> Result<(), Obstacle> {
         self.allows_automation(is_enabled)?;
-        if old_copies >= OLD_COPIES_MAX {
+        if !can_keep_more {
             return Err(Obstacle::OldCopies);
         }
         let is_sound = |facts: &IntegrityFacts| is_fit(facts) && !facts.disputed && !facts.log_damage_needed;
@@ -108,8 +106,8 @@ impl Situation<'_> {
         (has_witness && self.have_majority(is_sound)).then_some(()).ok_or(Obstacle::NoSoundMajority)
     }
 
-    /// Whether the cluster goes on without this member, so that it may restart, and an operator can end a pause.
-    pub fn may_restart(&self) -> bool {
+    /// Whether the cluster goes on without this member, so that an operator can end a pause.
+    pub fn has_other_majority(&self) -> bool {
         self.have_majority(|facts| facts.lost_directory.is_empty())
     }
 

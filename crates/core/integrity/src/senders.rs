@@ -6,7 +6,7 @@ use std::time::Duration;
 use proto::quoratepb::IntegrityFacts;
 
 use crate::repair::Situation;
-use crate::{Judge, is_fit, is_outvoted};
+use crate::{Judge, is_fit, is_outvoted, may_differ};
 
 /// Nobody is distrusted or uncompared if the member has no verified database to lose.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,7 +19,30 @@ pub struct Senders {
     pub confirmed: Vec<u64>,
 }
 
+/// What becomes of the member's database when a snapshot arrives.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Admission {
+    /// The snapshot is refused.
+    Refuse,
+    /// It is kept until an operator deletes it.
+    KeepAsDifferent,
+    KeepAsPrecaution,
+    Replace,
+}
+
 impl Senders {
+    pub fn admit(&self, sender: u64, own: &IntegrityFacts) -> Admission {
+        if self.distrusted.contains(&sender) {
+            Admission::Refuse
+        } else if may_differ(own) {
+            Admission::KeepAsDifferent
+        } else if own.verified && !self.confirmed.contains(&sender) {
+            Admission::KeepAsPrecaution
+        } else {
+            Admission::Replace
+        }
+    }
+
     /// `now` is the time of the judge's last update.
     pub fn of(situation: &Situation<'_>, judge: &Judge, now: Duration) -> Senders {
         // The member's own verdict is newer than what others think of it.

@@ -99,10 +99,11 @@ pub enum Event {
     /// The result of a comparison with the other members. `reads_learner_limit` has those that have answered, each with
     /// that field of its report; it is false for a member of etcd.
     Compared { standing: autopilot::comparison::Standing, reads_learner_limit: Vec<(u64, bool)> },
-    /// The applier has met damage, and applies nothing more. The member still votes and appends.
-    Stalled,
-    /// The data directory is gone, so nothing that the member writes would survive a restart. It leaves raft.
-    StorageLost,
+    /// Whether the applier has met damage, and applies nothing more. The member still votes and appends.
+    Stalled(bool),
+    /// Whether the data directory is gone, so that nothing that the member writes would survive a restart. It leaves raft
+    /// until the directory is back.
+    StorageLost(bool),
     /// Whether this member's data is fit for a leader, which passes it on to others. If not, one of the `successors` should
     /// lead. It is repeated while the member is unfit.
     Fitness { is_fit: bool, successors: Vec<u64> },

@@ -33,6 +33,8 @@ pub struct LogWriter {
     wal: Wal,
     snap_files: SnapFiles,
     mark: CommitMark,
+    /// The last segment that the mark lists.
+    marked_segment: u64,
     /// Synced since the mark was written.
     unmarked_bytes: u64,
     /// The last appended and the last confirmed batch.
@@ -60,6 +62,7 @@ impl LogWriter {
         skip_sync: bool,
     ) -> Self {
         Self {
+            marked_segment: wal.sequence(),
             wal,
             snap_files,
             mark,
@@ -138,6 +141,9 @@ impl LogWriter {
                 self.mark.record(self.durable_commit);
             }
         }
+        if std::mem::replace(&mut self.marked_segment, self.wal.sequence()) != self.marked_segment {
+            self.mark.list_segments();
+        }
         failpoint::hit!("raftAfterSave");
         if let Some(index) = self.release.take() {
             self.wal.release_to(index);
@@ -173,7 +179,10 @@ impl LogWriter {
 
     /// Closes the log cleanly.
     pub fn close(self) -> Result<(), LogError> {
-        Ok(self.wal.close()?)
+        let commit = self.wal.hard_state().commit;
+        self.wal.close()?;
+        self.mark.record(commit);
+        Ok(())
     }
 }
 

@@ -12,6 +12,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use disk::{Disk, File, Open};
 use gotext::human_bytes;
+use integrity::Admission;
+use wal::aside::Reason;
 use wal::{MemberDir, SnapFiles};
 
 /// The most databases that may wait to be installed. Limits the disk space if the log hangs: waiting databases cannot
@@ -33,6 +35,29 @@ impl SnapshotReceiver {
 
     pub fn claims(&self) -> &Arc<ReceivedDbs> {
         &self.claims
+    }
+
+    /// Errs if a snapshot must not replace the database, and otherwise notes whether the database is kept.
+    pub fn admit(&self, admission: Admission) -> io::Result<()> {
+        let doubt = match admission {
+            Admission::Refuse => {
+                return Err(io::Error::other(
+                    "the data of the sender differs from that of a verified member; move the leadership, and run `etcdctl doctor`",
+                ));
+            }
+            Admission::KeepAsDifferent => {
+                self.dir.check_kept_bound(self.disk.as_ref()).map(|()| Some(Reason::Differed))?
+            }
+            Admission::KeepAsPrecaution => Some(Reason::Overwritten),
+            Admission::Replace => None,
+        };
+        self.claims.set_doubt(doubt);
+        Ok(())
+    }
+
+    /// See [`crate::make_room`].
+    pub fn make_room(&self, now_unix_secs: u64) {
+        crate::make_room(self.disk.as_ref(), &self.dir, now_unix_secs);
     }
 
     /// Begins to receive the database of the snapshot at `index`. Fails with `ResourceBusy` if too many wait to be
@@ -81,6 +106,8 @@ struct ReceivedDbsInner {
     accepted: BTreeSet<u64>,
     /// Databases that are being removed.
     removing: BTreeSet<u64>,
+    /// Why the present database should be kept when a snapshot replaces it.
+    doubt: Option<Reason>,
 }
 
 impl ReceivedDbsInner {
@@ -98,6 +125,15 @@ impl ReceivedDbs {
         let mut claimed = self.lock();
         claimed.begun += 1;
         claimed.begun
+    }
+
+    /// Says why the present database should be kept when the next snapshot replaces it, if at all.
+    pub(crate) fn set_doubt(&self, doubt: Option<Reason>) {
+        self.lock().doubt = doubt;
+    }
+
+    pub(crate) fn doubt(&self) -> Option<Reason> {
+        self.lock().doubt
     }
 
     /// Call before passing the message of the snapshot at `index` to the node. [`ReceivedDbs::settle`] must follow.
@@ -173,6 +209,10 @@ pub struct IncomingDb {
 }
 
 impl IncomingDb {
+    pub fn receiver(&self) -> &SnapshotReceiver {
+        &self.receiver
+    }
+
     /// The path of the temporary file.
     pub fn path(&self) -> &Path {
         &self.temporary

@@ -10,10 +10,13 @@
 //! - [`Tail`] follows the committed entries of a log that is being written.
 //! - [`LogStart`] is the snapshot after which a log is read, and [`LogScrub`] checks all segments.
 //! - [`SnapFiles`] manages the `.snap` files, [`MemberDir`] the paths of a member and the purging of old files.
+//! - [`layout`] has all names in a data directory, and [`aside`] keeps data that a member gives up.
 
+pub mod aside;
 mod durable;
 mod error;
 mod frame;
+pub mod layout;
 mod log;
 mod mark;
 mod member;
@@ -28,7 +31,7 @@ mod tail;
 
 pub use error::WalError;
 pub use log::{InitialRecords, Options, SEGMENT_BYTES, Wal};
-pub use mark::CommitMark;
+pub use mark::{CommitMark, LogSpan};
 pub use member::{MemberDir, PreparedDir};
 pub use names::exists;
 pub use open::{Contents, Opened, Repaired, Thinning, identity, read_all, repair, valid_snapshot_records, verify};

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use disk::{Disk, File, Lock, Open};
 
 use crate::error::Context;
+use crate::layout::{self, Name, Parent};
 use crate::open::lock_file;
 use crate::{WalError, names};
 
 /// The mode of all directories of a member.
-const DIR_MODE: u32 = 0o700;
+pub(crate) const DIR_MODE: u32 = 0o700;
 
 /// The paths in a data directory.
 #[derive(Clone, Debug)]
@@ -34,7 +35,8 @@ impl MemberDir {
         let wal_dir = wal_dir.filter(|dir| !dir.as_os_str().is_empty());
         MemberDir {
             data_dir: data_dir.to_path_buf(),
-            wal_dir: wal_dir.map_or_else(|| data_dir.join("member").join("wal"), Path::to_path_buf),
+            wal_dir: wal_dir
+                .map_or_else(|| data_dir.join(layout::MEMBER.text).join(layout::WAL.text), Path::to_path_buf),
         }
     }
 
@@ -42,8 +44,22 @@ impl MemberDir {
         &self.data_dir
     }
 
+    pub fn parent(&self, parent: Parent) -> PathBuf {
+        match parent {
+            Parent::DataDir => self.data_dir.clone(),
+            Parent::Member => self.member(),
+            Parent::Snap => self.snap(),
+            Parent::Log => self.wal_dir.clone(),
+        }
+    }
+
+    /// For a name without a `*`. The log's directory is [`MemberDir::wal`], which may be elsewhere.
+    pub fn path(&self, name: Name) -> PathBuf {
+        self.parent(name.parent).join(name.text)
+    }
+
     pub fn member(&self) -> PathBuf {
-        self.data_dir.join("member")
+        self.path(layout::MEMBER)
     }
 
     pub fn wal(&self) -> &Path {
@@ -51,57 +67,32 @@ impl MemberDir {
     }
 
     pub fn snap(&self) -> PathBuf {
-        self.member().join("snap")
+        self.path(layout::SNAP)
     }
 
     /// The bbolt file with the v3 state.
     pub fn db(&self) -> PathBuf {
-        self.snap().join("db")
+        self.path(layout::DB)
     }
 
     /// The key index file. It is outside `snap`, where etcd warns of unknown files.
     pub fn key_index(&self) -> PathBuf {
-        self.member().join("key-index")
+        self.path(layout::KEY_INDEX)
     }
 
     /// The checksums of the database's pages.
     pub fn checksums(&self) -> PathBuf {
-        self.member().join("checksums")
-    }
-
-    /// The directory in which another member's database waits to replace a damaged one.
-    pub fn repair(&self) -> PathBuf {
-        self.member().join("repair")
-    }
-
-    /// See [`crate::CommitMark`].
-    pub fn commit_mark(&self) -> PathBuf {
-        self.member().join("log-commit")
-    }
-
-    /// An empty file which says that the leader has shown the log to lack acknowledged entries.
-    pub fn lost_entries_mark(&self) -> PathBuf {
-        self.member().join("lost-entries")
-    }
-
-    /// A file which says that the member's data differs from that of others, and may be wrong.
-    pub fn difference_mark(&self) -> PathBuf {
-        self.member().join("differs")
-    }
-
-    /// The file that tells a start whether earlier processes have stopped cleanly.
-    pub fn start_record(&self) -> PathBuf {
-        self.member().join("starts")
+        self.path(layout::CHECKSUMS)
     }
 
     /// The temporary file of the `n`-th defragmentation.
     pub fn db_tmp(&self, n: u64) -> PathBuf {
-        self.snap().join(format!("db.tmp.{n}"))
+        self.snap().join(layout::DEFRAGMENTED_DB.with(n))
     }
 
     /// The temporary file of a database that is being received.
     pub fn receiving(&self, n: u64) -> PathBuf {
-        self.snap().join(format!("tmp{n}"))
+        self.snap().join(layout::INCOMPLETE.with(n))
     }
 
     /// Durably creates only the data directory, if it is missing.
@@ -165,7 +156,7 @@ impl MemberDir {
     fn clean_up(&self, disk: &dyn Disk, removed: &mut Vec<PathBuf>) -> Result<(), WalError> {
         let snap = self.snap();
         for name in disk.list(&snap).context("list", &snap)? {
-            if name.starts_with("tmp") || name.starts_with("db.tmp") {
+            if [layout::INCOMPLETE, layout::DEFRAGMENTED_DB].iter().any(|it| it.matches(&name)) || name == "db.tmp" {
                 let path = snap.join(name);
                 disk.remove_file(&path).context("remove", &path)?;
                 removed.push(path);

@@ -314,7 +314,7 @@ pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 }
 
 /// Durably copies a file. Blocks of zeros become holes.
-fn copy(disk: &dyn Disk, from: &dyn File, to: &Path) -> Result<(), WalError> {
+pub(crate) fn copy(disk: &dyn Disk, from: &dyn File, to: &Path) -> Result<(), WalError> {
     const BLOCK: usize = 64 << 10;
     let target = disk.open(to, Open::Create { mode: 0o600 }).context("create", to)?;
     let len = from.len().context("stat", to)?;

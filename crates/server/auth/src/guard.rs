@@ -37,7 +37,7 @@ pub struct Guard {
 
 enum Tokens {
     Simple(Box<SimpleTokens>),
-    Jwt { jwt: Box<Jwt>, revocations: Revocations },
+    Jwt { jwt: Arc<Jwt>, revocations: Revocations },
     Nothing,
 }
 

@@ -3,6 +3,7 @@
 use super::jwt::{Jwt, KeyFiles, Method};
 use crate::TokenOptionsError::{self, Invalid};
 use config::{Config, go_io_text, parse_duration};
+use std::sync::Arc;
 use std::time::Duration;
 use telemetry::logging;
 
@@ -14,16 +15,16 @@ const JWT_OPTIONS: [&str; 4] = ["sign-method", "pub-key", "priv-key", "ttl"];
 type Pair<'a> = (&'a str, &'a str);
 
 /// The kind of tokens.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum TokenKind {
     Simple,
-    Jwt(Box<Jwt>),
+    Jwt(Arc<Jwt>),
     /// `--auth-token=`: no tokens. Only certificates identify callers.
     Nothing,
 }
 
 /// The configuration of tokens.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct TokenOptions {
     pub kind: TokenKind,
     /// `--auth-token-ttl`
@@ -45,7 +46,7 @@ impl TokenKind {
         match kind {
             "simple" => Ok(TokenKind::Simple),
             "" => Ok(TokenKind::Nothing),
-            "jwt" => jwt(&options).map(|jwt| TokenKind::Jwt(Box::new(jwt))),
+            "jwt" => jwt(&options).map(|jwt| TokenKind::Jwt(Arc::new(jwt))),
             other => {
                 logging::warn("unknown token type", &[("type", other.into()), ("error", Invalid.to_string().into())]);
                 Err(Invalid)

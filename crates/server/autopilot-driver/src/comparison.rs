@@ -70,7 +70,7 @@ impl AutopilotDriver {
             handle.view().versions().cluster.filter(|version| *version >= Version::V3_5)?;
             self.peers.current_members(url, cluster_id, self.timeout()).await.ok()?
         };
-        timeout(self.timeout(), handle.read_index()).await.ok()?.ok()?;
+        timeout(self.timeout(), handle.catch_up()).await.ok()?.ok()?;
         if !OwnList::of(handle).has_members_of(own) {
             return None;
         }

@@ -50,7 +50,7 @@ pub enum Unanswered {
 
 /// A member's copy of the cluster's settings. It matters only while their keys are deleted and their history is compacted.
 fn settings_file(data_dir: &Path) -> Mirror {
-    Mirror::open(data_dir.join("member").join("settings.json"))
+    Mirror::open(wal::MemberDir::new(data_dir, None).path(wal::layout::SETTINGS))
 }
 
 /// Whether the member with this data directory has seen settings of its cluster, such as a size.

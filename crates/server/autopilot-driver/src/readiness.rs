@@ -55,7 +55,7 @@ impl AutopilotDriver {
 
     async fn check_once(&self, handle: &MemberHandle) -> Vec<MemberReadiness> {
         // First, so that the list of members is current.
-        let has_read = matches!(tokio::time::timeout(self.timeout(), handle.read_index()).await, Ok(Ok(())));
+        let has_read = matches!(tokio::time::timeout(self.timeout(), handle.catch_up()).await, Ok(Ok(())));
         let members = self.members();
         join_all(members.iter().map(|member| self.row(member, &members, has_read))).await
     }

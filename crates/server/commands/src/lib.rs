@@ -5,8 +5,7 @@ mod proxy;
 mod remedy;
 
 use std::io::{self, Write};
-use std::os::unix::process::CommandExt;
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 
 use auth::TokenOptions;
 use config::{Config, ConfigError, Failure, Loaded, LogConfig, Notice, ProxyMode, Source};
@@ -133,12 +132,7 @@ fn refuse_flags(error: String) -> ! {
 fn end(config: &Config, ended: Result<Ended, ServeError>) {
     match ended {
         Ok(Ended::By(signal)) => exit::end_by(signal),
-        Ok(Ended::ForRepair) => start_anew(),
-        Ok(Ended::Removed) if config.automation.join_urls.is_empty() => {}
-        Ok(Ended::Removed) => match serve::join::record::note_removal(config) {
-            Ok(()) => start_anew(),
-            Err(error) => end(config, Err(error)),
-        },
+        Ok(Ended::Removed) => {}
         Err(ServeError::Discovery(error @ (DiscoveryError::Join(_) | DiscoveryError::ByUrl(_)))) => {
             discovery::log_refusal(config, &error);
             std::process::exit(exit::FAILURE);
@@ -164,16 +158,6 @@ fn end(config: &Config, ended: Result<Ended, ServeError>) {
             logging::fatal(message, remedy::of(&error), &fields);
         }
     }
-}
-
-/// Replaces this process by a new one with the same arguments. No supervisor is needed, and none sees a failure.
-fn start_anew() -> ! {
-    let mut args = std::env::args_os();
-    // An upgrade may have replaced the file.
-    let program = std::env::current_exe().ok().filter(|path| path.exists()).unwrap_or_else(|| "/proc/self/exe".into());
-    logging::flush();
-    let error = Command::new(program).arg0(args.next().unwrap_or_default()).args(args).exec();
-    logging::fatal("failed to start anew", "Start the same command again.", &[("error", error.to_string().into())])
 }
 
 fn help() {

@@ -135,6 +135,10 @@ fn of_boot(error: &BootError) -> &'static str {
         State(error) if error.is_too_new() => NEWER,
         State(_) | DbUnfit { .. } if error.is_database_damage() => DAMAGED_DATABASE,
         Wal(error) if error.is_damage() => DAMAGED_LOG,
+        LogBehindDb { is_alone: true, .. } => {
+            "Keep a copy of the directory, and check --wal-dir. Writes after the last one in the database are lost, unless \
+             `etcdutl recover` finds them in an archive (docs/damage.md)."
+        }
         LogMissing { .. }
         | DbUnfit { .. }
         | LogBehindDb { .. }

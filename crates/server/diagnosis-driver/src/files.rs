@@ -45,7 +45,8 @@ pub struct Found {
 impl Files {
     pub fn new(config: &Config, certificates: Certificates) -> Files {
         let log_flag = if config.wal_dir.is_some() { "--wal-dir" } else { "--data-dir" };
-        let folders = [("--data-dir", config.data_dir.join("member").join("snap")), (log_flag, config.wal_path())];
+        let folders =
+            [("--data-dir", member::startup::options::member_dir(config).snap()), (log_flag, config.wal_path())];
         let inventory = Inventory { certificates, folders, inputs: inputs(config) };
         Files { inventory: Arc::new(inventory), found: Background::default() }
     }

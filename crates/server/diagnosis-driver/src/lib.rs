@@ -64,7 +64,8 @@ impl Doctor {
         certificates: Certificates,
     ) -> Arc<Doctor> {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default();
-        let starts = StartRecord::note_start(wal::MemberDir::new(&config.data_dir, None).start_record(), now);
+        let starts =
+            StartRecord::note_start(wal::MemberDir::new(&config.data_dir, None).path(wal::layout::STARTS), now);
         Arc::new(Doctor {
             member: member.clone(),
             activity: activity.clone(),

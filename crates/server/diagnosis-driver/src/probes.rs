@@ -25,7 +25,7 @@ impl Doctor {
             }
             self.write.get(WRITE_AGE_MAX, attempt(timeout, || list_alarms(handle))).await
         };
-        let read = attempt(timeout, || async { Ok(handle.read_index().await?) });
+        let read = attempt(timeout, || async { Ok(handle.catch_up().await?) });
         Some(tokio::join!(write, read))
     }
 }

@@ -36,7 +36,7 @@ impl AuthService {
     /// Creates a token for a valid password. If users or permissions change before the token is ready, the password is
     /// checked again.
     async fn log_in(&self, name: &str, password: &str) -> Result<AuthenticateResponse, Failure> {
-        self.handle.read_index().await?;
+        self.handle.catch_up().await?;
         loop {
             let auth_revision = match self.check_password(name, password).await {
                 Err(ClientError::AuthNotEnabled) => return Err(ClientError::AuthNotEnabled.into()),
@@ -124,7 +124,7 @@ impl AuthService {
         request: Request<AuthStatusRequest>,
     ) -> Result<Response<AuthStatusResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
-        self.handle.read_index().await.map_err(status)?;
+        self.handle.catch_up().await.map_err(status)?;
         let needs_no_role = self.handle.shared.identity.version >= Version::V3_7;
         let privilege = if needs_no_role { Method::AuthStatus.privilege() } else { Privilege::Admin };
         credentials.require(&self.handle, privilege).await.map_err(status)?;

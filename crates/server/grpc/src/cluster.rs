@@ -65,7 +65,7 @@ pub async fn change(
 /// Waits until a view taken afterwards is linearizable. Like [`change`], it has no deadline of its own.
 pub async fn wait_until_linearizable(handle: &MemberHandle) -> Result<(), ClientError> {
     loop {
-        match handle.read_index().await {
+        match handle.catch_up().await {
             Err(ClientError::Timeout | ClientError::LeaderChanged) => {}
             outcome => return outcome,
         }
@@ -92,7 +92,7 @@ impl ClusterService {
     ) -> Result<Response<MemberListResponse>, Status> {
         let credentials = admit(&self.handle, &request)?;
         if request.into_inner().linearizable {
-            self.handle.read_index().await.map_err(status)?;
+            self.handle.catch_up().await.map_err(status)?;
         }
         credentials.require(&self.handle, Method::MemberList.privilege()).await.map_err(status)?;
         let view = self.handle.view();

@@ -1,20 +1,24 @@
 //! Repairs for a member that can't start. It asks the others without running itself.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use config::Config;
 use disk::{Disk, RealDisk};
+use futures_util::future::join_all;
 use integrity::repair::{DAY, Obstacle, REPAIRS_PER_DAY_MAX};
-use node::boot::LastKnown;
+use node::boot::{LastKnown, verdict};
+use node::repair::StagedDb;
 use peer::Dialing;
 use proto::etcdserverpb::Member;
 use proto::quoratepb::IntegrityFacts;
+use runtime::service_manager::LongStart;
 use telemetry::logging;
+use wal::aside::Reason;
 use wal::{MemberDir, WalError};
 
 use crate::fetch::{self, FetchError};
-use crate::snapshot_gate::keep_if_different;
 use crate::survey::Peers;
 
 /// Long enough for the others to start after a power failure, and to compare themselves. Then the process ends, so that
@@ -33,11 +37,17 @@ pub enum Unrepaired {
     Transfer(#[from] FetchError),
 }
 
-/// Stages the database of another member. The next attempt to open the directory installs it.
-pub async fn fetch_database(config: &Config, dialing: Dialing) -> Result<(), Unrepaired> {
+/// Installs the database of another member. `is_ahead` says that the old one has entries which the log lacks. `callers` returns
+/// the peer URLs of the members that have called this one lately.
+pub async fn replace_database(
+    config: &Config,
+    dialing: Dialing,
+    is_ahead: bool,
+    callers: impl Fn() -> BTreeSet<String>,
+) -> Result<(), Unrepaired> {
     let dir = MemberDir::new(&config.data_dir, config.wal_dir.as_deref());
     let known = LastKnown::read(&(Arc::new(RealDisk) as Arc<dyn Disk>), &dir)?;
-    let members = with_urls(&known, config);
+    let reason = fetch::reason_to_keep(&dir, is_ahead || verdict::read(&RealDisk, &dir).may_differ())?;
     let peers = Peers { is_unopened: true, ..Peers::new(dialing, known.cluster_id, known.member_id, config) };
     let own = IntegrityFacts {
         id: known.member_id,
@@ -47,21 +57,19 @@ pub async fn fetch_database(config: &Config, dialing: Dialing) -> Result<(), Unr
     let began = Instant::now();
     let mut logged = String::new();
     loop {
+        let members = current_members(&peers, &known, config, callers()).await;
         let survey = peers.survey(members.clone()).await;
         let situation = survey.situation(&own);
         // Without a majority, nobody can end a pause. The others get some time to start.
-        let is_stuck = !situation.may_restart() && own.repairs_in_last_day < REPAIRS_PER_DAY_MAX as i64;
+        let is_stuck = !situation.has_other_majority() && own.repairs_in_last_day < REPAIRS_PER_DAY_MAX as i64;
         let donor = match situation.automatic_donor(config.automation.repairs_itself) {
             Err(Obstacle::Paused) if is_stuck && began.elapsed() > PATIENCE / 2 => situation.donor(),
             donor => donor,
         };
-        if donor.is_ok() {
-            keep_if_different(&dir, dir.difference_mark().exists()).map_err(FetchError::NotKept)?;
-        }
         let failure: Unrepaired = match donor {
             Err(Obstacle::Paused) if is_stuck => Obstacle::Paused.into(),
             Ok(donor) => match fetch::fetch(&peers, &survey, donor, &dir, known.snapshot_index).await {
-                Ok(_) => return Ok(()),
+                Ok(staged) => return Ok(install(staged, reason).await?),
                 Err(error @ (FetchError::Request(_) | FetchError::Refused(_))) => error.into(),
                 Err(error) => return Err(error.into()),
             },
@@ -78,16 +86,25 @@ pub async fn fetch_database(config: &Config, dialing: Dialing) -> Result<(), Unr
     }
 }
 
-/// A member that the log knows only by its ID may be at any URL of `--initial-cluster`. Others refuse requests for it.
-fn with_urls(known: &LastKnown, config: &Config) -> Vec<Member> {
-    let pairs = config.initial_cluster.split(',').filter_map(|pair| pair.split_once('='));
-    let urls: Vec<String> = pairs.map(|(_, url)| url.trim().to_owned()).collect();
-    let mut members: Vec<Member> = known.members.iter().map(state::members::Member::to_proto).collect();
-    members
-        .iter_mut()
-        .filter(|member| member.peer_urls.is_empty())
-        .for_each(|member| member.peer_urls.clone_from(&urls));
-    members
+async fn install(staged: StagedDb, reason: Reason) -> Result<(), FetchError> {
+    let (index, _start) = (staged.index(), LongStart::begin());
+    let install = move || Ok(staged.install_offline(wal::Options::default(), reason, crate::unix_secs())?);
+    crate::repair::log_replaced(index, fetch::blocking(install).await?);
+    Ok(())
+}
+
+/// The members as another one of this cluster lists them, or else as the log knows them. The log may know some only by their
+/// IDs, and knows none that were added while this member was down.
+async fn current_members(peers: &Peers, known: &LastKnown, config: &Config, mut urls: BTreeSet<String>) -> Vec<Member> {
+    let configured = config.initial_cluster.split(',').filter_map(|pair| pair.split_once('='));
+    urls.extend(configured.map(|(_, url)| url.trim().to_owned()));
+    urls.extend(known.members.iter().flat_map(|member| member.peer_urls.clone()));
+    let lists = join_all(urls.iter().map(|url| peers.client.members(url, peers.timeout))).await;
+    let has_this_member = |members: &[Member]| members.iter().any(|member| member.id == known.member_id);
+    let lists =
+        lists.into_iter().flatten().filter(|list| list.cluster == known.cluster_id && has_this_member(&list.members));
+    let of_log = || known.members.iter().map(state::members::Member::to_proto).collect();
+    lists.map(|list| list.members).max_by_key(Vec::len).unwrap_or_else(of_log)
 }
 
 /// A working cluster that lists a member whose log is damaged.
@@ -109,5 +126,6 @@ pub async fn may_rejoin(
     let survey = Peers::new(dialing, cluster_id, own_id, config).survey(members).await;
     let repairs_in_last_day = set_aside_ages.iter().filter(|age| **age < DAY).count() as i64;
     let own = IntegrityFacts { id: own_id, paused: is_paused, repairs_in_last_day, ..IntegrityFacts::default() };
-    survey.situation(&own).may_rejoin(config.automation.repairs_itself, set_aside_ages.len())
+    let can_keep_more = MemberDir::new(&config.data_dir, None).check_kept_bound(&RealDisk).is_ok();
+    survey.situation(&own).may_rejoin(config.automation.repairs_itself, can_keep_more)
 }

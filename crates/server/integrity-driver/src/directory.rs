@@ -75,10 +75,10 @@ impl DirectoryWatch {
         if self.is_log_gone() {
             return Some(Missing::Log);
         }
-        if identity(&self.database)
-            .map_or_else(|error| is_gone(&error), |found| self.is_foreign(found, applied_index, is_installing))
-        {
-            self.lacks_database.store(true, Ordering::Relaxed);
+        let lacks_database = identity(&self.database)
+            .map_or_else(|error| is_gone(&error), |found| self.is_foreign(found, applied_index, is_installing));
+        self.lacks_database.store(lacks_database, Ordering::Relaxed);
+        if lacks_database {
             return Some(Missing::Database);
         }
         let found = self.list_newest_segment().ok()??;
@@ -116,6 +116,11 @@ impl DirectoryWatch {
         let is_replaced = |found| self.log_dir_identity.is_some_and(|known| known != found);
         identity(&self.log_dir).map_or_else(|error| is_gone(&error), is_replaced)
             || self.list_newest_segment().is_ok_and(|newest| newest.is_none())
+    }
+
+    /// A repair has installed another file.
+    pub fn note_new_database(&self) {
+        self.lacks_database.store(false, Ordering::Relaxed);
     }
 
     /// As of the last [`DirectoryWatch::look`].

@@ -1,4 +1,4 @@
-//! Fetches another member's database, and stages it for the next start.
+//! Fetches another member's database, and stages it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,13 +6,15 @@ use std::time::Duration;
 use disk::RealDisk;
 use gotext::human_bytes;
 use integrity::repair::DAY;
-use node::boot::repair::{Staging, StagingError, set_aside_ages};
+use node::repair::{RepairError, StagedDb, Staging};
 use peer::RequestError;
 use prost::Message;
 use proto::quoratepb::{DatabaseRequest, IntegrityResponse};
 use proto::raftpb::Snapshot;
+use runtime::service_manager::LongStart;
 use telemetry::logging::{self, Value};
 use wal::MemberDir;
+use wal::aside::Reason;
 
 use crate::survey::{Peers, Survey};
 
@@ -32,9 +34,9 @@ pub enum FetchError {
     #[error("the disk has {} free, and needs {}", human_bytes(*.free), human_bytes(*.needed))]
     NoSpace { free: u64, needed: u64 },
     #[error(transparent)]
-    Staging(#[from] StagingError),
-    #[error("cannot keep the old database: {0}")]
-    NotKept(std::io::Error),
+    Repair(#[from] RepairError),
+    #[error("the log of this member has not reached entry {0}, which the new database has")]
+    LogBehind(u64),
     #[error("the data directory is gone")]
     LostDirectory,
     #[error("this member is stopping")]
@@ -42,18 +44,26 @@ pub enum FetchError {
 }
 
 pub(crate) fn repairs_in_last_day(dir: &MemberDir) -> i64 {
-    let ages = set_aside_ages(&RealDisk, dir.data_dir(), runtime::clock::unix_secs().unsigned_abs());
+    let ages = dir.kept_ages(&RealDisk, Reason::Replaced, crate::unix_secs());
     ages.into_iter().filter(|age| *age < DAY).count() as i64
 }
 
-/// Returns the index of the staged database, which is at least `index_min`.
+/// Why the old database is kept. Errs at once if it can't be, before a transfer is made in vain.
+pub(crate) fn reason_to_keep(dir: &MemberDir, may_be_newest: bool) -> Result<Reason, FetchError> {
+    if may_be_newest {
+        dir.check_kept_bound(&RealDisk).map_err(RepairError::NotKept)?;
+    }
+    Ok(if may_be_newest { Reason::Differed } else { Reason::Replaced })
+}
+
+/// The staged database has at least the entries up to `index_min`.
 pub(crate) async fn fetch(
     peers: &Peers,
     survey: &Survey,
     donor: u64,
     dir: &MemberDir,
     index_min: u64,
-) -> Result<u64, FetchError> {
+) -> Result<StagedDb, FetchError> {
     let ask = async |transfer: u64, offset: u64| {
         let request = DatabaseRequest { transfer, offset, index_min };
         let response = peers.ask(survey.url_of(donor), donor, Some(request), PART_TIMEOUT).await?;
@@ -70,6 +80,7 @@ pub(crate) async fn fetch(
     let database_bytes = response.database_bytes;
     let fields = [("donor", Value::id(donor)), ("size", human_bytes(database_bytes).into()), ("index", index.into())];
     logging::warn("fetching the database of another member", &fields);
+    let _start = LongStart::begin();
     let dir = dir.clone();
     let mut staging = blocking(move || begin(&dir, database_bytes)).await?;
     let mut offset = 0;
@@ -78,21 +89,21 @@ pub(crate) async fn fetch(
         offset += part.len() as u64;
         staging = blocking(move || Ok(staging.write(&part).map(|()| staging)?)).await?;
         if offset >= database_bytes {
-            blocking(move || Ok(staging.finish(&snapshot, checksum)?)).await?;
-            return Ok(index);
+            return blocking(move || Ok(staging.finish(snapshot, checksum)?)).await;
         }
         response = ask(transfer, offset).await?;
     }
 }
 
 fn begin(dir: &MemberDir, database_bytes: u64) -> Result<Staging, FetchError> {
+    node::make_room(&RealDisk, dir, crate::unix_secs());
     let staging = Staging::begin(Arc::new(RealDisk), dir)?;
-    let free = runtime::files::free_bytes(&dir.repair()).unwrap_or(u64::MAX);
+    let free = runtime::files::free_bytes(&dir.snap()).unwrap_or(u64::MAX);
     let needed = database_bytes.saturating_add(FREE_BYTES_MIN);
     if free < needed { Err(FetchError::NoSpace { free, needed }) } else { Ok(staging) }
 }
 
-async fn blocking<T: Send + 'static>(
+pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, FetchError> + Send + 'static,
 ) -> Result<T, FetchError> {
     tokio::task::spawn_blocking(work).await.map_err(|_| FetchError::Stopped)?

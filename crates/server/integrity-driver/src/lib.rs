@@ -2,16 +2,16 @@
 //! database. The crate `integrity` makes the decisions.
 //!
 //! `scrub` and `directory` share a thread. Everything else runs on the thread of the peer protocol: `rounds` compares and
-//! decides, with the answers that `survey` gets. `donor` sends a database, and `fetch` receives one. `before_start` is for a
-//! member that can't open its files.
+//! decides, with the answers that `survey` gets. `donor` sends a database, `fetch` receives one, and `repair` installs
+//! it. `before_start` is for a member that can't open its files.
 
 pub mod before_start;
-mod difference_mark;
 mod directory;
 mod donor;
 mod fetch;
 mod hashes;
 mod renewal;
+mod repair;
 mod rounds;
 mod scrub;
 mod snapshot_gate;
@@ -19,7 +19,7 @@ mod survey;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -27,9 +27,9 @@ use config::Config;
 use integrity::repair::Obstacle;
 use member::context::MemberContext;
 use member::handle::MemberHandle;
+use node::boot::verdict::{self, Verdict};
 use proto::quoratepb::IntegrityFacts;
-use runtime::files::Mirror;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot};
 use wal::MemberDir;
 
 /// The longest wait for the applier. It may be busy with a large entry, or wait for a disk that hangs.
@@ -55,28 +55,32 @@ pub struct IntegrityDriver {
     orders: mpsc::Sender<RepairOrder>,
     /// Taken by [`IntegrityDriver::start`].
     order_queue: Mutex<Option<mpsc::Receiver<RepairOrder>>>,
-    wants_restart: watch::Sender<bool>,
     gate: snapshot_gate::SnapshotGate,
-    /// The member has differed from others, but no longer knows how. This holds until it is compared, or its data is replaced.
-    has_lost_verdict: AtomicBool,
+    /// The repairs so far. Damage that a thread has met in an earlier database must not count against the present one.
+    repairs: AtomicU64,
 }
 
 impl IntegrityDriver {
     pub fn new(config: &Config, member: &Arc<MemberContext>) -> Arc<IntegrityDriver> {
         let dir = MemberDir::new(&config.data_dir, config.wal_dir.as_deref());
         let (orders, order_queue) = mpsc::channel(1);
-        let mark = dir.difference_mark();
-        let earlier = difference_mark::decode(Mirror::open(mark.clone()).content(), member.identity.member_id);
-        let has_lost_verdict = earlier.is_none() && mark.exists();
-        if has_lost_verdict {
-            let fields = [("path", mark.display().to_string().into())];
-            telemetry::logging::warn("cannot read the result of an earlier comparison; the data may differ", &fields);
-        }
+        let earlier = match verdict::read(&disk::RealDisk, &dir) {
+            Verdict::None => IntegrityFacts::default(),
+            Verdict::Differs(facts) if facts.id == member.identity.member_id => *facts,
+            Verdict::Differs(_) | Verdict::Unreadable => {
+                let fields = [("path", dir.path(wal::layout::VERDICT).display().to_string().into())];
+                telemetry::logging::warn(
+                    "cannot read the result of an earlier comparison; the data may differ",
+                    &fields,
+                );
+                IntegrityFacts { verdict_lost: true, ..IntegrityFacts::default() }
+            }
+        };
         let facts = IntegrityFacts {
             id: member.identity.member_id,
             verified: member.was_verified_at_start,
             repairs_in_last_day: fetch::repairs_in_last_day(&dir),
-            ..earlier.unwrap_or_default()
+            ..earlier
         };
         publish_verdict(member, &facts);
         Arc::new(IntegrityDriver {
@@ -91,9 +95,8 @@ impl IntegrityDriver {
             donor: donor::Donor::new(config.overload.snapshot_bytes_per_second),
             orders,
             order_queue: Mutex::new(Some(order_queue)),
-            wants_restart: watch::Sender::default(),
             gate: snapshot_gate::SnapshotGate::default(),
-            has_lost_verdict: AtomicBool::new(has_lost_verdict),
+            repairs: AtomicU64::new(0),
             dir,
         })
     }
@@ -129,13 +132,14 @@ impl IntegrityDriver {
 
     /// Like [`IntegrityDriver::facts`], with the newest digests and damage unless the applier is held up.
     pub async fn current_facts(&self) -> IntegrityFacts {
+        let repairs = self.repairs();
         self.note_damage_of_reads();
         let call = self.member.call_applier(|applier| {
             let state = applier.state();
             (state.digests(), state.store().is_verified(), applier.damage().map(str::to_owned), applier.is_stalled())
         });
         if let Ok(Some((digests, verified, failure, stalled))) = tokio::time::timeout(APPLIER_TIMEOUT, call).await {
-            failure.inspect(|failure| self.note_damage(failure, false));
+            failure.inspect(|failure| self.note_damage(repairs, failure, false));
             let mut facts = lock(&self.facts);
             facts.digests = digests;
             facts.verified = verified;
@@ -169,22 +173,23 @@ impl IntegrityDriver {
         reply.await.ok()
     }
 
-    /// Resolves when another member's database is ready. The next start installs it.
-    pub async fn restart_wanted(&self) {
-        drop(self.wants_restart.subscribe().wait_for(|wants| *wants).await);
-    }
-
     /// Reads that could correct their page have reported no error.
     fn note_damage_of_reads(&self) {
+        let repairs = self.repairs();
         if let Some(damage) = self.member.published.reader.view().kv().damage() {
-            self.note_damage(&damage.to_string(), damage.is_corrected);
+            self.note_damage(repairs, &damage.to_string(), damage.is_corrected);
         }
     }
 
-    /// Damage counts until the process ends, even if a commit or a snapshot has replaced the page by chance.
-    fn note_damage(&self, text: &str, is_corrected: bool) {
+    /// Must be read before the database whose damage is then noted.
+    fn repairs(&self) -> u64 {
+        self.repairs.load(Ordering::SeqCst)
+    }
+
+    /// Damage counts until a repair, even if a commit or a snapshot has replaced the page by chance.
+    fn note_damage(&self, repairs: u64, text: &str, is_corrected: bool) {
         let mut facts = lock(&self.facts);
-        if facts.damage.is_empty() || (facts.damage_corrected && !is_corrected) {
+        if repairs == self.repairs() && (facts.damage.is_empty() || (facts.damage_corrected && !is_corrected)) {
             text.clone_into(&mut facts.damage);
             facts.damage_corrected = is_corrected;
             drop(facts);
@@ -192,6 +197,10 @@ impl IntegrityDriver {
             telemetry::logging::error("the database is damaged", &fields);
         }
     }
+}
+
+fn unix_secs() -> u64 {
+    runtime::clock::unix_secs().unsigned_abs()
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -203,4 +212,5 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 fn publish_verdict(member: &MemberContext, facts: &IntegrityFacts) {
     member.gauges.set_data_unfit(!integrity::is_fit(facts));
     member.gauges.set_data_refuted(integrity::is_refuted(facts));
+    member.gauges.set_data_overruled(facts.overruled);
 }

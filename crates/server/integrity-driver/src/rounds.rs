@@ -1,24 +1,24 @@
 //! Compares this member with the others at intervals, and repairs it if it is damaged.
 
 use std::collections::VecDeque;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use integrity::repair::Obstacle;
 use integrity::{Judge, Senders};
 use node::Event;
+use node::boot::verdict;
 use proto::quoratepb::{CompactionHash, IntegrityFacts};
 use runtime::files::Mirror;
 use telemetry::logging::{self, Value};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
+use wal::layout;
 
 use crate::directory::{identity, is_written};
 use crate::fetch::{self, FetchError};
 use crate::hashes::ToldHashes;
-use crate::snapshot_gate::keep_if_different;
 use crate::survey::Survey;
-use crate::{IntegrityDriver, RepairOrder, difference_mark, lock, publish_verdict};
+use crate::{IntegrityDriver, RepairOrder, lock, publish_verdict};
 
 /// The time between two looks at the applier, and between rounds while something is wrong.
 const TICK: Duration = Duration::from_secs(1);
@@ -29,8 +29,6 @@ const HURRIED_TICKS: u32 = 10;
 const COMPARISON_TICKS: u32 = 6;
 /// See `IntegrityFacts::recent_index`.
 const RECENT_TICKS: usize = 60;
-/// How long a member that has a new database waits for a good moment to restart.
-const RESTART_PATIENCE: Duration = Duration::from_secs(30);
 /// The pause after a failed transfer doubles up to this.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(600);
 
@@ -39,10 +37,13 @@ impl IntegrityDriver {
     pub(crate) async fn follow_applier(&self) {
         let mut indexes = VecDeque::new();
         let mut unverified_ticks = 0;
+        let mut has_lacked_files = false;
         loop {
             let facts = self.current_facts().await;
-            if !facts.lost_directory.is_empty() || self.directory.lacks_database() {
-                self.member.call_applier(|applier| applier.hold_snapshot_files(true)).await;
+            let lacks_files = !facts.lost_directory.is_empty() || self.directory.lacks_database();
+            if std::mem::replace(&mut has_lacked_files, lacks_files) || lacks_files {
+                let are_held = lacks_files || facts.repairing;
+                self.member.call_applier(move |applier| applier.hold_snapshot_files(are_held)).await;
             }
             indexes.push_back(integrity::applied_index(&facts));
             indexes.drain(..indexes.len().saturating_sub(RECENT_TICKS));
@@ -80,7 +81,7 @@ pub(crate) async fn run(driver: &IntegrityDriver, mut orders: mpsc::Receiver<Rep
     let mut rounds = Rounds {
         driver,
         judge: Judge::resume(&driver.facts()),
-        mark: Mirror::open(driver.dir.difference_mark()),
+        mark: Mirror::open(driver.dir.path(layout::VERDICT)),
         database: identity(&driver.dir.db()).ok(),
         hashes: ToldHashes::default(),
         began,
@@ -156,20 +157,12 @@ impl Rounds<'_> {
         let own = {
             let mut facts = lock(&driver.facts);
             facts.compaction_hashes = own.compaction_hashes;
-            facts.equal_ids = verdict.equal_ids;
-            facts.equal_keys_ids = verdict.equal_keys_ids;
-            facts.differing_ids = verdict.differing_ids;
-            facts.difference = verdict.difference;
-            facts.outvoted_ids = verdict.outvoted_ids;
-            facts.disputed = verdict.is_disputed;
+            verdict.store_in(&mut facts);
             publish_verdict(&driver.member, &facts);
             facts.clone()
         };
-        if !own.equal_ids.is_empty() || !own.differing_ids.is_empty() {
-            driver.has_lost_verdict.store(false, Ordering::Relaxed);
-        }
-        if !driver.has_lost_verdict.load(Ordering::Relaxed) {
-            self.mark.save(difference_mark::encode(&own), "failed to save the result of a comparison").await;
+        if !own.verdict_lost {
+            self.mark.save(verdict::encode(&own), "failed to save the result of a comparison").await;
         }
         if own.differing_ids != earlier_differing_ids {
             log_differences(&own);
@@ -192,8 +185,11 @@ impl Rounds<'_> {
             return;
         }
         self.database = database;
-        self.judge.forget(driver.member.identity.member_id);
-        driver.has_lost_verdict.store(false, Ordering::Relaxed);
+        // The applier has removed the file.
+        self.mark = Mirror::open(driver.dir.path(layout::VERDICT));
+        let mut facts = lock(&driver.facts);
+        self.judge.forget(&mut facts);
+        publish_verdict(&driver.member, &facts);
     }
 
     fn own_hashes(&self) -> Vec<CompactionHash> {
@@ -249,37 +245,20 @@ impl Rounds<'_> {
     async fn repair(&mut self, survey: &Survey, donor: u64) {
         let driver = self.driver;
         lock(&driver.facts).repairing = true;
-        let Err(error) = self.replace_database(survey, donor).await else {
-            logging::warn("restarting to install the database", &[]);
-            driver.wants_restart.send_replace(true);
-            return std::future::pending().await;
-        };
+        let outcome = driver.repair_from(survey, donor).await;
+        self.forget_replaced_data();
         lock(&driver.facts).repairing = false;
+        let Err(error) = outcome else {
+            self.hurried_ticks = HURRIED_TICKS;
+            self.retry_pause = TICK;
+            return self.note_obstacle(None, false);
+        };
         self.note_obstacle(Some(format!("the transfer from the member {donor:x} has failed: {error}")), false);
         self.retry_at = Instant::now() + self.retry_pause;
         // A donor that is only busy has cost nothing.
         if !matches!(error, FetchError::Refused(_)) {
             self.retry_pause = RETRY_PAUSE_MAX.min(self.retry_pause * 2);
         }
-        driver.member.call_applier(|applier| applier.hold_snapshot_files(false)).await;
-    }
-
-    async fn replace_database(&self, survey: &Survey, donor: u64) -> Result<(), FetchError> {
-        let IntegrityDriver { member, peers, dir, directory, .. } = self.driver;
-        keep_if_different(&self.driver.dir, self.driver.may_differ()).map_err(FetchError::NotKept)?;
-        // The log must still continue the new database when that is installed.
-        let index_min = member.call_applier(|applier| applier.hold_snapshot_files(true)).await;
-        let index = fetch::fetch(peers, survey, donor, dir, index_min.ok_or(FetchError::Stopped)?).await?;
-        let began = Instant::now();
-        while began.elapsed() < RESTART_PATIENCE {
-            let own = self.driver.facts();
-            if member.published.status.get().committed >= index && self.survey().await.situation(&own).may_restart() {
-                break;
-            }
-            sleep(TICK / 4).await;
-        }
-        // The open files may be all that is left.
-        if directory.is_log_gone() { Err(FetchError::LostDirectory) } else { Ok(()) }
     }
 }
 

@@ -1,6 +1,7 @@
 //! The thread that reads all files of the member from the device, again and again, to find damage before a request or a
 //! start does. Between its steps it looks whether the files are still there.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -8,6 +9,7 @@ use disk::RealDisk;
 use node::Event;
 use telemetry::logging;
 use tokio::sync::mpsc;
+use wal::aside::{Kept, Reason};
 use wal::{LogDamage, LogScrub, SnapFiles};
 
 use crate::directory::Missing;
@@ -28,7 +30,7 @@ const SCRUB_PAUSE_MAX: Duration = Duration::from_secs(6 * 3600);
 const RENEWAL_PAUSE: Duration = Duration::from_secs(2);
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The member stops, or has lost its directory.
+/// The member stops.
 struct Ended;
 
 struct Scrub<'a> {
@@ -54,10 +56,6 @@ pub(crate) fn run(driver: &IntegrityDriver, renewals: &mpsc::Sender<Renewal>) {
         scrub.request(renewal);
         pause = pause.min(renewal_pause);
         renewal_pause = SCRUB_PAUSE_MAX.min(renewal_pause * 2);
-    }
-    // If the directory is lost, the rest of the driver must go on.
-    while !renewals.is_closed() {
-        std::thread::sleep(LOOK_INTERVAL);
     }
 }
 
@@ -88,10 +86,11 @@ impl Scrub<'_> {
         let mut position = Some(0);
         while let Some(offset) = position.filter(|offset| *offset < size) {
             position = self.step(|scrub| {
+                let repairs = scrub.driver.repairs();
                 let view = scrub.driver.member.published.reader.view();
                 lock(&scrub.driver.facts).scrub_percent = (offset * 100 / size).min(99) as i64;
                 view.kv().scrub(offset, STEP_BYTES).unwrap_or_else(|error| {
-                    scrub.driver.note_damage(&error.to_string(), false);
+                    scrub.driver.note_damage(repairs, &error.to_string(), false);
                     None
                 })
             })?;
@@ -165,46 +164,85 @@ impl Scrub<'_> {
         let end = Instant::now() + length;
         loop {
             let look_at = self.looked_at + LOOK_INTERVAL;
-            std::thread::sleep(end.min(look_at).saturating_duration_since(Instant::now()));
+            let wake_at = if end > Instant::now() {
+                end.min(look_at)
+            } else if self.is_lost() {
+                look_at
+            } else {
+                end
+            };
+            std::thread::sleep(wake_at.saturating_duration_since(Instant::now()));
             if self.renewals.is_closed() {
                 return Err(Ended);
             }
             if Instant::now() >= look_at {
-                self.look_at_directory()?;
+                self.look_at_directory();
             }
-            if Instant::now() >= end {
+            // Files at the same paths would not be this member's.
+            if Instant::now() >= end && !self.is_lost() {
                 return Ok(());
             }
         }
     }
 
-    fn look_at_directory(&mut self) -> Result<(), Ended> {
-        let IntegrityDriver { member, dir, directory, facts, .. } = self.driver;
+    fn is_lost(&self) -> bool {
+        !lock(&self.driver.facts).lost_directory.is_empty()
+    }
+
+    fn look_at_directory(&mut self) {
         self.looked_at = Instant::now();
+        let lost = self.find_lost_path().map(|path| path.display().to_string()).unwrap_or_default();
+        let was_lost = !std::mem::replace(&mut lock(&self.driver.facts).lost_directory, lost.clone()).is_empty();
+        if lost.is_empty() {
+            self.look_at_kept_copies();
+        }
+        if was_lost != lost.is_empty() {
+            return;
+        }
+        self.driver.member.notify(Event::StorageLost(!was_lost));
+        if was_lost {
+            return logging::info("the data is back in its place; this member votes and takes writes again", &[]);
+        }
+        let remedy = "If it was moved, put it back. Otherwise don't stop this member before `etcdctl snapshot save` has saved \
+                      its data, unless the others are sound.";
+        let fields = [("path", lost.into()), ("remedy", remedy.into())];
+        logging::error("the data was deleted or moved; this member no longer votes or takes writes", &fields);
+    }
+
+    /// Also deals with the losses that a running member can make up for.
+    fn find_lost_path(&self) -> Option<PathBuf> {
+        let IntegrityDriver { member, dir, directory, .. } = self.driver;
+        let repairs = self.driver.repairs();
         let applied_index = member.published.reader.view().applied_entry().index;
         let is_alone = || member.published.reader.view().members().len() == 1;
-        let lost = match directory.look(applied_index, member.gauges.is_installing()) {
-            None => return Ok(()),
-            Some(Missing::LastSegment) => {
+        let is_installing = member.gauges.is_installing() || lock(&self.driver.facts).repairing;
+        match directory.look(applied_index, is_installing)? {
+            Missing::LastSegment => {
                 logging::error("the last segment of the log was deleted or replaced; beginning a new one", &[]);
                 self.request(Renewal::Segment);
-                return Ok(());
+                None
             }
-            Some(Missing::Database) if !is_alone() => {
-                self.driver.note_damage("the file was deleted or replaced", false);
-                return Ok(());
+            Missing::Database if !is_alone() => {
+                self.driver.note_damage(repairs, "the file was deleted or replaced", false);
+                None
             }
-            Some(Missing::Database) => dir.db(),
-            Some(Missing::Log) if !dir.member().exists() => dir.member(),
-            Some(Missing::Log) => dir.wal().to_owned(),
+            Missing::Database => Some(dir.db()),
+            Missing::Log if !dir.member().exists() => Some(dir.member()),
+            Missing::Log => Some(dir.wal().to_owned()),
+        }
+    }
+
+    fn look_at_kept_copies(&self) {
+        let IntegrityDriver { dir, facts, .. } = self.driver;
+        let kept = dir.kept(&RealDisk);
+        if kept.iter().any(|kept| kept.reason.is_precaution()) {
+            node::make_room(&RealDisk, dir, crate::unix_secs());
+        }
+        let paths = |is_wanted: fn(&&Kept) -> bool| {
+            kept.iter().filter(is_wanted).map(|it| it.path.display().to_string()).collect()
         };
-        member.notify(Event::StorageLost);
-        let path = lost.display().to_string();
-        lock(facts).lost_directory.clone_from(&path);
-        let remedy =
-            "Don't stop this member before `etcdctl snapshot save` has saved its data, unless the others are sound.";
-        let fields = [("path", path.into()), ("remedy", remedy.into())];
-        logging::error("the data was deleted or moved; this member no longer votes or takes writes", &fields);
-        Err(Ended)
+        let mut facts = lock(facts);
+        facts.kept = paths(|kept| !kept.reason.is_precaution());
+        facts.diverged = paths(|kept| kept.reason == Reason::Diverged);
     }
 }

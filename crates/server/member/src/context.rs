@@ -124,7 +124,7 @@ impl Settings {
             limits: Limits::of(config),
             quota: Quota::from_flag(config.quota_backend_bytes),
             quota_bytes: config.quota_bytes(),
-            database: config.data_dir.join("member").join("snap").join("db"),
+            database: crate::startup::options::member_dir(config).db(),
             dialing,
             service_checks: config.services.checks.clone(),
         }

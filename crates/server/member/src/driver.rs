@@ -63,7 +63,7 @@ pub struct DriverLinks {
     pub clock: Clock,
     pub heartbeat: Duration,
     /// Only for a member that joins anew if its log is damaged.
-    pub lost_entries_mark: Option<std::path::PathBuf>,
+    pub lost_entries_mark: Option<(std::path::PathBuf, proto::etcdserverpb::Metadata)>,
     /// Only if the v2 API is served.
     pub v2_stats: Option<Arc<V2Stats>>,
 }
@@ -173,7 +173,10 @@ fn carry_out_all(node: &mut Node, links: &DriverLinks, counters: &mut StatusCoun
             Action::Stopped { removed } => stopped = Some(removed),
             Action::Failed(why) => {
                 // Without the mark, the next start only ends here again.
-                let _unmarked = links.lost_entries_mark.as_ref().map(std::fs::File::create);
+                let _unmarked = links.lost_entries_mark.as_ref().map(|(path, identity)| {
+                    let (last_index_min, last_index_max) = (status.applied, status.last_index);
+                    wal::LogSpan { identity: *identity, last_index_min, last_index_max }.write(&disk::RealDisk, path)
+                });
                 let remedy = "Keep the directory. If `etcdctl doctor` at the other members shows a majority that works, do \
                               what the error says. Otherwise see docs/recovery.md.";
                 telemetry::logging::fatal("the member cannot continue", remedy, &[("error", why.into())])

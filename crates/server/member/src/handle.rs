@@ -12,6 +12,7 @@ use ::peer::PeerClient;
 use admission::semaphore::{Capacity, FairSemaphore};
 use bytes::Bytes;
 use config::Gate;
+use futures_util::future::Either;
 use node::{Event, Proposal, ProposalKind, Ticket};
 use proto::errors::ClientError;
 use proto::etcdserverpb::alarm_request::AlarmAction;
@@ -131,6 +132,10 @@ impl MemberHandle {
         caller: Caller,
         fill: impl FnOnce(&mut R),
     ) -> Result<(state::ApplyResponse, Bytes), Failure> {
+        // The response would come from this member's data, and could differ from what the cluster has done.
+        if self.shared.gauges.is_data_overruled() && !matches!(op, Op::Authenticate | Op::Alarm) {
+            return Err(ClientError::Damaged.into());
+        }
         let began = Instant::now();
         let ticket = self.next_ticket();
         let data = encode(ticket, caller, fill);
@@ -248,8 +253,17 @@ impl MemberHandle {
         }
     }
 
-    /// Waits until a view taken afterwards is linearizable.
+    /// Waits until a view taken afterwards is linearizable. No view is if the cluster has other data than this member.
     pub fn read_index(&self) -> impl Future<Output = Result<(), ClientError>> {
+        match self.shared.gauges.is_data_overruled() {
+            true => Either::Left(std::future::ready(Err(ClientError::Damaged))),
+            false => Either::Right(self.catch_up()),
+        }
+    }
+
+    /// Like [`MemberHandle::read_index`], also if this member's data differs. For what an operator needs to look into that
+    /// and to repair it: logins, the members, and the state of the cluster.
+    pub fn catch_up(&self) -> impl Future<Output = Result<(), ClientError>> {
         self.outbox.read_index()
     }
 

@@ -7,6 +7,7 @@ use admission::snapshot_pace::SnapshotPace;
 use bytes::Bytes;
 use mvcc::SnapshotChunks;
 use node::IncomingDb;
+use runtime::service_manager::LongStart;
 use state::StateReader;
 use std::io;
 use std::sync::Arc;
@@ -120,13 +121,19 @@ impl Headroom {
 pub struct SnapshotWriter {
     receiving: Option<IncomingDb>,
     headroom: Headroom,
+    _start: LongStart,
 }
 
 impl SnapshotWriter {
     pub fn new(receiving: IncomingDb) -> SnapshotWriter {
         let path = receiving.path().to_owned();
-        let free = Box::new(move || runtime::files::free_bytes(&path));
-        SnapshotWriter { receiving: Some(receiving), headroom: Headroom { free, unchecked: 0 } }
+        let receiver = receiving.receiver().clone();
+        let free = Box::new(move || {
+            receiver.make_room(runtime::clock::unix_secs().unsigned_abs());
+            runtime::files::free_bytes(&path)
+        });
+        let headroom = Headroom { free, unchecked: 0 };
+        SnapshotWriter { receiving: Some(receiving), headroom, _start: LongStart::begin() }
     }
 }
 

@@ -103,6 +103,7 @@ impl Member {
         let (to_committer, commit_queue) = mpsc::channel();
         let (to_old_log, old_log_queue) = mpsc::channel();
         let status = SharedStatus::new(node.status());
+        let identity = proto::etcdserverpb::Metadata { node_id: member_id, cluster_id };
         let driver_links = driver::DriverLinks {
             log: to_log.clone(),
             applier: to_applier.clone(),
@@ -116,7 +117,10 @@ impl Member {
             metrics: metrics.clone(),
             clock,
             heartbeat: config.heartbeat_interval,
-            lost_entries_mark: config.automation.can_rejoin().then(|| booted.dir.lost_entries_mark()),
+            lost_entries_mark: config
+                .automation
+                .can_rejoin()
+                .then(|| (booted.dir.path(wal::layout::LOST_ENTRIES), identity)),
             v2_stats,
         };
         let pace = SnapshotPace::new(config.overload.snapshot_bytes_per_second);

@@ -126,6 +126,9 @@ fn failed(error: ClientError) -> V2Error {
 impl MemberHandle {
     /// Proposes a request of the v2 API, whose id is set here, and waits until it is applied.
     pub async fn propose_v2(&self, request: V2Request) -> Result<Arc<Event>, V2Error> {
+        if self.shared.gauges.is_data_overruled() {
+            return Err(failed(ClientError::Damaged));
+        }
         let ticket = self.next_ticket();
         let data = encode_request(&V2Request { id: ticket, ..request }).into();
         let proposal = Proposal { ticket, data, kind: ProposalKind::Client };

@@ -57,7 +57,7 @@ pub struct Checks {
 impl Checks {
     pub fn new(
         handle: &MemberHandle,
-        prober: Prober,
+        prober: Arc<Prober>,
         calls_max: usize,
         calling: Handle,
         is_paused: IsPaused,
@@ -66,7 +66,7 @@ impl Checks {
         let checks = Checks {
             checker: Checker::new(handle.shared.identity.member_id, unix_millis()),
             handle: handle.clone(),
-            prober: Arc::new(prober),
+            prober,
             calls: JoinSet::new(),
             calls_max,
             calling,

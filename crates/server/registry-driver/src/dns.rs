@@ -83,6 +83,14 @@ impl Sockets {
         Ok(Sockets { udp, tcp: config.tcp.iter().map(tcp).collect::<Result<_, _>>()? })
     }
 
+    /// The originals stay bound while a member that joins again is restarted.
+    pub fn try_clone(&self) -> std::io::Result<Sockets> {
+        Ok(Sockets {
+            udp: self.udp.iter().map(UdpSocket::try_clone).collect::<Result<_, _>>()?,
+            tcp: self.tcp.iter().map(TcpListener::try_clone).collect::<Result<_, _>>()?,
+        })
+    }
+
     pub async fn serve(self, zones: Arc<SharedZones>, connections_max: usize) {
         // The sender lives in `zones`.
         drop(zones.revision.subscribe().wait_for(|revision| *revision > 0).await);

@@ -39,7 +39,7 @@ pub enum ServicesError {
 /// What can fail has been opened.
 pub struct Services {
     config: ServicesConfig,
-    prober: Option<probe::Prober>,
+    prober: Option<Arc<probe::Prober>>,
     dns: Option<dns::Sockets>,
     sockets_max: usize,
 }
@@ -53,7 +53,7 @@ pub type IsPaused = Box<dyn Fn() -> bool + Send>;
 impl Services {
     /// Also returns the limits that are left for the other listeners.
     pub fn open(config: &Config, limits: ConnectionLimits) -> Result<(Services, ConnectionLimits), ServicesError> {
-        let prober = config.services.checks.as_ref().map(probe::Prober::new).transpose()?;
+        let prober = config.services.checks.as_ref().map(probe::Prober::new).transpose()?.map(Arc::new);
         let dns = config.services.dns.as_ref().map(dns::Sockets::bind).transpose()?;
         let sockets_max = (limits.clients / 16).clamp(1, SOCKETS_MAX);
         let taken = sockets_max * (usize::from(prober.is_some()) + usize::from(dns.is_some()));
@@ -64,7 +64,7 @@ impl Services {
     /// Starts the threads, which end when the process is asked to. Nobody else may use `handle`, since what it has
     /// queued ends with them. Returns the way to the checks, if this member runs them.
     pub fn start(
-        self,
+        &self,
         handle: MemberHandle,
         facts: FactsSender,
         is_paused: IsPaused,
@@ -72,7 +72,7 @@ impl Services {
         if self.config == ServicesConfig::default() {
             return Ok(None);
         }
-        let zones = match (self.dns, self.config.dns.clone()) {
+        let zones = match (self.dns.as_ref().map(dns::Sockets::try_clone).transpose()?, self.config.dns.clone()) {
             (Some(sockets), Some(config)) => {
                 let zones = Arc::new(dns::SharedZones::new(config.options, handle.shared.metrics.clone()));
                 spawn("dns", handle.clone(), sockets.serve(zones.clone(), self.sockets_max))?;
@@ -80,14 +80,14 @@ impl Services {
             }
             _ => None,
         };
-        let (checks, requests) = match self.prober {
+        let (checks, requests) = match self.prober.clone() {
             Some(prober) => {
                 let calling = spawn("checks", handle.clone(), std::future::pending())?;
                 Some(checks::Checks::new(&handle, prober, self.sockets_max, calling, is_paused)).unzip()
             }
             None => (None, None),
         };
-        let worker = worker::Worker::new(handle.clone(), facts, self.config, zones, checks);
+        let worker = worker::Worker::new(handle.clone(), facts, self.config.clone(), zones, checks);
         spawn("services", handle, worker.run())?;
         Ok(requests)
     }

@@ -1,8 +1,10 @@
 //! Exit codes, and the signals that end the process.
 
 use std::io;
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 
 use tokio::signal::unix::{self, SignalKind};
+use tokio::sync::watch;
 
 /// A signal that requests a graceful stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,31 +30,99 @@ impl Signal {
     }
 }
 
-/// Receives SIGTERM and SIGINT, which then no longer end the process. A signal between two calls of
-/// [`Signals::caught`] is not lost.
+/// Receives SIGTERM and SIGINT. While none of these exists, they end the process at once, unless it is stopping already.
+/// So no signal is lost between two phases of a process.
 pub struct Signals {
-    terminate: unix::Signal,
-    interrupt: unix::Signal,
+    received: watch::Receiver<Option<Signal>>,
+}
+
+#[derive(Default)]
+struct Dispatch {
+    has_thread: bool,
+    received: watch::Sender<Option<Signal>>,
+    listeners: usize,
+    /// A listener has taken a signal, so the process is on its way to its end.
+    is_stopping: bool,
+}
+
+fn dispatch() -> MutexGuard<'static, Dispatch> {
+    static DISPATCH: LazyLock<Mutex<Dispatch>> = LazyLock::new(Mutex::default);
+    DISPATCH.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Signals {
-    /// Starts to receive them. Must be called within a runtime.
     pub fn listen() -> io::Result<Signals> {
-        let listen = |kind: SignalKind| {
-            let heard = unix::signal(kind)?;
-            cli::signals::mark_handled(kind.as_raw_value());
-            io::Result::Ok(heard)
-        };
-        Ok(Signals { terminate: listen(SignalKind::terminate())?, interrupt: listen(SignalKind::interrupt())? })
+        let mut dispatch = dispatch();
+        if !dispatch.has_thread {
+            start_thread()?;
+            dispatch.has_thread = true;
+        }
+        dispatch.listeners += 1;
+        Ok(Signals { received: dispatch.received.subscribe() })
     }
 
     /// The next signal; it may have arrived before the call.
     pub async fn caught(&mut self) -> Signal {
-        tokio::select! {
-            _ = self.terminate.recv() => Signal::Terminate,
-            _ = self.interrupt.recv() => Signal::Interrupt,
+        loop {
+            if let Some(signal) = self.take() {
+                return signal;
+            }
+            // A clone, so that `take` still sees the change. The sender is static.
+            drop(self.received.clone().changed().await);
         }
     }
+
+    /// A signal that has arrived, without waiting for one.
+    pub fn take(&mut self) -> Option<Signal> {
+        let signal = self.unseen()?;
+        dispatch().is_stopping = true;
+        Some(signal)
+    }
+
+    fn unseen(&mut self) -> Option<Signal> {
+        let received = self.received.borrow_and_update();
+        received.filter(|_| received.has_changed())
+    }
+}
+
+impl Drop for Signals {
+    fn drop(&mut self) {
+        let mut dispatch = dispatch();
+        dispatch.listeners -= 1;
+        if let Some(signal) = self.unseen() {
+            dispatch.end_if_unheard(signal);
+        }
+    }
+}
+
+impl Dispatch {
+    fn end_if_unheard(&self, signal: Signal) {
+        if self.listeners == 0 && !self.is_stopping {
+            end_by(signal);
+        }
+    }
+}
+
+/// A handler can't be removed once it is installed, so this thread lasts as long as the process.
+fn start_thread() -> io::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+    let listen = |kind: SignalKind| {
+        let _entered = runtime.enter();
+        unix::signal(kind).inspect(|_| cli::signals::mark_handled(kind.as_raw_value()))
+    };
+    let (mut terminate, mut interrupt) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
+    let forward = async move {
+        loop {
+            let signal = tokio::select! {
+                _ = terminate.recv() => Signal::Terminate,
+                _ = interrupt.recv() => Signal::Interrupt,
+            };
+            let dispatch = dispatch();
+            dispatch.end_if_unheard(signal);
+            dispatch.received.send_replace(Some(signal));
+        }
+    };
+    crate::spawn("signals", move || runtime.block_on(forward)).map(drop)
 }
 
 /// Exit code for a wrong command line, and for failures at which etcd panics.

@@ -53,7 +53,8 @@ impl Mirror {
         let write = move || {
             let written =
                 if content.is_empty() { fs::remove_file(&path) } else { replace(&path, "tmp", 0o666, &content) };
-            written.map(|()| content)
+            let is_absent = |error: &io::Error| content.is_empty() && error.kind() == io::ErrorKind::NotFound;
+            written.or_else(|error| if is_absent(&error) { Ok(()) } else { Err(error) }).map(|()| content)
         };
         match tokio::task::spawn_blocking(write).await.unwrap_or_else(|panic| Err(panic.into())) {
             Ok(content) => self.content = content,

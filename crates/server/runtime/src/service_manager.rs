@@ -5,12 +5,45 @@ use std::io;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError, Sender};
+use std::time::Duration;
 
 use config::go_io_text;
 use telemetry::logging::lines;
 
+/// How often a [`LongStart`] asks for more time, and for how much. That must also cover the installation of a large database.
+const EXTENSION_INTERVAL: Duration = Duration::from_secs(5);
+const EXTENSION: Duration = Duration::from_secs(600);
+
+static IS_READY: AtomicBool = AtomicBool::new(false);
+
+/// While this exists, the service manager does not give up a start. It would begin a long transfer anew for ever.
+pub struct LongStart {
+    _ends_thread: Sender<()>,
+}
+
+impl LongStart {
+    pub fn begin() -> LongStart {
+        let (sender, dropped) = mpsc::channel();
+        if let Some(path) = std::env::var_os("NOTIFY_SOCKET").filter(|_| !IS_READY.load(Ordering::Relaxed)) {
+            let extend = move || loop {
+                // `ready` reports a socket that does not work.
+                let _unsent = send(&path, format!("EXTEND_TIMEOUT_USEC={}", EXTENSION.as_micros()).as_bytes());
+                if dropped.recv_timeout(EXTENSION_INTERVAL) != Err(RecvTimeoutError::Timeout) {
+                    return;
+                }
+            };
+            // Without the thread, the start only has its usual time.
+            drop(crate::spawn("long-start", extend));
+        }
+        LongStart { _ends_thread: sender }
+    }
+}
+
 /// Sends `READY=1`, or nothing if no socket is named. A failure is only logged.
 pub fn ready() {
+    IS_READY.store(true, Ordering::Relaxed);
     lines::notifying();
     let outcome = std::env::var_os("NOTIFY_SOCKET").map_or(Ok(()), |path| send(&path, b"READY=1"));
     lines::notified(outcome.err().map(|e| go_io_text(&e)).as_deref());

@@ -114,6 +114,4 @@ pub(crate) enum RepairError {
     Obstacle(#[from] integrity::repair::Obstacle),
     #[error("no address of --join leads to a working cluster that lists this member")]
     NoCluster,
-    #[error(transparent)]
-    Record(Box<ServeError>),
 }

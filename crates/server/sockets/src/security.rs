@@ -25,6 +25,7 @@ pub enum SecurityError {
 }
 
 /// The TLS settings of all listeners and of connections to peers.
+#[derive(Clone)]
 pub struct Security {
     pub clients: Option<TlsListener>,
     pub metrics: Option<TlsListener>,

@@ -265,6 +265,10 @@ impl Disk for MemDisk {
         })
     }
 
+    fn file_id(&self, path: &Path) -> io::Result<crate::FileId> {
+        self.read(|machine| Ok(crate::FileId { inode: machine.tree.find(path)?, created_unix_nanos: 0 }))
+    }
+
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
         self.read(|machine| machine.tree.list(dir))
     }

@@ -1238,6 +1238,18 @@ pub struct IntegrityFacts {
     /// The members whose data differs from that of a majority. It may be one of them.
     #[prost(uint64, repeated, tag = "15")]
     pub outvoted_ids: ::prost::alloc::vec::Vec<u64>,
+    /// Whether it is one of them, and that majority has a verified member. It then refuses writes and linearizable reads.
+    #[prost(bool, tag = "25")]
+    pub overruled: bool,
+    /// Whether it has differed from others, but no longer knows how. This holds until it is compared, or its data is replaced.
+    #[prost(bool, tag = "26")]
+    pub verdict_lost: bool,
+    /// The directories with old data that may be the only newest, so that only an operator deletes them.
+    #[prost(string, repeated, tag = "27")]
+    pub kept: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Those of them with committed writes that a snapshot from the leader lacked.
+    #[prost(string, repeated, tag = "28")]
+    pub diverged: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Whether its data differs from another member's, and neither of them is known to be wrong.
     #[prost(bool, tag = "16")]
     pub disputed: bool,

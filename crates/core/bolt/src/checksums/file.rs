@@ -189,6 +189,18 @@ impl<'a> Records<'a> {
     }
 }
 
+/// The transaction ID and the seal of each record up to the first damaged one, and whether there is none such.
+pub(super) fn seals(file: &[u8]) -> io::Result<(Vec<(u64, u32)>, bool)> {
+    let mut records = Records::of(file)?;
+    let mut seals = Vec::new();
+    while !records.rest.is_empty() {
+        let Ok(mut content) = records.next() else { return Ok((seals, false)) };
+        let seal = content.try_get_u32_le()?;
+        seals.push((content.try_get_u64_le()?, seal));
+    }
+    Ok((seals, true))
+}
+
 fn damaged() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "the file is damaged, or lacks the last commit of the database")
 }

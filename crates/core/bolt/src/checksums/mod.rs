@@ -4,6 +4,7 @@
 //! checksum after it is written, and loses it when it becomes free.
 
 mod file;
+mod origin;
 mod page_sum;
 
 use std::fmt;
@@ -13,6 +14,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 
 use crate::error::{Error, Result};
 pub(crate) use file::ChecksumFile;
+pub use origin::Origin;
 pub(crate) use page_sum::PageSum;
 
 /// A page that differs from what was written.

@@ -2,13 +2,13 @@
 //!
 //! Sweeps and shrinking can wait, so they only end. An entry whose effect depends on damaged data can be neither applied
 //! nor skipped, and neither can a commit. The applier then *stalls*: it applies and commits nothing more, while the member
-//! goes on voting and appending. The start after a repair replays the log.
+//! goes on voting and appending. It goes on when its database has been replaced.
 
 use std::time::Duration;
 
 use proto::errors::ClientError;
 
-use super::{Applier, ApplierError, ApplierOutput, SnapshotTo};
+use super::{Applier, ApplierError, ApplierOutput, QueueItem, SnapshotTo};
 use crate::event::Event;
 
 #[derive(Default)]
@@ -61,7 +61,23 @@ impl Applier {
     pub(super) fn stall(&mut self, failure: &dyn std::error::Error, out: &mut ApplierOutput) {
         self.note_damage(failure);
         self.damage.is_stalled = true;
-        out.driver.push(Event::Stalled);
+        out.driver.push(Event::Stalled(true));
+        let last_snapshot = self.queue.iter().rposition(|item| matches!(item, QueueItem::Install(_)));
+        self.queue.drain(..last_snapshot.unwrap_or(0));
+    }
+
+    /// Entries that can't be applied must not hold up the snapshot that includes them.
+    pub(super) fn drop_stalled_entries(&mut self) {
+        if self.is_stalled() {
+            self.queue.clear();
+        }
+    }
+
+    /// The database has been replaced.
+    pub(super) fn forget_damage(&mut self, out: &mut ApplierOutput) {
+        if std::mem::take(&mut self.damage).is_stalled {
+            out.driver.push(Event::Stalled(false));
+        }
     }
 
     pub(super) fn sweep_unless_damaged(&mut self, now: Duration) -> Result<(), ApplierError> {

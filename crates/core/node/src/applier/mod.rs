@@ -2,7 +2,8 @@
 //! snapshots.
 //!
 //! This module processes the queue of entries; `effects` routes their effects, `commit` schedules work on the backend,
-//! `install` replaces the state with a received snapshot, and `damage` stops the work that needs damaged data.
+//! `install` replaces the state with a received snapshot, `damage` stops the work that needs damaged data, and
+//! `repair` replaces a damaged database.
 
 mod commit;
 mod damage;
@@ -11,6 +12,7 @@ mod entry_summary;
 mod install;
 mod learner_question;
 mod observer;
+mod repair;
 mod step_size;
 mod v2;
 mod versions;
@@ -25,7 +27,7 @@ use mvcc::EventBatch;
 use proto::raftpb::{Entry, Message, Snapshot};
 use state::auth::password::HashJob;
 use state::{ApplyError, ApplyResponse, Effect, ResponseMode, State, StateOptions, Version};
-use wal::SnapFiles;
+use wal::{MemberDir, SnapFiles};
 
 use self::commit::CommitScheduler;
 pub use self::commit::{CommitJob, CommitResult};
@@ -39,6 +41,7 @@ pub use self::v2::V2WatchEvent;
 use crate::action::ApplyBatch;
 use crate::event::{AppliedBatch, Event, Now, Ticket};
 use crate::ids::RequestIds;
+use crate::snapshot_receiver::ReceivedDbs;
 
 /// Errors that stop the member during apply. None of them is caused by a client's request.
 #[derive(Debug, thiserror::Error)]
@@ -102,6 +105,8 @@ pub(crate) struct ApplierOptions {
     pub ids: Arc<RequestIds>,
     /// The options for opening another state after a snapshot was received.
     pub state: StateOptions,
+    pub dir: MemberDir,
+    pub claims: Arc<ReceivedDbs>,
     pub snap_files: Arc<SnapFiles>,
     pub batch_interval: Duration,
     pub batch_limit: usize,
@@ -142,6 +147,7 @@ pub struct Applier {
     asked: learner_question::Asked,
     commits: CommitScheduler,
     damage: damage::Damage,
+    repair: repair::Repair,
     delayed_replies: DelayedReplies,
     sweep_at: Option<Duration>,
     step_size: StepSize,
@@ -174,6 +180,7 @@ impl Applier {
             queue: VecDeque::new(),
             hashing: None,
             damage: damage::Damage::default(),
+            repair: repair::Repair::default(),
             asked: learner_question::Asked::default(),
             delayed_replies: DelayedReplies::default(),
             // resumes an interrupted compaction
@@ -201,6 +208,9 @@ impl Applier {
 
     /// Applies a batch in order and publishes it once.
     pub fn apply(&mut self, batch: ApplyBatch, now: Now) -> Result<ApplierOutput, ApplierError> {
+        if batch.snapshot.is_some() {
+            self.drop_stalled_entries();
+        }
         self.queue.extend(batch.snapshot.map(QueueItem::Install));
         self.queue.extend(batch.entries.into_iter().map(QueueItem::Entry));
         self.run(now)
@@ -211,7 +221,7 @@ impl Applier {
         let mut out = ApplierOutput::default();
         self.commits.durable(commit);
         self.advance_commits(now, &mut out)?;
-        Ok(out)
+        self.continue_repair(out, now)
     }
 
     /// Takes the result of a [`HashJob`].
@@ -240,7 +250,7 @@ impl Applier {
         }
         self.delayed_replies.release_expired(now.monotonic, &mut out.replies);
         self.advance_commits(now, &mut out)?;
-        Ok(out)
+        self.continue_repair(out, now)
     }
 
     /// The latest time for the next call of [`Self::wake`].
@@ -308,9 +318,8 @@ impl Applier {
         if !self.queue.is_empty() {
             self.observer.applying();
         }
-        while !self.is_stalled()
-            && let Some(item) = self.queue.pop_front()
-        {
+        self.install_repair(&mut batch, &mut out, now)?;
+        while let Some(item) = self.next_item() {
             if let Err(item) = self.apply_item(item, &mut batch, &mut out, now)? {
                 self.queue.push_front(item);
                 break;
@@ -319,6 +328,13 @@ impl Applier {
         self.publish(batch, &mut out, now);
         self.advance_commits(now, &mut out)?;
         Ok(out)
+    }
+
+    /// A snapshot needs nothing of the old database, so it ends a stall.
+    fn next_item(&mut self) -> Option<QueueItem> {
+        let is_snapshot = matches!(self.queue.front(), Some(QueueItem::Install(_)));
+        let may_go_on = !self.repair.is_paused() && (is_snapshot || !self.is_stalled());
+        may_go_on.then(|| self.queue.pop_front()).flatten()
     }
 
     /// Applies one item. Returns it if it has to wait.
@@ -332,12 +348,8 @@ impl Applier {
         let entry = match item {
             QueueItem::Entry(entry) => entry,
             QueueItem::Install(snapshot) => {
-                if self.commits.is_running() {
-                    return Ok(Err(QueueItem::Install(snapshot)));
-                }
-                self.install(&snapshot, batch, now)?;
-                out.installed = true;
-                return Ok(Ok(()));
+                let is_installed = !self.commits.is_running() && self.install(&snapshot, batch, out, now)?;
+                return Ok(if is_installed { Ok(()) } else { Err(QueueItem::Install(snapshot)) });
             }
         };
         if self.hashing.is_some() || self.state.pending().full {
@@ -363,8 +375,9 @@ impl Applier {
         failpoint::hit!("beforeApplyOneConfChange", if entry.entry_type != proto::raftpb::EntryType::EntryNormal as i32);
         let applied = match self.state.apply_for(&entry, response_mode) {
             Err(error) if error.is_damage() => {
+                self.queue.push_front(QueueItem::Entry(entry));
                 self.stall(&error, out);
-                return Ok(Err(QueueItem::Entry(entry)));
+                return Ok(Ok(()));
             }
             outcome => outcome?,
         };

@@ -11,9 +11,11 @@ use std::sync::Arc;
 use disk::Disk;
 use mvcc::{Bucket, MetaKey};
 use state::{State, StateOptions};
-use wal::{MemberDir, SnapFiles};
+use wal::aside::Reason;
+use wal::{MemberDir, SnapFiles, layout};
 
-use super::{BootError, BootNote, DbFault, Leftover, LogCoverage, install_received_db};
+use super::{BootError, BootNote, DbFault, Leftover, LogCoverage, stale};
+use crate::replacement;
 
 /// The state of the database file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,11 +40,14 @@ pub(super) fn open_for_log(
     options: &StateOptions,
     dir: &MemberDir,
     snapshot_index: u64,
+    unix_secs: u64,
     notes: &mut Vec<BootNote>,
 ) -> Result<State, BootError> {
     let (disk, path) = (options.disk.as_ref(), &options.db_path);
-    let log = if snapshot_index == 0 { LogCoverage::Everything } else { LogCoverage::After(snapshot_index) };
+    let log = LogCoverage::after(snapshot_index);
     let open = || State::open(options.clone()).map_err(|error| of_state(error, path, log));
+    let received = SnapFiles::new(options.disk.clone(), &dir.snap()).received_db(snapshot_index);
+    let mut reason = None;
     let fault = match db_file_state(disk, path)? {
         DbFileState::Filled => {
             let state = open()?;
@@ -50,23 +55,26 @@ pub(super) fn open_for_log(
             if index >= snapshot_index {
                 return Ok(state);
             }
+            // Whether the leader was verified is no longer known.
+            let doubt = state.store().is_verified().then_some(Reason::Overwritten);
+            reason = replacement::reason_to_keep(&options.disk, dir, state.image(), &received, doubt);
             DbFault::Behind { index }
         }
         found if log == LogCoverage::Everything => {
             if found == DbFileState::Empty {
                 recreate(options).map_err(|error| of_state(error, path, log))?;
             }
+            stale::forget_database(disk, dir, notes)?;
             notes.push(BootNote::RebuildsDb { path: path.clone() });
             return open();
         }
         DbFileState::Missing => DbFault::Missing,
         DbFileState::Empty => DbFault::Empty,
     };
-    let received = SnapFiles::new(options.disk.clone(), &dir.snap()).received_db(snapshot_index);
     if db_file_state(disk, &received)? != DbFileState::Filled {
         return Err(BootError::DbUnfit { path: path.clone(), fault, log });
     }
-    install_received_db(disk, &received, path).map_err(|source| BootError::Io {
+    replacement::install_received(disk, dir, &received, reason, unix_secs).map_err(|source| BootError::Io {
         what: "cannot install",
         path: received,
         source,
@@ -116,10 +124,7 @@ fn find_leftover(disk: &Arc<dyn Disk>, dir: &MemberDir) -> Result<Option<Leftove
     if index > 0 {
         return Ok(Some(Leftover::Db { path, index }));
     }
-    let mark = dir.commit_mark();
-    let has_mark =
-        disk.exists(&mark).map_err(|source| BootError::Io { what: "cannot read", path: mark.clone(), source })?;
-    Ok(snapshot_file(disk.as_ref(), &dir.snap())?.or(has_mark.then_some(mark)).map(|path| Leftover::Other { path }))
+    Ok(snapshot_file(disk.as_ref(), &dir.snap())?.map(|path| Leftover::Other { path }))
 }
 
 pub(super) fn consistent_index(disk: &Arc<dyn Disk>, path: &Path) -> mvcc::Result<u64> {
@@ -133,7 +138,7 @@ pub(super) fn consistent_index(disk: &Arc<dyn Disk>, path: &Path) -> mvcc::Resul
 /// A snapshot file, which is only created after a log.
 fn snapshot_file(disk: &dyn Disk, snap: &Path) -> Result<Option<PathBuf>, BootError> {
     match disk.list(snap) {
-        Ok(names) => Ok(names.into_iter().find(|name| name.ends_with(".snap")).map(|name| snap.join(name))),
+        Ok(names) => Ok(names.into_iter().find(|name| layout::SNAPSHOT.matches(name)).map(|name| snap.join(name))),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(source) => Err(BootError::Io { what: "cannot list", path: snap.to_owned(), source }),
     }

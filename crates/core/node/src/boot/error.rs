@@ -7,6 +7,10 @@ use wal::WalError;
 
 use super::{DbFault, Leftover, LogCoverage};
 
+/// No other voter counts on the missing entries.
+const GO_ON_ALONE: &str = ", or was copied before the database. This member is the only voter: to go on from its database, \
+                           start it once with `--force-new-cluster`";
+
 #[derive(Debug, thiserror::Error)]
 pub enum BootError {
     #[error("{what} {}: {source}", path.display())]
@@ -53,9 +57,9 @@ pub enum BootError {
     /// New entries at indexes that the database already contains would be acknowledged but not applied.
     #[error(
         "the database is at entry {consistent_index}, but the write-ahead log in {} ends at {last_index}: \
-         the log is truncated", wal.display()
+         the log is truncated{}", wal.display(), if *is_alone { GO_ON_ALONE } else { "" }
     )]
-    LogBehindDb { wal: PathBuf, consistent_index: u64, last_index: u64 },
+    LogBehindDb { wal: PathBuf, consistent_index: u64, last_index: u64, is_alone: bool },
     /// Committed entries are missing; other members may count on them.
     #[error(
         "tocommit({commit}) is out of range [lastIndex({last_index})] in {}. \
@@ -65,7 +69,8 @@ pub enum BootError {
     /// The same, by the [`wal::CommitMark`].
     #[error(
         "{} says that entry {commit} was committed and synced, but the write-ahead log ends at {last_index}: \
-         the log is truncated", mark.display()
+         the log is truncated. If you have overwritten it with an older copy on purpose, go on with `rm {}`",
+        mark.display(), mark.display()
     )]
     LogBehindMark { mark: PathBuf, commit: u64, last_index: u64 },
     /// The same, by the word of a leader.
@@ -97,6 +102,11 @@ impl BootError {
             BootError::State(error) => error.is_damage(),
             _ => false,
         }
+    }
+
+    /// Whether the database that can't be used may have the only copy of some entries.
+    pub fn has_newer_database(&self) -> bool {
+        matches!(self, BootError::DbUnfit { fault: DbFault::Ahead { .. }, .. })
     }
 
     /// Whether the log lacks records that the member has written. It may have promised things that it no longer knows, so

@@ -16,6 +16,11 @@ pub enum DbFault {
     Behind {
         index: u64,
     },
+    /// The file comes from elsewhere, and has entries beyond the end of a log that is whole.
+    Ahead {
+        index: u64,
+        last_index: u64,
+    },
 }
 
 impl fmt::Display for DbFault {
@@ -25,6 +30,9 @@ impl fmt::Display for DbFault {
             DbFault::Empty => f.write_str("is empty"),
             DbFault::Damaged { why } => write!(f, "can't be read: {why}"),
             DbFault::Behind { index } => write!(f, "is at entry {index}"),
+            DbFault::Ahead { index, last_index } => {
+                write!(f, "is not this member's own: it is at entry {index}, but the log ends at {last_index}")
+            }
         }
     }
 }
@@ -38,6 +46,12 @@ pub enum LogCoverage {
     After(u64),
     /// There is no log.
     Nothing,
+}
+
+impl LogCoverage {
+    pub(super) fn after(snapshot_index: u64) -> LogCoverage {
+        if snapshot_index == 0 { LogCoverage::Everything } else { LogCoverage::After(snapshot_index) }
+    }
 }
 
 impl fmt::Display for LogCoverage {
@@ -67,7 +81,7 @@ pub enum Leftover {
     EmptyDb {
         path: PathBuf,
     },
-    /// A snapshot file, or the mark of the commit index.
+    /// A snapshot file.
     Other {
         path: PathBuf,
     },

@@ -11,11 +11,11 @@ pub mod foreign;
 mod join;
 mod last_known;
 mod leftovers;
-pub mod repair;
 mod restart;
+pub mod stale;
+pub mod verdict;
 
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -187,8 +187,10 @@ pub enum BootNote {
     InstalledDb { index: u64 },
     /// The database is missing and is rebuilt from the log, which contains all entries.
     RebuildsDb { path: PathBuf },
-    /// The database of another member has replaced this member's, which is now in `set_aside`.
-    Replaced { index: u64, set_aside: PathBuf },
+    /// One of Quorate's own files was removed, because it described files that have been replaced.
+    Stale { path: PathBuf },
+    /// A forced member goes on from its database, although the log ends before it.
+    SkippedEntries { last_index: u64, consistent_index: u64 },
     /// Uncommitted entries were dropped to form a new cluster.
     Discarded { entries: u64 },
 }
@@ -220,14 +222,15 @@ pub fn boot(options: BootOptions, now: Now) -> Result<BootedMember, BootError> {
         path: dir.wal().to_owned(),
         source,
     })?;
+    let unix_secs = now.unix_millis / 1000;
+    stale::set_old_repair_aside(options.disk.as_ref(), &dir, unix_secs)?;
+    crate::replacement::make_room(options.disk.as_ref(), &dir, unix_secs);
     if !has_log {
         refuse_lost_log(&options.disk, &options.data_dir, options.wal_dir.as_deref())?;
+        stale::forget_member(options.disk.as_ref(), &dir, &mut notes)?;
     }
     let found = match &options.join {
-        _ if has_log => {
-            notes.extend(repair::install(&options, &dir, now)?);
-            restart::restart(&options, &dir, &mut notes)?
-        }
+        _ if has_log => restart::restart(&options, &dir, unix_secs, &mut notes)?,
         Some(existing) => join::join(&options, &dir, existing)?,
         None => bootstrap::bootstrap(&options, &dir)?,
     };
@@ -276,6 +279,8 @@ fn assemble(
         learners_max,
         ids: ids.clone(),
         state: state_options,
+        dir: dir.clone(),
+        claims: snapshot_receiver.claims().clone(),
         snap_files: Arc::new(SnapFiles::new(options.disk.clone(), &dir.snap())),
         batch_interval: options.backend_batch_interval,
         batch_limit: options.backend_batch_limit,
@@ -286,7 +291,7 @@ fn assemble(
         request_timeout,
     };
     let identity = proto::etcdserverpb::Metadata { node_id: member_id, cluster_id };
-    let mark = wal::CommitMark::open(options.disk.as_ref(), &dir.commit_mark(), identity, durable_commit);
+    let mark = wal::CommitMark::open(options.disk.clone(), dir.clone(), identity, durable_commit);
     Ok(BootedMember {
         node,
         log_writer: LogWriter::new(
@@ -316,13 +321,4 @@ fn assemble(
         dir,
         notes,
     })
-}
-
-/// Durably replaces the current database with one received with a snapshot.
-pub(crate) fn install_received_db(disk: &dyn Disk, received: &Path, db: &Path) -> io::Result<()> {
-    disk.rename(received, db)?;
-    match db.parent() {
-        Some(dir) => disk.sync_dir(dir),
-        None => Ok(()),
-    }
 }

@@ -1,22 +1,27 @@
 //! Restarts from any combination of log, snapshot files and database that etcd accepts.
 
+use bolt::Origin;
 use disk::Disk;
 use gotext::human_bytes;
 use prost::Message as _;
 use proto::raftpb::{ConfState, HardState, Snapshot, SnapshotMetadata};
 use proto::walpb;
 use state::{State, V2Snapshot};
-use wal::{Contents, LogStart, MemberDir, Opened, SnapFiles, Thinning, Wal};
+use wal::{CommitMark, Contents, LogStart, MemberDir, Opened, SnapFiles, Thinning, Wal, layout};
 
 use super::database::{consistent_index, open_for_log};
 use super::foreign::CertainMembers;
-use super::{BootError, BootNote, BootOptions, DbFault, LogCoverage, OpenedMember, force_new};
+use super::{BootError, BootNote, BootOptions, DbFault, LogCoverage, OpenedMember, force_new, stale};
 use crate::node::InitialLog;
 use crate::snapshot_receiver::received_dbs;
+
+/// The mark is written for each sector of the log, which holds fewer entries than this.
+const UNMARKED_ENTRIES_MAX: u64 = 32;
 
 pub(super) fn restart(
     options: &BootOptions,
     dir: &MemberDir,
+    unix_secs: u64,
     notes: &mut Vec<BootNote>,
 ) -> Result<OpenedMember, BootError> {
     let disk = options.disk.as_ref();
@@ -29,19 +34,35 @@ pub(super) fn restart(
     notes.extend(loaded.ignored_names.into_iter().map(|name| BootNote::IgnoredInSnapshots { name }));
     let base = loaded.snapshot.map_or(newest, LogStart::of_file);
     tracing::info!("Bootstrapping WAL from snapshot");
-    let (base, opened) = open_log(options, dir, base, &records)?;
+    // What is wrong with the database shows when it is opened.
+    let db_index = consistent_index(&options.disk, &dir.db()).unwrap_or(0);
+    // A forced member goes on with what it has.
+    let mark = wal::identity(disk, dir.wal()).filter(|_| !options.force_new_cluster);
+    let mark = mark.and_then(|identity| CommitMark::read(disk, dir, identity));
+    let (base, opened) = open_log(options, dir, base, &records, db_index, mark.unwrap_or(0))?;
     let Opened { wal, contents, repaired } = opened;
     notes.extend(repaired.map(|cut| BootNote::Repaired { file: cut.file, offset: cut.offset, broken: cut.broken }));
     notes.extend(contents.ignored_names.iter().cloned().map(|name| BootNote::IgnoredInLog { name }));
 
     let identity = contents.identity;
+    let last_index = base.record.index + contents.entries.len() as u64;
+    stale::forget_other_logs(disk, dir, (identity, last_index), notes)?;
+    let origin = stale::origin(disk, dir);
+    if origin.is_foreign() {
+        stale::forget_database(disk, dir, notes)?;
+    }
+    // Before the database is opened, which gives it checksums of this member.
+    if db_index > last_index && mark.is_some_and(|mark| is_copied_in(origin, last_index - mark)) {
+        let fault = DbFault::Ahead { index: db_index, last_index };
+        return Err(BootError::DbUnfit { path: dir.db(), fault, log: LogCoverage::after(base.record.index) });
+    }
     let mut state_options = options.state_options(dir, identity.node_id);
     if base.record.index > 0 {
         state_options.v2_snapshot =
             Some(V2Snapshot { index: base.record.index, term: base.record.term, json: base.json.clone() });
         state_options.snapshot_conf_state = base.record.conf_state.clone();
     }
-    let mut state = open_for_log(&state_options, dir, base.record.index, notes)?;
+    let mut state = open_for_log(&state_options, dir, base.record.index, unix_secs, notes)?;
     refuse_foreign(&state, dir, &base, &contents)?;
     log_backend(&state, base.record.index);
     if options.force_new_cluster && force_new::is_removed(&contents, &state) {
@@ -49,6 +70,11 @@ pub(super) fn restart(
     }
     if state.members().is_removed(identity.node_id) {
         return Err(BootError::Removed);
+    }
+    if options.force_new_cluster && state.consistent().index > last_index {
+        notes.push(BootNote::SkippedEntries { last_index, consistent_index: state.consistent().index });
+        force_new::skip_to_database(state, &contents, wal, &snap_files)?;
+        return restart(options, dir, unix_secs, notes);
     }
     let wal_commit = contents.hard_state.commit;
     let (snapshot_index, thinned) = (base.record.index, contents.thinned);
@@ -86,6 +112,17 @@ pub(super) fn restart(
     })
 }
 
+/// Whether a database that is ahead of the log was copied from elsewhere, rather than the log having lost its end. The log has
+/// reached its mark, and has so many entries after it.
+fn is_copied_in(origin: Origin, unmarked_entries: u64) -> bool {
+    match origin {
+        Origin::OtherChecksums => true,
+        // etcd may have run on this directory instead. It does not advance the mark, which then says little about the log.
+        Origin::Unsealed => unmarked_entries <= UNMARKED_ENTRIES_MAX,
+        Origin::Own | Origin::Unknown => false,
+    }
+}
+
 /// A foreign database counts as damaged, so that it is set aside and repaired. A verified one has its own checksums.
 fn refuse_foreign(state: &State, dir: &MemberDir, base: &LogStart, contents: &Contents) -> Result<(), BootError> {
     if state.store().is_verified() {
@@ -94,7 +131,7 @@ fn refuse_foreign(state: &State, dir: &MemberDir, base: &LogStart, contents: &Co
     let members = CertainMembers::of(&base.record, &contents.entries);
     let contradiction = members.contradict(state.image(), state.consistent().index);
     let Some(why) = contradiction.map_err(|error| BootError::State(error.into()))? else { return Ok(()) };
-    let log = if base.record.index == 0 { LogCoverage::Everything } else { LogCoverage::After(base.record.index) };
+    let log = LogCoverage::after(base.record.index);
     Err(BootError::DbUnfit { path: dir.db(), fault: DbFault::Damaged { why }, log })
 }
 
@@ -135,22 +172,18 @@ fn conf_state_text(conf: &ConfState) -> String {
     voters.chain(learners).collect::<Vec<_>>().join(" ")
 }
 
-pub(super) fn open_log(
+/// Fails if the log ends before `commit`. Opening cuts off what follows the last good record, so a hole must be noticed here.
+fn open_log(
     options: &BootOptions,
     dir: &MemberDir,
     base: LogStart,
     records: &[walpb::Snapshot],
+    index_max: u64,
+    commit: u64,
 ) -> Result<(LogStart, Opened), BootError> {
     let wal_options = wal::Options { segment_bytes: options.wal_segment_bytes };
-    // What is wrong with the database shows when it is opened.
-    let index_max = consistent_index(&options.disk, &dir.db()).unwrap_or(0);
     let thinning = Thinning { index_max, kept_bytes: options.node.log_bytes_max, needs_data: State::needs_replay };
-    // Opening cuts off what follows the last good record, so a hole must be noticed before.
-    let disk = options.disk.as_ref();
-    let mark = dir.commit_mark();
-    // A forced member goes on with what it has. Its directory may be a copy that was made while it ran.
-    let identity = wal::identity(disk, dir.wal()).filter(|_| !options.force_new_cluster);
-    let commit = identity.map_or(0, |identity| wal::CommitMark::read(disk, &mark, identity));
+    let mark = dir.path(layout::COMMIT_MARK);
     let open =
         |at: &walpb::Snapshot| Wal::open_thinned(options.disk.clone(), dir.wal(), at, wal_options, thinning, commit);
     base.read(records, open).map_err(|error| match error {
@@ -209,7 +242,8 @@ fn finish(
         return Err(BootError::CommitBeyondLog { wal: dir.wal().to_owned(), commit, last_index });
     }
     if consistent_index > last_index {
-        return Err(BootError::LogBehindDb { wal: dir.wal().to_owned(), consistent_index, last_index });
+        let is_alone = state.conf_state().voters == [contents.identity.node_id];
+        return Err(BootError::LogBehindDb { wal: dir.wal().to_owned(), consistent_index, last_index, is_alone });
     }
     let known_commit = commit.max(consistent_index).max(base.record.index);
     if options.force_new_cluster {

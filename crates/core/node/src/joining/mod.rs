@@ -34,7 +34,7 @@ const REMOVALS_MAX: u32 = 4;
 const RECENT_SET_ASIDES_MAX: usize = 3;
 const REJOIN_WINDOW: Duration = Duration::from_secs(3600);
 /// With so many old data directories it stops.
-const SET_ASIDES_MAX: usize = 10;
+const SET_ASIDES_MAX: usize = wal::aside::KEPT_MAX;
 
 /// What a member without a log keeps on its disk. It must be gone before the member sends its first message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

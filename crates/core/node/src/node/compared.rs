@@ -17,7 +17,11 @@ impl Node {
         self.reads_learner_limit.retain(|id, _| self.members.iter().any(|member| member.id == *id));
         self.standing = standing;
         // No hand-over: this member's list can't say who is able to lead. The majority elects a leader by its own.
-        self.core.set_barred(standing == Standing::Outvoted || self.impairment.has_lost_storage);
+        self.update_bar();
+    }
+
+    pub(super) fn update_bar(&mut self) {
+        self.core.set_barred(self.standing == Standing::Outvoted || self.impairment.has_lost_storage);
     }
 
     /// A member that connects again may have been restarted with another release.

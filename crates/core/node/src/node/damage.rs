@@ -24,16 +24,20 @@ impl Impairment {
 }
 
 impl Node {
-    pub(super) fn stalled(&mut self) {
-        self.impairment.is_stalled = true;
-        self.fail_waiting_requests();
+    pub(super) fn set_stalled(&mut self, is_stalled: bool) {
+        self.impairment.is_stalled = is_stalled;
+        if is_stalled {
+            self.fail_waiting_requests();
+        }
     }
 
-    pub(super) fn storage_lost(&mut self) {
-        self.impairment.has_lost_storage = true;
-        self.core.set_barred(true);
-        self.core.forget_leader();
-        self.fail_waiting_requests();
+    pub(super) fn set_storage_lost(&mut self, is_lost: bool) {
+        self.impairment.has_lost_storage = is_lost;
+        self.update_bar();
+        if is_lost {
+            self.core.forget_leader();
+            self.fail_waiting_requests();
+        }
     }
 
     /// Like a timeout, this leaves open whether a write takes effect.

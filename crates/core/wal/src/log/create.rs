@@ -9,14 +9,14 @@ use proto::raftpb::{Entry, HardState};
 use proto::walpb;
 
 use super::{LockedSegment, Options, Wal};
-use crate::WalError;
 use crate::error::Context;
 use crate::frame::Encoder;
 use crate::member::{create_dir_durably, parent};
 use crate::names::{self, SegmentName};
 use crate::open::{lock_file, with_suffix};
+use crate::{WalError, layout};
 
-/// The records of a new log. Its directory appears with all of them, or not at all.
+/// The records of a new log. It appears with all of them, or not at all.
 #[derive(Clone, Debug, Default)]
 pub struct InitialRecords {
     pub hard_state: HardState,
@@ -26,8 +26,7 @@ pub struct InitialRecords {
 }
 
 impl Wal {
-    /// Creates a log in `dir`, which must not contain one. The files are written to a temporary directory, which is
-    /// renamed after they are durable.
+    /// Creates a log in `dir`, which must not contain one. The first segment gets its name only after it is durable.
     pub fn create(
         disk: Arc<dyn Disk>,
         dir: &Path,
@@ -50,16 +49,23 @@ impl Wal {
         if names::exists(&*disk, dir).context("list", dir)? {
             return Err(WalError::Exists { dir: dir.to_path_buf() });
         }
-        let tmp = with_suffix(dir, ".tmp");
-        if disk.exists(&tmp).context("stat", &tmp)? {
-            disk.remove_dir_all(&tmp).context("remove", &tmp)?;
-        }
-        create_dir_durably(&*disk, &tmp, 0o700)?;
-
+        // An existing directory may be a mount or a symbolic link, so it is not replaced. A new one appears together with its
+        // segment, since etcd's tools take any such directory for a log.
         let name = SegmentName { sequence: 0, index: 0 };
-        let path = tmp.join(name.file_name());
-        let file = disk.open(&path, Open::CreateNew { mode: 0o600 }).context("create", &path)?;
+        let (tmp, target, path) = if disk.exists(dir).context("stat", dir)? {
+            let tmp = dir.join(layout::NEXT_SEGMENT.with(0));
+            (tmp.clone(), dir.join(name.file_name()), tmp)
+        } else {
+            let tmp = with_suffix(dir, ".tmp");
+            if disk.exists(&tmp).context("stat", &tmp)? {
+                disk.remove_dir_all(&tmp).context("remove", &tmp)?;
+            }
+            create_dir_durably(&*disk, &tmp, 0o700)?;
+            (tmp.clone(), dir.to_path_buf(), tmp.join(name.file_name()))
+        };
+        let file = disk.open(&path, Open::Create { mode: 0o600 }).context("create", &path)?;
         lock_file(&*file, &path)?;
+        file.set_len(0).context("truncate", &path)?;
         file.allocate(options.segment_bytes).context("allocate", &path)?;
         let mut wal = Wal {
             disk,
@@ -78,9 +84,11 @@ impl Wal {
         };
         wal.write_first_records(initial)?;
         assert!(wal.unsynced_bytes == 0, "a new log would get its name with {} unsynced bytes", wal.unsynced_bytes);
-        wal.disk.sync_dir(&tmp).context("sync", &tmp)?;
-        wal.disk.rename(&tmp, dir).context("rename", &tmp)?;
-        wal.disk.sync_dir(&parent(dir)).context("sync the parent of", dir)?;
+        if target == dir {
+            wal.disk.sync_dir(&tmp).context("sync", &tmp)?;
+        }
+        wal.disk.rename(&tmp, &target).context("rename", &tmp)?;
+        wal.disk.sync_dir(&parent(&target)).context("sync the parent of", &target)?;
         if let Some(first) = wal.locked.front_mut() {
             first.path = dir.join(first.name.file_name());
         }

@@ -368,6 +368,11 @@ impl Wal {
         (path, self.end())
     }
 
+    /// The sequence number of the last segment.
+    pub fn sequence(&self) -> u64 {
+        self.locked.back().map_or(0, |tail| tail.name.sequence)
+    }
+
     /// The end of the log in its last file.
     pub fn end(&self) -> u64 {
         self.offset + self.encoder.bytes().len() as u64

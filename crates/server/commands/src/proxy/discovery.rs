@@ -47,7 +47,7 @@ fn start(call: &Invocation) -> Result<(), Exit> {
     log(false)?;
     match discovery_server::serve(&options).map_err(refused)? {
         Ended::By(signal) => exit::end_by(signal),
-        Ended::Removed | Ended::ForRepair => Ok(()),
+        Ended::Removed => Ok(()),
     }
 }
 

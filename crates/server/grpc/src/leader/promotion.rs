@@ -17,7 +17,7 @@ pub async fn promote(handle: &MemberHandle, credentials: &Credentials, id: u64) 
     match promote_somewhere(handle, credentials, id, &mut attempts).await {
         // An attempt that got no answer has succeeded.
         Err(Failure::Client(ClientError::MemberNotLearner)) if was_learner && attempts > 1 => {
-            handle.read_index().await?;
+            handle.catch_up().await?;
             Ok(handle.view().members().to_proto())
         }
         outcome => outcome,

@@ -13,7 +13,7 @@ use runtime::{priority, spawn};
 use telemetry::logging::lines::archive as lines;
 
 /// The database that a check rebuilds, in the data directory.
-const FILE: &str = "archive-check.tmp";
+const FILE: &str = wal::layout::ARCHIVE_CHECK.text;
 
 enum Outcome {
     Passed {

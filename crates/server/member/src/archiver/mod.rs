@@ -150,7 +150,7 @@ impl PreparedArchiver {
             lease_checkpoint_persist: node.lease_checkpoint_persist,
         };
         lines::enabled(&shared_state.url, destination.key.as_ref().map(Key::name), config.enable_v2);
-        let times_path = wal::MemberDir::new(&config.data_dir, None).member().join(archive::TIMES_FILE);
+        let times_path = wal::MemberDir::new(&config.data_dir, None).path(wal::layout::ARCHIVE_TIMES);
         let (times, earlier) = TimesFile::open(
             options.disk.clone(),
             times_path,

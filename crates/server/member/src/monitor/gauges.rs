@@ -17,6 +17,7 @@ pub struct Gauges {
     data_unfit: AtomicBool,
     data_trusted: AtomicBool,
     data_refuted: AtomicBool,
+    data_overruled: AtomicBool,
     writes_stall: AtomicBool,
     commit_began: Mutex<Option<Instant>>,
     pub pins: Arc<Pins>,
@@ -74,6 +75,15 @@ impl Gauges {
 
     pub fn is_data_refuted(&self) -> bool {
         self.data_refuted.load(Ordering::Relaxed)
+    }
+
+    /// Whether a majority with a verified member has other data, so that this member must not answer for the cluster.
+    pub fn set_data_overruled(&self, is_overruled: bool) {
+        self.data_overruled.store(is_overruled, Ordering::Relaxed);
+    }
+
+    pub fn is_data_overruled(&self) -> bool {
+        self.data_overruled.load(Ordering::Relaxed)
     }
 
     /// Sets whether entries have waited for seconds, for the disk or for a majority.

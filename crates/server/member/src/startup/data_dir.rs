@@ -5,13 +5,8 @@ use std::io;
 use std::path::Path;
 
 use config::go_io_text;
-use node::boot::repair;
 use telemetry::logging::{self, Value, lines};
-
-/// What `--join` remembers while the member has no log.
-pub const JOIN_RECORD: &str = "join.json";
-/// How the folders begin in which `--join` keeps the data of a removed member.
-pub const SET_ASIDE: &str = "removed-";
+use wal::layout::{self, Parent};
 
 /// What a data directory holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,13 +65,10 @@ fn identify(dir: &Path) -> io::Result<(DataDir, Vec<String>)> {
     let (mut member, mut proxy, mut unexpected) = (false, false, Vec::new());
     for entry in entries {
         let name = entry?.file_name().to_string_lossy().into_owned();
-        match name.as_str() {
-            "member" => member = true,
-            "proxy" => proxy = true,
-            // Self-signed certificates.
-            "fixtures" => {}
-            _ if [JOIN_RECORD, SET_ASIDE, repair::SET_ASIDE].iter().any(|start| name.starts_with(start)) => {}
-            _ => unexpected.push(name),
+        member |= name == layout::MEMBER.text;
+        proxy |= name == layout::PROXY.text;
+        if layout::find(Parent::DataDir, &name).is_none() {
+            unexpected.push(name);
         }
     }
     unexpected.sort();
@@ -98,6 +90,7 @@ mod tests {
         let dir = std::env::temp_dir().join(format!("quorate-start-{}", std::process::id()));
         assert_eq!(identify(&dir).unwrap(), (DataDir::Empty, vec![]));
         fs::create_dir_all(dir.join("member")).unwrap();
+        fs::create_dir_all(dir.join("differed-17")).unwrap();
         fs::write(dir.join("notes"), "x").unwrap();
         assert_eq!(identify(&dir).unwrap(), (DataDir::Member, vec!["notes".to_owned()]));
         fs::create_dir_all(dir.join("proxy")).unwrap();

@@ -128,6 +128,18 @@ impl Disk for MeteredDisk {
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         self.inner.sync_dir(dir)
     }
+
+    fn hard_link(&self, existing: &Path, new: &Path) -> io::Result<()> {
+        self.inner.hard_link(existing, new)
+    }
+
+    fn file_id(&self, path: &Path) -> io::Result<disk::FileId> {
+        self.inner.file_id(path)
+    }
+
+    fn free_bytes(&self, path: &Path) -> Option<u64> {
+        self.inner.free_bytes(path)
+    }
 }
 
 /// Forwards the calls that are not measured.

@@ -28,7 +28,7 @@ pub fn open(
     metrics: &Arc<Metrics>,
     clock: Clock,
 ) -> Result<BootedMember, StartError> {
-    let db = config.data_dir.join("member").join("snap").join("db");
+    let db = options::member_dir(config).db();
     let disk = MeteredDisk::new(metrics.clone(), config.wal_path(), db.clone(), config.memory_mlock);
     lines::bootstrapping_cluster();
     let options = match first_start {
@@ -134,9 +134,12 @@ fn log_note(note: &BootNote) {
         BootNote::RebuildsDb { path } => {
             logging::warn("the database is missing and is rebuilt from the log", &[("path", shown(path))]);
         }
-        BootNote::Replaced { index, set_aside } => {
-            let fields = [("snapshot-index", (*index).into()), ("old-database", shown(set_aside))];
-            logging::warn("replaced the database with that of another member", &fields);
+        BootNote::Stale { path } => {
+            logging::info("removed a file that described data which has been replaced", &[("path", shown(path))]);
+        }
+        BootNote::SkippedEntries { last_index, consistent_index } => {
+            let fields = [("last-log-index", (*last_index).into()), ("consistent-index", (*consistent_index).into())];
+            logging::warn("the log ends before the database; the new cluster goes on from the database", &fields);
         }
         BootNote::Discarded { entries } => {
             logging::warn("discarded uncommitted entries to force a new cluster", &[("entries", (*entries).into())]);

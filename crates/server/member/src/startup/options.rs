@@ -63,6 +63,10 @@ fn initial_members(cluster: InitialCluster) -> Vec<InitialMember> {
     cluster.into_iter().map(member).collect()
 }
 
+pub fn member_dir(config: &Config) -> wal::MemberDir {
+    wal::MemberDir::new(&config.data_dir, config.wal_dir.as_deref())
+}
+
 /// Whether the member has started before.
 pub fn has_log(config: &Config) -> bool {
     let names = std::fs::read_dir(config.wal_path()).into_iter().flatten().flatten().map(|entry| entry.file_name());

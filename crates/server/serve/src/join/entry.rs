@@ -2,10 +2,9 @@
 
 use super::calls::PeerCalls;
 use super::survey::{Found, is_denial};
-use super::waiting::Waiting;
+use super::waiting::{self, Waiting};
 use super::{Join, WaitLog, pause_after, record};
-use crate::clients::http1;
-use crate::{ConfigError, JoinError, OpenListener, ServeError};
+use crate::{JoinError, OpenListener, ServeError};
 use client::methods;
 use futures_util::future::join_all;
 use member::archiver::Destination;
@@ -83,12 +82,8 @@ impl Join {
             offer,
             reason: watch::Sender::new("it asks the addresses of --join for the first time".to_owned()),
         });
-        let permits = sockets::listen::connections_max().map_err(ConfigError::FileLimit)?;
-        let (_never, stop) = watch::channel(false);
         runtime::block_on(async {
-            for OpenListener { tls, bound, .. } in listeners {
-                tokio::spawn(http1::accept(bound.listen()?, tls, waiting.clone(), permits.clone(), stop.clone()));
-            }
+            let _answering = waiting::answer(listeners, &waiting)?;
             let calls = PeerCalls::listen(peer_listeners)?;
             Entry { join: self, record, waiting, calls, peers: PeerClient::new(dialing.clone()), archive }.run().await
         })?

@@ -83,7 +83,7 @@ impl Join {
     }
 
     async fn has_caught_up(&self, handle: &MemberHandle) -> bool {
-        matches!(tokio::time::timeout(self.config.election_timeout, handle.read_index()).await, Ok(Ok(())))
+        matches!(tokio::time::timeout(self.config.election_timeout, handle.catch_up()).await, Ok(Ok(())))
     }
 
     /// Peers tell a removed member too, but its log may name none of the present ones.

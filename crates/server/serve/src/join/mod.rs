@@ -5,17 +5,17 @@
 //! whose addresses they are. `removal` has a removal confirmed, `rejoining` gives up a damaged log, and `forcing` guards `--force-new-cluster`. `record` has
 //! the files, and `setup` the jobs for the cluster's settings.
 
-mod calls;
+pub(crate) mod calls;
 mod entry;
 mod follow_up;
 pub(crate) mod forcing;
 pub(crate) mod other_clusters;
-pub mod record;
+pub(crate) mod record;
 mod rejoining;
 mod removal;
 pub(crate) mod setup;
 mod survey;
-mod waiting;
+pub(crate) mod waiting;
 
 use crate::{ConfigError, JoinError, ServeError};
 use config::Config;

@@ -2,20 +2,25 @@
 
 use crate::ServeError;
 use config::Config;
-use member::startup::data_dir::{JOIN_RECORD, SET_ASIDE};
+use disk::RealDisk;
+use member::context::MemberContext;
+use member::startup::options::{has_log, member_dir};
 use node::boot::BootError;
 use node::joining::Record;
+use proto::etcdserverpb::Metadata;
 use runtime::files::{self, sync_parent};
 use rustix::fs::{FallocateFlags, fallocate};
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 use telemetry::logging;
+use wal::aside::Reason;
+use wal::{LogSpan, MemberDir, layout};
 
 fn path_of(config: &Config) -> PathBuf {
-    config.data_dir.join(JOIN_RECORD)
+    member_dir(config).path(layout::JOIN_RECORD)
 }
 
 fn failed(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ServeError {
@@ -48,11 +53,12 @@ pub(super) fn write(config: &Config, record: &Record) -> Result<(), ServeError> 
     replace().map_err(failed("cannot write", &path))
 }
 
-/// A new log is renamed into place, so `--wal-dir` must be replaceable: empty, and no mount point.
+/// A member that is added must be able to create its log.
 pub(super) fn check_wal_dir(config: &Config) -> Result<(), ServeError> {
     let Some(dir) = &config.wal_dir else { return Ok(()) };
-    let replaced = create_folder(dir).and_then(|()| fs::remove_dir(dir));
-    replaced.map_err(failed("--wal-dir must be a new or empty directory, and no mount point; cannot replace", dir))
+    let probe = dir.join(layout::NEXT_SEGMENT.with(0));
+    let written = create_folder(dir).and_then(|()| File::create(&probe)).and_then(|_| fs::remove_file(&probe));
+    written.map_err(failed("--wal-dir must be a writable directory; cannot write in", dir))
 }
 
 /// Must precede the first message of a member. If its log were lost later, the record would let it use its ID again.
@@ -64,59 +70,61 @@ pub(crate) fn remove(config: &Config) -> Result<(), ServeError> {
     }
 }
 
-/// Notes that this member was removed. Its next start moves the data, when no thread has it open any more.
-pub fn note_removal(config: &Config) -> Result<(), ServeError> {
-    let names = (UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()..).map(|secs| format!("{SET_ASIDE}{secs}"));
-    let set_aside = names.into_iter().find(|name| !config.data_dir.join(name).exists());
-    write(config, &Record { set_aside, ..Record::default() })
-}
-
-/// An empty file. It lies with the data, and goes when that is moved away.
-fn dispute_of(config: &Config) -> PathBuf {
-    config.data_dir.join("member").join("disputed-removal")
-}
-
 pub(super) fn is_removal_disputed(config: &Config) -> bool {
-    dispute_of(config).exists()
+    member_dir(config).path(layout::DISPUTED_REMOVAL).exists()
 }
 
-pub(super) fn note_disputed_removal(config: &Config) -> Result<(), ServeError> {
-    let path = dispute_of(config);
-    File::create(&path).and_then(|_| sync_parent(&path)).map_err(failed("cannot write", &path))
+pub(super) fn note_disputed_removal(config: &Config, member: &MemberContext) -> Result<(), ServeError> {
+    let path = member_dir(config).path(layout::DISPUTED_REMOVAL);
+    let identity = Metadata { node_id: member.identity.member_id, cluster_id: member.identity.cluster_id };
+    let span = LogSpan { identity, last_index_min: member.published.status.get().applied, last_index_max: u64::MAX };
+    span.write(&RealDisk, &path).map_err(failed("cannot write", &path))
+}
+
+fn unix_secs() -> u64 {
+    runtime::clock::unix_secs().unsigned_abs()
 }
 
 /// How long ago each of the folders with the data of a removed member was made, by its name.
 pub(super) fn set_aside_ages(config: &Config) -> Vec<Duration> {
-    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
-    // A directory that does not exist yet has none.
-    let names = fs::read_dir(&config.data_dir).into_iter().flatten().flatten().map(|entry| entry.file_name());
-    let times = names.filter_map(|name| name.to_str()?.strip_prefix(SET_ASIDE)?.parse().ok());
-    times.map(|secs| now.saturating_sub(Duration::from_secs(secs))).collect()
+    member_dir(config).kept_ages(&RealDisk, Reason::Removed, unix_secs())
 }
 
-/// The new folder is a data directory itself. It lies within the old one, which may be a mount point.
+/// Moves the member's files away, so that it can join as a new one. No thread may still write to them.
+pub(crate) fn set_member_aside(config: &Config) -> Result<(), ServeError> {
+    let begun = member_dir(config).begin_aside(&RealDisk, Reason::Removed, unix_secs());
+    let folder = begun.map_err(failed("cannot set the data of the removed member aside in", &config.data_dir))?;
+    let set_aside = folder.file_name().map(|name| name.to_string_lossy().into_owned());
+    write(config, &Record { set_aside, ..Record::default() })?;
+    move_member(config, &folder)
+}
+
+/// Completes [`set_member_aside`] after an interruption.
 pub(super) fn finish_setting_aside(config: &Config) -> Result<(), ServeError> {
     // The record gets a nonce when the member begins to join again. From then on, a log is that of the new member.
     let Some(name) = read(config)?.filter(|record| record.nonce.is_empty()).and_then(|record| record.set_aside) else {
         return Ok(());
     };
-    let folder = config.data_dir.join(&name);
-    let log_dir = config.wal_dir.clone().unwrap_or_else(|| config.data_dir.join("member/wal"));
-    for file in fs::read_dir(log_dir).into_iter().flatten().flatten() {
+    let folder = config.data_dir.join(name);
+    // Unless the move was under way, the log in place may be a restored one. The member then decides anew.
+    let has_begun = wal::exists(&RealDisk, MemberDir::new(&folder, None).wal()).unwrap_or(false);
+    let is_done = MemberDir::new(&folder, None).snap().exists() && has_log(config);
+    if has_log(config) && (!has_begun || is_done) {
+        let _has_files = fs::remove_dir(&folder);
+        return remove(config);
+    }
+    move_member(config, &folder)
+}
+
+/// `folder` becomes a data directory itself. It lies within the old one, which may be a mount point.
+fn move_member(config: &Config, folder: &Path) -> Result<(), ServeError> {
+    let dir = member_dir(config);
+    for file in fs::read_dir(dir.wal()).into_iter().flatten().flatten() {
         let _not_every_file_system_can = free_final_zeros(&file.path());
     }
-    let log = config.wal_dir.iter().map(|dir| (dir.clone(), dir.with_added_extension(&name)));
-    for (from, to) in [(config.data_dir.join("member"), folder.join("member"))].into_iter().chain(log) {
-        if from.exists() {
-            let moved = create_folder(&folder).and_then(|()| fs::rename(&from, &to));
-            moved
-                .and_then(|()| sync_parent(&to))
-                .and_then(|()| sync_parent(&from))
-                .map_err(failed("cannot move", &from))?;
-            let fields = [("from", from.display().to_string().into()), ("to", to.display().to_string().into())];
-            logging::warn("set the data of the removed member aside; delete it once the cluster is healthy", &fields);
-        }
-    }
+    dir.move_aside(&RealDisk, folder).map_err(failed("cannot move the data of the removed member to", folder))?;
+    let fields = [("from", dir.member().display().to_string().into()), ("to", folder.display().to_string().into())];
+    logging::warn("set the data of the removed member aside; delete it once the cluster is healthy", &fields);
     Ok(())
 }
 

@@ -7,13 +7,13 @@ use peer::Dialing;
 use std::time::Instant;
 
 impl Join {
-    /// Notes that the next start must set the data aside, once the others have shown that they can do without it.
-    pub(crate) async fn prepare_rejoining(&self, dialing: Dialing) -> Result<(), RepairError> {
+    /// Waits until the others have shown that they can do without this member's data.
+    pub(crate) async fn await_sound_majority(&self, dialing: Dialing) -> Result<(), RepairError> {
         let began = Instant::now();
         let mut log = WaitLog::default();
         loop {
             match self.may_rejoin(&dialing).await {
-                Ok(()) => return record::note_removal(&self.config).map_err(|error| RepairError::Record(error.into())),
+                Ok(()) => return Ok(()),
                 Err(RepairError::Obstacle(obstacle)) if !obstacle.may_pass() => return Err(obstacle.into()),
                 Err(why) if began.elapsed() > PATIENCE => return Err(why),
                 Err(why) => log.note("waiting to join as a new member", &why.to_string()),

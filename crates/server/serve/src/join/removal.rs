@@ -13,7 +13,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 impl Join {
     /// For a member that has stopped as removed. Errs if its data must stay where it is.
-    pub(crate) fn confirm_removal(&self, member: &MemberContext) -> Result<Ended, ServeError> {
+    pub(crate) fn confirm_removal(&self, member: &MemberContext, signals: &mut Signals) -> Result<Ended, ServeError> {
         let own = member.published.reader.view().members().clone();
         if own.is_removed(member.identity.member_id) {
             return Ok(Ended::Removed);
@@ -22,7 +22,6 @@ impl Join {
             return Err(JoinError::RemovalDisputed.into());
         }
         runtime::block_on(async {
-            let mut signals = Signals::listen()?;
             tokio::select! {
                 confirmed = self.await_verdict(member, &own) => confirmed.map(|()| Ended::Removed),
                 signal = signals.caught() => Ok(Ended::By(signal)),
@@ -37,7 +36,7 @@ impl Join {
             match judge(member.identity.member_id, member.identity.cluster_id, own, &found.survey) {
                 Verdict::Confirmed => return Ok(()),
                 Verdict::Disputed => {
-                    record::note_disputed_removal(&self.config)?;
+                    record::note_disputed_removal(&self.config, member)?;
                     return Err(JoinError::RemovalDisputed.into());
                 }
                 Verdict::Unknown if began.elapsed() >= PATIENCE => {

@@ -145,7 +145,7 @@ async fn check_now(handle: &MemberHandle) -> Result<(), Failure> {
     let view = handle.view();
     let first = hash(view.clone()).await?;
     let peers = requester.ask(view.members(), first.hash_revision).await;
-    handle.read_index().await?;
+    handle.catch_up().await?;
     let second = hash(handle.view()).await?;
     if let Some(member) = corruption::periodic(handle.shared.identity.member_id, &first, &second, &peers) {
         raise(handle, member);

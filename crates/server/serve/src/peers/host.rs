@@ -135,7 +135,10 @@ impl ::peer::Host for Host {
     }
 
     fn receive_snapshot(&self, message: &Message) -> io::Result<Box<dyn SnapshotSink>> {
-        self.running.get().map_or(Ok(()), |running| running.doctor.integrity.admit_snapshot(message.from))?;
+        if let Some(running) = self.running.get() {
+            self.arrivals.admit(running.doctor.integrity.admission_of(message.from))?;
+        }
+        self.arrivals.make_room(runtime::clock::unix_secs().unsigned_abs());
         Ok(Box::new(SnapshotWriter::new(self.arrivals.begin(snapshot_index(message))?)))
     }
 
@@ -218,7 +221,7 @@ impl ::peer::Host for Host {
         let handle = self.handle();
         Box::pin(async move {
             let handle = handle?;
-            handle.read_index().await?;
+            handle.catch_up().await?;
             Ok(handle.view().versions().downgrade.enabled())
         })
     }

@@ -1,5 +1,6 @@
 //! The life of a member's process, in phases: `prepare` checks the configuration and opens the data directory, `threads`
-//! starts and stops the member's threads, and `run` serves in between.
+//! starts and stops the member's threads, and `run` serves in between. After a `repair`, and to join again after a removal,
+//! the process goes through them once more. It keeps its settings and certificates, which may no longer be readable.
 
 mod listeners;
 mod prepare;
@@ -10,11 +11,13 @@ mod threads;
 pub use listeners::{OpenListener, bind_all};
 
 use crate::ServeError;
+use crate::join::record;
 use config::Config;
+use listeners::Listeners;
 use member::snapshots::SnapshotTimeout;
 use node::boot::BootError;
 use prepare::Prepared;
-use runtime::exit::Signal;
+use runtime::exit::{Signal, Signals};
 use runtime::{panics, service_manager};
 use telemetry::logging::{self, lines};
 use threads::Threads;
@@ -25,8 +28,6 @@ pub enum Ended {
     By(Signal),
     /// The member was removed from its cluster.
     Removed,
-    /// The next start completes a repair, so it should follow at once.
-    ForRepair,
 }
 
 /// Serves until a signal, or until the member is removed.
@@ -38,7 +39,37 @@ pub fn serve(config: &Config) -> Result<Ended, ServeError> {
 pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, ServeError> {
     panics::end_process_if_a_member_thread_panics();
     let (prepared, listeners) = Prepared::open(config)?;
-    let join = prepared.join.clone();
+    let ended = serve_until_end(config, &prepared, listeners, timeout);
+    prepared.close();
+    ended
+}
+
+fn serve_until_end(
+    config: &Config,
+    prepared: &Prepared,
+    listeners: Listeners,
+    timeout: SnapshotTimeout,
+) -> Result<Ended, ServeError> {
+    let mut ended = run_member(config, prepared, listeners, timeout)?;
+    // The flag was meant for the data that the process has found.
+    let config = &Config { force_new_cluster: false, ..config.clone() };
+    loop {
+        match ended {
+            Some(Ended::Removed) if prepared.join.is_some() => record::set_member_aside(config)?,
+            Some(ended) => return Ok(ended),
+            None => {}
+        }
+        ended = run_member(config, prepared, Listeners::bind(config, &prepared.security)?, timeout)?;
+    }
+}
+
+/// Opens the data directory and serves. `None` if it has repaired the directory instead.
+fn run_member(
+    config: &Config,
+    prepared: &Prepared,
+    listeners: Listeners,
+    timeout: SnapshotTimeout,
+) -> Result<Option<Ended>, ServeError> {
     let (booted, listeners) = match prepared.boot(config, listeners) {
         Err(ServeError::Boot(BootError::Removed)) => {
             // As etcd does: systemd must not take this for a failed start.
@@ -46,23 +77,25 @@ pub fn serve_with(config: &Config, timeout: SnapshotTimeout) -> Result<Ended, Se
             log_removed(config);
             lines::closing(config, false);
             lines::closing(config, true);
-            return Ok(Ended::Removed);
+            return Ok(Some(Ended::Removed));
         }
         Err(ServeError::Boot(error)) if repair::is_damage(config, &error) => {
-            return repair::before_start(config, &prepared, error);
+            return repair::before_start(config, prepared, error).map(|()| None);
         }
         booted => booted?,
     };
     let threads = Threads::start(config, prepared, booted, timeout)?;
     let member = threads.member.shared.clone();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let ended = runtime.block_on(run::until_end(config, listeners, &threads));
+    let mut signals = Signals::listen()?;
+    let ended = runtime.block_on(run::until_end(config, listeners, &threads, &mut signals));
     threads.stop(config, runtime, &ended)?;
-    let ended = ended?;
+    let (ended, late_signal) = (ended?, signals.take());
     lines::closing(config, true);
-    match join {
-        Some(join) if ended == Ended::Removed => join.confirm_removal(&member),
-        _ => Ok(ended),
+    match (&prepared.join, ended, late_signal) {
+        (Some(_), Ended::Removed, Some(signal)) => Ok(Some(Ended::By(signal))),
+        (Some(join), Ended::Removed, None) => join.confirm_removal(&member, &mut signals).map(Some),
+        _ => Ok(Some(ended)),
     }
 }
 

@@ -68,13 +68,15 @@ impl Prepared {
         Ok((prepared, listeners))
     }
 
+    /// Writes the rest of the audit log and of the traces.
+    pub fn close(self) {
+        self.activity.stop();
+        self.spans.into_iter().for_each(Exporter::stop);
+    }
+
     /// Joins a cluster if need be, and opens the data directory. Listeners that were used meanwhile are bound again.
     pub fn boot(&self, config: &Config, mut listeners: Listeners) -> Result<(BootedMember, Listeners), ServeError> {
         let Prepared { security, dialing, .. } = self;
-        let mark = wal::MemberDir::new(&config.data_dir, None).lost_entries_mark();
-        if config.automation.can_rejoin() && !config.force_new_cluster && mark.exists() {
-            return Err(BootError::LostEntries { mark }.into());
-        }
         let mut first_start = None;
         if let Some(join) = self.join.as_ref().filter(|_| !options::has_log(config)) {
             let (clients, peers) = listeners.for_waiting(security);
@@ -86,10 +88,14 @@ impl Prepared {
             listeners = Listeners::bind(config, security)?;
         }
         let booted = open::open(config, first_start, dialing, &self.metrics, self.clock)?;
+        // The start has removed a mark that is about another log.
+        let mark = booted.dir.path(wal::layout::LOST_ENTRIES);
         if config.force_new_cluster && mark.exists() {
             // The forced member's log is now the whole history, so it lacks nothing.
             let failed = |source| BootError::Io { what: "cannot remove", path: mark.clone(), source };
             std::fs::remove_file(&mark).and_then(|()| runtime::files::sync_parent(&mark)).map_err(failed)?;
+        } else if config.automation.can_rejoin() && mark.exists() {
+            return Err(BootError::LostEntries { mark }.into());
         }
         self.join.iter().try_for_each(|join| join.refuse_copy(&booted, dialing))?;
         join::record::remove(config)?;

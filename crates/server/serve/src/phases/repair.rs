@@ -1,12 +1,15 @@
 //! What a member does instead of serving if its files are too damaged to be opened.
 
+use super::ServeError;
+use super::listeners::Listeners;
 use super::prepare::Prepared;
-use super::{Ended, ServeError};
 use crate::error::RepairError;
+use crate::join::calls::PeerCalls;
+use crate::join::{record, waiting};
 use config::Config;
 use integrity_driver::before_start;
 use node::boot::BootError;
-use runtime::exit::Signals;
+use std::sync::Arc;
 use telemetry::logging;
 
 /// A log that is missing from `--wal-dir` may only be on a disk that is not mounted yet. A forced member has no cluster
@@ -18,25 +21,31 @@ pub(super) fn is_damage(config: &Config, error: &BootError) -> bool {
         && (error.is_database_damage() || (can_rejoin && (error.is_log_damage() || is_log_deleted)))
 }
 
-/// Prepares the repair that the next start completes. Changes nothing that the member needs if it fails.
-pub(super) fn before_start(config: &Config, prepared: &Prepared, damage: BootError) -> Result<Ended, ServeError> {
+/// Makes the directory fit for another start. Changes nothing that the member needs if it fails, and a signal may end it at
+/// any point.
+pub(super) fn before_start(config: &Config, prepared: &Prepared, damage: BootError) -> Result<(), ServeError> {
     logging::error("the data directory is damaged", &[("error", damage.to_string().into())]);
     let dialing = prepared.dialing.clone();
-    let repair = async {
-        match prepared.join.as_ref().filter(|_| !damage.is_database_damage()) {
-            Some(join) => join.prepare_rejoining(dialing).await,
-            None => before_start::fetch_database(config, dialing).await.map_err(RepairError::from),
-        }
-    };
+    let join = prepared.join.as_ref().filter(|_| !damage.is_database_damage());
+    let (clients, peers) = Listeners::bind(config, &prepared.security)?.for_waiting(&prepared.security);
     let outcome = runtime::block_on(async {
-        let mut signals = Signals::listen()?;
-        tokio::select! {
-            outcome = repair => Ok::<_, ServeError>(outcome.map(|()| Ended::ForRepair)),
-            signal = signals.caught() => Ok(Ok(Ended::By(signal))),
-        }
+        let _answering = waiting::answer(clients, &Arc::new(waiting::Repairing))?;
+        let calls = PeerCalls::listen(peers)?;
+        let callers = || calls.urls_of_callers();
+        Ok::<_, ServeError>(match join {
+            Some(join) => join.await_sound_majority(dialing).await,
+            None => {
+                let replaced = before_start::replace_database(config, dialing, damage.has_newer_database(), callers);
+                replaced.await.map_err(RepairError::from)
+            }
+        })
     })??;
-    outcome.map_err(|why| {
-        logging::error("cannot repair the data directory", &[("reason", why.to_string().into())]);
-        damage.into()
-    })
+    match outcome {
+        Ok(()) if join.is_some() => record::set_member_aside(config),
+        Ok(()) => Ok(()),
+        Err(why) => {
+            logging::error("cannot repair the data directory", &[("reason", why.to_string().into())]);
+            Err(damage.into())
+        }
+    }
 }

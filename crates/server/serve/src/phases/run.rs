@@ -7,17 +7,21 @@ use crate::clients::listen::Dispatcher;
 use crate::peers;
 use config::{Config, Url};
 use member::driver::Phase;
-use member::startup::bootstrap_defrag;
+use member::startup::{bootstrap_defrag, options};
 use runtime::exit::Signals;
 use runtime::service_manager;
 use telemetry::logging::{self, lines};
 use tokio::sync::watch;
 
 /// Accepts peers at once, and clients as soon as the member is ready.
-pub(super) async fn until_end(config: &Config, listeners: Listeners, threads: &Threads) -> Result<Ended, ServeError> {
+pub(super) async fn until_end(
+    config: &Config,
+    listeners: Listeners,
+    threads: &Threads,
+    signals: &mut Signals,
+) -> Result<Ended, ServeError> {
     let member = &threads.member;
     let dispatcher = Dispatcher::new(threads.clients.connection_queues(), &threads.limits, &member.shared);
-    let mut signals = Signals::listen()?;
     let stop = threads.clients.stopping();
     dispatcher.start_reclaiming(&member.shared);
     let accept = |opened: Vec<OpenListener>| accept_all(opened, &dispatcher, &stop);
@@ -38,10 +42,6 @@ pub(super) async fn until_end(config: &Config, listeners: Listeners, threads: &T
     };
     let ready = tokio::select! {
         ready = started => ready,
-        () = threads.integrity.restart_wanted() => {
-            lines::closing(config, false);
-            return Ok(Ended::ForRepair);
-        }
         signal = signals.caught() => {
             lines::received_signal(signal.name());
             lines::closing(config, false);
@@ -71,7 +71,6 @@ pub(super) async fn until_end(config: &Config, listeners: Listeners, threads: &T
             Ended::By(signal)
         }
         _ = phase.wait_for(|phase| matches!(phase, Phase::Stopped { .. })) => Ended::Removed,
-        () = threads.integrity.restart_wanted() => Ended::ForRepair,
     };
     if ended == Ended::Removed {
         log_removed(config);
@@ -93,7 +92,7 @@ async fn wait_until_published(config: &Config, member_id: u64, phase: &mut watch
 
 /// Logs the limits on old files. Databases received with snapshots have none: they are removed once they are of no use.
 fn log_purging(config: &Config) {
-    let (snap, interval) = (config.data_dir.join("member").join("snap"), node::Config::default().purge_interval);
+    let (snap, interval) = (options::member_dir(config).snap(), node::Config::default().purge_interval);
     for (dir, suffix, max) in [(snap, "snap", config.max_snapshots), (config.wal_path(), "wal", config.max_wals)] {
         if max > 0 {
             lines::purging(&dir, suffix, max, interval);

@@ -4,11 +4,9 @@ use super::prepare::Prepared;
 use super::{Ended, ServeError};
 use crate::clients::threads::{ClientThreads, HttpServices};
 use crate::peers::{self, PeerSetup, PeerThread, Running};
-use activity::Activity;
 use autopilot_driver::AutopilotDriver;
 use config::{Config, processors};
 use diagnosis_driver::{Certificates, Doctor};
-use integrity_driver::IntegrityDriver;
 use member::handle::MemberHandle;
 use member::inbox::Queues;
 use member::monitor::v2_stats::V2Stats;
@@ -23,7 +21,6 @@ use sockets::listen::ConnectionLimits;
 use std::io;
 use std::sync::Arc;
 use telemetry::logging::{self, lines};
-use telemetry::traces::Exporter;
 use tokio::runtime::Runtime;
 
 pub(super) struct Threads {
@@ -33,21 +30,19 @@ pub(super) struct Threads {
     /// Its replies arrive on the thread of the peer protocol.
     pub handle: MemberHandle,
     pub limits: ConnectionLimits,
-    pub integrity: Arc<IntegrityDriver>,
     doctor: Arc<Doctor>,
-    activity: Arc<Activity>,
-    spans: Option<Exporter>,
 }
 
 impl Threads {
     pub fn start(
         config: &Config,
-        prepared: Prepared,
+        prepared: &Prepared,
         booted: BootedMember,
         timeout: SnapshotTimeout,
     ) -> Result<Threads, ServeError> {
         let Prepared { tokens, archive, clock, security, join, limits, services, dialing, metrics, activity, spans } =
             prepared;
+        let (clock, limits, security) = (*clock, *limits, security.clone());
         let count = processors::client_threads(limits.files);
         // The thread of the peer protocol waits for replies as well, but watches nothing.
         let (pending_replies, mut batches) = PendingReplies::new(count + 1);
@@ -78,24 +73,24 @@ impl Threads {
             feeds,
             metrics: metrics.clone(),
             clock,
-            dialing,
-            tokens,
+            dialing: dialing.clone(),
+            tokens: tokens.clone(),
             v2_stats: v2_stats.clone(),
             timeout,
-            archive,
+            archive: archive.clone(),
         };
         let member = Member::start(config, parts)?;
 
         let of_clients = security.clients.map(|listener| listener.acceptor);
         let certificates = Certificates { files: security.certificate_files, of_clients, of_peers: acceptor };
-        let doctor = Doctor::new(config, &member.shared, &activity, certificates);
+        let doctor = Doctor::new(config, &member.shared, activity, certificates);
         let autopilot = AutopilotDriver::new(config, &member.shared, doctor.conflicts.clone(), doctor.size.clone());
         let http = HttpServices {
             console: security.console.map(|tls| console::Shared::new(config, tls)),
             activity: activity.clone(),
             doctor: doctor.clone(),
             autopilot: autopilot.clone(),
-            metrics,
+            metrics: metrics.clone(),
             config: Arc::new(config.clone()),
             v2_stats,
             args: logging::arguments().into(),
@@ -115,13 +110,13 @@ impl Threads {
         let running =
             Running { handle: handle.clone(), doctor: doctor.clone(), autopilot: autopilot.clone(), service_checks };
         let peers = peers.start(running, peer_batches)?;
-        if let Some(join) = join {
+        if let Some(join) = join.clone() {
             peers.transport().spawn(Box::pin(join.follow_up(handle.clone(), autopilot.clone(), member.phase.clone())));
         }
-        peers.transport().spawn(Box::pin(integrity.clone().start(handle.clone(), is_paused)?));
+        peers.transport().spawn(Box::pin(integrity.start(handle.clone(), is_paused)?));
         crate::jobs::start(config, &handle, &autopilot, peers.transport());
         lines::now_serving(config, member.shared.identity.member_id);
-        Ok(Threads { member, clients, peers, handle, limits, integrity, doctor, activity, spans })
+        Ok(Threads { member, clients, peers, handle, limits, doctor })
     }
 
     /// `runtime` has the listeners.
@@ -144,10 +139,6 @@ impl Threads {
         self.member.stop();
         self.peers.stop();
         self.doctor.note_clean_stop();
-        self.activity.stop();
-        if let Some(spans) = self.spans {
-            spans.stop();
-        }
         joined
     }
 }

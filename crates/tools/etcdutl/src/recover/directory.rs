@@ -55,7 +55,7 @@ impl Directory {
     }
 
     fn reaching_its_mark(self) -> Result<Directory, Failure> {
-        let marked = CommitMark::read(&OverlayDisk, &self.dir.commit_mark(), self.log.identity);
+        let marked = CommitMark::read(&disk::RealDisk, &self.dir, self.log.identity).unwrap_or(0);
         if marked > self.last_index() {
             return Err(
                 format!("the log ends at entry {}, before the committed entry {marked}", self.last_index()).into()
@@ -97,7 +97,7 @@ impl Directory {
 
     /// Whether its member has found that its data differs from that of others, and may be wrong.
     pub fn is_refuted(&self) -> bool {
-        self.dir.difference_mark().exists()
+        node::boot::verdict::read(&disk::RealDisk, &self.dir).may_differ()
     }
 
     pub fn last_index(&self) -> u64 {

@@ -244,7 +244,7 @@ impl Applier {
 }
 
 /// Combines two outputs; `first` comes before `second`.
-fn merge(mut first: ApplierOutput, second: ApplierOutput) -> ApplierOutput {
+pub(super) fn merge(mut first: ApplierOutput, second: ApplierOutput) -> ApplierOutput {
     first.installed |= second.installed;
     first.effects.extend(second.effects);
     assert!(first.events.is_none() || second.events.is_none(), "a call publishes at most once");

@@ -71,6 +71,11 @@ impl CommitScheduler {
         self.snapshot_index
     }
 
+    /// Whether a database with the entries up to this index may become the member's own.
+    pub fn is_durable(&self, index: u64) -> bool {
+        index <= self.durable_commit
+    }
+
     pub fn is_running(&self) -> bool {
         self.running.is_some()
     }

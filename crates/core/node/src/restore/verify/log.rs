@@ -73,7 +73,7 @@ pub(super) fn check(disk: &Arc<dyn Disk>, dir: &MemberDir, findings: &mut Findin
         let harmless = if damage.is_needed(base) { "" } else { "; a start does not need that segment" };
         findings.add(Severity::Problem, LOG, format!("{}{harmless}", damage.text));
     }
-    let marked = wal::CommitMark::read(disk.as_ref(), &dir.commit_mark(), contents.identity);
+    let marked = wal::CommitMark::read(disk.as_ref(), dir, contents.identity).unwrap_or(0);
     let last_index = base + contents.entries.len() as u64;
     if marked > last_index {
         findings.add(Severity::Problem, LOG, format!("it ends at entry {last_index}, but entry {marked} was synced"));

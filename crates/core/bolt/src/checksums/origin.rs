@@ -1,0 +1,53 @@
+//! Tells by content whether a database is the one that a file of checksums describes.
+
+use std::io;
+use std::path::Path;
+
+use disk::{Disk, Open};
+
+use super::file::seals;
+use crate::page::{Meta, Metas};
+
+/// Who has made the last commit of a database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// The member that has these checksums.
+    Own,
+    /// A member with other checksums, or this one so long ago that the file is an old copy.
+    OtherChecksums,
+    /// A program that keeps no checksums: etcd, or a tool.
+    Unsealed,
+    /// One of the two files is missing or damaged, which is no proof of a replacement.
+    Unknown,
+}
+
+impl Origin {
+    /// Takes no lock, and changes nothing.
+    pub fn of(disk: &dyn Disk, database: &Path, checksums: &Path) -> Origin {
+        let meta = disk.open(database, Open::Read).ok().and_then(|file| Metas::read(&*file, true).ok()?.newest().ok());
+        meta.and_then(|meta| compare(disk, &meta, checksums).ok()).unwrap_or(Origin::Unknown)
+    }
+
+    /// Whether the checksums, and whatever else was noted about their database, are certainly about another one.
+    pub fn is_foreign(self) -> bool {
+        matches!(self, Origin::OtherChecksums | Origin::Unsealed)
+    }
+}
+
+fn compare(disk: &dyn Disk, meta: &Meta, checksums: &Path) -> io::Result<Origin> {
+    let file = disk.open(checksums, Open::Read)?;
+    let mut bytes = vec![0; file.len()? as usize];
+    file.read_exact_at(0, &mut bytes)?;
+    let (seals, is_intact) = seals(&bytes)?;
+    // The seal is not covered by the checksum of its meta page.
+    let is_same =
+        |seal: u32| seal.to_le_bytes().iter().zip(meta.seal.to_le_bytes()).filter(|(a, b)| **a != *b).count() <= 1;
+    let of_commit = seals.iter().find(|(txid, _)| *txid == meta.txid);
+    Ok(match of_commit {
+        Some((_, seal)) if is_same(*seal) => Origin::Own,
+        _ if meta.seal == 0 => Origin::Unsealed,
+        Some(_) => Origin::OtherChecksums,
+        None if is_intact && !seals.is_empty() => Origin::OtherChecksums,
+        None => Origin::Unknown,
+    })
+}

@@ -1,0 +1,49 @@
+//! The file that keeps [`integrity::lasting_facts`] for the next process: their message, and its CRC-32C.
+
+use std::io::ErrorKind;
+
+use disk::{Disk, Open};
+use prost::Message;
+use proto::quoratepb::IntegrityFacts;
+use wal::{MemberDir, layout};
+
+/// What a member has found out about the database that is now in its directory.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Verdict {
+    /// It knows of no difference.
+    None,
+    /// It has differed from other members, but the file is too damaged to say how.
+    Unreadable,
+    Differs(Box<IntegrityFacts>),
+}
+
+impl Verdict {
+    pub fn may_differ(&self) -> bool {
+        *self != Verdict::None
+    }
+}
+
+/// A verdict about a database that has been replaced does not count. Takes no lock, and changes nothing.
+pub fn read(disk: &dyn Disk, dir: &MemberDir) -> Verdict {
+    let content = disk.open(&dir.path(layout::VERDICT), Open::Read).and_then(|file| {
+        let mut content = vec![0; file.len()? as usize];
+        file.read_exact_at(0, &mut content).map(|()| content)
+    });
+    match content {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Verdict::None,
+        _ if super::stale::origin(disk, dir).is_foreign() => Verdict::None,
+        content => content.ok().and_then(|content| decode(&content)).map_or(Verdict::Unreadable, Verdict::Differs),
+    }
+}
+
+/// Empty if there is nothing to keep.
+pub fn encode(own: &IntegrityFacts) -> Vec<u8> {
+    let Some(message) = integrity::lasting_facts(own).map(|facts| facts.encode_to_vec()) else { return Vec::new() };
+    [&message[..], &crc32c::crc32c(&message).to_le_bytes()].concat()
+}
+
+fn decode(content: &[u8]) -> Option<Box<IntegrityFacts>> {
+    let (message, crc) = content.split_last_chunk()?;
+    let facts = IntegrityFacts::decode(message).ok()?;
+    (crc32c::crc32c(message) == u32::from_le_bytes(*crc) && !message.is_empty()).then(|| Box::new(facts))
+}

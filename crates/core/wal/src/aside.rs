@@ -1,0 +1,232 @@
+//! Keeps data that a member gives up, in directories at the top of its data directory.
+//!
+//! A copy is either a *precaution*, or it may hold the only newest data. Precautions give way to newer copies and to a lack
+//! of space. Only an operator deletes the others, so a member that has [`KEPT_MAX`] of them gives up no more data.
+//!
+//! `member`, `snap` and the log may each be on another file system. So files are handled one by one, and those that can't be
+//! linked or renamed are copied.
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use disk::{Disk, Open};
+
+use crate::layout::{self, Name, Owner, Parent};
+use crate::member::{DIR_MODE, create_dir_durably, parent};
+use crate::{MemberDir, SEGMENT_BYTES};
+
+/// The most copies that may hold the only newest data.
+pub const KEPT_MAX: usize = 10;
+/// For this time, the directory of a repair stays even without its files, because repairs are counted by their directories.
+pub const REPAIR_MEMORY: Duration = Duration::from_secs(24 * 3600);
+/// The log must still be able to begin new segments.
+const LOG_RESERVE_BYTES: u64 = 2 * SEGMENT_BYTES;
+
+/// Why data was set aside. [`Reason::name`] has the details.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reason {
+    Replaced,
+    Overwritten,
+    Differed,
+    Diverged,
+    Removed,
+}
+
+impl Reason {
+    const ALL: [Reason; 5] =
+        [Reason::Replaced, Reason::Overwritten, Reason::Differed, Reason::Diverged, Reason::Removed];
+
+    pub fn name(self) -> Name {
+        match self {
+            Reason::Replaced => layout::REPLACED,
+            Reason::Overwritten => layout::OVERWRITTEN,
+            Reason::Differed => layout::DIFFERED,
+            Reason::Diverged => layout::DIVERGED,
+            Reason::Removed => layout::REMOVED,
+        }
+    }
+
+    pub fn is_precaution(self) -> bool {
+        matches!(self, Reason::Replaced | Reason::Overwritten)
+    }
+}
+
+/// A directory with data that was set aside.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Kept {
+    pub reason: Reason,
+    pub unix_secs: u64,
+    pub path: PathBuf,
+}
+
+impl Kept {
+    pub fn age(&self, now_unix_secs: u64) -> Duration {
+        Duration::from_secs(now_unix_secs.saturating_sub(self.unix_secs))
+    }
+}
+
+impl MemberDir {
+    /// The oldest first. A directory that can't be listed has none.
+    pub fn kept(&self, disk: &dyn Disk) -> Vec<Kept> {
+        let parse = |name: &String| {
+            let of = |reason: Reason| Some((reason, reason.name().number_in(name)?));
+            let (reason, unix_secs) = Reason::ALL.into_iter().find_map(of)?;
+            // A higher number is no time, and the next name could not follow it.
+            u32::try_from(unix_secs).is_ok().then(|| Kept { reason, unix_secs, path: self.data_dir().join(name) })
+        };
+        let mut kept: Vec<Kept> = disk.list(self.data_dir()).unwrap_or_default().iter().filter_map(parse).collect();
+        kept.sort_by_key(|kept| kept.unix_secs);
+        kept
+    }
+
+    /// How long ago data was set aside for this reason, each time.
+    pub fn kept_ages(&self, disk: &dyn Disk, reason: Reason, now_unix_secs: u64) -> Vec<Duration> {
+        self.kept(disk).iter().filter(|kept| kept.reason == reason).map(|kept| kept.age(now_unix_secs)).collect()
+    }
+
+    /// Fails if the member may give up no more data that could be the only newest.
+    pub fn check_kept_bound(&self, disk: &dyn Disk) -> io::Result<()> {
+        if self.kept(disk).iter().filter(|kept| !kept.reason.is_precaution()).count() < KEPT_MAX {
+            return Ok(());
+        }
+        let dir = self.data_dir().display();
+        Err(io::Error::other(format!(
+            "{dir} has {KEPT_MAX} directories with old data; delete those that you no longer need"
+        )))
+    }
+
+    /// Durably creates the directory for another copy. Of the earlier precautions, only the newest stays beside a new one.
+    pub fn begin_aside(&self, disk: &dyn Disk, reason: Reason, now_unix_secs: u64) -> io::Result<PathBuf> {
+        if reason.is_precaution() {
+            for old in self.precautions(disk).iter().rev().skip(1) {
+                give_way(disk, old, now_unix_secs)?;
+            }
+        } else {
+            self.check_kept_bound(disk)?;
+        }
+        // It sorts last even if the clock was set back.
+        let unix_secs = self.kept(disk).last().map_or(now_unix_secs, |last| now_unix_secs.max(last.unix_secs + 1));
+        let path = self.data_dir().join(reason.name().with(unix_secs));
+        disk.create_dir_all(&path, DIR_MODE)?;
+        disk.sync_dir(self.data_dir())?;
+        Ok(path)
+    }
+
+    /// Durably keeps the database and its checksums, just before they are replaced, and returns the new directory. They stay
+    /// in place too, so the member can start whenever it is interrupted. Nobody may write to them meanwhile.
+    pub fn keep_database(&self, disk: &dyn Disk, reason: Reason, now_unix_secs: u64) -> io::Result<PathBuf> {
+        let target = self.begin_aside(disk, reason, now_unix_secs)?;
+        let keep = |name: Name| match link_or_copy(disk, &self.path(name), &target.join(name.text)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            outcome => outcome,
+        };
+        match keep(layout::DB).and_then(|()| keep(layout::CHECKSUMS)).and_then(|()| disk.sync_dir(&target)) {
+            Ok(()) => Ok(target),
+            Err(error) => {
+                // The first error is the one to report.
+                drop(disk.remove_dir_all(&target));
+                Err(error)
+            }
+        }
+    }
+
+    /// Moves the member's files into `target`, which becomes a data directory itself. It can be repeated after an
+    /// interruption. The log goes first, so while `target` has none, nothing has been moved.
+    pub fn move_aside(&self, disk: &dyn Disk, target: &Path) -> io::Result<()> {
+        let target = MemberDir::new(target, None);
+        for place in [Parent::Log, Parent::Snap, Parent::Member] {
+            let (from, to) = (self.parent(place), target.parent(place));
+            let names = match disk.list(&from) {
+                Err(error) if error.kind() == ErrorKind::NotFound => continue,
+                listed => listed?,
+            };
+            create_dir_durably(disk, &to, DIR_MODE).map_err(io::Error::other)?;
+            // A mount may have other things too, such as `lost+found`.
+            let is_moved = |row: &Name| place != Parent::Member || row.owner == Owner::Quorate;
+            for name in names.iter().filter(|name| layout::find(place, name).is_some_and(is_moved)) {
+                move_file(disk, &from.join(name), &to.join(name))?;
+            }
+            disk.sync_dir(&to)?;
+            disk.sync_dir(&from)?;
+        }
+        Ok(())
+    }
+
+    /// Deletes precautions, the oldest first, until their disk has room for the database to grow and to be replaced.
+    /// Returns their directories.
+    pub fn make_room(&self, disk: &dyn Disk, now_unix_secs: u64) -> io::Result<Vec<PathBuf>> {
+        let mut deleted = Vec::new();
+        for old in self.precautions(disk) {
+            let database_bytes = disk.metadata(&self.db()).map_or(0, |found| found.len);
+            if has_room(disk, self.data_dir(), 2 * database_bytes) {
+                break;
+            }
+            give_way(disk, &old, now_unix_secs)?;
+            deleted.push(old.path);
+        }
+        for old in self.kept(disk).iter().filter(|old| old.reason.is_precaution() && is_empty(disk, &old.path)) {
+            // Not at once, since a new directory is empty too.
+            if old.age(now_unix_secs) >= REPAIR_MEMORY {
+                disk.remove_dir_all(&old.path)?;
+            }
+        }
+        Ok(deleted)
+    }
+
+    /// Those that still have files, the oldest first.
+    fn precautions(&self, disk: &dyn Disk) -> Vec<Kept> {
+        self.kept(disk).into_iter().filter(|kept| kept.reason.is_precaution() && !is_empty(disk, &kept.path)).collect()
+    }
+}
+
+/// Whether the file system of `dir` takes so many bytes, and still leaves room for the log.
+pub fn has_room(disk: &dyn Disk, dir: &Path, bytes: u64) -> bool {
+    disk.free_bytes(dir).is_none_or(|free| free >= bytes.saturating_add(LOG_RESERVE_BYTES))
+}
+
+fn is_empty(disk: &dyn Disk, dir: &Path) -> bool {
+    disk.list(dir).is_ok_and(|names| names.is_empty())
+}
+
+/// Another thread may be deleting the same directory.
+fn give_way(disk: &dyn Disk, old: &Kept, now_unix_secs: u64) -> io::Result<()> {
+    let removed = if old.reason == Reason::Replaced && old.age(now_unix_secs) < REPAIR_MEMORY {
+        disk.list(&old.path).and_then(|names| names.iter().try_for_each(|name| remove(disk, &old.path.join(name))))
+    } else {
+        disk.remove_dir_all(&old.path)
+    };
+    removed.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
+fn remove(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+    if disk.metadata(path)?.is_dir { disk.remove_dir_all(path) } else { disk.remove_file(path) }
+}
+
+fn link_or_copy(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
+    disk.hard_link(from, to).or_else(|_| copy(disk, from, to))
+}
+
+/// Renames a file, or else durably copies it before it is deleted.
+pub fn move_file(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
+    match disk.rename(from, to) {
+        Err(error) if error.kind() == ErrorKind::CrossesDevices => {
+            copy(disk, from, to)?;
+            disk.sync_dir(&parent(to))?;
+            disk.remove_file(from)
+        }
+        outcome => outcome,
+    }
+}
+
+/// The copy gets its name only when it is complete.
+fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
+    let source = disk.open(from, Open::Read)?;
+    if disk.free_bytes(&parent(to)).is_some_and(|free| source.len().is_ok_and(|len| free < len)) {
+        let text = format!("{} has no room for a copy of {}", parent(to).display(), from.display());
+        return Err(io::Error::new(ErrorKind::StorageFull, text));
+    }
+    let temporary = to.with_added_extension("tmp");
+    let copied = crate::open::copy(disk, &*source, &temporary).map_err(io::Error::other);
+    copied.and_then(|()| disk.rename(&temporary, to)).inspect_err(|_| drop(disk.remove_file(&temporary)))
+}
