@@ -41,6 +41,10 @@ impl Marks {
 
     pub(crate) fn push(&self, mark: Mark) {
         let mut marks = self.lock();
+        // A repair has replaced data that differed, so the revisions of the earlier marks are wrong.
+        if marks.back().is_some_and(|last| last.index == mark.index && last.revision != mark.revision) {
+            marks.clear();
+        }
         if marks.back().is_some_and(|last| last.index >= mark.index) {
             return;
         }
