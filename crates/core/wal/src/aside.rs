@@ -117,11 +117,12 @@ impl MemberDir {
     /// in place too, so the member can start whenever it is interrupted. Nobody may write to them meanwhile.
     pub fn keep_database(&self, disk: &dyn Disk, reason: Reason, now_unix_secs: u64) -> io::Result<PathBuf> {
         let target = self.begin_aside(disk, reason, now_unix_secs)?;
-        let keep = |name: Name| match link_or_copy(disk, &self.path(name), &target.join(name.text)) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-            outcome => outcome,
-        };
-        match keep(layout::DB).and_then(|()| keep(layout::CHECKSUMS)).and_then(|()| disk.sync_dir(&target)) {
+        // Checksums without their database are of no use.
+        let mut names = [layout::DB, layout::CHECKSUMS]
+            .into_iter()
+            .take_while(|name| disk.exists(&self.path(*name)).unwrap_or(true));
+        let kept = names.try_for_each(|name| link_or_copy(disk, &self.path(name), &target.join(name.text)));
+        match kept.and_then(|()| disk.sync_dir(&target)) {
             Ok(()) => Ok(target),
             Err(error) => {
                 // The first error is the one to report.

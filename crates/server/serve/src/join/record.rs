@@ -113,7 +113,8 @@ pub(super) fn finish_setting_aside(config: &Config) -> Result<(), ServeError> {
         let _has_files = fs::remove_dir(&folder);
         return remove(config);
     }
-    move_member(config, &folder)
+    // The operator may have deleted it since.
+    if folder.exists() { move_member(config, &folder) } else { Ok(()) }
 }
 
 /// `folder` becomes a data directory itself. It lies within the old one, which may be a mount point.
