@@ -211,14 +211,14 @@ def wrong_addresses_and_copied_disks_are_named(c: Cluster) -> None:
 def wrong_joins_change_nothing(c: Cluster) -> None:
     c.found("--initial-cluster-token=right")
     before = c.members()
-    (c.folder / "volume/lost+found").mkdir(parents=True)
+    (c.folder / "file").touch()
     for flags, cause in [
         (["--initial-cluster-token=wrong"], "has the token"),
         (["--join-cluster-id=1f"], "--join-cluster-id names 1f"),
         (["--name=m1"], "the same name"),
         (["--name=m1", f"--initial-advertise-peer-urls={c.peer_url(1)}"], "a living member"),
         (["--compat-version=3.5"], "incompatible"),
-        ([f"--wal-dir={c.folder / 'volume'}"], "no mount point"),
+        ([f"--wal-dir={c.folder / 'file/wal'}"], "must be a writable directory"),
     ]:
         c.expect_refusal(c.join(4, "--initial-cluster-token=right", *flags), cause)
     expect("from 1 to 99" in c.ctl("put", "/quorate/cluster/size", "three", status=1), True)

@@ -15,6 +15,7 @@ PAGE_BYTES = 4096
 ACCOUNT = "pay-1000-to-alice"
 # With frequent snapshots, a start can't get the data from the log alone.
 FLAGS = ["--snapshot-count=20", "--snapshot-catchup-entries=10"]
+ELECTION_ERRORS = "leader changed|no leader|request timed out|proposal dropped"
 
 
 def overwrite(path: Path, offset: int, data: bytes) -> None:
@@ -66,6 +67,8 @@ class Cluster(harness.Cluster):
         """Writes the key `account` between other keys, so that its page has nothing that a start reads."""
         for server in self.servers.values():
             server.ready()
+        for member in self.servers:
+            self.await_metric(member, "etcd_server_is_learner", 0)
         for number in range(60):
             self.put(0, *(("account", ACCOUNT) if number == 30 else (f"key/{number}", f"value-{number:02}-" + "x" * 1500)))
         for member in self.servers:
@@ -73,7 +76,7 @@ class Cluster(harness.Cluster):
 
     def commit(self, member: int) -> None:
         """Returns once the database of the member has all that was written."""
-        retry("a read", lambda: self.call(member, "kv/range", key=encoded("none")))
+        self.get(member, "none")
         self.ctl("snapshot", "save", str(self.folder / "commit.db"), at=[member])
 
     def db(self, member: int) -> Path:
@@ -88,12 +91,25 @@ class Cluster(harness.Cluster):
     def call(self, member: int, path: str, **request: object) -> Any:
         return self.servers[member].call(path, request, timeout_secs=10)
 
-    def put(self, member: int, key: str, value: str = "x") -> None:
-        retry("a put", lambda: self.call(member, "kv/put", key=encoded(key), value=encoded(value)))
+    def serve(self, member: int, path: str, **request: object) -> Any:
+        """A call at a member that has started. Only an election may fail it, so an outage during a repair shows."""
+        self.servers[member].ready()
 
-    def get(self, member: int, key: str = "account") -> str:
-        """Returns the first value that the member gives. It may have to start, repair itself or find a leader first."""
-        response = retry("a read", lambda: self.call(member, "kv/range", key=encoded(key)))
+        def attempt() -> Any:
+            try:
+                return self.call(member, path, **request)
+            except urllib.error.HTTPError as error:
+                message = json.load(error)["message"]
+                check(re.search(ELECTION_ERRORS, message), f"m{member} refuses {path}: {message}")
+                return None
+
+        return eventually(f"m{member} has a leader", attempt)
+
+    def put(self, member: int, key: str, value: str = "x") -> None:
+        self.serve(member, "kv/put", key=encoded(key), value=encoded(value))
+
+    def get(self, member: int, key: str = "account", is_local: bool = False) -> str:
+        response = self.serve(member, "kv/range", key=encoded(key), serializable=is_local)
         return "".join(base64.b64decode(pair["value"]).decode() for pair in response.get("kvs", []))
 
     def expect_unavailable(self, member: int, path: str, **request: object) -> None:

@@ -58,7 +58,8 @@ def a_database_that_cannot_be_opened_is_replaced_until_the_damage_comes_back(c: 
     restart_with(c, 1, lambda: flip(c.db(1), ACCOUNT))
     c.follow(c.await_finding("database-damaged", "has come back"))
     c.await_repair(1)
-    check(len(c.set_aside(1)) == 2, f"the old databases are {c.set_aside(1)}")
+    kept = [(folder / "db").exists() for folder in c.set_aside(1)]
+    check(kept == [True, False, True], f"of three repairs, one without a database, these have kept theirs: {kept}")
 
 
 @scenario
@@ -224,7 +225,8 @@ def a_damaged_log_never_votes_again(c: Cluster) -> None:
     smudge(c.segments(1)[-1], "value-59-")
     c.launch(1).await_line("must not vote under its ID again.*etcdctl member replace")
     check(c.servers[1].process.wait(60) == 1 and not c.set_aside(1, "removed"), "without --join, it must only exit")
-    c.launch_joining(1)
+    c.launch_joining(1).ready()
+    c.await_metric(1, "etcd_server_is_learner", 0)
     check(c.get(1) == ACCOUNT, "the new member lacks data")
     check(c.id_of(1) != member_id and c.set_aside(1, "removed"), "it has kept its ID, or deleted its files")
     c.expect_no_findings()
@@ -307,16 +309,6 @@ def recover_prefers_a_verified_database_to_one_that_may_differ(c: Cluster) -> No
 
 
 @scenario
-def a_member_that_has_lost_log_and_database_does_not_start_empty(c: Cluster) -> None:
-    c.start(size=1)
-    c.kill(0)
-    for name in ("wal", "snap"):
-        shutil.rmtree(c.servers[0].dir / "member" / name)
-    c.servers[0].start()
-    check(c.servers[0].process.wait(90) == 1 and c.servers[0].logged("log-commit, but no write-ahead log"), "it has started")
-
-
-@scenario
 def no_database_is_taken_from_a_forced_cluster(c: Cluster) -> None:
     c.start()
     for member in range(3):
@@ -373,7 +365,8 @@ def overwrites_no_sound_database(c: Cluster, is_restarted: bool) -> None:
     c.servers[2].stop()
     for number in range(60):
         c.put(0, "late", str(number))
-    c.commit(1)
+    retry("m1 has the last write", lambda: c.get(1, "late", is_local=True) == "59")
+    c.ctl("snapshot", "save", str(c.folder / "commit.db"), at=[1])
     c.servers[0].stop()
     if is_restarted:
         restart_with(c, 1, lambda: None)
@@ -414,7 +407,7 @@ def a_member_that_differs_and_lags_keeps_its_database(c: Cluster) -> None:
     lag(c, 1, writer=0)
     check(c.get(1, "late") == "59" and not c.set_aside(1, "[do]*"), "an equal database was kept")
     restart_with(c, 1, lambda: spoil_without_checksums(c, 1))
-    own_value = c.get(1)
+    own_value = c.get(1, is_local=True)
     retry("m1 knows it", lambda: c.servers[1].logged("the data differs"))
     mark = c.servers[1].dir / "member/differs"
     lag(c, 1, writer=0, meanwhile=lambda: overwrite(mark, 0, b"\t"))

@@ -274,12 +274,12 @@ fn a_repair_needs_a_sound_donor_and_its_turn() {
 
 #[test]
 fn a_member_joins_anew_only_beside_a_sound_majority() {
-    let decide = |others: &[IntegrityFacts], factless_ids: &[u64], old_copies| {
-        Situation { own: &facts(1, 0), members: &members(3), others, factless_ids }.may_rejoin(true, old_copies)
+    let decide = |others: &[IntegrityFacts], factless_ids: &[u64], can_keep_more| {
+        Situation { own: &facts(1, 0), members: &members(3), others, factless_ids }.may_rejoin(true, can_keep_more)
     };
-    assert_eq!(decide(&[verified(2)], &[3], 3), Ok(()));
-    assert_eq!(decide(&[verified(2)], &[3], 4), Err(Obstacle::OldCopies));
+    assert_eq!(decide(&[verified(2)], &[3], true), Ok(()));
+    assert_eq!(decide(&[verified(2)], &[3], false), Err(Obstacle::OldCopies));
     for others in [vec![verified(2)], vec![verified(2), damaged(facts(3, 0))], vec![facts(2, 0), facts(3, 0)]] {
-        assert_eq!(decide(&others, &[], 0), Err(Obstacle::NoSoundMajority));
+        assert_eq!(decide(&others, &[], true), Err(Obstacle::NoSoundMajority));
     }
 }

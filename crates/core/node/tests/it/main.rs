@@ -9,6 +9,7 @@ mod install;
 mod join;
 mod membership;
 mod mixtures;
+mod own_files;
 mod reference;
 mod starts;
 mod tools;

@@ -1,0 +1,226 @@
+"""Scenarios for the data directory as a whole: its layouts, the data that is set aside, and repairs within the process."""
+
+import os
+import shutil
+import signal
+import socket
+import tempfile
+import threading
+from pathlib import Path
+
+from cluster import ACCOUNT, Cluster, flip, smudge
+from harness import NETWORK_ERRORS, check, encoded, eventually, fetch, retry
+from scenarios import COMPARES_ACCOUNT, PUTS_PAID, lag, restart_with, scenario, spoil_without_checksums
+
+
+def link_to_other_disk(c: Cluster, member: int, name: str) -> None:
+    """Makes this directory of a new member a symbolic link to another file system."""
+    c.folder.mkdir(parents=True, exist_ok=True)
+    others = [place for place in ("/dev/shm", "/var/tmp") if os.stat(place).st_dev != c.folder.stat().st_dev]
+    check(others, "there is no second file system")
+    link = c.folder / f"m{member}" / name
+    link.parent.mkdir(parents=True, exist_ok=True)
+    link.symlink_to(c.enter_context(tempfile.TemporaryDirectory(prefix="quorate-disk-", dir=others[0])))
+
+
+def counts_of(pid: int) -> tuple[int, int]:
+    """The threads of a process, and its open files in data that was set aside."""
+    links = [os.readlink(link) for link in Path(f"/proc/{pid}/fd").iterdir() if link.is_symlink()]
+    return len(os.listdir(f"/proc/{pid}/task")), sum("removed-" in link or "(deleted)" in link for link in links)
+
+
+@scenario
+def a_repair_under_load_fails_no_request_and_reads_no_flag_again(c: Cluster) -> None:
+    c.start(size=1)
+    c.servers[0].stop()
+    c.launch(0, "--force-new-cluster").ready()
+    for member in (1, 2):
+        retry("an addition", lambda: c.ctl("member", "add", f"m{member}", f"--peer-urls={c.peer_url(member)}", at=[0]))
+        c.size = member + 1
+        c.launch(member, "--initial-cluster-state=existing").ready()
+    for member in (1, 2):
+        c.await_metric(member, "quorate_data_verified", 1)
+    retry("m1 leads", lambda: c.ctl("move-leader", c.id_of(1)))
+    written, failures, is_over = [0], [], threading.Event()
+
+    def write() -> None:
+        while not is_over.is_set():
+            try:
+                c.call(0, "kv/put", key=encoded(f"load/{written[0]:06}"))
+                written[0] += 1
+                count = c.call(0, "kv/range", key=encoded("load/"), range_end=encoded("load0"), count_only=True)["count"]
+                failures.extend([f"{count} keys after {written[0]} writes"] if int(count) != written[0] else [])
+            except NETWORK_ERRORS as error:
+                failures.append(str(error))
+
+    writer = threading.Thread(target=write)
+    writer.start()
+    c.callback(is_over.set)
+    flip(c.db(0), ACCOUNT)
+    c.await_repair(0)
+    is_over.set()
+    writer.join()
+    check(written[0] and not failures, f"{written[0]} writes, and these failures: {failures[:3]}")
+    check(len(c.servers[0].logged("forcing restart member")) == 1, "the member has started again")
+    c.kill(0)
+    c.launch(0)
+    count = c.serve(0, "kv/range", key=encoded("load/"), range_end=encoded("load0"), count_only=True)["count"]
+    check(int(count) == written[0] and c.get(0) == ACCOUNT, "the repaired directory has other data")
+    c.await_metric(0, "quorate_data_equal_members", 2)
+
+
+@scenario
+def a_stalled_member_learns_the_changes_of_members_from_its_repair(c: Cluster) -> None:
+    c.start("--auto-repair=false")
+    restart_with(c, 2, lambda: smudge(c.db(2), ACCOUNT))
+    c.servers[2].ready()
+    c.serve(0, "kv/txn", compare=COMPARES_ACCOUNT, success=PUTS_PAID)
+    c.await_finding("database-damaged", "applies no more writes")
+    retry("a removal", lambda: c.ctl("member", "remove", c.id_of(1), at=[0]))
+    retry("a repair", lambda: c.ctl("member", "repair", "m2", at=[0]))
+    c.size = 2
+    c.await_repair(2)
+    retry("m2 leads", lambda: c.ctl("move-leader", c.id_of(2), at=[0, 2]))
+    c.put(2, "after")
+    voters = c.servers[2].logged(r"switched to configuration voters=\(([\d ]*)\)")[-1]
+    check(len(voters.split()) == 2, f"raft at m2 has the voters {voters}")
+
+
+def works_on_another_disk(c: Cluster, name: str) -> None:
+    link_to_other_disk(c, 2, name)
+    for member in range(3):
+        c.launch_joining(member)
+    c.fill()
+    pid, member_id = c.servers[2].process.pid, c.id_of(2)
+    flip(c.db(2), ACCOUNT)
+    c.await_repair(2)
+    check(b"xay-1000" in (c.set_aside(2)[0] / "db").read_bytes(), "the old database is gone")
+    threads = counts_of(pid)[0]
+    retry("a removal", lambda: c.ctl("member", "remove", member_id, at=[0]))
+    eventually("m2 has joined again", lambda: len(c.servers[2].logged("ready to serve client requests")) == 2)
+    c.await_metric(2, "etcd_server_is_learner", 0)
+    check(c.get(2) == ACCOUNT and c.id_of(2) != member_id, "m2 is not a new member with the data")
+    check(len(c.servers[2].logged('"Running: "')) == 1, "the program has run again")
+    [removed] = c.set_aside(2, "removed")
+    c.etcdutl("verify", "--data-dir", removed)
+    check((c.servers[2].dir / name).is_symlink(), f"{name} is no longer on its disk")
+    retry("the old member has left nothing behind", lambda: counts_of(pid)[0] <= threads and not counts_of(pid)[1])
+    check(removed.name in c.attempt(*c.command("doctor")).stdout, "doctor does not name the old data")
+
+
+@scenario
+def member_may_be_on_another_disk(c: Cluster) -> None:
+    works_on_another_disk(c, "member")
+
+
+@scenario
+def snap_may_be_on_another_disk(c: Cluster) -> None:
+    works_on_another_disk(c, "member/snap")
+
+
+@scenario
+def the_log_may_be_on_another_disk(c: Cluster) -> None:
+    works_on_another_disk(c, "member/wal")
+
+
+@scenario
+def a_snapshot_from_etcd_is_installed_without_hard_links(c: Cluster) -> None:
+    link_to_other_disk(c, 2, "member/snap")
+    for member in range(3):
+        c.launch(member, programs=c.etcd if member == 0 else None)
+    c.fill()
+    retry("m0 leads", lambda: c.ctl("move-leader", c.id_of(0)))
+    lag(c, 2, writer=0)
+    check(c.get(2, "late") == "59", "m2 has not caught up")
+    check(ACCOUNT.encode() in (c.set_aside(2, "overwritten")[0] / "db").read_bytes(), "the verified database is gone")
+
+
+@scenario
+def directories_that_are_renamed_and_put_back_work_on(c: Cluster) -> None:
+    c.start()
+    for server in c.servers.values():
+        server.dir.rename(f"{server.dir}.bak")
+    for server in c.servers.values():
+        server.await_line("no longer votes")
+    for server in c.servers.values():
+        Path(f"{server.dir}.bak").rename(server.dir)
+        server.await_line("the data is back")
+    for number in range(30):
+        c.put(number % 3, "late", str(number))
+    c.expect_no_findings()
+    restart_with(c, 1, lambda: None)
+    check(c.get(1, "late") == "29", "a write is lost")
+
+
+@scenario
+def a_member_that_cannot_start_is_alive_and_finds_a_donor_that_no_file_names(c: Cluster) -> None:
+    c.start()
+    c.servers[2].stop()
+    shutil.rmtree(c.db(2).parent)
+    for member in (0, 1):
+        c.servers[member].freeze()
+    notes = c.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+    notes.bind(str(c.folder / "notify"))
+    notes.settimeout(100)
+    # Its log begins with a snapshot, which has only the IDs of the members.
+    server = c.add(2, c.ours / "etcd", among=[2], variables={"NOTIFY_SOCKET": str(c.folder / "notify")})
+    server.await_line("the data directory is damaged")
+    retry("/livez answers", lambda: fetch(f"{server.client}/livez"))
+    server.process.terminate()
+    check(server.process.wait(20) == -signal.SIGTERM, "the signal was lost")
+    server.start()
+    for member in (0, 1):
+        c.servers[member].process.send_signal(signal.SIGCONT)
+    check(notes.recv(100).startswith(b"EXTEND_TIMEOUT_USEC="), "the service manager was not asked for more time")
+    c.await_repair(2)
+
+
+@scenario
+def an_overruled_member_answers_only_for_itself(c: Cluster) -> None:
+    c.start()
+    restart_with(c, 1, lambda: spoil_without_checksums(c, 1))
+    c.await_finding("data-differs", "refuses writes")
+    for is_restarted in (False, True):
+        c.expect_unavailable(1, "kv/range", key=encoded("account"))
+        c.expect_unavailable(1, "kv/txn", compare=COMPARES_ACCOUNT, success=PUTS_PAID)
+        c.expect_unavailable(1, "lease/grant", TTL=100)
+        check(c.get(1, is_local=True) == "xay-1000-to-alice" and not c.get(0, "paid"), "a refused write has had an effect")
+        c.ctl("snapshot", "save", str(c.folder / "own.db"), at=[1])
+        if not is_restarted:
+            retry("the verdict is stored", lambda: (c.servers[1].dir / "member/differs").exists())
+            c.servers[1].stop()
+            copy = Path(shutil.copytree(c.servers[1].dir, c.folder / "copy"))
+            shutil.rmtree(c.servers[1].dir)
+            copy.rename(c.servers[1].dir)
+            c.launch(1).ready()
+    c.ctl("member", "repair", "m1", at=[1])
+    c.await_repair(1)
+
+
+@scenario
+def committed_writes_that_a_majority_has_lost_are_kept_and_reported(c: Cluster) -> None:
+    c.start()
+    for member in (1, 2):
+        restart_with(c, member, lambda: shutil.copytree(c.servers[member].dir, c.folder / f"old{member}"))
+        c.servers[member].ready()
+    c.put(0, "account", "acknowledged")
+    for member in range(3):
+        c.servers[member].stop()
+    for member in (1, 2):
+        shutil.rmtree(c.servers[member].dir)
+        (c.folder / f"old{member}").rename(c.servers[member].dir)
+    # Later terms than any that m0 has seen.
+    for _ in range(5):
+        for member in (1, 2):
+            c.servers[member].start()
+        for number in range(15):
+            c.put(1, "late", str(number))
+        for member in (1, 2):
+            c.servers[member].stop()
+    for member in (1, 2, 0):
+        c.servers[member].start()
+    finding = c.await_finding("writes-lost")
+    [kept] = c.set_aside(0, "diverged")
+    check(finding["level"] == "critical" and b"acknowledged" in (kept / "db").read_bytes(), finding)
+    shutil.rmtree(kept)
+    c.expect_no_findings()
