@@ -73,6 +73,17 @@ impl WalError {
         !matches!(self, Io { .. } | Locked { .. } | Exists { .. } | Stopped | NoConfState { .. })
     }
 
+    /// The file and the offset of a damaged record.
+    pub(crate) fn position(&self) -> Option<(PathBuf, u64)> {
+        match self {
+            WalError::Corrupt { file, offset, .. }
+            | WalError::CrcMismatch { file, offset, .. }
+            | WalError::UnexpectedEof { file, offset }
+            | WalError::MetadataConflict { file, offset } => Some((file.clone(), *offset)),
+            _ => None,
+        }
+    }
+
     /// Whether a file or directory that was in use has vanished.
     pub fn is_gone(&self) -> bool {
         self.io().is_some_and(|error| matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory))

@@ -4,12 +4,16 @@
 //! All records except entries include scalar fields that are zero, like those of releases up to 3.6; all releases can
 //! read that.
 
+use bytes::Bytes;
 use prost::Message;
 use proto::raftpb::{Entry, HardState};
 use proto::walpb;
 
 /// The size of a length word, and the alignment of frames.
 pub(crate) const WORD_BYTES: usize = 8;
+
+/// No frame is smaller. The first one of a segment has exactly this size, and the metadata follows it.
+pub(crate) const FRAME_BYTES_MIN: u64 = 2 * WORD_BYTES as u64;
 
 /// The record types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,6 +76,22 @@ pub(crate) fn length_by_head(prefix: &[u8]) -> Option<u64> {
         }
         (_, Some(_)) => Some(0),
     }
+}
+
+/// The number at the place where all known writers put the checksum of a record, whatever precedes it.
+pub(crate) fn checksum_by_position(record: &[u8]) -> Option<u32> {
+    u32::try_from(Cursor { bytes: record, position: 3 }.varint()?).ok()
+}
+
+/// Whether this is a hard state whose record has a damaged type, which the checksum does not cover. Its term then reads
+/// as the type of an entry without data, and its commit index as an index that the log has already.
+pub(crate) fn is_misread_state(entry: &Entry, last_index: u64) -> bool {
+    entry.entry_type != 0 && entry.data.is_empty() && entry.index <= last_index
+}
+
+/// The reverse of [`is_misread_state`]. As a hard state, an entry has the term 0, or its data as an unknown field.
+pub(crate) fn is_misread_entry(data: &Bytes) -> bool {
+    Entry::decode(data.clone()).is_ok_and(|entry| entry.entry_type == 0 || !entry.data.is_empty())
 }
 
 struct Cursor<'a> {

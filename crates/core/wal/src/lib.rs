@@ -7,15 +7,18 @@
 //! - [`Wal`] appends: [`Wal::create`], [`Wal::open`], [`Wal::save`] and [`Wal::sync`] (separate, so that one sync can
 //!   cover many saves), [`Wal::save_snapshot`], [`Wal::release_to`].
 //! - [`read_all`], [`verify`] and [`valid_snapshot_records`] read without locks; [`repair`] truncates a torn tail.
+//! - A read skips damage that the snapshot or the database makes up for ([`SkippedDamage`]).
 //! - [`Tail`] follows the committed entries of a log that is being written.
 //! - [`LogStart`] is the snapshot after which a log is read, and [`LogScrub`] checks all segments.
 //! - [`SnapFiles`] manages the `.snap` files, [`MemberDir`] the paths of a member and the purging of old files.
 //! - [`layout`] has all names in a data directory, and [`aside`] keeps data that a member gives up.
 
 pub mod aside;
+mod collect;
 mod durable;
 mod error;
 mod frame;
+mod gaps;
 pub mod layout;
 mod log;
 mod mark;
@@ -25,18 +28,21 @@ mod open;
 mod reader;
 mod salvage;
 mod scrub;
+mod skip;
 mod snap;
 mod start;
 mod tail;
 
+pub use collect::{Contents, Thinning};
 pub use error::WalError;
 pub use log::{InitialRecords, Options, SEGMENT_BYTES, Wal};
 pub use mark::{CommitMark, LogSpan};
 pub use member::{MemberDir, PreparedDir};
 pub use names::exists;
-pub use open::{Contents, Opened, Repaired, Thinning, identity, read_all, repair, valid_snapshot_records, verify};
+pub use open::{Opened, Repaired, identity, read_all, read_beside_database, repair, valid_snapshot_records, verify};
 pub use salvage::read_behind_damage;
 pub use scrub::{LogDamage, LogScrub};
+pub use skip::SkippedDamage;
 pub use snap::{LoadedSnapshot, SnapFiles};
 pub use start::LogStart;
 pub use tail::Tail;

@@ -2,51 +2,20 @@
 
 use std::path::{Path, PathBuf};
 
-use bytes::Bytes;
 use disk::{Disk, File, Lock, Open};
 use prost::Message;
 use proto::etcdserverpb::Metadata;
-use proto::raftpb::{Entry, EntryType, HardState};
+use proto::raftpb::HardState;
 use proto::walpb;
 
+use crate::collect::{Collector, Contents, RecordError, Thinning};
 use crate::error::Context;
 use crate::frame::RecordType;
+use crate::gaps::{GapReader, Item};
 use crate::names::{self, SegmentName};
 use crate::reader::{Reader, Record, Segment};
+use crate::skip::{self, Attempt};
 use crate::{Wal, WalError};
-
-/// The content of a log after a snapshot record.
-#[derive(Clone, Debug, Default)]
-pub struct Contents {
-    /// The ids of member and cluster.
-    pub identity: Metadata,
-    /// The last hard state in the log.
-    pub hard_state: HardState,
-    /// Without gaps, from the snapshot's index + 1 on.
-    pub entries: Vec<Entry>,
-    /// So many of the first entries have been subject to [`Thinning`], and may lack their data.
-    pub thinned: usize,
-    /// Whether the record of the requested snapshot exists. etcd's server does not check it, its tools do.
-    pub snapshot_found: bool,
-    /// Unknown file names in the directory, which deserve a warning.
-    pub ignored_names: Vec<String>,
-    /// The position of an incomplete record, if it ended the read. Always `None` after opening for appending.
-    pub torn_at: Option<(PathBuf, u64)>,
-}
-
-/// Bounds the memory for a long log: its oldest entries lose the data that the reader does not need.
-#[derive(Clone, Copy, Debug)]
-pub struct Thinning {
-    /// Later entries stay whole.
-    pub index_max: u64,
-    /// So do the newest ones, up to this size.
-    pub kept_bytes: usize,
-    pub needs_data: fn(&Entry) -> bool,
-}
-
-impl Thinning {
-    pub const NONE: Thinning = Thinning { index_max: 0, kept_bytes: 0, needs_data: |_| true };
-}
 
 /// An opened log.
 pub struct Opened {
@@ -68,12 +37,55 @@ pub struct Repaired {
 
 /// Reads the log after the snapshot record `at`, without locks or changes. Ends at a torn tail.
 pub fn read_all(disk: &dyn Disk, dir: &Path, at: &walpb::Snapshot) -> Result<Contents, WalError> {
+    read_beside_database(disk, dir, at, 0)
+}
+
+/// Like [`read_all`], and skips damage in the entries up to `applied_index`, which the database has.
+pub fn read_beside_database(
+    disk: &dyn Disk,
+    dir: &Path,
+    at: &walpb::Snapshot,
+    applied_index: u64,
+) -> Result<Contents, WalError> {
     let (all, ignored_names) = names::list(disk, dir)?;
     let segments = open_for_reading(disk, dir, segments_from(&all, dir, at.index)?)?;
-    let mut reader = Reader::new(&segments)?;
-    let mut collector = Collector::new(at, Thinning::NONE);
-    let torn_at = torn_end(collector.run(&mut reader))?;
-    Ok(Contents { ignored_names, torn_at, ..collector.contents })
+    let thinning = Thinning { index_max: applied_index, kept_bytes: usize::MAX, ..Thinning::NONE };
+    let Reading { collector, outcome, .. } = read_segments(&segments, at, thinning)?;
+    Ok(Contents { ignored_names, torn_at: torn_end(outcome)?, ..collector.contents })
+}
+
+/// A read that has reached the end of the log, or the error in `outcome`.
+pub(crate) struct Reading<'a> {
+    pub(crate) collector: Collector<'a>,
+    pub(crate) reader: Reader<'a>,
+    pub(crate) outcome: Result<(), WalError>,
+}
+
+/// If the log is damaged, or ends before something that it must have, a second read tries to skip the damage.
+pub(crate) fn read_segments<'a>(
+    segments: &'a [Segment],
+    at: &'a walpb::Snapshot,
+    thinning: Thinning,
+) -> Result<Reading<'a>, WalError> {
+    let mut reader = Reader::new(segments)?;
+    let mut collector = Collector::new(at, thinning);
+    let outcome = collector.run(&mut reader);
+    let has_ended = matches!(outcome, Ok(()) | Err(WalError::UnexpectedEof { .. }));
+    let lacks_snapshot = has_ended && !collector.contents.snapshot_found;
+    let lacks_entries = has_ended && collector.last_index() < thinning.index_max;
+    let is_damaged = !has_ended && outcome.as_ref().is_err_and(WalError::is_damage);
+    if is_damaged || lacks_snapshot || lacks_entries {
+        match skip::read(segments, at, thinning)? {
+            Attempt::Read(read) => return Ok(Reading { collector: read.0, reader: read.1, outcome: Ok(()) }),
+            // The record of the snapshot may lie behind a hole, which must then not count as the end.
+            Attempt::Refused(damage) if lacks_snapshot => {
+                let (file, offset) = damage.position().unwrap_or_default();
+                return Err(WalError::Corrupt { file, offset, reason: "later records follow a hole".into() });
+            }
+            Attempt::Refused(_) | Attempt::NoGap => {}
+        }
+    }
+    Ok(Reading { collector, reader, outcome })
 }
 
 /// The IDs of the member and its cluster, from the first segment whose beginning is intact.
@@ -106,167 +118,6 @@ pub(crate) fn torn_end(outcome: Result<(), WalError>) -> Result<Option<(PathBuf,
         Ok(()) => Ok(None),
         Err(WalError::UnexpectedEof { file, offset }) => Ok(Some((file, offset))),
         Err(error) => Err(error),
-    }
-}
-
-/// Collects records into the content of a log.
-pub(crate) struct Collector<'a> {
-    at: &'a walpb::Snapshot,
-    metadata: Option<Bytes>,
-    pub(crate) contents: Contents,
-    /// The index of the last entry read.
-    pub(crate) last_entry: u64,
-    thinning: Thinning,
-    /// Of the entries after the thinned ones.
-    whole_bytes: usize,
-}
-
-impl<'a> Collector<'a> {
-    pub(crate) fn new(at: &'a walpb::Snapshot, thinning: Thinning) -> Collector<'a> {
-        Collector { at, metadata: None, contents: Contents::default(), last_entry: 0, thinning, whole_bytes: 0 }
-    }
-
-    /// Reads to the end of the log. After an error, `contents` has everything before it.
-    pub(crate) fn run(&mut self, reader: &mut Reader<'_>) -> Result<(), WalError> {
-        self.read_to_end(reader)?;
-        if self.metadata.is_none() {
-            let reason = "the log ends before its metadata".into();
-            return Err(WalError::Corrupt { file: reader.path(), offset: reader.offset(), reason });
-        }
-        Ok(())
-    }
-
-    /// Like [`Collector::run`], for a reader that may begin after the metadata.
-    pub(crate) fn read_to_end(&mut self, reader: &mut Reader<'_>) -> Result<(), WalError> {
-        while let Some(record) = reader.next()? {
-            let offset = record.offset;
-            self.add(record, &reader.path()).map_err(|problem| problem.at(reader.path(), offset))?;
-        }
-        Ok(())
-    }
-
-    fn add(&mut self, record: Record, path: &Path) -> Result<(), RecordError> {
-        match record.record_type {
-            RecordType::Metadata => self.metadata(record.data),
-            RecordType::Entry => self.entry(record.data, record.offset, path),
-            RecordType::State => self.state(record.data),
-            RecordType::Snapshot => self.snapshot(record.data),
-            RecordType::Crc => Ok(()),
-        }
-    }
-
-    fn metadata(&mut self, data: Bytes) -> Result<(), RecordError> {
-        match &self.metadata {
-            None => {
-                self.contents.identity = Metadata::decode(data.clone())?;
-                // copied, so that it does not keep a whole read buffer in memory
-                self.metadata = Some(Bytes::copy_from_slice(&data));
-                Ok(())
-            }
-            Some(known) if *known == data => Ok(()),
-            Some(_) => Err(RecordError::Metadata),
-        }
-    }
-
-    fn entry(&mut self, data: Bytes, offset: u64, path: &Path) -> Result<(), RecordError> {
-        let entry = Entry::decode(data)?;
-        if EntryType::try_from(entry.entry_type).is_err() {
-            return Err(RecordError::Invalid(format!(
-                "entry {} has the unknown type {}",
-                entry.index, entry.entry_type
-            )));
-        }
-        self.last_entry = entry.index;
-        if entry.index <= self.at.index {
-            return Ok(());
-        }
-        let entries = &mut self.contents.entries;
-        let slot = entry.index - self.at.index - 1;
-        if slot > entries.len() as u64 {
-            let last = self.at.index + entries.len() as u64;
-            let file = path.to_path_buf();
-            return Err(RecordError::Final(WalError::SliceOutOfRange { file, offset, entry: entry.index, last }));
-        }
-        let replaced = &entries[self.contents.thinned.max(slot as usize)..];
-        self.whole_bytes -= replaced.iter().map(|entry| entry.data.len()).sum::<usize>();
-        self.contents.thinned = self.contents.thinned.min(slot as usize);
-        entries.truncate(slot as usize);
-        if let Some(before) = entries.last()
-            && before.term > entry.term
-        {
-            let reason = format!("entry {} has term {}, the one before it {}", entry.index, entry.term, before.term);
-            return Err(RecordError::Invalid(reason));
-        }
-        self.whole_bytes += entry.data.len();
-        entries.push(entry);
-        self.thin();
-        Ok(())
-    }
-
-    fn thin(&mut self) {
-        let Contents { entries, thinned, .. } = &mut self.contents;
-        while self.whole_bytes > self.thinning.kept_bytes && entries[*thinned].index <= self.thinning.index_max {
-            let entry = &mut entries[*thinned];
-            self.whole_bytes -= entry.data.len();
-            // copied, so that it does not keep a whole read buffer in memory
-            entry.data = Bytes::copy_from_slice(if (self.thinning.needs_data)(entry) { &entry.data } else { &[] });
-            *thinned += 1;
-        }
-    }
-
-    fn state(&mut self, data: Bytes) -> Result<(), RecordError> {
-        let state = HardState::decode(data)?;
-        let known = self.contents.hard_state.term;
-        if state.term < known {
-            return Err(RecordError::Invalid(format!("the term goes back from {known} to {}", state.term)));
-        }
-        self.contents.hard_state = state;
-        Ok(())
-    }
-
-    fn snapshot(&mut self, data: Bytes) -> Result<(), RecordError> {
-        let found = walpb::Snapshot::decode(data)?;
-        if found.index != self.at.index {
-            return Ok(());
-        }
-        if found.term != self.at.term {
-            let (index, wanted, found) = (found.index, self.at.term, found.term);
-            return Err(RecordError::Final(WalError::SnapshotMismatch { index, wanted, found }));
-        }
-        self.contents.snapshot_found = true;
-        Ok(())
-    }
-
-    /// The metadata as stored in the log.
-    pub(crate) fn into_metadata(self) -> (Bytes, Contents) {
-        (self.metadata.unwrap_or_default(), self.contents)
-    }
-}
-
-/// Why a record with a valid checksum is invalid.
-enum RecordError {
-    Unreadable(prost::DecodeError),
-    Invalid(String),
-    Metadata,
-    Final(WalError),
-}
-
-impl From<prost::DecodeError> for RecordError {
-    fn from(error: prost::DecodeError) -> RecordError {
-        RecordError::Unreadable(error)
-    }
-}
-
-impl RecordError {
-    fn at(self, file: PathBuf, offset: u64) -> WalError {
-        match self {
-            RecordError::Unreadable(error) => {
-                WalError::Corrupt { file, offset, reason: format!("unreadable data: {error}") }
-            }
-            RecordError::Invalid(reason) => WalError::Corrupt { file, offset, reason },
-            RecordError::Metadata => WalError::MetadataConflict { file, offset },
-            RecordError::Final(error) => error,
-        }
     }
 }
 
@@ -336,7 +187,8 @@ pub(crate) fn copy(disk: &dyn Disk, from: &dyn File, to: &Path) -> Result<(), Wa
 }
 
 /// The snapshot records that a start can use, in file order: those up to the commit index of the last hard state.
-/// Reads all segments after the last gap in their sequence, and after the last damaged one.
+/// Reads all segments after the last gap in their sequence, and after the last damaged one if a later one has a
+/// record. Otherwise it leaves out the damaged records.
 pub fn valid_snapshot_records(disk: &dyn Disk, dir: &Path) -> Result<Vec<walpb::Snapshot>, WalError> {
     snapshot_records_from(disk, dir, 0)
 }
@@ -348,11 +200,32 @@ pub(crate) fn snapshot_records_from(disk: &dyn Disk, dir: &Path, index: u64) -> 
     let segments = open_for_reading(disk, dir, names::from_index(run, index).unwrap_or(run))?;
     let damage = match snapshot_records_in(&segments) {
         Err(error) if error.is_damage() => error,
+        // Without any record no start is possible, so it can't be wrong to look behind a hole.
+        Ok(records) if records.is_empty() => return Ok(snapshot_records_around_gaps(&segments).unwrap_or(records)),
         outcome => return outcome,
     };
     // A damaged segment does no harm if a later one has a record to start from.
     let mut later = (1..segments.len()).map(|skipped| snapshot_records_in(&segments[skipped..]));
-    later.find_map(Result::ok).filter(|records| !records.is_empty()).ok_or(damage)
+    let records = later.find_map(Result::ok).filter(|records| !records.is_empty());
+    records.or_else(|| snapshot_records_around_gaps(&segments)).ok_or(damage)
+}
+
+/// `None` unless there are any, and the log ends with intact records. The read from one of them judges the gaps.
+fn snapshot_records_around_gaps(segments: &[Segment]) -> Option<Vec<walpb::Snapshot>> {
+    let mut reader = GapReader::new(segments).ok()?;
+    let mut snapshots = Vec::new();
+    let mut commit = 0;
+    while let Some(item) = reader.next().ok()? {
+        let Item::Record(Record { record_type, data, .. }) = item else { continue };
+        // A record that can't be decoded has a damaged type.
+        match record_type {
+            RecordType::Snapshot => snapshots.extend(walpb::Snapshot::decode(data).ok()),
+            RecordType::State => commit = HardState::decode(data).map_or(commit, |state| state.commit),
+            RecordType::Metadata | RecordType::Entry | RecordType::Crc => {}
+        }
+    }
+    snapshots.retain(|snapshot| snapshot.index <= commit);
+    Some(snapshots).filter(|snapshots| !snapshots.is_empty())
 }
 
 fn snapshot_records_in(segments: &[Segment]) -> Result<Vec<walpb::Snapshot>, WalError> {

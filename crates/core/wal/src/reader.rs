@@ -45,8 +45,8 @@ pub(crate) struct Reader<'a> {
     /// The offset of the next frame in the current segment. Everything before it is valid.
     offset: u64,
     crc: u32,
-    /// The checksum at the start of the current segment.
-    segment_crc: u32,
+    /// The offset and the checksum with which the reader began in the current segment.
+    start: (u64, u32),
     buffer: Bytes,
     buffer_offset: u64,
     is_uncached: bool,
@@ -60,7 +60,7 @@ impl<'a> Reader<'a> {
             file_bytes: 0,
             offset: 0,
             crc: 0,
-            segment_crc: 0,
+            start: (0, 0),
             buffer: Bytes::new(),
             buffer_offset: 0,
             is_uncached: false,
@@ -74,7 +74,8 @@ impl<'a> Reader<'a> {
     /// Continues in the first segment where another reader has stopped.
     pub(crate) fn resume(segments: &'a [Segment], offset: u64, crc: u32) -> Result<Reader<'a>, WalError> {
         let reader = Reader::new(segments)?;
-        Ok(Reader { offset: offset.min(reader.file_bytes), crc, ..reader })
+        let offset = offset.min(reader.file_bytes);
+        Ok(Reader { offset, crc, start: (offset, crc), ..reader })
     }
 
     /// Makes it read from the device, not from the cache of the operating system.
@@ -102,8 +103,11 @@ impl<'a> Reader<'a> {
             return Ok(());
         }
         let before = (self.offset, self.crc);
-        self.crc = self.segment_crc;
+        let (offset, crc) = self.start;
+        self.crc = crc;
         self.start_segment(self.current)?;
+        self.offset = offset.min(self.file_bytes);
+        self.start = (offset, crc);
         while self.next()?.is_some() {}
         if (self.offset, self.crc) == before {
             Ok(())
@@ -144,7 +148,7 @@ impl<'a> Reader<'a> {
 
     fn start_segment(&mut self, segment: usize) -> Result<(), WalError> {
         self.current = segment;
-        self.segment_crc = self.crc;
+        self.start = (0, self.crc);
         self.file_bytes = self.segments[segment].file.len().context("stat", &self.path())?;
         self.offset = 0;
         self.buffer = Bytes::new();

@@ -5,12 +5,12 @@
 use std::path::Path;
 
 use disk::Disk;
-use prost::Message;
 use proto::walpb;
 
-use crate::error::Context;
-use crate::frame::{RecordType, WORD_BYTES, padding, record_bytes};
-use crate::open::{Collector, Thinning, identity, open_for_reading, torn_end};
+use crate::collect::{Collector, Thinning};
+use crate::frame::WORD_BYTES;
+use crate::gaps::{content_of, record_at};
+use crate::open::{identity, open_for_reading, torn_end};
 use crate::reader::{Reader, Segment};
 use crate::{Contents, WalError, names};
 
@@ -63,9 +63,8 @@ fn last_run(segments: &[Segment]) -> Result<Position, WalError> {
 
 /// The position after the first record from here on whose successor has the right checksum.
 fn next_intact(segments: &[Segment], first: usize, mut from: u64) -> Result<Option<Position>, WalError> {
-    for (segment, Segment { path, file }) in segments.iter().enumerate().skip(first) {
-        let mut bytes = vec![0; file.len().context("stat", path)? as usize];
-        file.read_exact_at(0, &mut bytes).context("read", path)?;
+    for (segment, opened) in segments.iter().enumerate().skip(first) {
+        let bytes = content_of(opened)?;
         for offset in (from as usize..bytes.len()).step_by(WORD_BYTES) {
             let Some((record, end)) = record_at(&bytes, offset) else { continue };
             let is_continued = record_at(&bytes, end)
@@ -77,13 +76,4 @@ fn next_intact(segments: &[Segment], first: usize, mut from: u64) -> Result<Opti
         from = 0;
     }
     Ok(None)
-}
-
-/// Also returns the offset of the next frame.
-fn record_at(bytes: &[u8], offset: usize) -> Option<(walpb::Record, usize)> {
-    let (word, rest) = bytes.get(offset..)?.split_first_chunk::<WORD_BYTES>()?;
-    let length = record_bytes(u64::from_le_bytes(*word)).filter(|length| *length > 0)?;
-    let record = walpb::Record::decode(rest.get(..usize::try_from(length).ok()?)?).ok()?;
-    RecordType::from_number(record.record_type)?;
-    Some((record, offset + WORD_BYTES + (length + padding(length)) as usize))
 }

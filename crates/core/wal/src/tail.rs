@@ -15,7 +15,8 @@ use proto::walpb;
 
 use crate::WalError;
 use crate::error::Context;
-use crate::frame::RecordType;
+use crate::frame::{FRAME_BYTES_MIN, RecordType, is_misread_entry, is_misread_state};
+use crate::gaps::{content_of, resumption};
 use crate::names::{self, SegmentName};
 use crate::reader::{Reader, Record, Segment};
 
@@ -47,8 +48,8 @@ impl Tail {
         self.next
     }
 
-    /// The next entry; `None` if the log does not have it, because it was purged or a snapshot took its place. `index`
-    /// and `term` identify an applied entry that is not before it. After an error the call can be repeated: the end of
+    /// The next entry; `None` if the log does not have it, because it was purged or damaged, or a snapshot took its
+    /// place. `index` and `term` identify an applied entry that is not before it. After an error the call can be repeated: the end of
     /// the log may have been read while it was being written.
     pub fn next_entry(&mut self, index: u64, term: u64) -> Result<Option<Entry>, WalError> {
         loop {
@@ -64,10 +65,41 @@ impl Tail {
             }
             let before = self.position;
             let outcome = self.read_more();
-            if self.position == before {
-                return outcome.map(|()| None);
+            if self.position != before {
+                continue;
+            }
+            match outcome {
+                Err(WalError::Corrupt { .. } | WalError::CrcMismatch { .. }) if self.skip_damaged_record()? => {}
+                outcome => return outcome.map(|()| None),
             }
         }
+    }
+
+    /// Moves on to the successor of the record at the position, if only that one record is damaged. Otherwise one wrong
+    /// byte would hide all later entries of its segment.
+    fn skip_damaged_record(&mut self) -> Result<bool, WalError> {
+        let Some((name, offset, crc)) = self.position.filter(|(_, offset, _)| *offset > 0) else { return Ok(false) };
+        let segment = self.open(name)?;
+        let next = resumption(&content_of(&segment[0])?, offset as usize, crc).filter(|next| next.is_one_record);
+        let Some(next) = next else { return Ok(false) };
+        // The record may have been read while it was being written. It is complete now, since it has a successor.
+        match Reader::resume(&segment, offset, crc)?.next() {
+            Err(error) if error.is_damage() => {}
+            outcome => return outcome.map(|_| false),
+        }
+        self.drop_uncommitted();
+        self.position = Some((name, next.offset as u64, next.crc));
+        Ok(true)
+    }
+
+    /// A damaged record or a received snapshot may have replaced any entry that is not committed.
+    fn drop_uncommitted(&mut self) {
+        while self.read.pop_back_if(|last| last.index > self.commit).is_some() {}
+    }
+
+    fn open(&self, name: SegmentName) -> Result<[Segment; 1], WalError> {
+        let path = self.dir.join(name.file_name());
+        Ok([Segment { file: self.disk.open(&path, Open::Read).context("open", &path)?, path }])
     }
 
     /// Two logs that agree on an entry's index and term agree on all entries before it.
@@ -89,8 +121,7 @@ impl Tail {
         let first = || names::from_index(&segments, self.next).map(|needed| (needed[0], 0, 0));
         let Some((name, offset, crc)) = self.position.or_else(first) else { return Ok(()) };
         let Some(at) = segments.iter().position(|segment| *segment == name) else { return Ok(()) };
-        let path = self.dir.join(name.file_name());
-        let segment = [Segment { file: self.disk.open(&path, Open::Read).context("open", &path)?, path }];
+        let segment = self.open(name)?;
         let mut reader = Reader::resume(&segment, offset, crc)?;
         let mut bytes = 0;
         while bytes < BATCH_BYTES {
@@ -116,6 +147,9 @@ impl Tail {
         match record.record_type {
             RecordType::Entry => {
                 let entry = Entry::decode(record.data)?;
+                if is_misread_state(&entry, self.read.back().map_or(self.next.saturating_sub(1), |last| last.index)) {
+                    return Ok(());
+                }
                 while self.read.pop_back_if(|last| last.index >= entry.index).is_some() {}
                 if self.read.back().is_some_and(|last| last.index + 1 != entry.index) {
                     self.read.clear();
@@ -125,6 +159,9 @@ impl Tail {
                     self.read.push_back(entry);
                 }
             }
+            // The checksum does not cover the type of a record, so these are entries with a damaged type.
+            RecordType::State if is_misread_entry(&record.data) => self.drop_uncommitted(),
+            RecordType::Metadata if record.offset > FRAME_BYTES_MIN => self.drop_uncommitted(),
             RecordType::State => self.commit = self.commit.max(HardState::decode(record.data)?.commit),
             RecordType::Snapshot => {
                 let snapshot = walpb::Snapshot::decode(record.data)?;
@@ -132,7 +169,7 @@ impl Tail {
                 let is_received = snapshot.index > self.commit.max(self.next.saturating_sub(1))
                     && self.term_of(snapshot.index) != Some(snapshot.term);
                 if is_received {
-                    while self.read.pop_back_if(|last| last.index > self.commit).is_some() {}
+                    self.drop_uncommitted();
                 }
             }
             RecordType::Metadata | RecordType::Crc => {}

@@ -19,8 +19,8 @@ use crate::durable::make_durable;
 use crate::error::Context;
 use crate::frame::{Encoder, WORD_BYTES};
 use crate::names::{self, SegmentName};
-use crate::open::{Collector, lock_file, segments_from};
-use crate::reader::{Reader, Segment};
+use crate::open::{Reading, lock_file, read_segments, segments_from};
+use crate::reader::Segment;
 use crate::{Opened, Thinning, WalError, repair};
 
 /// The preallocated size of a segment, after which the next one begins.
@@ -116,10 +116,8 @@ impl Wal {
         let locked = lock_segments(&*disk, dir, segments_from(&all, dir, at.index)?)?;
         let segments: Vec<Segment> =
             locked.iter().map(|locked| Segment { path: locked.path.clone(), file: locked.file.clone() }).collect();
-        let mut reader = Reader::new(&segments)?;
-        let mut collector = Collector::new(at, thinning);
-        let outcome = collector.run(&mut reader);
-        let last_index = at.index + collector.contents.entries.len() as u64;
+        let Reading { collector, mut reader, outcome } = read_segments(&segments, at, thinning)?;
+        let last_index = collector.last_index();
         if last_index < index_min && matches!(outcome, Ok(()) | Err(WalError::UnexpectedEof { .. })) {
             return Err(WalError::EndsEarly { last_index });
         }

@@ -88,7 +88,7 @@ fn the_error_names_file_and_offset() {
         error => panic!("{error}"),
     }
     assert!(repair(&disk, Path::new(DIR)).unwrap().is_none(), "the last segment is complete");
-    assert!(matches!(valid_snapshot_records(&disk, Path::new(DIR)), Err(WalError::CrcMismatch { .. })));
+    assert_eq!(valid_snapshot_records(&disk, Path::new(DIR)).unwrap().len(), 1, "the intact record is found");
 }
 
 #[test]

@@ -11,5 +11,6 @@ mod member_dir;
 mod power_loss;
 mod real_logs;
 mod reference;
+mod skipping;
 mod tail;
 mod targets;

@@ -1,0 +1,210 @@
+//! Reads a log whose damage lies in entries that the database has.
+//!
+//! No damaged byte is believed, so a gap may have held any records. A log can do without it under three conditions:
+//!
+//! - An intact hard state follows. It replaces each term and vote that the gap may have held.
+//! - An intact entry follows, which replaces all from its index on. So the gap only puts earlier entries in doubt, and
+//!   of these only the ones that were not committed before it. Without such an entry, the gap must be a single record,
+//!   and the commit index must prove that it was the entry after the one before it.
+//! - The database or the snapshot has all entries that are in doubt.
+
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use prost::Message;
+use proto::walpb;
+
+use crate::WalError;
+use crate::collect::{Collector, Thinning};
+use crate::frame::{FRAME_BYTES_MIN, RecordType, is_misread_entry};
+use crate::gaps::{Gap, GapReader, Item};
+use crate::names::SegmentName;
+use crate::reader::{Reader, Record, Segment};
+
+/// Damage that a read has skipped.
+#[derive(Clone, Debug, Default)]
+pub struct SkippedDamage {
+    /// Where the first gap begins.
+    pub file: PathBuf,
+    pub offset: u64,
+    /// The index of the last entry after the snapshot that is unknown, or 0. An empty entry stands in for each unknown
+    /// one. Its term may be too low.
+    pub lost_index: u64,
+    /// The damaged bytes, and the data of the intact entries that they may have replaced.
+    pub remains: Vec<Bytes>,
+}
+
+impl SkippedDamage {
+    /// The error for a reader that can't do without the lost entries, for this reason.
+    pub fn refuse(&self, why: &str) -> WalError {
+        WalError::Corrupt { file: self.file.clone(), offset: self.offset, reason: why.to_owned() }
+    }
+}
+
+/// What has become of an attempt to skip damage.
+pub(crate) enum Attempt<'a> {
+    /// No intact record follows any damage.
+    NoGap,
+    Refused(WalError),
+    /// The reader stands at the end of the log.
+    Read(Box<(Collector<'a>, Reader<'a>)>),
+}
+
+/// The gaps since the last intact entry.
+struct OpenGaps {
+    bytes: u64,
+    /// The commit index and the last index of the log before them.
+    commit: u64,
+    last_index: u64,
+    is_one_record: bool,
+}
+
+struct Skipper<'a> {
+    collector: Collector<'a>,
+    first_damage: Option<WalError>,
+    skipped: SkippedDamage,
+    open: Option<OpenGaps>,
+    is_state_in_doubt: bool,
+    /// Of the last entry, or of a snapshot that lies beyond it.
+    last_index: u64,
+}
+
+/// [`Thinning::index_max`] is the last entry of the database. Fails only if the device does.
+pub(crate) fn read<'a>(
+    segments: &'a [Segment],
+    at: &'a walpb::Snapshot,
+    thinning: Thinning,
+) -> Result<Attempt<'a>, WalError> {
+    let first = segments.first().and_then(|segment| SegmentName::parse(segment.path.file_name()?.to_str()?));
+    let mut skipper = Skipper {
+        collector: Collector::new(at, thinning),
+        first_damage: None,
+        skipped: SkippedDamage::default(),
+        open: None,
+        is_state_in_doubt: false,
+        last_index: first.map_or(0, |name| name.index.saturating_sub(1)),
+    };
+    let mut records = GapReader::new(segments)?;
+    let is_usable = match skipper.run(&mut records) {
+        Err(error) if !error.is_damage() => return Err(error),
+        outcome => outcome.unwrap_or(false) && skipper.skipped.lost_index <= thinning.index_max,
+    };
+    let Skipper { mut collector, first_damage, skipped, .. } = skipper;
+    let Some(damage) = first_damage else { return Ok(Attempt::NoGap) };
+    if !is_usable {
+        return Ok(Attempt::Refused(damage));
+    }
+    let contents = &mut collector.contents;
+    if skipped.lost_index > 0 {
+        // With the next entry, if possible, because the term of the last thinned entry must be right.
+        let count = (skipped.lost_index + 1).min(thinning.index_max) - at.index;
+        contents.thinned = contents.thinned.max(contents.entries.len().min(count as usize));
+    }
+    contents.skipped = Some(skipped);
+    Ok(Attempt::Read(Box::new((collector, records.reader))))
+}
+
+impl Skipper<'_> {
+    /// Returns whether the hard state and the end of the log are certain.
+    fn run(&mut self, records: &mut GapReader<'_>) -> Result<bool, WalError> {
+        while let Some(item) = records.next()? {
+            let gap = match item {
+                Item::Gap(gap) => gap,
+                Item::Record(record) => {
+                    let (offset, bytes) = (record.offset, record.data.clone());
+                    match self.add(record, &records.reader) {
+                        Ok(()) => continue,
+                        // The checksum does not cover the type, so a record with a wrong one passes it. But the second
+                        // record of a segment really is its metadata.
+                        Err(damage @ (WalError::Corrupt { .. } | WalError::MetadataConflict { .. }))
+                            if offset > FRAME_BYTES_MIN =>
+                        {
+                            Gap { damage, bytes, is_one_record: true }
+                        }
+                        Err(error) => return Err(error),
+                    }
+                }
+            };
+            self.open_gap(gap);
+        }
+        let commit = self.collector.contents.hard_state.commit;
+        let is_end_certain = match self.open.take() {
+            Some(gaps) if gaps.is_one_record && gaps.last_index.checked_add(1) == Some(commit) => {
+                self.fill(&gaps, commit)
+            }
+            gaps => gaps.is_none(),
+        };
+        Ok(is_end_certain && !self.is_state_in_doubt && self.collector.has_metadata())
+    }
+
+    fn add(&mut self, record: Record, reader: &Reader<'_>) -> Result<(), WalError> {
+        let (path, offset) = (reader.path(), record.offset);
+        match record.record_type {
+            RecordType::Entry => {
+                let entry = self.collector.decode_entry(record.data).map_err(|error| error.at(path.clone(), offset))?;
+                let before = entry.index.saturating_sub(1);
+                if self.open.take().is_some_and(|gaps| !self.fill(&gaps, before)) {
+                    let last = self.last_index;
+                    return Err(WalError::SliceOutOfRange { file: path, offset, entry: entry.index, last });
+                }
+                self.truncate(before);
+                self.last_index = entry.index;
+                return self.collector.add_entry(entry, offset, &path).map_err(|error| error.at(path, offset));
+            }
+            RecordType::State if is_misread_entry(&record.data) => {
+                return Err(WalError::Corrupt {
+                    file: path,
+                    offset,
+                    reason: "an entry has the type of a state".into(),
+                });
+            }
+            RecordType::Snapshot => {
+                let index = walpb::Snapshot::decode(record.data.clone()).map_or(0, |snapshot| snapshot.index);
+                self.last_index = self.last_index.max(index);
+            }
+            RecordType::State | RecordType::Metadata | RecordType::Crc => {}
+        }
+        let is_state = record.record_type == RecordType::State;
+        self.collector.add(record, &path).map_err(|error| error.at(path, offset))?;
+        self.is_state_in_doubt &= !is_state;
+        Ok(())
+    }
+
+    fn open_gap(&mut self, Gap { damage, bytes, is_one_record }: Gap) {
+        if self.first_damage.is_none() {
+            (self.skipped.file, self.skipped.offset) = damage.position().unwrap_or_default();
+            self.first_damage = Some(damage);
+        }
+        let len = FRAME_BYTES_MIN.max(bytes.len() as u64);
+        let commit = self.collector.contents.hard_state.commit;
+        self.open = Some(match self.open.take() {
+            Some(earlier) => OpenGaps { bytes: earlier.bytes + len, is_one_record: false, ..earlier },
+            None => OpenGaps { bytes: len, commit, last_index: self.last_index, is_one_record },
+        });
+        self.skipped.remains.push(bytes);
+        self.is_state_in_doubt = true;
+    }
+
+    /// Lets empty entries stand in for the unknown ones up to `index`. Returns false if the gaps can't have held so many.
+    fn fill(&mut self, gaps: &OpenGaps, index: u64) -> bool {
+        if index.saturating_sub(self.collector.last_index()) > gaps.bytes / FRAME_BYTES_MIN {
+            return false;
+        }
+        let certain = gaps.commit.min(index);
+        let in_doubt = self.collector.contents.entries.iter().filter(|entry| entry.index > certain);
+        self.skipped.remains.extend(in_doubt.map(|entry| entry.data.clone()));
+        self.truncate(certain);
+        if self.collector.last_index() < index {
+            self.skipped.lost_index = index;
+        }
+        self.collector.extend_with_empty_entries(index);
+        true
+    }
+
+    /// Removes the entries after `index`.
+    fn truncate(&mut self, index: u64) {
+        self.collector.truncate(index);
+        let lost_index = self.skipped.lost_index.min(index);
+        self.skipped.lost_index = if self.collector.contents.entries.is_empty() { 0 } else { lost_index };
+    }
+}
