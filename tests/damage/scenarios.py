@@ -216,13 +216,20 @@ def a_running_member_makes_its_damaged_log_obsolete(c: Cluster) -> None:
 
 
 @scenario
-def a_damaged_log_never_votes_again(c: Cluster) -> None:
+def a_log_that_may_lack_a_vote_never_votes_again(c: Cluster) -> None:
     for member in range(3):
         c.launch_joining(member)
     c.fill()
     member_id = c.id_of(1)
     c.servers[1].stop()
     smudge(c.segments(1)[-1], "value-59-")
+    c.launch(1).await_line("skipped a damaged part of the log")
+    check(c.get(1) == ACCOUNT and c.id_of(1) == member_id, "the database had the damaged entry")
+    c.servers[1].stop()
+    # The last record may be a vote.
+    log = c.segments(1)[-1]
+    written = log.read_bytes().rstrip(b"\0")
+    overwrite(log, len(written) - 1, bytes([written[-1] ^ 0x80]))
     c.launch(1).await_line("must not vote under its ID again.*etcdctl member replace")
     check(c.servers[1].process.wait(60) == 1 and not c.set_aside(1, "removed"), "without --join, it must only exit")
     c.launch_joining(1).ready()
@@ -320,18 +327,17 @@ def no_database_is_taken_from_a_forced_cluster(c: Cluster) -> None:
 
 
 @scenario
-def a_hole_in_the_log_is_left_alone_and_recover_reads_behind_it(c: Cluster) -> None:
+def recover_and_a_start_read_behind_a_hole_in_applied_entries(c: Cluster) -> None:
     c.start("--snapshot-count=100000", "--backend-batch-interval=1h", size=1)
     for number in range(20):
         c.put(0, "late", str(number))
     c.kill(0)
     log = c.segments(0)[-1]
     overwrite(log, offsets_of(log, ACCOUNT)[0] // PAGE_BYTES * PAGE_BYTES, bytes(PAGE_BYTES))
-    before = log.read_bytes()
-    c.servers[0].start()
-    check(c.servers[0].process.wait(90) == 1 and log.read_bytes() == before, "a start that fails has changed the log")
     c.recover(c.servers[0].dir, says="its database has the entries of that part")
     check((c.get(5), c.get(5, "late")) == (ACCOUNT, "19"), "a write is lost")
+    c.servers[0].start()
+    check((c.get(0), c.get(0, "late")) == (ACCOUNT, "19"), "the member has lost a write")
 
 
 @scenario

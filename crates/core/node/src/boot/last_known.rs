@@ -9,13 +9,15 @@ use state::Command;
 use state::members::{ChangeContext, Member};
 use wal::{LogStart, MemberDir, SnapFiles, WalError};
 
+use super::skipped;
+
 #[derive(Clone, Debug)]
 pub struct LastKnown {
     pub member_id: u64,
     pub cluster_id: u64,
     /// Including this one. Without a `.snap` file, some may lack their peer URLs.
     pub members: Vec<Member>,
-    /// Of the newest snapshot. The log can't continue an older database.
+    /// Of the newest snapshot, or of a later entry that is damaged. The log can't continue an older database.
     pub snapshot_index: u64,
 }
 
@@ -23,12 +25,13 @@ impl LastKnown {
     /// Changes no file.
     pub fn read(disk: &Arc<dyn Disk>, dir: &MemberDir) -> Result<LastKnown, WalError> {
         let files = SnapFiles::new(disk.clone(), &dir.snap());
-        let (start, log) = files.read_log(dir.wal(), |at| wal::read_all(disk.as_ref(), dir.wal(), at))?;
+        let (start, log) = skipped::read_log(disk, dir, skipped::applied_index(disk, &dir.db()))?;
+        let newest = LogStart::of_newest(&files.records_for_start(dir.wal())?);
         Ok(LastKnown {
             member_id: log.identity.node_id,
             cluster_id: log.identity.cluster_id,
             members: members_of_log(&start, &log.entries),
-            snapshot_index: LogStart::of_newest(&files.records_for_start(dir.wal())?).record.index,
+            snapshot_index: skipped::database_index_min(&newest, &log),
         })
     }
 }

@@ -12,6 +12,7 @@ mod join;
 mod last_known;
 mod leftovers;
 mod restart;
+pub(crate) mod skipped;
 pub mod stale;
 pub mod verdict;
 

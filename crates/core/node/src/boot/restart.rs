@@ -11,7 +11,7 @@ use wal::{CommitMark, Contents, LogStart, MemberDir, Opened, SnapFiles, Thinning
 
 use super::database::{consistent_index, open_for_log};
 use super::foreign::CertainMembers;
-use super::{BootError, BootNote, BootOptions, DbFault, LogCoverage, OpenedMember, force_new, stale};
+use super::{BootError, BootNote, BootOptions, DbFault, LogCoverage, OpenedMember, force_new, skipped, stale};
 use crate::node::InitialLog;
 use crate::snapshot_receiver::received_dbs;
 
@@ -40,7 +40,7 @@ pub(super) fn restart(
     let mark = wal::identity(disk, dir.wal()).filter(|_| !options.force_new_cluster);
     let mark = mark.and_then(|identity| CommitMark::read(disk, dir, identity));
     let (base, opened) = open_log(options, dir, base, &records, db_index, mark.unwrap_or(0))?;
-    let Opened { wal, contents, repaired } = opened;
+    let Opened { wal, mut contents, repaired } = opened;
     notes.extend(repaired.map(|cut| BootNote::Repaired { file: cut.file, offset: cut.offset, broken: cut.broken }));
     notes.extend(contents.ignored_names.iter().cloned().map(|name| BootNote::IgnoredInLog { name }));
 
@@ -62,7 +62,9 @@ pub(super) fn restart(
             Some(V2Snapshot { index: base.record.index, term: base.record.term, json: base.json.clone() });
         state_options.snapshot_conf_state = base.record.conf_state.clone();
     }
-    let mut state = open_for_log(&state_options, dir, base.record.index, unix_secs, notes)?;
+    let index_min = skipped::database_index_min(&base, &contents);
+    let mut state = open_for_log(&state_options, dir, index_min, unix_secs, notes)?;
+    skipped::accept(&mut contents, &state, &snap_files)?;
     refuse_foreign(&state, dir, &base, &contents)?;
     log_backend(&state, base.record.index);
     if options.force_new_cluster && force_new::is_removed(&contents, &state) {

@@ -11,5 +11,6 @@ mod membership;
 mod mixtures;
 mod own_files;
 mod reference;
+mod skipping;
 mod starts;
 mod tools;

@@ -156,7 +156,7 @@ fn the_revision_can_be_raised() {
 }
 
 /// Sets a key of the v2 API in the format of 3.4 and 3.5.
-fn set_v2(member: &mut Member, path: &str, value: &str) {
+pub fn set_v2(member: &mut Member, path: &str, value: &str) {
     let ticket = member.booted.ids.next();
     let request = proto::etcdserverpb::V2Request {
         id: ticket,
