@@ -8,7 +8,7 @@ mod mem;
 mod real;
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub use mem::{Counters, Fault, MemDisk, Operation, SECTOR};
@@ -87,6 +87,12 @@ pub trait Disk: Send + Sync + 'static {
     /// The free space of the file system that has this path; `None` if it is not known.
     fn free_bytes(&self, _path: &Path) -> Option<u64> {
         None
+    }
+
+    /// This path and others of the same file, whose directories may differ: the targets of symbolic links, and the path
+    /// by which the user has reached the working directory.
+    fn aliases(&self, path: &Path) -> Vec<PathBuf> {
+        vec![path.to_owned()]
     }
 
     /// Whether the path exists. Returns all errors except absence.

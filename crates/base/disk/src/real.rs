@@ -6,7 +6,7 @@ use std::fs;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
@@ -62,6 +62,19 @@ impl Disk for RealDisk {
 
     fn remove_dir_all(&self, dir: &Path) -> io::Result<()> {
         fs::remove_dir_all(dir)
+    }
+
+    fn aliases(&self, path: &Path) -> Vec<PathBuf> {
+        /// Linux gives up after as many.
+        const LINKS_MAX: usize = 40;
+        let target = |link: &PathBuf| Some(link.parent()?.join(fs::read_link(link).ok()?));
+        let mut aliases: Vec<PathBuf> = std::iter::successors(Some(path.to_owned()), target).take(LINKS_MAX).collect();
+        // A path that can't be resolved has no further names.
+        let Ok(canonical) = fs::canonicalize(path) else { return aliases };
+        let by_shell = std::env::var_os("PWD").map(|dir| Path::new(&dir).join(path));
+        aliases.extend(by_shell.filter(|alias| fs::canonicalize(alias).is_ok_and(|found| found == canonical)));
+        aliases.push(canonical);
+        aliases
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {

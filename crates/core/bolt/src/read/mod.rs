@@ -2,6 +2,7 @@
 
 mod bucket;
 mod cursor;
+mod live_copy;
 mod readahead;
 mod scrub;
 mod sequential_lookup;
@@ -18,6 +19,7 @@ use crate::page::{Meta, Page};
 pub use bucket::Bucket;
 pub(crate) use bucket::Root;
 pub use cursor::Cursor;
+pub use live_copy::LiveCopy;
 pub use sequential_lookup::SequentialLookup;
 pub use snapshot_stream::SnapshotStream;
 

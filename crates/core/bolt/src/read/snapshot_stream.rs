@@ -54,7 +54,7 @@ impl SnapshotStream {
     }
 
     /// Page 0 contains the transaction's meta data, page 1 the same with the previous transaction id.
-    fn meta_page(&self, slot: u64) -> Bytes {
+    pub(super) fn meta_page(&self, slot: u64) -> Bytes {
         let meta = *self.tx.meta();
         Meta { txid: meta.txid.saturating_sub(slot), stamp: 0, seal: 0, ..meta }.encode(slot)
     }
