@@ -30,6 +30,7 @@ pub const TOKEN: &str = "etcd-cluster";
 pub enum Task {
     Apply(ApplyBatch),
     Durable(u64),
+    SnapshotRecorded(u64),
     SendSnapshot(Box<Message>),
     Defragment(u64),
     /// For the archiver.

@@ -19,6 +19,8 @@ pub enum Action {
     Apply(ApplyBatch),
     /// For the applier: it may commit the backend up to this index.
     Durable { commit: u64 },
+    /// For the applier: the log has a durable record of the snapshot that it has saved at this index.
+    SnapshotRecorded { index: u64 },
     /// For the request with this ticket. Ignore unknown tickets, because a late response may follow an earlier one.
     Reply(Ticket, NodeResponse),
     /// These linearizable reads may be served from the applier's newest published view.

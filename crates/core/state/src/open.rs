@@ -135,6 +135,7 @@ fn load(store: &mut Store, options: &StateOptions, occasion: Occasion) -> Result
         conf: conf.unwrap_or_else(|| members.conf_state()),
         members: Arc::new(members),
         versions: Versions { cluster, downgrade: stored.downgrade, storage: storage.version },
+        pending_downgrade: None,
         tree,
         source,
         buckets_stale: by_tree,

@@ -13,7 +13,7 @@ use crate::options::StateOptions;
 use crate::quota::Quota;
 use crate::reader::TablesSnapshot;
 use crate::v2::Tree;
-use crate::versions::{Version, Versions};
+use crate::versions::{PendingDowngrade, Version, Versions};
 
 /// All replicated state except the keys.
 pub(crate) struct Tables {
@@ -25,6 +25,7 @@ pub(crate) struct Tables {
     /// `members`, because by the rules of 3.4 an update of a learner's URLs may clear its learner flag there.
     pub conf: ConfState,
     pub versions: Versions,
+    pub pending_downgrade: Option<PendingDowngrade>,
     pub tree: Tree,
     pub source: MembershipSource,
     /// Set if the buckets may differ from `members` and `versions`. The next entry's transaction corrects them.
@@ -43,7 +44,7 @@ impl Tables {
             auth: self.auth.clone(),
             alarms: self.alarms.clone(),
             members: self.members.clone(),
-            versions: self.versions,
+            versions: self.reported_versions(),
             tree: self.tree.shared(),
             applied,
         }

@@ -40,6 +40,8 @@ pub enum ApplierMessage {
     Durable {
         commit: u64,
     },
+    /// The log has a durable record of the snapshot at this index.
+    SnapshotRecorded(u64),
     Committed(CommitResult),
     /// Rewrites the backend file, then replies to the ticket.
     Defragment(Ticket),
@@ -170,6 +172,7 @@ fn handle(applier: &mut Applier, message: ApplierMessage, now: Now) -> ApplierOu
     let output = match message {
         ApplierMessage::Batch { batch, .. } => applier.apply(batch, now),
         ApplierMessage::Durable { commit } => applier.durable(commit, now),
+        ApplierMessage::SnapshotRecorded(index) => applier.snapshot_recorded(index, now),
         ApplierMessage::Committed(done) => applier.committed(done, now),
         ApplierMessage::Defragment(ticket) => applier.defragment(ticket, now),
         ApplierMessage::Snapshot(ticket) => applier.snapshot(ticket, now),

@@ -238,6 +238,7 @@ fn carry_out(action: Action, links: &DriverLinks, replies: &mut Vec<(Ticket, Rep
         Action::Send(messages) if outgoing.is_empty() => *outgoing = messages,
         Action::Send(messages) => outgoing.extend(messages),
         Action::SendSnapshot(message) => drop(links.applier.push(ApplierMessage::SendSnapshot(message))),
+        Action::SnapshotRecorded { index } => drop(links.applier.push(ApplierMessage::SnapshotRecorded(index))),
         Action::FetchVersions => {
             let inbox = links.inbox.clone();
             let report = |(member, server)| VersionReport { member, server };

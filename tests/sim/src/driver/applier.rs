@@ -37,6 +37,7 @@ impl Simulation {
         let applier = &mut running.booted.applier;
         let output = match enqueue_task {
             Task::Apply(batch) => applier.apply(batch, local),
+            Task::SnapshotRecorded(index) => applier.snapshot_recorded(index, local),
             Task::Durable(commit) => applier.durable(commit, local),
             Task::SendSnapshot(message) => applier.send_snapshot(*message, local),
             Task::Defragment(ticket) => applier.defragment(ticket, local),

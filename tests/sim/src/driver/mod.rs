@@ -244,6 +244,7 @@ impl Simulation {
                 let Some(running) = &mut self.hosts[member].running else { return };
                 running.tasks.extend(applier::split(batch).into_iter().map(Task::Apply));
             }
+            Action::SnapshotRecorded { index } => self.enqueue_task(member, Task::SnapshotRecorded(index)),
             Action::Durable { commit } => self.enqueue_task(member, Task::Durable(commit)),
             Action::SendSnapshot(message) => self.enqueue_task(member, Task::SendSnapshot(message)),
             Action::Reply(ticket, outcome) => self.node_replied(member, ticket, &outcome),

@@ -48,6 +48,7 @@ pub enum MemberWork {
 pub enum ApplierTask {
     Apply(ApplyBatch),
     Durable(u64),
+    SnapshotRecorded(u64),
     SendSnapshot(Box<Message>),
     SaveSnapshot,
     LearnerDecided { index: u64, is_admitted: bool },
@@ -189,6 +190,7 @@ impl World {
                 let single = entries.into_iter().map(|entry| ApplyBatch { snapshot: None, entries: vec![entry] });
                 install.into_iter().chain(single).for_each(|batch| self.enqueue(pid, ApplierTask::Apply(batch)));
             }
+            Action::SnapshotRecorded { index } => self.enqueue(pid, ApplierTask::SnapshotRecorded(index)),
             Action::Durable { commit } => self.enqueue(pid, ApplierTask::Durable(commit)),
             Action::SendSnapshot(message) => self.enqueue(pid, ApplierTask::SendSnapshot(message)),
             Action::Reply(ticket, response) => member.reply(ticket, CallResult::Node(response)),
@@ -219,6 +221,7 @@ impl World {
                 entry = batch.entries.last().cloned();
                 applier.apply(batch, now)
             }
+            ApplierTask::SnapshotRecorded(index) => applier.snapshot_recorded(index, now),
             ApplierTask::Durable(commit) => applier.durable(commit, now),
             ApplierTask::SendSnapshot(message) => applier.send_snapshot(*message, now),
             ApplierTask::SaveSnapshot => applier.snapshot(0, now),

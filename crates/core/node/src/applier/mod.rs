@@ -156,6 +156,8 @@ pub struct Applier {
     /// in progress.
     newest_entry: Version,
     newest_unsealed: Version,
+    /// The index of a snapshot file whose record is not durable yet, and the release that the log requires until then.
+    unrecorded_snapshot: Option<(u64, Version)>,
     /// Whether the log still contains v2 requests that crash members of etcd 3.6 and later.
     log_has_v2_requests: bool,
     observer: Box<dyn Observer>,
@@ -173,6 +175,8 @@ impl Applier {
         durable_commit: u64,
         now: Now,
     ) -> Self {
+        // The start may have replayed entries without their data, and these may require any release.
+        let log_needs = if state.applied().index > snapshot_index { options.release } else { Version::V3_0 };
         Self {
             commits: CommitScheduler::new(snapshot_index, durable_commit),
             state,
@@ -187,8 +191,9 @@ impl Applier {
             sweep_at: Some(now.monotonic),
             step_size: StepSize::default(),
             migrate_at: now.monotonic,
-            newest_entry: Version::V3_0,
-            newest_unsealed: Version::V3_0,
+            newest_entry: log_needs,
+            newest_unsealed: log_needs,
+            unrecorded_snapshot: None,
             log_has_v2_requests: false,
             observer: Box::new(observer::NoopObserver),
             response_mode: ResponseMode::Full,

@@ -1,5 +1,8 @@
 //! Keeps the storage version at the cluster version, and removes entries from the log that members of that version
 //! cannot read.
+//!
+//! A downgrade takes three durable steps: a snapshot file, its record in the log, and a commit with the lower storage
+//! version. Only then does the member report that version, so the older release starts whenever the member is killed.
 
 use std::time::Duration;
 
@@ -7,8 +10,9 @@ use proto::raftpb::Entry;
 use state::Version;
 use state::versions::Migration;
 
-use super::Applier;
 use super::entry_summary::{EntrySummary, V2Form};
+use super::{Applier, ApplierError, ApplierOutput};
+use crate::event::Now;
 
 /// How often to retry the migration of the storage.
 const MIGRATION_INTERVAL: Duration = Duration::from_secs(4);
@@ -47,26 +51,66 @@ impl Applier {
         due
     }
 
+    /// Notes that the file of the snapshot at this index is durable. A start ignores it until the log has its record.
+    pub(super) fn snapshot_file_saved(&mut self, index: u64) {
+        self.unrecorded_snapshot = Some((index, self.log_needs()));
+        self.newest_entry = self.newest_unsealed;
+    }
+
+    /// The log has a durable record of the snapshot at this index. A migration may have waited for it.
+    pub fn snapshot_recorded(&mut self, index: u64, now: Now) -> Result<ApplierOutput, ApplierError> {
+        let mut out = ApplierOutput::default();
+        self.unrecorded_snapshot.take_if(|(unrecorded, _)| *unrecorded <= index);
+        self.migrate_at = now.monotonic;
+        self.advance_commits(now, &mut out)?;
+        Ok(out)
+    }
+
+    /// The oldest release that could start from the log as it is on disk.
+    fn log_needs(&self) -> Version {
+        self.unrecorded_snapshot.map_or(self.newest_entry, |(_, before)| before.max(self.newest_entry))
+    }
+
     /// Migrates the storage to the cluster version.
     pub(super) fn migrate_storage(&mut self, now: Duration) {
         self.migrate_at = now + MIGRATION_INTERVAL;
-        let cluster = self.state.versions().cluster.filter(|version| *version > Version::V3_0);
-        let done = cluster.map(|target| self.state.migrate_storage(target, self.newest_entry));
-        if let (Some(Migration::Done { from }), Some(version)) = (done, cluster) {
-            tracing::info!(
-                "cluster-version" = %version,
-                "storage-version" = %from,
-                "cluster version differs from storage version."
-            );
-            self.observer.migrated(version);
-            if let Some(target) = self.state.versions().downgrade.target {
-                tracing::info!(
-                    "target-version" = %target,
-                    "server-version" = %self.options.release,
-                    "The server is ready to downgrade"
-                );
+        let Some(target) = self.state.versions().cluster.filter(|version| *version > Version::V3_0) else { return };
+        match self.state.migrate_storage(target, self.log_needs()) {
+            Migration::Done { from } => {
+                self.commits.mark_dirty(now);
+                self.commits.commit_soon_if(target < from);
+                if target > from {
+                    self.report_migration(from, target);
+                }
             }
-            self.commits.mark_dirty(now);
+            // A restart has come between the lower cluster version and the snapshot that it requests.
+            Migration::LogTooNew { .. } if self.newest_unsealed.minor_line() > target => {
+                self.commits.request_snapshot_file();
+            }
+            _ => {}
+        }
+    }
+
+    /// Reports a downgrade of the storage, if the commit that has just become durable contains one.
+    pub(super) fn confirm_downgrade(&mut self) {
+        if let (Some(from), Some(to)) = (self.state.confirm_downgrade(), self.state.versions().storage) {
+            self.report_migration(from, to);
+        }
+    }
+
+    fn report_migration(&mut self, from: Version, to: Version) {
+        tracing::info!(
+            "cluster-version" = %to,
+            "storage-version" = %from,
+            "cluster version differs from storage version."
+        );
+        self.observer.migrated(to);
+        if let Some(target) = self.state.versions().downgrade.target.filter(|target| to <= *target) {
+            tracing::info!(
+                "target-version" = %target,
+                "server-version" = %self.options.release,
+                "The server is ready to downgrade"
+            );
         }
     }
 }

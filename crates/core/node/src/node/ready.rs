@@ -27,6 +27,8 @@ pub(super) struct InFlightBatch {
     entries: Arc<Vec<Entry>>,
     snapshot: Option<Arc<Snapshot>>,
     hard_state: Option<HardState>,
+    /// The index of a snapshot that the applier has saved.
+    recorded_snapshot: Option<u64>,
     /// Messages that must not be sent before the batch is durable.
     responses: Vec<Message>,
     bytes: usize,
@@ -189,6 +191,7 @@ impl Node {
             entries: batch.entries.clone(),
             snapshot: batch.snapshot.clone(),
             hard_state: batch.hard_state,
+            recorded_snapshot: batch.snapshot_record.as_ref().map(|record| record.index),
             responses: all_responses,
             bytes,
         });
@@ -215,6 +218,7 @@ impl Node {
             if let Some(hard_state) = batch.hard_state {
                 self.core.set_hard_state(hard_state);
             }
+            self.actions.extend(batch.recorded_snapshot.map(|index| Action::SnapshotRecorded { index }));
             self.deliver(batch.responses);
         }
         let committed = self.core.committed();

@@ -108,3 +108,44 @@ fn two_steps_at_once_are_refused() {
     let error = Member::start(at(&disk, Version::V3_5)).err().unwrap().to_string();
     assert_eq!(error, "storage version 3.6.0 is newer than this program's 3.5.0");
 }
+
+/// Kills the member after each operation of its disk. Once it has reported the lower version, the older release starts.
+#[test]
+fn the_lower_storage_version_is_reported_only_when_it_is_durable() {
+    // With this interval, only the downgrade itself causes a commit.
+    let slow = |disk: &MemDisk, compat| BootOptions {
+        backend_batch_interval: Duration::from_secs(3600),
+        wal_segment_bytes: 1 << 16,
+        ..at(disk, compat)
+    };
+    let prepared = MemDisk::new(5);
+    let mut member = Member::start(slow(&prepared, Version::V3_7)).unwrap();
+    member.wait(Duration::from_secs(10));
+    member.stop();
+    for operations in 0.. {
+        let disk = prepared.fork(operations);
+        let mut member = Member::try_start(slow(&disk, Version::V3_7)).unwrap();
+        enable(&mut member, "3.6");
+        disk.cut_after(operations);
+        member.wait(Duration::from_secs(10));
+        let (is_reported, is_done) = (versions(&member).1 == Some(Version::V3_6), !disk.is_cut());
+        assert!(is_reported || !is_done, "the version is never reported");
+        drop(member);
+        let disk = disk.power_loss();
+        if !is_reported {
+            // The downgrade goes on after a restart.
+            let mut member = Member::start(slow(&disk, Version::V3_7)).unwrap();
+            member.wait(Duration::from_secs(15));
+            assert_eq!(versions(&member).1, Some(Version::V3_6), "after {operations} operations");
+        }
+        let disk = disk.power_loss();
+        let files = wal::SnapFiles::new(Arc::new(disk.clone()), Path::new("/data/member/snap"));
+        let dir = Path::new("/data/member/wal");
+        let (_, log) = files.read_log(dir, |at| wal::read_all(&disk, dir, at)).unwrap();
+        assert!(log.entries.iter().map(state::versions::required_start_version).all(|needs| needs <= Version::V3_6));
+        Member::start(slow(&disk, Version::V3_6)).unwrap_or_else(|error| panic!("after {operations}: {error}"));
+        if is_done {
+            break;
+        }
+    }
+}

@@ -159,7 +159,8 @@ fn a_log_that_is_gone_does_not_hold_the_storage_up() {
     });
     assert_eq!(versions(member.booted.reader.view()).0, Some(Version::V3_7), "the member's log has set the version");
     member.install();
-    member.booted.applier.wake(NOW).unwrap();
+    let commit = member.booted.applier.wake(NOW).unwrap().job.expect("the migration is committed at once");
+    member.booted.applier.committed(commit.run().unwrap(), NOW).unwrap();
     assert_eq!(versions(member.booted.reader.view()), (Some(Version::V3_6), Some(Version::V3_6)));
 }
 
@@ -336,6 +337,8 @@ fn a_downgraded_member_migrates_a_snapshot_that_its_sender_has_not_yet() {
     })
     .unwrap();
     assert_eq!(older.reader.view().versions().storage, Some(Version::V3_7));
-    older.applier.wake(NOW).unwrap();
+    let commit = older.applier.wake(NOW).unwrap().job.expect("the migration is committed at once");
+    assert_eq!(older.reader.view().versions().storage, Some(Version::V3_7));
+    older.applier.committed(commit.run().unwrap(), NOW).unwrap();
     assert_eq!(older.reader.view().versions().storage, Some(Version::V3_6));
 }

@@ -12,7 +12,7 @@ pub(crate) use apply::{check_own, replay_cluster_version};
 pub use downgrade::parse_target;
 pub use requirement::{required_start_version, required_version};
 pub use storage::Migration;
-pub(crate) use storage::{check_received_storage, check_storage};
+pub(crate) use storage::{PendingDowngrade, check_received_storage, check_storage};
 
 /// A release, `major.minor.patch`. Cluster and storage versions have patch 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -3,6 +3,7 @@
 use super::{Version, Versions};
 use crate::error::{Error, Result};
 use crate::state::State;
+use crate::tables::Tables;
 
 /// Refuses a file that a newer release has written. 3.4 accepts the files of 3.5, because it ignores the fields added
 /// there: it can install the snapshot of a 3.5 leader and start on a directory that 3.5 has used.
@@ -25,7 +26,7 @@ pub(crate) fn check_received_storage(received: &Versions, own: Version) -> Resul
 /// The result of a migration request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Migration {
-    /// The storage was migrated to the target version.
+    /// The storage was migrated to the target version. Readers see a lower one only after [`State::confirm_downgrade`].
     Done { from: Version },
     /// The storage already had the target version.
     Unneeded,
@@ -37,6 +38,22 @@ pub enum Migration {
     Replaying,
     /// The log since the last snapshot contains entries that require this newer release.
     LogTooNew { needs: Version },
+}
+
+/// A lower storage version that the file does not have yet. Operators replace the binary as soon as they see it, and
+/// the older release refuses a file with the higher one.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PendingDowngrade {
+    from: Version,
+    is_sealed: bool,
+}
+
+impl Tables {
+    /// The versions that readers see.
+    pub(crate) fn reported_versions(&self) -> Versions {
+        let held = self.pending_downgrade.map(|pending| pending.from);
+        Versions { storage: self.versions.storage.max(held), ..self.versions }
+    }
 }
 
 impl State {
@@ -62,10 +79,32 @@ impl State {
         let key = (target >= Version::V3_6).then(|| target.to_string());
         self.store.migrate_storage(key.as_deref());
         self.tables.versions.storage = Some(target);
-        // no entry is involved, so no publication follows
-        self.published.versions.storage = Some(target);
-        self.republish();
+        let reported = self.tables.pending_downgrade.map_or(from, |pending| pending.from);
+        self.tables.pending_downgrade =
+            (target < reported).then_some(PendingDowngrade { from: reported, is_sealed: false });
+        self.publish_storage_version();
         Migration::Done { from }
+    }
+
+    /// Notes that the commit that has just been sealed contains all migrations so far.
+    pub fn seal_downgrade(&mut self) {
+        if let Some(pending) = &mut self.tables.pending_downgrade {
+            pending.is_sealed = true;
+        }
+    }
+
+    /// Call it when the last sealed commit is durable. If that has lowered the storage version, shows this to readers
+    /// and returns the earlier version.
+    pub fn confirm_downgrade(&mut self) -> Option<Version> {
+        let pending = self.tables.pending_downgrade.take_if(|pending| pending.is_sealed)?;
+        self.publish_storage_version();
+        Some(pending.from)
+    }
+
+    /// No entry is involved, so no publication follows by itself.
+    fn publish_storage_version(&mut self) {
+        self.published.versions.storage = self.tables.reported_versions().storage;
+        self.republish();
     }
 }
 

@@ -164,6 +164,7 @@ impl Applier {
         };
         // kept in `waiting` until a hard state with commit >= index is durable
         let job = self.state.seal(index);
+        self.state.seal_downgrade();
         self.commits.dirty_since = None;
         self.commits.commit_soon = false;
         self.commits.waiting = Some((job, sealed));
@@ -215,6 +216,7 @@ impl Applier {
 
     /// Carries out the actions that follow a commit.
     fn finish(&mut self, sealed: SealedCommit, source: Option<mvcc::SnapshotSource>, out: &mut ApplierOutput) {
+        self.confirm_downgrade();
         self.commits.shrink |= sealed.swept;
         if !sealed.defragment.is_empty() {
             self.commits.shrink = true;
@@ -224,9 +226,7 @@ impl Applier {
             let before = self.commits.snapshot_index;
             assert!(sealed.index > before, "snapshot {} is not after snapshot {before}", sealed.index);
             self.commits.snapshot_index = sealed.index;
-            self.newest_entry = self.newest_unsealed;
-            // a migration may have waited for this commit
-            self.migrate_at = Duration::ZERO;
+            self.snapshot_file_saved(sealed.index);
             let (index, term, conf_state) = (sealed.index, sealed.term, sealed.conf_state.clone());
             out.driver.push(Event::SnapshotSaved(SnapshotRecord { index, term, conf_state }));
         }

@@ -381,6 +381,7 @@ impl ScriptRunner {
                     self.to_apply.push_back(batch);
                     line
                 }
+                Action::SnapshotRecorded { index } => format!("snapshot-recorded {index}"),
                 Action::Durable { commit } => format!("durable {commit}"),
                 Action::Reply(ticket, outcome) => format!("reply {ticket}: {outcome:?}"),
                 Action::ReadReady(tickets) => format!("read-ready {tickets:?}"),

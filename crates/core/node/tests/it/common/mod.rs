@@ -139,6 +139,10 @@ impl Member {
                 let output = self.booted.applier.durable(commit, now);
                 self.take(output);
             }
+            Action::SnapshotRecorded { index } => {
+                let output = self.booted.applier.snapshot_recorded(index, now);
+                self.take(output);
+            }
             Action::Reply(ticket, outcome) => {
                 self.node_replies.insert(ticket, outcome);
             }

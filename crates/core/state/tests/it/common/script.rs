@@ -64,6 +64,10 @@ impl Session {
                 let target: Version = words(case)[0].parse().unwrap();
                 let needs = case.value("log").map_or(Version::V3_0, |v| v.parse().unwrap());
                 let done = self.machines.each_mut().map(|m| m.state.migrate_storage(target, needs));
+                for machine in &mut self.machines {
+                    machine.state.seal_downgrade();
+                    machine.state.confirm_downgrade();
+                }
                 self.alike();
                 format!("{:?}\n", done[0])
             }
