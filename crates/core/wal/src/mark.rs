@@ -42,6 +42,12 @@ impl CommitMark {
         (is_same_log && head == encode(identity, index)).then_some(index)
     }
 
+    /// Whether this member has written the file, for whichever log.
+    pub fn is_of(disk: &dyn Disk, dir: &MemberDir, identity: Metadata) -> bool {
+        let bytes = read_small(disk, &dir.path(layout::COMMIT_MARK)).unwrap_or_default();
+        bytes.first_chunk().is_some_and(|index| bytes.starts_with(&encode(identity, u64::from_le_bytes(*index))))
+    }
+
     /// Begins with `index`. A higher mark is left by a log that is gone, so it must not come back.
     pub fn open(disk: Arc<dyn Disk>, dir: MemberDir, identity: Metadata, index: u64) -> CommitMark {
         let path = dir.path(layout::COMMIT_MARK);

@@ -10,10 +10,10 @@ use prost::encoding::{WireType, encode_key, encode_varint};
 use proto::raftpb::Snapshot;
 use proto::{snappb, walpb};
 
-use crate::WalError;
 use crate::error::Context;
 use crate::names::{parse_hex, parse_pair};
 use crate::open::with_suffix;
+use crate::{WalError, layout};
 
 /// The directory of `.snap` files.
 #[derive(Clone)]
@@ -182,7 +182,8 @@ impl SnapFiles {
 
 /// Other known names in the directory.
 fn is_known(name: &str) -> bool {
-    name == "db" || name.starts_with("db.tmp") || name.starts_with("tmp") || name.ends_with(".snap.db")
+    let patterns = [layout::DEFRAGMENTED_DB, layout::INCOMPLETE, layout::RECEIVED_DB];
+    name == layout::DB.text || patterns.iter().any(|pattern| pattern.matches(name))
 }
 
 /// Writes the content of a `.snap` file. The data, which is the whole v2 tree, is not copied.

@@ -1,7 +1,9 @@
 //! The file that keeps [`integrity::lasting_facts`] for the next process: their message, and its CRC-32C.
 
 use std::io::ErrorKind;
+use std::path::Path;
 
+use bolt::Origin;
 use disk::{Disk, Open};
 use prost::Message;
 use proto::quoratepb::IntegrityFacts;
@@ -25,13 +27,18 @@ impl Verdict {
 
 /// A verdict about a database that has been replaced does not count. Takes no lock, and changes nothing.
 pub fn read(disk: &dyn Disk, dir: &MemberDir) -> Verdict {
-    let content = disk.open(&dir.path(layout::VERDICT), Open::Read).and_then(|file| {
+    read_in(disk, &dir.member(), &dir.db())
+}
+
+/// Like [`read`], for the member's files in `dir` and a database at any path.
+pub(crate) fn read_in(disk: &dyn Disk, dir: &Path, db: &Path) -> Verdict {
+    let content = disk.open(&dir.join(layout::VERDICT.text), Open::Read).and_then(|file| {
         let mut content = vec![0; file.len()? as usize];
         file.read_exact_at(0, &mut content).map(|()| content)
     });
     match content {
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Verdict::None,
-        _ if super::stale::origin(disk, dir).is_foreign() => Verdict::None,
+        _ if Origin::of(disk, db, &dir.join(layout::CHECKSUMS.text)).is_foreign() => Verdict::None,
         content => content.ok().and_then(|content| decode(&content)).map_or(Verdict::Unreadable, Verdict::Differs),
     }
 }
