@@ -290,8 +290,8 @@ fn data_directories_are_inspected_and_migrated() {
         }
         ctl(&server, &["del", "k3"]);
         ctl(&server, &["compaction", "30", "--physical"]);
-        let held = verify(&data, &["--timeout=100ms"]);
-        assert_eq!(held.0, Some(1), "a server runs on it: {}", held.1);
+        let (code, output) = verify(&data, &[]);
+        assert!(code == Some(0) && output.contains("a member runs on the database"), "{output}");
         server.stop();
     }
     let (code, output) = verify(&data, &[]);

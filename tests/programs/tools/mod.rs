@@ -4,6 +4,7 @@ mod archive;
 mod audit;
 mod auth;
 mod commands;
+mod directories;
 mod files;
 mod refusals;
 mod secrets;

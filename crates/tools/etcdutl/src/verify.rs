@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use cli::exit::Exit;
 use cli::{Command, Invocation, print};
+use ctl_common::archive::scratch::{self, SCRATCH_DIR};
 use ctl_common::offline;
 use ctl_common::print::{Format, WRITE_OUT};
 use node::restore::{self, Finding, Progress, Severity, VerifyOptions};
@@ -12,15 +13,17 @@ use serde_json::{Value, json};
 
 cli::flags! {
     FLAGS:
-    DATA_DIR: String = "data-dir", "", "data directory of a stopped member", required();
+    DATA_DIR: String = "data-dir", "", "data directory of a member, or a database file", required();
     WAL_DIR: String = "wal-dir", "", "WAL directory (default: inside the data directory)";
+    SCRATCH_DIR;
 }
 
 pub const COMMAND: Command = Command {
     name: "verify",
     short: "Checks the log, the snapshot files and the database of a data directory",
     long: "Checks the log, the snapshot files and the database of a data directory, and whether they are consistent.\n\n\
-           The command changes nothing. Stop the member first. Each line of the output is marked as good, note or problem.\n\
+           The command changes nothing. If a member of Quorate runs, it checks a temporary copy of the database.\n\
+           Each line of the output is marked as good, note or problem.\n\
            A note does not keep the member from starting. The exit code is 1 if there is a problem. -w json prints a list.",
     example: "  @NAME@ verify --data-dir default.etcd\n  @NAME@ verify --data-dir default.etcd --wal-dir /fast/wal -w \
               json",
@@ -41,13 +44,24 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         wal_dir: Some(invocation.flags.get(WAL_DIR)).filter(|dir| !dir.is_empty()).map(PathBuf::from),
     };
     let is_terminal = std::io::stderr().is_terminal();
-    let findings = offline::retry_while_locked(offline::lock_timeout(invocation), || {
-        restore::verify(&options, &mut |progress| {
-            if is_terminal {
-                show_progress(&progress);
+    let mut on_progress = |progress: Progress| {
+        if is_terminal {
+            show_progress(&progress);
+        }
+    };
+    let mut findings = restore::verify(&options, &mut on_progress);
+    if findings.as_ref().is_err_and(offline::is_locked) {
+        let copy = scratch::workspace(&invocation.flags)?;
+        // The database of a running etcd has no checksums, so only its stop ends the wait.
+        findings = offline::retry_while_locked(offline::lock_timeout(invocation), || {
+            match restore::verify(&options, &mut on_progress) {
+                Err(error) if offline::is_locked(&error) => {
+                    restore::verify_running(&options, (&copy.disk, &copy.file), &mut on_progress)
+                }
+                outcome => outcome,
             }
-        })
-    });
+        });
+    }
     if is_terminal {
         erase_progress();
     }

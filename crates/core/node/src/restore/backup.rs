@@ -16,7 +16,7 @@ use state::Command;
 use state::v2::CLUSTER_PREFIX;
 use wal::{InitialRecords, MemberDir, SnapFiles, Wal, WalError};
 
-use super::open::{copy_pages, open_db};
+use super::open::{copy_pages, read_db};
 use super::unfinished::{self, Unfinished};
 use super::{ToolError, io_error};
 
@@ -61,7 +61,7 @@ pub fn backup(options: &BackupOptions) -> Result<OmittedEntries, ToolError> {
         return Err(ToolError::Wal(WalError::Exists { dir: to.wal().to_owned() }));
     }
     // locked until the end, so that no server can change the other files either
-    let database = if options.with_v3 { Some(open_database(options, &from.db())?) } else { None };
+    let database = if options.with_v3 { Some(read_db(&options.disk, &from.db())?) } else { None };
     let records = wal::valid_snapshot_records(disk, from.wal())?;
     // Without a file, only the whole log has the v2 tree.
     let start = SnapFiles::new(options.disk.clone(), &from.snap()).newest_start(&records)?.unwrap_or_default();
@@ -114,10 +114,6 @@ fn omit_entries(entries: &mut [Entry], with_v3: bool) -> Result<OmittedEntries, 
 fn is_attributes(path: &str) -> bool {
     let member = path.strip_prefix(CLUSTER_PREFIX).and_then(|path| path.strip_prefix("/members/"));
     member.is_some_and(|member| member.ends_with("/attributes"))
-}
-
-fn open_database(options: &BackupOptions, path: &Path) -> Result<bolt::Db, ToolError> {
-    open_db(&options.disk, path, bolt::Options { read_only: true, ..bolt::Options::default() })
 }
 
 fn copy_database(options: &BackupOptions, from: &bolt::Db, to: &Path) -> Result<(), ToolError> {

@@ -4,11 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use disk::{Disk, Open};
-use mvcc::{Bucket, HashKv, HashRule, MetaKey, Options, Revision};
+use mvcc::{Bucket, HashKv, HashRule, MetaKey, Revision};
 use proto::mvccpb::KeyValue;
 use wal::MemberDir;
 
-use super::open::{check_pages, open_db, open_store};
+use super::companions::checksums_to_update;
+use super::open::{check_pages, open_db, read_db, read_store};
 use super::{ToolError, io_error};
 
 /// The key of a record is a revision; a tombstone has one more byte.
@@ -47,7 +48,7 @@ impl DbSize {
 
 /// Checks the structure of the file and reads all of it. Does not change it, and accepts a checksum at its end.
 pub fn status(disk: Arc<dyn Disk>, path: &Path) -> Result<FileStatus, ToolError> {
-    let db = open_db(&disk, path, bolt::Options { read_only: true, ..bolt::Options::default() })?;
+    let db = read_db(&disk, path)?;
     let tx = db.read();
     check_pages(&tx)?;
     let mut status = FileStatus {
@@ -104,10 +105,9 @@ fn walk_record(
     Ok(())
 }
 
-/// HashKV at `revision` (0 = newest), equal to the response of a server with this file. Locks the file but does not
-/// change it.
+/// HashKV at `revision` (0 = newest), equal to the response of a server with this file. Does not change the file.
 pub fn hash_kv(disk: Arc<dyn Disk>, path: &Path, revision: i64) -> Result<HashKv, ToolError> {
-    let store = open_store(&disk, path, Options::default())?;
+    let store = read_store(&disk, path)?;
     Ok(store.image().hash_kv(revision, HashRule::V3_7)?)
 }
 
@@ -121,7 +121,8 @@ pub fn defragment(
 ) -> Result<(DbSize, DbSize), ToolError> {
     let dir = MemberDir::new(data_dir, None);
     let (path, temporary) = (dir.db(), dir.db_tmp(0));
-    let db = open_db(&disk, &path, bolt::Options::default())?;
+    let checksums = checksums_to_update(&disk, &dir);
+    let db = open_db(&disk, &path, bolt::Options { checksums, ..bolt::Options::default() })?;
     let before = DbSize::of(&db);
     begins(before);
     if disk.exists(&temporary).map_err(io_error("cannot stat", &temporary))? {
@@ -130,7 +131,8 @@ pub fn defragment(
     // The copy has the same records, so it is as verified as the original.
     let note = db.note();
     let new_checksums = dir.checksums().with_added_extension("new");
-    let options = bolt::Options { checksums: note.as_ref().map(|_| new_checksums.clone()), ..bolt::Options::default() };
+    let has_checksums = note.is_some();
+    let options = bolt::Options { checksums: has_checksums.then(|| new_checksums.clone()), ..bolt::Options::default() };
     let compacted = bolt::Db::open(disk.clone(), &temporary, options)?;
     bolt::compact_into(&db.read(), &compacted)?;
     compacted.save_checksums(note.unwrap_or_default())?;
@@ -140,7 +142,7 @@ pub fn defragment(
     file.sync_all().map_err(io_error("cannot sync", &temporary))?;
     disk.rename(&temporary, &path).map_err(io_error("cannot rename", &temporary))?;
     disk.sync_dir(&dir.snap()).map_err(io_error("cannot sync", &path))?;
-    if disk.exists(&new_checksums).map_err(io_error("cannot stat", &new_checksums))? {
+    if has_checksums && disk.exists(&new_checksums).map_err(io_error("cannot stat", &new_checksums))? {
         disk.rename(&new_checksums, &dir.checksums()).map_err(io_error("cannot rename", &new_checksums))?;
     }
     drop(db);

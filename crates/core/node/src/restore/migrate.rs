@@ -9,6 +9,7 @@ use proto::raftpb::Entry;
 use state::Version;
 use wal::{MemberDir, SnapFiles};
 
+use super::companions::checksums_to_update;
 use super::open::open_store;
 use super::{ToolError, io_error};
 
@@ -41,7 +42,8 @@ pub enum Obstacle {
 pub fn migrate(disk: Arc<dyn Disk>, data_dir: &Path, target: Version, force: bool) -> Result<MigrateResult, ToolError> {
     let target = target.minor_line();
     let dir = MemberDir::new(data_dir, None);
-    let mut store = open_store(&disk, &dir.db(), Options::default())?;
+    let checksums_path = checksums_to_update(&disk, &dir);
+    let mut store = open_store(&disk, &dir.db(), Options { checksums_path, ..Options::default() })?;
     let from = version_of(&store, &dir.db())?;
     let is_known = (Version::V3_5..=Version::V3_7).contains(&target);
     if !force && !is_known {

@@ -1,8 +1,10 @@
 //! Offline tools: restoring a snapshot, backup, hash and status of a file, defragmentation, migration, verification.
-//! The server must not be running; locks ensure that.
+//! Locks keep a tool from changing the files of a running member. No tool writes beside a file that it only reads.
 
 mod backup;
+mod companions;
 mod file;
+mod live;
 mod migrate;
 mod open;
 mod snapshot;
@@ -13,7 +15,8 @@ pub use backup::{BackupOptions, OmittedEntries, backup};
 pub use file::{DbSize, FileStatus, defragment, hash_kv, status};
 pub use migrate::{MigrateResult, Obstacle, convert_database, migrate};
 pub use snapshot::{RestoreOptions, Restored, check_restore, restore, restore_with};
-pub use verify::{Finding, Progress, Severity, VerifyOptions, verify};
+pub use verify::{Finding, Progress, Severity, VerifyOptions, verify, verify_running};
+pub use wal::MemberDir;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -47,6 +50,8 @@ pub enum ToolError {
     Damaged { problems: usize, first: String },
     #[error("another process holds {}", path.display())]
     Locked { path: PathBuf },
+    #[error("{} changes faster than it can be copied; use `etcdctl snapshot save`", path.display())]
+    Changing { path: PathBuf },
     /// Without the log, it is unknown which release its entries require.
     #[error("no write-ahead log in {}; if it is in another directory (--wal-dir), create a symbolic link to it", dir.display())]
     NoLog { dir: PathBuf },

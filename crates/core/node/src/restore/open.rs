@@ -1,11 +1,12 @@
 //! Opens an existing database file for a tool. Errors contain the path and the reason.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use disk::{Disk, Open};
 use mvcc::Store;
 
+use super::companions::checksums_of;
 use super::{ToolError, io_error, must_exist};
 
 /// The first bytes of files from common compression programs, because copies are often compressed.
@@ -15,26 +16,29 @@ const COMPRESSED: [(&[u8], &str); 4] =
 /// What to do about a damaged file, which may be a snapshot or the database of a member.
 const ADVICE: &str = "use an intact snapshot, or replace the member if the rest of its cluster is healthy";
 
+/// Opens the file read-only, with its checksums if it has any.
+pub(super) fn read_db(disk: &Arc<dyn Disk>, path: &Path) -> Result<bolt::Db, ToolError> {
+    let checksums = checksums_of(disk, path);
+    open_db(disk, path, bolt::Options { read_only: true, checksums, ..bolt::Options::default() })
+}
+
+/// Like [`read_db`].
+pub(super) fn read_store(disk: &Arc<dyn Disk>, path: &Path) -> Result<Store, ToolError> {
+    let checksums_path = checksums_of(disk, path);
+    open_store(disk, path, mvcc::Options { read_only: true, checksums_path, ..mvcc::Options::default() })
+}
+
 pub(super) fn open_db(disk: &Arc<dyn Disk>, path: &Path, options: bolt::Options) -> Result<bolt::Db, ToolError> {
     must_exist(disk.as_ref(), path)?;
-    let options = bolt::Options { checksums: checksums_of(disk.as_ref(), path), ..options };
     bolt::Db::open(disk.clone(), path, options).map_err(|error| of_bolt(error, disk, path))
 }
 
 pub(super) fn open_store(disk: &Arc<dyn Disk>, path: &Path, options: mvcc::Options) -> Result<Store, ToolError> {
     must_exist(disk.as_ref(), path)?;
-    let options = mvcc::Options { checksums_path: checksums_of(disk.as_ref(), path), ..options };
     Store::open(disk.clone(), path, options).map_err(|error| match error {
         mvcc::Error::Bolt(error) => of_bolt(error, disk, path),
         other => other.into(),
     })
-}
-
-/// The checksums of a database that is in a member's directory, or was set aside by a repair. Tools create none.
-pub(super) fn checksums_of(disk: &dyn Disk, db: &Path) -> Option<PathBuf> {
-    let dir = db.parent().filter(|_| db.ends_with("db"))?;
-    let places = [dir.parent().filter(|_| dir.ends_with("snap")), Some(dir)];
-    places.into_iter().flatten().map(|dir| dir.join("checksums")).find(|path| disk.exists(path).unwrap_or(false))
 }
 
 /// Fails if a page that is in use differs from its checksum by more than can be corrected.

@@ -12,9 +12,10 @@ use state::members::{Member, id_text};
 use state::{State, StateOptions, V2Snapshot};
 use wal::{InitialRecords, MemberDir, SnapFiles, Wal};
 
-use super::open::{copy_pages, open_db, open_store};
+use super::companions::{checksums_of, difference_of};
+use super::open::{open_db, open_store};
 use super::unfinished::{self, Unfinished};
-use super::{ToolError, io_error};
+use super::{ToolError, io_error, live};
 use crate::boot::{InitialMember, bootstrap_entries, find_own_member, initial_members};
 use crate::ids::cluster_id;
 
@@ -50,20 +51,33 @@ pub struct Restored {
     pub bumped_to: Option<i64>,
     /// Whether the old cluster had several members, and the new one has the id of one of them again.
     pub repeats_ids: bool,
+    /// What the operator must know about the source.
+    pub warnings: Vec<String>,
 }
 
 /// Creates the directory, or none.
 pub fn restore(options: &RestoreOptions) -> Result<Restored, ToolError> {
     check(options)?;
-    match open_source(&options.disk, &options.snapshot)? {
-        // The database of a member has no hash at its end, but its pages have checksums.
-        Some(source) if source.note().is_some() && options.skip_hash_check => {
-            restore_with(options, |db| copy_pages(options.disk.as_ref(), &source.read(), db))
-        }
-        _ => restore_with(options, |db| {
-            copy_checked(options.disk.as_ref(), &options.snapshot, db, options.skip_hash_check)
-        }),
+    let (disk, source) = (&options.disk, &options.snapshot);
+    let mut warnings = Vec::from_iter(difference_of(disk.as_ref(), source));
+    if live::is_in_use(disk.as_ref(), source) {
+        let text =
+            "a member runs on this file, which may lack its latest writes; `etcdctl snapshot save` gets them all";
+        warnings.push(text.to_owned());
     }
+    // The database of a member has no hash at its end, but its pages have checksums.
+    let restored = match checksums_of(disk, source).filter(|_| options.skip_hash_check) {
+        Some(checksums) => restore_with(options, |db| {
+            let corrected = copy_by_checksums(options, &checksums, db)?;
+            warnings.extend(corrected.map(|damage| format!("{damage}; the restored database has the right content")));
+            Ok::<(), ToolError>(())
+        })?,
+        None => {
+            check_header(disk, source)?;
+            restore_with(options, |db| copy_checked(disk.as_ref(), source, db, options.skip_hash_check))?
+        }
+    };
+    Ok(Restored { warnings, ..restored })
 }
 
 /// Like [`restore`], but `write_db` creates the database at the given path, after the options have been checked.
@@ -99,7 +113,7 @@ fn complete(options: &RestoreOptions, dir: &MemberDir, members: Vec<Member>, own
     write_log(&options.disk, dir, &members, own, last)?;
     let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
     let repeats_ids = old_ids.len() > 1 && ids.iter().any(|id| old_ids.contains(&id_text(*id).into()));
-    Ok(Restored { cluster_id: cluster_id(&ids), members, bumped_to, repeats_ids })
+    Ok(Restored { cluster_id: cluster_id(&ids), members, bumped_to, repeats_ids, warnings: Vec::new() })
 }
 
 fn refuse_existing(options: &RestoreOptions, dir: &MemberDir) -> Result<(), ToolError> {
@@ -124,12 +138,20 @@ fn refuse_existing(options: &RestoreOptions, dir: &MemberDir) -> Result<(), Tool
 }
 
 /// Checks the header and the length of the file.
-fn open_source(disk: &Arc<dyn Disk>, path: &Path) -> Result<Option<bolt::Db>, ToolError> {
+fn check_header(disk: &Arc<dyn Disk>, path: &Path) -> Result<(), ToolError> {
     match open_db(disk, path, bolt::Options { read_only: true, ..bolt::Options::default() }) {
         Err(refusal @ (ToolError::InvalidDatabase { .. } | ToolError::NoFile { .. })) => Err(refusal),
-        // a locked file is accepted here, because the copy is checked again
-        outcome => Ok(outcome.ok()),
+        // A locked file is accepted here, because the copy is checked again.
+        _ => Ok(()),
     }
+}
+
+/// Returns the damage that the copy has corrected.
+fn copy_by_checksums(options: &RestoreOptions, checksums: &Path, to: &Path) -> Result<Option<bolt::Damage>, ToolError> {
+    let target = options.disk.open(to, Open::CreateNew { mode: 0o600 }).map_err(io_error("cannot create", to))?;
+    let corrected = live::copy(&options.disk, &options.snapshot, checksums, target.as_ref())?;
+    target.sync_all().map_err(io_error("cannot sync", to))?;
+    Ok(corrected)
 }
 
 /// Copies the database without the checksum at its end, and verifies it unless `skip_hash_check` is set.

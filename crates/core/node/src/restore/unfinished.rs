@@ -6,11 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use disk::{Disk, File, Lock, Open};
-use wal::MemberDir;
+use wal::{MemberDir, layout};
 
 use super::{ToolError, io_error};
-
-const MARKER: &str = "unfinished-restore";
 
 /// The marker is locked while this exists.
 pub(super) struct Unfinished<'a> {
@@ -28,11 +26,11 @@ pub(crate) fn is_marked(disk: &dyn Disk, data_dir: &Path) -> bool {
 /// Whether an interrupted command was creating this log. One outside the marked directory may have become another
 /// member's since, so it never counts.
 pub(super) fn owns_log(disk: &dyn Disk, dir: &MemberDir) -> bool {
-    dir.wal() == dir.member().join("wal") && is_marked(disk, dir.data_dir())
+    dir.wal() == dir.path(layout::WAL) && is_marked(disk, dir.data_dir())
 }
 
 fn marker(data_dir: &Path) -> PathBuf {
-    data_dir.join(MARKER)
+    MemberDir::new(data_dir, None).path(layout::UNFINISHED_RESTORE)
 }
 
 fn remove(disk: &dyn Disk, dir: &Path) -> Result<(), ToolError> {

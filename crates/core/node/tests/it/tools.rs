@@ -447,3 +447,21 @@ fn storage_goes_down_only_past_a_log_that_allows_it() {
     );
     assert_eq!(version(), "3.9.0");
 }
+
+#[test]
+fn the_log_of_another_member_is_noticed() {
+    let disk = MemDisk::new(11);
+    with_snapshot(&disk).stop();
+    let member = |name: &str| InitialMember { name: name.into(), peer_urls: vec![format!("http://{name}:2380")] };
+    for name in ["a", "b"] {
+        let (dir, initial_cluster) = (format!("/{name}"), vec![member("a"), member("b")]);
+        let peer_urls = member(name).peer_urls;
+        restore(&RestoreOptions { name: name.into(), initial_cluster, peer_urls, ..restoring(&disk, &dir) }).unwrap();
+        drop(start_in(&disk, &dir));
+        assert_eq!(problems(&disk, &dir), []);
+    }
+    disk.remove_dir_all(Path::new("/a/member/wal")).unwrap();
+    disk.rename(Path::new("/b/member/wal"), Path::new("/a/member/wal")).unwrap();
+    let told = problems(&disk, "/a");
+    assert!(told.len() == 1 && told[0].text.contains("but the database is that of member"), "{told:?}");
+}

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use cli::exit::Exit;
 use cli::{Command, Invocation, TypedFlag};
-use node::restore::{self, BackupOptions, OmittedEntries};
+use node::restore::{self, BackupOptions, MemberDir, OmittedEntries};
 
 use crate::offline::{disk, is_locked, retry_while_locked, tool_error};
 
@@ -51,7 +51,7 @@ pub fn run(invocation: &Invocation) -> Result<(), Exit> {
     };
     let result = match retry_while_locked(Some(SILENT_WAIT), || restore::backup(&options)) {
         Err(error) if is_locked(&error) => {
-            cli::errln!("waiting to acquire lock on {}", options.data_dir.join("member/snap/db").display());
+            cli::errln!("waiting to acquire lock on {}", MemberDir::new(&options.data_dir, None).db().display());
             retry_while_locked(None, || restore::backup(&options))
         }
         result => result,

@@ -11,7 +11,7 @@ use cli::{Invocation, TypedFlag, Values};
 use disk::{Disk, RealDisk};
 use gotext::human_bytes;
 use node::InitialMember;
-use node::restore::{self, DbSize, RestoreOptions, Restored, ToolError};
+use node::restore::{self, DbSize, MemberDir, RestoreOptions, Restored, ToolError};
 
 use crate::log;
 use crate::print::{FileHash, Format, Output, Printer, SnapshotStatus, WRITE_OUT};
@@ -89,13 +89,13 @@ pub fn snapshot_restore(invocation: &Invocation) -> Result<(), Exit> {
     let options =
         RestoreOptions { snapshot, skip_hash_check, bump_revision, mark_compacted, ..cluster_options(flags)? };
     let fields = || {
-        let wal = options.wal_dir.clone().unwrap_or_else(|| options.data_dir.join("member/wal"));
+        let dir = MemberDir::new(&options.data_dir, options.wal_dir.as_deref());
         let shown = |path: &Path| path.display().to_string().into();
         [
             ("path", shown(&options.snapshot)),
-            ("wal-dir", shown(&wal)),
+            ("wal-dir", shown(dir.wal())),
             ("data-dir", shown(&options.data_dir)),
-            ("snap-dir", shown(&options.data_dir.join("member/snap"))),
+            ("snap-dir", shown(&dir.snap())),
             ("initial-memory-map-size", i64::try_from(flags.get(INITIAL_MEMORY_MAP_SIZE)).unwrap_or(i64::MAX).into()),
         ]
     };
@@ -105,6 +105,9 @@ pub fn snapshot_restore(invocation: &Invocation) -> Result<(), Exit> {
         other => tool_error(other),
     })?;
     log_restored(&restored, bump_revision);
+    for text in &restored.warnings {
+        log::console("warn", CALLER, text, &[("path", options.snapshot.display().to_string().into())]);
+    }
     if restored.bumped_to.is_none() {
         let text = "revisions after the snapshot will be used again; if watchers or Kubernetes have seen any, restore with \
                     --bump-revision 1000000000 --mark-compacted";
@@ -214,7 +217,7 @@ fn size_fields(size: DbSize) -> [(&'static str, log::Field); 4] {
 /// `defrag --data-dir <dir>`. Waits up to `timeout` while another process holds the file.
 pub fn defragment(data_dir: &str, timeout: Option<Duration>) -> Result<(), Exit> {
     let dir = Path::new(data_dir);
-    let path = || ("path", dir.join("member/snap/db").display().to_string().into());
+    let path = || ("path", MemberDir::new(dir, None).db().display().to_string().into());
     let begins = |size: DbSize| {
         let [bytes, text, in_use, in_use_text] = size_fields(size);
         log::console("info", CALLER, "defragmenting", &[path(), bytes, text, in_use, in_use_text]);

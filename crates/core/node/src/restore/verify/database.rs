@@ -1,6 +1,6 @@
 //! Verification of the database: its pages, its buckets, and the index that a server builds from them.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use disk::Disk;
@@ -10,7 +10,6 @@ use proto::leasepb::Lease;
 use state::Version;
 use state::members::Member;
 
-use super::super::open::checksums_of;
 use super::history::RecordHistory;
 use super::{Findings, Progress, Severity, ToolError};
 use crate::boot::foreign::CertainMembers;
@@ -22,17 +21,32 @@ const META: &str = "meta";
 /// Records between two progress reports.
 const STEP: u64 = 1 << 16;
 
-/// Checks the file. Returns its last applied entry, or `None` if it cannot be read.
+/// The file to check.
+pub(super) struct Source<'a> {
+    pub disk: &'a Arc<dyn Disk>,
+    pub path: &'a Path,
+    pub checksums: Option<PathBuf>,
+    /// Whether it is a copy from a running member. Its pages were compared with their checksums on the way.
+    pub is_copy: bool,
+}
+
+/// The data of the database with which the log is compared.
+pub(super) struct Checked {
+    pub applied: EntryId,
+    /// Including the removed members.
+    pub member_ids: Vec<u64>,
+}
+
+/// Checks the file. Returns `None` if it cannot be read.
 pub(super) fn check(
-    disk: &Arc<dyn Disk>,
-    path: &Path,
+    source: &Source<'_>,
     members: Option<&CertainMembers>,
     findings: &mut Findings,
     progress: &mut dyn FnMut(Progress),
-) -> Result<Option<EntryId>, ToolError> {
+) -> Result<Option<Checked>, ToolError> {
+    let Source { disk, path, .. } = *source;
     progress(Progress { subject: PAGES, done: 0, total: 0 });
-    let options =
-        bolt::Options { read_only: true, checksums: checksums_of(disk.as_ref(), path), ..bolt::Options::default() };
+    let options = bolt::Options { read_only: true, checksums: source.checksums.clone(), ..bolt::Options::default() };
     let db = match bolt::Db::open(disk.clone(), path, options) {
         Err(bolt::Error::Locked) => return Err(ToolError::Locked { path: path.to_owned() }),
         Err(error) => {
@@ -57,13 +71,13 @@ pub(super) fn check(
     }
     let text = format!("{} pages, {} of them free, {} pairs", report.high_water, report.free_pages, report.keys);
     findings.add(Severity::Good, PAGES, text);
-    match (db.note(), tx.damage()) {
-        (None, _) => {
+    match db.note() {
+        Some(_) => report_checksums(tx.damage(), findings),
+        None if source.is_copy => {}
+        None => {
             let text = "there are none for this state of the database, so a changed key or value can't be found";
             findings.add(Severity::Note, CHECKSUMS, text);
         }
-        (_, Some(damage)) => findings.add(Severity::Problem, CHECKSUMS, format!("{damage}; `defrag` can correct that")),
-        (Some(_), None) => findings.add(Severity::Good, CHECKSUMS, "all pages are as they were written"),
     }
     note_newer_version(&tx, findings)?;
     let compacted = compactions(&tx, findings)?;
@@ -73,7 +87,15 @@ pub(super) fn check(
     other_buckets(&tx, &history, findings)?;
     drop(tx);
     drop(db);
-    compare_index(disk, path, members, &history, findings)
+    compare_index(source, members, &history, findings)
+}
+
+/// Reports the result of reading all pages with their checksums.
+pub(super) fn report_checksums(corrected: Option<bolt::Damage>, findings: &mut Findings) {
+    match corrected {
+        Some(damage) => findings.add(Severity::Problem, CHECKSUMS, format!("{damage}; `defrag` can correct that")),
+        None => findings.add(Severity::Good, CHECKSUMS, "all pages are as they were written"),
+    }
 }
 
 fn note_newer_version(tx: &bolt::ReadTx, findings: &mut Findings) -> Result<(), ToolError> {
@@ -171,14 +193,13 @@ fn other_buckets(tx: &bolt::ReadTx, history: &RecordHistory, findings: &mut Find
 
 /// Checks that the index of a server agrees with the records.
 fn compare_index(
-    disk: &Arc<dyn Disk>,
-    path: &Path,
+    source: &Source<'_>,
     members: Option<&CertainMembers>,
     history: &RecordHistory,
     findings: &mut Findings,
-) -> Result<Option<EntryId>, ToolError> {
-    let options = Options { read_only: true, checksums_path: checksums_of(disk.as_ref(), path), ..Options::default() };
-    let store = match Store::open(disk.clone(), path, options) {
+) -> Result<Option<Checked>, ToolError> {
+    let options = Options { read_only: true, checksums_path: source.checksums.clone(), ..Options::default() };
+    let store = match Store::open(source.disk.clone(), source.path, options) {
         Ok(store) => store,
         Err(error) => {
             findings.add(Severity::Problem, KEYS, error.to_string());
@@ -204,5 +225,9 @@ fn compare_index(
         );
         findings.add(Severity::Good, KEYS, text);
     }
-    Ok(Some(image.applied()))
+    let mut member_ids = Vec::new();
+    for pair in [Bucket::Members, Bucket::MembersRemoved].into_iter().flat_map(|it| image.scan(it, b"", None)) {
+        member_ids.extend(state::members::parse_id(&String::from_utf8_lossy(&pair?.0)));
+    }
+    Ok(Some(Checked { applied: image.applied(), member_ids }))
 }

@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use disk::Disk;
 use mvcc::EntryId;
+use proto::etcdserverpb::Metadata;
 use proto::raftpb::Entry;
-use wal::{Contents, LogScrub, MemberDir, SnapFiles};
+use wal::{CommitMark, Contents, LogScrub, MemberDir, SnapFiles, layout};
 
 use crate::boot::foreign::CertainMembers;
+use crate::boot::skipped;
 
 use super::{Findings, Severity, ToolError};
 
@@ -20,15 +22,23 @@ const SCRUB_BYTES: u64 = 16 << 20;
 pub(super) struct Log {
     /// The index of the snapshot after which the log is read.
     base: u64,
+    identity: Metadata,
     commit: u64,
     entries: Vec<Entry>,
+    /// The entries up to this index may be damaged, so their terms are not known.
+    lost_index: u64,
     pub members: CertainMembers,
     /// Whether a database received with a snapshot waits to be installed.
     has_received_db: bool,
 }
 
 /// Reads all segments and snapshot files. `None` if there is no usable log.
-pub(super) fn check(disk: &Arc<dyn Disk>, dir: &MemberDir, findings: &mut Findings) -> Result<Option<Log>, ToolError> {
+pub(super) fn check(
+    disk: &Arc<dyn Disk>,
+    dir: &MemberDir,
+    applied_index: u64,
+    findings: &mut Findings,
+) -> Result<Option<Log>, ToolError> {
     if !wal::exists(disk.as_ref(), dir.wal()).unwrap_or(false) {
         let text = format!(
             "no write-ahead log in {}; if it is in another directory, specify it with --wal-dir",
@@ -42,13 +52,15 @@ pub(super) fn check(disk: &Arc<dyn Disk>, dir: &MemberDir, findings: &mut Findin
     let mut has_received_db = false;
     let names = disk.list(&dir.snap()).map_err(super::super::io_error("cannot list", &dir.snap()))?;
     for name in &names {
-        has_received_db |= name.ends_with(".snap.db");
-        if name.ends_with(".broken") {
+        has_received_db |= layout::RECEIVED_DB.matches(name);
+        if layout::BROKEN_SNAPSHOT.matches(name) {
             findings.add(Severity::Note, SNAPSHOTS, format!("{name} was set aside by an earlier start"));
         }
-        if name.ends_with(".snap") {
+        if layout::SNAPSHOT.matches(name) && !layout::INCOMPLETE.matches(name) {
             match files.read(&dir.snap().join(name)) {
                 Ok(_) => readable += 1,
+                // A running member has purged it.
+                Err(error) if error.is_gone() => {}
                 Err(error) => findings.add(Severity::Problem, SNAPSHOTS, error.to_string()),
             }
         }
@@ -56,7 +68,11 @@ pub(super) fn check(disk: &Arc<dyn Disk>, dir: &MemberDir, findings: &mut Findin
     if findings.problems_of(SNAPSHOTS) == 0 {
         findings.add(Severity::Good, SNAPSHOTS, format!("{readable} files"));
     }
-    let (start, contents) = match files.read_log(dir.wal(), |at| wal::read_all(disk.as_ref(), dir.wal(), at)) {
+    // A running member may append meanwhile, so the mark is read first. It may also purge, or be in the middle of a write.
+    let identity = wal::identity(disk.as_ref(), dir.wal());
+    let marked = identity.and_then(|identity| CommitMark::read(disk.as_ref(), dir, identity)).unwrap_or(0);
+    let read = || skipped::read_log(disk, dir, applied_index);
+    let (start, contents) = match read().or_else(|_| read()).or_else(|_| read()) {
         Ok(read) => read,
         Err(error) => {
             findings.add(Severity::Problem, LOG, error.to_string());
@@ -70,18 +86,22 @@ pub(super) fn check(disk: &Arc<dyn Disk>, dir: &MemberDir, findings: &mut Findin
     let mut scrub = LogScrub::new(disk.clone(), dir.wal().to_owned(), 0);
     while scrub.step(SCRUB_BYTES)? {}
     for damage in scrub.damage() {
-        let harmless = if damage.is_needed(base) { "" } else { "; a start does not need that segment" };
+        let harmless = match contents.skipped {
+            _ if !damage.is_needed(base) => "; a start does not need that segment",
+            Some(_) => "; the database has the entries that were there",
+            None => "",
+        };
         findings.add(Severity::Problem, LOG, format!("{}{harmless}", damage.text));
     }
-    let marked = wal::CommitMark::read(disk.as_ref(), dir, contents.identity).unwrap_or(0);
     let last_index = base + contents.entries.len() as u64;
     if marked > last_index {
         findings.add(Severity::Problem, LOG, format!("it ends at entry {last_index}, but entry {marked} was synced"));
     }
     describe(&contents, base, findings);
-    let Contents { hard_state, entries, .. } = contents;
+    let lost_index = contents.skipped.as_ref().map_or(0, |skipped| skipped.lost_index);
+    let Contents { identity, hard_state, entries, .. } = contents;
     let members = CertainMembers::of(&start.record, &entries);
-    Ok(Some(Log { base, commit: hard_state.commit, entries, members, has_received_db }))
+    Ok(Some(Log { base, identity, lost_index, commit: hard_state.commit, entries, members, has_received_db }))
 }
 
 fn describe(contents: &Contents, base: u64, findings: &mut Findings) {
@@ -111,11 +131,23 @@ fn describe(contents: &Contents, base: u64, findings: &mut Findings) {
     findings.add(Severity::Good, LOG, format!("{span} after the snapshot at {base}, committed up to {commit}"));
 }
 
-/// Checks that the last entry of the database is in the log.
-pub(super) fn compare(log: &Log, applied_entry: &EntryId, findings: &mut Findings) {
+/// The members of a cluster have equal databases. But the commit mark shows which of them has used this directory.
+pub(super) fn check_owner(disk: &dyn Disk, dir: &MemberDir, log: &Log, member_ids: &[u64], findings: &mut Findings) {
+    let own = log.identity.node_id;
+    let has_written_mark = |id: &&u64| CommitMark::is_of(disk, dir, Metadata { node_id: **id, ..log.identity });
+    if let Some(other) = member_ids.iter().filter(|id| **id != own).find(has_written_mark) {
+        let text = format!(
+            "it is the log of member {own:x}, but the database is that of member {other:x}; a start would use the ID {own:x}"
+        );
+        findings.add(Severity::Problem, LOG, text);
+    }
+}
+
+/// Checks that the last entry of the database is in the log. A running member may have saved a snapshot since that entry.
+pub(super) fn compare(log: &Log, applied_entry: &EntryId, is_running: bool, findings: &mut Findings) {
     let (index, term) = (applied_entry.index, applied_entry.term);
     let last = log.entries.last().map_or(log.base, |entry| entry.index);
-    if index < log.base && !log.has_received_db {
+    if index < log.base && !log.has_received_db && !is_running {
         let text = format!("the database is at entry {index}, before the newest snapshot at {}", log.base);
         return findings.add(Severity::Problem, META, text);
     }
@@ -123,7 +155,7 @@ pub(super) fn compare(log: &Log, applied_entry: &EntryId, findings: &mut Finding
         let text = format!("the database is at entry {index}, but the log ends at {last}");
         return findings.add(Severity::Problem, META, text);
     }
-    let found = log.entries.iter().find(|entry| entry.index == index);
+    let found = log.entries.iter().find(|entry| entry.index == index && index > log.lost_index);
     if let Some(entry) = found.filter(|entry| term != 0 && entry.term != term) {
         let text = format!(
             "the database is at entry {index} of term {term}, but that entry in the log has term {}",
