@@ -81,9 +81,9 @@ def a_stalled_member_learns_the_changes_of_members_from_its_repair(c: Cluster) -
     c.size = 2
     c.await_repair(2)
     retry("m2 leads", lambda: c.ctl("move-leader", c.id_of(2), at=[0, 2]))
-    c.put(2, "after")
-    voters = c.servers[2].logged(r"switched to configuration voters=\(([\d ]*)\)")[-1]
-    check(len(voters.split()) == 2, f"raft at m2 has the voters {voters}")
+    retry("another removal", lambda: c.ctl("member", "remove", c.id_of(0), at=[2]))
+    # This would need the vote of m1 if raft at m2 still counted it.
+    c.put(2, "alone")
 
 
 def works_on_another_disk(c: Cluster, name: str) -> None:
@@ -160,10 +160,10 @@ def a_member_that_cannot_start_is_alive_and_finds_a_donor_that_no_file_names(c: 
     for member in (0, 1):
         c.servers[member].freeze()
     notes = c.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
-    notes.bind(str(c.folder / "notify"))
+    notes.bind(f"\0notify-{c.port(2)}")
     notes.settimeout(100)
     # Its log begins with a snapshot, which has only the IDs of the members.
-    server = c.add(2, c.ours / "etcd", among=[2], variables={"NOTIFY_SOCKET": str(c.folder / "notify")})
+    server = c.add(2, c.ours / "etcd", among=[2], variables={"NOTIFY_SOCKET": f"@notify-{c.port(2)}"})
     server.await_line("the data directory is damaged")
     retry("/livez answers", lambda: fetch(f"{server.client}/livez"))
     server.process.terminate()

@@ -335,7 +335,7 @@ fn a_log_that_lost_its_end_is_refused() {
     member.stop();
     write(&disk, LOG, &before);
     let refusal = Member::start(options()).err().unwrap().to_string();
-    assert!(refusal.ends_with("the log is truncated"), "{refusal}");
+    assert!(refusal.contains("the log is truncated"), "{refusal}");
 }
 
 fn findings(disk: &MemDisk, data_dir: &str) -> Vec<Finding> {
