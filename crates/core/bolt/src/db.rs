@@ -23,6 +23,8 @@ pub struct Options {
     pub page_cache_bytes: usize,
     /// Takes a shared lock and refuses writes. The file must exist.
     pub read_only: bool,
+    /// Opens the commit before the last one. Only for a read-only database.
+    pub previous_commit: bool,
     /// Replaces an empty file with a new database, like bbolt. An empty file may be what is left of a lost database,
     /// so only set this if the caller can restore the data.
     pub replace_empty: bool,
@@ -44,6 +46,7 @@ impl Default for Options {
         Options {
             page_cache_bytes: 32 << 20,
             read_only: false,
+            previous_commit: false,
             replace_empty: false,
             freelist_sync: false,
             page_size: 4096,

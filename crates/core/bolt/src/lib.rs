@@ -32,7 +32,7 @@ pub use db::{Db, Options};
 pub use error::{Error, Result};
 pub use ids::IdHasher;
 pub use open::{FreePages, LockedFile};
-pub use read::{Bucket, Cursor, LiveCopy, ReadTx, SequentialLookup, SnapshotStream};
+pub use read::{Bucket, Cursor, LiveCopy, ReadTx, SequentialLookup, SnapshotStream, UnreadablePage};
 pub use stats::Stats;
 pub use write::{Commit, CommitPhase, Journal, OnPhase, PlannedCommit, ShrinkResult, WriteTx};
 

@@ -12,7 +12,7 @@ use disk::{Disk, File, Lock, Open};
 
 use crate::cache::Cache;
 use crate::check::{ScannedPair, Visitor, Walk};
-use crate::checksums::{ChecksumFile, Checksums};
+use crate::checksums::{ChecksumFile, Checksums, PageSum};
 use crate::create::create;
 use crate::db::{Counters, Db, Options, Published, Writer};
 use crate::error::{During, Error, Result};
@@ -53,7 +53,7 @@ impl LockedFile {
             return Err(Error::Invalid { reason: "the file is empty" });
         }
         let metas = Metas::read(&*file, options.checksums.is_some())?;
-        let meta = metas.newest()?;
+        let meta = if options.previous_commit && options.read_only { metas.previous()? } else { metas.newest()? };
         if file_len < meta.size() {
             return Err(Error::Invalid { reason: "the file is cut short" });
         }
@@ -80,6 +80,13 @@ impl LockedFile {
     /// Identifies the last commit.
     pub fn fingerprint(&self) -> Result<Bytes> {
         fingerprint(&self.store, &self.meta)
+    }
+
+    /// The pages without a checksum, for a tree that can't be walked. `None` if the last commit has no checksums.
+    pub fn free_pages_by_checksums(&self) -> Result<Option<FreePages>> {
+        let Some(checksums) = self.store.checksums.as_ref().filter(|all| !all.is_learning()) else { return Ok(None) };
+        let ids = (2..self.meta.high_water).filter(|id| checksums.get(*id) == PageSum::NONE).collect();
+        Ok(Some(FreePages { fingerprint: self.fingerprint()?, ids }))
     }
 
     /// Whether these are the free pages of the file's last commit.

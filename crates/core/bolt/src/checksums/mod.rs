@@ -39,6 +39,9 @@ pub(crate) struct Checksums {
     is_learning: AtomicBool,
     /// The worst damage so far.
     damage: Mutex<Option<Damage>>,
+    /// Unreadable pages that a commit has replaced: id, checksum, and that commit. They keep their checksums for older
+    /// readers, which must still fail.
+    discarded: Mutex<Vec<(u64, PageSum, u64)>>,
     file: Mutex<ChecksumFile>,
 }
 
@@ -49,6 +52,7 @@ impl Checksums {
             is_learning: AtomicBool::new(sums.is_none()),
             sums: RwLock::new(sums.unwrap_or_default()),
             damage: Mutex::default(),
+            discarded: Mutex::default(),
             file: Mutex::new(file),
         }
     }
@@ -92,10 +96,23 @@ impl Checksums {
     pub fn correct(&self, id: u64, sum: PageSum, page: &mut [u8]) -> Result<()> {
         let is_corrected = sum.correct(page);
         let mut worst = self.damage.lock().unwrap_or_else(PoisonError::into_inner);
-        if worst.is_none_or(|known| known.is_corrected && !is_corrected) {
+        if worst.is_none_or(|known| known.is_corrected && !is_corrected) && !self.is_discarded(id, sum, u64::MAX) {
             *worst = Some(Damage { page: id, is_corrected });
         }
         if is_corrected { Ok(()) } else { Err(Error::corrupt(id, "it differs from its checksum")) }
+    }
+
+    /// Records that the commit `txid` has replaced this unreadable page.
+    pub fn discard(&self, id: u64, txid: u64) {
+        let sum = self.get(id);
+        self.discarded.lock().unwrap_or_else(PoisonError::into_inner).push((id, sum, txid));
+        self.damage.lock().unwrap_or_else(PoisonError::into_inner).take_if(|worst| worst.page == id);
+    }
+
+    /// Whether the commit `txid` does without the page that had this checksum.
+    pub fn is_discarded(&self, id: u64, sum: PageSum, txid: u64) -> bool {
+        let discarded = self.discarded.lock().unwrap_or_else(PoisonError::into_inner);
+        discarded.iter().any(|page| (page.0, page.1) == (id, sum) && page.2 <= txid)
     }
 
     pub fn damage(&self) -> Option<Damage> {

@@ -24,8 +24,12 @@ impl PageSum {
         self != PageSum::NONE && self.syndrome(page) == 0
     }
 
+    pub fn crc32c(self) -> u32 {
+        (self.0 >> 32) as u32
+    }
+
     fn syndrome(self, page: &[u8]) -> u32 {
-        crc32c::crc32c(page) ^ (self.0 >> 32) as u32
+        crc32c::crc32c(page) ^ self.crc32c()
     }
 
     /// Restores a page in which one byte is wrong. Returns false, and changes nothing, if more is wrong.

@@ -158,6 +158,13 @@ impl Metas {
         newest.copied().ok_or(Error::Invalid { reason: "no valid meta page" })
     }
 
+    /// The valid meta page before the newest one.
+    pub(crate) fn previous(&self) -> Result<Meta> {
+        let newest = self.newest()?;
+        let previous = self.slots.iter().flatten().find(|meta| meta.txid < newest.txid);
+        previous.copied().ok_or(Error::Invalid { reason: "no meta page of an earlier commit" })
+    }
+
     /// The page that has this content. In a snapshot, that is not the page of [`Meta::slot`].
     pub(crate) fn slot_of(&self, meta: &Meta) -> usize {
         self.slots.iter().position(|found| found.as_ref() == Some(meta)).unwrap_or_default()

@@ -10,6 +10,8 @@ mod meta;
 mod tests;
 mod validate;
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
 pub(crate) use bucket_value::BucketValue;
@@ -78,13 +80,18 @@ impl Page {
     #[inline]
     pub(crate) fn value_bytes(&self, i: usize) -> Bytes {
         debug_assert!(self.is_leaf(), "page {} is a branch", self.id);
-        let (start, len) = self.key_range(i);
-        let value = u32_at(&self.bytes, HEADER + i * ELEMENT + 12) as usize;
-        let range = start + len..start + len + value;
-        if self.bytes.len() > LARGE_PAGE_BYTES && value < self.bytes.len() / 4 {
+        let range = self.value_range(i);
+        if self.bytes.len() > LARGE_PAGE_BYTES && range.len() < self.bytes.len() / 4 {
             return Bytes::copy_from_slice(&self.bytes[range]);
         }
         self.bytes.slice(range)
+    }
+
+    /// The position of a leaf element's value in [`Page::bytes`].
+    #[inline]
+    pub(crate) fn value_range(&self, i: usize) -> Range<usize> {
+        let (start, len) = self.key_range(i);
+        start + len..start + len + u32_at(&self.bytes, HEADER + i * ELEMENT + 12) as usize
     }
 
     /// The flags of a leaf element.

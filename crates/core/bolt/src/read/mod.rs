@@ -4,6 +4,7 @@ mod bucket;
 mod cursor;
 mod live_copy;
 mod readahead;
+mod salvage;
 mod scrub;
 mod sequential_lookup;
 mod snapshot_stream;
@@ -20,6 +21,7 @@ pub use bucket::Bucket;
 pub(crate) use bucket::Root;
 pub use cursor::Cursor;
 pub use live_copy::LiveCopy;
+pub use salvage::UnreadablePage;
 pub use sequential_lookup::SequentialLookup;
 pub use snapshot_stream::SnapshotStream;
 

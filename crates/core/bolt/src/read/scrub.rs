@@ -19,7 +19,7 @@ impl ReadTx {
         let first = offset / page_size;
         let end = (first + bytes.div_ceil(page_size)).min(self.meta().high_water);
         let mut pages = vec![0; (end.saturating_sub(first) * page_size) as usize];
-        self.shared().store.read_any(first, &mut pages, Source::Device)?;
+        self.shared().store.read_any(first, &mut pages, Source::Device, self.txid())?;
         Ok((end < self.meta().high_water).then_some(end * page_size))
     }
 

@@ -48,7 +48,7 @@ impl SnapshotStream {
         }
         let len = CHUNK_PAGES_BYTES.max(page_size).min(self.remaining());
         let mut chunk = BytesMut::zeroed(len as usize);
-        self.tx.shared().store.read_any(self.offset / page_size, &mut chunk, Source::System)?;
+        self.tx.shared().store.read_any(self.offset / page_size, &mut chunk, Source::System, self.tx.txid())?;
         self.offset += len;
         Ok(Some(chunk.freeze()))
     }

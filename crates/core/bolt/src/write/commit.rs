@@ -7,7 +7,7 @@
 use bytes::{Bytes, BytesMut};
 
 use super::plan::{CommitOptions, Plan};
-use super::{Commit, FreeList, PlannedCommit, WriteTx};
+use super::{Commit, FreeList, PlannedCommit, WriteTx, stand_in};
 use crate::checksums::{Checksums, PageSum};
 use crate::db::{Shared, Writer};
 use crate::error::{During, Error, Result};
@@ -54,7 +54,10 @@ pub(crate) fn commit_with_writer(
         None => Commit { txid: tx.base.txid(), pages: 0 },
         Some(plan) => {
             on_phase(CommitPhase::Write);
-            execute(tx.shared(), writer, plan, options.note.clone())?
+            let replaced = stand_in::replaced_pages(&tx.stand_ins, &plan.freed);
+            let commit = execute(tx.shared(), writer, plan, options.note.clone())?;
+            stand_in::discard(tx.shared(), &replaced, commit.txid);
+            commit
         }
     };
     on_phase(CommitPhase::Done);

@@ -6,6 +6,7 @@ mod journal;
 mod node;
 mod plan;
 mod shrink;
+mod stand_in;
 mod tree_editor;
 
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use bytes::Bytes;
 
 use crate::db::{Shared, Writer};
 use crate::error::{Error, Result};
+use crate::page::Page;
 use crate::read::ReadTx;
 use crate::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
@@ -22,8 +24,9 @@ pub(crate) use commit::pages_in_use;
 pub use commit::{CommitPhase, OnPhase};
 pub(crate) use free_list::FreeList;
 pub use journal::{Journal, PlannedCommit};
+pub(crate) use node::Node;
 #[cfg(test)]
-pub(crate) use node::{BranchElement, LeafElement, Node};
+pub(crate) use node::{BranchElement, LeafElement};
 use plan::CommitOptions;
 pub use shrink::ShrinkResult;
 use tree_editor::{BucketChange, Change};
@@ -38,6 +41,10 @@ pub struct WriteTx {
     pub(crate) writer: Option<Writer>,
     buckets: BTreeMap<Bytes, BucketEdits>,
     note: Option<Bytes>,
+    /// See [`WriteTx::stand_in_for`].
+    stand_ins: Vec<Page>,
+    /// See [`WriteTx::set_ascending`].
+    ascending_bucket: Option<&'static [u8]>,
 }
 
 /// The result of a commit.
@@ -63,7 +70,14 @@ struct BucketEdits {
 
 impl WriteTx {
     pub(crate) fn new(base: ReadTx, writer: Writer) -> WriteTx {
-        WriteTx { base, writer: Some(writer), buckets: BTreeMap::new(), note: None }
+        WriteTx {
+            base,
+            writer: Some(writer),
+            buckets: BTreeMap::new(),
+            note: None,
+            stand_ins: Vec::new(),
+            ascending_bucket: None,
+        }
     }
 
     pub(crate) fn shared(&self) -> &Arc<Shared> {

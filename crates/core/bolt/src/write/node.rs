@@ -54,6 +54,10 @@ impl BranchElement {
 }
 
 impl Node {
+    pub(crate) fn leaf_of(pairs: &[(Bytes, Bytes)]) -> Node {
+        Node::Leaf(pairs.iter().cloned().map(|(key, value)| LeafElement { flags: 0, key, value }).collect())
+    }
+
     pub(crate) fn of(page: &Page) -> Node {
         if page.is_leaf() {
             Node::Leaf((0..page.count()).map(|i| LeafElement::of(page, i)).collect())

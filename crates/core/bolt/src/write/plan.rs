@@ -61,7 +61,7 @@ impl Plan {
     ) -> Result<Option<Plan>> {
         let base = tx.base.meta();
         let start = if options.trim { free.trim(base.high_water) } else { base.high_water };
-        let mut editor = TreeEditor::new(&tx.shared().store, base.high_water, start, free, on_phase);
+        let mut editor = TreeEditor::new(tx, start, free, on_phase);
         let outcome = edit(tx, &mut editor, options, start < base.high_water);
         let (images, mut freed) = (std::mem::take(&mut editor.images), std::mem::take(&mut editor.freed));
         let high_water = editor.high_water;

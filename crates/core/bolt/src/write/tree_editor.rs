@@ -6,9 +6,9 @@
 
 use bytes::{Bytes, BytesMut};
 
-use super::FreeList;
 use super::commit::{CommitPhase, OnPhase};
 use super::node::{BranchElement, LeafElement, Node};
+use super::{FreeList, WriteTx};
 use crate::error::{Error, Result};
 use crate::page::{BUCKET_VALUE, BucketValue, DEPTH_MAX, Page};
 use crate::page_store::PageStore;
@@ -52,6 +52,11 @@ pub(crate) struct TreeEditor<'a> {
     /// Page images to write, in order of creation.
     pub(crate) images: Vec<(u64, Bytes)>,
     on_phase: OnPhase<'a>,
+    /// What counts as the content of unreadable leaves.
+    stand_ins: &'a [Page],
+    ascending_bucket: Option<&'a [u8]>,
+    /// Whether that bucket is being edited.
+    is_ascending: bool,
 }
 
 /// A child of a branch that is being edited.
@@ -73,16 +78,26 @@ enum EditedTree {
 }
 
 impl<'a> TreeEditor<'a> {
-    /// `old_high_water` limits the pages of the old state. New pages are appended from `high_water` on.
+    /// New pages are appended from `high_water` on.
     pub(crate) fn new(
-        store: &'a PageStore,
-        old_high_water: u64,
+        tx: &'a WriteTx,
         high_water: u64,
         free: &'a mut FreeList,
         on_phase: OnPhase<'a>,
     ) -> TreeEditor<'a> {
-        let (allocated, freed, images) = (Vec::new(), Vec::new(), Vec::new());
-        TreeEditor { store, old_high_water, high_water, free, allocated, freed, images, on_phase }
+        TreeEditor {
+            store: &tx.shared().store,
+            old_high_water: tx.base.meta().high_water,
+            high_water,
+            free,
+            allocated: Vec::new(),
+            freed: Vec::new(),
+            images: Vec::new(),
+            on_phase,
+            stand_ins: &tx.stand_ins,
+            ascending_bucket: tx.ascending_bucket,
+            is_ascending: false,
+        }
     }
 
     /// Applies changes to the tree of buckets. Returns its new root page.
@@ -96,7 +111,11 @@ impl<'a> TreeEditor<'a> {
     }
 
     fn load(&self, id: u64) -> Result<Page> {
-        self.store.page(id, self.old_high_water)
+        self.store.page(id, self.old_high_water).or_else(|error| self.stand_in(id).cloned().ok_or(error))
+    }
+
+    fn stand_in(&self, id: u64) -> Option<&Page> {
+        self.stand_ins.iter().find(|page| page.id() == id)
     }
 
     /// Applies changes to the tree below `root`; `None` if nothing changes.
@@ -128,7 +147,8 @@ impl<'a> TreeEditor<'a> {
             page.id() != 0 && changes.iter().any(|(_, change)| matches!(change, Change::Move(id) if *id == page.id()));
         let edited =
             if page.is_leaf() { self.edit_leaf(page, changes)? } else { self.edit_branch(page, changes, fill, depth)? };
-        let edited = if moved { edited.or_else(|| Some(Node::of(page))) } else { edited };
+        let edited =
+            if moved || self.stand_in(page.id()).is_some() { edited.or_else(|| Some(Node::of(page))) } else { edited };
         if edited.is_some() {
             self.free_page(page);
         }
@@ -152,6 +172,9 @@ impl<'a> TreeEditor<'a> {
             i = at;
             let old = found.then(|| LeafElement::of(page, i));
             let is_bucket = old.as_ref().is_some_and(|item| item.flags & BUCKET_VALUE != 0);
+            if matches!(change, Change::Bucket(_)) {
+                self.is_ascending = self.ascending_bucket == Some(&key[..]);
+            }
             let new = match change {
                 Change::Move(_) => continue,
                 Change::Put(_) | Change::Delete if is_bucket => return Err(Error::IncompatibleValue),
@@ -259,8 +282,14 @@ impl<'a> TreeEditor<'a> {
             let edited = if own.is_empty() {
                 None
             } else {
-                let child = self.load(page.child(i))?;
-                self.edit_page(&child, own, fill, depth + 1)?.map(|node| (child.count(), node))
+                match self.load(page.child(i)) {
+                    Ok(child) => self.edit_page(&child, own, fill, depth + 1)?.map(|node| (child.count(), node)),
+                    Err(error) if error.is_corruption() && self.can_append_after(page, i, own) => {
+                        self.push_child(&mut children, EditedChild::Unchanged(BranchElement::of(page, i)))?;
+                        self.edit_leaf(&empty_leaf()?, own)?.map(|node| (0, node))
+                    }
+                    Err(error) => return Err(error),
+                }
             };
             changed |= edited.is_some();
             let child = match edited {
@@ -275,13 +304,25 @@ impl<'a> TreeEditor<'a> {
         self.spill_children(children, fill, depth).map(Some)
     }
 
-    /// Appends a child. Merges it with the previous one if either is sparse.
+    /// Whether these changes can go to a new leaf after the unreadable child `i`. A neighbour shows that it is a leaf.
+    fn can_append_after(&self, branch: &Page, i: usize, changes: &Changes) -> bool {
+        let is_leaf = |i| self.load(branch.child(i)).is_ok_and(|page| page.is_leaf());
+        self.is_ascending
+            && changes.iter().all(|(_, change)| matches!(change, Change::Put(_)))
+            && (0..i).rev().any(is_leaf)
+    }
+
+    /// Appends a child. Merges it with the previous one if either is sparse, and neither is damaged.
     fn push_child(&mut self, children: &mut Vec<EditedChild>, child: EditedChild) -> Result<()> {
         if matches!(&child, EditedChild::Changed { node, .. } if node.is_empty()) {
             return Ok(());
         }
         // a sparse first child is merged with its right neighbour
-        let join = children.last().is_some_and(|before| self.should_merge(before) || self.should_merge(&child));
+        let join = children.last().is_some_and(|before| {
+            (self.should_merge(before) || self.should_merge(&child))
+                && !self.is_damaged(before)
+                && !self.is_damaged(&child)
+        });
         let Some(before) = (if join { children.pop() } else { None }) else {
             children.push(child);
             return Ok(());
@@ -299,6 +340,10 @@ impl<'a> TreeEditor<'a> {
 
     fn should_merge(&self, child: &EditedChild) -> bool {
         matches!(child, EditedChild::Changed { node, has_shrunk: true } if node.is_sparse(self.store.page_size))
+    }
+
+    fn is_damaged(&self, child: &EditedChild) -> bool {
+        matches!(child, EditedChild::Unchanged(entry) if self.load(entry.child).is_err_and(|error| error.is_corruption()))
     }
 
     fn load_child(&mut self, child: EditedChild) -> Result<Node> {
