@@ -26,8 +26,8 @@ pub use event::{Event, EventBatch, EventKind};
 pub use index::{KeyMeta, Usage};
 pub use revision::Revision;
 pub use store::{
-    EntryId, INDEX_CHANGES_MIN_DEFAULT, OfflineEdit, Options, PendingWrites, PutResult, RecordDigest, Store,
-    SweepProgress, SweepStage, Txn,
+    DamagedFile, EntryId, INDEX_CHANGES_MIN_DEFAULT, LOST_VALUE, LoggedPut, OfflineEdit, Options, PendingWrites,
+    PutResult, RecordDigest, Salvaged, Store, SweepProgress, SweepStage, Txn,
 };
 pub use view::{
     EncodedRange, EventScan, HashKv, HashRule, Image, KeyChange, KeysOnly, KvFields, Range, RangeItem, RangeQuery,

@@ -72,6 +72,10 @@ impl CommitJob {
         tx.set_note(self.note);
         let key_bucket = Bucket::Key.name().as_bytes();
         tx.set_fill_percent(key_bucket, KEY_FILL_PERCENT)?;
+        tx.set_ascending(key_bucket);
+        if let Some((leaf, remaining)) = self.overlay.stand_in() {
+            tx.stand_in_for(leaf, remaining)?;
+        }
         tx.apply_sorted(key_bucket, key_changes(&self.overlay))?;
         for bucket in Bucket::ALL.into_iter().filter(|bucket| *bucket != Bucket::Key) {
             let table = self.overlay.table(bucket);

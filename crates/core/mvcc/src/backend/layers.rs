@@ -43,6 +43,16 @@ impl Layers {
         self.file.get_sequential(key.to_bytes().as_slice(), lookup)
     }
 
+    /// Whether a sweep has deleted the record since the commit of the file.
+    pub fn is_swept(&self, key: RecordKey) -> bool {
+        self.overlays().any(|overlay| !overlay.swept().is_empty() && overlay.swept().contains(&key))
+    }
+
+    /// The first record of the overlays. The file has only older ones.
+    pub fn first_unwritten(&self) -> Option<Revision> {
+        self.overlays().filter_map(|overlay| overlay.records().get(0)).map(|(key, _)| key.revision).min()
+    }
+
     /// The records of the `key` bucket in `from..end`.
     pub fn records(&self, from: Revision, end: Revision) -> RecordScan {
         RecordScan::new(self.clone(), from, end)

@@ -1,5 +1,8 @@
 //! Uncommitted changes: puts and deletes in all buckets. An overlay begins and ends at entry boundaries.
 
+use std::sync::Arc;
+
+use bolt::UnreadablePage;
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 
@@ -13,6 +16,9 @@ const CHANGE_BYTES: usize = 96;
 /// The changes of one bucket other than `key`; `None` = deleted.
 pub type Table = OrdMap<Bytes, Option<Bytes>>;
 
+/// An unreadable leaf of the `key` bucket, and the pairs that a sweep leaves of it.
+pub type StandIn = (UnreadablePage, Vec<(Bytes, Bytes)>);
+
 /// Persistent: a clone is a snapshot in O(1).
 #[derive(Clone, Default)]
 pub struct Overlay {
@@ -20,6 +26,7 @@ pub struct Overlay {
     records: RecordLog,
     /// Records deleted by a sweep, in this overlay or a layer below.
     swept: OrdSet<RecordKey>,
+    stand_in: Option<Arc<StandIn>>,
     tables: [Table; Bucket::ALL.len()],
     changes: usize,
     bytes: usize,
@@ -80,6 +87,16 @@ impl Overlay {
     pub fn sweep(&mut self, key: RecordKey) {
         self.count(0);
         self.swept.insert(key);
+    }
+
+    pub fn stand_in(&self) -> Option<&StandIn> {
+        self.stand_in.as_deref()
+    }
+
+    /// Lets the commit delete records from a leaf that it can't read.
+    pub fn set_stand_in(&mut self, leaf: UnreadablePage, remaining: Vec<(Bytes, Bytes)>) {
+        assert!(self.stand_in.is_none(), "a sweep must wait for the commit of the last damaged leaf");
+        self.stand_in = Some(Arc::new((leaf, remaining)));
     }
 
     /// Sets or deletes (`None`) a raw key. Returns the overlay's previous change of the key, for [`Overlay::restore`].

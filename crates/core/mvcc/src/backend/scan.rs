@@ -129,7 +129,8 @@ pub struct RecordScan {
 
 enum Stage {
     Start,
-    File(Box<bolt::Cursor>, Option<(Bytes, Bytes)>),
+    /// With the result of the last move of the cursor. A failure waits there until the record before it has been returned.
+    File(Box<bolt::Cursor>, bolt::Result<Option<(Bytes, Bytes)>>),
     /// Index of the frozen overlay (`frozen.len()` = the live overlay), and position in its records.
     Overlay(usize, usize),
     End,
@@ -161,21 +162,23 @@ impl RecordScan {
         loop {
             match std::mem::replace(&mut self.stage, Stage::End) {
                 Stage::Start => {
-                    self.stage = match self.layers.file.cursor(Bucket::Key) {
+                    let needs_file = self.layers.first_unwritten().is_none_or(|first| self.from < first);
+                    self.stage = match self.layers.file.cursor(Bucket::Key).filter(|_| needs_file) {
                         Some(mut cursor) => {
-                            let next = cursor.seek(&self.from.to_bytes())?;
+                            let next = cursor.seek(&self.from.to_bytes());
                             Stage::File(Box::new(cursor), next)
                         }
                         None => self.enter_overlay(0),
                     };
                 }
-                Stage::File(mut cursor, Some((key, value))) => {
+                Stage::File(mut cursor, Ok(Some((key, value)))) => {
                     let record = (RecordKey::from_bytes(&key)?, value);
-                    let next = cursor.next()?;
+                    let next = cursor.next();
                     self.stage = Stage::File(cursor, next);
                     return Ok(Some(record));
                 }
-                Stage::File(_, None) => self.stage = self.enter_overlay(0),
+                Stage::File(_, Ok(None)) => self.stage = self.enter_overlay(0),
+                Stage::File(_, Err(error)) => return Err(error.into()),
                 Stage::Overlay(position, at) => {
                     match self.overlay(position).and_then(|overlay| overlay.records().get(at)).cloned() {
                         Some(record) => {
@@ -189,10 +192,6 @@ impl RecordScan {
             }
         }
     }
-
-    fn is_swept(&self, key: RecordKey) -> bool {
-        self.layers.overlays().any(|overlay| !overlay.swept().is_empty() && overlay.swept().contains(&key))
-    }
 }
 
 impl Iterator for RecordScan {
@@ -205,7 +204,7 @@ impl Iterator for RecordScan {
                     self.stage = Stage::End;
                     return None;
                 }
-                Ok(Some((key, _))) if self.is_swept(key) => {}
+                Ok(Some((key, _))) if self.layers.is_swept(key) => {}
                 Ok(Some(record)) => return Some(Ok(record)),
                 Ok(None) => return None,
                 Err(error) => {

@@ -15,6 +15,7 @@ use crate::error::Result;
 use crate::record;
 use crate::revision::Revision;
 use crate::store::Store;
+use crate::store::damage::sweep::Survey;
 use crate::store::digest::record_hash;
 use crate::store::survivors::Survivors;
 use crate::view::{CompactionHash, HashKv, KeptRevisions};
@@ -60,6 +61,10 @@ pub(super) struct Sweeper {
     pub(super) swept_sum: u64,
     /// See [`crate::RecordDigest::swept_revision`].
     pub(super) finished: Option<i64>,
+    /// `None` until a sweep has to do with damage.
+    pub(super) survey: Option<Survey>,
+    /// Whether the hash of the unfinished sweep lacks records: unreadable ones, or those that a failed sweep has deleted.
+    has_partial_hash: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -128,6 +133,13 @@ impl Store {
     /// Like [`Store::sweep`], and also ends after about `bytes_max` bytes of records. After an error, the sweep of that
     /// compaction is given up; the next compaction or start makes up for it.
     pub fn sweep_within(&mut self, budget: usize, bytes_max: usize) -> Result<SweepProgress> {
+        if self.sweep_awaits_commit() {
+            return Ok(SweepProgress::More);
+        }
+        self.sweep_slice(budget, bytes_max).inspect_err(|_| self.sweeper.has_partial_hash = true)
+    }
+
+    fn sweep_slice(&mut self, budget: usize, bytes_max: usize) -> Result<SweepProgress> {
         let Some(sweep) = self.next_sweep() else { return Ok(SweepProgress::Idle) };
         let Compaction { revision, previous, .. } = sweep.compaction;
         let mark = self.image.compact_revision;
@@ -140,6 +152,7 @@ impl Store {
                 match survivors.gather(&self.image.index, revision, &from, keys_max) {
                     Some(next) => Stage::Survivors(next, survivors),
                     None => {
+                        self.survey_known_damage()?;
                         let hash = CompactionHash::new(previous);
                         self.sweep_records(revision, Revision::default(), survivors, hash, is_full)?
                     }
@@ -174,13 +187,27 @@ impl Store {
         mut hash: CompactionHash,
         is_full: impl Fn(usize, usize) -> bool,
     ) -> Result<Stage> {
-        let keep = KeptRevisions::new(&self.image.index, revision);
         let end = Revision::first_of(revision.saturating_add(1));
+        let readable_end = self.readable_until(from).min(end);
+        if from >= end {
+            return Ok(Stage::Index(Bytes::new(), hash));
+        } else if from == readable_end {
+            self.sweeper.has_partial_hash = true;
+            return Ok(Stage::Records(self.sweep_hole(from, revision)?, survivors, hash));
+        }
+        let keep = KeptRevisions::new(&self.image.index, revision);
+        let hash_before = hash;
         let mut removed = Vec::new();
         let mut removed_sum = 0_u64;
-        let (mut next, mut bytes) = (None, 0);
-        for (seen, record) in self.image.layers.records(from, end).enumerate() {
-            let (key, value) = record?;
+        let (mut next, mut bytes) = ((readable_end < end).then_some(readable_end), 0);
+        for (seen, record) in self.image.layers.records(from, readable_end).enumerate() {
+            let (key, value) = match record {
+                Ok(record) => record,
+                Err(error) if self.is_at_next_hole(from, &error) => break,
+                Err(error) => {
+                    return self.locate_hole(from, error).map(|()| Stage::Records(from, survivors, hash_before));
+                }
+            };
             if is_full(seen, bytes) {
                 next = Some(key.revision);
                 break;
@@ -216,7 +243,7 @@ impl Store {
         failpoint::hit!("compactAfterSetFinishedCompact");
         self.sweeper.swept_sum = 0;
         self.sweeper.finished = Some(compaction.revision);
-        if compaction.remember {
+        if !std::mem::take(&mut self.sweeper.has_partial_hash) && compaction.remember {
             let hash = HashKv {
                 hash: hash.finish(),
                 hash_revision: compaction.revision,

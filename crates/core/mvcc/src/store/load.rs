@@ -10,8 +10,10 @@ use crate::backend::layers::Layers;
 use crate::backend::overlay::Overlay;
 use crate::backend::{Bucket, MetaKey};
 use crate::error::{Error, Result};
+use crate::index::Index;
 use crate::revision::RecordKey;
 use crate::store::compact::Sweeper;
+use crate::store::damage::start::open_around_damage;
 use crate::store::digest::Note;
 use crate::store::index_file::{self, IndexFile, Saved, SealedIndex};
 use crate::store::rebuild::{self, LoadedKeys};
@@ -33,7 +35,7 @@ impl Store {
         let file = FileView::pin(&db)?;
         let scheduled = file.meta_revision(MetaKey::ScheduledCompact)?;
         let finished = file.meta_revision(MetaKey::FinishedCompact)?;
-        let revision = last_main_revision(&file)?.max(scheduled).max(finished).max(1);
+        let revision = last_main_revision(&file, &loaded.index)?.max(scheduled).max(finished).max(1);
         if revision > REVISION_MAX {
             return Err(Error::Corrupt { bucket: "key", what: format!("revision {revision} leaves no room above it") });
         }
@@ -99,14 +101,21 @@ fn open_file(disk: &Arc<dyn Disk>, path: &Path, options: &Options) -> Result<Ope
         let loaded = rebuild::from_db(&db)?;
         return Ok(OpenedFile { db, loaded, compacted: None, index_file: None, note: Note::default() });
     }
-    let file = bolt::LockedFile::open(disk, path, bolt_options)?;
+    let file = bolt::LockedFile::open(disk, path, bolt_options.clone())?;
     let stored = file.note().and_then(Note::decode);
     let needs_checksums = options.checksums_path.is_some() && stored.is_none();
     let mut note = stored.unwrap_or_default();
     let saved = options.index_path.as_ref().and_then(|path| index_file::read(&**disk, path, &file, needs_checksums));
     let ((db, loaded), compacted, current) = match saved {
         Some(Saved { free, keys, compacted, file: current }) => ((file.resume(&free)?, keys), Some(compacted), current),
-        None => (rebuild::while_opening(file, needs_checksums.then_some(&mut note))?, None, None),
+        None => match rebuild::while_opening(file, needs_checksums.then_some(&mut note)) {
+            Err(error) if error.is_damage() && stored.is_some() => {
+                let file = bolt::LockedFile::open(disk, path, bolt_options)?;
+                // The first error names the damaged page.
+                (open_around_damage(file, note).ok().flatten().ok_or(error)?, None, None)
+            }
+            opened => (opened?, None, None),
+        },
     };
     if needs_checksums {
         // Nothing can be wrong with a database that is new.
@@ -122,9 +131,15 @@ fn open_file(disk: &Arc<dyn Disk>, path: &Path, options: &Options) -> Result<Ope
 }
 
 /// 0 without records.
-fn last_main_revision(file: &FileView) -> Result<i64> {
+fn last_main_revision(file: &FileView, index: &Index) -> Result<i64> {
     let Some(mut cursor) = file.cursor(Bucket::Key) else { return Ok(0) };
-    cursor.last()?.map_or(Ok(0), |(key, _)| Ok(RecordKey::from_bytes(&key)?.revision.main))
+    match cursor.last() {
+        // Commits can append after a damaged leaf, unless it is the only one.
+        Err(error) if error.is_corruption() && cursor.first().is_ok() => {
+            Ok(index.from(b"").map(|history| history.last().revision.main).max().unwrap_or(0))
+        }
+        last => last?.map_or(Ok(0), |(key, _)| Ok(RecordKey::from_bytes(&key)?.revision.main)),
+    }
 }
 
 /// Creates missing buckets. The only write outside an entry; it does not change existing data.

@@ -1,6 +1,7 @@
 //! The write half of the store.
 
 mod compact;
+mod damage;
 mod digest;
 pub(crate) mod index_file;
 mod load;
@@ -25,6 +26,7 @@ use crate::store::index_file::{IndexFile, SealedIndex};
 use crate::view::{Image, Reader, View};
 
 pub use compact::{SweepProgress, SweepStage};
+pub use damage::salvage::{DamagedFile, LOST_VALUE, LoggedPut, Salvaged};
 pub use digest::RecordDigest;
 pub use offline::OfflineEdit;
 pub use options::{EntryId, INDEX_CHANGES_MIN_DEFAULT, Options, PendingWrites};

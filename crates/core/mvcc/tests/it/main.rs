@@ -6,6 +6,7 @@ mod against_model;
 mod checksums;
 mod compactions;
 mod crash;
+mod damage;
 mod deletions;
 mod encodings;
 mod etcd;

@@ -1,0 +1,278 @@
+//! Copies all that is intact in a damaged database to a new one, and says what is missing there.
+//!
+//! A lost put whose key is known becomes a put of [`LOST_VALUE`]. So no older value takes its place, and later entries of the
+//! log find the revisions and versions that they expect. The caller deletes the keys that keep this value.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::sync::Arc;
+
+use bolt::{Db, LockedFile, ReadTx, WriteTx};
+use bytes::Bytes;
+use disk::Disk;
+
+use super::guess::Guesser;
+use super::{Fit, Hole, NEVER, changes_within, fit, read_around_holes};
+use crate::backend::file_view::FileView;
+use crate::backend::record_log::Record;
+use crate::backend::{Bucket, MetaKey};
+use crate::error::{Error, Result};
+use crate::index::Change;
+use crate::record;
+use crate::revision::{RecordKey, Revision};
+use crate::store::digest::{Note, record_hash};
+use crate::store::rebuild::{self, LoadedKeys, change_of};
+use crate::store::{EntryId, index_file};
+
+/// Stands in for the value of a lost put.
+pub const LOST_VALUE: &[u8] = b"\0this value was lost with a damaged page\0";
+/// Of one commit of the copy.
+const BATCH_BYTES: usize = 8 << 20;
+
+/// A put in an entry of the log, whether or not it has taken effect.
+#[derive(Clone)]
+pub struct LoggedPut {
+    pub index: u64,
+    pub value: Bytes,
+    pub lease: i64,
+}
+
+/// What [`DamagedFile::copy_to`] has found.
+#[derive(Debug, Default)]
+pub struct Salvaged {
+    /// Pages whose records are back, from the log or from their own bytes.
+    pub rebuilt_pages: usize,
+    /// The puts that have [`LOST_VALUE`] in the copy, as key and revision.
+    pub lost_puts: Vec<(Bytes, i64)>,
+    /// Revisions in which changes of unknown keys may be lost. The last may end with `i64::MAX`.
+    pub lost_revisions: Vec<RangeInclusive<i64>>,
+    /// Keys that the damaged bytes of those revisions spell. The names may be wrong.
+    pub suspected_keys: Vec<Bytes>,
+    /// Existing keys that those revisions may have changed or deleted.
+    pub doubtful_keys: Vec<Bytes>,
+    /// Other buckets that lack pairs.
+    pub incomplete_buckets: Vec<String>,
+}
+
+/// The last commit of a database whose `meta` bucket can be read.
+pub struct DamagedFile {
+    tx: ReadTx,
+    applied: EntryId,
+    /// The last compaction that was swept.
+    finished: i64,
+    note: Option<Note>,
+    keys: Option<LoadedKeys>,
+}
+
+impl DamagedFile {
+    /// It may cut or remove the key index file, so `disk` should keep its changes to itself.
+    pub fn open(disk: &Arc<dyn Disk>, db: &Path, checksums: &Path, index: &Path) -> Result<DamagedFile> {
+        let open = |previous_commit| {
+            let checksums = Some(checksums.to_owned());
+            let options = bolt::Options { read_only: true, previous_commit, checksums, ..bolt::Options::default() };
+            let file = LockedFile::open(disk, db, options.clone())?;
+            let note = file.note().and_then(Note::decode);
+            let mut keys = index_file::read(&**disk, index, &file, false).map(|saved| saved.keys);
+            let view = FileView::pin(&Db::open(disk.clone(), db, options)?)?;
+            let finished = view.meta_revision(MetaKey::FinishedCompact)?;
+            keys.iter_mut().for_each(|keys| drop(keys.index.compact_slice(finished, b"", usize::MAX)));
+            Ok(DamagedFile { tx: view.tx().clone(), applied: view.last(), finished, note, keys })
+        };
+        // Each commit has a list of buckets of its own. Only checksums show that no page of an older one has been reused.
+        open(false).or_else(|error: Error| {
+            open(true).ok().filter(|file| error.is_damage() && file.note.is_some()).ok_or(error)
+        })
+    }
+
+    /// The last entry that the commit contains.
+    pub fn applied(&self) -> EntryId {
+        self.applied
+    }
+
+    /// See [`crate::Store::is_verified`].
+    pub fn is_verified(&self) -> bool {
+        self.note.is_some_and(|note| note.is_verified)
+    }
+
+    /// Creates the database `path`. `puts_of` returns the puts of a key in the log, oldest first.
+    pub fn copy_to(
+        &self,
+        disk: Arc<dyn Disk>,
+        path: &Path,
+        puts_of: &dyn Fn(&[u8]) -> Vec<LoggedPut>,
+    ) -> Result<Salvaged> {
+        let mut copy = NewFile { db: Db::open(disk, path, bolt::Options::default())?, tx: None, bytes: 0, sum: 0 };
+        let mut salvaged = Salvaged::default();
+        for name in self.tx.buckets()? {
+            copy.tx()?.create_bucket_if_missing(&name)?;
+            if let Some(bucket) = self.tx.bucket(&name)?.filter(|_| name != Bucket::Key.name())
+                && !bucket.salvage(&mut |key, value| copy.put(&name, key, value))?.is_empty()
+            {
+                salvaged.incomplete_buckets.push(String::from_utf8_lossy(&name).into_owned());
+            }
+        }
+        // Without checksums, damage can also show as a record that has no valid form.
+        let mut invalid = Vec::new();
+        let holes = read_around_holes(&self.tx, |key, record| match record::decode(record.clone()) {
+            Ok(_) => copy.put_record((key, record)),
+            Err(_) => {
+                invalid.push(key.revision.main..=key.revision.main);
+                Ok(())
+            }
+        })?;
+        salvaged.lost_revisions = invalid;
+        let applied_puts_of =
+            |key: &[u8]| puts_of(key).into_iter().filter(|put| put.index <= self.applied.index).collect();
+        self.fill(holes, &Guesser { tx: &self.tx, puts_of: &applied_puts_of }, &mut copy, &mut salvaged)?;
+        copy.commit()?;
+        if let Some(last) =
+            salvaged.lost_revisions.iter().map(|lost| *lost.end()).max().filter(|last| *last > self.finished)
+        {
+            let index = rebuild::from_db(&copy.db)?.index;
+            let older = index.from(b"").filter(|it| !it.last().is_tombstone() && it.last().revision.main <= last);
+            salvaged.doubtful_keys =
+                older.map(|it| Bytes::copy_from_slice(it.key())).filter(|key| !key.is_empty()).collect();
+        }
+        Ok(salvaged)
+    }
+
+    /// Adds what can be known of the records in the holes.
+    fn fill(&self, holes: Vec<Hole>, guesser: &Guesser<'_>, copy: &mut NewFile, salvaged: &mut Salvaged) -> Result<()> {
+        let is_hidden = |revision| {
+            holes
+                .get(holes.partition_point(|hole| hole.revisions.end <= revision))
+                .is_some_and(|hole| hole.revisions.contains(&revision))
+        };
+        let changes = self.keys.as_ref().map(|keys| changes_within(&keys.index, is_hidden)).unwrap_or_default();
+        let mut missing: BTreeMap<Revision, (Bytes, Change)> =
+            changes.into_iter().map(|it| (it.1.revision, it)).collect();
+        let are_leaves_found = self.copy_orphans(&holes, copy, &mut missing)?;
+        let mut left = Vec::new();
+        for hole in holes.iter().filter(|hole| hole.page.is_leaf || !are_leaves_found) {
+            let changes: Vec<_> = missing.range(hole.revisions.clone()).map(|(_, change)| change.clone()).collect();
+            let by_index = || guesser.by_index(hole, &self.keys.as_ref()?.index, &changes);
+            let as_read = hole.prove(&self.tx, None).map(|proven| proven.sound);
+            let Some(records) = as_read.or_else(by_index).or_else(|| guesser.by_similarity(hole)) else {
+                left.push(hole);
+                continue;
+            };
+            records.into_iter().try_for_each(|record| copy.put_record(record))?;
+            missing.retain(|revision, _| !hole.revisions.contains(revision));
+            salvaged.rebuilt_pages += 1;
+        }
+        if let ([hole], Some(note)) = (&left[..], self.note)
+            && let Some(proven) = hole.prove(&self.tx, Some(note.sum.wrapping_sub(copy.sum)))
+        {
+            missing.retain(|revision, _| proven.sound.iter().all(|(key, _)| key.revision != *revision));
+            proven.sound.into_iter().try_for_each(|record| copy.put_record(record))?;
+            if let Some(damaged) = proven.damaged.filter(|_| self.keys.is_none()) {
+                self.replace_damaged(damaged, copy, salvaged)?;
+            }
+            left.clear();
+        }
+        let Some(keys) = &self.keys else {
+            left.into_iter().for_each(|hole| report_unknown(hole, salvaged));
+            return Ok(());
+        };
+        missing.into_values().try_for_each(|(key, change)| {
+            copy.put_lost(&key, change, keys.leases.get(&key).copied().unwrap_or(0), salvaged)
+        })
+    }
+
+    /// Copies the leaves below unreadable branches. Returns whether that has found them all.
+    fn copy_orphans(
+        &self,
+        holes: &[Hole],
+        copy: &mut NewFile,
+        missing: &mut BTreeMap<Revision, (Bytes, Change)>,
+    ) -> Result<bool> {
+        let branches: Vec<&Hole> = holes.iter().filter(|hole| !hole.page.is_leaf).collect();
+        if branches.is_empty() {
+            return Ok(true);
+        }
+        let mut outcome = Ok(());
+        let unreadable = self.tx.salvage_leaves(&mut |key, record| {
+            // The key of another bucket could look like a revision, but its value would not be the record of that revision.
+            let (Ok(key), Ok(kv)) = (RecordKey::from_bytes(&key), record::decode(record.clone())) else { return };
+            let is_record = key.tombstone || record.is_empty() || kv.mod_revision == key.revision.main;
+            if outcome.is_ok() && is_record && branches.iter().any(|hole| hole.revisions.contains(&key.revision)) {
+                missing.remove(&key.revision);
+                outcome = copy.put_record((key, record));
+            }
+        });
+        // A page that has counted as a branch may be a leaf, if nothing has shown the depth of the tree.
+        let has_all_puts = self.note.is_some_and(|note| note.sum == copy.sum);
+        let is_known = |id: &u64| holes.iter().any(|hole| hole.page.id == *id);
+        outcome.map(|()| has_all_puts && unreadable.is_some_and(|ids| ids.iter().all(is_known)))
+    }
+
+    /// Without a key index, the other records of a key confirm that the damaged one is of that key.
+    fn replace_damaged(&self, (key, record): Record, copy: &mut NewFile, salvaged: &mut Salvaged) -> Result<()> {
+        copy.commit()?;
+        let index = rebuild::from_db(&copy.db)?.index;
+        match record::decode(record) {
+            Ok(kv) if fit(&index, &kv.key, change_of(key, &kv), self.finished) != Fit::None => {
+                copy.put_lost(&kv.key, change_of(key, &kv), kv.lease, salvaged)
+            }
+            Ok(_) | Err(_) => {
+                salvaged.lost_revisions.push(key.revision.main..=key.revision.main);
+                Ok(())
+            }
+        }
+    }
+}
+
+fn report_unknown(hole: &Hole, salvaged: &mut Salvaged) {
+    let (start, end) = (hole.revisions.start, hole.revisions.end);
+    let last = if end.sub == 0 && end != NEVER { end.main - 1 } else { end.main };
+    salvaged.lost_revisions.push(start.main..=last);
+    let records = hole.unchecked_records().into_iter().filter(|(key, _)| hole.revisions.contains(&key.revision));
+    salvaged.suspected_keys.extend(records.filter_map(|(_, record)| record::key_of(&record).ok()));
+}
+
+/// Writes the new database.
+struct NewFile {
+    db: Db,
+    tx: Option<WriteTx>,
+    /// Since the last commit.
+    bytes: usize,
+    /// Over the hashes of the records so far.
+    sum: u64,
+}
+
+impl NewFile {
+    fn tx(&mut self) -> Result<&mut WriteTx> {
+        let tx = self.tx.take().map_or_else(|| self.db.write(), Ok)?;
+        Ok(self.tx.insert(tx))
+    }
+
+    fn put(&mut self, bucket: &[u8], key: Bytes, value: Bytes) -> Result<()> {
+        self.bytes += key.len() + value.len();
+        self.tx()?.set_fill_percent(bucket, 90)?;
+        self.tx()?.put(bucket, key, value)?;
+        if self.bytes >= BATCH_BYTES { self.commit() } else { Ok(()) }
+    }
+
+    fn put_record(&mut self, (key, record): Record) -> Result<()> {
+        self.sum = self.sum.wrapping_add(record_hash(key, &record));
+        self.put(Bucket::Key.name().as_bytes(), Bytes::copy_from_slice(key.to_bytes().as_slice()), record)
+    }
+
+    /// Of a deletion, nothing is lost. Nor of the record without a key that raises the revision.
+    fn put_lost(&mut self, key: &Bytes, change: Change, lease: i64, salvaged: &mut Salvaged) -> Result<()> {
+        let record_key = RecordKey { revision: change.revision, tombstone: change.is_tombstone() };
+        if record_key.tombstone || key.is_empty() {
+            return self.put_record((record_key, record::encode_tombstone(key).0));
+        }
+        salvaged.lost_puts.push((key.clone(), change.revision.main));
+        let (record, _) = record::encode(key, LOST_VALUE, lease, change.created, change.revision.main, change.version);
+        self.put_record((record_key, record))
+    }
+
+    fn commit(&mut self) -> Result<()> {
+        self.bytes = 0;
+        self.tx.take().map(WriteTx::commit).transpose()?;
+        Ok(())
+    }
+}

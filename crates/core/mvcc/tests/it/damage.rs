@@ -1,0 +1,300 @@
+//! Seeded histories with damage that checksums can't correct. A store without the damage says what is right.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use disk::{Disk, MemDisk, Open};
+use mvcc::{DamagedFile, EntryId, LOST_VALUE, LoggedPut, Options, Salvaged, Store, SweepProgress};
+use testkit::Rng;
+
+const DB: &str = "/db";
+const CHECKSUMS: &str = "/checksums";
+const INDEX: &str = "/index";
+const PAGE: usize = 4096;
+const KEYS: u64 = 60;
+const MARK_BYTES: usize = 12;
+
+struct Put {
+    key: Vec<u8>,
+    logged: LoggedPut,
+    revision: i64,
+}
+
+/// A stopped store.
+struct History {
+    disk: MemDisk,
+    puts: Vec<Put>,
+    values: BTreeMap<Vec<u8>, Bytes>,
+}
+
+fn open(disk: &MemDisk) -> mvcc::Result<Store> {
+    let (checksums_path, index_path) = (Some(CHECKSUMS.into()), Some(INDEX.into()));
+    let options = Options { checksums_path, index_path, cache_bytes: 0, ..Options::default() };
+    Store::open(Arc::new(disk.clone()), Path::new(DB), options)
+}
+
+fn commit(store: &mut Store) {
+    if let Some(job) = store.seal(u64::MAX) {
+        store.committed(job.with_leases(|| Box::new(Vec::new)).run().unwrap());
+    }
+    store.publish();
+}
+
+fn next_entry(store: &Store) -> EntryId {
+    EntryId { term: 1, index: store.applied().index + 1 }
+}
+
+fn put(store: &mut Store, key: &[u8], value: &[u8]) {
+    let mut txn = store.begin(next_entry(store));
+    txn.put(key, value, 0);
+    txn.commit();
+}
+
+fn compact(store: &mut Store, revision: i64) -> mvcc::Result<()> {
+    let mut txn = store.begin(next_entry(store));
+    txn.compact(revision).unwrap();
+    txn.commit();
+    while store.sweep(7)? != SweepProgress::Idle {
+        commit(store);
+    }
+    commit(store);
+    Ok(())
+}
+
+fn history(seed: u64) -> History {
+    let mut rng = Rng(seed);
+    let mut history = History { disk: MemDisk::new(seed), puts: Vec::new(), values: BTreeMap::new() };
+    let mut store = open(&history.disk).unwrap();
+    for round in 0..120 {
+        let entry = next_entry(&store);
+        let mut txn = store.begin(entry);
+        let first = rng.below(KEYS);
+        for key in (first..=first + rng.below(2)).map(|number| format!("key/{}", number % KEYS).into_bytes()) {
+            if rng.below(6) == 0 && history.values.remove(&key).is_some() {
+                txn.delete_range(&key, b"", &mut |_| {});
+                continue;
+            }
+            let mut value = format!("<value {:04}>", history.puts.len()).into_bytes();
+            value.resize([20, 300, 300, 1500, 9000][rng.below(5) as usize], b'.');
+            txn.put(&key, &value, 0);
+            history.values.insert(key.clone(), value.clone().into());
+            let logged = LoggedPut { index: entry.index, value: value.into(), lease: 0 };
+            history.puts.push(Put { key, logged, revision: txn.revision() });
+        }
+        txn.commit();
+        if round % 40 == 39 {
+            commit(&mut store);
+        }
+    }
+    history
+}
+
+fn content(disk: &MemDisk) -> Vec<u8> {
+    let file = disk.open(Path::new(DB), Open::Read).unwrap();
+    let mut bytes = vec![0; (file.len().unwrap() as usize).min(400 * PAGE)];
+    file.read_exact_at(0, &mut bytes).unwrap();
+    bytes
+}
+
+fn overwrite(disk: &MemDisk, offset: usize, bytes: &[u8]) {
+    let file = disk.open(Path::new(DB), Open::Write).unwrap();
+    file.write_all_at(offset as u64, bytes).and_then(|()| file.sync_data()).unwrap();
+}
+
+impl History {
+    fn is_live(&self, put: &Put) -> bool {
+        self.values.get(&put.key) == Some(&put.logged.value)
+    }
+
+    /// The newest obsolete put is often in the last leaf.
+    fn obsolete(&self, seed: u64) -> &Put {
+        let obsolete: Vec<&Put> = self.puts.iter().rev().filter(|put| !self.is_live(put)).collect();
+        obsolete[if seed.is_multiple_of(4) { 0 } else { Rng(seed).below(obsolete.len() as u64) as usize }]
+    }
+
+    /// A copy in which four bytes of each of these values are wrong.
+    fn smudged(&self, puts: &[&Put], has_index: bool) -> MemDisk {
+        let disk = self.copy(has_index);
+        for (offset, _) in content(&disk)
+            .windows(MARK_BYTES)
+            .enumerate()
+            .filter(|(_, found)| found[0] == b'<' && puts.iter().any(|put| put.logged.value.starts_with(found)))
+        {
+            // Where a page ends, each of its parts must have more than one wrong byte.
+            overwrite(&disk, offset + if (offset + 1) % PAGE > PAGE - 4 { 5 } else { 1 }, b"????");
+        }
+        disk
+    }
+
+    fn copy(&self, has_index: bool) -> MemDisk {
+        let disk = self.disk.fork(1);
+        if !has_index {
+            disk.remove_file(Path::new(INDEX)).unwrap();
+        }
+        disk
+    }
+
+    fn assert_values(&self, store: &Store) {
+        for key in (0..KEYS).map(|number| format!("key/{number}").into_bytes()) {
+            assert_eq!(store.image().get_kv(&key, 0).unwrap().map(|kv| kv.value).as_ref(), self.values.get(&key));
+        }
+    }
+
+    fn salvage(&self, disk: &MemDisk, has_log: bool) -> (Salvaged, Store) {
+        let disk: Arc<dyn Disk> = Arc::new(disk.clone());
+        let file = DamagedFile::open(&disk, Path::new(DB), Path::new(CHECKSUMS), Path::new(INDEX)).unwrap();
+        let puts_of = |key: &[u8]| {
+            self.puts.iter().filter(|put| has_log && put.key == key).map(|put| put.logged.clone()).collect()
+        };
+        let salvaged = file.copy_to(disk.clone(), Path::new("/new"), &puts_of).unwrap();
+        (salvaged, Store::open(disk, Path::new("/new"), Options::default()).unwrap())
+    }
+}
+
+fn assert_can_be_copied(store: &Store) {
+    let mut chunks = store.snapshot().unwrap().stream();
+    while let Some(chunk) = chunks.next_chunk().unwrap() {
+        assert!(!chunk.windows(4).any(|bytes| bytes == b"????"), "the snapshot has the damaged value");
+    }
+}
+
+#[test]
+fn damage_in_an_obsolete_value_stops_nothing() {
+    for seed in 1..=24 {
+        let history = history(seed);
+        let damaged = history.obsolete(seed);
+        let disk = history.smudged(&[damaged], seed % 3 == 0);
+        let (mut store, mut sound) = (open(&disk).unwrap(), open(&history.copy(true)).unwrap());
+        assert!(store.image().get_kv(&damaged.key, damaged.revision).unwrap_err().is_damage(), "seed {seed}");
+        for store in [&mut store, &mut sound] {
+            put(store, b"later", b"yes");
+            if seed % 8 < 4 {
+                commit(store);
+            }
+            // This one keeps the damaged record, so it may fail.
+            let outcome = compact(store, damaged.revision);
+            assert!(outcome.is_ok() || outcome.unwrap_err().is_damage());
+        }
+        let (digest, right) = (store.digest(), sound.digest());
+        assert!(digest.swept_revision != right.swept_revision || digest == right, "seed {seed}");
+        for store in [&mut store, &mut sound] {
+            compact(store, store.image().revision()).unwrap();
+        }
+        assert_eq!((store.digest(), store.image().damage()), (sound.digest(), None), "seed {seed}");
+        history.assert_values(&store);
+        assert_can_be_copied(&store);
+        let size = store.stats().size;
+        while let Some(shrunk) = store.shrink_step(64).map(|job| job.run().unwrap()) {
+            let is_done = shrunk.is_done();
+            store.shrunk(shrunk);
+            if is_done {
+                break;
+            }
+        }
+        assert!(store.stats().size < size && store.check().unwrap().is_ok(), "seed {seed}");
+
+        let disk = disk.power_loss();
+        drop(disk.remove_file(Path::new(INDEX)));
+        let store = open(&disk).unwrap();
+        history.assert_values(&store);
+        assert_eq!((store.digest(), store.is_verified()), (sound.digest(), true), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_damaged_live_value_stops_the_sweep_until_it_is_overwritten() {
+    let mut failures = 0;
+    for seed in 1..=6 {
+        let mut history = history(seed);
+        let live = history.puts.iter().find(|put| history.is_live(put)).unwrap();
+        assert!(open(&history.smudged(&[live], false)).is_err_and(|error| error.is_damage()));
+        let (mut store, key) = (open(&history.smudged(&[live], true)).unwrap(), live.key.clone());
+        let revision = store.image().revision();
+        failures += usize::from(compact(&mut store, revision).is_err());
+        assert!(store.image().get_kv(&key, 0).unwrap_err().is_damage());
+        put(&mut store, &key, b"new");
+        history.values.insert(key, Bytes::from_static(b"new"));
+        compact(&mut store, revision + 1).unwrap();
+        history.assert_values(&store);
+        assert_can_be_copied(&store);
+    }
+    assert!(failures > 0);
+}
+
+#[test]
+fn the_digest_is_never_wrong_while_several_pages_are_swept() {
+    let disk = MemDisk::new(1);
+    let mut store = open(&disk).unwrap();
+    (0..90).for_each(|number| put(&mut store, b"key", format!("<value {number:04}>{:1000}", "").as_bytes()));
+    commit(&mut store);
+    drop(store);
+    let mut sound = open(&disk.fork(1)).unwrap();
+    for mark in [b"<value 0010>", b"<value 0014>", b"<value 0060>"] {
+        let offset = content(&disk).windows(MARK_BYTES).position(|found| found == mark).unwrap();
+        overwrite(&disk, offset / PAGE * PAGE, &[0; PAGE]);
+    }
+    for (revision, is_comparable) in [(40, false), (91, true)] {
+        let mut store = open(&disk).unwrap();
+        compact(&mut store, revision).and_then(|()| compact(&mut sound, revision)).unwrap();
+        assert_eq!(store.image().hash_of_compaction(revision), None);
+        drop(store);
+        let store = open(&disk).unwrap();
+        assert_eq!(store.digest().swept_revision.is_some(), is_comparable);
+        assert!(!is_comparable || (store.digest() == sound.digest() && store.check().unwrap().is_ok()));
+    }
+}
+
+#[test]
+fn a_salvage_loses_only_the_damaged_value_and_not_even_that_with_the_log() {
+    for seed in 1..=12 {
+        let history = history(seed);
+        let damaged = &history.puts[Rng(seed).below(history.puts.len() as u64) as usize];
+        let (salvaged, store) = history.salvage(&history.smudged(&[damaged], seed % 2 == 0), false);
+        assert_eq!(salvaged.lost_puts, [(Bytes::from(damaged.key.clone()), damaged.revision)], "seed {seed}");
+        for put in &history.puts {
+            let value = if std::ptr::eq(put, damaged) { LOST_VALUE } else { &put.logged.value };
+            assert_eq!(store.image().get_kv(&put.key, put.revision).unwrap().unwrap().value, value);
+        }
+        let several = [damaged, &history.puts[3], &history.puts[4]];
+        let (salvaged, store) = history.salvage(&history.smudged(&several, seed % 2 == 0), true);
+        assert!(salvaged.lost_puts.is_empty() && salvaged.lost_revisions.is_empty(), "seed {seed}: {salvaged:?}");
+        history.assert_values(&store);
+    }
+}
+
+#[test]
+fn a_salvage_after_the_loss_of_any_page_has_no_wrong_value_that_it_does_not_report() {
+    let history = history(1);
+    let sound = open(&history.copy(true)).unwrap();
+    let (mut named, mut unnamed, mut older_commits) = (0, 0, 0);
+    for page in 2..sound.stats().size as usize / PAGE {
+        let is_branch = content(&history.disk)[page * PAGE + 8] == 1;
+        let (has_index, has_log) = (page % 3 != 0, page % 3 == 1);
+        let disk = history.copy(has_index);
+        overwrite(&disk, page * PAGE, &[0; PAGE]);
+        let (salvaged, store) = history.salvage(&disk, has_log);
+        let is_whole = salvaged.lost_puts.is_empty() && salvaged.lost_revisions.is_empty();
+        assert!(is_whole || !(has_log || is_branch), "page {page}: {salvaged:?}");
+        assert!(salvaged.lost_revisions.is_empty() || !has_index, "page {page}");
+        let is_older = store.applied() < sound.applied();
+        let at = if is_older { store.image().revision() } else { 0 };
+        for key in (0..KEYS).map(|number| Bytes::from(format!("key/{number}"))) {
+            let (found, right) = (store.image().get_kv(&key, 0).unwrap(), sound.image().get_kv(&key, at).unwrap());
+            let is_reported = match (&found, &right) {
+                (Some(found), _) if found.value == LOST_VALUE => {
+                    salvaged.lost_puts.contains(&(key, found.mod_revision))
+                }
+                (Some(_), _) => salvaged.doubtful_keys.contains(&key),
+                (None, Some(right)) => salvaged.lost_revisions.iter().any(|lost| lost.contains(&right.mod_revision)),
+                (None, None) => true,
+            };
+            assert!(found == right || is_reported, "page {page}: {found:?} in place of {right:?}");
+        }
+        named += salvaged.lost_puts.len();
+        unnamed += salvaged.lost_revisions.len();
+        older_commits += usize::from(is_older);
+    }
+    assert!(named > 0 && unnamed > 0 && older_commits == 1, "{named} {unnamed} {older_commits}");
+}
