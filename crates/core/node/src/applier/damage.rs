@@ -53,7 +53,7 @@ impl Applier {
         self.damage.failure.get_or_insert_with(|| failure.to_string());
     }
 
-    /// Whether work that can wait should, because it could meet damage and then stall the applier.
+    /// Whether shrinking should wait, because it could meet damage again and again.
     pub(super) fn avoids_maintenance(&self) -> bool {
         self.damage.failure.is_some() || self.state.image().damage().is_some_and(|damage| !damage.is_corrected)
     }
@@ -80,14 +80,24 @@ impl Applier {
         }
     }
 
+    /// A sweep fails at damage that its compaction does not drop. A later one may drop it, and that ends the failure.
     pub(super) fn sweep_unless_damaged(&mut self, now: Duration) -> Result<(), ApplierError> {
-        if !self.avoids_maintenance() {
-            match self.sweep(now) {
-                Err(ApplierError::State(error)) if error.is_damage() => self.note_damage(&error),
-                outcome => return outcome,
-            }
+        if self.is_stalled() {
+            self.sweep_at = None;
+            return Ok(());
         }
-        self.sweep_at = None;
+        let was_sweeping = self.state.store().is_sweeping();
+        match self.sweep(now) {
+            Err(ApplierError::State(error)) if error.is_damage() => {
+                self.note_damage(&error);
+                self.sweep_at = self.state.store().is_sweeping().then_some(now);
+            }
+            Err(error) => return Err(error),
+            Ok(()) if was_sweeping && !self.state.store().is_sweeping() && self.state.image().damage().is_none() => {
+                self.damage.failure = None;
+            }
+            Ok(()) => self.commits.commit_soon_if(self.state.store().sweep_awaits_commit()),
+        }
         Ok(())
     }
 
