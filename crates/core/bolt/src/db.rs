@@ -25,6 +25,8 @@ pub struct Options {
     pub read_only: bool,
     /// Opens the commit before the last one. Only for a read-only database.
     pub previous_commit: bool,
+    /// Accepts a file that lacks its end, whose pages are then unreadable. Only for a read-only database.
+    pub may_be_cut_short: bool,
     /// Replaces an empty file with a new database, like bbolt. An empty file may be what is left of a lost database,
     /// so only set this if the caller can restore the data.
     pub replace_empty: bool,
@@ -47,6 +49,7 @@ impl Default for Options {
             page_cache_bytes: 32 << 20,
             read_only: false,
             previous_commit: false,
+            may_be_cut_short: false,
             replace_empty: false,
             freelist_sync: false,
             page_size: 4096,

@@ -54,7 +54,7 @@ impl LockedFile {
         }
         let metas = Metas::read(&*file, options.checksums.is_some())?;
         let meta = if options.previous_commit && options.read_only { metas.previous()? } else { metas.newest()? };
-        if file_len < meta.size() {
+        if file_len < meta.size() && !(options.may_be_cut_short && options.read_only) {
             return Err(Error::Invalid { reason: "the file is cut short" });
         }
         let checksums = open_checksums(disk, &options, &meta);

@@ -298,3 +298,22 @@ fn a_salvage_after_the_loss_of_any_page_has_no_wrong_value_that_it_does_not_repo
     }
     assert!(named > 0 && unnamed > 0 && older_commits == 1, "{named} {unnamed} {older_commits}");
 }
+
+#[test]
+fn a_salvage_gets_the_end_of_a_short_file_back_from_the_log() {
+    let history = history(2);
+    let disk = history.copy(true);
+    let mut store = open(&disk).unwrap();
+    // This commit puts the branches into free pages, which are not at the end.
+    put(&mut store, b"later", b"");
+    commit(&mut store);
+    let size = store.stats().size;
+    drop(store);
+    disk.open(Path::new(DB), Open::Write).unwrap().set_len(size - 9 * PAGE as u64).unwrap();
+    let (salvaged, store) = history.salvage(&disk, true);
+    assert!(salvaged.rebuilt_pages > 0, "{salvaged:?}");
+    for (key, value) in &history.values {
+        let found = store.image().get_kv(key, 0).unwrap().unwrap();
+        assert!(found.value == value || salvaged.lost_puts.contains(&(found.key, found.mod_revision)));
+    }
+}

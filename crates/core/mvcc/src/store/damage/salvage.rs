@@ -70,7 +70,13 @@ impl DamagedFile {
     pub fn open(disk: &Arc<dyn Disk>, db: &Path, checksums: &Path, index: &Path) -> Result<DamagedFile> {
         let open = |previous_commit| {
             let checksums = Some(checksums.to_owned());
-            let options = bolt::Options { read_only: true, previous_commit, checksums, ..bolt::Options::default() };
+            let options = bolt::Options {
+                read_only: true,
+                may_be_cut_short: true,
+                previous_commit,
+                checksums,
+                ..bolt::Options::default()
+            };
             let file = LockedFile::open(disk, db, options.clone())?;
             let note = file.note().and_then(Note::decode);
             let mut keys = index_file::read(&**disk, index, &file, false).map(|saved| saved.keys);
