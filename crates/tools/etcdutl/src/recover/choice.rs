@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use super::losses::Losses;
+
 /// What one source contains.
 #[derive(Clone, Debug)]
 pub struct Summary {
@@ -24,6 +26,8 @@ pub struct Summary {
     pub is_verified: bool,
     /// A hash of the keys, values, leases, users and roles after the last entry. Only an unverified database that was read here has one.
     pub content_hash: Option<[u8; 32]>,
+    /// Empty unless it was salvaged.
+    pub losses: Losses,
     /// What the operator should know of it, as clauses that follow its name.
     pub warnings: Vec<String>,
 }
@@ -162,6 +166,7 @@ mod tests {
             revision: commit_index as i64 + tail_terms.len() as i64,
             is_verified: false,
             content_hash: None,
+            losses: Losses::default(),
             warnings: Vec::new(),
         }
     }

@@ -5,16 +5,15 @@ use std::path::Path;
 
 use archive::{Archive, Target, Workspace};
 use ctl_common::offline;
-use proto::etcdserverpb::TxnRequest;
-use proto::etcdserverpb::request_op::Request;
 use proto::walpb;
-use state::{Command, State};
+use state::State;
 use wal::LogStart;
 
 use super::Failure;
 use super::choice::{Kind, Summary};
 use super::directory::{Directory, Replayed, Unusable, state_options};
 use super::overlay::OverlayDisk;
+use super::salvage::Operations;
 
 /// More keys are only counted.
 const NAMED_KEYS_MAX: usize = 10;
@@ -91,19 +90,19 @@ fn open_base(damaged: &Directory, base: Base<'_>, file: &Path) -> Result<Option<
 
 /// A restore begins a log with a snapshot of term 1, whose data is in no entry. The first leader has term 2.
 fn has_whole_history(directory: &Directory) -> bool {
-    let records = wal::valid_snapshot_records(&OverlayDisk, directory.dir.wal()).unwrap_or_default();
+    let records = wal::valid_snapshot_records(&OverlayDisk, directory.files.dir.wal()).unwrap_or_default();
     let is_restored = records.iter().any(|record| record.index > 0 && record.term <= 1);
     !is_restored && reach_back(directory, 0).is_some()
 }
 
 /// The same directory, with its log read from a snapshot at this index or before. Older segments may still be there.
 fn reach_back(directory: &Directory, index: u64) -> Option<Directory> {
-    let wal_dir = directory.dir.wal();
+    let wal_dir = directory.files.dir.wal();
     let mut records = wal::valid_snapshot_records(&OverlayDisk, wal_dir).ok()?;
     records.sort_by_key(|record| record.index);
     let record = records.into_iter().rfind(|record| record.index <= index)?;
     let log = wal::read_all(&OverlayDisk, wal_dir, &record).ok()?;
-    let reaching = Directory { dir: directory.dir.clone(), start: LogStart { record, ..LogStart::default() }, log };
+    let reaching = Directory { files: directory.files.clone(), start: LogStart { record, ..LogStart::default() }, log };
     // A snapshot from the leader leaves a gap.
     (reaching.last_index() == directory.last_index()).then_some(reaching)
 }
@@ -113,16 +112,11 @@ pub fn writes_at_risk(damaged: &Directory, sound: &[Summary]) -> String {
     let is_comparable = |source: &&Summary| source.cluster_id == damaged.log.identity.cluster_id;
     let known_to = sound.iter().filter(is_comparable).map(|source| source.commit_index).max().unwrap_or(0);
     // The writes before the last snapshot are at risk too, as far as the log still has them.
-    let records = wal::valid_snapshot_records(&OverlayDisk, damaged.dir.wal()).unwrap_or_default();
+    let records = wal::valid_snapshot_records(&OverlayDisk, damaged.files.dir.wal()).unwrap_or_default();
     let longest = records.iter().find_map(|record| reach_back(damaged, record.index.max(known_to)));
     let mut keys = BTreeSet::new();
     for entry in longest.as_ref().unwrap_or(damaged).log.entries.iter().filter(|entry| entry.index > known_to) {
-        match state::command::decode(entry).map(|decoded| decoded.command) {
-            Ok(Command::Put(put)) => drop(keys.insert(put.key)),
-            Ok(Command::DeleteRange(delete)) => drop(keys.insert(delete.key)),
-            Ok(Command::Txn(txn)) => add_written_keys(&txn, &mut keys),
-            _ => {}
-        }
+        keys.extend(Operations::of(entry).written_keys());
     }
     let mut names: Vec<String> = keys.iter().take(NAMED_KEYS_MAX).map(|key| gotext::quote_bytes(key)).collect();
     names.extend((keys.len() > NAMED_KEYS_MAX).then(|| format!("and {} more", keys.len() - NAMED_KEYS_MAX)));
@@ -133,15 +127,4 @@ pub fn writes_at_risk(damaged: &Directory, sound: &[Summary]) -> String {
         "; --archive may close the gap"
     };
     format!("at risk are the entries {} to {}{among}{advice}", known_to + 1, damaged.last_index())
-}
-
-fn add_written_keys(txn: &TxnRequest, keys: &mut BTreeSet<bytes::Bytes>) {
-    for operation in txn.success.iter().chain(&txn.failure).filter_map(|operation| operation.request.as_ref()) {
-        match operation {
-            Request::RequestPut(put) => drop(keys.insert(put.key.clone())),
-            Request::RequestDeleteRange(delete) => drop(keys.insert(delete.key.clone())),
-            Request::RequestTxn(nested) => add_written_keys(nested, keys),
-            Request::RequestRange(_) => {}
-        }
-    }
 }

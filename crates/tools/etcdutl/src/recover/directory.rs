@@ -9,14 +9,16 @@ use std::sync::Arc;
 
 use mvcc::{EntryId, RangeQuery, SnapshotSource};
 use node::boot::foreign::CertainMembers;
-use proto::etcdserverpb::AlarmType;
+use proto::etcdserverpb::{AlarmType, Metadata};
 use proto::walpb;
 use sha2::{Digest, Sha256};
 use state::quota::Quota;
 use state::{State, StateOptions, V2Snapshot};
-use wal::{CommitMark, Contents, LogStart, MemberDir, SnapFiles};
+use wal::{CommitMark, Contents, LogStart, SnapFiles};
 
 use super::choice::{Kind, Summary};
+use super::files::Files;
+use super::losses::Losses;
 use super::overlay::OverlayDisk;
 use super::{CORRUPT, Failure, HAS_ALARMS, member_name};
 
@@ -26,7 +28,7 @@ const TORN: &str = "has a log that ends within a record, after a crash or an inc
 
 /// A data directory whose log has been read.
 pub struct Directory {
-    pub dir: MemberDir,
+    pub files: Files,
     pub start: LogStart,
     /// The entries follow `start`.
     pub log: Contents,
@@ -40,22 +42,26 @@ pub enum Unusable {
 }
 
 /// The state after the last entry of the log. No server can start on the directory while this exists.
-pub struct Replayed(SnapshotSource);
+pub struct Replayed {
+    source: SnapshotSource,
+    /// Like [`Summary::content_hash`], also of a verified database.
+    pub content_hash: [u8; 32],
+}
 
 impl Directory {
-    pub fn read(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Directory, Failure> {
-        std::fs::metadata(data_dir).map_err(|error| cli::io_error_reason(&error))?;
-        let dir = MemberDir::new(data_dir, wal_dir);
+    pub fn read(files: &Files) -> Result<Directory, Failure> {
+        std::fs::metadata(&files.name).map_err(|error| cli::io_error_reason(&error))?;
+        let dir = &files.dir;
         if !wal::exists(&OverlayDisk, dir.wal())? {
             return Err(format!("no log in {}; if it is elsewhere, use --source-wal-dir", dir.wal().display()).into());
         }
-        let files = SnapFiles::new(Arc::new(OverlayDisk), &dir.snap());
-        let (start, log) = files.read_log(dir.wal(), |at| wal::read_all(&OverlayDisk, dir.wal(), at))?;
-        Directory { dir, start, log }.reaching_its_mark()
+        let snap_files = SnapFiles::new(Arc::new(OverlayDisk), &dir.snap());
+        let (start, log) = snap_files.read_log(dir.wal(), |at| wal::read_all(&OverlayDisk, dir.wal(), at))?;
+        Directory { files: files.clone(), start, log }.reaching_its_mark()
     }
 
     fn reaching_its_mark(self) -> Result<Directory, Failure> {
-        let marked = CommitMark::read(&disk::RealDisk, &self.dir, self.log.identity).unwrap_or(0);
+        let marked = CommitMark::read(&disk::RealDisk, &self.files.dir, self.log.identity).unwrap_or(0);
         if marked > self.last_index() {
             return Err(
                 format!("the log ends at entry {}, before the committed entry {marked}", self.last_index()).into()
@@ -65,39 +71,43 @@ impl Directory {
     }
 
     /// For a log that is damaged only where the database has its entries already. `None` if that is not so.
-    pub fn behind_damage(data_dir: &Path, wal_dir: Option<&Path>) -> Option<Directory> {
-        let Directory { dir, start, .. } = Directory::of_database(data_dir, wal_dir)?;
-        let log = wal::read_behind_damage(&OverlayDisk, dir.wal(), &start.record).ok()??;
-        Directory { dir, start, log }.reaching_its_mark().ok()
+    pub fn behind_damage(files: &Files) -> Option<Directory> {
+        let Directory { files, start, .. } = Directory::of_database(files)?;
+        let log = wal::read_behind_damage(&OverlayDisk, files.dir.wal(), &start.record).ok()??;
+        Directory { files, start, log }.reaching_its_mark().ok()
     }
 
     /// The database alone, for a directory whose log can't be used. `None` if that is no better.
-    pub fn without_log(data_dir: &Path, wal_dir: Option<&Path>) -> Option<(Summary, Replayed)> {
-        let directory = Directory::of_database(data_dir, wal_dir)?;
+    pub fn without_log(files: &Files) -> Option<(Summary, Replayed)> {
+        let directory = Directory::of_database(files)?;
         let (mut summary, replayed) = directory.replay(directory.open_state().ok()?).ok()?;
         summary.kind = Kind::Database { id: directory.log.identity.node_id };
-        summary.warnings.push("has a log that can't be used, so only its database counts".to_owned());
+        let why = if files.is_set_aside { "was set aside without a log" } else { "has a log that can't be used" };
+        summary.warnings.push(format!("{why}, so only its database counts"));
+        summary.is_verified &= !files.is_refuted;
         Some((summary, replayed))
     }
 
     /// With an empty log that begins after the last entry of the database.
-    fn of_database(data_dir: &Path, wal_dir: Option<&Path>) -> Option<Directory> {
-        let dir = MemberDir::new(data_dir, wal_dir);
-        let identity = wal::identity(&OverlayDisk, dir.wal()).filter(|_| dir.db().exists())?;
-        let options = state_options(&dir.db(), identity.node_id, &LogStart::default());
-        let state = State::open(StateOptions { checksums_path: Some(dir.checksums()), ..options }).ok()?;
+    fn of_database(files: &Files) -> Option<Directory> {
+        let identity = wal::identity(&OverlayDisk, files.dir.wal()).filter(|_| files.db.exists())?;
+        let options = state_options(&files.db, identity.node_id, &LogStart::default());
+        let state = State::open(StateOptions { checksums_path: Some(files.checksums.clone()), ..options }).ok()?;
         let EntryId { term, index } = state.consistent();
         let start = LogStart { record: walpb::Snapshot { index, term, conf_state: None }, ..LogStart::default() };
-        Some(Directory { dir, start, log: Contents { identity, ..Contents::default() } })
+        Some(Directory { files: files.clone(), start, log: Contents { identity, ..Contents::default() } })
     }
 
     pub fn name(&self) -> String {
-        self.dir.data_dir().display().to_string()
+        self.files.name.clone()
     }
 
-    /// Whether its member has found that its data differs from that of others, and may be wrong.
-    pub fn is_refuted(&self) -> bool {
-        node::boot::verdict::read(&disk::RealDisk, &self.dir).may_differ()
+    /// The members of a cluster have equal databases. But the commit mark shows which of them has used this directory.
+    pub fn has_log_of_another_member(&self, state: &State) -> bool {
+        let mut others = state.members().iter().filter(|member| member.id != self.log.identity.node_id);
+        others.any(|member| {
+            CommitMark::is_of(&OverlayDisk, &self.files.dir, Metadata { node_id: member.id, ..self.log.identity })
+        })
     }
 
     pub fn last_index(&self) -> u64 {
@@ -107,12 +117,12 @@ impl Directory {
     /// Opens the database, or the one that the member received with the snapshot and has not installed yet. Checks all
     /// its pages.
     pub fn open_state(&self) -> Result<State, Unusable> {
-        let Directory { dir, start, log } = self;
+        let Directory { files, start, log } = self;
         let index = start.record.index;
-        let received = SnapFiles::new(Arc::new(OverlayDisk), &dir.snap()).received_db(index);
+        let received = SnapFiles::new(Arc::new(OverlayDisk), &files.dir.snap()).received_db(index);
         // A log without a snapshot has everything, and needs no database.
-        for path in [dir.db(), received].into_iter().filter(|path| index == 0 || path.exists()) {
-            let checksums_path = (path == dir.db()).then(|| dir.checksums());
+        for path in [files.db.clone(), received].into_iter().filter(|path| index == 0 || path.exists()) {
+            let checksums_path = (path == files.db).then(|| files.checksums.clone());
             match State::open(StateOptions { checksums_path, ..state_options(&path, log.identity.node_id, start) }) {
                 Ok(state) if state.consistent().index < index => {}
                 Ok(state) => return checked(state).and_then(|state| self.own(state)),
@@ -128,14 +138,27 @@ impl Directory {
         Err(Unusable::Damaged(format!("it is missing or older than the log, which begins after entry {index}")))
     }
 
-    /// A database of another cluster counts as damaged, as it does at a start.
+    /// A database that the log does not continue counts as damaged, as it does at a start.
     fn own(&self, state: State) -> Result<State, Unusable> {
-        let members = CertainMembers::of(&self.start.record, &self.log.entries);
-        match members.contradict(state.image(), state.consistent().index) {
+        match self.why_foreign(&state) {
             Ok(Some(why)) => Err(Unusable::Damaged(why)),
             Ok(None) => Ok(state),
             Err(error) => Err(Unusable::Other(error.into())),
         }
+    }
+
+    /// Why this log can't be the one that has made the state, if there is proof.
+    pub fn why_foreign(&self, state: &State) -> mvcc::Result<Option<String>> {
+        let EntryId { term, index } = state.consistent();
+        // etcd 3.4 stores no term.
+        let other = self.log.entries.iter().find(|entry| entry.index == index && term != 0 && entry.term != term);
+        let by_term = other.map(|entry| {
+            format!(
+                "it belongs to another log: its entry {index} has term {term}, that of this log term {}",
+                entry.term
+            )
+        });
+        Ok(CertainMembers::of(&self.start.record, &self.log.entries).contradict(state.image(), index)?.or(by_term))
     }
 
     /// The last entry that this log or the state knows to be committed.
@@ -167,6 +190,7 @@ impl Directory {
         let torn = log.torn_at.is_some().then_some(TORN);
         let corrected = state.image().damage().map(|_| "has a wrong byte in its database, which the checksums correct");
         let warnings = torn.into_iter().chain(corrected).chain((!alarms.is_empty()).then_some(HAS_ALARMS));
+        let content_hash = content_hash(&state)?;
         let summary = Summary {
             name: self.name(),
             kind: Kind::Directory { id: log.identity.node_id },
@@ -179,13 +203,15 @@ impl Directory {
             tail_terms: tail.iter().map(|entry| entry.term).collect(),
             revision: state.image().revision(),
             is_verified: state.store().is_verified() && corrected.is_none(),
-            content_hash: (!state.store().is_verified()).then(|| content_hash(&state)).transpose()?,
+            content_hash: (!state.store().is_verified()).then_some(content_hash),
+            losses: Losses::default(),
             warnings: warnings.map(str::to_owned).collect(),
         };
         if let Some(job) = state.seal(u64::MAX) {
             state.committed(job.run()?);
         }
-        Ok((summary, Replayed(state.snapshot().ok_or("the replayed state is incomplete")?)))
+        let source = state.snapshot().ok_or("the replayed state is incomplete")?;
+        Ok((summary, Replayed { source, content_hash }))
     }
 }
 
@@ -239,7 +265,7 @@ fn voters(state: &State) -> BTreeMap<u64, String> {
 impl Replayed {
     /// Writes a snapshot as `etcdctl snapshot save` does.
     pub fn write(&self, file: &mut impl Write) -> Result<(), Failure> {
-        let (mut chunks, mut hash) = (self.0.stream(), Sha256::new());
+        let (mut chunks, mut hash) = (self.source.stream(), Sha256::new());
         while let Some(chunk) = chunks.next_chunk()? {
             hash.update(&chunk);
             file.write_all(&chunk)?;

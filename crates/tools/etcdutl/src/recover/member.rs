@@ -60,6 +60,7 @@ async fn summary(unlimited: &Client, endpoint: &str) -> Result<Summary, Failure>
         revision: header.revision,
         is_verified: integrity.verified,
         content_hash: None,
+        losses: Default::default(),
         warnings: has_alarms.then(|| HAS_ALARMS.to_owned()).into_iter().collect(),
     })
 }

@@ -5,10 +5,13 @@
 mod choice;
 mod combine;
 mod directory;
+mod files;
+mod losses;
 mod member;
 mod output;
 mod overlay;
 mod report;
+mod salvage;
 mod sources;
 
 use std::io::IsTerminal;
@@ -25,6 +28,7 @@ use node::restore::{self, RestoreOptions};
 use crate::archive::raise::{BUMP_REVISION, Raise};
 use crate::archive::restore::OLD_ID;
 use choice::Witnesses;
+use files::Files;
 use report::Plan;
 use sources::Content;
 
@@ -38,7 +42,7 @@ cli::flags! {
     ARCHIVE: String = "archive", "", "URL of the cluster's archive";
     KEY_FILE;
     KEY_COMMAND;
-    SKIP_UNREADABLE: bool = "skip-unreadable", "false", "skip sources that cannot be read";
+    SKIP_UNREADABLE: bool = "skip-unreadable", "false", "skip sources that cannot be read; if none is left, skip only their damaged parts";
     DRY_RUN: bool = "dry-run", "false", "only compare the sources";
     YES: bool = "yes", "false", "do not ask";
     DATA_DIR;
@@ -59,7 +63,8 @@ pub const COMMAND: Command = Command {
     long: "Makes a new cluster from what is left after a majority is lost.\n\n\
            The command compares data directories, members that still run, and the archive. It says which source has the\n\
            most data, and what may be lost. It asks before it creates a new data directory from that source. It never\n\
-           changes the sources.",
+           changes the sources.\n\n\
+           If all sources are damaged, it lists the keys and writes that are lost. With --skip-unreadable, it saves the rest.",
     example: concat!(
         "  @NAME@ recover m1.etcd m2.etcd --endpoints 10.0.0.3:2379 --archive s3://backups/etcd --dry-run\n",
         "  @NAME@ recover m1.etcd --archive s3://backups/etcd --name m1 --data-dir m1.new \\\n",
@@ -98,7 +103,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     // A dry run needs no valid target.
     let cluster_id = if is_dry { None } else { Some(cluster_id?) };
 
-    let mut sources = sources::inspect(&directories, flags, &target.data_dir)?;
+    let scratch = scratch_parent((!is_dry).then_some(&target.data_dir));
+    let mut sources = sources::inspect(&directories, flags, &scratch)?;
     let chosen = choice::choose(&sources.summaries).map_err(Exit::error)?;
     let is_unconfirmed = match sources.contents[chosen] {
         Content::Archive(_) => false,
@@ -108,12 +114,15 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             !sources.summaries[chosen].is_verified && sources.summaries[chosen].content_hash.is_some()
         }
     };
-    let witnesses = is_unconfirmed.then(|| sources.witnesses(chosen, &target.data_dir));
+    let witnesses = is_unconfirmed.then(|| sources.witnesses(chosen, &scratch));
     sources.summaries[chosen].warnings.extend(witnesses.as_ref().and_then(Witnesses::warning));
-    let plan = Plan { sources: &sources.summaries, chosen, target: &target };
+    sources.differing.extend(witnesses.iter().flat_map(|witnesses| witnesses.differing.iter().cloned()));
+    let plan = Plan { sources: &sources.summaries, chosen, differing: &sources.differing, target: &target };
     print(&if is_json { format!("{}\n", plan.json(&sources.unreadable)) } else { plan.text() })?;
     if !sources.unreadable.is_empty() && !flags.get(SKIP_UNREADABLE) {
-        return Err(Exit::error("a source cannot be read and may have more; fix that, or add --skip-unreadable"));
+        return Err(Exit::error(
+            "a source cannot be read and may have more; fix that, or add --skip-unreadable to go on with what is listed",
+        ));
     }
     if witnesses.is_some_and(|witnesses| witnesses.refute()) {
         return Err(Exit::error(
@@ -125,6 +134,9 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         return Ok(());
     }
     let source = &sources.summaries[chosen];
+    if !source.losses.is_empty() && target.bump_revision == 0 {
+        return Err(Exit::bad_args("the history has gaps, which clients must not read; leave out --bump-revision 0"));
+    }
     // An archive or a learner doesn't name the voters, and counts as a cluster of several.
     if cluster_id == Some(source.cluster_id) && (source.voters.len() != 1 || target.initial_cluster.len() > 1) {
         return Err(Exit::bad_args(OLD_ID));
@@ -144,15 +156,23 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     if is_json { Ok(()) } else { print(&(plan.next_steps(kept.as_deref()) + &raise.advice())) }
 }
 
-/// The data directories among the sources, each with the directory of its log if that is elsewhere.
-fn directories(invocation: &Invocation) -> Result<Vec<(PathBuf, Option<PathBuf>)>, Exit> {
+/// The sources that are named by a path.
+fn directories(invocation: &Invocation) -> Result<Vec<Files>, Exit> {
     let mut directories: Vec<_> = (0..invocation.args.len()).map(|index| (invocation.file(index), None)).collect();
     for pair in invocation.flags.get(SOURCE_WAL_DIR) {
         let wrong = || Exit::bad_args(format!("--source-wal-dir {pair:?} must be DATA_DIR=WAL_DIR for a named source"));
         let (data_dir, wal_dir) = pair.split_once('=').ok_or_else(wrong)?;
-        directories.iter_mut().find(|(dir, _)| dir == Path::new(data_dir)).ok_or_else(wrong)?.1 = Some(wal_dir.into());
+        directories.iter_mut().find(|(dir, _)| dir == Path::new(data_dir)).ok_or_else(wrong)?.1 =
+            Some(Path::new(wal_dir));
     }
-    Ok(directories)
+    Ok(directories.iter().map(|(path, wal_dir)| Files::find(path, *wal_dir)).collect())
+}
+
+/// The disk of the target must have room for a database anyway. The target of a dry run may be anywhere, even in a source.
+fn scratch_parent(target: Option<&Path>) -> PathBuf {
+    let target = target.and_then(|target| std::path::absolute(target).ok());
+    let parent = target.and_then(|target| target.ancestors().skip(1).find(|dir| dir.is_dir()).map(Path::to_owned));
+    parent.unwrap_or_else(std::env::temp_dir)
 }
 
 fn target(flags: &Values) -> Result<(RestoreOptions, Raise), Exit> {
@@ -171,13 +191,8 @@ fn kept_snapshot(flags: &Values) -> Result<Option<PathBuf>, Exit> {
     }
 }
 
-fn refuse_inside_source(
-    target: &RestoreOptions,
-    kept: Option<&Path>,
-    directories: &[(PathBuf, Option<PathBuf>)],
-) -> Result<(), Exit> {
-    let sources = directories.iter().flat_map(|(data_dir, wal_dir)| std::iter::once(data_dir).chain(wal_dir));
-    for source in sources {
+fn refuse_inside_source(target: &RestoreOptions, kept: Option<&Path>, directories: &[Files]) -> Result<(), Exit> {
+    for source in directories.iter().flat_map(Files::directories) {
         // A source that cannot be resolved is reported when it is read.
         let Ok(resolved) = source.canonicalize() else { continue };
         let is_inside = |path: &&Path| {

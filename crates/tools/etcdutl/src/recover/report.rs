@@ -1,5 +1,6 @@
 //! What the operator sees before agreeing.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use ctl_common::archive::counted;
@@ -13,6 +14,8 @@ use super::member_name;
 pub struct Plan<'a> {
     pub sources: &'a [Summary],
     pub chosen: usize,
+    /// The names of the sources whose data differs from that of others.
+    pub differing: &'a BTreeSet<String>,
     pub target: &'a RestoreOptions,
 }
 
@@ -36,7 +39,7 @@ impl Plan<'_> {
             ]
         };
         let table = draw_table(&header, &self.sources.iter().enumerate().map(row).collect::<Vec<_>>());
-        let lines = [self.findings(), self.warnings()].concat();
+        let lines = [self.findings(), self.warnings(), self.source().losses.lines()].concat();
         format!("Cluster {:x}\n{table}{}\n", self.source().cluster_id, lines.join("\n"))
     }
 
@@ -55,9 +58,16 @@ impl Plan<'_> {
             "unreadable": Value::from_iter(unreadable.iter().map(failure)),
             "chosen": self.source().name,
             "revision": self.source().revision,
-            "may_lose_writes": matches!(risk(self.sources, self.source()), Risk::UnreadLogs(_)),
+            "may_lose_writes": matches!(risk(self.sources, self.source()), Risk::UnreadLogs(_)) || !self.has_all_data(),
+            "differing": self.differing,
+            "lost": self.source().losses.json(),
             "warnings": self.warnings(),
         })
+    }
+
+    /// Whether the new cluster gets all current data that the sources have had.
+    fn has_all_data(&self) -> bool {
+        self.differing.is_empty() && self.source().losses.is_only_history()
     }
 
     fn findings(&self) -> Vec<String> {
@@ -73,7 +83,15 @@ impl Plan<'_> {
             Kind::Archive { time } => format!("revision {revision} ({time})"),
             _ => format!("revision {revision}"),
         };
+        if !self.differing.is_empty() {
+            let names = Vec::from_iter(self.differing.iter().map(|name| name.escape_debug().to_string())).join(", ");
+            lines.push(format!(
+                "May be lost: acknowledged writes that only some members have. These sources differ from others: {names}. \
+                 To see the data of one source, recover from it alone."
+            ));
+        }
         lines.push(match risk(self.sources, self.source()) {
+            Risk::None { .. } if !self.has_all_data() => return lines,
             Risk::None { logs, voters } => format!(
                 "No acknowledged write is lost, unless a directory is an older copy: the logs of {logs} of {voters} \
                  voting members were read."

@@ -2,19 +2,23 @@
 
 use std::collections::BTreeSet;
 use std::io::IsTerminal;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use archive::Archive;
 use cli::Values;
 use cli::exit::Exit;
+use state::State;
 use tempfile::TempDir;
 
 use super::choice::{Kind, Summary, Witnesses};
 use super::combine::{Base, Combined, combine, writes_at_risk};
 use super::directory::{Directory, Replayed, Unusable};
+use super::files::Files;
+use super::salvage::salvage;
 use super::{ARCHIVE, CACERT, CERT, ENDPOINTS, Failure, KEY, member};
 
 const REFUTED: &str = "has data that differed from that of other members";
+const OTHER_LOG: &str = "has the log of another member beside its database, so it counts as that member";
 
 /// Where the state of a source comes from.
 pub enum Content {
@@ -30,6 +34,8 @@ pub struct Sources {
     pub contents: Vec<Content>,
     /// Names and reasons.
     pub unreadable: Vec<(String, String)>,
+    /// The names of the sources whose data is known to differ from that of others.
+    pub differing: BTreeSet<String>,
     /// The directories whose log and database can both be used, the verified ones first.
     sound: Vec<Directory>,
     /// Those of which only the log can be used.
@@ -38,58 +44,41 @@ pub struct Sources {
     scratch_dirs: Vec<TempDir>,
 }
 
-/// Temporary files go to the disk of `target`, which must have room for a database anyway.
-pub fn inspect(directories: &[(PathBuf, Option<PathBuf>)], flags: &Values, target: &Path) -> Result<Sources, Exit> {
+/// Temporary files go into a new directory within `scratch`.
+pub fn inspect(directories: &[Files], flags: &Values, scratch: &Path) -> Result<Sources, Exit> {
     let tls = tls_connector(flags)?;
     let mut sources = Sources::default();
     let mut sound = Vec::new();
     let mut verified = 0;
     let mut damaged = Vec::new();
-    for (data_dir, wal_dir) in directories {
-        let name = data_dir.display().to_string();
-        announce(&name);
-        let salvage = |failure: Failure| {
-            let Some(directory) = Directory::behind_damage(data_dir, wal_dir.as_deref()) else { return Err(failure) };
-            cli::errln!("The log of {name} is damaged ({failure}), but its database has the entries of that part");
-            Ok(directory)
-        };
-        let directory = match Directory::read(data_dir, wal_dir.as_deref()).or_else(salvage) {
-            Ok(directory) => directory,
-            Err(failure) => {
-                sources.add_without_log(&name, &failure, Directory::without_log(data_dir, wal_dir.as_deref()));
-                continue;
-            }
-        };
-        match directory.open_state() {
-            Ok(state) if state.consistent().index > directory.last_index() => {
-                let failure = format!(
-                    "the log ends at entry {}, before the committed entry {}",
-                    directory.last_index(),
-                    state.consistent().index
-                );
-                sources.add_without_log(&name, &failure.into(), Directory::without_log(data_dir, wal_dir.as_deref()));
-            }
-            Ok(state) => {
+    let mut without_log = Vec::new();
+    for files in directories {
+        announce(&files.name);
+        sources.differing.extend(files.is_refuted.then(|| files.name.clone()));
+        match sources.open(files) {
+            Opened::Sound(directory, state) => {
                 // Verified databases are the first to stand in for damaged ones.
-                let is_refuted = directory.is_refuted();
-                let is_verified = state.store().is_verified() && !is_refuted;
+                let is_verified = state.store().is_verified() && !files.is_refuted;
                 let place = if is_verified { 0 } else { sound.len() };
-                let replayed = directory.replay(state).map(|(mut summary, replayed)| {
-                    summary.is_verified &= !is_refuted;
-                    summary.warnings.extend(is_refuted.then(|| REFUTED.to_owned()));
+                let has_other_log = directory.has_log_of_another_member(&state);
+                let replayed = directory.replay(*state).map(|(mut summary, replayed)| {
+                    summary.is_verified &= !files.is_refuted;
+                    summary.warnings.extend(files.is_refuted.then(|| REFUTED.to_owned()));
+                    summary.warnings.extend(has_other_log.then(|| OTHER_LOG.to_owned()));
                     (summary, replayed)
                 });
-                if sources.add(&name, replayed, Content::Directory) {
+                if sources.add(&files.name, replayed, Content::Directory) {
                     verified += usize::from(is_verified);
                     sound.insert(place, directory);
                 }
             }
-            Err(Unusable::Damaged(why)) => damaged.push((directory, why)),
-            Err(Unusable::Other(failure)) => sources.add_unreadable(&name, &failure),
+            Opened::DamagedDatabase(directory, why) => damaged.push((directory, why)),
+            Opened::WithoutLog => without_log.push(files),
+            Opened::Done => {}
         }
     }
     for unverified in &sound[verified..] {
-        sources.prefer_verified(unverified, &sound[..verified], target);
+        sources.prefer_verified(unverified, &sound[..verified], scratch);
     }
     for endpoint in gotext::split_endpoints(flags.get(ENDPOINTS)) {
         announce(&endpoint);
@@ -102,29 +91,44 @@ pub fn inspect(directories: &[(PathBuf, Option<PathBuf>)], flags: &Values, targe
         sources.add(&name, inspect_archive(url, flags), Content::Archive);
     }
     for (directory, why) in damaged {
-        if let Err(failure) = sources.add_damaged(&directory, &why, &sound, target) {
+        if let Err(failure) = sources.add_damaged(&directory, &why, &sound, scratch) {
             sources
                 .add_unreadable(&directory.name(), &format!("its database is damaged ({why}), and {failure}").into());
         }
         sources.damaged.push(directory);
     }
+    // A source that is whole is worth more than one with holes, even if it is older.
+    if sources.summaries.iter().all(|summary| matches!(summary.kind, Kind::Database { .. })) {
+        let damaged = std::mem::take(&mut sources.damaged);
+        damaged.iter().for_each(|directory| sources.add_salvaged(&directory.files, Some(directory), scratch));
+        without_log.into_iter().for_each(|files| sources.add_salvaged(files, None, scratch));
+    }
     Ok(Sources { sound, ..sources })
 }
 
+/// How much of a directory can be used.
+enum Opened {
+    Sound(Directory, Box<State>),
+    /// With the reason.
+    DamagedDatabase(Directory, String),
+    /// Its database has been added, if that is sound.
+    WithoutLog,
+    /// It has been added, or counts as unreadable.
+    Done,
+}
+
 /// The hash of what this log makes of the base.
-fn hash_with(log: &Directory, base: Base<'_>, target: &Path) -> Option<[u8; 32]> {
-    let scratch = scratch_dir(target).ok()?;
+fn hash_with(log: &Directory, base: Base<'_>, scratch: &Path) -> Option<[u8; 32]> {
+    let scratch = scratch_dir(scratch).ok()?;
     match combine(log, base, scratch.path()).ok()?? {
         Combined::Replayed(summary, _) => summary.content_hash,
         Combined::NothingNew => None,
     }
 }
 
-/// Beside `target` if that is possible.
-fn scratch_dir(target: &Path) -> std::io::Result<TempDir> {
-    let parent = std::path::absolute(target)?.ancestors().skip(1).find(|dir| dir.is_dir()).map(Path::to_owned);
-    let in_parent = parent.and_then(|dir| tempfile::Builder::new().prefix("recover-").tempdir_in(dir).ok());
-    in_parent.map_or_else(tempfile::tempdir, Ok)
+/// In `parent` if that is possible.
+fn scratch_dir(parent: &Path) -> std::io::Result<TempDir> {
+    tempfile::Builder::new().prefix("recover-").tempdir_in(parent).or_else(|_| tempfile::tempdir())
 }
 
 fn announce(name: &str) {
@@ -150,12 +154,70 @@ impl Sources {
         self.unreadable.push((name.to_owned(), reason.to_owned()));
     }
 
-    /// The directory counts as unreadable even if its database is added, because its log may have had more.
-    fn add_without_log(&mut self, name: &str, failure: &Failure, database: Option<(Summary, Replayed)>) {
-        self.add_unreadable(name, failure);
-        if let Some(database) = database {
+    fn open(&mut self, files: &Files) -> Opened {
+        let name = &files.name;
+        if files.is_set_aside {
+            let Some(database) = Directory::without_log(files) else {
+                return self
+                    .add_without_log(files, &"it is damaged, or no log beside it says which member it is".into());
+            };
             self.add(name, Ok(database), Content::Directory);
+            return Opened::Done;
         }
+        let behind_damage = |failure: Failure| {
+            let Some(directory) = Directory::behind_damage(files) else { return Err(failure) };
+            cli::errln!("The log of {name} is damaged ({failure}), but its database has the entries of that part");
+            Ok(directory)
+        };
+        let directory = match Directory::read(files).or_else(behind_damage) {
+            Ok(directory) => directory,
+            Err(failure) => return self.add_without_log(files, &failure),
+        };
+        match directory.open_state() {
+            Ok(state) if state.consistent().index > directory.last_index() => {
+                let (last, committed) = (directory.last_index(), state.consistent().index);
+                self.add_without_log(
+                    files,
+                    &format!("the log ends at entry {last}, before the committed entry {committed}").into(),
+                )
+            }
+            Ok(state) => Opened::Sound(directory, Box::new(state)),
+            Err(Unusable::Damaged(why)) => Opened::DamagedDatabase(directory, why),
+            Err(Unusable::Other(failure)) => {
+                self.add_unreadable(name, &failure);
+                Opened::Done
+            }
+        }
+    }
+
+    /// The directory counts as unreadable even if its database is added, because its log may have had more.
+    fn add_without_log(&mut self, files: &Files, failure: &Failure) -> Opened {
+        self.add_unreadable(&files.name, failure);
+        if let Some(database) = Directory::without_log(files) {
+            self.add(&files.name, Ok(database), Content::Directory);
+        }
+        Opened::WithoutLog
+    }
+
+    /// Takes the place of the directory's database, if that was added alone. The directory still counts as unreadable.
+    fn add_salvaged(&mut self, files: &Files, whole_log: Option<&Directory>, scratch: &Path) {
+        if !files.db.exists() {
+            return;
+        }
+        let salvaged = scratch_dir(scratch)
+            .map_err(Failure::from)
+            .and_then(|dir| Ok((salvage(files, whole_log, dir.path())?, dir)));
+        let ((summary, replayed), scratch) = match salvaged {
+            Ok(salvaged) => salvaged,
+            Err(failure) => return cli::errln!("Cannot salvage {}: {failure}", files.name),
+        };
+        if let Some(position) = self.summaries.iter().position(|other| other.name == files.name) {
+            self.summaries.remove(position);
+            self.contents.remove(position);
+        }
+        self.summaries.push(summary);
+        self.contents.push(Content::Directory(replayed));
+        self.scratch_dirs.push(scratch);
     }
 
     /// Nothing shows that an unverified database is right, so its log is applied to a verified one, if it continues that.
@@ -167,7 +229,11 @@ impl Sources {
             if let Ok(Some(Combined::Replayed(mut summary, replayed))) =
                 combine(unverified, Base::Directory(base), scratch)
             {
-                summary.warnings.extend(unverified.is_refuted().then(|| format!("{REFUTED}; keep its directory")));
+                let is_same = matches!(&self.contents[position], Content::Directory(own) if own.content_hash == replayed.content_hash);
+                if unverified.files.is_refuted || !is_same {
+                    self.differing.insert(unverified.name());
+                    summary.warnings.push(format!("{REFUTED}; keep its directory"));
+                }
                 summary
                     .warnings
                     .push(format!("is unverified, so its log is applied to the database of {}", base.name()));
@@ -190,7 +256,7 @@ impl Sources {
 
     /// Applies the log of an unverified source to each database, and compares the results with that of the source. A
     /// database that the log does not continue, or that can't be read now, says nothing.
-    pub fn witnesses(&self, position: usize, target: &Path) -> Witnesses {
+    pub fn witnesses(&self, position: usize, scratch: &Path) -> Witnesses {
         let source = &self.summaries[position];
         let mut witnesses = Witnesses::default();
         let directory = self.sound.iter().chain(&self.damaged).find(|directory| directory.name() == source.name);
@@ -199,8 +265,8 @@ impl Sources {
         for (name, base) in self.bases(&self.sound) {
             let (member_id, hash) = match base {
                 Base::Directory(own) if own.name() == source.name => (Some(own.log.identity.node_id), Some(own_hash)),
-                Base::Directory(other) => (Some(other.log.identity.node_id), hash_with(directory, base, target)),
-                Base::Archive(_) | Base::Empty => (None, hash_with(directory, base, target)),
+                Base::Directory(other) => (Some(other.log.identity.node_id), hash_with(directory, base, scratch)),
+                Base::Archive(_) | Base::Empty => (None, hash_with(directory, base, scratch)),
             };
             // Copies of one member's directory have one vote.
             match hash.filter(|hash| votes.insert((member_id, *hash))) {
@@ -218,9 +284,9 @@ impl Sources {
         damaged: &Directory,
         why: &str,
         sound: &[Directory],
-        target: &Path,
+        scratch: &Path,
     ) -> Result<(), Failure> {
-        let scratch = scratch_dir(target)?;
+        let scratch = scratch_dir(scratch)?;
         let mut bases = vec![("its log alone".to_owned(), Base::Empty)];
         bases.extend(self.bases(sound));
         let mut outcomes = bases.into_iter().map(|(name, base)| (name, combine(damaged, base, scratch.path())));
@@ -265,6 +331,7 @@ fn inspect_archive(url: &str, flags: &Values) -> Result<(Summary, Archive), Fail
         revision: newest.revision,
         is_verified: false,
         content_hash: None,
+        losses: Default::default(),
         warnings: gap.into_iter().collect(),
     };
     Ok((summary, archive))

@@ -1,0 +1,206 @@
+//! The last resort: all that is intact in the database and the log of one directory, with a list of the rest.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use disk::Disk;
+use mvcc::{DamagedFile, EntryId, LOST_VALUE, LoggedPut, Salvaged, Store};
+use node::boot::foreign::CertainMembers;
+use proto::etcdserverpb::compare::CompareTarget;
+use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::{Compare, RequestOp};
+use proto::raftpb::{ConfState, Entry};
+use proto::walpb;
+use state::{Command, State};
+use wal::{CommitMark, Contents, LogStart, Remains};
+
+use super::Failure;
+use super::choice::{Kind, Summary};
+use super::directory::{Directory, Replayed, state_options};
+use super::files::Files;
+use super::losses::Losses;
+use super::overlay::OverlayDisk;
+
+/// `whole_log` is the directory, if its log could be read. The new database is made in `scratch`.
+pub fn salvage(files: &Files, whole_log: Option<&Directory>, scratch: &Path) -> Result<(Summary, Replayed), Failure> {
+    let identity = wal::identity(&OverlayDisk, files.dir.wal()).ok_or("no log says which member it is")?;
+    let file =
+        DamagedFile::open(&(Arc::new(OverlayDisk) as Arc<dyn Disk>), &files.db, &files.checksums, &files.key_index)?;
+    let applied = file.applied();
+    let remains = if files.is_set_aside { Remains::default() } else { Remains::read(&OverlayDisk, files.dir.wal())? };
+    if remains.entries.get(&applied.index).is_some_and(|entry| applied.term != 0 && entry.term > applied.term) {
+        return Err("its log does not continue its database".into());
+    }
+    let (puts, path) = (puts_by_key(&remains), scratch.join("db"));
+    let salvaged =
+        file.copy_to(ctl_common::offline::disk(), &path, &|key| puts.get(key).cloned().unwrap_or_default())?;
+
+    let record = walpb::Snapshot { index: applied.index, term: applied.term, conf_state: None };
+    let start = LogStart { record, ..LogStart::default() };
+    let mut state = State::open(state_options(&path, identity.node_id, &start))?;
+    let why_foreign = match whole_log {
+        Some(directory) => directory.why_foreign(&state)?,
+        None => {
+            let conf_state = Some(ConfState { voters: vec![identity.node_id], ..ConfState::default() });
+            CertainMembers::of(&walpb::Snapshot { conf_state, ..Default::default() }, &[])
+                .contradict(state.image(), applied.index)?
+        }
+    };
+    if let Some(why) = why_foreign {
+        return Err(why.into());
+    }
+    let (mut losses, revision) = (Losses::default(), state.image().revision());
+    apply_remains(&mut state, &remains, &salvaged, &mut losses)?;
+    let last = state.applied();
+    let marked = CommitMark::read(&disk::RealDisk, &files.dir, identity).filter(|_| !files.is_set_aside);
+    let commit = remains.commit.max(marked.unwrap_or(0));
+    losses.entries.extend((commit > last.index).then_some(last.index + 1..=commit));
+    let rebuilt_pages = salvaged.rebuilt_pages;
+    settle_lost_keys(&mut state, salvaged, revision, &mut losses)?;
+
+    // All of the log is applied, so an empty one follows.
+    let start = LogStart { record: walpb::Snapshot { index: last.index, term: last.term, conf_state: None }, ..start };
+    let log = Contents { identity, ..Contents::default() };
+    let (mut summary, replayed) = Directory { files: files.clone(), start, log }.replay(state)?;
+    if file.is_verified() {
+        (summary.is_verified, summary.content_hash) = (!files.is_refuted, None);
+    }
+    if whole_log.is_none() {
+        summary.kind = Kind::Database { id: identity.node_id };
+    }
+    let rebuilt = if rebuilt_pages > 0 { format!(", and {rebuilt_pages} pages are rebuilt") } else { String::new() };
+    summary.warnings.push(format!("is damaged, so only what is intact in it counts{rebuilt}"));
+    Ok((Summary { losses, ..summary }, replayed))
+}
+
+/// Applies the entries after the database. Empty ones fill the gaps.
+fn apply_remains(
+    state: &mut State,
+    remains: &Remains,
+    salvaged: &Salvaged,
+    losses: &mut Losses,
+) -> Result<(), Failure> {
+    // Once a write is missing or may have gone another way, so may each later one with a condition.
+    let mut has_diverged = !salvaged.lost_revisions.is_empty() || !salvaged.incomplete_buckets.is_empty();
+    let lost_keys: BTreeSet<&Bytes> = salvaged.lost_puts.iter().map(|(key, _)| key).collect();
+    for entry in remains.entries.range(state.applied().index + 1..).map(|(_, entry)| entry) {
+        let EntryId { term, index } = state.applied();
+        // A later leader has replaced such an entry, by a snapshot or within a damaged part of the log.
+        if entry.term < term {
+            continue;
+        }
+        if entry.index > index + 1 {
+            losses.entries.push(index + 1..=entry.index - 1);
+            has_diverged = true;
+            (index + 1..entry.index)
+                .try_for_each(|index| state.apply(&Entry { term, index, ..Entry::default() }).map(drop))?;
+        }
+        let operations = Operations::of(entry);
+        let needs_lost_value = |compare: &Compare| {
+            let reaches = |key: &&Bytes| match &compare.range_end[..] {
+                [] => **key == compare.key,
+                end => **key >= compare.key && (end == [0] || key[..] < *end),
+            };
+            compare.target() == CompareTarget::Value
+                && lost_keys.iter().copied().filter(reaches).any(|key| has_lost_value(state, key))
+        };
+        has_diverged |= operations.compares.iter().any(needs_lost_value);
+        let is_refused = matches!(state.apply(entry)?.outcome, Some(Err(_)));
+        if has_diverged && (is_refused || !operations.compares.is_empty()) {
+            losses.uncertain_keys.extend(operations.written_keys());
+        }
+    }
+    Ok(())
+}
+
+fn has_lost_value(state: &State, key: &[u8]) -> bool {
+    // The copy has no damage, and a failing disk ends the command at its next step.
+    state.image().get_kv(key, 0).is_ok_and(|kv| kv.is_some_and(|kv| kv.value == LOST_VALUE))
+}
+
+/// Deletes the lost keys that the log has not written again. `revision` is that of the database without the log.
+fn settle_lost_keys(state: &mut State, salvaged: Salvaged, revision: i64, losses: &mut Losses) -> Result<(), Failure> {
+    let mut lost = BTreeMap::new();
+    for (key, at) in salvaged.lost_puts {
+        if state.image().get_kv(&key, 0)?.is_some_and(|kv| kv.value == LOST_VALUE) {
+            losses.old_values.extend(lost.insert(key.clone(), at).map(|older| (key, older)));
+        } else {
+            losses.old_values.push((key, at));
+        }
+    }
+    losses.keys = lost.into_iter().collect();
+    let is_unchanged = |key: &Bytes| state.image().key_meta(key).is_some_and(|meta| meta.mod_revision() <= revision);
+    losses.outdated_keys = salvaged.doubtful_keys.into_iter().filter(is_unchanged).collect();
+    losses.revisions = salvaged.lost_revisions;
+    losses.suspected_keys = salvaged.suspected_keys.into_iter().collect();
+    losses.buckets = salvaged.incomplete_buckets;
+    if losses.is_empty() { Ok(()) } else { Ok(hide_gaps(state.store_mut(), &losses.keys)?) }
+}
+
+/// Deletes these keys and compacts, so that no client reads a history with gaps, however the state is restored.
+fn hide_gaps(store: &mut Store, lost_keys: &[(Bytes, i64)]) -> mvcc::Result<()> {
+    let last = store.applied();
+    let mut txn = store.begin(EntryId { index: last.index + 1, ..last });
+    for (key, _) in lost_keys {
+        txn.delete_range(key, b"", &mut |_| {});
+    }
+    let revision = txn.commit();
+    if revision > store.image().compact_revision() {
+        let mut txn = store.begin(EntryId { index: last.index + 2, ..last });
+        txn.compact(revision)?;
+        txn.commit();
+    }
+    store.offline().force_applied(last);
+    Ok(())
+}
+
+fn puts_by_key(remains: &Remains) -> BTreeMap<Bytes, Vec<LoggedPut>> {
+    let mut puts: BTreeMap<Bytes, Vec<LoggedPut>> = BTreeMap::new();
+    for entry in remains.entries.values() {
+        for put in Operations::of(entry).puts {
+            puts.entry(put.key).or_default().push(LoggedPut { index: entry.index, value: put.value, lease: put.lease });
+        }
+    }
+    puts
+}
+
+/// What an entry may do to keys, in all branches of its transactions.
+#[derive(Default)]
+pub struct Operations {
+    compares: Vec<Compare>,
+    puts: Vec<proto::etcdserverpb::PutRequest>,
+    /// The first key of each range.
+    deleted: Vec<Bytes>,
+}
+
+impl Operations {
+    pub fn of(entry: &Entry) -> Operations {
+        let mut operations = Operations::default();
+        match state::command::decode(entry).map(|decoded| decoded.command) {
+            Ok(Command::Put(put)) => operations.add(Request::RequestPut(put)),
+            Ok(Command::DeleteRange(delete)) => operations.add(Request::RequestDeleteRange(delete)),
+            Ok(Command::Txn(txn)) => operations.add(Request::RequestTxn(txn)),
+            _ => {}
+        }
+        operations
+    }
+
+    pub fn written_keys(self) -> impl Iterator<Item = Bytes> {
+        self.puts.into_iter().map(|put| put.key).chain(self.deleted)
+    }
+
+    fn add(&mut self, request: Request) {
+        match request {
+            Request::RequestPut(put) => self.puts.push(put),
+            Request::RequestDeleteRange(delete) => self.deleted.push(delete.key),
+            Request::RequestTxn(txn) => {
+                self.compares.extend(txn.compare);
+                let requests = txn.success.into_iter().chain(txn.failure).filter_map(|RequestOp { request }| request);
+                requests.for_each(|request| self.add(request));
+            }
+            Request::RequestRange(_) => {}
+        }
+    }
+}

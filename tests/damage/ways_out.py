@@ -1,0 +1,125 @@
+"""A single member with damage always has a way out, and `recover` says what that costs."""
+
+import base64
+import hashlib
+import json
+import shutil
+from pathlib import Path
+
+from cluster import ACCOUNT, PAGE_BYTES, Cluster, offsets_of, overwrite, smudge
+from harness import check, encoded, eventually
+from scenarios import scenario
+
+SIBLING = "value-29-" + "x" * 1500
+
+
+def start_with_a_short_log(c: Cluster) -> None:
+    """The log of a restored member lacks the earlier writes, like any old one."""
+    c.start(size=1)
+    c.wipe(0)
+    c.restore(0, "commit.db")
+    c.launch(0).ready()
+
+
+def fingerprint(folder: Path) -> dict[Path, bytes]:
+    return {path: hashlib.sha1(path.read_bytes()).digest() if path.is_file() else b"" for path in folder.rglob("*")}
+
+
+@scenario
+def damage_in_an_obsolete_value_stops_nothing(c: Cluster) -> None:
+    start_with_a_short_log(c)
+    c.put(0, "account", "newer")
+    c.servers[0].stop()
+    smudge(c.db(0), ACCOUNT)
+    key_index = c.servers[0].dir / "member/key-index"
+    key_index.unlink()
+    c.launch(0).ready()
+    c.expect_unavailable(0, "kv/range", key=encoded("account"), revision=32)
+    c.ctl("compact", "--physical", c.call(0, "maintenance/status")["header"]["revision"])
+    c.commit(0)
+    check(b"?" * len(ACCOUNT) not in (c.folder / "commit.db").read_bytes(), "the snapshot has the damaged value")
+    c.ctl("defrag")
+    c.kill(0)
+    key_index.unlink()
+    c.launch(0).ready()
+    check((c.get(0), c.get(0, "key/29")) == ("newer", SIBLING), "a value is wrong")
+    c.expect_no_findings()
+
+
+@scenario
+def recover_saves_what_is_intact_and_lists_the_rest(c: Cluster) -> None:
+    c.start(size=1)
+    c.put(0, "account", "the-newest-value")
+    for number in range(8):
+        c.put(0, f"filler/{number}", "x" * 1500)
+    c.commit(0)
+    c.wipe(0)
+    c.restore(0, "commit.db")
+    c.launch(0).ready()
+    for number in range(24):
+        c.put(0, f"logged/{number}", f"logged-{number:02}-" + "x" * 1000)
+    c.servers[0].stop()
+    smudge(c.db(0), "the-newest-value")
+    for offset in offsets_of(c.db(0), "logged-12-"):
+        overwrite(c.db(0), offset // PAGE_BYTES * PAGE_BYTES, bytes(PAGE_BYTES))
+    source = c.servers[0].dir
+    before = fingerprint(source)
+    report = c.etcdutl("recover", source, "--dry-run", status=1)
+    check(report.count("Lost") == 1 and "--skip-unreadable" in report and "No acknowledged" not in report, report)
+    c.recover(source, "--skip-unreadable", says='Lost key: "account", last written at revision 62.')
+    check("kvs" not in c.call(5, "kv/range", key=encoded("account")), "an older value has come back")
+    check((c.get(5, "filler/0"), c.get(5, "logged/12")) == ("x" * 1500, "logged-12-" + "x" * 1000), "an intact value is lost")
+    check(fingerprint(source) == before, "the source was changed")
+
+
+@scenario
+def recover_applies_the_entries_behind_a_hole(c: Cluster) -> None:
+    start_with_a_short_log(c)
+    c.servers[0].stop()
+    old = shutil.copytree(c.servers[0].dir, c.folder / "old")
+    c.launch(0, "--snapshot-count=100000").ready()
+    for key in "before", "within", "behind":
+        c.put(0, key, f"{key}-the-hole")
+    compare = [{"key": encoded("within"), "target": "VERSION", "result": "EQUAL", "version": 1}]
+    c.call(0, "kv/txn", compare=compare, success=[{"request_put": {"key": encoded("depends"), "value": encoded("yes")}}])
+    c.servers[0].stop()
+    shutil.rmtree(old / "member/wal")
+    smudge(c.segments(0)[-1], "within-the-hole")
+    shutil.copytree(c.segments(0)[-1].parent, old / "member/wal")
+    done = c.attempt("etcdutl", "recover", old, "--dry-run", "--skip-unreadable", "-w", "json")
+    lost = json.loads(done.stdout)["lost"]
+    check([last - first for first, last in lost["entries"]] == [0], lost)
+    check([base64.b64decode(key) for key in lost["uncertain_keys"]] == [b"depends"], lost)
+    c.recover(old, "--skip-unreadable", says="Lost writes")
+    check([c.get(5, key) for key in ("before", "within", "behind")] == ["before-the-hole", "", "behind-the-hole"], "a write is wrong")
+
+
+@scenario
+def recover_knows_what_the_members_know_by_any_path(c: Cluster) -> None:
+    c.start(size=1)
+    shutil.copy(c.folder / "commit.db", c.folder / "old.db")
+    c.put(0, "account", "only-at-m2")
+    c.commit(0)
+    c.wipe(0)
+    c.size = 3
+    for member, file in enumerate(["old.db", "old.db", "commit.db"]):
+        c.restore(member, file)
+        c.launch(member)
+    dirs = [c.servers[member].dir for member in range(3)]
+    eventually("m2 knows that it differs", (dirs[2] / "member/differs").exists)
+    for member in range(3):
+        c.servers[member].stop()
+    (c.folder / "link").symlink_to(c.db(2))
+    for third in dirs[2], c.folder / "link":
+        report = c.etcdutl("recover", dirs[0], dirs[1], third, "--dry-run")
+        check("No acknowledged write is lost" not in report and f"differ from others: {third}." in report, report)
+
+    kept = dirs[0] / "replaced-1"
+    kept.mkdir()
+    shutil.copy(c.db(0), kept)
+    shutil.copy(dirs[0] / "member/checksums", kept)
+    smudge(kept / "db", ACCOUNT)
+    check('Lost key: "account"' in c.etcdutl("recover", kept / "db", "--dry-run", status=1), "the kept checksums are not used")
+
+    report = c.etcdutl("recover", dirs[0], "--source-wal-dir", f"{dirs[0]}={dirs[1]}/member/wal", "--dry-run", "--skip-unreadable")
+    check("has the log of another member" in report, report)
