@@ -156,8 +156,10 @@ fn damaged(cluster: &Cluster<'_>, facts: &IntegrityFacts) -> Finding {
         "Stop it, and run `etcdutl defrag` on its data directory, which writes the corrected data to a new file."
     } else {
         "Start any member that is down, and delete nothing. If no member is sound and can catch up, first try `etcdctl \
-         snapshot save` at each: a deleted file is lost when its member stops. Then stop all, and run `etcdutl recover` \
-         with their directories and the archive, or restore such a snapshot (docs/damage.md)."
+         snapshot save` at each: a deleted file is lost when its member stops. If that fails, run `etcdctl compact \
+         --physical` at the current revision, which drops a damaged old value; if a snapshot then works, restart the member. \
+         Otherwise stop all, and run `etcdutl recover` with their directories and the archive. It lists what is lost, and \
+         saves the rest with --skip-unreadable (docs/recovery.md)."
     };
     finding.remedy(format!("{obstacle} {advice}"))
 }
