@@ -1,6 +1,6 @@
 //! Decides which source has the most, and whose writes may be missing from it. No I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::losses::Losses;
 
@@ -80,8 +80,9 @@ impl Summary {
 }
 
 /// Returns the position of the source with the most: of those with every committed entry, the one that raft would
-/// elect. Among equal logs, a verified database wins, and then the higher commit index.
-pub fn choose(sources: &[Summary]) -> Result<usize, String> {
+/// elect. Among equal logs, a verified database wins, and then the higher commit index. `differing` names the sources
+/// that are known to have other data, so that their revisions say nothing about their history.
+pub fn choose(sources: &[Summary], differing: &BTreeSet<String>) -> Result<usize, String> {
     for (a, b) in sources.iter().flat_map(|a| sources.iter().map(move |b| (a, b))) {
         if a.cluster_id != b.cluster_id {
             let (a, b) = (format!("{} ({:x})", a.name, a.cluster_id), format!("{} ({:x})", b.name, b.cluster_id));
@@ -90,7 +91,11 @@ pub fn choose(sources: &[Summary]) -> Result<usize, String> {
         // A member with a leader may apply entries while it reports its index and its revision.
         let is_settled = !a.has_leader() && !b.has_leader();
         let lag = if matches!(a.kind, Kind::Archive { .. }) { archive::REVISION_LAG_MAX } else { 0 };
-        if is_settled && a.commit_index >= b.commit_index && a.commit_revision.saturating_add(lag) < b.commit_revision {
+        let is_comparable = is_settled && !differing.contains(&a.name) && !differing.contains(&b.name);
+        if is_comparable
+            && a.commit_index >= b.commit_index
+            && a.commit_revision.saturating_add(lag) < b.commit_revision
+        {
             return Err(format!(
                 "{} and {} have the same cluster id but different histories, as after a restore or \
                  --force-new-cluster; leave one of them out",
@@ -199,15 +204,17 @@ mod tests {
             ),
             ("the same is read locally", directory(1, (2, 10), &[]), archive(2, 10)),
         ] {
-            assert_eq!(choose(&[better.clone(), worse.clone()]), Ok(0), "{why}");
-            assert_eq!(choose(&[worse, better]), Ok(1), "{why}");
+            assert_eq!(choose(&[better.clone(), worse.clone()], &BTreeSet::new()), Ok(0), "{why}");
+            assert_eq!(choose(&[worse, better], &BTreeSet::new()), Ok(1), "{why}");
         }
     }
 
     #[test]
     fn another_history_is_refused() {
         let restored = Summary { commit_revision: 1_000_000_010, ..directory(2, (2, 5), &[]) };
-        assert!(choose(&[directory(1, (2, 10), &[]), restored]).unwrap_err().contains("different histories"));
+        let sources = [directory(1, (2, 10), &[]), restored];
+        assert!(choose(&sources, &BTreeSet::new()).unwrap_err().contains("different histories"));
+        assert_eq!(choose(&sources, &BTreeSet::from(["d2".to_owned()])), Ok(0));
     }
 
     #[test]

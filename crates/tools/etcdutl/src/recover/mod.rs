@@ -105,7 +105,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 
     let scratch = scratch_parent((!is_dry).then_some(&target.data_dir));
     let mut sources = sources::inspect(&directories, flags, &scratch)?;
-    let chosen = choice::choose(&sources.summaries).map_err(Exit::error)?;
+    let chosen = choice::choose(&sources.summaries, &sources.differing).map_err(Exit::error)?;
     let is_unconfirmed = match sources.contents[chosen] {
         Content::Archive(_) => false,
         Content::Member(_) => !sources.summaries[chosen].is_verified,
