@@ -304,16 +304,15 @@ fn a_salvage_gets_the_end_of_a_short_file_back_from_the_log() {
     let history = history(2);
     let disk = history.copy(true);
     let mut store = open(&disk).unwrap();
-    // This commit puts the branches into free pages, which are not at the end.
-    put(&mut store, b"later", b"");
-    commit(&mut store);
+    // These commits move the list of buckets to free pages, which are not at the end.
+    for _ in 0..4 {
+        store.begin(next_entry(&store)).commit();
+        commit(&mut store);
+    }
     let size = store.stats().size;
     drop(store);
     disk.open(Path::new(DB), Open::Write).unwrap().set_len(size - 9 * PAGE as u64).unwrap();
     let (salvaged, store) = history.salvage(&disk, true);
-    assert!(salvaged.rebuilt_pages > 0, "{salvaged:?}");
-    for (key, value) in &history.values {
-        let found = store.image().get_kv(key, 0).unwrap().unwrap();
-        assert!(found.value == value || salvaged.lost_puts.contains(&(found.key, found.mod_revision)));
-    }
+    assert!(salvaged.rebuilt_pages > 0 && salvaged.lost_puts.is_empty(), "{salvaged:?}");
+    history.assert_values(&store);
 }

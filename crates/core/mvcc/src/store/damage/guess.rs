@@ -1,4 +1,4 @@
-//! Guesses the records of an unreadable leaf from the puts in a log. Only a guess that has the leaf's checksum counts.
+//! Guesses the records of an unreadable leaf from the puts in a log. Only a guess that a checksum proves counts.
 //!
 //! Entries of a log have no revisions, and any of them may have been refused. So the key index or the damaged bytes say which
 //! records there were, and the log only supplies their values.
@@ -6,8 +6,8 @@
 use bolt::ReadTx;
 use bytes::Bytes;
 
-use super::Hole;
 use super::salvage::LoggedPut;
+use super::{Hole, sum_of};
 use crate::backend::record_log::Record;
 use crate::index::{Change, Index};
 use crate::record;
@@ -22,7 +22,16 @@ pub(super) struct Guesser<'a> {
 impl Guesser<'_> {
     /// For a leaf of which nothing may be left. `changes` are those that the index has in its range.
     pub fn by_index(&self, hole: &Hole, index: &Index, changes: &[(Bytes, Change)]) -> Option<Vec<Record>> {
-        let unchecked = hole.unchecked_records();
+        self.guess(index, changes, &hole.unchecked_records()).filter(|records| hole.had(self.tx, records))
+    }
+
+    /// For all missing records at once, if their leaves are unknown. `sum` is the sum over their hashes.
+    pub fn by_sum(&self, index: &Index, changes: &[(Bytes, Change)], sum: u64) -> Option<Vec<Record>> {
+        self.guess(index, changes, &[]).filter(|records| sum_of(records) == sum)
+    }
+
+    /// A put that the log lacks is taken from `unchecked`.
+    fn guess(&self, index: &Index, changes: &[(Bytes, Change)], unchecked: &[Record]) -> Option<Vec<Record>> {
         let guess = |(key, change): &(Bytes, Change)| {
             let record_key = RecordKey { revision: change.revision, tombstone: change.is_tombstone() };
             let record = match self.put_by_position(index, key, *change) {
@@ -34,7 +43,7 @@ impl Guesser<'_> {
             };
             Some((record_key, record))
         };
-        changes.iter().map(guess).collect::<Option<Vec<_>>>().filter(|records| hole.had(self.tx, records))
+        changes.iter().map(guess).collect()
     }
 
     /// For a leaf in which only values are damaged: takes the most similar one of the log for all records, or for one.

@@ -181,7 +181,13 @@ impl DamagedFile {
             left.into_iter().for_each(|hole| report_unknown(hole, salvaged));
             return Ok(());
         };
-        missing.into_values().try_for_each(|(key, change)| {
+        let missing: Vec<_> = missing.into_values().collect();
+        let hidden_sum = self.note.map(|note| note.sum.wrapping_sub(copy.sum));
+        if let Some(records) = hidden_sum.and_then(|sum| guesser.by_sum(&keys.index, &missing, sum)) {
+            salvaged.rebuilt_pages += left.len();
+            return records.into_iter().try_for_each(|record| copy.put_record(record));
+        }
+        missing.into_iter().try_for_each(|(key, change)| {
             copy.put_lost(&key, change, keys.leases.get(&key).copied().unwrap_or(0), salvaged)
         })
     }
