@@ -254,6 +254,7 @@ pub(super) fn merge(mut first: ApplierOutput, second: ApplierOutput) -> ApplierO
     first.driver.extend(second.driver);
     first.job = second.job.or(first.job);
     first.hash = second.hash.or(first.hash);
+    first.question = second.question.or(first.question);
     first.snapshots.extend(second.snapshots);
     first
 }
