@@ -51,7 +51,7 @@ impl SnapshotReceiver {
             Admission::KeepAsPrecaution => Some(Reason::Overwritten),
             Admission::Replace => None,
         };
-        self.claims.set_doubt(doubt);
+        self.claims.add_doubt(doubt);
         Ok(())
     }
 
@@ -127,9 +127,18 @@ impl ReceivedDbs {
         claimed.begun
     }
 
-    /// Says why the present database should be kept when the next snapshot replaces it, if at all.
-    pub(crate) fn set_doubt(&self, doubt: Option<Reason>) {
-        self.lock().doubt = doubt;
+    /// Says why the present database should be kept when the next snapshot replaces it, if at all. The stronger reason
+    /// stays, since a snapshot that was admitted earlier may be the one that is installed.
+    fn add_doubt(&self, doubt: Option<Reason>) {
+        let mut claimed = self.lock();
+        if claimed.doubt.is_none_or(Reason::is_precaution) {
+            claimed.doubt = doubt.or(claimed.doubt);
+        }
+    }
+
+    /// The database has been replaced.
+    pub(crate) fn forget_doubt(&self) {
+        self.lock().doubt = None;
     }
 
     pub(crate) fn doubt(&self) -> Option<Reason> {

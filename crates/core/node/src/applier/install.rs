@@ -80,7 +80,7 @@ impl Applier {
         self.hashing = None;
         self.asked = Default::default();
         self.forget_damage(out);
-        self.options.claims.set_doubt(None);
+        self.options.claims.forget_doubt();
         self.sweep_at = Some(now.monotonic);
         self.migrate_at = now.monotonic;
         batch.members_changed = true;
