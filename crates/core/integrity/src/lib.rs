@@ -52,6 +52,11 @@ pub fn is_fit(facts: &IntegrityFacts) -> bool {
     is_undamaged(facts) && !is_refuted(facts)
 }
 
+/// Stands in for a member that answers no survey because it can't open its database.
+pub fn facts_of_unopened(id: u64) -> IntegrityFacts {
+    IntegrityFacts { id, damage: "the database can't be opened".to_owned(), ..IntegrityFacts::default() }
+}
+
 /// 0 while the member replays its log.
 pub fn applied_index(facts: &IntegrityFacts) -> u64 {
     facts.digests.first().map_or(0, |digest| digest.index)

@@ -40,6 +40,14 @@ pub enum RepairError {
     NotKept(io::Error),
 }
 
+/// Why the old database is kept. Errs at once if it can't be, before a transfer is made in vain.
+pub fn reason_to_keep(disk: &dyn Disk, dir: &MemberDir, may_be_newest: bool) -> Result<Reason, RepairError> {
+    if may_be_newest {
+        dir.check_kept_bound(disk).map_err(RepairError::NotKept)?;
+    }
+    Ok(if may_be_newest { Reason::Differed } else { Reason::Replaced })
+}
+
 /// The temporary files of a repair. They are removed when this is dropped.
 struct Files {
     disk: Arc<dyn Disk>,

@@ -48,12 +48,8 @@ pub(crate) fn repairs_in_last_day(dir: &MemberDir) -> i64 {
     ages.into_iter().filter(|age| *age < DAY).count() as i64
 }
 
-/// Why the old database is kept. Errs at once if it can't be, before a transfer is made in vain.
 pub(crate) fn reason_to_keep(dir: &MemberDir, may_be_newest: bool) -> Result<Reason, FetchError> {
-    if may_be_newest {
-        dir.check_kept_bound(&RealDisk).map_err(RepairError::NotKept)?;
-    }
-    Ok(if may_be_newest { Reason::Differed } else { Reason::Replaced })
+    Ok(node::repair::reason_to_keep(&RealDisk, dir, may_be_newest)?)
 }
 
 /// The staged database has at least the entries up to `index_min`.

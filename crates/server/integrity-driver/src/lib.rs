@@ -27,7 +27,7 @@ use config::Config;
 use integrity::repair::Obstacle;
 use member::context::MemberContext;
 use member::handle::MemberHandle;
-use node::boot::verdict::{self, Verdict};
+use node::boot::verdict;
 use proto::quoratepb::IntegrityFacts;
 use tokio::sync::{mpsc, oneshot};
 use wal::MemberDir;
@@ -64,20 +64,12 @@ impl IntegrityDriver {
     pub fn new(config: &Config, member: &Arc<MemberContext>) -> Arc<IntegrityDriver> {
         let dir = MemberDir::new(&config.data_dir, config.wal_dir.as_deref());
         let (orders, order_queue) = mpsc::channel(1);
-        let earlier = match verdict::read(&disk::RealDisk, &dir) {
-            Verdict::None => IntegrityFacts::default(),
-            Verdict::Differs(facts) if facts.id == member.identity.member_id => *facts,
-            Verdict::Differs(_) | Verdict::Unreadable => {
-                let fields = [("path", dir.path(wal::layout::VERDICT).display().to_string().into())];
-                telemetry::logging::warn(
-                    "cannot read the result of an earlier comparison; the data may differ",
-                    &fields,
-                );
-                IntegrityFacts { verdict_lost: true, ..IntegrityFacts::default() }
-            }
-        };
+        let earlier = verdict::read(&disk::RealDisk, &dir).into_facts(member.identity.member_id);
+        if earlier.verdict_lost {
+            let fields = [("path", dir.path(wal::layout::VERDICT).display().to_string().into())];
+            telemetry::logging::warn("cannot read the result of an earlier comparison; the data may differ", &fields);
+        }
         let facts = IntegrityFacts {
-            id: member.identity.member_id,
             verified: member.was_verified_at_start,
             repairs_in_last_day: fetch::repairs_in_last_day(&dir),
             ..earlier

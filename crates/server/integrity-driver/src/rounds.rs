@@ -129,11 +129,7 @@ impl Rounds<'_> {
     fn unopened(&self, survey: &Survey) -> Vec<IntegrityFacts> {
         let mut unopened = lock(&self.driver.unopened);
         unopened.retain(|id, heard_at| heard_at.elapsed() < 2 * INTERVAL && survey.url_of(*id).is_empty());
-        let damage = "the database can't be opened".to_owned();
-        unopened
-            .keys()
-            .map(|id| IntegrityFacts { id: *id, damage: damage.clone(), ..IntegrityFacts::default() })
-            .collect()
+        unopened.keys().copied().map(integrity::facts_of_unopened).collect()
     }
 
     async fn compare(&mut self) -> Survey {
@@ -161,8 +157,8 @@ impl Rounds<'_> {
             publish_verdict(&driver.member, &facts);
             facts.clone()
         };
-        if !own.verdict_lost {
-            self.mark.save(verdict::encode(&own), "failed to save the result of a comparison").await;
+        if let Some(content) = verdict::next_content(&own) {
+            self.mark.save(content, "failed to save the result of a comparison").await;
         }
         if own.differing_ids != earlier_differing_ids {
             log_differences(&own);

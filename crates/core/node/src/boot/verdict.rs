@@ -23,6 +23,17 @@ impl Verdict {
     pub fn may_differ(&self) -> bool {
         *self != Verdict::None
     }
+
+    /// What a new process of the member with this ID knows from it.
+    pub fn into_facts(self, id: u64) -> IntegrityFacts {
+        match self {
+            Verdict::None => IntegrityFacts { id, ..IntegrityFacts::default() },
+            Verdict::Differs(facts) if facts.id == id => *facts,
+            Verdict::Differs(_) | Verdict::Unreadable => {
+                IntegrityFacts { id, verdict_lost: true, ..IntegrityFacts::default() }
+            }
+        }
+    }
 }
 
 /// A verdict about a database that has been replaced does not count. Takes no lock, and changes nothing.
@@ -41,6 +52,12 @@ pub(crate) fn read_in(disk: &dyn Disk, dir: &Path, db: &Path) -> Verdict {
         _ if Origin::of(disk, db, &dir.join(layout::CHECKSUMS.text)).is_foreign() => Verdict::None,
         content => content.ok().and_then(|content| decode(&content)).map_or(Verdict::Unreadable, Verdict::Differs),
     }
+}
+
+/// What the file must contain after a comparison. `None` if it stays as it is: one that can't be read still says that the
+/// data may differ.
+pub fn next_content(own: &IntegrityFacts) -> Option<Vec<u8>> {
+    (!own.verdict_lost).then(|| encode(own))
 }
 
 /// Empty if there is nothing to keep.
