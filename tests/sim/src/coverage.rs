@@ -42,9 +42,19 @@ const COMMON: [EventKind; 17] = [
 const COMMON_IN_ARCHIVE: [&str; 5] = ["outage", "expiry", "conflict", "follower wrote", "loss found"];
 
 /// Only runs that damage files have these, and in them the other faults are rarer.
-const OF_DAMAGE: [EventKind; 4] =
-    [EventKind::FileDamaged, EventKind::Stalled, EventKind::StartRefused, EventKind::Repaired];
-/// So many runs with damage must have a repair, and all kinds of [`OF_DAMAGE`].
+const OF_DAMAGE: [EventKind; 8] = [
+    EventKind::FileDamaged,
+    EventKind::Stalled,
+    EventKind::StartRefused,
+    EventKind::Repaired,
+    EventKind::RepairCaughtUp,
+    EventKind::RepairReplayed,
+    EventKind::RepairAbandoned,
+    EventKind::RepairedOffline,
+];
+const REPAIRS: [EventKind; 4] =
+    [EventKind::Repaired, EventKind::RepairCaughtUp, EventKind::RepairReplayed, EventKind::RepairedOffline];
+/// So many runs with damage must have all [`REPAIRS`], and all kinds of [`OF_DAMAGE`].
 const FEW_DAMAGED_RUNS: u64 = 10;
 const MANY_DAMAGED_RUNS: u64 = 200;
 
@@ -71,7 +81,7 @@ impl Coverage {
 
     /// Like [`Coverage::missing`], for runs that damage files.
     pub fn missing_of_damage(&self) -> Vec<String> {
-        let runs_min = |kind| if kind == EventKind::Repaired { FEW_DAMAGED_RUNS } else { MANY_DAMAGED_RUNS };
+        let runs_min = |kind| if REPAIRS.contains(&kind) { FEW_DAMAGED_RUNS } else { MANY_DAMAGED_RUNS };
         let kinds = OF_DAMAGE.into_iter().filter(|kind| self.counts.of(*kind) == 0 && self.runs >= runs_min(*kind));
         kinds.map(|kind| format!("{kind:?}")).collect()
     }

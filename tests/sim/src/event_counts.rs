@@ -72,12 +72,23 @@ pub enum EventKind {
     Stalled,
     /// A start failed because of a damaged database.
     StartRefused,
+    /// A running member has replaced its database.
     Repaired,
+    /// The new database had to catch up with entries from the member's log.
+    RepairCaughtUp,
+    /// The applier was stalled, and has replayed entries that the new database had.
+    RepairReplayed,
+    /// A repair has failed, and the member has gone on.
+    RepairAbandoned,
+    /// A member that could not start has replaced its database.
+    RepairedOffline,
+    /// A snapshot was admitted on condition that the old database is kept as a precaution.
+    PrecautionAsked,
 }
 
 impl EventKind {
     /// All kinds in display order.
-    pub const ALL: [EventKind; 50] = [
+    pub const ALL: [EventKind; 55] = [
         EventKind::Write,
         EventKind::Read,
         EventKind::WatchEvent,
@@ -128,6 +139,11 @@ impl EventKind {
         EventKind::Stalled,
         EventKind::StartRefused,
         EventKind::Repaired,
+        EventKind::RepairCaughtUp,
+        EventKind::RepairReplayed,
+        EventKind::RepairAbandoned,
+        EventKind::RepairedOffline,
+        EventKind::PrecautionAsked,
     ];
 }
 

@@ -7,6 +7,7 @@
 mod archiving;
 mod check;
 mod client;
+mod comparisons;
 mod coverage;
 mod driver;
 mod event_counts;

@@ -17,8 +17,10 @@ use proto::raftpb::{Entry, Message};
 use state::Version;
 
 use crate::archiving::Archiver;
+use crate::comparisons::Comparisons;
 use crate::faults::damage::HostDamage;
 use crate::options::{InjectedBug, OWN_VERSION, Options};
+use crate::repair::Repair;
 use crate::rng::Rng;
 use crate::simulation::Requester;
 
@@ -62,11 +64,12 @@ pub struct Running {
     pub wake_at: Duration,
     pub applier_wake_at: Duration,
     pub archiver: Option<Archiver>,
-    pub judge: integrity::Judge,
+    pub comparisons: Comparisons,
+    pub repair: Option<Repair>,
 }
 
 impl Running {
-    fn new(booted: BootedMember) -> Self {
+    fn new(booted: BootedMember, comparisons: Comparisons) -> Self {
         let view = booted.reader.view();
         let config = HubConfig {
             stream_bytes_max: 4 << 10,
@@ -94,7 +97,8 @@ impl Running {
             wake_at: Duration::MAX,
             applier_wake_at: Duration::MAX,
             archiver: None,
-            judge: integrity::Judge::default(),
+            comparisons,
+            repair: None,
         }
     }
 
@@ -164,6 +168,8 @@ pub struct Host {
 /// The wall clock at the start of the simulation.
 pub const UNIX_MILLIS_AT_START: u64 = 1_700_000_000_000;
 
+pub const SEGMENT_BYTES: u64 = 64 << 10;
+
 /// The most bytes of entries that may wait for a member's disk.
 pub const UNSYNCED_BYTES_MAX: usize = 64 << 10;
 
@@ -228,7 +234,7 @@ impl Host {
         self.last_contact.clear();
         let booted = boot(self.boot_options(options, cluster), self.member_time(now))?;
         assert_eq!(booted.member_id, self.id, "the id must follow from URLs and token");
-        self.running = Some(Running::new(booted));
+        self.running = Some(Running::new(booted, Comparisons::resume(&self.disk, self.id)));
         Ok(())
     }
 
@@ -265,7 +271,7 @@ impl Host {
             initial_cluster: cluster.members,
             initial_cluster_token: TOKEN.to_owned(),
             join: cluster.existing,
-            wal_segment_bytes: 64 << 10,
+            wal_segment_bytes: SEGMENT_BYTES,
             index_changes_min: 8,
             wals_max: 2,
             snapshots_max: 2,

@@ -77,7 +77,7 @@ impl Simulation {
 
     pub fn send_snapshot(&mut self, from: usize, snapshot: ReadySnapshot) {
         if let SnapshotTo::Repair(receiver, record) = &snapshot.to {
-            return self.transfer_for_repair(*receiver as usize, record, &snapshot.source);
+            return self.transfer_for_repair(from, *receiver as usize, record, &snapshot.source);
         }
         let SnapshotTo::Peer(message) = snapshot.to else {
             if let Some(archiver) = self.hosts[from].running.as_mut().and_then(|running| running.archiver.as_mut()) {
@@ -89,6 +89,10 @@ impl Simulation {
         let Some(to) = self.host_by_id.get(&peer).copied() else {
             return self.handle(from, Event::SnapshotReport { peer, failed: true });
         };
+        if self.integrity_facts(from).is_some_and(|facts| integrity::is_refuted(&facts)) {
+            let report = SimEvent::SnapshotReport { from, peer, failed: true };
+            return self.schedule.after(self.network.delay_max, report);
+        }
         let mut db = Vec::new();
         let mut chunks = snapshot.source.stream();
         loop {
@@ -104,11 +108,12 @@ impl Simulation {
         self.statistics.snapshots_sent += 1;
         let delay = self.network.delay_max * 3 + self.options.transfer_time;
         let lost = !self.network.passes(from, to) || self.rng.permille(self.network.loss_permille * 3);
-        if lost {
+        if lost || (self.compares_data && !self.admits_snapshot(to, from)) {
             let lifecycle = SimEvent::SnapshotReport { from, peer: message.to, failed: true };
             self.schedule.after(delay, lifecycle);
         } else {
-            self.schedule.after(delay, SimEvent::DeliverSnapshot { from, to, message, db });
+            let admitted_by = self.compares_data.then_some(self.hosts[to].incarnation);
+            self.schedule.after(delay, SimEvent::DeliverSnapshot { from, to, message, db, admitted_by });
         }
     }
 
@@ -123,10 +128,11 @@ impl Simulation {
         self.handle(member, event);
     }
 
-    pub fn deliver_snapshot(&mut self, from: usize, to: usize, message: Message, db: &[u8]) {
+    pub fn deliver_snapshot(&mut self, from: usize, to: usize, message: Message, db: &[u8], admitted_by: Option<u32>) {
         let peer = message.to;
+        let is_admitted = admitted_by.is_none_or(|incarnation| incarnation == self.hosts[to].incarnation);
         let awake = self.hosts[to].running.is_some() && !self.hosts[to].is_paused(self.schedule.now());
-        let received = awake && !self.ignores_removed_sender(to, from) && self.receive_db(to, &message, db);
+        let received = awake && is_admitted && !self.ignores_removed_sender(to, from) && self.receive_db(to, &message, db);
         self.schedule.after(self.network.delay_max, SimEvent::SnapshotReport { from, peer, failed: !received });
         if received {
             self.handle(to, Event::Step(Box::new(message)));

@@ -68,12 +68,19 @@ impl Simulation {
             // the member was downgraded too early, or joined with an old version while the others were upgraded
             Err(node::ApplierError::State(state::Error::ClusterTooNew { .. })) => return self.version_refused(member),
             Err(_) if self.hosts[member].disk_may_fail() => return self.disk_failed(member),
+            Err(node::ApplierError::State(error))
+                if error.is_damage() && self.hosts[member].damage.is_in_staged_database =>
+            {
+                return self.crash(member, false);
+            }
             Err(error) => panic!("{} stopped at apply: {error}", self.hosts[member].name),
         };
+        if output.installed {
+            self.note_installation(member);
+        }
         let local = self.hosts[member].member_time(self.schedule.now());
         let Some(running) = &mut self.hosts[member].running else { return };
         if output.installed {
-            self.statistics.snapshots_installed += 1;
             running.hub.reset(running.booted.reader.view().kv());
         }
         let mut deliveries = Vec::new();
@@ -92,7 +99,7 @@ impl Simulation {
         let at_mark = applied.is_multiple_of(COMPARE_EVERY) && stands_there;
         let compare = at_mark && output.driver.iter().any(|e| matches!(e, Event::Applied(_)));
         for event in output.driver {
-            self.statistics.counts.add(EventKind::Stalled, u64::from(matches!(event, Event::Stalled)));
+            self.statistics.counts.add(EventKind::Stalled, u64::from(matches!(event, Event::Stalled(true))));
             running.booted.node.handle(event, local);
         }
         if let Some(job) = output.job {

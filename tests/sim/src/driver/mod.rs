@@ -79,7 +79,7 @@ impl Simulation {
             Err(BootError::TooManyLearners) if joins => return self.schedule_restart(member),
             Err(error) => panic!("{} does not start again: {error}", host.name),
         }
-        self.note_start(member);
+        self.hosts[member].damage.keeps_from_starting = false;
         for peer in 0..self.hosts.len() {
             let peer_id = self.hosts[peer].id;
             if peer != member && self.hosts[peer].running.is_some() {
@@ -158,6 +158,7 @@ impl Simulation {
             MemberEvent::Question { question, asked_at } => self.answer_question(member, question, asked_at),
             MemberEvent::Versions => self.report_versions(member),
             MemberEvent::ReadLog(read) => self.read_log(member, read),
+            MemberEvent::Repair => self.continue_repair(member),
         }
         self.step(member);
     }

@@ -68,7 +68,7 @@ impl Simulation {
         let seed = self.rng.next();
         let host = &mut self.hosts[member];
         let earlier = host.damage.earlier_disk.replace(host.disk.fork(seed));
-        if host.damage.has_any || host.disk.is_cut() {
+        if host.damage.has_any || host.disk.is_cut() || host.is_repairing() {
             return;
         }
         let snapshot_file = SnapFiles::new(Arc::new(host.disk.clone()), &dir.snap()).newest_path().ok().flatten();

@@ -44,6 +44,8 @@ impl Simulation {
         match self.rng.below(100) {
             0..18 => self.crash(member, false),
             18..34 => self.crash(member, true),
+            // A cut between the database and its checksums would hide the damage, like two faults at once.
+            34..45 if self.hosts[member].damage.is_in_staged_database => {}
             34..45 => {
                 let operations = self.rng.below(60);
                 self.hosts[member].disk.cut_after(operations);

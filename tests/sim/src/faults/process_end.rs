@@ -37,6 +37,7 @@ impl Simulation {
         let running = host.running.take();
         host.disk = if power { host.disk.power_loss() } else { host.disk.kill() };
         host.incarnation += 1;
+        host.damage.is_in_staged_database = false;
         // injected errors end with the process, but a full disk stays full
         host.has_injected_fault = host.disk_is_limited;
         self.notify_peers(member);

@@ -33,6 +33,8 @@ pub enum MemberEvent {
     Question { question: node::LearnerQuestion, asked_at: Duration },
     Versions,
     ReadLog(node::LogRead),
+    /// The next step of a repair.
+    Repair,
 }
 
 /// The events of the simulation.
@@ -54,6 +56,8 @@ pub enum SimEvent {
         to: usize,
         message: Box<Message>,
         db: Vec<u8>,
+        /// The incarnation of the receiver that has admitted it, if members compare their data.
+        admitted_by: Option<u32>,
     },
     SnapshotReport {
         from: usize,
@@ -155,6 +159,8 @@ pub struct Simulation {
     pub archiving: Option<Archiving>,
     /// The results of scripted calls by ticket.
     pub scenario_results: BTreeMap<u64, CallResult>,
+    /// Whether members compare their data, and ask the gate before they take a snapshot.
+    pub compares_data: bool,
     pub faults_over: bool,
     /// When a member last asked what became of a learner.
     pub last_question_at: Duration,
@@ -220,6 +226,7 @@ impl Simulation {
             leases: LeaseCheck::new(options.drift_permille),
             archiving: options.archive.then(|| Archiving::new(options.seed, options.tampers)),
             scenario_results: BTreeMap::new(),
+            compares_data: false,
             faults_over: false,
             last_question_at: Duration::ZERO,
             closing: false,
@@ -254,7 +261,8 @@ impl Simulation {
         self.schedule.after(Duration::from_millis(500), SimEvent::Fault);
         self.schedule.after(Duration::from_millis(1500), SimEvent::Operator);
         // The other checkers must find an injected bug by themselves.
-        if self.options.injected_bug.is_none() {
+        self.compares_data = self.options.injected_bug.is_none();
+        if self.compares_data {
             self.integrity_round();
         }
         self.archive_tick();
@@ -286,7 +294,9 @@ impl Simulation {
                 self.handle_member_event(member, incarnation, event)
             }
             SimEvent::Deliver { from, to, message, sent } => self.deliver(from, to, *message, sent),
-            SimEvent::DeliverSnapshot { from, to, message, db } => self.deliver_snapshot(from, to, *message, &db),
+            SimEvent::DeliverSnapshot { from, to, message, db, admitted_by } => {
+                self.deliver_snapshot(from, to, *message, &db, admitted_by)
+            }
             SimEvent::SnapshotReport { from, peer, failed } => {
                 self.handle(from, node::Event::SnapshotReport { peer, failed });
             }
