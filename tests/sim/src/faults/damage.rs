@@ -77,6 +77,7 @@ impl Simulation {
             1 => dir.key_index(),
             2 if self.options.damages_snapshot_files() => snapshot_file.unwrap_or_default(),
             3 => return self.check_start_from_damaged_log(member, earlier.as_ref()),
+            4..8 => return self.damage_all_pages(member),
             _ => dir.db(),
         };
         // Most pages of a small database are free, so several are hit. One of them may be a meta page, with the seal.
@@ -98,6 +99,21 @@ impl Simulation {
         if self.rng.permille(400) {
             self.crash_for(member, false, Duration::from_millis(10));
         }
+    }
+
+    /// Spares only the meta pages. The next commit that misses the page cache then stalls the applier.
+    fn damage_all_pages(&mut self, member: usize) {
+        let host = &mut self.hosts[member];
+        let path = member_dir().db();
+        let len = content(&host.disk, &path).map_or(0, |bytes| bytes.len());
+        for page in (0..len).step_by(PAGE_BYTES).skip(2) {
+            // Two bytes, since one can be corrected.
+            for offset in [page + 17, page + 22] {
+                host.disk.corrupt(&path, offset as u64, 0x5a).expect("the file has this byte");
+            }
+            host.damage.has_any = true;
+        }
+        self.statistics.counts.one(EventKind::FileDamaged);
     }
 
     /// On a copy of the disk, since a member with a damaged log leaves its cluster. It must refuse the log, or get a part
