@@ -1,7 +1,7 @@
 //! The rounds of the server's `integrity-driver`: scrubs, comparisons, the stored verdict and the gate for snapshots. All
 //! decisions are those of `integrity` and `node`; only the surveys take no time here.
 //!
-//! They run with all other faults too, where any damage or difference that they find is a false alarm.
+//! They run with all faults. Any damage or difference that they find and that was not injected is a false alarm.
 
 use std::io;
 use std::sync::Arc;
@@ -19,6 +19,7 @@ use wal::layout;
 use crate::event_counts::EventKind;
 use crate::faults::damage::member_dir;
 use crate::member::Task;
+use crate::options::InjectedBug;
 use crate::simulation::{SimEvent, Simulation};
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -37,6 +38,10 @@ impl Comparisons {
     pub fn resume(disk: &MemDisk, id: u64) -> Comparisons {
         let verdict = verdict::read(disk, &member_dir()).into_facts(id);
         Comparisons { judge: Judge::resume(&verdict), verdict, senders: Senders::default(), is_replaced: false }
+    }
+
+    pub fn is_overruled(&self) -> bool {
+        self.verdict.overruled
     }
 }
 
@@ -57,6 +62,7 @@ impl Survey {
 impl Simulation {
     pub fn integrity_round(&mut self) {
         self.schedule.after(INTERVAL, SimEvent::IntegrityRound);
+        self.write_marker();
         let members: Vec<usize> = self.members().collect();
         for member in members {
             self.end_if_misled(member);
@@ -111,7 +117,14 @@ impl Simulation {
         let (Some(own), Some(running)) = (self.integrity_facts(to), &self.hosts[to].running) else { return false };
         let admission = running.comparisons.senders.admit(self.hosts[from].id, &own);
         self.statistics.counts.add(EventKind::PrecautionAsked, u64::from(admission == Admission::KeepAsPrecaution));
-        running.booted.snapshot_receiver.admit(admission).is_ok()
+        let is_gate_off = self.options.injected_bug == Some(InjectedBug::SnapshotGateOff);
+        if !is_gate_off && running.booted.snapshot_receiver.admit(admission).is_err() {
+            assert!(self.differences.is_injected, "a false alarm: {} refuses a snapshot", self.hosts[to].name);
+            self.statistics.counts.one(EventKind::SnapshotRefused);
+            return false;
+        }
+        self.hosts[to].data.note_admission(&own);
+        true
     }
 
     /// The applier has installed a snapshot or the database of a repair.
@@ -121,7 +134,8 @@ impl Simulation {
         if !self.take_repair_result(member) {
             self.statistics.snapshots_installed += 1;
         }
-        if self.compares_data {
+        self.observe_installation(member);
+        if self.compares_data && !self.differences.is_injected {
             self.check_no_false_alarm_on_disk(member);
         }
     }
@@ -181,6 +195,7 @@ impl Simulation {
         if std::mem::take(is_replaced) {
             judge.forget(verdict);
         }
+        self.observe_running(member);
         let survey = self.survey(member);
         let (Some(mut own), Some(running)) = (self.integrity_facts(member), &mut self.hosts[member].running) else {
             return;
@@ -188,21 +203,28 @@ impl Simulation {
         let all: Vec<IntegrityFacts> = survey.others.iter().chain([&own]).chain(&survey.unopened).cloned().collect();
         let comparisons = &mut running.comparisons;
         let verdict = comparisons.judge.update(own.id, &survey.members, &all, &[], now);
-        assert!(verdict.differing_ids.is_empty(), "a false alarm: {verdict:?} from {all:?}");
+        let is_explained = verdict.differing_ids.is_empty() || self.differences.is_injected;
+        assert!(is_explained, "a false alarm: {verdict:?} from {all:?}");
         self.statistics.counts.add(EventKind::DigestsEqual, verdict.equal_ids.len() as u64);
-        if verdict.verifies && !own.verified {
+        let verifies = verdict.verifies && !own.verified;
+        if verifies {
             running.booted.applier.set_verified();
             running.tasks.push_back(Task::Wake);
         }
+        let before = own.clone();
         verdict.clone().store_in(&mut comparisons.verdict);
         verdict.store_in(&mut own);
         let situation = survey.situation(&own);
         comparisons.senders = Senders::of(&situation, &comparisons.judge, now);
-        if let Some(content) = verdict::next_content(&own) {
-            let host = &self.hosts[member];
-            let is_stored = store_verdict(&host.disk, &content).is_ok();
-            assert!(is_stored || host.disk_may_fail(), "{} can't store its verdict", host.name);
+        if verifies {
+            self.check_verification(member);
         }
+        let is_skipped = self.options.injected_bug == Some(InjectedBug::VerdictNotStored);
+        let content = verdict::next_content(&own).filter(|_| !is_skipped);
+        let host = &mut self.hosts[member];
+        let is_stored = content.is_none_or(|content| store_verdict(&host.disk, &content).is_ok());
+        assert!(is_stored || host.disk_may_fail(), "{} can't store its verdict", host.name);
+        host.data.note_verdict(&before, &own, is_stored);
         self.handle(member, Event::Fitness { is_fit: integrity::is_fit(&own), successors: situation.successors() });
     }
 
@@ -210,6 +232,12 @@ impl Simulation {
         let host = &self.hosts[member];
         let unopened = host.damage.keeps_from_starting.then(|| integrity::facts_of_unopened(host.id));
         let own = self.integrity_facts(member).or(unopened)?;
+        // An operator orders the repair of a member whose data is refuted, but takes some time to notice it.
+        if integrity::is_refuted(&own) && self.rng.permille(if self.faults_over { 500 } else { 100 }) {
+            let donor = self.survey(member).situation(&own).donor().ok();
+            self.statistics.counts.add(EventKind::RepairOrdered, u64::from(donor.is_some()));
+            return donor;
+        }
         if own.damage.is_empty() {
             return None;
         }

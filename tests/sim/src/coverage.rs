@@ -58,6 +58,18 @@ const REPAIRS: [EventKind; 4] =
 const FEW_DAMAGED_RUNS: u64 = 10;
 const MANY_DAMAGED_RUNS: u64 = 200;
 
+/// Only runs in which the data of members differs have these, each within so many runs.
+const OF_DIFFERENCES: [(EventKind, u64); 8] = [
+    (EventKind::DataAltered, FEW_RUNS),
+    (EventKind::VerdictResumed, 10),
+    (EventKind::OverruledRefused, 10),
+    (EventKind::RepairOrdered, 10),
+    (EventKind::RightCopyKept, 10),
+    (EventKind::SnapshotRefused, 200),
+    (EventKind::LastCopyKept, 200),
+    (EventKind::LastCopyUnguarded, u64::MAX),
+];
+
 /// So many runs must have all other kinds.
 const MANY_RUNS: u64 = 500;
 
@@ -86,6 +98,12 @@ impl Coverage {
         kinds.map(|kind| format!("{kind:?}")).collect()
     }
 
+    /// Like [`Coverage::missing`], for runs in which the data of members differs.
+    pub fn missing_of_differences(&self) -> Vec<String> {
+        let is_missing = |(kind, runs_min): &(EventKind, u64)| self.counts.of(*kind) == 0 && self.runs >= *runs_min;
+        OF_DIFFERENCES.into_iter().filter(is_missing).map(|(kind, _)| format!("{kind:?}")).collect()
+    }
+
     /// The events that so many runs should have had, but had not.
     pub fn missing(&self) -> Vec<String> {
         let is_due = |is_usual: bool, is_common: bool| {
@@ -95,6 +113,7 @@ impl Coverage {
             .counts
             .missing()
             .into_iter()
+            .filter(|kind| OF_DIFFERENCES.iter().all(|(other, _)| other != kind))
             .filter(|kind| !OF_DAMAGE.contains(kind) && is_due(USUAL.contains(kind), COMMON.contains(kind)));
         let in_archive = self.archive_counts.iter().filter(|(event, times)| {
             **times == 0 && is_due(USUAL_IN_ARCHIVE.contains(event), COMMON_IN_ARCHIVE.contains(event))

@@ -84,11 +84,27 @@ pub enum EventKind {
     RepairedOffline,
     /// A snapshot was admitted on condition that the old database is kept as a precaution.
     PrecautionAsked,
+    /// A fault has changed the data of a stopped member.
+    DataAltered,
+    /// A member has started with a stored verdict.
+    VerdictResumed,
+    /// An overruled member has refused a request.
+    OverruledRefused,
+    /// The gate has refused a snapshot.
+    SnapshotRefused,
+    /// The operator has ordered the repair of a member that differs.
+    RepairOrdered,
+    /// Wrong data has replaced right data, of which the member has kept a copy.
+    RightCopyKept,
+    /// Only kept copies have the right data any more.
+    LastCopyKept,
+    /// The last right data is gone, in a case for which the rules promise nothing.
+    LastCopyUnguarded,
 }
 
 impl EventKind {
     /// All kinds in display order.
-    pub const ALL: [EventKind; 55] = [
+    pub const ALL: [EventKind; 63] = [
         EventKind::Write,
         EventKind::Read,
         EventKind::WatchEvent,
@@ -144,6 +160,14 @@ impl EventKind {
         EventKind::RepairAbandoned,
         EventKind::RepairedOffline,
         EventKind::PrecautionAsked,
+        EventKind::DataAltered,
+        EventKind::VerdictResumed,
+        EventKind::OverruledRefused,
+        EventKind::SnapshotRefused,
+        EventKind::RepairOrdered,
+        EventKind::RightCopyKept,
+        EventKind::LastCopyKept,
+        EventKind::LastCopyUnguarded,
     ];
 }
 

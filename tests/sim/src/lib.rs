@@ -9,6 +9,7 @@ mod check;
 mod client;
 mod comparisons;
 mod coverage;
+mod differences;
 mod driver;
 mod event_counts;
 mod faults;

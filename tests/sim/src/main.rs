@@ -1,7 +1,8 @@
 //! `cargo run -p sim -- --seeds N --from S` runs many seeds. `--seed S` runs one and prints a summary. `--soak
 //! [--steps N] [--seed S]` executes one long run of a million or the given number of steps, and prints its progress. With
 //! `--archive`, the members of `--seed` and `--seeds` keep a continuous archive; with `--tamper`, in a store that also
-//! loses objects. With `--operator`, machines with `--join` go through the operator test; `--actions` replaces the list
+//! loses objects. `--damage` damages files, and `--differ` makes the data of members differ.
+//! With `--operator`, machines with `--join` go through the operator test; `--actions` replaces the list
 //! that the seed would give. Seeds also fail if they lack events that so many of them should have ([`Coverage`]).
 
 mod operator_test;
@@ -26,7 +27,7 @@ fn check(args: &[String]) -> Result<(), String> {
     let mut rest = args.iter();
     while let Some(arg) = rest.next() {
         match arg.as_str() {
-            "--soak" | "--archive" | "--tamper" | "--damage" | "--operator" => {}
+            "--soak" | "--archive" | "--tamper" | "--damage" | "--differ" | "--operator" => {}
             "--actions" if args.iter().any(|arg| arg == "--operator") => {
                 operator::parse_actions(rest.next().ok_or("--actions wants a list")?)?;
             }
@@ -44,14 +45,15 @@ fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     if let Err(reason) = check(&args) {
         eprintln!(
-            "{reason}; usage: sim [--archive | --tamper | --damage | --operator [--actions LIST]] ([--seeds N] [--from S] | --seed S) | --soak [--steps N] [--seed S]"
+            "{reason}; usage: sim [--archive | --tamper | --damage | --differ | --operator [--actions LIST]] ([--seeds N] [--from S] | --seed S) | --soak [--steps N] [--seed S]"
         );
         return ExitCode::from(2);
     }
     if args.iter().any(|arg| arg == "--soak") {
         return soak(number(&args, "--seed").unwrap_or(1), number(&args, "--steps").unwrap_or(SOAK_STEPS));
     }
-    let mode = ["--tamper", "--archive", "--damage"].into_iter().find(|flag| args.iter().any(|arg| arg == flag));
+    let mode =
+        ["--tamper", "--archive", "--damage", "--differ"].into_iter().find(|flag| args.iter().any(|arg| arg == flag));
     let (from, count) = match number(&args, "--seed") {
         Some(seed) => (seed, 1),
         None => (number(&args, "--from").unwrap_or(1), number(&args, "--seeds").unwrap_or(100)),
@@ -87,6 +89,7 @@ fn seeds(from: u64, count: u64, mode: Option<&str>) -> ExitCode {
         let options = match mode {
             None => Options::of_seed(seed),
             Some("--damage") => Options::of_seed(seed).with_damage(),
+            Some("--differ") => Options::of_seed(seed).with_differences(),
             Some(flag) => Options { tampers: flag == "--tamper", ..Options::of_seed(seed) }.with_archive(),
         };
         match try_run(options) {
@@ -104,7 +107,11 @@ fn seeds(from: u64, count: u64, mode: Option<&str>) -> ExitCode {
     if !coverage.archive_counts.is_empty() {
         println!("and to the archive: {:?}", coverage.archive_counts);
     }
-    let missing = if mode == Some("--damage") { coverage.missing_of_damage() } else { coverage.missing() };
+    let missing = match mode {
+        Some("--damage") => coverage.missing_of_damage(),
+        Some("--differ") => coverage.missing_of_differences(),
+        _ => coverage.missing(),
+    };
     if !missing.is_empty() {
         println!("FAILED: never happened in so many seeds, so nothing is known of it: {missing:?}");
     }

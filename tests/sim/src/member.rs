@@ -18,6 +18,7 @@ use state::Version;
 
 use crate::archiving::Archiver;
 use crate::comparisons::Comparisons;
+use crate::differences::HostData;
 use crate::faults::damage::HostDamage;
 use crate::options::{InjectedBug, OWN_VERSION, Options};
 use crate::repair::Repair;
@@ -140,6 +141,7 @@ pub struct Host {
     /// Whether disk errors are expected, because a fault was injected.
     pub has_injected_fault: bool,
     pub damage: HostDamage,
+    pub data: HostData,
     /// Whether the disk has a capacity limit.
     pub disk_is_limited: bool,
     /// The number of starts. Events scheduled for an earlier one are void.
@@ -189,6 +191,7 @@ impl Host {
             disk: new_disk(rng.next(), options),
             has_injected_fault: false,
             damage: HostDamage::default(),
+            data: HostData::default(),
             disk_is_limited: false,
             incarnation: 0,
             running: None,

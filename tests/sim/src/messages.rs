@@ -132,9 +132,11 @@ impl Simulation {
         let peer = message.to;
         let is_admitted = admitted_by.is_none_or(|incarnation| incarnation == self.hosts[to].incarnation);
         let awake = self.hosts[to].running.is_some() && !self.hosts[to].is_paused(self.schedule.now());
-        let received = awake && is_admitted && !self.ignores_removed_sender(to, from) && self.receive_db(to, &message, db);
+        let received =
+            awake && is_admitted && !self.ignores_removed_sender(to, from) && self.receive_db(to, &message, db);
         self.schedule.after(self.network.delay_max, SimEvent::SnapshotReport { from, peer, failed: !received });
         if received {
+            self.hosts[to].data.note_arrival();
             self.handle(to, Event::Step(Box::new(message)));
         }
     }

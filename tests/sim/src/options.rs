@@ -31,6 +31,10 @@ pub enum InjectedBug {
     SkipsEntries(EntryKind),
     /// After a pause, a leader revokes leases before its leadership is confirmed.
     RevokesAfterPause,
+    /// A member takes every snapshot without asking the gate.
+    SnapshotGateOff,
+    /// A verdict is not written to the disk.
+    VerdictNotStored,
 }
 
 /// A kind of entry.
@@ -105,6 +109,8 @@ pub struct Options {
     pub tampers: bool,
     /// On how many machines files get damaged.
     pub damaged_hosts: usize,
+    /// Faults alter the data of members while fewer than so many have wrong data.
+    pub differing_hosts: usize,
     pub injected_bug: Option<InjectedBug>,
 }
 
@@ -157,6 +163,7 @@ impl Options {
             archive: false,
             tampers: false,
             damaged_hosts: 0,
+            differing_hosts: 0,
             injected_bug: None,
         }
     }
@@ -174,7 +181,32 @@ impl Options {
     /// The same with damaged files on one, two or all machines. Failing disks would lose checksums at the same time.
     pub fn with_damage(self) -> Self {
         let damaged_hosts = [1, 1, 2, usize::MAX][self.seed as usize % 4];
-        Self { damaged_hosts, members: self.members.max(3), disk_faults: false, quota_bytes_max: None, ..self }
+        let cache_bytes = if self.seed.is_multiple_of(3) { self.cache_bytes } else { 4 << 10 };
+        Self {
+            damaged_hosts,
+            cache_bytes,
+            members: self.members.max(3),
+            disk_faults: false,
+            quota_bytes_max: None,
+            ..self
+        }
+    }
+
+    /// The same with other data on one or two members, and with many snapshots. Some runs have damaged files too.
+    pub fn with_differences(self) -> Self {
+        Self {
+            differing_hosts: if self.seed.is_multiple_of(3) { 1 } else { 2 },
+            damaged_hosts: usize::from(self.seed.is_multiple_of(5)),
+            members: self.members.clamp(3, 5),
+            faults_for: Duration::from_secs(25),
+            fault_gap_max: self.fault_gap_max.max(Duration::from_secs(2)),
+            snapshot_count: 20,
+            catch_up_entries: 5,
+            disk_faults: false,
+            quota_bytes_max: None,
+            corrupt_alarms: false,
+            ..self
+        }
     }
 
     /// A long run with a given number of events.
@@ -233,6 +265,7 @@ impl Options {
             archive: false,
             tampers: false,
             damaged_hosts: 0,
+            differing_hosts: 0,
             injected_bug: None,
         }
     }

@@ -89,6 +89,7 @@ impl Simulation {
         let donation = Donation { snapshot: snapshot.clone(), database: parts.concat() };
         let sent_index = source.last().index;
         let host = &mut self.hosts[to];
+        host.data.note_arrival();
         match &mut host.running {
             Some(running) => {
                 let fits = |it: &&mut Repair| matches!(it.step, Step::AwaitsDonor) && sent_index >= it.index_min;
@@ -207,6 +208,10 @@ impl Simulation {
         let has_replayed = running.booted.node.status().applied < sent_index;
         self.statistics.counts.add(EventKind::RepairReplayed, u64::from(has_replayed));
         self.statistics.counts.add(EventKind::RepairCaughtUp, u64::from(index > sent_index));
+        let is_verified = running.booted.applier.state().store().is_verified();
+        let host = &self.hosts[member];
+        let has_fault = host.disk_may_fail() || host.damage.is_in_staged_database;
+        assert!(is_verified || has_fault, "{} is unverified after its repair", host.name);
         self.end_repair(member, |_| {});
         self.note_repaired(member, EventKind::Repaired);
         true

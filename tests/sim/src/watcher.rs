@@ -5,7 +5,7 @@ use std::time::Duration;
 use mvcc::watch::{ResponseKind, StreamId};
 
 use crate::check::{WatchCheck, WatchFilter};
-use crate::options::InjectedBug;
+use crate::options::{InjectedBug, Options};
 use crate::rng::Rng;
 use crate::simulation::{SimEvent, Simulation};
 
@@ -29,8 +29,13 @@ impl SimulatedWatcher {
     }
 
     /// A watcher of all keys or of a random range.
-    pub fn of(rng: &mut Rng) -> Self {
-        let all = WatchFilter { prev_kv: rng.permille(300), fragment: rng.permille(300), ..WatchFilter::everything() };
+    pub fn of(rng: &mut Rng, options: &Options) -> Self {
+        let mut all =
+            WatchFilter { prev_kv: rng.permille(300), fragment: rng.permille(300), ..WatchFilter::everything() };
+        if options.differing_hosts > 0 {
+            // The key in which members differ comes after this.
+            all.range_end = "key.".into();
+        }
         let filter = match rng.below(4) {
             0 | 1 => all,
             2 => WatchFilter { key: "key-03".into(), range_end: "key-07".into(), ..all },

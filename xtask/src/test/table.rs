@@ -272,6 +272,9 @@ fn simulations() -> Vec<Suite> {
         suite("sim-damage", "simulated clusters with damaged files give no wrong value, and repair themselves")
             .short(40, Background, "{debug}/sim --damage --from 30001 --seeds 12")
             .full(600, Background, "{checked}/sim --damage --from 30001 --seeds 400"),
+        suite("sim-differ", "simulated members whose data differs find that out, and keep the right data")
+            .short(40, Background, "{debug}/sim --differ --from 40001 --seeds 12")
+            .full(600, Background, "{checked}/sim --differ --from 40001 --seeds 400"),
         suite("sim-operator", "simulated clusters keep their promises under a careless operator")
             .short(40, Background, "{debug}/sim --operator --seeds 30")
             .full(600, Background, "{checked}/sim --operator --seeds 2000"),

@@ -128,6 +128,10 @@ impl Simulation {
         if self.hosts[member].is_paused(self.schedule.now()) {
             return;
         }
+        let is_local = matches!(op, Op::KeepAlive { .. } | Op::Range(RangeRequest { serializable: true, .. }));
+        if !is_local && self.refuses_as_overruled(member) {
+            return self.client_request_lost(client, op_number);
+        }
         if self.is_over_quota(member, op.cost()) {
             self.statistics.counts.one(EventKind::QuotaRefused);
             self.handle(member, Event::RaiseNoSpace);

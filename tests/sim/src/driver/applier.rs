@@ -120,7 +120,9 @@ impl Simulation {
             && !self.hosts[member].disk.is_cut()
             && let Some(state) = self.state_text(member)
         {
-            self.consensus.compare_state(self.hosts[member].id, applied, state);
+            if !self.has_wrong_data(member) {
+                self.consensus.compare_state(self.hosts[member].id, applied, state);
+            }
             self.compare_members(member, applied);
         }
         self.note_applied(member);

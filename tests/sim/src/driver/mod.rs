@@ -41,6 +41,7 @@ impl Simulation {
         let now = self.schedule.now();
         let upgraded = self.options.upgrades && self.hosts[member].incarnation > 0 && self.rng.permille(300);
         let Some(cluster) = self.cluster_info(member) else { return self.schedule_restart(member) };
+        self.observe_before_start(member);
         self.fail_start(member);
         let cluster_version = self.consensus.model.members.version;
         let host = &mut self.hosts[member];
@@ -80,6 +81,7 @@ impl Simulation {
             Err(error) => panic!("{} does not start again: {error}", host.name),
         }
         self.hosts[member].damage.keeps_from_starting = false;
+        self.observe_after_start(member);
         for peer in 0..self.hosts.len() {
             let peer_id = self.hosts[peer].id;
             if peer != member && self.hosts[peer].running.is_some() {

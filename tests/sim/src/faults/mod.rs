@@ -32,6 +32,9 @@ impl Simulation {
         self.schedule.after(next, SimEvent::Fault);
         let living: Vec<usize> = (0..self.hosts.len()).filter(|member| self.hosts[*member].running.is_some()).collect();
         let Some(member) = living.get(self.rng.index(living.len().max(1))).copied() else { return };
+        if self.options.differing_hosts > 0 && self.rng.permille(300) {
+            return self.make_data_differ(member);
+        }
         if member < self.options.damaged_hosts && self.rng.permille(700) {
             return self.damage_file(member);
         }
@@ -89,7 +92,7 @@ impl Simulation {
     }
 
     fn stall(&mut self, member: usize) {
-        let long = self.rng.permille(200);
+        let long = self.rng.permille(200) && self.options.differing_hosts == 0;
         let stall = if long { LONG_STALL } else { Duration::from_millis(self.rng.between(50, 3000)) };
         self.hosts[member].sync_stalled_until = self.schedule.now() + stall;
         if long {

@@ -112,7 +112,8 @@ impl Simulation {
             end += Duration::from_millis(100);
             self.run_until(end);
         }
-        if !self.is_beyond_repair() {
+        let is_disputed = self.check_differences_at_end();
+        if !is_disputed && !self.is_beyond_repair() {
             self.check_end_state();
         }
     }
@@ -208,7 +209,9 @@ impl Simulation {
             assert!(status.leader != 0, "{} knows no leader at the end: {status:?}", host.name);
             assert_eq!(status.applied, committed, "{} is behind at the end: {status:?}", host.name);
             let state = self.state_text(member).unwrap_or_else(|| panic!("{} is damaged at the end", host.name));
-            self.consensus.compare_state(self.hosts[member].id, committed, state);
+            if !self.has_wrong_data(member) {
+                self.consensus.compare_state(self.hosts[member].id, committed, state);
+            }
         }
     }
 }

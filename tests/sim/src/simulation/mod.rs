@@ -11,6 +11,7 @@ use proto::raftpb::Message;
 use crate::archiving::Archiving;
 use crate::check::{Consensus, History, LeaseCheck};
 use crate::client::Client;
+use crate::differences::Differences;
 use crate::event_counts::EventCounts;
 use crate::member::{Host, Lifecycle, TOKEN};
 use crate::model::Model;
@@ -29,8 +30,14 @@ pub enum MemberEvent {
     LogSynced,
     ApplierDone,
     JobDone,
-    Hashed { index: u64, text: String },
-    Question { question: node::LearnerQuestion, asked_at: Duration },
+    Hashed {
+        index: u64,
+        text: String,
+    },
+    Question {
+        question: node::LearnerQuestion,
+        asked_at: Duration,
+    },
     Versions,
     ReadLog(node::LogRead),
     /// The next step of a repair.
@@ -161,6 +168,7 @@ pub struct Simulation {
     pub scenario_results: BTreeMap<u64, CallResult>,
     /// Whether members compare their data, and ask the gate before they take a snapshot.
     pub compares_data: bool,
+    pub differences: Differences,
     pub faults_over: bool,
     /// When a member last asked what became of a learner.
     pub last_question_at: Duration,
@@ -214,7 +222,7 @@ impl Simulation {
         Self {
             host_by_id: hosts.iter().enumerate().map(|(index, host)| (host.id, index)).collect(),
             clients: (0..options.clients).map(|n| Client::new(n, rng.fork())).collect(),
-            watchers: (0..options.watchers).map(|_| SimulatedWatcher::of(&mut rng)).collect(),
+            watchers: (0..options.watchers).map(|_| SimulatedWatcher::of(&mut rng, &options)).collect(),
             operator: Operator::new(rng.fork()),
             rng,
             schedule: Schedule::default(),
@@ -227,6 +235,7 @@ impl Simulation {
             archiving: options.archive.then(|| Archiving::new(options.seed, options.tampers)),
             scenario_results: BTreeMap::new(),
             compares_data: false,
+            differences: Differences::default(),
             faults_over: false,
             last_question_at: Duration::ZERO,
             closing: false,
@@ -261,7 +270,7 @@ impl Simulation {
         self.schedule.after(Duration::from_millis(500), SimEvent::Fault);
         self.schedule.after(Duration::from_millis(1500), SimEvent::Operator);
         // The other checkers must find an injected bug by themselves.
-        self.compares_data = self.options.injected_bug.is_none();
+        self.compares_data = self.options.injected_bug.is_none() || self.options.differing_hosts > 0;
         if self.compares_data {
             self.integrity_round();
         }

@@ -118,3 +118,16 @@ fn a_paused_leader_revokes_leases_without_its_quorum() {
         options.fault_gap_max = std::time::Duration::from_secs(3);
     });
 }
+
+#[test]
+fn without_the_gate_a_snapshot_destroys_right_data() {
+    assert_found(InjectedBug::SnapshotGateOff, &["verified right data without a copy"], 3, 3, |options| {
+        *options = Options { differing_hosts: 2, damaged_hosts: 0, ..options.clone().with_differences() };
+    });
+}
+
+#[test]
+fn a_verdict_that_is_not_stored_ends_with_its_process() {
+    let checks = ["was overruled, and takes a request", "has no lasting copy"];
+    assert_found(InjectedBug::VerdictNotStored, &checks, 3, 3, |options| *options = options.clone().with_differences());
+}

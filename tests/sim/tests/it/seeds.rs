@@ -25,6 +25,12 @@ fn random_runs_pass_all_checks() {
 }
 
 #[test]
+fn right_data_survives_while_members_differ() {
+    let coverage = run_seeds(2, |seed| Options::of_seed(seed).with_differences(), "--differ ");
+    assert!(coverage.counts.of(EventKind::DataAltered) > 0, "no member has differed");
+}
+
+#[test]
 fn the_same_seed_gives_the_same_run() {
     let [first, second] = [(); 2].map(|()| sim::run(Options::of_seed(1)));
     assert_eq!(first, second);
