@@ -9,6 +9,8 @@
 //! | a step that no [`Action`] has | its variant, its text in `text.rs`, and its arm in `runner/perform.rs` |
 //! | a check | a function and its row in `checks/mod.rs` |
 //! | a destructive action | a variant of `Harm` in `record/harm.rs`, with the promises that it ends |
+//!
+//! [`procedures`] is a second generator, for what people do to the files. Its oracle is etcd.
 
 mod action;
 mod backend;
@@ -17,6 +19,7 @@ pub mod damage;
 mod events;
 mod flags;
 mod generator;
+pub mod procedures;
 mod record;
 mod runner;
 mod shrink;
@@ -34,5 +37,5 @@ pub use events::{Counts, expected_events};
 pub use flags::{FlagType, flag_values};
 pub use generator::{Abilities, generate};
 pub use runner::{Report, run};
-pub use shrink::shrink;
+pub use shrink::{minimise, shrink};
 pub use text::{format_actions, parse_actions};

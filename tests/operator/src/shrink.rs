@@ -19,7 +19,8 @@ pub fn shrink(actions: Vec<Action>, tries_max: usize, mut still_fails: impl FnMu
     with_flags(&actions, &names)
 }
 
-fn minimise<T: Clone>(mut items: Vec<T>, mut still_fails: impl FnMut(&[T]) -> bool) -> Vec<T> {
+/// Returns a part of `items` with which `still_fails` holds, and from which no single item can be removed.
+pub fn minimise<T: Clone>(mut items: Vec<T>, mut still_fails: impl FnMut(&[T]) -> bool) -> Vec<T> {
     let mut run_len = items.len().div_ceil(2);
     while run_len > 0 {
         let len_before = items.len();

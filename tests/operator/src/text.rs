@@ -116,33 +116,33 @@ fn parse_action(text: &str) -> Result<Action, String> {
     })
 }
 
-fn word<T: PartialEq>(table: &[(T, &'static str)], wanted: &T) -> &'static str {
+pub(crate) fn word<T: PartialEq>(table: &[(T, &'static str)], wanted: &T) -> &'static str {
     table.iter().find(|(value, _)| value == wanted).map(|(_, word)| *word).expect("the table has every value")
 }
 
-fn value<T: Copy>(table: &[(T, &str)], wanted: &str) -> Result<T, String> {
+pub(crate) fn value<T: Copy>(table: &[(T, &str)], wanted: &str) -> Result<T, String> {
     let found = table.iter().find(|(_, word)| *word == wanted);
     found.map(|(value, _)| *value).ok_or_else(|| format!("has the unknown word {wanted:?}"))
 }
 
-fn list(machines: &Machines) -> String {
+pub(crate) fn list(machines: &Machines) -> String {
     if machines.is_empty() {
         return "none".to_owned();
     }
     machines.iter().map(Machine::to_string).collect::<Vec<_>>().join(",")
 }
 
-fn number<T: FromStr>(text: &str) -> Result<T, String> {
+pub(crate) fn number<T: FromStr>(text: &str) -> Result<T, String> {
     text.parse().map_err(|_| format!("has {text:?} in place of a number"))
 }
 
-fn machine(text: &str) -> Result<Machine, String> {
+pub(crate) fn machine(text: &str) -> Result<Machine, String> {
     let machine = number(text)?;
     let exists = (1..=MACHINES_MAX).contains(&machine);
     if exists { Ok(machine) } else { Err(format!("names a machine outside 1 to {MACHINES_MAX}")) }
 }
 
-fn machines(text: &str) -> Result<Machines, String> {
+pub(crate) fn machines(text: &str) -> Result<Machines, String> {
     if text == "none" { Ok(Machines::new()) } else { text.split(',').map(machine).collect() }
 }
 
