@@ -21,6 +21,28 @@ const BASIC_EVENTS: [&str; 7] = [
     "settings checked",
 ];
 
+/// An action of a list that can be replayed and shortened.
+pub trait Script: Clone {
+    /// The options with which this program reads such a list.
+    const OPTIONS: &[&str];
+
+    fn format(actions: &[Self]) -> String;
+
+    fn shrink(actions: Vec<Self>, still_fails: impl FnMut(&[Self]) -> bool) -> Vec<Self>;
+}
+
+impl Script for Action {
+    const OPTIONS: &[&str] = &[];
+
+    fn format(actions: &[Action]) -> String {
+        format_actions(actions)
+    }
+
+    fn shrink(actions: Vec<Action>, still_fails: impl FnMut(&[Action]) -> bool) -> Vec<Action> {
+        shrink(actions, usize::MAX, still_fails)
+    }
+}
+
 #[derive(Default)]
 struct Totals {
     seeds: usize,
@@ -37,6 +59,21 @@ pub fn run_seeds(options: &Options) -> Result<bool, BoxError> {
         has_doctor: true,
         ..Abilities::default()
     };
+    let expected = match options.extent {
+        // A single seed may have one member, or only members of etcd.
+        Extent::Seeds(..5) => vec!["write acknowledged"],
+        Extent::Seeds(_) => BASIC_EVENTS.to_vec(),
+        Extent::Time(_) => expected_events(&abilities),
+    };
+    run_generated(options, |seed| generate(seed, &abilities), &expected)
+}
+
+/// The same for any generator.
+pub fn run_generated<A: Script>(
+    options: &Options,
+    generate: impl Fn(u64) -> Vec<A> + Sync,
+    expected: &[&str],
+) -> Result<bool, BoxError> {
     let began = Instant::now();
     let seeds_taken = AtomicU64::new(0);
     let totals = Mutex::new(Totals::default());
@@ -51,7 +88,7 @@ pub fn run_seeds(options: &Options) -> Result<bool, BoxError> {
                 return Ok(());
             }
             let seed = options.first_seed + number;
-            let verdict = run_and_report(options, &format!("seed {seed}"), &generate(seed, &abilities))?;
+            let verdict = run_and_report(options, &format!("seed {seed}"), &generate(seed))?;
             totals.lock().expect("no worker panics").add(seed, verdict);
         }
     };
@@ -59,13 +96,7 @@ pub fn run_seeds(options: &Options) -> Result<bool, BoxError> {
         let workers: Vec<_> = (0..options.jobs).map(|_| scope.spawn(work)).collect();
         workers.into_iter().try_for_each(|worker| worker.join().expect("no worker panics"))
     })?;
-    let expected = match options.extent {
-        // A single seed may have one member, or only members of etcd.
-        Extent::Seeds(..5) => vec!["write acknowledged"],
-        Extent::Seeds(_) => BASIC_EVENTS.to_vec(),
-        Extent::Time(_) => expected_events(&abilities),
-    };
-    Ok(totals.into_inner().expect("no worker panics").report(&expected))
+    Ok(totals.into_inner().expect("no worker panics").report(expected))
 }
 
 pub fn replay(options: &Options, actions: &[Action]) -> Result<bool, BoxError> {
@@ -79,7 +110,7 @@ pub fn replay(options: &Options, actions: &[Action]) -> Result<bool, BoxError> {
 }
 
 /// Prints the result at once, and after a failure also a shorter list of actions.
-pub fn run_and_report(options: &Options, title: &str, actions: &[Action]) -> Result<Verdict, BoxError> {
+pub fn run_and_report<A: Script>(options: &Options, title: &str, actions: &[A]) -> Result<Verdict, BoxError> {
     let began = Instant::now();
     let run = isolated::Run::new(title)?;
     let verdict = run.perform(&options.programs, actions)?;
@@ -90,21 +121,25 @@ pub fn run_and_report(options: &Options, title: &str, actions: &[Action]) -> Res
     };
     let actions = &actions[..verdict.actions_begun];
     println!(
-        "FAILED {title} after {secs} s: it does not hold that {check}: {detail}\n  logs: {}\n  --replay '{}'",
+        "FAILED {title} after {secs} s: it does not hold that {check}: {detail}\n  logs: {}\n  {}",
         run.keep_logs().display(),
-        format_actions(actions),
+        replay_options(actions),
     );
     if !options.shrink_for.is_zero() {
         let shortened = shorten(options, actions, check);
         let lengths = format!("{} of {} actions", shortened.len(), actions.len());
-        println!("{title} also fails with {lengths}:\n  --replay '{}'", format_actions(&shortened));
+        println!("{title} also fails with {lengths}:\n  {}", replay_options(&shortened));
     }
     Ok(verdict)
 }
 
-fn shorten(options: &Options, actions: &[Action], check: &str) -> Vec<Action> {
+fn replay_options<A: Script>(actions: &[A]) -> String {
+    format!("{} '{}'", [A::OPTIONS, &["--replay"]].concat().join(" "), A::format(actions))
+}
+
+fn shorten<A: Script>(options: &Options, actions: &[A], check: &str) -> Vec<A> {
     let deadline = Instant::now() + options.shrink_for;
-    shrink(actions.to_vec(), usize::MAX, |candidate| {
+    A::shrink(actions.to_vec(), |candidate| {
         if Instant::now() > deadline {
             return false;
         }

@@ -6,12 +6,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use operator::{Action, format_actions, parse_actions};
+use operator::parse_actions;
 use serde_json::{Value, json};
 
 use crate::BoxError;
 use crate::backend::Processes;
-use crate::options::Programs;
+use crate::campaign::Script;
+use crate::options::{Options, Programs};
+use crate::procedures;
 
 pub type Counts = BTreeMap<String, u64>;
 
@@ -39,22 +41,21 @@ impl Run {
         Ok(Run { folder })
     }
 
-    pub fn perform(&self, programs: &Programs, actions: &[Action]) -> Result<Verdict, BoxError> {
-        fs::write(self.folder.join("actions.txt"), format_actions(actions))?;
+    pub fn perform<A: Script>(&self, programs: &Programs, actions: &[A]) -> Result<Verdict, BoxError> {
+        fs::write(self.folder.join("actions.txt"), A::format(actions))?;
         // The kernel ends all processes of the namespace with its first one, and that one with this program.
         let output = Command::new("setpriv")
             .args(["--pdeathsig=KILL", "unshare", "--net", "--mount", "--pid", "--kill-child", "--mount-proc"])
             .arg(std::env::current_exe()?)
             .args(programs.arguments())
+            .args(A::OPTIONS)
             .arg("--inside")
             .arg(&self.folder)
             .stdin(Stdio::null())
             .output()?;
         if !output.status.success() {
             let errors = String::from_utf8_lossy(&output.stderr);
-            return Err(
-                format!("the actions '{}' end with {}: {errors}", format_actions(actions), output.status).into()
-            );
+            return Err(format!("the actions '{}' end with {}: {errors}", A::format(actions), output.status).into());
         }
         let mut result: Value = serde_json::from_slice(&fs::read(self.folder.join("result.json"))?)?;
         Ok(Verdict {
@@ -80,15 +81,25 @@ impl Drop for Run {
     }
 }
 
-pub fn run_inside(programs: &Programs, folder: &Path) -> Result<(), BoxError> {
+pub fn run_inside(options: &Options, folder: &Path) -> Result<(), BoxError> {
     // The run mounts over files in /etc and replaces the firewall's rules.
     if std::process::id() != 1 {
         return Err("--inside is only for the first process of new namespaces".into());
     }
-    let actions = parse_actions(&fs::read_to_string(folder.join("actions.txt"))?)?;
-    let report = operator::run(&mut Processes::new(programs.clone(), folder)?, &actions);
-    let failure = report.failure.map(|failure| (failure.check, failure.detail));
-    let result = json!({"failure": failure, "counts": report.counts, "actions_begun": report.actions_begun});
-    fs::write(folder.join("trace.txt"), report.trace.join("\n") + "\n")?;
+    let text = fs::read_to_string(folder.join("actions.txt"))?;
+    let judge = if options.has_procedures { procedures::judge } else { judge_actions };
+    let Verdict { failure, counts, trace, actions_begun } = judge(&options.programs, folder, &text)?;
+    let result = json!({"failure": failure, "counts": counts, "actions_begun": actions_begun});
+    fs::write(folder.join("trace.txt"), trace + "\n")?;
     Ok(fs::write(folder.join("result.json"), result.to_string())?)
+}
+
+fn judge_actions(programs: &Programs, folder: &Path, text: &str) -> Result<Verdict, BoxError> {
+    let report = operator::run(&mut Processes::new(programs.clone(), folder)?, &parse_actions(text)?);
+    Ok(Verdict {
+        failure: report.failure.map(|failure| (failure.check.to_owned(), failure.detail)),
+        counts: report.counts.into_iter().map(|(event, count)| (event.to_owned(), count)).collect(),
+        trace: report.trace.join("\n"),
+        actions_begun: report.actions_begun,
+    })
 }

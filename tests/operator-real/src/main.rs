@@ -12,6 +12,7 @@ mod isolated;
 mod network;
 mod options;
 mod overload;
+mod procedures;
 mod server;
 mod tools;
 mod upgrade;
@@ -37,9 +38,11 @@ fn main() -> ExitCode {
 fn run() -> Result<bool, BoxError> {
     let options = Options::parse()?;
     match &options.mode {
+        Mode::Seeds if options.has_procedures => procedures::run_seeds(&options),
         Mode::Seeds => campaign::run_seeds(&options),
-        Mode::Replay(actions) => campaign::replay(&options, actions),
+        Mode::Replay(text) if options.has_procedures => procedures::replay(&options, text),
+        Mode::Replay(text) => campaign::replay(&options, &operator::parse_actions(text)?),
         Mode::Upgrade => upgrade::run(&options),
-        Mode::Inside(folder) => isolated::run_inside(&options.programs, folder).map(|()| true),
+        Mode::Inside(folder) => isolated::run_inside(&options, folder).map(|()| true),
     }
 }

@@ -6,12 +6,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
-use operator::{Action, Program, parse_actions};
+use operator::Program;
 
 use crate::BoxError;
 
 pub struct Options {
     pub mode: Mode,
+    /// Whether seeds and replays are those of [`operator::procedures`].
+    pub has_procedures: bool,
     pub programs: Programs,
     pub first_seed: u64,
     pub extent: Extent,
@@ -21,7 +23,7 @@ pub struct Options {
 
 pub enum Mode {
     Seeds,
-    Replay(Vec<Action>),
+    Replay(String),
     Upgrade,
     /// One run in this folder. The namespaces exist already.
     Inside(PathBuf),
@@ -96,6 +98,11 @@ fn command() -> Command {
                 .action(ArgAction::SetTrue)
                 .requires("previous")
                 .conflicts_with("replay"),
+            Arg::new("procedures")
+                .long("procedures")
+                .help("Runs what people do to the files, on etcd 3.7 and on Quorate, and compares the results")
+                .action(ArgAction::SetTrue)
+                .conflicts_with("upgrade"),
             option("inside", "DIR", "").hide(true),
         ])
 }
@@ -107,7 +114,7 @@ impl Options {
         let count = |name: &str| matches.get_one::<NonZeroU64>(name).map(|count| count.get());
         let mode = match (matches.get_one::<String>("inside"), matches.get_one::<String>("replay")) {
             (Some(folder), _) => Mode::Inside(folder.into()),
-            (None, Some(text)) => Mode::Replay(parse_actions(text)?),
+            (None, Some(text)) => Mode::Replay(text.clone()),
             (None, None) if matches.get_flag("upgrade") => Mode::Upgrade,
             (None, None) => Mode::Seeds,
         };
@@ -117,6 +124,7 @@ impl Options {
         };
         Ok(Options {
             mode,
+            has_procedures: matches.get_flag("procedures"),
             programs: programs(&matches)?,
             first_seed: number("from")?,
             extent,

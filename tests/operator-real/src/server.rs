@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use operator::{Machine, Observation, Signal};
 use rustix::process::{self, Pid};
+use serde_json::Value;
 
 use crate::BoxError;
 use crate::network::group;
@@ -20,6 +21,8 @@ const STOP_MAX: Duration = Duration::from_secs(20);
 /// How Rust, Go and etcd's logger begin the report of a panic.
 const PANIC_MARKS: [&str; 3] = ["panicked at", "panic: ", r#""level":"panic""#];
 const WARNING_MARKS: [&str; 3] = [r#""level":"warn""#, r#""level":"error""#, r#""level":"fatal""#];
+/// Quorate logs this before the reason for an exit.
+const EXIT_NOTICE: &str = "the next line says why";
 
 /// It is killed when dropped.
 pub struct Server {
@@ -106,6 +109,20 @@ impl Server {
             log.lines().rev().filter(is_warning).filter(is_new).take(12).map(str::to_owned).collect();
         last.reverse();
         Ok(last)
+    }
+
+    /// The texts of the last errors of a process that has ended, or else its last line.
+    pub fn last_words(&self) -> Result<String, BoxError> {
+        let log = self.log_from(self.log_begin)?;
+        let text = |line: &str| {
+            let fields: Value = serde_json::from_str(line).ok()?;
+            let is_error = ["error", "fatal", "panic"].contains(&fields["level"].as_str()?);
+            let texts = ["msg", "error", "reason"].map(|name| fields[name].as_str());
+            is_error.then(|| texts.into_iter().flatten().collect::<Vec<_>>().join(": "))
+        };
+        let errors: Vec<String> = log.lines().filter_map(text).filter(|text| !text.contains(EXIT_NOTICE)).collect();
+        let last_line = || log.lines().last().unwrap_or_default().to_owned();
+        Ok(if errors.is_empty() { last_line() } else { errors[errors.len().saturating_sub(2)..].join(" / ") })
     }
 
     fn log_from(&self, position: u64) -> Result<String, BoxError> {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::BoxError;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// For a program that the test itself needs, such as `mount`.
 pub fn succeed(command: &mut Command) -> Result<(), BoxError> {

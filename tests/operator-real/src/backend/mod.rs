@@ -124,7 +124,7 @@ impl Processes {
     }
 }
 
-fn initial_cluster(machines: &Machines) -> String {
+pub fn initial_cluster(machines: &Machines) -> String {
     let members: Vec<String> =
         machines.iter().map(|machine| format!("m{machine}={}", url(*machine, PEER_PORT))).collect();
     format!("--initial-cluster={}", members.join(","))

@@ -1,0 +1,110 @@
+//! Follows the message of a member that refuses to start. That is only allowed if an exception covers the member's
+//! files, and if the message has the command that belongs to this exception.
+
+use std::fs::{self, File};
+
+use operator::procedures::{Exception, Identity, Launch, Manner, Part, Placement, Restore, Source, Tools};
+use operator::{Machine, Machines, Signal};
+
+use super::cluster::Cluster;
+use super::service::Advice;
+use super::{Problem, check};
+use crate::tools::{poll, wait_for};
+
+impl Cluster<'_> {
+    /// `refusing` is the number of members that have ended.
+    pub fn follow_advice(&mut self, machine: Machine, message: &str, refusing: usize) -> Result<Advice, Problem> {
+        let host = &self.hosts[&machine];
+        if self.program.is_etcd() || host.launch == Launch::Etcd {
+            return Ok(Advice::None);
+        }
+        let removal = commands_in(message).find(|command| command.starts_with("rm ") || command.starts_with("mv "));
+        let is_meant = |exception: &&Exception| match exception {
+            Exception::LogOverwritten => removal.is_some_and(|command| command.contains("log-commit")),
+            Exception::DatabaseAhead => message.contains("the database is at entry"),
+            Exception::NoLog => message.contains("no write-ahead log"),
+            Exception::TornCopy => message.contains("checksum"),
+            Exception::MovedAway => false,
+        };
+        let Some(exception) = host.exceptions.iter().find(is_meant).copied() else { return Ok(Advice::None) };
+        let running = self.running();
+        let others_are_majority = 2 * (running.len() - refusing) > running.len();
+        if let Some(command) = removal {
+            self.run_advice(command)?;
+            self.start(machine, self.hosts[&machine].launch)?;
+        } else if others_are_majority && message.contains("etcdctl member replace") {
+            let serves = |other: &Machine| *other != machine && self.gateway(*other).can_read();
+            let Some(via) = running.iter().copied().find(serves) else { return Ok(Advice::NotYet) };
+            self.replace(machine, via)?;
+        } else if !others_are_majority && message.contains("--force-new-cluster") {
+            self.force_new_cluster(machine)?;
+        } else if !others_are_majority && message.contains("snapshot restore") && message.contains("--skip-hash-check")
+        {
+            self.halt(&running, Signal::Stop)?;
+            let placement = Placement::Copied(Manner::Refill);
+            let restore =
+                Restore { source: Source::InPlace, identity: Identity::NewToken, placement, tools: Tools::Ours };
+            self.restore(&running, machine, restore)?;
+            running.iter().try_for_each(|machine| self.start(*machine, Launch::Usual))?;
+        } else {
+            return Ok(Advice::None);
+        }
+        // The same advice must not be needed twice.
+        self.host(machine).exceptions.remove(&exception);
+        self.exceptions_met.insert(exception);
+        Ok(Advice::Followed)
+    }
+
+    fn run_advice(&self, command: &str) -> Result<(), Problem> {
+        match self.shell.run(command, &self.tools(self.program))? {
+            Some(output) => Err(Problem::Broken(check::ADVICE, format!("`{command}`: {output}"))),
+            None => Ok(()),
+        }
+    }
+
+    /// `member replace` prints the settings of the new member, and waits until that has caught up.
+    fn replace(&mut self, machine: Machine, via: Machine) -> Result<(), Problem> {
+        self.empty_directory(machine)?;
+        let output = self.shell.directory.join("settings.txt");
+        let script = format!("exec etcdctl --endpoints={} member replace m{machine}", self.gateway(via).address);
+        let mut command = self.shell.prepare(&script, &self.tools(self.program))?;
+        let mut child = command.stdout(File::create(&output)?).spawn()?;
+        let has_settings = || fs::read_to_string(&output).is_ok_and(|text| text.contains("ETCD_INITIAL_CLUSTER"));
+        poll(self.patience(), || has_settings() || !matches!(child.try_wait(), Ok(None)));
+        if has_settings() {
+            self.start_joining(machine, self.gateway(via))?;
+        }
+        if !wait_for(&mut child, self.patience())?.success() {
+            return Err(Problem::Broken(check::ADVICE, format!("`{script}` fails")));
+        }
+        Ok(())
+    }
+
+    /// Starts one member once with `--force-new-cluster`, and lets the others join it.
+    fn force_new_cluster(&mut self, founder: Machine) -> Result<(), Problem> {
+        let running = self.running();
+        self.halt(&running, Signal::Stop)?;
+        self.host(founder).exceptions.clear();
+        self.start(founder, Launch::Forced)?;
+        self.await_service()?;
+        self.halt(&[founder].into(), Signal::Stop)?;
+        self.start(founder, Launch::Usual)?;
+        for machine in &running - &Machines::from([founder]) {
+            self.empty_directory(machine)?;
+            self.rejoin(machine)?;
+        }
+        Ok(())
+    }
+
+    fn empty_directory(&mut self, machine: Machine) -> Result<(), Problem> {
+        self.halt(&[machine].into(), Signal::Stop)?;
+        self.host(machine).exceptions.clear();
+        self.change_files(&self.hosts[&machine].tree.delete_script(Part::All, Manner::Refill))?;
+        Ok(())
+    }
+}
+
+/// Messages put commands between backticks.
+fn commands_in(message: &str) -> impl Iterator<Item = &str> {
+    message.split('`').skip(1).step_by(2)
+}

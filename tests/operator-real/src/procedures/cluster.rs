@@ -1,0 +1,256 @@
+//! The machines of one run and their servers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+use operator::procedures::{Exception, Launch, Layout, Step};
+use operator::{Machine, Machines, Program, Signal};
+use serde_json::json;
+
+use super::files::{Disks, Shell, Tree};
+use super::{Problem, check};
+use crate::BoxError;
+use crate::backend::initial_cluster;
+use crate::gateway::Gateway;
+use crate::network::{CLIENT_PORT, Loopback, PEER_PORT, url};
+use crate::options::Programs;
+use crate::server::Server;
+use crate::tools::{poll, succeed};
+
+/// For calls whose failure counts against nobody.
+pub const CALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// A busy machine must not make Quorate fail.
+const LONG_CALL_TIMEOUT: Duration = Duration::from_secs(4);
+/// If etcd is only slow, the test loses a part of one sequence. So it gets little time.
+const ETCD_PATIENCE: Duration = Duration::from_secs(8);
+/// This is longer than a member waits for a donor.
+const PATIENCE: Duration = Duration::from_secs(45);
+
+pub struct Host {
+    pub disks: Disks,
+    pub tree: Tree,
+    pub backup: Tree,
+    /// It is present while the member should run, also if the process has ended.
+    pub server: Option<Server>,
+    pub launch: Launch,
+    /// The exceptions that covered the files at the last start.
+    pub exceptions: BTreeSet<Exception>,
+    /// The value of `--initial-cluster`.
+    pub peers: Machines,
+    pub is_joining: bool,
+    /// The directories that were moved away. With each, whether the member still runs in it.
+    pub moved: Vec<(Tree, bool)>,
+}
+
+pub struct Cluster<'a> {
+    /// The server under test.
+    pub program: Program,
+    pub programs: &'a Programs,
+    pub hosts: BTreeMap<Machine, Host>,
+    pub shell: Shell,
+    pub token: String,
+    /// The exceptions that the operator has met since this was last emptied.
+    pub exceptions_met: BTreeSet<Exception>,
+    loopback: &'a Loopback,
+    logs: PathBuf,
+    has_frequent_snapshots: bool,
+}
+
+impl<'a> Cluster<'a> {
+    /// `logs` is the prefix of the names of log files.
+    pub fn new(
+        program: Program,
+        programs: &'a Programs,
+        loopback: &'a Loopback,
+        logs: PathBuf,
+        steps: &[Step],
+    ) -> Result<Cluster<'a>, BoxError> {
+        let directory = logs.with_extension("files");
+        fs::create_dir(&directory)?;
+        succeed(Command::new("mount").args(["-t", "tmpfs", "-o", "size=2g", "tmpfs"]).arg(&directory))?;
+        let peers: Machines = if steps.contains(&Step::ThreeMembers) { [1, 2, 3].into() } else { [1].into() };
+        let host = |machine: &Machine| {
+            let disks = Disks::new(&directory.join(format!("m{machine}")));
+            let host = Host {
+                tree: disks.tree(layout_of(steps)),
+                disks,
+                backup: Tree::plain(&directory.join(format!("m{machine}-backup"))),
+                server: None,
+                launch: Launch::Usual,
+                exceptions: BTreeSet::new(),
+                peers: peers.clone(),
+                is_joining: false,
+                moved: Vec::new(),
+            };
+            (*machine, host)
+        };
+        Ok(Cluster {
+            program,
+            programs,
+            hosts: peers.iter().map(host).collect(),
+            shell: Shell { directory, log: logs.with_extension("commands.log") },
+            token: "first".to_owned(),
+            exceptions_met: BTreeSet::new(),
+            loopback,
+            logs,
+            has_frequent_snapshots: steps.contains(&Step::FrequentSnapshots),
+        })
+    }
+
+    pub fn found(&mut self, steps: &[Step]) -> Result<(), Problem> {
+        let layout = layout_of(steps);
+        let all: Machines = self.hosts.keys().copied().collect();
+        // Only a disk in memory can be filled. But a real one reuses inodes, and allocates log segments for free.
+        let directory = self.logs.with_extension("disks");
+        fs::create_dir(&directory)?;
+        let can_be_real = !steps.iter().any(|step| matches!(step, Step::Disk(..)));
+        self.prepare_all(|host| Some(host.disks.mount_script(can_be_real.then_some(&directory))))?;
+        // etcd creates its log by renaming a directory, so people move the log after the first start.
+        if matches!(layout, Layout::LogMount | Layout::LogLink) {
+            all.iter().try_for_each(|machine| self.start(*machine, Launch::Usual))?;
+            self.await_service()?;
+            self.halt(&all, Signal::Stop)?;
+        }
+        self.prepare_all(|host| host.disks.layout_script(layout))?;
+        all.iter().try_for_each(|machine| self.start(*machine, Launch::Usual))?;
+        self.await_service()?;
+        let is_laid_out = |host: &Host| host.disks.is_second_in_use(&host.tree) == (layout != Layout::Plain);
+        if !self.hosts.values().all(is_laid_out) {
+            return Err(Problem::Broken(check::LAYOUT, format!("the first start has replaced {layout:?}")));
+        }
+        Ok(())
+    }
+
+    fn prepare_all(&self, script: impl Fn(&Host) -> Option<String>) -> Result<(), BoxError> {
+        for script in self.hosts.values().filter_map(script) {
+            if let Some(output) = self.shell.run(&script, &self.tools(self.program))? {
+                return Err(format!("{script}: {output}").into());
+            }
+        }
+        Ok(())
+    }
+
+    pub fn tools(&self, program: Program) -> PathBuf {
+        self.programs.path(program, "")
+    }
+
+    pub fn patience(&self) -> Duration {
+        if self.program.is_etcd() { ETCD_PATIENCE } else { PATIENCE }
+    }
+
+    pub fn host(&mut self, machine: Machine) -> &mut Host {
+        self.hosts.get_mut(&machine).expect("steps are limited to the cluster's machines")
+    }
+
+    /// The members that should run.
+    pub fn running(&self) -> Machines {
+        self.hosts.iter().filter(|(_, host)| host.server.is_some()).map(|(machine, _)| *machine).collect()
+    }
+
+    pub fn gateway(&self, machine: Machine) -> Gateway {
+        let timeout = if self.program.is_etcd() { CALL_TIMEOUT } else { LONG_CALL_TIMEOUT };
+        Gateway { address: self.loopback.address(machine, CLIENT_PORT), timeout }
+    }
+
+    /// The flags that the server and `snapshot restore` share.
+    pub fn identity(&self, machine: Machine) -> Vec<String> {
+        vec![
+            format!("--name=m{machine}"),
+            format!("--initial-advertise-peer-urls={}", url(machine, PEER_PORT)),
+            format!("--initial-cluster-token={}", self.token),
+            initial_cluster(&self.hosts[&machine].peers),
+        ]
+    }
+
+    /// Replaces the process, if there is one.
+    pub fn start(&mut self, machine: Machine, launch: Launch) -> Result<(), BoxError> {
+        self.host(machine).server = None;
+        let host = &self.hosts[&machine];
+        let election_millis = if self.hosts.len() == 1 { 100 } else { 500 };
+        let mut arguments = [self.identity(machine), host.tree.flags()].concat();
+        arguments.extend([
+            format!("--listen-client-urls=http://{}", self.loopback.address(machine, CLIENT_PORT)),
+            format!("--listen-peer-urls=http://{}", self.loopback.address(machine, PEER_PORT)),
+            format!("--advertise-client-urls={}", url(machine, CLIENT_PORT)),
+            format!("--election-timeout={election_millis}"),
+            format!("--heartbeat-interval={}", election_millis / 5),
+            // Otherwise etcd refuses changes of the members for five seconds after each start.
+            "--strict-reconfig-check=false".to_owned(),
+        ]);
+        let optional = [
+            (host.is_joining, "--initial-cluster-state=existing"),
+            (launch == Launch::Forced, "--force-new-cluster"),
+            (self.has_frequent_snapshots, "--snapshot-count=10"),
+            (self.has_frequent_snapshots, "--snapshot-catchup-entries=5"),
+        ];
+        arguments.extend(optional.into_iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag.to_owned()));
+        let program = self.programs.path(if launch == Launch::Etcd { Program::Etcd37 } else { self.program }, "etcd");
+        let log = self.logs.with_extension(format!("m{machine}.log"));
+        let server = Server::start(machine, &program, &arguments, &self.loopback.hosts_file(machine), log)?;
+        let host = self.host(machine);
+        (host.server, host.launch) = (Some(server), launch);
+        Ok(())
+    }
+
+    /// The first member usually leads. It stops last, so that no time is spent on handing over.
+    pub fn halt(&mut self, machines: &Machines, signal: Signal) -> Result<(), BoxError> {
+        for machine in machines.iter().rev() {
+            let host = self.host(*machine);
+            host.moved.iter_mut().for_each(|(_, runs_in_it)| *runs_in_it = false);
+            if let Some(mut server) = host.server.take() {
+                server.signal(signal)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the member if it is listed, adds it again, and starts it.
+    pub fn rejoin(&mut self, machine: Machine) -> Result<(), Problem> {
+        self.halt(&[machine].into(), Signal::Stop)?;
+        self.await_service()?;
+        let via = self.running().first().copied().map(|via| self.gateway(via));
+        let via = via.ok_or_else(|| Problem::Broken(check::SERVES, "no member runs".to_owned()))?;
+        let listed = || via.members().map(|members| members.into_iter().find(|(_, member)| member.host == machine));
+        // A call may take effect without an answer, so only the list counts.
+        let is_removed = poll(self.patience(), || match listed() {
+            Some(Some((id, _))) => via.call("cluster/member/remove", json!({"ID": id.to_string()})).is_some(),
+            list => list.is_some(),
+        });
+        let add = || via.call("cluster/member/add", json!({"peerURLs": [url(machine, PEER_PORT)]})).is_some();
+        if !is_removed || !poll(self.patience(), || listed().flatten().is_some() || add()) {
+            return Err(Problem::Broken(check::SERVES, format!("m{machine} can't be removed and added")));
+        }
+        self.start_joining(machine, via)
+    }
+
+    /// Starts a member that the cluster has just added.
+    pub fn start_joining(&mut self, machine: Machine, via: Gateway) -> Result<(), Problem> {
+        let mut peers = Machines::new();
+        poll(self.patience(), || {
+            peers = via.members().into_iter().flatten().map(|(_, member)| member.host).collect();
+            peers.contains(&machine)
+        });
+        // The new member may ask any other one for the list.
+        for other in self.running() {
+            poll(CALL_TIMEOUT, || self.gateway(other).members() == via.members());
+        }
+        let host = self.host(machine);
+        (host.peers, host.is_joining) = (peers, true);
+        Ok(self.start(machine, Launch::Usual)?)
+    }
+
+    /// Ends the servers and deletes their files.
+    pub fn dismantle(self) -> Result<(), BoxError> {
+        drop(self.hosts);
+        succeed(Command::new("umount").arg("--lazy").arg(&self.shell.directory))?;
+        Ok(fs::remove_dir_all(self.logs.with_extension("disks"))?)
+    }
+}
+
+fn layout_of(steps: &[Step]) -> Layout {
+    let layout = |step: &Step| if let Step::Layout(layout) = step { Some(*layout) } else { None };
+    steps.iter().find_map(layout).unwrap_or(Layout::Plain)
+}

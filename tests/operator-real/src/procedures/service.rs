@@ -1,0 +1,185 @@
+//! Waits until a cluster works, as a service manager and a client would, and reads its data.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use operator::procedures::Launch;
+use operator::{Machine, Observation};
+use serde_json::{Value, json};
+
+use super::cluster::Cluster;
+use super::{Problem, check};
+use crate::gateway::{Gateway, encode, number};
+use crate::tools::{POLL_INTERVAL, poll};
+
+/// A service manager starts a member again this often during one wait.
+const RESTARTS_MAX: usize = 2;
+const FOLDER: &str = "procedures/";
+/// The next write makes this value obsolete.
+pub const OBSOLETE_VALUE: &str = "a value that nobody needs";
+
+/// The position of the step that wrote the key, and a number.
+pub type Key = (usize, usize);
+pub type Keys = BTreeSet<Key>;
+
+fn name(key: Key) -> String {
+    format!("{}-{}", key.0, key.1)
+}
+
+pub fn value_of(key: Key) -> String {
+    format!("the value of {}.", name(key))
+}
+
+fn put_text(gateway: Gateway, key: &str, value: &str) -> bool {
+    gateway.call("kv/put", json!({"key": encode(key), "value": encode(value)})).is_some()
+}
+
+pub fn put(gateway: Gateway, key: Key) -> bool {
+    put_text(gateway, &format!("{FOLDER}{}", name(key)), &value_of(key))
+}
+
+impl Cluster<'_> {
+    /// Waits until every member that should run answers a linearizable read.
+    pub fn await_service(&mut self) -> Result<(), Problem> {
+        self.supervise(check::SERVES, |cluster| {
+            cluster.running().into_iter().find(|machine| !cluster.gateway(*machine).can_read()).map_or(Ok(()), Err)
+        })
+    }
+
+    pub fn write_obsolete_value(&mut self) -> Result<(), Problem> {
+        for value in [OBSOLETE_VALUE, "current"] {
+            self.supervise(check::SERVES, |cluster| put_text(cluster.gateway(1), "old", value).then_some(()).ok_or(1))?;
+        }
+        Ok(())
+    }
+
+    /// Writes through each member in turn. Returns the keys, and how many writes a member that served has dropped.
+    pub fn write(&mut self, step: usize, count: usize) -> Result<(Keys, u64), Problem> {
+        self.await_service()?;
+        let running = self.running();
+        let mut dropped = 0;
+        let mut keys = Keys::new();
+        for (number, machine) in running.iter().cycle().take(count.max(running.len())).enumerate() {
+            self.supervise(check::SERVES, |cluster| {
+                let gateway = cluster.gateway(*machine);
+                if put(gateway, (step, number)) {
+                    return Ok(());
+                }
+                let is_missing = |keys: BTreeMap<String, String>| !keys.contains_key(&name((step, number)));
+                dropped += u64::from(gateway.read_folder(FOLDER).is_some_and(is_missing));
+                Err(*machine)
+            })?;
+            keys.insert((step, number));
+        }
+        Ok((keys, dropped))
+    }
+
+    /// Returns the keys once all members have the same ones, at the same revision of the same cluster.
+    pub fn agreed_keys(&mut self) -> Result<Keys, Problem> {
+        let data = self.supervise(check::AGREES, |cluster| {
+            let mut first = None;
+            for machine in cluster.running() {
+                let gateway = cluster.gateway(machine);
+                let data = gateway.read_folder(FOLDER).ok_or(machine)?;
+                let header = &gateway.call("kv/range", json!({"key": encode("none")})).ok_or(machine)?["header"];
+                let view = (data, number::<u64>(&header["cluster_id"]), number::<i64>(&header["revision"]));
+                if *first.get_or_insert_with(|| view.clone()) != view {
+                    return Err(machine);
+                }
+            }
+            Ok(first)
+        })?;
+        let (data, ..) = data.ok_or_else(|| Problem::Broken(check::SERVES, "no member runs".to_owned()))?;
+        let parse = |(name, value): (&String, &String)| {
+            let key = name.split_once('-').and_then(|(step, number)| Some((step.parse().ok()?, number.parse().ok()?)));
+            let wrong = || Problem::Broken(check::DATA, format!("nobody wrote {name:?} = {value:?}"));
+            key.filter(|key| value_of(*key) == *value).ok_or_else(wrong)
+        };
+        data.iter().map(parse).collect()
+    }
+
+    /// Lets the first member lead. What a step does to a leader differs from what it does to a follower, so both runs
+    /// need the same one.
+    pub fn settle_leader(&self) {
+        let running = self.running();
+        let Some(first) = running.first().filter(|_| running.len() > 1) else { return };
+        let status = |machine: &Machine| self.gateway(*machine).call("maintenance/status", json!({}));
+        let leads = |status: &Value| status["leader"] == status["header"]["member_id"];
+        poll(self.patience(), || {
+            let Some(wanted) = status(first) else { return false };
+            if !leads(&wanted)
+                && let Some(leader) = running.iter().find(|machine| status(machine).is_some_and(|it| leads(&it)))
+            {
+                let request = json!({"targetID": wanted["header"]["member_id"]});
+                self.gateway(*leader).call("maintenance/transfer-leadership", request);
+            }
+            leads(&wanted)
+        });
+    }
+
+    /// Repeats an attempt, which names the member that has failed it. Meanwhile it deals with members that end.
+    fn supervise<T>(
+        &mut self,
+        check: &'static str,
+        mut attempt: impl FnMut(&Self) -> Result<T, Machine>,
+    ) -> Result<T, Problem> {
+        let mut deadline = Instant::now() + self.patience();
+        let mut restarts: BTreeMap<Machine, usize> = BTreeMap::new();
+        loop {
+            let late = match attempt(self) {
+                Ok(result) => return Ok(result),
+                Err(machine) => machine,
+            };
+            let refusals = self.refusals()?;
+            for (machine, message) in &refusals {
+                match self.follow_advice(*machine, message, refusals.len())? {
+                    Advice::Followed => {
+                        deadline = Instant::now() + self.patience();
+                        // The advice may have restarted other members too.
+                        break;
+                    }
+                    Advice::NotYet => {}
+                    Advice::None => {
+                        let count = restarts.entry(*machine).or_default();
+                        *count += 1;
+                        if *count > RESTARTS_MAX {
+                            return Err(Problem::Broken(check::STARTS, format!("m{machine} exits: {message}")));
+                        }
+                        self.start(*machine, self.hosts[machine].launch)?;
+                    }
+                }
+            }
+            if Instant::now() > deadline {
+                let warnings = self.hosts[&late].server.as_ref().map(|server| server.warnings()).transpose()?;
+                return Err(Problem::Broken(check, format!("m{late} does not: {:#?}", warnings.unwrap_or_default())));
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+
+    /// The last words of the members that have ended by themselves.
+    fn refusals(&mut self) -> Result<Vec<(Machine, String)>, Problem> {
+        let mut refusals = Vec::new();
+        for (machine, host) in &mut self.hosts {
+            let Some(server) = &mut host.server else { continue };
+            let is_ours = !self.program.is_etcd() && host.launch != Launch::Etcd;
+            match server.end()? {
+                Some(Observation::Crashed(how)) if is_ours => {
+                    return Err(Problem::Broken(check::NO_CRASH, format!("m{machine}: {how}")));
+                }
+                Some(_) => refusals.push((*machine, server.last_words()?)),
+                None => {}
+            }
+        }
+        Ok(refusals)
+    }
+}
+
+/// What has become of the advice of a member that has ended.
+pub enum Advice {
+    Followed,
+    /// The advice needs the other members, which are still starting.
+    NotYet,
+    /// No exception covers the refusal, or the message has no command.
+    None,
+}
