@@ -349,6 +349,14 @@ fn faults() -> Vec<Suite> {
             .needs(&[Root, Program("nft"), Program("setpriv")])
             .short(120, Percent(60), "{debug}/operator-real --ours {debug} {3.5} {3.7} --from 40 --seeds 6 --jobs 4")
             .full(3700, Percent(100), "{checked}/operator-real --ours {checked} {3.5} {3.7} {previous} --minutes 60"),
+        suite("operator-procedures", "what people do to the files works wherever it works with etcd")
+            .needs(&[Root, Program("nft"), Program("setpriv")])
+            .short(45, Percent(120), "{debug}/operator-real --procedures --ours {debug} {3.7} --seeds 16 --jobs 4")
+            .full(
+                1200,
+                Percent(160),
+                "{checked}/operator-real --procedures --ours {checked} {3.7} --seeds 500 --jobs 6",
+            ),
         suite("operator-upgrade", "an upgrade keeps writes, members, size and pause; `doctor` judges the last release")
             .needs(&[Root, Program("nft"), Program("setpriv")])
             .full(
