@@ -351,7 +351,7 @@ fn faults() -> Vec<Suite> {
             .full(3700, Percent(100), "{checked}/operator-real --ours {checked} {3.5} {3.7} {previous} --minutes 60"),
         suite("operator-procedures", "what people do to the files works wherever it works with etcd")
             .needs(&[Root, Program("nft"), Program("setpriv")])
-            .short(45, Percent(120), "{debug}/operator-real --procedures --ours {debug} {3.7} --seeds 16 --jobs 4")
+            .short(45, Percent(120), "{debug}/operator-real --procedures --ours {debug} {3.7} --seeds 16 --jobs 6")
             .full(
                 1200,
                 Percent(160),

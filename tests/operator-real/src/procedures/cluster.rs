@@ -24,8 +24,9 @@ use crate::tools::{poll, succeed};
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// A busy machine must not make Quorate fail.
 const LONG_CALL_TIMEOUT: Duration = Duration::from_secs(4);
-/// If etcd is only slow, the test loses a part of one sequence. So it gets little time.
-const ETCD_PATIENCE: Duration = Duration::from_secs(8);
+/// If etcd is only slow, the test loses a part of one sequence. So it gets little time. At a start, it repeats a lost
+/// proposal after six seconds.
+const ETCD_PATIENCE: Duration = Duration::from_secs(12);
 /// This is longer than a member waits for a donor.
 const PATIENCE: Duration = Duration::from_secs(45);
 

@@ -223,6 +223,10 @@ fn restore_everywhere(plan: &mut Plan) {
     plan.write();
     plan.halt(&all);
     plan.restore(&all, Source::Saved);
+    // Some scripts take only `member/snap` from the restored directory.
+    if plan.all.len() == 1 && plan.rng.percent(20) {
+        plan.add(Step::Delete(all.clone(), vec![Part::Log], Manner::Replace));
+    }
     plan.resume(&all);
 }
 
