@@ -11,7 +11,9 @@ use wal::{CommitMark, Contents, LogStart, MemberDir, Opened, SnapFiles, Thinning
 
 use super::database::{consistent_index, open_for_log};
 use super::foreign::CertainMembers;
-use super::{BootError, BootNote, BootOptions, DbFault, LogCoverage, OpenedMember, force_new, skipped, stale};
+use super::{
+    BootError, BootNote, BootOptions, DbFault, LogCoverage, OpenedMember, force_new, members_of_log, skipped, stale,
+};
 use crate::node::InitialLog;
 use crate::snapshot_receiver::received_dbs;
 
@@ -52,7 +54,8 @@ pub(super) fn restart(
         stale::forget_database(disk, dir, notes)?;
     }
     // Before the database is opened, which gives it checksums of this member.
-    if db_index > last_index && mark.is_some_and(|mark| is_copied_in(origin, last_index - mark)) {
+    let has_donors = || members_of_log(&base, &contents.entries).len() > 1;
+    if db_index > last_index && has_donors() && mark.is_some_and(|mark| is_copied_in(origin, last_index - mark)) {
         let fault = DbFault::Ahead { index: db_index, last_index };
         return Err(BootError::DbUnfit { path: dir.db(), fault, log: LogCoverage::after(base.record.index) });
     }

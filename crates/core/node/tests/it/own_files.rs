@@ -7,9 +7,10 @@ use std::time::Duration;
 use crate::common::*;
 use disk::{Disk, MemDisk, Open};
 use node::boot::verdict::{self, Verdict};
-use node::{BootError, BootOptions, Config};
+use node::{BootError, BootOptions, Config, Event};
 use proto::etcdserverpb::Metadata;
 use proto::quoratepb::IntegrityFacts;
+use proto::raftpb::{ConfChange, ConfChangeType};
 use wal::aside::Reason;
 use wal::{LogSpan, MemberDir, layout};
 
@@ -69,6 +70,18 @@ fn value_at_start(disk: &MemDisk) -> Result<Option<String>, BootError> {
     let value = member.get("key");
     member.stop();
     Ok(value)
+}
+
+fn add_learner(disk: &MemDisk) {
+    let mut member = Member::start(boot_options(disk)).unwrap();
+    let learner =
+        state::members::Member { id: 7, peer_urls: vec!["http://b:1".into()], is_learner: true, ..Default::default() };
+    let change_type = ConfChangeType::ConfChangeAddLearnerNode as i32;
+    let context = learner.to_json().into();
+    member.handle(Event::ProposeConfChange(ConfChange { id: 1, change_type, node_id: 7, context }));
+    member.wait(Duration::from_secs(1));
+    assert_eq!(member.booted.reader.view().members().len(), 2);
+    member.stop();
 }
 
 fn identity(disk: &MemDisk) -> Metadata {
@@ -132,25 +145,27 @@ fn a_lost_last_segment_is_noticed_without_the_database() {
 
 #[test]
 fn a_database_ahead_of_the_log_is_repairable_only_if_it_is_foreign_and_the_log_is_whole() {
-    let (newer, older) = used();
-    let with_newer = |names: &[layout::Name]| {
+    let (newer, alone) = used();
+    let with_learner = alone.fork(7);
+    add_learner(&with_learner);
+    let with_newer = |older: &MemDisk, names: &[layout::Name]| {
         let disk = older.fork(4);
         names.iter().for_each(|name| write(&disk, &dir().path(*name), &read(&newer, &dir().path(*name))));
         disk
     };
-    let copied_in = with_newer(&[layout::DB]);
+    let copied_in = with_newer(&with_learner, &[layout::DB]);
     for attempt in 0..2 {
         let error = value_at_start(&copied_in).unwrap_err();
         assert!(error.is_database_damage() && error.has_newer_database(), "attempt {attempt}: {error}");
     }
     assert_eq!(read(&copied_in, &dir().db()), read(&newer, &dir().db()));
 
-    let own = with_newer(&[layout::DB, layout::CHECKSUMS]);
-    let without_mark = with_newer(&[layout::DB]);
+    let own = with_newer(&with_learner, &[layout::DB, layout::CHECKSUMS]);
+    let without_mark = with_newer(&with_learner, &[layout::DB]);
     without_mark.remove_file(&dir().path(layout::COMMIT_MARK)).unwrap();
-    let with_damaged_checksums = with_newer(&[layout::DB, layout::CHECKSUMS]);
+    let with_damaged_checksums = with_newer(&with_learner, &[layout::DB, layout::CHECKSUMS]);
     with_damaged_checksums.corrupt(&dir().checksums(), 40, 1).unwrap();
-    for disk in [own, without_mark, with_damaged_checksums] {
+    for disk in [own, without_mark, with_damaged_checksums, with_newer(&alone, &[layout::DB])] {
         let error = value_at_start(&disk).unwrap_err();
         assert!(error.is_log_damage() && error.to_string().contains("`--force-new-cluster`"), "{error}");
         let mut forced = Member::start(BootOptions { force_new_cluster: true, ..boot_options(&disk) }).unwrap();
