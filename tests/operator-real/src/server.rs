@@ -117,7 +117,7 @@ impl Server {
         let text = |line: &str| {
             let fields: Value = serde_json::from_str(line).ok()?;
             let is_error = ["error", "fatal", "panic"].contains(&fields["level"].as_str()?);
-            let texts = ["msg", "error", "reason"].map(|name| fields[name].as_str());
+            let texts = ["msg", "error", "reason", "remedy"].map(|name| fields[name].as_str());
             is_error.then(|| texts.into_iter().flatten().collect::<Vec<_>>().join(": "))
         };
         let errors: Vec<String> = log.lines().filter_map(text).filter(|text| !text.contains(EXIT_NOTICE)).collect();

@@ -7,6 +7,7 @@ use operator::procedures::{Exception, Identity, Launch, Manner, Part, Placement,
 use operator::{Machine, Machines, Signal};
 
 use super::cluster::Cluster;
+use super::files::Tree;
 use super::service::Advice;
 use super::{Problem, check};
 use crate::tools::{poll, wait_for};
@@ -41,11 +42,9 @@ impl Cluster<'_> {
         } else if !others_are_majority && message.contains("snapshot restore") && message.contains("--skip-hash-check")
         {
             self.halt(&running, Signal::Stop)?;
-            let placement = Placement::Copied(Manner::Refill);
-            let restore =
-                Restore { source: Source::InPlace, identity: Identity::NewToken, placement, tools: Tools::Ours };
-            self.restore(&running, machine, restore)?;
-            running.iter().try_for_each(|machine| self.start(*machine, Launch::Usual))?;
+            self.restore_all(&running, &self.hosts[&machine].tree.db())?;
+        } else if !others_are_majority && message.contains("etcdutl recover") {
+            self.recover(&running)?;
         } else {
             return Ok(Advice::None);
         }
@@ -60,6 +59,35 @@ impl Cluster<'_> {
             Some(output) => Err(Problem::Broken(check::ADVICE, format!("`{command}`: {output}"))),
             None => Ok(()),
         }
+    }
+
+    /// Makes a new cluster from this database, and starts it.
+    fn restore_all(&mut self, machines: &Machines, db: &str) -> Result<(), Problem> {
+        let placement = Placement::Copied(Manner::Refill);
+        let restore = Restore { source: Source::InPlace, identity: Identity::NewToken, placement, tools: Tools::Ours };
+        self.restore_from(machines, &format!("{db} --skip-hash-check"), restore)?;
+        for machine in machines {
+            self.host(*machine).exceptions.clear();
+            self.start(*machine, Launch::Usual)?;
+        }
+        Ok(())
+    }
+
+    /// The machines' directories may be mounts, so the recovered database is put there by a restore.
+    fn recover(&mut self, machines: &Machines) -> Result<(), Problem> {
+        self.halt(machines, Signal::Stop)?;
+        let source = |machine: &Machine| {
+            let tree = &self.hosts[machine].tree;
+            format!("{0} --source-wal-dir={0}={1}", tree.data, tree.log())
+        };
+        let sources = machines.iter().map(source).collect::<Vec<_>>().join(" ");
+        let target = Tree::plain(&self.shell.directory.join("recovered"));
+        self.change_files(&target.delete_script(Part::All, Manner::Replace))?;
+        let flags = target.flags().join(" ");
+        self.run_advice(&format!(
+            "etcdutl recover {sources} --yes --skip-unreadable --initial-cluster-token=recovered {flags}"
+        ))?;
+        self.restore_all(machines, &target.db())
     }
 
     /// `member replace` prints the settings of the new member, and waits until that has caught up.

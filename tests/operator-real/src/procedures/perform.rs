@@ -106,6 +106,11 @@ impl Cluster<'_> {
             Source::Copied => format!("{} --skip-hash-check", self.hosts[&origin].backup.db()),
             Source::InPlace => format!("{} --skip-hash-check", self.hosts[&origin].tree.db()),
         };
+        self.restore_from(machines, &source, restore)
+    }
+
+    /// `source` is the file with its flags, in the place of that of `restore`.
+    pub fn restore_from(&mut self, machines: &Machines, source: &str, restore: Restore) -> Result<(), Problem> {
         if restore.identity != Identity::SameToken {
             self.token.push_str("-restored");
         }
