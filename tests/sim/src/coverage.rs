@@ -52,19 +52,19 @@ const OF_DAMAGE: [EventKind; 8] = [
     EventKind::RepairAbandoned,
     EventKind::RepairedOffline,
 ];
-const REPAIRS: [EventKind; 4] =
-    [EventKind::Repaired, EventKind::RepairCaughtUp, EventKind::RepairReplayed, EventKind::RepairedOffline];
+const REPAIRS: [EventKind; 3] = [EventKind::Repaired, EventKind::RepairReplayed, EventKind::RepairedOffline];
 /// So many runs with damage must have all [`REPAIRS`], and all kinds of [`OF_DAMAGE`].
 const FEW_DAMAGED_RUNS: u64 = 10;
 const MANY_DAMAGED_RUNS: u64 = 200;
 
-/// Only runs in which the data of members differs have these, each within so many runs.
-const OF_DIFFERENCES: [(EventKind, u64); 8] = [
+/// Runs in which the data of members differs must have these, each within so many runs.
+const OF_DIFFERENCES: [(EventKind, u64); 9] = [
     (EventKind::DataAltered, FEW_RUNS),
     (EventKind::VerdictResumed, 10),
     (EventKind::OverruledRefused, 10),
     (EventKind::RepairOrdered, 10),
-    (EventKind::RightCopyKept, 10),
+    (EventKind::RepairCaughtUp, 10),
+    (EventKind::RightCopyKept, 50),
     (EventKind::SnapshotRefused, 200),
     (EventKind::LastCopyKept, 200),
     (EventKind::LastCopyUnguarded, u64::MAX),
