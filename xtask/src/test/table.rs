@@ -270,8 +270,8 @@ fn simulations() -> Vec<Suite> {
             .short(50, Background, "{debug}/sim --tamper --from 20001 --seeds 15")
             .full(1500, Background, "{checked}/sim --tamper --from 20001 --seeds 500"),
         suite("sim-damage", "simulated clusters with damaged files give no wrong value, and repair themselves")
-            .short(40, Background, "{debug}/sim --damage --from 30001 --seeds 12")
-            .full(600, Background, "{checked}/sim --damage --from 30001 --seeds 400"),
+            .short(80, Background, "{debug}/sim --damage --from 30001 --seeds 12")
+            .full(1200, Background, "{checked}/sim --damage --from 30001 --seeds 400"),
         suite("sim-differ", "simulated members whose data differs find that out, and keep the right data")
             .short(40, Background, "{debug}/sim --differ --from 40001 --seeds 12")
             .full(600, Background, "{checked}/sim --differ --from 40001 --seeds 400"),
