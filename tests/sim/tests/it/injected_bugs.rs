@@ -71,7 +71,7 @@ fn the_page_cache_after_a_failed_sync_is_not_durable() {
 
 #[test]
 fn an_unreadable_database_is_not_empty() {
-    assert_found(InjectedBug::ReadErrorTreatedAsEmpty, &["failed: range b"], 12, 3, |options| {
+    assert_found(InjectedBug::ReadErrorTreatedAsEmpty, &["failed: range b"], 29, 3, |options| {
         options.disk_faults = true;
         options.cache_bytes = 4 << 10;
         options.fault_gap_max = std::time::Duration::from_millis(500);
