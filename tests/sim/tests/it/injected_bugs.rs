@@ -59,8 +59,13 @@ fn an_ignored_keep_alive_ends_its_lease_early() {
 fn the_page_cache_after_a_failed_sync_is_not_durable() {
     assert_found(
         InjectedBug::TrustsPageCache,
-        &["does not start again: database", "it differs from its checksum", "ahead of what is committed"],
-        49,
+        &[
+            "does not start again: database",
+            "does not start again: failed to recover v3 backend",
+            "it differs from its checksum",
+            "ahead of what is committed",
+        ],
+        116,
         1,
         |options| {
             options.disk_faults = true;
