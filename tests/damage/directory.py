@@ -1,5 +1,6 @@
 """Scenarios for the data directory as a whole: its layouts, the data that is set aside, and repairs within the process."""
 
+import json
 import os
 import shutil
 import signal
@@ -224,3 +225,24 @@ def committed_writes_that_a_majority_has_lost_are_kept_and_reported(c: Cluster) 
     check(finding["level"] == "critical" and b"acknowledged" in (kept / "db").read_bytes(), finding)
     shutil.rmtree(kept)
     c.expect_no_findings()
+
+
+@scenario
+def tokens_and_compactions_outlast_a_repair(c: Cluster) -> None:
+    c.start()
+
+    def compact_after(writes: int) -> None:
+        for number in range(writes):
+            c.ctl("put", "late", str(number), at=[2])
+        c.ctl("compact", "--physical", str(json.loads(c.ctl("get", "late", "-w", "json", at=[2]))["header"]["revision"]), at=[2])
+
+    compact_after(6)
+    for words in ["user", "add", "root:secret"], ["user", "grant-role", "root", "root"], ["auth", "enable"]:
+        c.ctl(*words, at=[2])
+    c.ctl_flags = ["--user=root:secret"]
+    token = c.call(2, "auth/authenticate", name="root", password="secret")["token"]
+    retry("a repair", lambda: c.ctl("member", "repair", "m2", at=[2]))
+    c.servers[2].await_line("replaced the database")
+    fetch(f"{c.servers[2].client}/v3/kv/range", {"key": encoded("late")}, {"Authorization": token})
+    compact_after(1)
+    check(c.metric(2, "etcd_debugging_mvcc_db_compaction_keys_total") == 6, "the swept records are miscounted")

@@ -194,8 +194,10 @@ fn handle(applier: &mut Applier, message: ApplierMessage, now: Now) -> ApplierOu
 /// Distributes an output. Events go to the hubs before the replies leave, so that a client with a reply finds its write
 /// on every watch, whether it is open already or opened afterwards.
 fn deliver_output(output: &mut ApplierOutput, links: &mut ApplierLinks, pending_jobs: &mut usize) {
-    if output.installed {
+    if output.skipped_effects {
         links.guard.replaced(&links.reader.view());
+    }
+    if output.installed {
         links
             .rules
             .load(links.reader.view().kv())

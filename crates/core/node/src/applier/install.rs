@@ -62,6 +62,7 @@ impl Applier {
         // the log after the snapshot is empty, so it contains no entry that is too new for a storage downgrade
         self.newest_entry = Version::V3_0;
         self.newest_unsealed = Version::V3_0;
+        out.skipped_effects = true;
         self.state_replaced(metadata.index, batch, out, now);
         Ok(true)
     }
@@ -75,6 +76,7 @@ impl Applier {
         now: Now,
     ) {
         out.installed = true;
+        self.observer.replaced();
         self.delayed_replies.release_all(&mut batch.replies);
         self.commits.replaced(snapshot_index, &mut batch.replies);
         self.hashing = None;

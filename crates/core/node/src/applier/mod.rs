@@ -61,6 +61,8 @@ pub enum ApplierError {
 pub struct ApplierOutput {
     /// A received snapshot has replaced the state. Watchers continue from the history, and caches are void.
     pub installed: bool,
+    /// The new state may have entries whose effects were not reported, or other users. Tokens are void then too.
+    pub skipped_effects: bool,
     /// For the tables that other threads keep: tokens, alarms, members.
     pub effects: Vec<Effect>,
     /// For the watch hubs. The events are already readable.

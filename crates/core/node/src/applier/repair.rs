@@ -121,7 +121,10 @@ impl Applier {
             ..self.state_options()
         };
         staged.replace_with(&staged.path()).map_err(|source| ApplierError::Install { path: staged.path(), source })?;
+        let auth_revision = |state: &state::State| state.reader().view().auth().revision();
+        let old_auth_revision = auth_revision(&self.state);
         self.state.replace(options)?;
+        out.skipped_effects |= staged.index() > index || auth_revision(&self.state) != old_auth_revision;
         self.state_replaced(self.commits.snapshot_index(), batch, out, now);
         self.commits.request_snapshot_file();
         let own_id = self.options.state.member_id;

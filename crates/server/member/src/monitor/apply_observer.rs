@@ -105,6 +105,10 @@ impl node::Observer for ApplyObserver {
         self.times.swept = swept_records;
     }
 
+    fn replaced(&mut self) {
+        (self.times.sweep, self.times.swept) = (None, 0);
+    }
+
     fn migrated(&mut self, version: Version) {
         lines::storage_version_updated(&version.to_string());
     }

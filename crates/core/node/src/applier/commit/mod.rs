@@ -246,6 +246,7 @@ impl Applier {
 /// Combines two outputs; `first` comes before `second`.
 pub(super) fn merge(mut first: ApplierOutput, second: ApplierOutput) -> ApplierOutput {
     first.installed |= second.installed;
+    first.skipped_effects |= second.skipped_effects;
     first.effects.extend(second.effects);
     assert!(first.events.is_none() || second.events.is_none(), "a call publishes at most once");
     assert!(first.job.is_none() || second.job.is_none(), "a call starts at most one job");
