@@ -27,6 +27,7 @@ pub(crate) struct Donor {
 
 struct Transfer {
     id: u64,
+    receiver_id: u64,
     chunks: mvcc::SnapshotChunks,
     offset: u64,
     /// The CRC-32C of all before `offset`.
@@ -87,13 +88,16 @@ impl IntegrityDriver {
         if !is_from_member && request.database.is_some() {
             return Err(Refusal::NoMember);
         }
+        let sender_id = request.sender_id;
         let Some(request) = request.database else {
             return Ok(IntegrityResponse { facts: Some(self.current_facts().await), ..IntegrityResponse::default() });
         };
         let mut slot = self.donor.transfer.try_lock().map_err(|_| Refusal::Busy)?;
+        // A member that begins anew has given up its earlier transfer.
+        slot.take_if(|known| request.transfer == 0 && known.receiver_id == sender_id);
         let (transfer, response) = match request {
             DatabaseRequest { transfer: 0, .. } if slot.is_some() => return Err(Refusal::Busy),
-            DatabaseRequest { transfer: 0, index_min, .. } => self.begin_transfer(handle, index_min).await?,
+            DatabaseRequest { transfer: 0, index_min, .. } => self.begin_transfer(handle, sender_id, index_min).await?,
             DatabaseRequest { transfer: id, offset, .. } => {
                 let known = slot.take_if(|known| known.id == id).filter(|known| known.offset == offset);
                 (known.ok_or(Refusal::UnknownTransfer)?, IntegrityResponse::default())
@@ -114,6 +118,7 @@ impl IntegrityDriver {
     async fn begin_transfer(
         &self,
         handle: &MemberHandle,
+        receiver_id: u64,
         index_min: u64,
     ) -> Result<(Transfer, IntegrityResponse), Refusal> {
         let (snapshot, source) = handle.donation().await?;
@@ -126,6 +131,7 @@ impl IntegrityDriver {
         }
         let transfer = Transfer {
             id: handle.next_ticket(),
+            receiver_id,
             chunks: source.stream(),
             offset: 0,
             checksum: 0,
