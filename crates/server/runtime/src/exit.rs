@@ -43,6 +43,7 @@ struct Dispatch {
     listeners: usize,
     /// A listener has taken a signal, so the process is on its way to its end.
     is_stopping: bool,
+    last_task: Option<Box<dyn Fn() + Send>>,
 }
 
 fn dispatch() -> MutexGuard<'static, Dispatch> {
@@ -98,9 +99,15 @@ impl Drop for Signals {
 impl Dispatch {
     fn end_if_unheard(&self, signal: Signal) {
         if self.listeners == 0 && !self.is_stopping {
+            self.last_task.iter().for_each(|task| task());
             end_by(signal);
         }
     }
+}
+
+/// Sets what is done before a signal ends the process between two [`Signals`].
+pub fn before_unheard_signal(task: impl Fn() + Send + 'static) {
+    dispatch().last_task = Some(Box::new(task));
 }
 
 /// A handler can't be removed once it is installed, so this thread lasts as long as the process.
