@@ -19,6 +19,8 @@ use crate::snapshot_receiver::received_dbs;
 
 /// The mark is written for each sector of the log, which holds fewer entries than this.
 const UNMARKED_ENTRIES_MAX: u64 = 32;
+/// Only a restore makes a snapshot in this term, since the first election begins the next one.
+const RESTORED_TERM: u64 = 1;
 
 pub(super) fn restart(
     options: &BootOptions,
@@ -38,8 +40,11 @@ pub(super) fn restart(
     tracing::info!("Bootstrapping WAL from snapshot");
     // What is wrong with the database shows when it is opened.
     let db_index = consistent_index(&options.disk, &dir.db()).unwrap_or(0);
+    let origin = stale::origin(disk, dir);
+    // A restore may have been copied over the old files, so that the mark takes its log for the old one.
+    let is_restored = origin.is_foreign() && (base.record.term, base.record.index) == (RESTORED_TERM, db_index);
     // A forced member goes on with what it has.
-    let mark = wal::identity(disk, dir.wal()).filter(|_| !options.force_new_cluster);
+    let mark = wal::identity(disk, dir.wal()).filter(|_| !options.force_new_cluster && !is_restored);
     let mark = mark.and_then(|identity| CommitMark::read(disk, dir, identity));
     let (base, opened) = open_log(options, dir, base, &records, db_index, mark.unwrap_or(0))?;
     let Opened { wal, mut contents, repaired } = opened;
@@ -49,7 +54,6 @@ pub(super) fn restart(
     let identity = contents.identity;
     let last_index = base.record.index + contents.entries.len() as u64;
     stale::forget_other_logs(disk, dir, (identity, last_index), notes)?;
-    let origin = stale::origin(disk, dir);
     if origin.is_foreign() {
         stale::forget_database(disk, dir, notes)?;
     }

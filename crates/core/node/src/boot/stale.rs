@@ -68,6 +68,17 @@ pub(crate) fn remove_durably(disk: &dyn Disk, dir: &MemberDir, name: Name) -> io
     disk.sync_dir(&dir.parent(name.parent)).map(|()| true)
 }
 
+/// Removes the files that an interrupted repair or defragmentation has made for a database that is gone.
+pub(super) fn forget_twins(disk: &dyn Disk, dir: &MemberDir) {
+    for name in [layout::CHECKSUMS, layout::KEY_INDEX] {
+        for extension in ["new", "new.tmp"] {
+            let twin = dir.path(name).with_added_extension(extension);
+            // One that stays only takes space.
+            let _stays = disk.exists(&twin).and_then(|exists| if exists { disk.remove_file(&twin) } else { Ok(()) });
+        }
+    }
+}
+
 /// Quorate 0.2.0 has installed a fetched database at its next start. Nothing says which log that database was meant for, so
 /// it is only kept as a precaution. A member that is still damaged fetches another one.
 pub(super) fn set_old_repair_aside(disk: &dyn Disk, dir: &MemberDir, now_unix_secs: u64) -> Result<(), BootError> {
