@@ -246,3 +246,28 @@ def tokens_and_compactions_outlast_a_repair(c: Cluster) -> None:
     fetch(f"{c.servers[2].client}/v3/kv/range", {"key": encoded("late")}, {"Authorization": token})
     compact_after(1)
     check(c.metric(2, "etcd_debugging_mvcc_db_compaction_keys_total") == 6, "the swept records are miscounted")
+
+
+@scenario
+def a_single_member_that_cannot_replay_its_log_ends_with_the_remedy(c: Cluster) -> None:
+    c.start("--backend-batch-interval=1h", "--snapshot-count=100000", size=1)
+    c.serve(0, "kv/txn", compare=COMPARES_ACCOUNT, success=[{"request_put": {"key": encoded("account")}}])
+    c.put(0, "makes-it-committed")
+    c.kill(0)
+    smudge(c.db(0), ACCOUNT)
+    c.servers[0].start()
+    check(c.servers[0].process.wait(90) == 1 and c.servers[0].logged("etcdutl recover"), "it has not said how to go on")
+
+
+@scenario
+def a_restore_may_be_copied_over_the_old_files(c: Cluster) -> None:
+    c.start(size=1)
+    c.put(0, "account", "ruined")
+    c.servers[0].stop()
+    old = c.servers[0].dir.rename(c.folder / "old")
+    c.restore(0, "commit.db")
+    shutil.copytree(c.servers[0].dir, old, dirs_exist_ok=True)
+    shutil.rmtree(c.servers[0].dir)
+    old.rename(c.servers[0].dir)
+    c.servers[0].start()
+    check(c.get(0) == ACCOUNT, "the restore has had no effect")

@@ -132,7 +132,7 @@ fn damaged(cluster: &Cluster<'_>, facts: &IntegrityFacts) -> Finding {
     } else if facts.damage_corrected {
         "It corrects that byte whenever it reads it, but its disk or its memory may be failing."
     } else {
-        "Its requests and snapshots fail if they need the damaged data. It no longer compacts."
+        "Its requests and snapshots fail if they need the damaged data."
     };
     let finding = critical("database-damaged", format!("The database of {name} is damaged"))
         .because(format!("It says: {}.", shown(facts.damage.as_bytes())))
@@ -157,7 +157,8 @@ fn damaged(cluster: &Cluster<'_>, facts: &IntegrityFacts) -> Finding {
     } else {
         "Start any member that is down, and delete nothing. If no member is sound and can catch up, first try `etcdctl \
          snapshot save` at each: a deleted file is lost when its member stops. If that fails, run `etcdctl compact \
-         --physical` at the current revision, which drops a damaged old value; if a snapshot then works, restart the member. \
+         --physical` at the current revision, which drops a damaged old value; a current one must be written or deleted first. \
+         If a snapshot then works, restart the member. \
          Otherwise stop all, and run `etcdutl recover` with their directories and the archive. It lists what is lost, and \
          saves the rest with --skip-unreadable (docs/recovery.md)."
     };

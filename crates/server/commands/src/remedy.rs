@@ -136,17 +136,21 @@ fn of_boot(error: &BootError) -> &'static str {
         State(error) if error.is_too_new() => NEWER,
         State(_) | DbUnfit { .. } if error.is_database_damage() => DAMAGED_DATABASE,
         Wal(error) if error.is_damage() => DAMAGED_LOG,
+        LogBehindMark { .. } => {
+            "Unless you have overwritten the log yourself, this member must not vote under its ID again. If the others are a \
+             majority, move its directories away, and run `etcdctl member replace NAME`. Otherwise keep them, and run \
+             `etcdutl recover` on the directories of all members (docs/damage.md)."
+        }
+        LogMissing { .. } => {
+            "Check --data-dir and --wal-dir. If they are right, this member must not vote under its ID again. If the others \
+             are a majority, move its directories away, and run `etcdctl member replace NAME`. Otherwise run `etcdutl recover` \
+             on the directories that have a log, or `etcdutl snapshot restore --skip-hash-check` on the database."
+        }
         LogBehindDb { is_alone: true, .. } => {
             "Keep a copy of the directory, and check --wal-dir. Writes after the last one in the database are lost, unless \
              `etcdutl recover` finds them in an archive (docs/damage.md)."
         }
-        LogMissing { .. }
-        | DbUnfit { .. }
-        | LogBehindDb { .. }
-        | LogBehindMark { .. }
-        | CommitBeyondLog { .. }
-        | LostEntries { .. }
-        | Log(_) => DAMAGED_LOG,
+        DbUnfit { .. } | LogBehindDb { .. } | CommitBeyondLog { .. } | LostEntries { .. } | Log(_) => DAMAGED_LOG,
         Wal(_) | State(_) => UNREADABLE,
     }
 }

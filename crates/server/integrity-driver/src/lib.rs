@@ -165,6 +165,17 @@ impl IntegrityDriver {
         reply.await.ok()
     }
 
+    /// Resolves with the damage once the applier is stalled and no other member could repair it.
+    pub async fn stalled_alone(&self) -> String {
+        loop {
+            let facts = self.facts();
+            if facts.stalled && self.member.published.reader.view().members().len() == 1 {
+                return facts.damage;
+            }
+            tokio::time::sleep(APPLIER_TIMEOUT).await;
+        }
+    }
+
     /// Reads that could correct their page have reported no error.
     fn note_damage_of_reads(&self) {
         let repairs = self.repairs();

@@ -49,7 +49,7 @@ pub enum LogCoverage {
 }
 
 impl LogCoverage {
-    pub(super) fn after(snapshot_index: u64) -> LogCoverage {
+    pub fn after(snapshot_index: u64) -> LogCoverage {
         if snapshot_index == 0 { LogCoverage::Everything } else { LogCoverage::After(snapshot_index) }
     }
 }
@@ -63,7 +63,8 @@ impl fmt::Display for LogCoverage {
             LogCoverage::After(index) => write!(
                 f,
                 "The log contains only the entries after {index}. Put the file back as it was when the member last ran. Or, if the \
-                 other members are a majority, replace this member. Only if they are not, create a new cluster (etcdutl recover)"
+                 other members are a majority, run `etcdctl member replace NAME`. Only if they are not, create a new cluster \
+                 with `etcdutl recover`"
             ),
             LogCoverage::Nothing => f.write_str("There is no log either. If this member never ran, remove the file"),
         }

@@ -8,6 +8,7 @@ use crate::peers;
 use config::{Config, Url};
 use member::driver::Phase;
 use member::startup::{bootstrap_defrag, options};
+use node::boot::{BootError, DbFault, LogCoverage};
 use runtime::exit::Signals;
 use runtime::service_manager;
 use telemetry::logging::{self, lines};
@@ -42,6 +43,11 @@ pub(super) async fn until_end(
     };
     let ready = tokio::select! {
         ready = started => ready,
+        // It would never become ready, and so never answer `doctor`.
+        why = threads.doctor.integrity.stalled_alone() => {
+            let log = LogCoverage::after(member.shared.published.status.get().snapshot_index);
+            return Err(BootError::DbUnfit { path: options::member_dir(config).db(), fault: DbFault::Damaged { why }, log }.into());
+        }
         signal = signals.caught() => {
             lines::received_signal(signal.name());
             lines::closing(config, false);

@@ -30,7 +30,7 @@ pub(super) struct Threads {
     /// Its replies arrive on the thread of the peer protocol.
     pub handle: MemberHandle,
     pub limits: ConnectionLimits,
-    doctor: Arc<Doctor>,
+    pub doctor: Arc<Doctor>,
 }
 
 impl Threads {
