@@ -123,3 +123,22 @@ def recover_knows_what_the_members_know_by_any_path(c: Cluster) -> None:
 
     report = c.etcdutl("recover", dirs[0], "--source-wal-dir", f"{dirs[0]}={dirs[1]}/member/wal", "--dry-run", "--skip-unreadable")
     check("has the log of another member" in report, report)
+
+
+@scenario
+def a_salvaged_cluster_still_has_root(c: Cluster) -> None:
+    c.start(size=1)
+    for name in ["root", *(f"user-{number}-" + "x" * 100 for number in range(15))]:
+        c.ctl("user", "add", f"{name}:secret")
+    c.ctl("user", "grant-role", "root", "root")
+    c.ctl("auth", "enable")
+    c.ctl("--user=root:secret", "snapshot", "save", str(c.folder / "users.db"))
+    # The log of a restored member lacks the users.
+    c.wipe(0)
+    c.restore(0, "users.db")
+    c.launch(0).ready().stop()
+    smudge(c.db(0), "user-0-")
+    server = c.recover(c.servers[0].dir, "--skip-unreadable", says="Lost: the password of root")
+    check("Authentication Status: true" in server.ctl(c.ours, "auth", "status"), "authentication is off")
+    refusal = c.attempt(*c.command("--user=root:", "get", "account", at=[5]))
+    check(refusal.returncode and b"\n\x04root\x1a\x04root" in c.db(5).read_bytes(), "root is open, or missing")

@@ -24,6 +24,8 @@ pub struct Losses {
     pub uncertain_keys: BTreeSet<Bytes>,
     /// Buckets of the database that lack pairs, such as leases or users.
     pub buckets: Vec<String>,
+    /// Whether the user root had to be created anew.
+    pub has_lost_root: bool,
 }
 
 impl Losses {
@@ -62,6 +64,10 @@ impl Losses {
         lines
             .extend(self.uncertain_keys.iter().map(|key| format!("Write with an uncertain outcome: {}.", quoted(key))));
         lines.extend(self.buckets.iter().map(|bucket| format!("Lost: a part of the bucket {bucket:?}.")));
+        lines.extend(
+            self.has_lost_root
+                .then(|| "Lost: the password of root. docs/authentication.md says how to set one.".to_owned()),
+        );
         lines
     }
 
@@ -79,6 +85,7 @@ impl Losses {
             "entries": Value::from_iter(self.entries.iter().map(|lost| json!([lost.start(), lost.end()]))),
             "uncertain_keys": Value::from_iter(self.uncertain_keys.iter().map(key)),
             "buckets": self.buckets,
+            "root_password": self.has_lost_root,
         })
     }
 }

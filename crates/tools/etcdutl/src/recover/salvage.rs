@@ -6,13 +6,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use disk::Disk;
-use mvcc::{DamagedFile, EntryId, LOST_VALUE, LoggedPut, Salvaged, Store};
+use mvcc::{Bucket, DamagedFile, EntryId, LOST_VALUE, LoggedPut, Salvaged, Store};
 use node::boot::foreign::CertainMembers;
+use prost::Message;
 use proto::etcdserverpb::compare::CompareTarget;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, RequestOp};
 use proto::raftpb::{ConfState, Entry};
-use proto::walpb;
+use proto::{authpb, walpb};
+use state::auth::ROOT;
 use state::{Command, State};
 use wal::{CommitMark, Contents, LogStart, Remains};
 
@@ -136,7 +138,21 @@ fn settle_lost_keys(state: &mut State, salvaged: Salvaged, revision: i64, losses
     losses.revisions = salvaged.lost_revisions;
     losses.suspected_keys = salvaged.suspected_keys.into_iter().collect();
     losses.buckets = salvaged.incomplete_buckets;
+    losses.has_lost_root = !losses.buckets.is_empty() && recreate_root(state);
     if losses.is_empty() { Ok(()) } else { Ok(hide_gaps(state.store_mut(), &losses.keys)?) }
+}
+
+/// Without root, nobody could ever manage a cluster that requires a login. The new root has no valid password, so it opens
+/// nothing. Returns whether it was missing.
+fn recreate_root(state: &mut State) -> bool {
+    state.publish();
+    let view = state.reader().view();
+    if !view.auth().is_enabled() || view.auth().user(ROOT).is_some() {
+        return false;
+    }
+    let root = authpb::User { name: ROOT.into(), roles: vec![ROOT.to_owned()], ..authpb::User::default() };
+    state.store_mut().offline().put_raw(Bucket::AuthUsers, ROOT.as_bytes(), &root.encode_to_vec());
+    true
 }
 
 /// Deletes these keys and compacts, so that no client reads a history with gaps, however the state is restored.
