@@ -117,12 +117,15 @@ impl Server {
         let text = |line: &str| {
             let fields: Value = serde_json::from_str(line).ok()?;
             let is_error = ["error", "fatal", "panic"].contains(&fields["level"].as_str()?);
-            let texts = ["msg", "error", "reason", "remedy"].map(|name| fields[name].as_str());
+            let texts = ["msg", "error", "reason"].map(|name| fields[name].as_str());
             is_error.then(|| texts.into_iter().flatten().collect::<Vec<_>>().join(": "))
         };
         let errors: Vec<String> = log.lines().filter_map(text).filter(|text| !text.contains(EXIT_NOTICE)).collect();
         let last_line = || log.lines().last().unwrap_or_default().to_owned();
-        Ok(if errors.is_empty() { last_line() } else { errors[errors.len().saturating_sub(2)..].join(" / ") })
+        let remedy_in = |line: &str| Some(serde_json::from_str::<Value>(line).ok()?["remedy"].as_str()?.to_owned());
+        let remedy = log.lines().rfind(|line| line.contains(EXIT_NOTICE)).and_then(remedy_in);
+        let last: Vec<String> = errors[errors.len().saturating_sub(2)..].iter().cloned().chain(remedy).collect();
+        Ok(if errors.is_empty() { last_line() } else { last.join(" / ") })
     }
 
     fn log_from(&self, position: u64) -> Result<String, BoxError> {
