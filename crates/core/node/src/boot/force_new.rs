@@ -20,6 +20,7 @@ const SELF_URLS: [&str; 2] = ["http://localhost:2380", "http://localhost:7001"];
 /// dropped entries. Unlike in etcd, the hard state is written together with them, so that a crash right afterwards
 /// leaves the new cluster and not the old one.
 pub(super) fn rewrite(contents: &mut Contents, wal: &mut Wal, state: &State, commit: u64) -> Result<u64, BootError> {
+    let commit = commit_of_sole_voter(contents, state, commit)?;
     let before = contents.entries.len();
     contents.entries.retain(|entry| entry.index <= commit);
     let dropped = (before - contents.entries.len()) as u64;
@@ -42,6 +43,16 @@ pub(super) fn rewrite(contents: &mut Contents, wal: &mut Wal, state: &State, com
     contents.entries.extend(added);
     commit_to(commit, contents, wal)?;
     Ok(dropped)
+}
+
+/// A sole voter has committed each entry that it has synced, and may have acknowledged it before it wrote the commit index. A
+/// change of the members ends that.
+fn commit_of_sole_voter(contents: &Contents, state: &State, commit: u64) -> Result<u64, BootError> {
+    let (committed, later) = contents.entries.split_at(contents.entries.partition_point(|entry| entry.index <= commit));
+    let (_, voters) = members_at_commit(&state.conf_state(), committed)?;
+    let is_alone = voters == BTreeSet::from([contents.identity.node_id]);
+    let kept = later.iter().take_while(|entry| is_alone && entry.entry_type() == EntryType::EntryNormal);
+    Ok(kept.last().map_or(commit, |entry| entry.index))
 }
 
 /// Lets the log go on from a database that is ahead of it, as in a copy of a running member. The entries that the log has

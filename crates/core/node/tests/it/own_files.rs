@@ -209,3 +209,12 @@ fn a_repair_that_an_earlier_release_has_staged_is_only_kept() {
     assert_eq!((kept.reason, disk.exists(&staged).unwrap()), (Reason::Overwritten, false));
     assert_eq!(read(&disk, &kept.path.join("db")), read(&older, &dir().db()));
 }
+
+#[test]
+fn a_forced_sole_voter_keeps_the_write_that_it_has_acknowledged_last() {
+    let (disk, _) = used();
+    let mut member = Member::start(boot_options(&disk)).unwrap();
+    member.put("key", "last", 0).unwrap();
+    let forced = Member::start(BootOptions { force_new_cluster: true, ..boot_options(&disk.kill()) }).unwrap();
+    assert_eq!(forced.get("key").as_deref(), Some("last"));
+}
