@@ -14,7 +14,8 @@ const UNREADABLE: &str = "Check --data-dir and --wal-dir, the disk, and the dire
 const DAMAGED_DATABASE: &str = "The member repairs itself if you start it while another member of Quorate is sound, unless \
     repairs are off or paused. If there is none, keep the files: `etcdutl recover DIR` may rebuild the database from the \
     log, with other directories or with --archive. Otherwise it lists what is lost, and saves the rest with \
-    --skip-unreadable (docs/recovery.md).";
+    --skip-unreadable (docs/recovery.md). Only if this is a copy that was made while its member ran: \
+    `rm DIR/member/checksums` starts it unchecked, as etcd would, and its data may be wrong.";
 const DAMAGED_LOG: &str = "Check --data-dir and --wal-dir. If they are right, this member must not vote under its ID again. \
     If the others are a majority, move both directories away, run `etcdctl member replace NAME`, and start with the settings \
     that it prints. Otherwise keep them, and run `etcdutl recover` on the directories of all members (docs/damage.md).";

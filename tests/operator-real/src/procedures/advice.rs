@@ -2,6 +2,7 @@
 //! files, and if the message has the command that belongs to this exception.
 
 use std::fs::{self, File};
+use std::path::Path;
 
 use operator::procedures::{Exception, Identity, Launch, Manner, Part, Placement, Restore, Source, Tools};
 use operator::{Machine, Machines, Signal};
@@ -12,6 +13,8 @@ use super::service::Advice;
 use super::{Problem, check};
 use crate::tools::{poll, wait_for};
 
+const UNCHECKED: &str = "rm DIR/member/checksums";
+
 impl Cluster<'_> {
     /// `refusing` is the number of members that have ended.
     pub fn follow_advice(&mut self, machine: Machine, message: &str, refusing: usize) -> Result<Advice, Problem> {
@@ -19,9 +22,10 @@ impl Cluster<'_> {
         if self.program.is_etcd() || host.launch == Launch::Etcd {
             return Ok(Advice::None);
         }
-        let removal = commands_in(message).find(|command| command.starts_with("rm ") || command.starts_with("mv "));
+        let removal =
+            commands_in(message).find(|command| command.starts_with("rm ") && command.ends_with("log-commit"));
         let is_meant = |exception: &&Exception| match exception {
-            Exception::LogOverwritten => removal.is_some_and(|command| command.contains("log-commit")),
+            Exception::LogOverwritten => removal.is_some(),
             Exception::DatabaseAhead => message.contains("the database is at entry"),
             Exception::NoLog => message.contains("no write-ahead log"),
             Exception::TornCopy => message.contains("checksum"),
@@ -30,6 +34,14 @@ impl Cluster<'_> {
         let Some(exception) = host.exceptions.iter().find(is_meant).copied() else { return Ok(Advice::None) };
         let running = self.running();
         let others_are_majority = 2 * (running.len() - refusing) > running.len();
+        let has_checksums = Path::new(&host.tree.data).join("member/checksums").exists();
+        if exception == Exception::TornCopy && !others_are_majority && has_checksums && message.contains(UNCHECKED) {
+            // The exception stays, since the file may be unusable without its checksums too.
+            self.run_advice(&UNCHECKED.replace("DIR", &host.tree.data))?;
+            self.start(machine, self.hosts[&machine].launch)?;
+            self.exceptions_met.insert(exception);
+            return Ok(Advice::Followed);
+        }
         if let Some(command) = removal {
             self.run_advice(command)?;
             self.start(machine, self.hosts[&machine].launch)?;
