@@ -95,6 +95,23 @@ def recover_applies_the_entries_behind_a_hole(c: Cluster) -> None:
 
 
 @scenario
+def recover_does_not_take_an_older_log_for_all_of_a_damaged_database(c: Cluster) -> None:
+    c.start(size=1)
+    source = c.servers[0].dir
+    old = shutil.copytree(source / "member/wal", c.folder / "old")
+    for key in "damaged", "intact":
+        c.put(0, key, f"{key}-after-the-copy-" + "x" * 1500)
+    c.servers[0].stop()
+    shutil.rmtree(source / "member/wal")
+    shutil.copytree(old, source / "member/wal")
+    smudge(c.db(0), "damaged-after-the-copy")
+    report = c.etcdutl("recover", source, "--dry-run", status=1)
+    check("No acknowledged" not in report, report)
+    c.recover(source, "--skip-unreadable", says='Lost key: "damaged"')
+    check(c.get(5, "intact") == "intact-after-the-copy-" + "x" * 1500, "an intact value is lost")
+
+
+@scenario
 def recover_knows_what_the_members_know_by_any_path(c: Cluster) -> None:
     c.start(size=1)
     shutil.copy(c.folder / "commit.db", c.folder / "old.db")

@@ -25,11 +25,19 @@ use super::files::Files;
 use super::losses::Losses;
 use super::overlay::OverlayDisk;
 
+/// The last entry that a damaged database has applied, if the checksums show that it is the member's own.
+pub fn verified_index(files: &Files) -> Option<u64> {
+    open(files).ok().filter(DamagedFile::is_verified).map(|file| file.applied().index)
+}
+
+fn open(files: &Files) -> mvcc::Result<DamagedFile> {
+    DamagedFile::open(&(Arc::new(OverlayDisk) as Arc<dyn Disk>), &files.db, &files.checksums, &files.key_index)
+}
+
 /// `whole_log` is the directory, if its log could be read. The new database is made in `scratch`.
 pub fn salvage(files: &Files, whole_log: Option<&Directory>, scratch: &Path) -> Result<(Summary, Replayed), Failure> {
     let identity = wal::identity(&OverlayDisk, files.dir.wal()).ok_or("no log says which member it is")?;
-    let file =
-        DamagedFile::open(&(Arc::new(OverlayDisk) as Arc<dyn Disk>), &files.db, &files.checksums, &files.key_index)?;
+    let file = open(files)?;
     let applied = file.applied();
     let remains = if files.is_set_aside { Remains::default() } else { Remains::read(&OverlayDisk, files.dir.wal())? };
     if remains.entries.get(&applied.index).is_some_and(|entry| applied.term != 0 && entry.term > applied.term) {

@@ -14,7 +14,7 @@ use super::choice::{Kind, Summary, Witnesses};
 use super::combine::{Base, Combined, combine, writes_at_risk};
 use super::directory::{Directory, Replayed, Unusable};
 use super::files::Files;
-use super::salvage::salvage;
+use super::salvage::{salvage, verified_index};
 use super::{ARCHIVE, CACERT, CERT, ENDPOINTS, Failure, KEY, member};
 
 const REFUTED: &str = "has data that differed from that of other members";
@@ -173,14 +173,18 @@ impl Sources {
             Ok(directory) => directory,
             Err(failure) => return self.add_without_log(files, &failure),
         };
-        match directory.open_state() {
-            Ok(state) if state.consistent().index > directory.last_index() => {
-                let (last, committed) = (directory.last_index(), state.consistent().index);
-                self.add_without_log(
-                    files,
-                    &format!("the log ends at entry {last}, before the committed entry {committed}").into(),
-                )
-            }
+        let opened = directory.open_state();
+        let committed = match &opened {
+            Ok(state) => state.consistent().index,
+            Err(Unusable::Damaged(_)) => verified_index(files).unwrap_or(0),
+            Err(Unusable::Other(_)) => 0,
+        };
+        let last = directory.last_index();
+        if committed > last {
+            let failure = format!("the log ends at entry {last}, before the committed entry {committed}");
+            return self.add_without_log(files, &failure.into());
+        }
+        match opened {
             Ok(state) => Opened::Sound(directory, Box::new(state)),
             Err(Unusable::Damaged(why)) => Opened::DamagedDatabase(directory, why),
             Err(Unusable::Other(failure)) => {
