@@ -44,6 +44,10 @@ impl Simulation {
         if self.options.injected_bug == Some(InjectedBug::RevokesAfterPause) && self.rng.permille(400) {
             return self.pause(self.current_leader().unwrap_or(member));
         }
+        // Few failed syncs are followed by a restart and then by the loss of the cache.
+        if self.options.injected_bug == Some(InjectedBug::TrustsPageCache) && self.rng.permille(600) {
+            return self.inject_disk_fault(member);
+        }
         match self.rng.below(100) {
             0..18 => self.crash(member, false),
             18..34 => self.crash(member, true),

@@ -65,7 +65,7 @@ fn the_page_cache_after_a_failed_sync_is_not_durable() {
             "it differs from its checksum",
             "ahead of what is committed",
         ],
-        116,
+        33,
         1,
         |options| {
             options.disk_faults = true;
@@ -96,9 +96,9 @@ fn skipped_entries_make_states_differ() {
     let kinds = [EntryKind::Alarm, EntryKind::Downgrade, EntryKind::SyncV2, EntryKind::LeaseCheckpoint];
     for kind in kinds {
         // without the alarm, the member accepts writes that others refuse, which can also show up as a higher
-        // revision
+        // revision, or as an acknowledged write that the others lack
         let checks: &[&str] = match kind {
-            EntryKind::Alarm => &["states differ", "is ahead of what is committed"],
+            EntryKind::Alarm => &["states differ", "is ahead of what is committed", "lost write"],
             _ => &["states differ"],
         };
         assert_found(InjectedBug::SkipsEntries(kind), checks, 2, 3, |options| {
