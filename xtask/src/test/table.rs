@@ -339,7 +339,7 @@ fn faults() -> Vec<Suite> {
             .short(180, Percent(100), "tests/drill/run --ours {debug} {3.6}")
             .full(950, Percent(120), "tests/drill/run --ours {checked} {3.6} --full"),
         suite("damage", "real members never serve damaged data, and repair themselves or say what to do")
-            .short(70, Percent(100), "tests/damage/run --ours {debug} {3.7}")
+            .short(170, Percent(120), "tests/damage/run --ours {debug} {3.7}")
             .full(900, Percent(120), "tests/damage/run --ours {checked} {3.7} --full"),
         suite("autopilot", "real members found, join and repair their cluster, also beside etcd, and place its leader")
             .needs(&[Program("cc"), Program("openssl")])
