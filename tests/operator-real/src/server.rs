@@ -111,6 +111,11 @@ impl Server {
         Ok(last)
     }
 
+    /// Whether the member can't open its database, and hopes for a donor.
+    pub fn awaits_repair(&self) -> Result<bool, BoxError> {
+        Ok(self.log_from(self.log_begin)?.lines().last().is_some_and(|line| line.contains("waiting to repair")))
+    }
+
     /// The texts of the last errors of a process that has ended, or else its last line.
     pub fn last_words(&self) -> Result<String, BoxError> {
         let log = self.log_from(self.log_begin)?;

@@ -16,7 +16,7 @@ use crate::tools::{poll, wait_for};
 const UNCHECKED: &str = "rm DIR/member/checksums";
 
 impl Cluster<'_> {
-    /// `refusing` is the number of members that have ended.
+    /// `refusing` is the number of members that can't start.
     pub fn follow_advice(&mut self, machine: Machine, message: &str, refusing: usize) -> Result<Advice, Problem> {
         let host = &self.hosts[&machine];
         if self.program.is_etcd() || host.launch == Launch::Etcd {
@@ -26,8 +26,8 @@ impl Cluster<'_> {
             commands_in(message).find(|command| command.starts_with("rm ") && command.ends_with("log-commit"));
         let is_meant = |exception: &&Exception| match exception {
             Exception::LogOverwritten => removal.is_some(),
-            Exception::DatabaseAhead => message.contains("the database is at entry"),
-            Exception::NoLog => message.contains("no write-ahead log"),
+            Exception::DatabaseAhead => message.contains("is at entry") && message.contains(" ends at "),
+            Exception::NoLog => message.contains("no write-ahead log") || message.contains("backend is missing"),
             Exception::TornCopy => message.contains("checksum"),
             Exception::MovedAway => false,
         };

@@ -132,7 +132,7 @@ impl Cluster<'_> {
             };
             let refusals = self.refusals()?;
             for (machine, message) in &refusals {
-                match self.follow_advice(*machine, message, refusals.len())? {
+                match self.follow_advice(*machine, message, self.count_unable(&refusals)?)? {
                     Advice::Followed => {
                         deadline = Instant::now() + self.patience();
                         // The advice may have restarted other members too.
@@ -155,6 +155,16 @@ impl Cluster<'_> {
             }
             std::thread::sleep(POLL_INTERVAL);
         }
+    }
+
+    /// How many members have ended or wait for a repair. Members that fail alike don't give up at the same moment.
+    fn count_unable(&self, refusals: &[(Machine, String)]) -> Result<usize, Problem> {
+        let mut count = 0;
+        for (machine, host) in &self.hosts {
+            let Some(server) = &host.server else { continue };
+            count += usize::from(refusals.iter().any(|(ended, _)| ended == machine) || server.awaits_repair()?);
+        }
+        Ok(count)
     }
 
     /// The last words of the members that have ended by themselves.

@@ -16,7 +16,8 @@ pub enum Exception {
     DatabaseAhead,
     /// An older log was written into the same files, so it looks like a log that has lost its end.
     LogOverwritten,
-    /// There is a database or a snapshot file, but no log.
+    /// There is a database or a snapshot file, but no log. Or that was so, and now the database is gone: etcd takes the
+    /// log that it began then for complete, and starts without the older writes.
     NoLog,
     /// The database was copied while its member wrote to it.
     TornCopy,
@@ -46,6 +47,8 @@ struct Files {
     flushed: usize,
     is_db_torn: bool,
     is_log_overwritten: bool,
+    /// The log was begun beside a database that had data already.
+    is_log_incomplete: bool,
 }
 
 #[derive(Default)]
@@ -118,7 +121,7 @@ impl History {
         let conditions = [
             (Exception::DatabaseAhead, has_both && files.db != files.log),
             (Exception::LogOverwritten, files.is_log_overwritten && files.rest != files.log),
-            (Exception::NoLog, files.db.is_some() && files.log.is_none()),
+            (Exception::NoLog, if files.db.is_some() { files.log.is_none() } else { files.is_log_incomplete }),
             (Exception::TornCopy, files.is_db_torn),
             (Exception::MovedAway, self.away.contains(&machine)),
         ];
@@ -142,6 +145,7 @@ impl History {
     fn start(&mut self, machine: Machine) {
         let files = self.of(machine);
         (files.is_db_torn, files.is_log_overwritten) = (false, false);
+        files.is_log_incomplete |= files.db.is_some() && files.log.is_none();
         let lacking = files.flushed.max(files.log.unwrap_or(0))..files.db.unwrap_or(0);
         self.unflushed.extend(lacking);
         self.running.insert(machine);
@@ -200,7 +204,7 @@ impl Files {
         }
         if has(Part::Log) {
             self.is_log_overwritten = manner == Manner::Overwrite && self.log.is_some();
-            self.log = other.log;
+            (self.log, self.is_log_incomplete) = (other.log, other.is_log_incomplete);
         }
         if has(Part::Rest) {
             self.rest = other.rest;
@@ -229,6 +233,8 @@ mod tests {
             ("copy 1 all; write 1; copy 1 pages; put-back 1 all replace", Some(Exception::TornCopy)),
             ("write 1; delete 1 log refill", Some(Exception::NoLog)),
             ("write 1; delete 1 snap,log refill", None),
+            ("write 1; delete 1 db refill", None),
+            ("write 1; delete 1 log refill; start 1; write 1; delete 1 db refill", Some(Exception::NoLog)),
             ("write 1; borrow 2 1 replace", None),
             ("move-away 1", Some(Exception::MovedAway)),
             ("move-away 1; move-back 1", None),
