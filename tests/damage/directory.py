@@ -7,7 +7,10 @@ import signal
 import socket
 import tempfile
 import threading
+from contextlib import ExitStack, closing
+from http.client import HTTPConnection
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from cluster import ACCOUNT, Cluster, flip, smudge
 from harness import NETWORK_ERRORS, check, encoded, eventually, fetch, retry
@@ -271,3 +274,54 @@ def a_restore_may_be_copied_over_the_old_files(c: Cluster) -> None:
     old.rename(c.servers[0].dir)
     c.servers[0].start()
     check(c.get(0) == ACCOUNT, "the restore has had no effect")
+
+
+@scenario
+def an_unreadable_database_beside_an_older_log_waits_for_a_majority(c: Cluster) -> None:
+    """m2 lacks the last write, so a repair from it alone would lose that."""
+    c.start()
+    for member in range(3):
+        c.await_metric(member, "quorate_data_verified", 1)
+    log, older = c.servers[0].dir / "member/wal", c.folder / "older"
+    c.servers[2].stop()
+    c.attempt("cp", "-a", log, older).check_returncode()
+    c.put(0, "last")
+    for member in (1, 0):
+        c.servers[member].stop()
+    shutil.rmtree(log)
+    older.rename(log)
+    os.truncate(c.db(0), 8192)
+    c.servers[2].start()
+    c.servers[0].start()
+    c.servers[0].await_line("its log may be an older copy")
+    check(not c.set_aside(0), "m0 has given up its database")
+    c.servers[1].start()
+    check(c.get(2, "last") == "x", "the last write is lost")
+
+
+@scenario
+def a_deposed_leader_goes_on_from_the_database_of_another_member(c: Cluster) -> None:
+    """Its log has other entries at the indexes that this database has applied."""
+    # The leader must take the writes before it notices that it is alone.
+    c.start("--election-timeout=3000")
+    retry("m0 leads", lambda: c.ctl("move-leader", c.id_of(0)))
+    for member in (1, 2):
+        c.kill(member)
+    with ExitStack() as connections:
+        for number in range(40):
+            connection = connections.enter_context(closing(HTTPConnection(urlsplit(c.servers[0].client).netloc)))
+            connection.request("POST", "/v3/kv/put", json.dumps({"key": encoded(f"tail/{number:02}")}))
+        eventually("its log has them", lambda: b"tail/39" in c.segments(0)[-1].read_bytes()[: 1 << 20])
+        c.kill(0)
+    for member in (1, 2):
+        c.servers[member].start()
+    c.put(1, "last")
+    c.servers[1].stop()
+    shutil.copyfile(c.db(1), c.db(0))
+    for member in (1, 0):
+        c.servers[member].start()
+    check((c.get(0, "last"), c.get(0, "tail/00")) == ("x", ""), "m0 lacks the data of the others")
+    c.put(0, "more")
+    c.servers[0].stop()
+    c.servers[0].start()
+    check(c.get(0, "more") == "x", "m0 has lost a write")

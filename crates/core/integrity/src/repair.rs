@@ -35,6 +35,8 @@ pub enum Obstacle {
     NoDonor,
     #[error("the other members are no majority with undamaged data, or none of them is verified")]
     NoSoundMajority,
+    #[error("its log may be an older copy, and the other members that answer are no majority; start them")]
+    LogInDoubt,
     #[error("its repair has begun already")]
     Running,
     #[error("the member {0:x} is repaired first")]
@@ -44,7 +46,7 @@ pub enum Obstacle {
 impl Obstacle {
     /// Whether it may go away without an operator.
     pub fn may_pass(&self) -> bool {
-        matches!(self, Obstacle::NoDonor | Obstacle::NoSoundMajority | Obstacle::Waits(_))
+        matches!(self, Obstacle::NoDonor | Obstacle::NoSoundMajority | Obstacle::LogInDoubt | Obstacle::Waits(_))
     }
 }
 
@@ -104,6 +106,12 @@ impl Situation<'_> {
         // This member's database may be the only verified one. Members of etcd can't tell.
         let has_witness = self.others.is_empty() || self.others.iter().any(can_donate);
         (has_witness && self.have_majority(is_sound)).then_some(()).ok_or(Obstacle::NoSoundMajority)
+    }
+
+    /// Whether all committed writes survive the loss of a database that can't be read. If the log is an older copy, that database
+    /// may be this member's only record of some of them, so the others must be a majority by themselves.
+    pub fn has_all_writes(&self, is_log_whole: bool) -> Result<(), Obstacle> {
+        (is_log_whole || self.has_other_majority()).then_some(()).ok_or(Obstacle::LogInDoubt)
     }
 
     /// Whether the cluster goes on without this member, so that an operator can end a pause.

@@ -66,6 +66,7 @@ pub async fn replace_database(
             Err(Obstacle::Paused) if is_stuck && began.elapsed() > PATIENCE / 2 => situation.donor(),
             donor => donor,
         };
+        let donor = donor.and_then(|donor| situation.has_all_writes(known.is_log_whole).map(|()| donor));
         let failure: Unrepaired = match donor {
             Err(Obstacle::Paused) if is_stuck => Obstacle::Paused.into(),
             Ok(donor) => match fetch::fetch(&peers, &survey, donor, &dir, known.snapshot_index).await {

@@ -5,10 +5,9 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use prost::Message;
 use proto::raftpb::{ConfChange, ConfChangeType, ConfState, Entry, EntryType, HardState};
-use proto::walpb;
 use state::State;
 use state::members::{ChangeContext, Member};
-use wal::{Contents, LogStart, SnapFiles, Wal};
+use wal::{Contents, Wal};
 
 use super::BootError;
 use super::restart::commit_to;
@@ -53,24 +52,6 @@ fn commit_of_sole_voter(contents: &Contents, state: &State, commit: u64) -> Resu
     let is_alone = voters == BTreeSet::from([contents.identity.node_id]);
     let kept = later.iter().take_while(|entry| is_alone && entry.entry_type() == EntryType::EntryNormal);
     Ok(kept.last().map_or(commit, |entry| entry.index))
-}
-
-/// Lets the log go on from a database that is ahead of it, as in a copy of a running member. The entries that the log has
-/// only matter for the v2 tree.
-pub(super) fn skip_to_database(
-    mut state: State,
-    contents: &Contents,
-    mut wal: Wal,
-    files: &SnapFiles,
-) -> Result<(), BootError> {
-    for entry in contents.entries.iter().take_while(|entry| entry.index <= contents.hard_state.commit) {
-        state.apply(entry).map_err(BootError::State)?;
-    }
-    // The database of etcd 3.4 has no term.
-    let term = state.consistent().term.max(contents.hard_state.term);
-    let record = walpb::Snapshot { index: state.consistent().index, term, conf_state: Some(state.conf_state()) };
-    crate::repair::record_snapshot(files, &mut wal, &LogStart { record, json: state.snapshot_json() })?;
-    Ok(wal.close()?)
 }
 
 /// Whether a committed entry has removed this member. Its id can then never be used again.

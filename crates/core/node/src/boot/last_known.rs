@@ -7,7 +7,7 @@ use disk::Disk;
 use proto::raftpb::{ConfChangeType, Entry};
 use state::Command;
 use state::members::{ChangeContext, Member};
-use wal::{LogStart, MemberDir, SnapFiles, WalError};
+use wal::{CommitMark, LogStart, MemberDir, SnapFiles, WalError};
 
 use super::skipped;
 
@@ -19,6 +19,8 @@ pub struct LastKnown {
     pub members: Vec<Member>,
     /// Of the newest snapshot, or of a later entry that is damaged. The log can't continue an older database.
     pub snapshot_index: u64,
+    /// Whether the member has last run on these very files. Otherwise they may be an older copy.
+    pub is_log_whole: bool,
 }
 
 impl LastKnown {
@@ -32,6 +34,7 @@ impl LastKnown {
             cluster_id: log.identity.cluster_id,
             members: members_of_log(&start, &log.entries),
             snapshot_index: skipped::database_index_min(&newest, &log),
+            is_log_whole: CommitMark::read(disk.as_ref(), dir, log.identity).is_some(),
         })
     }
 }

@@ -58,7 +58,7 @@ impl fmt::Display for LogCoverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             LogCoverage::Everything => {
-                f.write_str("The log is complete: move the file away, and the next start rebuilds it")
+                f.write_str("The log begins with the first entry. Unless it or the file is from a backup, move the file away, and the next start rebuilds it")
             }
             LogCoverage::After(index) => write!(
                 f,

@@ -190,7 +190,7 @@ pub enum BootNote {
     RebuildsDb { path: PathBuf },
     /// One of Quorate's own files was removed, because it described files that have been replaced.
     Stale { path: PathBuf },
-    /// A forced member goes on from its database, although the log ends before it.
+    /// The member goes on from its database, although the log lacks the last entry of that.
     SkippedEntries { last_index: u64, consistent_index: u64 },
     /// Uncommitted entries were dropped to form a new cluster.
     Discarded { entries: u64 },

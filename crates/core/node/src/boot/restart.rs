@@ -4,9 +4,9 @@ use bolt::Origin;
 use disk::Disk;
 use gotext::human_bytes;
 use prost::Message as _;
-use proto::raftpb::{ConfState, HardState, Snapshot, SnapshotMetadata};
+use proto::raftpb::{ConfState, Entry, HardState, Snapshot, SnapshotMetadata};
 use proto::walpb;
-use state::{State, V2Snapshot};
+use state::{State, StateOptions, V2Snapshot};
 use wal::{CommitMark, Contents, LogStart, MemberDir, Opened, SnapFiles, Thinning, Wal, layout};
 
 use super::database::{consistent_index, open_for_log};
@@ -63,14 +63,16 @@ pub(super) fn restart(
         let fault = DbFault::Ahead { index: db_index, last_index };
         return Err(BootError::DbUnfit { path: dir.db(), fault, log: LogCoverage::after(base.record.index) });
     }
-    let mut state_options = options.state_options(dir, identity.node_id);
-    if base.record.index > 0 {
-        state_options.v2_snapshot =
-            Some(V2Snapshot { index: base.record.index, term: base.record.term, json: base.json.clone() });
-        state_options.snapshot_conf_state = base.record.conf_state.clone();
-    }
+    // A repair would hide that the log has lost its end. Beside a log that is whole, that index is the damage.
+    let unless_ahead = |error: BootError| match error.is_database_damage() && db_index > last_index && mark.is_none() {
+        true => {
+            BootError::LogBehindDb { wal: dir.wal().to_owned(), consistent_index: db_index, last_index, is_alone: false }
+        }
+        false => error,
+    };
+    let state_options = after_snapshot(options.state_options(dir, identity.node_id), &base);
     let index_min = skipped::database_index_min(&base, &contents);
-    let mut state = open_for_log(&state_options, dir, index_min, unix_secs, notes)?;
+    let mut state = open_for_log(&state_options, dir, index_min, unix_secs, notes).map_err(unless_ahead)?;
     skipped::accept(&mut contents, &state, &snap_files)?;
     refuse_foreign(&state, dir, &base, &contents)?;
     log_backend(&state, base.record.index);
@@ -80,9 +82,9 @@ pub(super) fn restart(
     if state.members().is_removed(identity.node_id) {
         return Err(BootError::Removed);
     }
-    if options.force_new_cluster && state.consistent().index > last_index {
+    if (options.force_new_cluster && state.consistent().index > last_index) || has_replaced_tail(&contents, &state) {
         notes.push(BootNote::SkippedEntries { last_index, consistent_index: state.consistent().index });
-        force_new::skip_to_database(state, &contents, wal, &snap_files)?;
+        skip_to_database(state, &contents, wal, &snap_files)?;
         return restart(options, dir, unix_secs, notes);
     }
     let wal_commit = contents.hard_state.commit;
@@ -121,6 +123,14 @@ pub(super) fn restart(
     })
 }
 
+fn after_snapshot(options: StateOptions, LogStart { record, json }: &LogStart) -> StateOptions {
+    if record.index == 0 {
+        return options;
+    }
+    let v2_snapshot = Some(V2Snapshot { index: record.index, term: record.term, json: json.clone() });
+    StateOptions { v2_snapshot, snapshot_conf_state: record.conf_state.clone(), ..options }
+}
+
 /// Whether a database that is ahead of the log was copied from elsewhere, rather than the log having lost its end. The log has
 /// reached its mark, and has so many entries after it.
 fn is_copied_in(origin: Origin, unmarked_entries: u64) -> bool {
@@ -130,6 +140,27 @@ fn is_copied_in(origin: Origin, unmarked_entries: u64) -> bool {
         Origin::Unsealed => unmarked_entries <= UNMARKED_ENTRIES_MAX,
         Origin::Own | Origin::Unknown => false,
     }
+}
+
+/// Whether a later leader has replaced uncommitted entries of this log by those that the database has. That is so if a deposed
+/// leader gets the database of another member. Its own entries must then not count as committed.
+fn has_replaced_tail(contents: &Contents, state: &State) -> bool {
+    let applied = state.consistent();
+    let is_replaced = |entry: &Entry| entry.index == applied.index && entry.term < applied.term;
+    applied.index > contents.hard_state.commit && contents.entries.iter().any(is_replaced)
+}
+
+/// Lets the log go on from the database, as from a leader's snapshot. The entries that the log has only matter for the v2 tree.
+fn skip_to_database(mut state: State, contents: &Contents, mut wal: Wal, files: &SnapFiles) -> Result<(), BootError> {
+    for entry in contents.entries.iter().take_while(|entry| entry.index <= contents.hard_state.commit) {
+        state.apply(entry).map_err(BootError::State)?;
+    }
+    let applied = state.consistent();
+    // The database of etcd 3.4 has no term.
+    let term = if applied.term == 0 { contents.hard_state.term } else { applied.term };
+    let record = walpb::Snapshot { index: applied.index, term, conf_state: Some(state.conf_state()) };
+    crate::repair::record_snapshot(files, &mut wal, &LogStart { record, json: state.snapshot_json() })?;
+    Ok(wal.close()?)
 }
 
 /// A foreign database counts as damaged, so that it is set aside and repaired. A verified one has its own checksums.

@@ -139,7 +139,7 @@ fn log_note(note: &BootNote) {
         }
         BootNote::SkippedEntries { last_index, consistent_index } => {
             let fields = [("last-log-index", (*last_index).into()), ("consistent-index", (*consistent_index).into())];
-            logging::warn("the log ends before the database; the new cluster goes on from the database", &fields);
+            logging::warn("the log lacks the last entry of the database; going on from the database", &fields);
         }
         BootNote::Discarded { entries } => {
             logging::warn("discarded uncommitted entries to force a new cluster", &[("entries", (*entries).into())]);
