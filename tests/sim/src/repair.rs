@@ -1,16 +1,13 @@
-//! The repair of a member, in the steps of the server's `integrity-driver`. Time passes between any two of them, and the
-//! power may fail within each.
+//! Runs the steps of `node::repair_steps`, like the server's `integrity-driver`. Time passes between them, and the power may
+//! fail within each.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use integrity::repair::can_donate;
-use mvcc::EntryId;
-use node::Applier;
-use node::boot::verdict;
-use node::repair::{CatchUp, RepairError, StagedDb, Staging, reason_to_keep};
+use node::repair::{RepairError, StagedDb, Staging, reason_to_keep_offline};
+use node::repair_steps::{self, Step};
 use proto::raftpb::Snapshot;
-use wal::aside::Reason;
 
 use crate::event_counts::EventKind;
 use crate::faults::damage::{member_dir, spoil_file};
@@ -19,29 +16,18 @@ use crate::simulation::{MemberEvent, Simulation};
 
 /// How long a member waits for its donor, and for its own log.
 const PATIENCE: Duration = Duration::from_secs(3);
+/// Far fewer than in the server, since only a few entries are applied during a simulated repair.
+const PAUSED_ENTRIES_MAX: u64 = 2;
 
 /// The repair of a running member.
 pub struct Repair {
-    /// Why the old database is kept.
-    reason: Reason,
-    /// The log has the entries after this one.
-    index_min: u64,
+    /// `None` while a step runs.
+    step: Option<Step>,
+    /// The donor's database, from its arrival until it is staged.
+    donation: Option<Donation>,
     /// The index of the database as it was sent.
     sent_index: u64,
     gives_up_at: Duration,
-    step: Step,
-}
-
-enum Step {
-    AwaitsDonor,
-    Receives(Box<Donation>),
-    AwaitsLog(Box<StagedDb>),
-    CatchesUp(Box<CatchUp>),
-    /// The applier has paused after this entry.
-    Paused(Box<CatchUp>, EntryId),
-    Finished(Box<StagedDb>),
-    /// The applier has the database, which ends at this index.
-    Installs(u64),
 }
 
 struct Donation {
@@ -61,6 +47,32 @@ impl Host {
     pub fn is_repairing(&self) -> bool {
         self.running.as_ref().is_some_and(|running| running.repair.is_some())
     }
+
+    fn repair_mut(&mut self) -> Option<&mut Repair> {
+        self.running.as_mut()?.repair.as_mut()
+    }
+
+    fn run_repair_step(&mut self, step: Step) -> Result<Step, RepairError> {
+        let donation = self.repair_mut().and_then(|repair| repair.donation.take());
+        let staged = donation.map(|donation| donation.stage(self)).transpose()?;
+        let Some(running) = &mut self.running else { return Ok(step) };
+        let applier = &mut running.booted.applier;
+        Ok(match step {
+            Step::OnApplier(step) => step.run(applier),
+            Step::Fetch(step) => match staged {
+                Some(staged) => step.finish(staged),
+                None => Step::Fetch(step),
+            },
+            Step::AwaitLog(step) => step.poll(&running.booted.node.status(), applier.is_stalled()),
+            Step::OnDisk(step) => step.run(running.booted.reader.view().applied_entry())?,
+            Step::Install(step) => {
+                running.tasks.push_back(Task::Wake);
+                step.run(applier)
+            }
+            Step::AwaitResult(step) => step.poll(applier)?,
+            Step::Done { .. } => step,
+        })
+    }
 }
 
 impl Simulation {
@@ -68,11 +80,11 @@ impl Simulation {
         let facts = self.integrity_facts(member);
         let host = &mut self.hosts[member];
         if let (Some(facts), Some(running)) = (facts, &mut host.running) {
-            let Ok(reason) = reason_to_keep(&host.disk, &member_dir(), integrity::may_differ(&facts)) else { return };
-            let index_min = running.booted.applier.hold_snapshot_files(true);
+            let Ok(step) = repair_steps::begin(&host.disk, &member_dir(), &facts, PAUSED_ENTRIES_MAX) else { return };
             let gives_up_at = self.schedule.now() + PATIENCE;
-            running.repair = Some(Repair { reason, index_min, sent_index: 0, gives_up_at, step: Step::AwaitsDonor });
-            self.schedule_repair_step(member);
+            running.repair = Some(Repair { step: Some(step), donation: None, sent_index: 0, gives_up_at });
+            // The first step runs before the donor is asked.
+            self.continue_repair(member);
         }
         if let Some(running) = &mut self.hosts[donor].running {
             running.tasks.push_back(Task::Donate(member));
@@ -92,10 +104,13 @@ impl Simulation {
         host.data.note_arrival();
         match &mut host.running {
             Some(running) => {
-                let fits = |it: &&mut Repair| matches!(it.step, Step::AwaitsDonor) && sent_index >= it.index_min;
+                let fits = |it: &&mut Repair| {
+                    it.donation.is_none()
+                        && matches!(&it.step, Some(Step::Fetch(step)) if sent_index >= step.index_min())
+                };
                 if let Some(repair) = running.repair.as_mut().filter(fits) {
                     repair.sent_index = sent_index;
-                    repair.step = Step::Receives(Box::new(donation));
+                    repair.donation = Some(donation);
                 }
             }
             None if host.damage.keeps_from_starting && !host.disk.is_cut() => self.repair_offline(to, donation),
@@ -108,9 +123,9 @@ impl Simulation {
         let dir = member_dir();
         let disk = self.hosts[member].disk.clone();
         let unix_secs = self.hosts[member].member_time(self.schedule.now()).unix_millis / 1000;
-        let installed = donation.stage(&self.hosts[member]).and_then(|staged| {
+        let installed = reason_to_keep_offline(&disk, &dir, false).and_then(|reason| {
+            let staged = donation.stage(&self.hosts[member])?;
             self.spoil_staged(member, &staged);
-            let reason = reason_to_keep(&disk, &dir, verdict::read(&disk, &dir).may_differ())?;
             staged.install_offline(wal::Options { segment_bytes: SEGMENT_BYTES }, reason, unix_secs)
         });
         match installed {
@@ -130,80 +145,54 @@ impl Simulation {
     }
 
     pub fn continue_repair(&mut self, member: usize) {
-        if self.take_repair_result(member) {
-            return;
+        let Some(step) = self.hosts[member].repair_mut().and_then(|repair| repair.step.take()) else { return };
+        match &step {
+            Step::AwaitLog(step) => self.spoil_staged(member, step.staged()),
+            Step::Install(step) => self.spoil_staged(member, step.staged()),
+            Step::OnApplier(_) | Step::Fetch(_) | Step::OnDisk(_) | Step::AwaitResult(_) | Step::Done { .. } => {}
         }
-        let Some(repair) = self.hosts[member].running.as_mut().and_then(|running| running.repair.as_mut()) else {
-            return;
-        };
-        let step = std::mem::replace(&mut repair.step, Step::AwaitsDonor);
-        if let Step::AwaitsLog(staged) | Step::Finished(staged) = &step {
-            self.spoil_staged(member, staged);
-        }
-        if !matches!(step, Step::AwaitsDonor) {
+        let has_donation = self.hosts[member].repair_mut().is_some_and(|repair| repair.donation.is_some());
+        if has_donation || !matches!(step, Step::OnApplier(_) | Step::Fetch(_)) {
             self.plan_cut(member, 40, 50);
         }
-        match self.next_repair_step(member, step) {
-            Ok(Some(next)) => {
-                if let Some(repair) = self.hosts[member].running.as_mut().and_then(|it| it.repair.as_mut()) {
-                    repair.step = next;
-                }
-                self.schedule_repair_step(member);
+        if !self.run_repair_step(member, step) {
+            self.schedule_repair_step(member);
+        }
+    }
+
+    /// Returns whether a repair has ended.
+    pub fn take_repair_result(&mut self, member: usize) -> bool {
+        let awaits_result = |step: &mut Step| matches!(step, Step::AwaitResult(_));
+        let step = self.hosts[member].repair_mut().and_then(|repair| repair.step.take_if(awaits_result));
+        step.is_some_and(|step| self.run_repair_step(member, step))
+    }
+
+    /// Returns whether the repair has ended.
+    fn run_repair_step(&mut self, member: usize, step: Step) -> bool {
+        let now = self.schedule.now();
+        let host = &mut self.hosts[member];
+        let next = host.run_repair_step(step);
+        let Some(repair) = host.repair_mut() else { return true };
+        match next {
+            Ok(Step::Done { index, .. }) => {
+                let sent_index = repair.sent_index;
+                self.finish_repair(member, index, sent_index);
             }
-            Ok(None) => self.abandon_repair(member),
+            Ok(Step::Fetch(_) | Step::AwaitLog(_)) if now > repair.gives_up_at => self.abandon_repair(member),
+            Ok(next) => {
+                repair.step = Some(next);
+                return false;
+            }
             Err(error) => {
                 self.check_repair_error(member, &error);
                 self.abandon_repair(member);
             }
         }
+        true
     }
 
-    /// `None` if the member has waited for too long.
-    fn next_repair_step(&mut self, member: usize, step: Step) -> Result<Option<Step>, RepairError> {
-        let now = self.schedule.now();
-        let step = match step {
-            Step::Receives(donation) => Step::AwaitsLog(Box::new(donation.stage(&self.hosts[member])?)),
-            other => other,
-        };
-        let Some(running) = &mut self.hosts[member].running else { return Ok(None) };
-        let Some(repair) = &running.repair else { return Ok(None) };
-        let status = running.booted.node.status();
-        let applier = &mut running.booted.applier;
-        let has_reached = |index: u64| status.committed >= index && (status.applied >= index || applier.is_stalled());
-        Ok(Some(match step {
-            Step::AwaitsLog(staged) if has_reached(staged.index()) => {
-                Step::CatchesUp(Box::new(staged.catch_up(applier.state_options())?))
-            }
-            Step::AwaitsDonor | Step::AwaitsLog(_) if now > repair.gives_up_at => return Ok(None),
-            Step::CatchesUp(mut catch_up) if self.rng.permille(400) => {
-                catch_up.advance(running.booted.reader.view().applied_entry())?;
-                Step::CatchesUp(catch_up)
-            }
-            Step::CatchesUp(catch_up) => Step::Paused(catch_up, applier.pause_for_repair()),
-            Step::Paused(mut catch_up, target) => {
-                catch_up.advance(target)?;
-                Step::Finished(Box::new(catch_up.finish()?))
-            }
-            Step::Finished(staged) => {
-                let index = staged.index();
-                applier.repair_with(*staged, repair.reason);
-                running.tasks.push_back(Task::Wake);
-                Step::Installs(index)
-            }
-            Step::AwaitsDonor | Step::Receives(_) | Step::AwaitsLog(_) | Step::Installs(_) => step,
-        }))
-    }
-
-    /// Returns whether a repair has ended.
-    pub fn take_repair_result(&mut self, member: usize) -> bool {
-        let Some(running) = &mut self.hosts[member].running else { return false };
-        let Some(Repair { step: Step::Installs(index), sent_index, .. }) = running.repair else { return false };
-        let Some(result) = running.booted.applier.take_repair_result() else { return false };
-        if let Err(error) = result {
-            self.check_repair_error(member, &error);
-            self.abandon_repair(member);
-            return true;
-        }
+    fn finish_repair(&mut self, member: usize, index: u64, sent_index: u64) {
+        let Some(running) = &self.hosts[member].running else { return };
         // The entries that have waited are applied at once, so only the node still knows where the applier had stopped.
         let has_replayed = running.booted.node.status().applied < sent_index;
         self.statistics.counts.add(EventKind::RepairReplayed, u64::from(has_replayed));
@@ -212,22 +201,20 @@ impl Simulation {
         let host = &self.hosts[member];
         let has_fault = host.disk_may_fail() || host.damage.is_in_staged_database;
         assert!(is_verified || has_fault, "{} is unverified after its repair", host.name);
-        self.end_repair(member, |_| {});
+        self.end_repair(member, false);
         self.note_repaired(member, EventKind::Repaired);
-        true
     }
 
     fn abandon_repair(&mut self, member: usize) {
         self.statistics.counts.one(EventKind::RepairAbandoned);
         self.hosts[member].damage.is_in_staged_database = false;
-        self.end_repair(member, Applier::abandon_repair);
+        self.end_repair(member, true);
     }
 
-    fn end_repair(&mut self, member: usize, last_call: fn(&mut Applier)) {
+    fn end_repair(&mut self, member: usize, has_failed: bool) {
         let Some(running) = &mut self.hosts[member].running else { return };
         running.repair = None;
-        running.booted.applier.hold_snapshot_files(false);
-        last_call(&mut running.booted.applier);
+        repair_steps::end(&mut running.booted.applier, has_failed);
         running.tasks.push_back(Task::Wake);
     }
 

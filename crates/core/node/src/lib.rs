@@ -24,6 +24,7 @@ mod log_writer;
 mod node;
 mod purger;
 pub mod repair;
+pub mod repair_steps;
 mod replacement;
 mod requests;
 pub mod restore;

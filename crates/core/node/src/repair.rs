@@ -1,8 +1,8 @@
 //! Replaces the database of a member with that of another one, and keeps its log.
 //!
 //! The new database is first *staged* in temporary files, which no later process uses. A running member brings it up to its
-//! own applied index with a [`CatchUp`], and hands it to its applier. A member that can't start records it in its log like a
-//! snapshot from the leader, except that the entries after it stay.
+//! own applied index with a `CatchUp`, and hands it to its applier, in the order of [`crate::repair_steps`]. A member that
+//! can't start records it in its log like a snapshot from the leader, except that the entries after it stay.
 
 use std::io;
 use std::path::PathBuf;
@@ -15,6 +15,7 @@ use state::{ResponseMode, State, StateOptions, V2Snapshot};
 use wal::aside::Reason;
 use wal::{LogStart, MemberDir, Opened, SnapFiles, Tail, Thinning, Wal, WalError, layout};
 
+use crate::boot::verdict;
 use crate::replacement;
 
 /// One sync of gigabytes would stall every log on the same disk.
@@ -40,8 +41,13 @@ pub enum RepairError {
     NotKept(io::Error),
 }
 
-/// Why the old database is kept. Errs at once if it can't be, before a transfer is made in vain.
-pub fn reason_to_keep(disk: &dyn Disk, dir: &MemberDir, may_be_newest: bool) -> Result<Reason, RepairError> {
+/// Why the old database of a member that can't start is kept. `is_ahead` says that it has entries which the log lacks. Errs
+/// at once if it can't be kept, before a transfer is made in vain.
+pub fn reason_to_keep_offline(disk: &dyn Disk, dir: &MemberDir, is_ahead: bool) -> Result<Reason, RepairError> {
+    reason_to_keep(disk, dir, is_ahead || verdict::read(disk, dir).may_differ())
+}
+
+pub(crate) fn reason_to_keep(disk: &dyn Disk, dir: &MemberDir, may_be_newest: bool) -> Result<Reason, RepairError> {
     if may_be_newest {
         dir.check_kept_bound(disk).map_err(RepairError::NotKept)?;
     }
@@ -154,7 +160,7 @@ impl StagedDb {
     }
 
     /// `options` are those of the member's own state.
-    pub fn catch_up(self, options: StateOptions) -> Result<CatchUp, RepairError> {
+    pub(crate) fn catch_up(self, options: StateOptions) -> Result<CatchUp, RepairError> {
         let (files, record) = (&self.files, &self.start.record);
         let state = State::open(StateOptions {
             disk: files.disk.clone(),
@@ -241,7 +247,7 @@ pub(crate) fn record_snapshot(files: &SnapFiles, wal: &mut Wal, start: &LogStart
 
 /// Applies entries from the member's log to a staged database, while the member goes on with the old one. So its clients
 /// never see an older state. Runs on any thread; blocks on the disk.
-pub struct CatchUp {
+pub(crate) struct CatchUp {
     state: State,
     tail: Tail,
     staged: StagedDb,

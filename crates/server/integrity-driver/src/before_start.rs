@@ -8,8 +8,8 @@ use config::Config;
 use disk::{Disk, RealDisk};
 use futures_util::future::join_all;
 use integrity::repair::{DAY, Obstacle, REPAIRS_PER_DAY_MAX};
-use node::boot::{LastKnown, verdict};
-use node::repair::StagedDb;
+use node::boot::LastKnown;
+use node::repair::{StagedDb, reason_to_keep_offline};
 use peer::Dialing;
 use proto::etcdserverpb::Member;
 use proto::quoratepb::IntegrityFacts;
@@ -47,7 +47,7 @@ pub async fn replace_database(
 ) -> Result<(), Unrepaired> {
     let dir = MemberDir::new(&config.data_dir, config.wal_dir.as_deref());
     let known = LastKnown::read(&(Arc::new(RealDisk) as Arc<dyn Disk>), &dir)?;
-    let reason = fetch::reason_to_keep(&dir, is_ahead || verdict::read(&RealDisk, &dir).may_differ())?;
+    let reason = reason_to_keep_offline(&RealDisk, &dir, is_ahead).map_err(FetchError::from)?;
     let peers = Peers { is_unopened: true, ..Peers::new(dialing, known.cluster_id, known.member_id, config) };
     let own = IntegrityFacts {
         id: known.member_id,

@@ -48,10 +48,6 @@ pub(crate) fn repairs_in_last_day(dir: &MemberDir) -> i64 {
     ages.into_iter().filter(|age| *age < DAY).count() as i64
 }
 
-pub(crate) fn reason_to_keep(dir: &MemberDir, may_be_newest: bool) -> Result<Reason, FetchError> {
-    Ok(node::repair::reason_to_keep(&RealDisk, dir, may_be_newest)?)
-}
-
 /// The staged database has at least the entries up to `index_min`.
 pub(crate) async fn fetch(
     peers: &Peers,

@@ -1,14 +1,14 @@
-//! Repairs a running member. It serves and votes meanwhile, and its applier pauses only for the last entries.
+//! Repairs a running member: runs each of the steps of `node::repair_steps` on its thread, and waits between them.
 
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use disk::RealDisk;
 use node::Applier;
-use node::repair::{CatchUp, StagedDb};
+use node::repair_steps::{self, AwaitLog, Step};
 use telemetry::logging;
 use tokio::time::sleep;
-use wal::aside::Reason;
 
 use crate::fetch::{self, FetchError, blocking};
 use crate::survey::Survey;
@@ -17,7 +17,7 @@ use crate::{IntegrityDriver, lock};
 /// How long the member may take to commit the entries that the donor had.
 const LOG_PATIENCE: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(10);
-/// The applier pauses once the new database lacks fewer entries than this, or has not come closer.
+/// See [`repair_steps::begin`].
 const PAUSED_ENTRIES_MAX: u64 = 500;
 
 impl IntegrityDriver {
@@ -25,29 +25,44 @@ impl IntegrityDriver {
     pub(crate) async fn repair_from(&self, survey: &Survey, donor: u64) -> Result<(), FetchError> {
         let outcome = self.fetch_and_install(survey, donor).await;
         let has_failed = outcome.is_err();
-        let resume = move |applier: &mut Applier| {
-            applier.hold_snapshot_files(false);
-            if has_failed {
-                applier.abandon_repair();
-            }
-        };
-        self.member.call_applier(resume).await;
+        self.member.call_applier(move |applier| repair_steps::end(applier, has_failed)).await;
         outcome
     }
 
     async fn fetch_and_install(&self, survey: &Survey, donor: u64) -> Result<(), FetchError> {
-        let reason = fetch::reason_to_keep(&self.dir, integrity::may_differ(&self.facts()))?;
-        // The log must keep the entries that are applied during the transfer.
-        let index_min = self.call(|applier| applier.hold_snapshot_files(true)).await?;
-        let staged = fetch::fetch(&self.peers, survey, donor, &self.dir, index_min).await?;
-        self.await_log(staged.index()).await?;
-        let staged = self.catch_up(staged).await?;
-        // The open files may be all that is left.
-        if self.directory.is_log_gone() {
-            return Err(FetchError::LostDirectory);
+        let mut step = repair_steps::begin(&RealDisk, &self.dir, &self.facts(), PAUSED_ENTRIES_MAX)?;
+        loop {
+            step = match step {
+                Step::OnApplier(step) => self.call(move |applier| step.run(applier)).await?,
+                Step::Fetch(step) => {
+                    let staged = fetch::fetch(&self.peers, survey, donor, &self.dir, step.index_min()).await?;
+                    step.finish(staged)
+                }
+                Step::AwaitLog(step) => self.await_log(step).await?,
+                Step::OnDisk(step) => {
+                    let applied = self.member.published.reader.view().applied_entry();
+                    blocking(move || Ok(step.run(applied)?)).await?
+                }
+                // The open files may be all that is left.
+                Step::Install(_) if self.directory.is_log_gone() => return Err(FetchError::LostDirectory),
+                Step::Install(step) => self.call(move |applier| step.run(applier)).await?,
+                Step::AwaitResult(step) => {
+                    let next = self.call(move |applier| step.poll(applier)).await??;
+                    if matches!(next, Step::AwaitResult(_)) {
+                        sleep(POLL).await;
+                    }
+                    next
+                }
+                Step::Done { index, kept } => {
+                    log_replaced(index, kept);
+                    self.note_repaired();
+                    return Ok(());
+                }
+            };
         }
-        let index = staged.index();
-        log_replaced(index, self.install(staged, reason).await?);
+    }
+
+    fn note_repaired(&self) {
         self.directory.note_new_database();
         let mut facts = lock(&self.facts);
         self.repairs.fetch_add(1, Ordering::SeqCst);
@@ -56,50 +71,21 @@ impl IntegrityDriver {
         facts.stalled = false;
         facts.verified = true;
         facts.repairs_in_last_day = fetch::repairs_in_last_day(&self.dir);
-        Ok(())
     }
 
-    /// Unless the applier is stalled, it applies these entries itself, so that their clients get responses.
-    async fn await_log(&self, index: u64) -> Result<(), FetchError> {
+    async fn await_log(&self, mut step: AwaitLog) -> Result<Step, FetchError> {
         let began = Instant::now();
         loop {
             let status = self.member.published.status.get();
-            if status.committed >= index && (status.applied >= index || lock(&self.facts).stalled) {
-                return Ok(());
-            }
+            let is_stalled = lock(&self.facts).stalled;
+            step = match step.poll(&status, is_stalled) {
+                Step::AwaitLog(step) => step,
+                next => return Ok(next),
+            };
             if began.elapsed() > LOG_PATIENCE {
-                return Err(FetchError::LogBehind(index));
+                return Err(FetchError::LogBehind(step.staged().index()));
             }
             sleep(POLL).await;
-        }
-    }
-
-    /// Leaves the applier paused.
-    async fn catch_up(&self, staged: StagedDb) -> Result<StagedDb, FetchError> {
-        let options = self.call(|applier| applier.state_options()).await?;
-        let mut catch_up = blocking(move || Ok(staged.catch_up(options)?)).await?;
-        let advance =
-            |mut catch_up: CatchUp, target| blocking(move || Ok(catch_up.advance(target).map(|()| catch_up)?));
-        let mut last_lag = u64::MAX;
-        loop {
-            let target = self.member.published.reader.view().applied_entry();
-            let lag = target.index.saturating_sub(catch_up.index());
-            if lag <= PAUSED_ENTRIES_MAX || lag >= std::mem::replace(&mut last_lag, lag) {
-                break;
-            }
-            catch_up = advance(catch_up, target).await?;
-        }
-        let catch_up = advance(catch_up, self.call(Applier::pause_for_repair).await?).await?;
-        blocking(move || Ok(catch_up.finish()?)).await
-    }
-
-    async fn install(&self, staged: StagedDb, reason: Reason) -> Result<Option<PathBuf>, FetchError> {
-        self.call(move |applier| applier.repair_with(staged, reason)).await?;
-        loop {
-            match self.call(Applier::take_repair_result).await? {
-                Some(result) => return Ok(result?),
-                None => sleep(POLL).await,
-            }
         }
     }
 

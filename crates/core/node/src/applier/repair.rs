@@ -36,28 +36,28 @@ impl Repair {
 
 impl Applier {
     /// For [`StagedDb::catch_up`].
-    pub fn state_options(&self) -> StateOptions {
+    pub(crate) fn state_options(&self) -> StateOptions {
         self.options.state.clone()
     }
 
     /// Applies no entry after the returned one, until [`Applier::repair_with`] or [`Applier::abandon_repair`]. These two take
     /// effect with [`Applier::wake`].
-    pub fn pause_for_repair(&mut self) -> EntryId {
+    pub(crate) fn pause_for_repair(&mut self) -> EntryId {
         self.repair = Repair::Paused;
         self.state.applied()
     }
 
     /// Raft must have committed the entries of `staged`. `reason` is for keeping the old database.
-    pub fn repair_with(&mut self, staged: StagedDb, reason: Reason) {
+    pub(crate) fn repair_with(&mut self, staged: StagedDb, reason: Reason) {
         self.repair = Repair::Staged(Box::new(staged), reason);
     }
 
-    pub fn abandon_repair(&mut self) {
+    pub(crate) fn abandon_repair(&mut self) {
         self.repair = Repair::Abandoned;
     }
 
     /// The result of [`Applier::repair_with`], once there is one: the directory of the old database, if it is kept.
-    pub fn take_repair_result(&mut self) -> Option<Result<Option<PathBuf>, RepairError>> {
+    pub(crate) fn take_repair_result(&mut self) -> Option<Result<Option<PathBuf>, RepairError>> {
         match std::mem::take(&mut self.repair) {
             Repair::Ended(result) => return Some(result),
             other => self.repair = other,
