@@ -3,18 +3,16 @@
 //!
 //! They run with all faults. Any damage or difference that they find and that was not injected is a false alarm.
 
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use disk::{Disk, MemDisk, Open};
+use disk::MemDisk;
 use integrity::repair::{Situation, can_donate};
-use integrity::{Admission, Judge, Senders};
+use integrity::{Admission, Senders};
 use node::Event;
-use node::boot::verdict;
+use node::boot::verdict::{self, Keeper};
 use proto::etcdserverpb::Member;
 use proto::quoratepb::IntegrityFacts;
-use wal::layout;
 
 use crate::event_counts::EventKind;
 use crate::faults::damage::member_dir;
@@ -26,7 +24,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 /// What a process remembers from one round to the next.
 pub struct Comparisons {
-    judge: Judge,
+    keeper: Keeper,
     /// Only the ID and the verdict. The other facts are read from the applier.
     verdict: IntegrityFacts,
     senders: Senders,
@@ -37,7 +35,15 @@ pub struct Comparisons {
 impl Comparisons {
     pub fn resume(disk: &MemDisk, id: u64) -> Comparisons {
         let verdict = verdict::read(disk, &member_dir()).into_facts(id);
-        Comparisons { judge: Judge::resume(&verdict), verdict, senders: Senders::default(), is_replaced: false }
+        let keeper = Keeper::resume(disk, &member_dir(), &verdict);
+        Comparisons { keeper, verdict, senders: Senders::default(), is_replaced: false }
+    }
+
+    /// Like the server, the simulation notices a new database only before a comparison and after a repair.
+    pub fn forget_replaced_data(&mut self) {
+        if std::mem::take(&mut self.is_replaced) {
+            self.keeper.note_replacement(&mut self.verdict);
+        }
     }
 
     pub fn is_overruled(&self) -> bool {
@@ -187,14 +193,8 @@ impl Simulation {
 
     fn compare(&mut self, member: usize) {
         let now = self.schedule.now();
-        let Some(Comparisons { judge, verdict, is_replaced, .. }) =
-            self.hosts[member].running.as_mut().map(|running| &mut running.comparisons)
-        else {
-            return;
-        };
-        if std::mem::take(is_replaced) {
-            judge.forget(verdict);
-        }
+        let Some(running) = &mut self.hosts[member].running else { return };
+        running.comparisons.forget_replaced_data();
         self.observe_running(member);
         let survey = self.survey(member);
         let (Some(mut own), Some(running)) = (self.integrity_facts(member), &mut self.hosts[member].running) else {
@@ -202,7 +202,7 @@ impl Simulation {
         };
         let all: Vec<IntegrityFacts> = survey.others.iter().chain([&own]).chain(&survey.unopened).cloned().collect();
         let comparisons = &mut running.comparisons;
-        let verdict = comparisons.judge.update(own.id, &survey.members, &all, &[], now);
+        let verdict = comparisons.keeper.judge.update(own.id, &survey.members, &all, &[], now);
         let is_explained = verdict.differing_ids.is_empty() || self.differences.is_injected;
         assert!(is_explained, "a false alarm: {verdict:?} from {all:?}");
         self.statistics.counts.add(EventKind::DigestsEqual, verdict.equal_ids.len() as u64);
@@ -215,17 +215,33 @@ impl Simulation {
         verdict.clone().store_in(&mut comparisons.verdict);
         verdict.store_in(&mut own);
         let situation = survey.situation(&own);
-        comparisons.senders = Senders::of(&situation, &comparisons.judge, now);
+        comparisons.senders = Senders::of(&situation, &comparisons.keeper.judge, now);
         if verifies {
             self.check_verification(member);
         }
-        let is_skipped = self.options.injected_bug == Some(InjectedBug::VerdictNotStored);
-        let content = verdict::next_content(&own).filter(|_| !is_skipped);
-        let host = &mut self.hosts[member];
-        let is_stored = content.is_none_or(|content| store_verdict(&host.disk, &content).is_ok());
-        assert!(is_stored || host.disk_may_fail(), "{} can't store its verdict", host.name);
-        host.data.note_verdict(&before, &own, is_stored);
+        let is_stored = self.store_verdict(member, &own);
+        self.hosts[member].data.note_verdict(&before, &own, is_stored);
         self.handle(member, Event::Fitness { is_fit: integrity::is_fit(&own), successors: situation.successors() });
+    }
+
+    /// Returns whether the member takes its verdict for stored.
+    fn store_verdict(&mut self, member: usize, own: &IntegrityFacts) -> bool {
+        if self.options.injected_bug == Some(InjectedBug::VerdictNotStored) {
+            return true;
+        }
+        let host = &mut self.hosts[member];
+        let Some(running) = &mut host.running else { return false };
+        let keeper = &mut running.comparisons.keeper;
+        match keeper.next_update(own).map(|update| update.run(&host.disk)) {
+            Some(Ok(stored)) => keeper.note_stored(stored),
+            Some(Err(error)) => {
+                assert!(host.disk_may_fail(), "{} can't store its verdict: {error}", host.name);
+                return false;
+            }
+            None => {}
+        }
+        self.check_stored_verdict(member, own);
+        true
     }
 
     fn choose_donor(&mut self, member: usize) -> Option<u64> {
@@ -270,20 +286,4 @@ impl Simulation {
         let voters = self.consensus.model.members.current.values().filter(|member| !member.is_learner).count();
         !has_donor && damaged > 0 && 2 * damaged >= voters
     }
-}
-
-/// Durably, and through a temporary file. Empty content removes the file.
-fn store_verdict(disk: &MemDisk, content: &[u8]) -> io::Result<()> {
-    let dir = member_dir();
-    let path = dir.path(layout::VERDICT);
-    if content.is_empty() {
-        return if disk.exists(&path)? { disk.remove_file(&path) } else { Ok(()) };
-    }
-    let temporary = path.with_added_extension("tmp");
-    let file = disk.open(&temporary, Open::Create { mode: 0o600 })?;
-    file.set_len(0)?;
-    file.write_all_at(0, content)?;
-    file.sync_all()?;
-    disk.rename(&temporary, &path)?;
-    disk.sync_dir(&dir.member())
 }

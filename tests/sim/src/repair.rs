@@ -214,6 +214,7 @@ impl Simulation {
     fn end_repair(&mut self, member: usize, has_failed: bool) {
         let Some(running) = &mut self.hosts[member].running else { return };
         running.repair = None;
+        running.comparisons.forget_replaced_data();
         repair_steps::end(&mut running.booted.applier, has_failed);
         running.tasks.push_back(Task::Wake);
     }

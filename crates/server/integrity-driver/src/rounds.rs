@@ -3,14 +3,15 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use disk::RealDisk;
+use integrity::Senders;
 use integrity::repair::Obstacle;
-use integrity::{Judge, Senders};
 use node::Event;
-use node::boot::verdict;
+use node::boot::verdict::Keeper;
 use proto::quoratepb::{CompactionHash, IntegrityFacts};
-use runtime::files::Mirror;
 use telemetry::logging::{self, Value};
 use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use wal::layout;
 
@@ -63,8 +64,8 @@ impl IntegrityDriver {
 
 struct Rounds<'a> {
     driver: &'a IntegrityDriver,
-    judge: Judge,
-    mark: Mirror,
+    keeper: Keeper,
+    has_failed_to_store: bool,
     /// The file of the database in the last round.
     database: Option<(u64, u64)>,
     hashes: ToldHashes,
@@ -80,8 +81,8 @@ pub(crate) async fn run(driver: &IntegrityDriver, mut orders: mpsc::Receiver<Rep
     let began = Instant::now();
     let mut rounds = Rounds {
         driver,
-        judge: Judge::resume(&driver.facts()),
-        mark: Mirror::open(driver.dir.path(layout::VERDICT)),
+        keeper: Keeper::resume(&RealDisk, &driver.dir, &driver.facts()),
+        has_failed_to_store: false,
         database: identity(&driver.dir.db()).ok(),
         hashes: ToldHashes::default(),
         began,
@@ -144,7 +145,7 @@ impl Rounds<'_> {
         let all: Vec<IntegrityFacts> =
             survey.others.iter().chain([&own]).cloned().chain(self.unopened(&survey)).collect();
         let now = self.began.elapsed();
-        let verdict = self.judge.update(own.id, &survey.members, &all, &survey.factless_ids, now);
+        let verdict = self.keeper.judge.update(own.id, &survey.members, &all, &survey.factless_ids, now);
         if verdict.verifies && !own.verified {
             self.set_verified(&own).await;
         }
@@ -157,18 +158,31 @@ impl Rounds<'_> {
             publish_verdict(&driver.member, &facts);
             facts.clone()
         };
-        if let Some(content) = verdict::next_content(&own) {
-            self.mark.save(content, "failed to save the result of a comparison").await;
-        }
+        self.store_verdict(&own).await;
         if own.differing_ids != earlier_differing_ids {
             log_differences(&own);
         }
-        driver.gate.note_round(began, Senders::of(&survey.situation(&own), &self.judge, now));
+        driver.gate.note_round(began, Senders::of(&survey.situation(&own), &self.keeper.judge, now));
         let is_fit = integrity::is_fit(&own);
         if !std::mem::replace(&mut self.was_fit, is_fit) || !is_fit {
             driver.member.notify(Event::Fitness { is_fit, successors: survey.situation(&own).successors() });
         }
         survey
+    }
+
+    /// Only the first failure is logged, since each round tries again.
+    async fn store_verdict(&mut self, own: &IntegrityFacts) {
+        let Some(update) = self.keeper.next_update(own) else { return };
+        match spawn_blocking(move || update.run(&RealDisk)).await.unwrap_or_else(|panic| Err(panic.into())) {
+            Ok(stored) => self.keeper.note_stored(stored),
+            Err(_) if self.has_failed_to_store => {}
+            Err(error) => {
+                self.has_failed_to_store = true;
+                let path = self.driver.dir.path(layout::VERDICT);
+                let fields = [("path", path.display().to_string().into()), ("error", error.to_string().into())];
+                logging::warn("failed to save the result of a comparison", &fields);
+            }
+        }
     }
 
     /// A verdict is about one database. After a snapshot from a member of etcd, no comparison would end it soon.
@@ -181,10 +195,8 @@ impl Rounds<'_> {
             return;
         }
         self.database = database;
-        // The applier has removed the file.
-        self.mark = Mirror::open(driver.dir.path(layout::VERDICT));
         let mut facts = lock(&driver.facts);
-        self.judge.forget(&mut facts);
+        self.keeper.note_replacement(&mut facts);
         publish_verdict(&driver.member, &facts);
     }
 

@@ -8,6 +8,7 @@
 //! 4. A member that was overruled takes no write and no linearizable read, also after restarts, until its database is
 //!    replaced or a comparison ends the verdict.
 //! 5. Members that have applied the same entries and differ find that out.
+//! 6. After a comparison, a member has a stored verdict only if its data may differ.
 //!
 //! So the last right copy survives, unless it is unverified and knows of no difference, or is a precaution that gives way
 //! to newer ones, or its member is removed.
@@ -162,6 +163,14 @@ impl Simulation {
         let mut right = self.members_with(Data::Right).map(|other| &self.hosts[other]);
         let witness = right.find(|other| other.data.is_verified && is_voter(other.id)).map(|other| &other.name);
         assert!(witness.is_none(), "the wrong data of {} is verified against {witness:?}", self.hosts[member].name);
+    }
+
+    /// The promise 6. A verdict that stays would make a sound member refuse requests after its next start.
+    pub fn check_stored_verdict(&self, member: usize, own: &IntegrityFacts) {
+        let host = &self.hosts[member];
+        // A disk without power can't be read.
+        let has_file = disk::Disk::exists(&host.disk, &member_dir().path(layout::VERDICT)).unwrap_or(false);
+        assert!(!has_file || integrity::may_differ(own), "{} keeps a verdict that has ended", host.name);
     }
 
     /// Whether the member's services refuse writes and linearizable reads. Checks the promise 4.

@@ -1,10 +1,11 @@
 //! The file that keeps [`integrity::lasting_facts`] for the next process: their message, and its CRC-32C.
 
-use std::io::ErrorKind;
-use std::path::Path;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
 
 use bolt::Origin;
 use disk::{Disk, Open};
+use integrity::Judge;
 use prost::Message;
 use proto::quoratepb::IntegrityFacts;
 use wal::{MemberDir, layout};
@@ -43,27 +44,99 @@ pub fn read(disk: &dyn Disk, dir: &MemberDir) -> Verdict {
 
 /// Like [`read`], for the member's files in `dir` and a database at any path.
 pub(crate) fn read_in(disk: &dyn Disk, dir: &Path, db: &Path) -> Verdict {
-    let content = disk.open(&dir.join(layout::VERDICT.text), Open::Read).and_then(|file| {
-        let mut content = vec![0; file.len()? as usize];
-        file.read_exact_at(0, &mut content).map(|()| content)
-    });
-    match content {
+    match read_file(disk, &dir.join(layout::VERDICT.text)) {
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Verdict::None,
         _ if Origin::of(disk, db, &dir.join(layout::CHECKSUMS.text)).is_foreign() => Verdict::None,
         content => content.ok().and_then(|content| decode(&content)).map_or(Verdict::Unreadable, Verdict::Differs),
     }
 }
 
-/// What the file must contain after a comparison. `None` if it stays as it is: one that can't be read still says that the
-/// data may differ.
-pub fn next_content(own: &IntegrityFacts) -> Option<Vec<u8>> {
-    (!own.verdict_lost).then(|| encode(own))
+/// The judge of a running member, and the file that follows its verdicts.
+pub struct Keeper {
+    pub judge: Judge,
+    dir: MemberDir,
+    /// The content of the file, which is empty if the file is absent. `None` if it is not known.
+    stored: Option<Vec<u8>>,
+}
+
+impl Keeper {
+    /// `own` has what [`read`] has found.
+    pub fn resume(disk: &dyn Disk, dir: &MemberDir, own: &IntegrityFacts) -> Keeper {
+        // A file that can't be read stays until there is a verdict to store.
+        let stored = read_file(disk, &dir.path(layout::VERDICT)).unwrap_or_default();
+        Keeper { judge: Judge::resume(own), dir: dir.clone(), stored: Some(stored) }
+    }
+
+    /// A verdict is about one database, so it ends when that is replaced.
+    pub fn note_replacement(&mut self, own: &mut IntegrityFacts) {
+        self.judge.forget(own);
+        // The applier has removed the file, but a comparison that was under way may have written it again.
+        self.stored = None;
+    }
+
+    /// What must happen to the file after a comparison, whose verdict is in `own`. A file that can't be read stays, since it
+    /// still says that the data may differ.
+    pub fn next_update(&self, own: &IntegrityFacts) -> Option<Update> {
+        let content = encode(own);
+        let is_due = !own.verdict_lost && self.stored.as_ref() != Some(&content);
+        is_due.then(|| Update { path: self.dir.path(layout::VERDICT), parent: self.dir.member(), content })
+    }
+
+    /// Until this is called, each comparison leads to another update.
+    pub fn note_stored(&mut self, stored: Stored) {
+        self.stored = Some(stored.0);
+    }
+}
+
+/// Writes or removes the file. Runs on any thread; blocks on the disk.
+pub struct Update {
+    path: PathBuf,
+    parent: PathBuf,
+    content: Vec<u8>,
+}
+
+/// The result of an [`Update`] that has succeeded.
+pub struct Stored(Vec<u8>);
+
+impl Update {
+    pub fn run(self, disk: &dyn Disk) -> io::Result<Stored> {
+        if self.content.is_empty() {
+            self.remove(disk)?;
+        } else {
+            self.write(disk)?;
+        }
+        Ok(Stored(self.content))
+    }
+
+    /// Needs no sync: if a power failure brings the verdict back, a comparison ends it again.
+    fn remove(&self, disk: &dyn Disk) -> io::Result<()> {
+        match disk.remove_file(&self.path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        }
+    }
+
+    fn write(&self, disk: &dyn Disk) -> io::Result<()> {
+        let temporary = self.path.with_added_extension("tmp");
+        let file = disk.open(&temporary, Open::Create { mode: 0o666 })?;
+        file.set_len(0)?;
+        file.write_all_at(0, &self.content)?;
+        file.sync_all()?;
+        disk.rename(&temporary, &self.path)?;
+        disk.sync_dir(&self.parent)
+    }
 }
 
 /// Empty if there is nothing to keep.
 pub fn encode(own: &IntegrityFacts) -> Vec<u8> {
     let Some(message) = integrity::lasting_facts(own).map(|facts| facts.encode_to_vec()) else { return Vec::new() };
     [&message[..], &crc32c::crc32c(&message).to_le_bytes()].concat()
+}
+
+fn read_file(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {
+    let file = disk.open(path, Open::Read)?;
+    let mut content = vec![0; file.len()? as usize];
+    file.read_exact_at(0, &mut content).map(|()| content)
 }
 
 fn decode(content: &[u8]) -> Option<Box<IntegrityFacts>> {
