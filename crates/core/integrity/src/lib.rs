@@ -4,6 +4,7 @@
 mod compare;
 mod judge;
 pub mod repair;
+mod requests;
 mod senders;
 #[cfg(test)]
 mod tests;
@@ -11,6 +12,7 @@ mod tests;
 use proto::quoratepb::IntegrityFacts;
 
 pub use judge::{Judge, Verdict};
+pub use requests::{RequestKind, check_request};
 pub use senders::{Admission, Senders};
 
 /// Whether the member knows of no fault in its database.

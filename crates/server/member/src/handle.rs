@@ -13,6 +13,7 @@ use admission::semaphore::{Capacity, FairSemaphore};
 use bytes::Bytes;
 use config::Gate;
 use futures_util::future::Either;
+use integrity::RequestKind;
 use node::{Event, Proposal, ProposalKind, Ticket};
 use proto::errors::ClientError;
 use proto::etcdserverpb::alarm_request::AlarmAction;
@@ -132,10 +133,11 @@ impl MemberHandle {
         caller: Caller,
         fill: impl FnOnce(&mut R),
     ) -> Result<(state::ApplyResponse, Bytes), Failure> {
-        // The response would come from this member's data, and could differ from what the cluster has done.
-        if self.shared.gauges.is_data_overruled() && !matches!(op, Op::Authenticate | Op::Alarm) {
-            return Err(ClientError::Damaged.into());
-        }
+        self.check_request(match op {
+            Op::Authenticate => RequestKind::Login,
+            Op::Alarm => RequestKind::Alarm,
+            _ => RequestKind::Write,
+        })?;
         let began = Instant::now();
         let ticket = self.next_ticket();
         let data = encode(ticket, caller, fill);
@@ -255,10 +257,15 @@ impl MemberHandle {
 
     /// Waits until a view taken afterwards is linearizable. No view is if the cluster has other data than this member.
     pub fn read_index(&self) -> impl Future<Output = Result<(), ClientError>> {
-        match self.shared.gauges.is_data_overruled() {
-            true => Either::Left(std::future::ready(Err(ClientError::Damaged))),
-            false => Either::Right(self.catch_up()),
+        match self.check_request(RequestKind::LinearizableRead) {
+            Ok(()) => Either::Right(self.catch_up()),
+            Err(error) => Either::Left(std::future::ready(Err(error))),
         }
+    }
+
+    /// Errs if this member must not answer such a request for the cluster.
+    pub(crate) fn check_request(&self, kind: RequestKind) -> Result<(), ClientError> {
+        integrity::check_request(kind, self.shared.gauges.is_data_overruled())
     }
 
     /// Like [`MemberHandle::read_index`], also if this member's data differs. For what an operator needs to look into that

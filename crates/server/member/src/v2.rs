@@ -6,6 +6,7 @@
 use super::applier::ApplierMessage;
 use super::handle::MemberHandle;
 use super::replies::{PendingReplies, Reply};
+use integrity::RequestKind;
 use node::{Applier, Event as NodeEvent, Proposal, ProposalKind, Ticket};
 use proto::errors::ClientError;
 use proto::etcdserverpb::V2Request;
@@ -126,9 +127,7 @@ fn failed(error: ClientError) -> V2Error {
 impl MemberHandle {
     /// Proposes a request of the v2 API, whose id is set here, and waits until it is applied.
     pub async fn propose_v2(&self, request: V2Request) -> Result<Arc<Event>, V2Error> {
-        if self.shared.gauges.is_data_overruled() {
-            return Err(failed(ClientError::Damaged));
-        }
+        self.check_request(RequestKind::Write).map_err(failed)?;
         let ticket = self.next_ticket();
         let data = encode_request(&V2Request { id: ticket, ..request }).into();
         let proposal = Proposal { ticket, data, kind: ProposalKind::Client };

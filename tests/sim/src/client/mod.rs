@@ -128,8 +128,7 @@ impl Simulation {
         if self.hosts[member].is_paused(self.schedule.now()) {
             return;
         }
-        let is_local = matches!(op, Op::KeepAlive { .. } | Op::Range(RangeRequest { serializable: true, .. }));
-        if !is_local && self.refuses_as_overruled(member) {
+        if op.kind().is_some_and(|kind| self.refuses_as_overruled(member, kind)) {
             return self.client_request_lost(client, op_number);
         }
         if self.is_over_quota(member, op.cost()) {

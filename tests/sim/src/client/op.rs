@@ -1,6 +1,7 @@
 //! The requests of clients.
 
 use bytes::Bytes;
+use integrity::RequestKind;
 use proto::authpb::UserAddOptions;
 use proto::etcdserverpb::{
     AuthUserAddRequest, AuthUserDeleteRequest, CompactionRequest, Compare, DeleteRangeRequest, InternalRaftRequest,
@@ -76,6 +77,15 @@ fn swap(key: &Bytes, value: &Bytes, seen: i64) -> TxnRequest {
 }
 
 impl Op {
+    /// `None` if the request needs neither a proposal nor a read index.
+    pub fn kind(&self) -> Option<RequestKind> {
+        match self {
+            Op::KeepAlive { .. } | Op::Range(RangeRequest { serializable: true, .. }) => None,
+            Op::Range(_) => Some(RequestKind::LinearizableRead),
+            _ => Some(RequestKind::Write),
+        }
+    }
+
     /// The quota cost of the request.
     pub fn cost(&self) -> u64 {
         match self {

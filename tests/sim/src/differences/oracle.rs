@@ -13,6 +13,7 @@
 //! So the last right copy survives, unless it is unverified and knows of no difference, or is a precaution that gives way
 //! to newer ones, or its member is removed.
 
+use integrity::RequestKind;
 use proto::quoratepb::IntegrityFacts;
 use wal::aside::Kept;
 use wal::layout;
@@ -173,11 +174,11 @@ impl Simulation {
         assert!(!has_file || integrity::may_differ(own), "{} keeps a verdict that has ended", host.name);
     }
 
-    /// Whether the member's services refuse writes and linearizable reads. Checks the promise 4.
-    pub fn refuses_as_overruled(&mut self, member: usize) -> bool {
+    /// Whether the member's services refuse a write or a linearizable read. Checks the promise 4.
+    pub fn refuses_as_overruled(&mut self, member: usize, kind: RequestKind) -> bool {
         let host = &self.hosts[member];
         let Some(running) = &host.running else { return false };
-        let refuses = running.comparisons.is_overruled();
+        let refuses = integrity::check_request(kind, running.comparisons.is_overruled()).is_err();
         assert!(refuses || !host.data.is_overruled, "{} was overruled, and takes a request", host.name);
         self.statistics.counts.add(EventKind::OverruledRefused, u64::from(refuses));
         refuses
