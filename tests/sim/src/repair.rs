@@ -1,6 +1,7 @@
 //! Runs the steps of `node::repair_steps`, like the server's `integrity-driver`. Time passes between them, and the power may
 //! fail within each.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,6 +28,8 @@ pub struct Repair {
     donation: Option<Donation>,
     /// The index of the database as it was sent.
     sent_index: u64,
+    /// Whether the member knew of a difference when the repair began.
+    may_differ: bool,
     gives_up_at: Duration,
 }
 
@@ -66,12 +69,24 @@ impl Host {
             Step::AwaitLog(step) => step.poll(&running.booted.node.status(), applier.is_stalled()),
             Step::OnDisk(step) => step.run(running.booted.reader.view().applied_entry())?,
             Step::Install(step) => {
+                // The applier would refuse or delay such a database, so a wrong order would only make repairs fail.
+                let index = step.staged().index();
+                let (applied, committed) = (applier.state().applied().index, running.booted.node.status().committed);
+                assert!(index >= applied, "the new database of {} ends at {index}, before {applied}", self.name);
+                assert!(index <= committed, "the new database of {} has uncommitted entry {index}", self.name);
                 running.tasks.push_back(Task::Wake);
                 step.run(applier)
             }
             Step::AwaitResult(step) => step.poll(applier)?,
             Step::Done { .. } => step,
         })
+    }
+
+    /// A database that differs may be the only right copy, so only an operator may delete it.
+    fn check_lasting_copy(&self, path: Option<&Path>) {
+        let copy = member_dir().kept(&self.disk).into_iter().find(|kept| Some(kept.path.as_path()) == path);
+        let is_lasting = copy.is_some_and(|kept| !kept.reason.is_precaution());
+        assert!(is_lasting || self.disk_may_fail(), "the repair of {} has left no lasting copy", self.name);
     }
 }
 
@@ -82,7 +97,8 @@ impl Simulation {
         if let (Some(facts), Some(running)) = (facts, &mut host.running) {
             let Ok(step) = repair_steps::begin(&host.disk, &member_dir(), &facts, PAUSED_ENTRIES_MAX) else { return };
             let gives_up_at = self.schedule.now() + PATIENCE;
-            running.repair = Some(Repair { step: Some(step), donation: None, sent_index: 0, gives_up_at });
+            let may_differ = integrity::may_differ(&facts);
+            running.repair = Some(Repair { step: Some(step), donation: None, sent_index: 0, may_differ, gives_up_at });
             // The first step runs before the donor is asked.
             self.continue_repair(member);
         }
@@ -174,8 +190,11 @@ impl Simulation {
         let next = host.run_repair_step(step);
         let Some(repair) = host.repair_mut() else { return true };
         match next {
-            Ok(Step::Done { index, .. }) => {
+            Ok(Step::Done { index, kept }) => {
                 let sent_index = repair.sent_index;
+                if repair.may_differ {
+                    host.check_lasting_copy(kept.as_deref());
+                }
                 self.finish_repair(member, index, sent_index);
             }
             Ok(Step::Fetch(_) | Step::AwaitLog(_)) if now > repair.gives_up_at => self.abandon_repair(member),
