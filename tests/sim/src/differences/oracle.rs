@@ -8,10 +8,12 @@
 //! 4. A member that was overruled takes no write and no linearizable read, also after restarts, until its database is
 //!    replaced or a comparison ends the verdict.
 //! 5. Members that have applied the same entries and differ find that out.
+//! 6. After a comparison, a member has a stored verdict only if its data may differ.
 //!
 //! So the last right copy survives, unless it is unverified and knows of no difference, or is a precaution that gives way
 //! to newer ones, or its member is removed.
 
+use integrity::RequestKind;
 use proto::quoratepb::IntegrityFacts;
 use wal::aside::Kept;
 use wal::layout;
@@ -164,11 +166,19 @@ impl Simulation {
         assert!(witness.is_none(), "the wrong data of {} is verified against {witness:?}", self.hosts[member].name);
     }
 
-    /// Whether the member's services refuse writes and linearizable reads. Checks the promise 4.
-    pub fn refuses_as_overruled(&mut self, member: usize) -> bool {
+    /// The promise 6. A verdict that stays would make a sound member refuse requests after its next start.
+    pub fn check_stored_verdict(&self, member: usize, own: &IntegrityFacts) {
+        let host = &self.hosts[member];
+        // A disk without power can't be read.
+        let has_file = disk::Disk::exists(&host.disk, &member_dir().path(layout::VERDICT)).unwrap_or(false);
+        assert!(!has_file || integrity::may_differ(own), "{} keeps a verdict that has ended", host.name);
+    }
+
+    /// Whether the member's services refuse a write or a linearizable read. Checks the promise 4.
+    pub fn refuses_as_overruled(&mut self, member: usize, kind: RequestKind) -> bool {
         let host = &self.hosts[member];
         let Some(running) = &host.running else { return false };
-        let refuses = running.comparisons.is_overruled();
+        let refuses = integrity::check_request(kind, running.comparisons.is_overruled()).is_err();
         assert!(refuses || !host.data.is_overruled, "{} was overruled, and takes a request", host.name);
         self.statistics.counts.add(EventKind::OverruledRefused, u64::from(refuses));
         refuses
