@@ -93,7 +93,7 @@ impl<'a> Collector<'a> {
         }
     }
 
-    fn metadata(&mut self, data: Bytes) -> Result<(), RecordError> {
+    pub(crate) fn metadata(&mut self, data: Bytes) -> Result<(), RecordError> {
         match &self.metadata {
             None => {
                 self.contents.identity = Metadata::decode(data.clone())?;

@@ -10,11 +10,15 @@ use proto::walpb;
 
 use crate::WalError;
 use crate::error::Context;
-use crate::frame::{RecordType, WORD_BYTES, checksum_by_position, length_by_head, padding, record_bytes};
+use crate::frame::{
+    FRAME_BYTES_MIN, RecordType, WORD_BYTES, checksum_by_position, length_by_head, padding, record_bytes,
+};
 use crate::reader::{Reader, Record, Segment};
 
 /// The sizes that the fields before the data of a record can have.
 const HEAD_BYTES: std::ops::RangeInclusive<usize> = 4..=14;
+/// Enough for the first two records of a segment.
+const HEAD_OF_SEGMENT_BYTES: usize = 512;
 
 pub(crate) enum Item {
     Record(Record),
@@ -36,7 +40,7 @@ pub(crate) struct Resumption {
     pub(crate) is_one_record: bool,
 }
 
-/// Fails for damage that no intact record follows, such as a torn tail, and for damage between two segments.
+/// Fails for damage that no intact record follows, such as a torn tail, and for segments that do not belong together.
 pub(crate) struct GapReader<'a> {
     /// The current one and those after it.
     segments: &'a [Segment],
@@ -64,8 +68,7 @@ impl<'a> GapReader<'a> {
                     self.enter_next_segment(self.reader.crc())?;
                     continue;
                 }
-                // The first record ties a segment to the one before it, which may lack any number of records.
-                Err(error) if error.is_damage() && self.reader.offset() > 0 => error,
+                Err(error) if error.is_damage() && !self.is_at_foreign_head()? => error,
                 Err(error) => return Err(error),
             };
             return self.cross(damage).map(|gap| Some(Item::Gap(gap)));
@@ -73,12 +76,35 @@ impl<'a> GapReader<'a> {
         Ok(None)
     }
 
+    /// Like [`GapReader::next`], but takes what may be an interrupted write for the end of the log, as a strict reader does.
+    pub(crate) fn next_until_tear(&mut self) -> Result<Option<Item>, WalError> {
+        // A segment has its first records before it has its name.
+        if self.segments.len() > 1 || self.reader.offset() <= FRAME_BYTES_MIN {
+            return self.next();
+        }
+        match self.reader.next() {
+            Err(error) if error.is_damage() && !matches!(error, WalError::UnexpectedEof { .. }) => self.next(),
+            outcome => outcome.map(|record| record.map(Item::Record)),
+        }
+    }
+
+    /// Whether the reader has failed at the head of a segment although that is intact. It then continues another log.
+    fn is_at_foreign_head(&mut self) -> Result<bool, WalError> {
+        if self.reader.offset() > 0 {
+            return Ok(false);
+        }
+        let content = self.content()?;
+        let Some((first, end)) = record_at(&content, 0) else { return Ok(false) };
+        Ok(first.crc != self.reader.crc()
+            && record_at(&content, end).is_some_and(|(next, _)| continues(&next, first.crc)))
+    }
+
     /// Whether the zeros at which the reader has stopped are not the end of the segment.
     fn is_at_hole(&mut self) -> Result<bool, WalError> {
         let offset = self.reader.offset() as usize;
         let content = self.content()?;
         let lacks_end = self.first_crc_of_next()?.is_some_and(|crc| crc != self.reader.crc());
-        Ok(offset > 0 && offset < content.len() && (lacks_end || written_len(&content) > offset))
+        Ok(offset < content.len() && ((offset > 0 && lacks_end) || written_len(&content) > offset))
     }
 
     fn cross(&mut self, damage: WalError) -> Result<Gap, WalError> {
@@ -87,11 +113,16 @@ impl<'a> GapReader<'a> {
         if let Some(next) = resumption(&content, offset, crc) {
             self.reader = Reader::resume(&self.segments[..1], next.offset as u64, next.crc)?;
             let bytes = Bytes::copy_from_slice(&content[offset..next.offset]);
-            return Ok(Gap { damage, bytes, is_one_record: next.is_one_record });
+            // The first record ties a segment to the one before it. Without it, that one may lack any number of records.
+            return Ok(Gap { damage, bytes, is_one_record: next.is_one_record && offset > 0 });
         }
-        let Some(next_crc) = self.first_crc_of_next()? else { return Err(damage) };
-        self.enter_next_segment(next_crc)?;
-        let is_one_record = possible_checksums(&content, offset, crc).contains(&next_crc);
+        if self.segments.len() == 1 {
+            return Err(damage);
+        }
+        let next_crc = self.first_crc_of_next()?;
+        self.enter_next_segment(next_crc.unwrap_or(crc))?;
+        let checksums = possible_checksums(&content, offset, crc);
+        let is_one_record = offset > 0 && next_crc.is_some_and(|crc| checksums.contains(&crc));
         Ok(Gap { damage, bytes: Bytes::copy_from_slice(content.get(offset..).unwrap_or_default()), is_one_record })
     }
 
@@ -138,6 +169,16 @@ pub(crate) fn resumption(segment: &[u8], damaged: usize, crc: u32) -> Option<Res
         let (next, _) = record_at(segment, end)?;
         continues(&next, record.crc).then_some(Resumption { offset: end, crc: record.crc, is_one_record: false })
     })
+}
+
+/// The data of the second record of a segment, which is its metadata, if that is intact. The first one may be damaged.
+pub(crate) fn metadata_of(Segment { path, file }: &Segment) -> Result<Option<Bytes>, WalError> {
+    let mut head = [0; HEAD_OF_SEGMENT_BYTES];
+    file.read_at(0, &mut head).context("read", path)?;
+    let Some((record, _)) = record_at(&head, FRAME_BYTES_MIN as usize) else { return Ok(None) };
+    // The first segment begins with the checksum 0.
+    let mut checksums = checksum_by_position(&head[WORD_BYTES..]).into_iter().chain([0]);
+    Ok(checksums.any(|crc| continues(&record, crc)).then_some(record.data))
 }
 
 fn continues(record: &walpb::Record, crc: u32) -> bool {

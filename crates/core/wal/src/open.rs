@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use bytes::Bytes;
 use disk::{Disk, File, Lock, Open};
 use prost::Message;
 use proto::etcdserverpb::Metadata;
@@ -11,7 +12,7 @@ use proto::walpb;
 use crate::collect::{Collector, Contents, RecordError, Thinning};
 use crate::error::Context;
 use crate::frame::RecordType;
-use crate::gaps::{GapReader, Item};
+use crate::gaps::{GapReader, Item, metadata_of};
 use crate::names::{self, SegmentName};
 use crate::reader::{Reader, Record, Segment};
 use crate::skip::{self, Attempt};
@@ -50,7 +51,7 @@ pub fn read_beside_database(
     let (all, ignored_names) = names::list(disk, dir)?;
     let segments = open_for_reading(disk, dir, segments_from(&all, dir, at.index)?)?;
     let thinning = Thinning { index_max: applied_index, kept_bytes: usize::MAX, ..Thinning::NONE };
-    let Reading { collector, outcome, .. } = read_segments(&segments, at, thinning)?;
+    let Reading { collector, outcome, .. } = read_segments(disk, dir, &segments, at, thinning)?;
     Ok(Contents { ignored_names, torn_at: torn_end(outcome)?, ..collector.contents })
 }
 
@@ -63,6 +64,8 @@ pub(crate) struct Reading<'a> {
 
 /// If the log is damaged, or ends before something that it must have, a second read tries to skip the damage.
 pub(crate) fn read_segments<'a>(
+    disk: &dyn Disk,
+    dir: &Path,
     segments: &'a [Segment],
     at: &'a walpb::Snapshot,
     thinning: Thinning,
@@ -75,8 +78,8 @@ pub(crate) fn read_segments<'a>(
     let lacks_entries = has_ended && collector.last_index() < thinning.index_max;
     let is_damaged = !has_ended && outcome.as_ref().is_err_and(WalError::is_damage);
     if is_damaged || lacks_snapshot || lacks_entries {
-        match skip::read(segments, at, thinning)? {
-            Attempt::Read(read) => return Ok(Reading { collector: read.0, reader: read.1, outcome: Ok(()) }),
+        match skip::read(segments, at, thinning, metadata(disk, dir).as_ref())? {
+            Attempt::Read(reading) => return Ok(*reading),
             // The record of the snapshot may lie behind a hole, which must then not count as the end.
             Attempt::Refused(damage) if lacks_snapshot => {
                 let (file, offset) = damage.position().unwrap_or_default();
@@ -88,14 +91,14 @@ pub(crate) fn read_segments<'a>(
     Ok(Reading { collector, reader, outcome })
 }
 
-/// The IDs of the member and its cluster, from the first segment whose beginning is intact.
+/// The IDs of the member and its cluster, from the first segment in which they are intact.
 pub fn identity(disk: &dyn Disk, dir: &Path) -> Option<Metadata> {
-    names::list(disk, dir).ok()?.0.into_iter().find_map(|name| {
-        let segment = open_for_reading(disk, dir, &[name]).ok()?;
-        let mut reader = Reader::new(&segment).ok()?;
-        let mut records = std::iter::from_fn(|| reader.next().ok().flatten());
-        Metadata::decode(records.find(|record| record.record_type == RecordType::Metadata)?.data).ok()
-    })
+    Metadata::decode(metadata(disk, dir)?).ok()
+}
+
+fn metadata(disk: &dyn Disk, dir: &Path) -> Option<Bytes> {
+    let of_segment = |name| metadata_of(open_for_reading(disk, dir, &[name]).ok()?.first()?).ok()?;
+    names::list(disk, dir).ok()?.0.into_iter().find_map(of_segment)
 }
 
 /// The segments needed to read from a snapshot at `index` on.
@@ -137,16 +140,23 @@ pub fn repair(disk: &dyn Disk, dir: &Path) -> Result<Option<Repaired>, WalError>
         match reader.next() {
             Ok(Some(_)) => {}
             Ok(None) => return Ok(None),
-            Err(WalError::UnexpectedEof { file, offset }) => {
-                let broken = with_suffix(&file, ".broken");
-                copy(disk, &*segments[0].file, &broken)?;
-                segments[0].file.set_len(offset).context("truncate", &file)?;
-                segments[0].file.sync_all().context("sync", &file)?;
-                return Ok(Some(Repaired { file, offset, broken }));
-            }
+            Err(WalError::UnexpectedEof { offset, .. }) => return cut_torn_tail(disk, &segments[0], offset).map(Some),
             Err(error) => return Err(error),
         }
     }
+}
+
+/// The caller must have locked the segment.
+pub(crate) fn cut_torn_tail(
+    disk: &dyn Disk,
+    Segment { path, file }: &Segment,
+    offset: u64,
+) -> Result<Repaired, WalError> {
+    let broken = with_suffix(path, ".broken");
+    copy(disk, &**file, &broken)?;
+    file.set_len(offset).context("truncate", path)?;
+    file.sync_all().context("sync", path)?;
+    Ok(Repaired { file: path.clone(), offset, broken })
 }
 
 pub(crate) fn lock_file(file: &dyn File, path: &Path) -> Result<(), WalError> {
@@ -210,12 +220,18 @@ pub(crate) fn snapshot_records_from(disk: &dyn Disk, dir: &Path, index: u64) -> 
     records.or_else(|| snapshot_records_around_gaps(&segments)).ok_or(damage)
 }
 
-/// `None` unless there are any, and the log ends with intact records. The read from one of them judges the gaps.
+/// `None` unless there are any, and the log ends with intact records or a torn tail. The read from one of them judges the gaps.
 fn snapshot_records_around_gaps(segments: &[Segment]) -> Option<Vec<walpb::Snapshot>> {
     let mut reader = GapReader::new(segments).ok()?;
     let mut snapshots = Vec::new();
     let mut commit = 0;
-    while let Some(item) = reader.next().ok()? {
+    loop {
+        let item = match reader.next() {
+            Ok(Some(item)) => item,
+            Ok(None) => break,
+            Err(_) if matches!(reader.next_until_tear(), Ok(None) | Err(WalError::UnexpectedEof { .. })) => break,
+            Err(_) => return None,
+        };
         let Item::Record(Record { record_type, data, .. }) = item else { continue };
         // A record that can't be decoded has a damaged type.
         match record_type {
@@ -225,6 +241,11 @@ fn snapshot_records_around_gaps(segments: &[Segment]) -> Option<Vec<walpb::Snaps
         }
     }
     snapshots.retain(|snapshot| snapshot.index <= commit);
+    // Each log begins with the same record, so its loss costs nothing.
+    let has_beginning = segments.first()?.name().is_some_and(|name| name.index == 0);
+    if snapshots.is_empty() && has_beginning && commit > 0 {
+        snapshots.push(walpb::Snapshot::default());
+    }
     Some(snapshots).filter(|snapshots| !snapshots.is_empty())
 }
 

@@ -15,6 +15,7 @@ use proto::walpb;
 use crate::WalError;
 use crate::error::Context;
 use crate::frame::{RecordType, WORD_BYTES, length_by_head, padding, record_bytes};
+use crate::names::SegmentName;
 
 /// The size of an atomic disk write.
 const SECTOR_BYTES: u64 = 512;
@@ -26,6 +27,12 @@ const READ_BUFFER_BYTES: u64 = 256 << 10;
 pub(crate) struct Segment {
     pub(crate) path: PathBuf,
     pub(crate) file: Arc<dyn File>,
+}
+
+impl Segment {
+    pub(crate) fn name(&self) -> Option<SegmentName> {
+        SegmentName::parse(self.path.file_name()?.to_str()?)
+    }
 }
 
 /// A record, except checksum records, which the reader handles itself.

@@ -7,6 +7,8 @@
 //!   of these only the ones that were not committed before it. Without such an entry, the gap must be a single record,
 //!   and the commit index must prove that it was the entry after the one before it.
 //! - The database or the snapshot has all entries that are in doubt.
+//!
+//! The last write may have been interrupted too. Such a log ends where it would without the gaps, if the conditions hold there.
 
 use std::path::PathBuf;
 
@@ -18,7 +20,7 @@ use crate::WalError;
 use crate::collect::{Collector, Thinning};
 use crate::frame::{FRAME_BYTES_MIN, RecordType, is_misread_entry};
 use crate::gaps::{Gap, GapReader, Item};
-use crate::names::SegmentName;
+use crate::open::Reading;
 use crate::reader::{Reader, Record, Segment};
 
 /// Damage that a read has skipped.
@@ -46,8 +48,17 @@ pub(crate) enum Attempt<'a> {
     /// No intact record follows any damage.
     NoGap,
     Refused(WalError),
-    /// The reader stands at the end of the log.
-    Read(Box<(Collector<'a>, Reader<'a>)>),
+    /// The reader stands at the end of the log, or at its torn tail.
+    Read(Box<Reading<'a>>),
+}
+
+/// Where an attempt takes the log to end.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LogEnd {
+    /// Only zeros follow.
+    LastRecord,
+    /// At the first sign of an interrupted write after the snapshot and the entries of the database.
+    FirstTear,
 }
 
 /// The gaps since the last intact entry.
@@ -69,13 +80,31 @@ struct Skipper<'a> {
     last_index: u64,
 }
 
-/// [`Thinning::index_max`] is the last entry of the database. Fails only if the device does.
+/// [`Thinning::index_max`] is the last entry of the database. `metadata` is that of any segment, for the case that it is
+/// damaged in these. Fails only if the device does.
 pub(crate) fn read<'a>(
     segments: &'a [Segment],
     at: &'a walpb::Snapshot,
     thinning: Thinning,
+    metadata: Option<&Bytes>,
 ) -> Result<Attempt<'a>, WalError> {
-    let first = segments.first().and_then(|segment| SegmentName::parse(segment.path.file_name()?.to_str()?));
+    let whole = attempt(segments, at, thinning, metadata, LogEnd::LastRecord)?;
+    if matches!(whole, Attempt::Refused(_))
+        && let torn @ Attempt::Read(_) = attempt(segments, at, thinning, metadata, LogEnd::FirstTear)?
+    {
+        return Ok(torn);
+    }
+    Ok(whole)
+}
+
+fn attempt<'a>(
+    segments: &'a [Segment],
+    at: &'a walpb::Snapshot,
+    thinning: Thinning,
+    metadata: Option<&Bytes>,
+    end: LogEnd,
+) -> Result<Attempt<'a>, WalError> {
+    let first = segments.first().and_then(Segment::name);
     let mut skipper = Skipper {
         collector: Collector::new(at, thinning),
         first_damage: None,
@@ -85,10 +114,15 @@ pub(crate) fn read<'a>(
         last_index: first.map_or(0, |name| name.index.saturating_sub(1)),
     };
     let mut records = GapReader::new(segments)?;
-    let is_usable = match skipper.run(&mut records) {
+    let may_end = |skipper: &Skipper<'_>| end == LogEnd::FirstTear && skipper.reaches(at, thinning.index_max);
+    let outcome = skipper.run(&mut records, may_end);
+    let has_ended = match outcome {
+        Ok(()) => true,
+        Err(WalError::UnexpectedEof { offset, .. }) => offset > FRAME_BYTES_MIN && may_end(&skipper),
         Err(error) if !error.is_damage() => return Err(error),
-        outcome => outcome.unwrap_or(false) && skipper.skipped.lost_index <= thinning.index_max,
+        Err(_) => false,
     };
+    let is_usable = has_ended && skipper.finish(metadata) && skipper.skipped.lost_index <= thinning.index_max;
     let Skipper { mut collector, first_damage, skipped, .. } = skipper;
     let Some(damage) = first_damage else { return Ok(Attempt::NoGap) };
     if !is_usable {
@@ -101,13 +135,12 @@ pub(crate) fn read<'a>(
         contents.thinned = contents.thinned.max(contents.entries.len().min(count as usize));
     }
     contents.skipped = Some(skipped);
-    Ok(Attempt::Read(Box::new((collector, records.reader))))
+    Ok(Attempt::Read(Box::new(Reading { collector, reader: records.reader, outcome })))
 }
 
 impl Skipper<'_> {
-    /// Returns whether the hard state and the end of the log are certain.
-    fn run(&mut self, records: &mut GapReader<'_>) -> Result<bool, WalError> {
-        while let Some(item) = records.next()? {
+    fn run(&mut self, records: &mut GapReader<'_>, may_end: impl Fn(&Self) -> bool) -> Result<(), WalError> {
+        while let Some(item) = if may_end(self) { records.next_until_tear() } else { records.next() }? {
             let gap = match item {
                 Item::Gap(gap) => gap,
                 Item::Record(record) => {
@@ -127,17 +160,39 @@ impl Skipper<'_> {
             };
             self.open_gap(gap);
         }
-        let commit = self.collector.contents.hard_state.commit;
-        let is_end_certain = match self.open.take() {
-            Some(gaps) if gaps.is_one_record && gaps.last_index.checked_add(1) == Some(commit) => {
-                self.fill(&gaps, commit)
-            }
-            gaps => gaps.is_none(),
-        };
-        Ok(is_end_certain && !self.is_state_in_doubt && self.collector.has_metadata())
+        Ok(())
     }
 
-    fn add(&mut self, record: Record, reader: &Reader<'_>) -> Result<(), WalError> {
+    /// The last index of a log that ends here. `None` if that or the hard state would be in doubt.
+    fn certain_end(&self) -> Option<u64> {
+        let commit = self.collector.contents.hard_state.commit;
+        match &self.open {
+            _ if self.is_state_in_doubt => None,
+            None => Some(self.collector.last_index()),
+            Some(gaps) => (gaps.is_one_record && gaps.last_index.checked_add(1) == Some(commit)).then_some(commit),
+        }
+    }
+
+    /// Whether a log that ends here has the valid record of this snapshot, and all entries up to `index`.
+    fn reaches(&self, at: &walpb::Snapshot, index: u64) -> bool {
+        let contents = &self.collector.contents;
+        let has_snapshot = at.index == 0 || (contents.snapshot_found && contents.hard_state.commit >= at.index);
+        has_snapshot && self.certain_end().is_some_and(|end| end >= index)
+    }
+
+    /// Returns whether the IDs, the hard state and the end of the log are certain.
+    fn finish(&mut self, metadata: Option<&Bytes>) -> bool {
+        let Some(end) = self.certain_end() else { return false };
+        let has_metadata =
+            self.collector.has_metadata() || metadata.is_some_and(|data| self.collector.metadata(data.clone()).is_ok());
+        has_metadata && self.open.take().is_none_or(|gaps| self.fill(&gaps, end))
+    }
+
+    fn add(&mut self, mut record: Record, reader: &Reader<'_>) -> Result<(), WalError> {
+        // The second record of a segment is its metadata, whatever its type says.
+        if record.offset == FRAME_BYTES_MIN {
+            record.record_type = RecordType::Metadata;
+        }
         let (path, offset) = (reader.path(), record.offset);
         match record.record_type {
             RecordType::Entry => {

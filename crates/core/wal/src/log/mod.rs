@@ -19,9 +19,9 @@ use crate::durable::make_durable;
 use crate::error::Context;
 use crate::frame::{Encoder, WORD_BYTES};
 use crate::names::{self, SegmentName};
-use crate::open::{Reading, lock_file, read_segments, segments_from};
+use crate::open::{Reading, cut_torn_tail, lock_file, read_segments, segments_from};
 use crate::reader::Segment;
-use crate::{Opened, Thinning, WalError, repair};
+use crate::{Opened, Thinning, WalError};
 
 /// The preallocated size of a segment, after which the next one begins.
 pub const SEGMENT_BYTES: u64 = 64_000_000;
@@ -94,33 +94,24 @@ impl Wal {
         thinning: Thinning,
         index_min: u64,
     ) -> Result<Opened, WalError> {
-        match Wal::open_whole(disk.clone(), dir, at, options, thinning, index_min) {
-            Err(WalError::UnexpectedEof { .. }) => {
-                let repaired = repair(&*disk, dir)?;
-                Ok(Opened { repaired, ..Wal::open_whole(disk, dir, at, options, thinning, index_min)? })
-            }
-            outcome => outcome,
-        }
-    }
-
-    /// Opens a log without a torn tail. Everything that is read from it is durable.
-    fn open_whole(
-        disk: Arc<dyn Disk>,
-        dir: &Path,
-        at: &walpb::Snapshot,
-        options: Options,
-        thinning: Thinning,
-        index_min: u64,
-    ) -> Result<Opened, WalError> {
         let (all, ignored_names) = names::list(&*disk, dir)?;
         let locked = lock_segments(&*disk, dir, segments_from(&all, dir, at.index)?)?;
         let segments: Vec<Segment> =
             locked.iter().map(|locked| Segment { path: locked.path.clone(), file: locked.file.clone() }).collect();
-        let Reading { collector, mut reader, outcome } = read_segments(&segments, at, thinning)?;
-        let last_index = collector.last_index();
-        if last_index < index_min && matches!(outcome, Ok(()) | Err(WalError::UnexpectedEof { .. })) {
-            return Err(WalError::EndsEarly { last_index });
+        let read = || {
+            let reading = read_segments(&*disk, dir, &segments, at, thinning)?;
+            let last_index = reading.collector.last_index();
+            let has_ended = matches!(reading.outcome, Ok(()) | Err(WalError::UnexpectedEof { .. }));
+            if has_ended && last_index < index_min { Err(WalError::EndsEarly { last_index }) } else { Ok(reading) }
+        };
+        let (mut reading, mut repaired) = (read()?, None);
+        if let (Err(WalError::UnexpectedEof { offset, .. }), Some(last)) = (&reading.outcome, segments.last()) {
+            repaired = Some(cut_torn_tail(&*disk, last, *offset)?);
+            // So that the entries are not in memory twice.
+            drop(reading);
+            reading = read()?;
         }
+        let Reading { collector, mut reader, outcome } = reading;
         outcome?;
         make_durable(&*disk, dir, &mut reader)?;
 
@@ -142,7 +133,7 @@ impl Wal {
             stopped: false,
         };
         wal.clear_tail()?;
-        Ok(Opened { wal, contents: crate::Contents { ignored_names, ..contents }, repaired: None })
+        Ok(Opened { wal, contents: crate::Contents { ignored_names, ..contents }, repaired })
     }
 
     /// Zeroes everything after the last record, so that remains of incomplete records cannot appear after later ones.

@@ -190,3 +190,82 @@ fn a_tail_leaves_out_a_damaged_entry_and_has_those_after_it() {
     assert_eq!(history.follow(&history.disk, 2), []);
     assert_eq!(history.follow(&history.disk, 3), history.sound.entries[2..history.applied as usize]);
 }
+
+/// The oracle is the same interrupted write in a log without the damage.
+#[test]
+fn an_interrupted_write_is_repaired_as_it_is_without_the_damage() {
+    const SECTOR: usize = 512;
+    let (mut repairs, mut holes) = (0, 0);
+    for seed in 0..rounds("QUORATE_SEEDS", 4) * 10 {
+        let (history, mut rng) = (History::new(seed), Rng(seed));
+        let options = Options { segment_bytes: 1 << 14 };
+        let mut wal = Wal::open(shared(&history.disk), Path::new(DIR), &history.snapshot, options).unwrap().wal;
+        let ((path, start), hard) = (wal.position(), history.sound.hard_state);
+        let entries = (1..6).map(|n| entry(wal.last_index() + n, hard.term + 1, vec![7; rng.below(900) as usize]));
+        wal.save(&state(hard.term + 1, 3, hard.commit), &entries.collect::<Vec<_>>()).unwrap();
+        let end = wal.end() as usize;
+        wal.close().unwrap();
+        for round in 0..10 {
+            let torn = history.disk.fork(1);
+            let mut bytes = read(&torn, &path);
+            for sector in (start as usize / SECTOR..end.div_ceil(SECTOR)).filter(|_| rng.below(3) == 0) {
+                bytes[(sector * SECTOR).max(start as usize)..(sector + 1) * SECTOR].fill(0);
+            }
+            write(&torn, &path, &bytes);
+            let damaged = torn.fork(1);
+            let (file, frame) = &history.frames[rng.below(history.applied) as usize];
+            damaged.corrupt(file, frame.start + 12, 1).unwrap();
+
+            let case = format!("seed {seed}, round {round}");
+            assert!(
+                wal::valid_snapshot_records(&damaged, Path::new(DIR)).unwrap().contains(&history.snapshot),
+                "{case}"
+            );
+            let (right, found) = (history.open(&torn).unwrap(), history.open(&damaged).expect(&case));
+            assert_eq!(found.contents.hard_state, right.contents.hard_state, "{case}");
+            assert_eq!((found.wal.position(), &found.repaired), (right.wal.position(), &right.repaired), "{case}");
+            let thinned = found.contents.thinned;
+            assert_eq!(found.contents.entries[thinned..], right.contents.entries[thinned..], "{case}");
+            repairs += usize::from(found.repaired.is_some());
+            holes += usize::from(found.repaired.is_none() && (found.wal.end() as usize) < end);
+        }
+    }
+    assert!(repairs > 0 && holes > 0, "{repairs} repairs, {holes} holes");
+}
+
+#[test]
+fn the_head_of_a_segment_is_skipped_like_other_damage() {
+    let mut heads = 0;
+    for seed in 0..rounds("QUORATE_SEEDS", 4) * 2 {
+        let (history, mut rng) = (History::new(seed), Rng(seed));
+        for path in history.segments() {
+            let mut applied = history.frames[..history.applied as usize].iter();
+            let Some((_, first_entry)) = applied.find(|(file, _)| *file == path) else { continue };
+            let sound = read(&history.disk, &path);
+            let head_bytes = first_entry.start.min(72) as usize;
+            for (offset, is_zeroed) in (0..head_bytes).flat_map(|offset| [(offset, false), (offset, true)]) {
+                let mut bytes = sound.clone();
+                match is_zeroed {
+                    true => bytes[..=offset].fill(0),
+                    false => bytes[offset] ^= 1 + rng.below(255) as u8,
+                }
+                let damaged = history.disk.fork(1);
+                write(&damaged, &path, &bytes);
+                let case = format!("seed {seed}, {path:?} at {offset}, zeroed: {is_zeroed}");
+                wal::valid_snapshot_records(&damaged, Path::new(DIR)).expect(&case);
+                history.check(&history.open(&damaged).expect(&case).contents, &case);
+            }
+            heads += 1;
+        }
+    }
+    assert!(heads > 8, "{heads}");
+}
+
+#[test]
+fn a_segment_of_another_history_is_not_taken_for_damage() {
+    let history = History::new(0);
+    let (other, segments) = (History::new(4), history.segments());
+    write(&history.disk, &segments[1], &read(&other.disk, &other.segments()[1]));
+    let history = History { snapshot: walpb::Snapshot::default(), ..history };
+    assert!(matches!(history.open(&history.disk), Err(WalError::CrcMismatch { offset: 0, .. })));
+}
