@@ -103,7 +103,10 @@ fn load(store: &mut Store, options: &StateOptions, occasion: Occasion) -> Result
     };
     let tree = v2::load_tree(&json)?;
     // a snapshot without a tree, which only 3.7 may write, cannot be the source
-    let by_tree = !storage.is_explicit && (snapshot_index == 0 || !json.is_empty());
+    let has_tree = snapshot_index == 0 || !json.is_empty();
+    let needs_buckets = options.has_lost_entries && storage.version.is_some();
+    let by_tree =
+        !storage.is_explicit && has_tree && !(needs_buckets && is_confirmed(image, &stored.members, options)?);
     let (source, members, cluster) = if by_tree {
         let mut members = tree.view().membership()?;
         // The tree does not contain the names in founding entries; the buckets of a member that applied them do.
@@ -165,6 +168,16 @@ fn stored_conf_state(image: &Image) -> Result<Option<ConfState>> {
     voters.sort_unstable();
     learners.sort_unstable();
     Ok(Some(ConfState { voters, learners, ..ConfState::default() }))
+}
+
+/// Whether raft's last known configuration has these voters and learners. etcd 3.5 may have left removed members in the
+/// buckets, and promoted ones as learners.
+fn is_confirmed(image: &Image, members: &Membership, options: &StateOptions) -> Result<bool> {
+    // A restore may leave the configuration of the old cluster.
+    let is_own = |conf: &ConfState| conf.voters.iter().chain(&conf.learners).any(|id| *id == options.member_id);
+    let conf = stored_conf_state(image)?.filter(is_own).or_else(|| options.snapshot_conf_state.clone());
+    let has_role = |conf: &ConfState, member: &Member| conf.learners.contains(&member.id) == member.is_learner;
+    Ok(conf.is_some_and(|conf| has_members(&conf, members) && members.iter().all(|member| has_role(&conf, member))))
 }
 
 /// Whether a configuration contains exactly these members.

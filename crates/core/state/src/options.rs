@@ -39,6 +39,9 @@ pub struct StateOptions {
     pub v2_snapshot: Option<V2Snapshot>,
     /// Raft's configuration at that snapshot, if known. Used if the v2 tree is the source of membership.
     pub snapshot_conf_state: Option<ConfState>,
+    /// Whether empty entries will stand in for some that the database has applied. The v2 tree then can't catch up, so the
+    /// database is the source of membership at any storage version, if raft's configuration confirms it.
+    pub has_lost_entries: bool,
     /// The release that this member reports. Limits the storage keys that it writes.
     pub compat_version: Version,
     /// Database size above which writes fail with NoSpace.
@@ -63,6 +66,7 @@ impl StateOptions {
             member_id,
             v2_snapshot: None,
             snapshot_conf_state: None,
+            has_lost_entries: false,
             compat_version: Version::V3_7,
             quota: Quota::default(),
             lease_checkpoint_persist: false,

@@ -246,7 +246,7 @@ impl State {
 
     /// The v2 JSON for a snapshot at [`State::applied`].
     pub fn snapshot_json(&self) -> Bytes {
-        v2::snapshot_json(&self.tables).into()
+        v2::snapshot_json(&self.tables, self.applied.index).into()
     }
 
     /// The v2 tree, for reads and watchers of the v2 API.

@@ -70,7 +70,7 @@ pub(super) fn restart(
         state_options.snapshot_conf_state = base.record.conf_state.clone();
     }
     let index_min = skipped::database_index_min(&base, &contents);
-    let mut state = open_for_log(&state_options, dir, index_min, unix_secs, notes)?;
+    let mut state = open_for_log(&skipped::for_log(&state_options, &contents), dir, index_min, unix_secs, notes)?;
     skipped::accept(&mut contents, &state, &snap_files)?;
     refuse_foreign(&state, dir, &base, &contents)?;
     log_backend(&state, base.record.index);

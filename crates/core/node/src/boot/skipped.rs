@@ -1,7 +1,8 @@
 //! Decides whether a member can do without the damaged entries that its log has skipped.
 //!
-//! The database has applied them. But it holds no v2 keys, and below storage version 3.6 it is not the source of the
-//! membership. A start replays these from the log, so there a lost entry after the snapshot would be a lost write.
+//! The database has applied them. But it holds no v2 keys, and below storage version 3.6 its members only count if raft's
+//! configuration confirms them. A start replays these from the log, so there a lost entry after the snapshot would be a
+//! lost write.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use std::sync::Arc;
 use disk::Disk;
 use proto::raftpb::Entry;
 use state::v2::{AUTH_PREFIX, CLUSTER_PREFIX, KEYS_PREFIX, Tree, TreeView};
-use state::{Command, State};
+use state::{Command, State, StateOptions, Version};
 use wal::{Contents, LogStart, MemberDir, SkippedDamage, SnapFiles, WalError};
 
 use super::database::consistent_index;
@@ -18,6 +19,8 @@ use super::database::consistent_index;
 const V2_METHODS: [&[u8]; 3] = [b"\x12\x03PUT", b"\x12\x04POST", b"\x12\x06DELETE"];
 /// The tag of their field `Path`.
 const V2_PATH_TAG: u8 = 0x1a;
+/// Below 3.6, members publish these through v2 requests. The database has them too.
+const V2_CLUSTER_PATHS: [&[u8]; 2] = [b"/0/version", b"/0/members/"];
 
 /// The last entry of a database. One that can't be read makes up for nothing.
 pub(crate) fn applied_index(disk: &Arc<dyn Disk>, db: &Path) -> u64 {
@@ -39,6 +42,12 @@ pub(super) fn database_index_min(start: &LogStart, contents: &Contents) -> u64 {
     contents.skipped.as_ref().map_or(0, |skipped| skipped.lost_index).max(start.record.index)
 }
 
+/// The options for opening the database that this log continues.
+pub(super) fn for_log(options: &StateOptions, contents: &Contents) -> StateOptions {
+    let has_lost_entries = contents.skipped.as_ref().is_some_and(|skipped| skipped.lost_index > 0);
+    StateOptions { has_lost_entries, ..options.clone() }
+}
+
 /// Fails unless the state has all that the lost entries have done. Gives the last of them its term, if raft needs that.
 pub(super) fn accept(contents: &mut Contents, state: &State, files: &SnapFiles) -> Result<(), WalError> {
     let Some(skipped) = &contents.skipped else { return Ok(()) };
@@ -49,6 +58,10 @@ pub(super) fn accept(contents: &mut Contents, state: &State, files: &SnapFiles) 
         }
         if has_v2_keys(state.v2_view()) || may_have_lost_v2_keys(skipped, &contents.entries, files) {
             return Err(skipped.refuse("an entry is damaged that may have changed a key of the v2 API"));
+        }
+        // Later starts take the members from the tree of a snapshot, which lacks the lost entries until the replay ends.
+        if state.versions().storage < Some(Version::V3_6) {
+            contents.thinned = contents.entries.partition_point(|entry| entry.index <= applied.index);
         }
     }
     let is_last_applied = |entry: &&mut Entry| entry.index == skipped.lost_index && entry.index == applied.index;
@@ -90,9 +103,10 @@ fn is_v2_request_for_keys(entry: &Entry) -> bool {
 /// that one wrong byte does not hide the first v2 request of a cluster.
 fn resembles_v2_request(bytes: &[u8]) -> bool {
     let is_path = |text: &[u8]| text.starts_with(b"/1/") || text.starts_with(b"/2/");
+    let is_cluster_path = |field: &[u8]| matches!(field, [V2_PATH_TAG, _, text @ ..] if V2_CLUSTER_PATHS.iter().any(|path| text.starts_with(path)));
     (0..bytes.len()).any(|start| match &bytes[start..] {
         // The length of the path takes one or two bytes.
         [V2_PATH_TAG, 0..0x80, text @ ..] | [V2_PATH_TAG, _, _, text @ ..] => is_path(text),
-        rest => V2_METHODS.iter().any(|method| rest.starts_with(method)),
+        rest => V2_METHODS.iter().any(|method| rest.strip_prefix(*method).is_some_and(|next| !is_cluster_path(next))),
     })
 }

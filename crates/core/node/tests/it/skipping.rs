@@ -107,11 +107,70 @@ fn an_entry_that_may_have_a_v2_key_stops_the_start() {
     }
 }
 
+/// The first entry adds the member, and a later one has its name.
 #[test]
-fn an_entry_that_may_have_changed_the_members_of_an_old_cluster_stops_the_start() {
-    let disk = MemDisk::new(5);
-    let old = || small(&disk, Config { compat: Version::V3_5, ..config() });
-    filled(old()).stop();
-    flip(&disk, &value(3));
-    assert!(refusal(old()).contains("may have changed the members"));
+fn the_database_of_3_5_has_the_members_of_lost_entries() {
+    let old =
+        |disk: &MemDisk, snapshot_count| small(disk, Config { compat: Version::V3_5, snapshot_count, ..config() });
+    let members = |member: &Member| {
+        let state = member.booted.applier.state();
+        (state.members().to_proto(), state.conf_state(), state.versions())
+    };
+    let sound = MemDisk::new(5);
+    let member = filled(old(&sound, 10_000));
+    let right = members(&member);
+    member.stop();
+    for text in ["peerURLs", "3.5.0", &value(3)] {
+        let disk = sound.fork(1);
+        flip(&disk, text);
+        // The last start has a snapshot after the damage, and takes the members from its tree.
+        for snapshot_count in [10_000, 1, 10_000] {
+            let mut member = Member::start(old(&disk, snapshot_count)).unwrap();
+            member.put("after", "1", 0).unwrap();
+            assert_eq!((members(&member), member.get("k3")), (right.clone(), Some(value(3))), "{text}");
+            member.stop();
+        }
+    }
+}
+
+#[test]
+fn an_entry_that_may_have_changed_the_members_stops_the_start_if_the_database_is_not_reliable() {
+    for compat in [Version::V3_4, Version::V3_5] {
+        let disk = MemDisk::new(6);
+        let old = || small(&disk, Config { compat, ..config() });
+        filled(old()).stop();
+        if compat == Version::V3_5 {
+            let db = bolt::Db::open(Arc::new(disk.clone()), Path::new(DB), bolt::Options::default()).unwrap();
+            let mut tx = db.write().unwrap();
+            let removed_long_ago = r#"{"id":7,"peerURLs":["http://gone:2380"]}"#;
+            tx.put(b"members", "7".into(), removed_long_ago.into()).unwrap();
+            tx.commit().unwrap();
+        }
+        flip(&disk, &value(3));
+        assert!(refusal(old()).contains("may have changed the members"), "{compat}");
+    }
+}
+
+#[test]
+fn a_torn_tail_and_a_damaged_head_add_no_doubt() {
+    let sound = MemDisk::new(7);
+    filled(small(&sound, config())).stop();
+    let bytes = read(&sound, LOG);
+    let end = (bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1).next_multiple_of(8);
+    // The checksum record, and the record of the snapshot at index 0.
+    let first_snapshot = bytes.windows(2).position(|head| head == [0x08, 0x05]).unwrap();
+    for zeroed in [0..0, 0..16, first_snapshot..first_snapshot + 8] {
+        let (disk, mut bytes) = (sound.fork(1), bytes.clone());
+        // Only the length word of the last write has reached the disk.
+        bytes[end..end + 8].copy_from_slice(&1024_u64.to_le_bytes());
+        bytes[zeroed.clone()].fill(0);
+        write(&disk, LOG, &bytes);
+        flip(&disk, &value(3));
+        for _ in 0..2 {
+            let mut member = Member::start(small(&disk, config())).unwrap();
+            member.put("after", "1", 0).unwrap();
+            assert!((0..KEYS).all(|n| member.get(&format!("k{n}")) == Some(value(n))), "{zeroed:?}");
+            member.stop();
+        }
+    }
 }

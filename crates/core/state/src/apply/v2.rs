@@ -45,11 +45,14 @@ pub(crate) fn follow(tree: &mut Tree, members: &Membership, cluster: Option<Vers
     }
 }
 
-/// The v2 part of a snapshot of the current state.
-pub(crate) fn snapshot_json(tables: &Tables) -> Vec<u8> {
-    let replaying = matches!(tables.source, MembershipSource::Buckets { behind: Some(_), .. });
-    let by_buckets = tables.versions.storage.is_some_and(|version| version >= Version::V3_6);
-    if by_buckets && !replaying {
+/// The v2 part of a snapshot at the last applied entry.
+pub(crate) fn snapshot_json(tables: &Tables, applied_index: u64) -> Vec<u8> {
+    let by_buckets = match tables.source {
+        // The tree only follows the buckets with the first new entry, and a snapshot may come before that.
+        MembershipSource::Buckets { index, behind: Some(_) } => applied_index >= index,
+        _ => tables.versions.storage.is_some_and(|version| version >= Version::V3_6),
+    };
+    if by_buckets {
         return tables.tree.view().to_json_for(&tables.members, tables.versions.cluster);
     }
     tables.tree.to_json()

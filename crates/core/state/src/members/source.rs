@@ -7,8 +7,8 @@ pub(crate) enum MembershipSource {
     /// even if the backend already contains these entries. The buckets are rewritten from it. `stored` is what they
     /// held at the start.
     Tree { index: u64, stored: super::Membership },
-    /// From 3.6 on: the buckets as of the consistent index. Entries up to it only change the v2 tree. `behind` is the
-    /// tree's own membership until it has caught up.
+    /// From 3.6 on, and after a loss of entries: the buckets as of the consistent index. Entries up to it only change the
+    /// v2 tree. `behind` is the tree's own membership until it has caught up.
     Buckets { index: u64, behind: Option<super::Membership> },
 }
 
