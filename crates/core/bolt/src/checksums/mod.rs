@@ -15,7 +15,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 use crate::error::{Error, Result};
 pub(crate) use file::ChecksumFile;
 pub use origin::Origin;
-pub(crate) use page_sum::PageSum;
+pub(crate) use page_sum::{PageSum, rewind};
 
 /// A page that differs from what was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

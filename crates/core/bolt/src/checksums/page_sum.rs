@@ -40,9 +40,7 @@ impl PageSum {
     pub fn correct(self, page: &mut [u8]) -> bool {
         let mut syndrome = self.syndrome(page);
         for position in (0..page.len()).rev() {
-            for _ in 0..u8::BITS {
-                syndrome = if syndrome >> 31 == 1 { (syndrome ^ CASTAGNOLI) << 1 | 1 } else { syndrome << 1 };
-            }
+            syndrome = rewind(syndrome, 1);
             let Ok(wrong_bits) = u8::try_from(syndrome) else { continue };
             page[position] ^= wrong_bits;
             if PageSum::of(page) == self {
@@ -52,6 +50,12 @@ impl PageSum {
         }
         false
     }
+}
+
+/// Runs the CRC-32C of an error backwards over so many bytes without an error.
+pub(crate) fn rewind(syndrome: u32, bytes: usize) -> u32 {
+    (0..bytes * u8::BITS as usize)
+        .fold(syndrome, |crc, _| if crc >> 31 == 1 { (crc ^ CASTAGNOLI) << 1 | 1 } else { crc << 1 })
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use crc32c::{crc32c, crc32c_combine};
 
 use super::{Bucket, ReadTx, Root};
-use crate::checksums::PageSum;
+use crate::checksums::{PageSum, rewind};
 use crate::error::{Error, Result};
 use crate::page::{DEPTH_MAX, HEADER, Header, Page};
 use crate::write::Node;
@@ -47,15 +47,22 @@ impl UnreadablePage {
             .any(|pages| store.is_intact(self.id, &node.encode(self.id, pages as u32 - 1, pages * store.page_size)))
     }
 
-    /// Whether the checksums prove that all is right except the value of one unchecked pair, whose CRC-32C was `crc`.
-    pub fn is_intact_except(&self, tx: &ReadTx, element: usize, crc: u32) -> bool {
+    /// For each unchecked pair, the CRC-32C that its value must have had if all else in the page is right.
+    pub fn implied_crcs(&self, tx: &ReadTx) -> Vec<u32> {
         let store = &tx.shared().store;
-        let (Some(page), Some(checksums)) = (&self.unchecked, &store.checksums) else { return false };
-        let value = page.value_range(element);
-        let (before, after) = (&page.bytes()[..value.start], &page.bytes()[value.end..]);
-        let found = crc32c_combine(crc32c_combine(crc32c(before), crc, value.len()), crc32c(after), after.len());
+        let (Some(page), Some(checksums)) = (&self.unchecked, &store.checksums) else { return Vec::new() };
         let sums = checksums.of_range(self.id..self.id + page.header().pages());
-        found == sums.iter().fold(0, |whole, sum| crc32c_combine(whole, sum.crc32c(), store.page_size))
+        let right = sums.iter().fold(0, |whole, sum| crc32c_combine(whole, sum.crc32c(), store.page_size));
+        let (mut syndrome, mut position) = (right ^ crc32c(page.bytes()), page.bytes().len());
+        let mut crcs = Vec::new();
+        for value in (0..page.count()).rev().filter(|i| !page.is_bucket(*i)).map(|i| page.value_range(i)) {
+            // Only a damaged element points behind its successor.
+            let Some(distance) = position.checked_sub(value.end) else { return Vec::new() };
+            (syndrome, position) = (rewind(syndrome, distance), value.end);
+            crcs.push(crc32c(&page.bytes()[value]) ^ syndrome);
+        }
+        crcs.reverse();
+        crcs
     }
 
     /// False once the page has become free.

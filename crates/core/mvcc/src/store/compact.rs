@@ -16,7 +16,7 @@ use crate::record;
 use crate::revision::Revision;
 use crate::store::Store;
 use crate::store::damage::sweep::Survey;
-use crate::store::digest::record_hash;
+use crate::store::digest::Note;
 use crate::store::survivors::Survivors;
 use crate::view::{CompactionHash, HashKv, KeptRevisions};
 
@@ -198,7 +198,7 @@ impl Store {
         let keep = KeptRevisions::new(&self.image.index, revision);
         let hash_before = hash;
         let mut removed = Vec::new();
-        let mut removed_sum = 0_u64;
+        let mut removed_sums = Note::default();
         let (mut next, mut bytes) = ((readable_end < end).then_some(readable_end), 0);
         for (seen, record) in self.image.layers.records(from, readable_end).enumerate() {
             let (key, value) = match record {
@@ -220,12 +220,13 @@ impl Store {
             hash.record(key, &value, kept)?;
             if !kept {
                 removed.push(key);
-                removed_sum = removed_sum.wrapping_add(record_hash(key, &value));
+                removed_sums.add(key, &value);
             }
         }
         self.sweeper.records += removed.len() as u64;
-        self.sweeper.swept_sum = self.sweeper.swept_sum.wrapping_add(removed_sum);
-        self.note.sum = self.note.sum.wrapping_sub(removed_sum);
+        self.sweeper.swept_sum = self.sweeper.swept_sum.wrapping_add(removed_sums.sum);
+        self.note.sum = self.note.sum.wrapping_sub(removed_sums.sum);
+        self.note.index_sum = self.note.index_sum.wrapping_sub(removed_sums.index_sum);
         for key in removed {
             self.image.layers.live.sweep(key);
         }

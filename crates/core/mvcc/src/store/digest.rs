@@ -1,13 +1,15 @@
 //! A sum over the hashes of all records, which each put and each sweep updates in constant time.
 //!
 //! Deletions are left out, because releases of etcd differ in which of them a compaction keeps. A wrong deletion shows in
-//! the number of existing keys.
+//! the number of existing keys. A second sum, which members don't compare, covers all that the key index takes from a record.
 
-use bytes::{Buf, Bytes};
+use bytes::{Buf, BufMut, Bytes};
+use proto::mvccpb::KeyValue;
 
 use crate::error::Result;
+use crate::record;
 use crate::revision::RecordKey;
-use crate::store::Store;
+use crate::store::{EntryId, Store};
 
 /// What members compare of their keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,38 +31,61 @@ pub(super) struct Note {
     pub is_verified: bool,
     /// Whether the sum still includes damaged records that a sweep has deleted.
     pub has_excess: bool,
+    /// Over the [`index_hash`] of all records. It proves the keys of any number of damaged values.
+    pub index_sum: u64,
 }
 
+/// The bytes before the fields that earlier releases did not write.
+const SHORT_NOTE_BYTES: usize = 10;
+
 impl Note {
-    pub fn decode(mut bytes: Bytes) -> Option<Note> {
-        let (sum, is_verified) = (bytes.try_get_u64_le().ok()?, bytes.try_get_u8().ok()? == 1);
-        Some(Note { sum, is_verified, has_excess: bytes.first() == Some(&1) })
+    /// Also returns the last entry of the commit. A short note lacks that and [`Note::index_sum`].
+    pub fn decode(bytes: &[u8]) -> Option<(Note, Option<EntryId>)> {
+        let (mut short, mut rest) = bytes.split_at(bytes.len().min(SHORT_NOTE_BYTES));
+        let (sum, is_verified) = (short.try_get_u64_le().ok()?, short.try_get_u8().ok()? == 1);
+        let mut number = || rest.try_get_u64_le().ok();
+        let index_sum = number().unwrap_or(0);
+        let applied = number().zip(number()).map(|(index, term)| EntryId { term, index });
+        Some((Note { sum, is_verified, has_excess: short.first() == Some(&1), index_sum }, applied))
     }
 
-    pub fn encode(self) -> Bytes {
-        [&self.sum.to_le_bytes()[..], &[u8::from(self.is_verified), u8::from(self.has_excess)]].concat().into()
+    /// `applied` is for a salvage that finds no `meta` bucket.
+    pub fn encode(self, applied: EntryId) -> Bytes {
+        let mut bytes = Vec::new();
+        bytes.put_u64_le(self.sum);
+        bytes.extend([u8::from(self.is_verified), u8::from(self.has_excess)]);
+        [self.index_sum, applied.index, applied.term].into_iter().for_each(|number| bytes.put_u64_le(number));
+        bytes.into()
     }
 
-    pub fn add(&mut self, key: RecordKey, record: &[u8]) {
+    pub fn add(&mut self, key: RecordKey, record: &Bytes) {
         self.sum = self.sum.wrapping_add(record_hash(key, record));
+        self.index_sum = self.index_sum.wrapping_add(index_hash(key, record));
+    }
+
+    pub fn subtract(&mut self, key: RecordKey, record: &Bytes) {
+        self.sum = self.sum.wrapping_sub(record_hash(key, record));
+        self.index_sum = self.index_sum.wrapping_sub(index_hash(key, record));
     }
 }
 
 pub(super) fn record_hash(key: RecordKey, record: &[u8]) -> u64 {
-    if key.tombstone {
-        return 0;
-    }
-    let hash = (u64::from(crc32c::crc32c(record)) + 1).wrapping_mul(factor(key));
-    hash ^ hash >> 29
+    if key.tombstone { 0 } else { hash_of_crc(key, crc32c::crc32c(record)) }
 }
 
-/// The CRC-32C of the put that has this hash. Only one in 2^32 numbers is a hash for a given key.
-pub(super) fn crc_of_hash(key: RecordKey, hash: u64) -> Option<u32> {
-    // Newton's method doubles the right bits of the inverse with each step. An odd number is its own inverse in three bits.
-    let factor = factor(key);
-    let inverse = (0..5).fold(factor, |x, _| x.wrapping_mul(2_u64.wrapping_sub(factor.wrapping_mul(x))));
-    let crc = (hash ^ hash >> 29 ^ hash >> 58).wrapping_mul(inverse).wrapping_sub(1);
-    u32::try_from(crc).ok().filter(|_| !key.tombstone)
+/// Of a put or a deletion, without the bytes of its value.
+pub(super) fn index_hash(key: RecordKey, record: &Bytes) -> u64 {
+    // Such a record is damaged, and any hash shows that.
+    let Ok(KeyValue { key: name, create_revision, version, value, lease, .. }) = record::decode(record.clone()) else {
+        return 0;
+    };
+    let numbers = [create_revision, version, value.len() as i64, lease, i64::from(key.tombstone)].map(i64::to_le_bytes);
+    hash_of_crc(key, crc32c::crc32c_append(crc32c::crc32c(&name), numbers.as_flattened()))
+}
+
+pub(super) fn hash_of_crc(key: RecordKey, crc: u32) -> u64 {
+    let hash = (u64::from(crc) + 1).wrapping_mul(factor(key));
+    hash ^ hash >> 29
 }
 
 /// The multiplication keeps equal errors in two records from cancelling each other in the sum.
@@ -94,7 +119,7 @@ impl Store {
     pub fn save_as_verified(&mut self) -> Result<()> {
         assert!(self.snapshot().is_some(), "the note would describe changes that are not in the file");
         self.note.is_verified = true;
-        Ok(self.db.save_checksums(self.note.encode())?)
+        Ok(self.db.save_checksums(self.note.encode(self.image.applied))?)
     }
 
     /// Makes the next [`Store::seal`] return a job even if nothing has changed.

@@ -13,7 +13,7 @@ use crate::error::{Error, Result};
 use crate::index::Index;
 use crate::revision::RecordKey;
 use crate::store::compact::Sweeper;
-use crate::store::damage::start::open_around_damage;
+use crate::store::damage::start::{open_around_damage, readable_index_sum};
 use crate::store::digest::Note;
 use crate::store::index_file::{self, IndexFile, Saved, SealedIndex};
 use crate::store::rebuild::{self, LoadedKeys};
@@ -102,9 +102,9 @@ fn open_file(disk: &Arc<dyn Disk>, path: &Path, options: &Options) -> Result<Ope
         return Ok(OpenedFile { db, loaded, compacted: None, index_file: None, note: Note::default() });
     }
     let file = bolt::LockedFile::open(disk, path, bolt_options.clone())?;
-    let stored = file.note().and_then(Note::decode);
+    let stored = file.note().and_then(|bytes| Note::decode(&bytes));
     let needs_checksums = options.checksums_path.is_some() && stored.is_none();
-    let mut note = stored.unwrap_or_default();
+    let (mut note, noted_entry) = stored.unwrap_or_default();
     let saved = options.index_path.as_ref().and_then(|path| index_file::read(&**disk, path, &file, needs_checksums));
     let ((db, loaded), compacted, current) = match saved {
         Some(Saved { free, keys, compacted, file: current }) => ((file.resume(&free)?, keys), Some(compacted), current),
@@ -120,7 +120,9 @@ fn open_file(disk: &Arc<dyn Disk>, path: &Path, options: &Options) -> Result<Ope
     if needs_checksums {
         // Nothing can be wrong with a database that is new.
         note.is_verified = db.read().buckets()?.is_empty();
-        db.save_checksums(note.encode())?;
+        db.save_checksums(note.encode(FileView::pin(&db)?.last()))?;
+    } else if stored.is_some() && noted_entry.is_none() {
+        note.index_sum = readable_index_sum(&db)?;
     }
     let index_file = options.index_path.clone();
     let index_file =
@@ -133,9 +135,12 @@ fn open_file(disk: &Arc<dyn Disk>, path: &Path, options: &Options) -> Result<Ope
 /// 0 without records.
 fn last_main_revision(file: &FileView, index: &Index) -> Result<i64> {
     let Some(mut cursor) = file.cursor(Bucket::Key) else { return Ok(0) };
+    let fails_at = |first: bolt::Result<_>, last| {
+        first.is_err_and(|error| !matches!(error, bolt::Error::Corrupt { page, .. } if page != last))
+    };
     match cursor.last() {
         // Commits can append after a damaged leaf, unless it is the only one.
-        Err(error) if error.is_corruption() && cursor.first().is_ok() => {
+        Err(bolt::Error::Corrupt { page, .. }) if !fails_at(cursor.first(), page) => {
             Ok(index.from(b"").map(|history| history.last().revision.main).max().unwrap_or(0))
         }
         last => last?.map_or(Ok(0), |(key, _)| Ok(RecordKey::from_bytes(&key)?.revision.main)),

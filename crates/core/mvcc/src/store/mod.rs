@@ -164,7 +164,14 @@ impl Store {
         let index = self.index_file.as_ref().filter(|file| file.wants_index());
         let index =
             index.map(|_| SealedIndex { index: self.image.index.clone(), revision: self.image.revision, leases: None });
-        Some(CommitJob::new(self.db.clone(), overlay, applied, self.note.encode(), self.index_file.clone(), index))
+        Some(CommitJob::new(
+            self.db.clone(),
+            overlay,
+            applied,
+            self.note.encode(applied),
+            self.index_file.clone(),
+            index,
+        ))
     }
 
     /// Takes the result of the oldest running job.

@@ -54,7 +54,7 @@ impl<'a> OfflineEdit<'a> {
         };
         let revision = Revision::first_of(main);
         let record_key = RecordKey { revision, tombstone: false };
-        self.store.note.add(record_key, b"");
+        self.store.note.add(record_key, &Bytes::new());
         image.layers.live.append(record_key, Bytes::new());
         image.index.load(b"", Change { revision, created: 0, version: 1, lengths: FieldLengths::default() });
         image.revision = main;

@@ -136,7 +136,9 @@ impl<'a> Txn<'a> {
         kv.mod_revision = revision.main;
         let key = kv.key.clone();
         self.store.undo.push(Undo::Index { key: key.clone(), entry: Some(entry) });
-        self.store.image.layers.live.append(RecordKey { revision, tombstone: true }, record.clone());
+        let record_key = RecordKey { revision, tombstone: true };
+        self.store.note.add(record_key, &record);
+        self.store.image.layers.live.append(record_key, record.clone());
         self.store.events.push(Event { kind: EventKind::Delete, revision, kv, record });
         key
     }

@@ -204,13 +204,97 @@ fn damage_in_an_obsolete_value_stops_nothing() {
 }
 
 #[test]
+fn a_start_without_a_key_index_passes_any_number_of_damaged_values() {
+    for seed in 1..=12 {
+        let mut history = history(seed);
+        // The sum that proves the keys must follow a compaction too.
+        compact(&mut open(&history.disk).unwrap(), 30).unwrap();
+        let obsolete: Vec<&Put> = history.puts.iter().filter(|put| !history.is_live(put)).collect();
+        let disk = history.smudged(&obsolete, false);
+        let (mut store, mut sound) = (open(&disk).unwrap(), open(&history.copy(true)).unwrap());
+        assert_eq!(store.image().revision(), sound.image().revision(), "seed {seed}");
+        for put in history.puts.iter().filter(|put| put.revision >= 30) {
+            let [found, right] = [&store, &sound].map(|store| store.image().get_kv(&put.key, put.revision));
+            assert!(found.map_or_else(|error| error.is_damage(), |kv| kv == right.unwrap()), "seed {seed}");
+        }
+        for store in [&mut store, &mut sound] {
+            history.values.keys().for_each(|key| put(store, key, b"new"));
+            // This one keeps damaged records, so it may fail.
+            assert!(compact(store, 80).err().is_none_or(|error| error.is_damage()));
+            commit(store);
+        }
+        history.values.values_mut().for_each(|value| *value = Bytes::from_static(b"new"));
+
+        // Some of the damaged pages may be gone by now.
+        let disk = disk.power_loss();
+        drop(disk.remove_file(Path::new(INDEX)));
+        let mut store = open(&disk).unwrap();
+        // The start resumes that compaction, which may fail again.
+        while store.sweep(7).is_ok_and(|progress| progress != SweepProgress::Idle) {
+            commit(&mut store);
+        }
+        for store in [&mut store, &mut sound] {
+            compact(store, store.image().revision()).unwrap();
+        }
+        history.assert_values(&store);
+        assert_can_be_copied(&store);
+        assert_eq!(store.digest(), sound.digest(), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_start_without_a_key_index_believes_no_damaged_byte_outside_of_values() {
+    let history = history(3);
+    let sound = open(&history.copy(true)).unwrap();
+    let (bytes, mut rng, mut refusals) = (content(&history.disk), Rng(3), 0);
+    let names = bytes.windows(4).enumerate().filter(|(_, found)| found == b"key/");
+    for (name, _) in names.step_by(3) {
+        // From the key in the bucket to the numbers of the record, or among the elements of the page.
+        let offset = if rng.below(4) == 0 { name / PAGE * PAGE + 8 } else { name - 20 } + rng.below(36) as usize;
+        let disk = history.copy(false);
+        overwrite(&disk, offset, &[bytes[offset] ^ 1, bytes[offset + 1] ^ 1]);
+        let Ok(store) = open(&disk) else {
+            refusals += 1;
+            continue;
+        };
+        assert_eq!(store.digest(), sound.digest(), "offset {offset}");
+        for put in &history.puts {
+            assert_eq!(store.image().key_meta(&put.key), sound.image().key_meta(&put.key), "offset {offset}");
+        }
+    }
+    assert!(refusals > 10, "{refusals}");
+}
+
+#[test]
+fn several_damaged_pages_cost_none_of_their_other_records() {
+    for seed in 1..=8 {
+        let history = history(seed);
+        // So far apart that no two of them share a leaf.
+        let obsolete = history.puts.iter().filter(|put| !history.is_live(put));
+        let damaged: Vec<&Put> = obsolete.step_by(20).collect();
+        assert!(damaged.len() > 3);
+        let (salvaged, store) = history.salvage(&history.smudged(&damaged, true), false);
+        assert_eq!(salvaged.lost_puts.len(), damaged.len(), "seed {seed}");
+        history.assert_values(&store);
+
+        let mut store = open(&history.smudged(&damaged, seed % 2 == 0)).unwrap();
+        let mut sound = open(&history.copy(true)).unwrap();
+        for store in [&mut store, &mut sound] {
+            compact(store, store.image().revision()).unwrap();
+        }
+        history.assert_values(&store);
+        assert_can_be_copied(&store);
+        assert_eq!(store.digest(), sound.digest(), "seed {seed}");
+    }
+}
+
+#[test]
 fn a_damaged_live_value_stops_the_sweep_until_it_is_overwritten() {
     let mut failures = 0;
     for seed in 1..=6 {
         let mut history = history(seed);
         let live = history.puts.iter().find(|put| history.is_live(put)).unwrap();
-        assert!(open(&history.smudged(&[live], false)).is_err_and(|error| error.is_damage()));
-        let (mut store, key) = (open(&history.smudged(&[live], true)).unwrap(), live.key.clone());
+        let (mut store, key) = (open(&history.smudged(&[live], seed % 2 == 0)).unwrap(), live.key.clone());
         let revision = store.image().revision();
         failures += usize::from(compact(&mut store, revision).is_err());
         assert!(store.image().get_kv(&key, 0).unwrap_err().is_damage());

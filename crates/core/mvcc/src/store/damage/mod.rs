@@ -1,13 +1,14 @@
-//! Pages of the `key` bucket that can't be read (docs/formats/checksums.md, "Damage within one record").
+//! Pages of the `key` bucket that can't be read (docs/formats/checksums.md, "Damaged records").
 //!
 //! Nothing of such a page is used unless checksums prove it. The store keeps such a page until a compaction drops its damaged
-//! record ([`sweep`]), and can start meanwhile ([`start`]). Other damage needs a copy of what is left ([`salvage`]).
+//! records ([`sweep`]), and can start meanwhile ([`start`]). Other damage needs a copy of what is left ([`salvage`]).
 
 mod guess;
 pub(super) mod salvage;
 pub(super) mod start;
 pub(super) mod sweep;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bolt::{ReadTx, UnreadablePage};
@@ -18,10 +19,12 @@ use crate::backend::record_log::Record;
 use crate::error::Result;
 use crate::index::{Change, Index};
 use crate::revision::{RecordKey, Revision};
-use crate::store::digest::{crc_of_hash, record_hash};
+use crate::store::digest::{hash_of_crc, index_hash, record_hash};
 
 /// After all revisions.
 const NEVER: Revision = Revision::first_of(i64::MAX);
+/// For each half of the holes in [`divide`]. A wrong combination then has the right sum in less than one of 2^32 searches.
+const COMBINATIONS_MAX: usize = 1 << 16;
 
 /// An unreadable page, and the revisions that it may hide.
 #[derive(Clone)]
@@ -39,8 +42,14 @@ struct Proven {
 }
 
 /// Passes the readable records of the file to `visit`, in order, and returns the holes between them.
-fn read_around_holes(tx: &ReadTx, mut visit: impl FnMut(RecordKey, Bytes) -> Result<()>) -> Result<Vec<Hole>> {
-    let Some(bucket) = tx.bucket(Bucket::Key.name().as_bytes())? else { return Ok(Vec::new()) };
+fn read_around_holes(tx: &ReadTx, visit: impl FnMut(RecordKey, Bytes) -> Result<()>) -> Result<Vec<Hole>> {
+    tx.bucket(Bucket::Key.name().as_bytes())?.map_or(Ok(Vec::new()), |bucket| read_bucket_around_holes(&bucket, visit))
+}
+
+fn read_bucket_around_holes(
+    bucket: &bolt::Bucket,
+    mut visit: impl FnMut(RecordKey, Bytes) -> Result<()>,
+) -> Result<Vec<Hole>> {
     let pages = bucket.salvage(&mut |key, record| visit(RecordKey::from_bytes(&key)?, record))?;
     let revision = |bound: &Option<Bytes>, default| {
         bound.as_ref().map_or(Ok(default), |key| RecordKey::from_bytes(key).map(|key| key.revision))
@@ -61,32 +70,81 @@ impl Hole {
             .unwrap_or_default()
     }
 
+    /// Whether the unchecked records ascend within its revisions.
+    fn is_in_order(&self) -> bool {
+        let revisions: Vec<Revision> = self.unchecked_records().iter().map(|(key, _)| key.revision).collect();
+        revisions.is_sorted_by(|a, b| a < b) && revisions.iter().all(|revision| self.revisions.contains(revision))
+    }
+
     /// Whether the checksums prove that the leaf had exactly these records.
     fn had(&self, tx: &ReadTx, records: &[Record]) -> bool {
         self.page.had(tx, &as_pairs(records))
     }
 
-    /// Succeeds if at most one record is damaged. `hidden_sum` is the sum over the hashes that its records should have, which
-    /// is only known while there is no other hole.
-    ///
-    /// The sum without the hashes of the sound records is the hash of the damaged one. That gives its right CRC, with
-    /// which the page must have its checksum.
-    fn prove(&self, tx: &ReadTx, hidden_sum: Option<u64>) -> Option<Proven> {
+    /// Succeeds if at most one record is damaged. `sum` is the sum over the hashes that its records should have.
+    fn prove(&self, tx: &ReadTx, sum: Option<u64>) -> Option<Proven> {
         let mut sound = self.unchecked_records();
         if self.had(tx, &sound) {
             return Some(Proven { sound, damaged: None });
         }
-        let excess = hidden_sum?.wrapping_sub(sum_of(&sound));
-        let damaged = sound.iter().enumerate().position(|(element, (key, record))| {
-            let crc = crc_of_hash(*key, excess.wrapping_add(record_hash(*key, record)));
-            crc.is_some_and(|crc| self.page.is_intact_except(tx, element, crc))
-        })?;
+        let (damaged, _) = self.implied_sums(tx, &sound).find(|(_, implied)| Some(*implied) == sum)?;
         Some(Proven { damaged: Some(sound.remove(damaged)), sound })
     }
+
+    /// The sums that its records can have had, if at most one of them is damaged.
+    fn possible_sums(&self, tx: &ReadTx) -> Vec<u64> {
+        let records = self.unchecked_records();
+        if self.had(tx, &records) {
+            return vec![sum_of(&records)];
+        }
+        self.implied_sums(tx, &records).map(|(_, sum)| sum).collect()
+    }
+
+    /// For each put, its position and the sum that the leaf had if only that record is damaged. The checksum of the page
+    /// then gives the record's right CRC, and so its hash.
+    fn implied_sums(&self, tx: &ReadTx, unchecked: &[Record]) -> impl Iterator<Item = (usize, u64)> {
+        let sum = sum_of(unchecked);
+        let puts =
+            unchecked.iter().zip(self.page.implied_crcs(tx)).enumerate().filter(|(_, ((key, _), _))| !key.tombstone);
+        puts.map(move |(position, ((key, record), crc))| {
+            (position, sum.wrapping_sub(record_hash(*key, record)).wrapping_add(hash_of_crc(*key, crc)))
+        })
+    }
+}
+
+/// Divides the sum over the records of all holes among them. For several holes, that needs at most one damaged record in
+/// each, and a search for the one combination of such records that gives the sum.
+fn divide(tx: &ReadTx, holes: &[Hole], hidden_sum: u64) -> Option<Vec<u64>> {
+    if holes.len() == 1 {
+        return Some(vec![hidden_sum]);
+    }
+    // Each half has the combinations for its holes, by their sums.
+    let mut halves = [(); 2].map(|()| BTreeMap::from([(0_u64, Vec::new())]));
+    for (position, hole) in holes.iter().enumerate() {
+        let sums = hole.possible_sums(tx);
+        let half = halves.iter_mut().min_by_key(|half| half.len())?;
+        if !(1..=COMBINATIONS_MAX).contains(&(half.len() * sums.len())) {
+            return None;
+        }
+        let extended = half.iter().flat_map(|(total, parts)| {
+            sums.iter().map(move |sum| (total.wrapping_add(*sum), [&parts[..], &[(position, *sum)]].concat()))
+        });
+        *half = extended.collect();
+    }
+    let [left, right] = &halves;
+    let mut parts = left
+        .iter()
+        .find_map(|(total, parts)| Some([&parts[..], right.get(&hidden_sum.wrapping_sub(*total))?].concat()))?;
+    parts.sort_unstable();
+    Some(parts.into_iter().map(|(_, sum)| sum).collect())
 }
 
 fn sum_of(records: &[Record]) -> u64 {
     records.iter().fold(0, |sum, (key, record)| sum.wrapping_add(record_hash(*key, record)))
+}
+
+fn index_sum_of(records: &[Record]) -> u64 {
+    records.iter().fold(0, |sum, (key, record)| sum.wrapping_add(index_hash(*key, record)))
 }
 
 fn as_pairs(records: &[Record]) -> Vec<(Bytes, Bytes)> {

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use disk::Disk;
 
 use super::guess::Guesser;
-use super::{Fit, Hole, NEVER, changes_within, fit, read_around_holes};
+use super::{Fit, Hole, NEVER, changes_within, divide, fit, read_around_holes};
 use crate::backend::file_view::FileView;
 use crate::backend::record_log::Record;
 use crate::backend::{Bucket, MetaKey};
@@ -78,7 +78,7 @@ impl DamagedFile {
                 ..bolt::Options::default()
             };
             let file = LockedFile::open(disk, db, options.clone())?;
-            let note = file.note().and_then(Note::decode);
+            let note = file.note().and_then(|bytes| Note::decode(&bytes)).map(|(note, _)| note);
             let mut keys = index_file::read(&**disk, index, &file, false).map(|saved| saved.keys);
             let view = FileView::pin(&Db::open(disk.clone(), db, options)?)?;
             let finished = view.meta_revision(MetaKey::FinishedCompact)?;
@@ -160,25 +160,27 @@ impl DamagedFile {
             let by_index = || guesser.by_index(hole, &self.keys.as_ref()?.index, &changes);
             let as_read = hole.prove(&self.tx, None).map(|proven| proven.sound);
             let Some(records) = as_read.or_else(by_index).or_else(|| guesser.by_similarity(hole)) else {
-                left.push(hole);
+                left.push(hole.clone());
                 continue;
             };
             records.into_iter().try_for_each(|record| copy.put_record(record))?;
             missing.retain(|revision, _| !hole.revisions.contains(revision));
             salvaged.rebuilt_pages += 1;
         }
-        if let ([hole], Some(note)) = (&left[..], self.note)
-            && let Some(proven) = hole.prove(&self.tx, Some(note.sum.wrapping_sub(copy.sum)))
-        {
-            missing.retain(|revision, _| proven.sound.iter().all(|(key, _)| key.revision != *revision));
-            proven.sound.into_iter().try_for_each(|record| copy.put_record(record))?;
-            if let Some(damaged) = proven.damaged.filter(|_| self.keys.is_none()) {
+        let sums = self.note.and_then(|note| divide(&self.tx, &left, note.sum.wrapping_sub(copy.sum)));
+        let prove = |(hole, sum): (&Hole, u64)| hole.prove(&self.tx, Some(sum));
+        if let Some(all) = sums.and_then(|sums| left.iter().zip(sums).map(prove).collect::<Option<Vec<_>>>()) {
+            for record in all.iter().flat_map(|proven| &proven.sound) {
+                missing.remove(&record.0.revision);
+                copy.put_record(record.clone())?;
+            }
+            for damaged in all.into_iter().filter_map(|proven| proven.damaged).filter(|_| self.keys.is_none()) {
                 self.replace_damaged(damaged, copy, salvaged)?;
             }
             left.clear();
         }
         let Some(keys) = &self.keys else {
-            left.into_iter().for_each(|hole| report_unknown(hole, salvaged));
+            left.iter().for_each(|hole| report_unknown(hole, salvaged));
             return Ok(());
         };
         let missing: Vec<_> = missing.into_values().collect();

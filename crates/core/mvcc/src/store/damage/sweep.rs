@@ -4,13 +4,14 @@
 //! puts that stay must be proven. If they aren't, the sweep fails at this page: it must not go on, because it could delete a
 //! later tombstone and leave the put before it.
 
-use super::{Hole, NEVER, Proven, as_pairs, changes_within, read_around_holes, sum_of};
+use bytes::Bytes;
+
+use super::{Hole, NEVER, Proven, as_pairs, changes_within, divide, index_sum_of, read_around_holes, sum_of};
 use crate::backend::record_log::Record;
 use crate::error::{Error, Result};
 use crate::record;
 use crate::revision::{RecordKey, Revision};
 use crate::store::Store;
-use crate::store::digest::record_hash;
 use crate::view::KeptRevisions;
 
 /// The result of reading the whole file. Later sweeps use it too.
@@ -19,6 +20,8 @@ pub struct Survey {
     holes: Vec<Hole>,
     /// The part of the sum over all records that no readable record accounts for.
     hidden_sum: u64,
+    /// The same for the sum that leaves out the values.
+    hidden_index_sum: u64,
 }
 
 impl Store {
@@ -62,7 +65,6 @@ impl Store {
     /// Sweeps the hole that has the revision `from`, for the compaction at `at`. Returns the revision after it.
     pub(in crate::store) fn sweep_hole(&mut self, from: Revision, at: i64) -> Result<Revision> {
         let (Some(hole), Some(survey)) = (self.next_hole(from).cloned(), &self.sweeper.survey) else { return Ok(from) };
-        let hidden_sum = (survey.holes.len() == 1).then_some(survey.hidden_sum);
         let keep = KeptRevisions::new(&self.image.index, at);
         let (kept, dropped): (Vec<_>, Vec<_>) = changes_within(&self.image.index, |it| hole.revisions.contains(&it))
             .into_iter()
@@ -70,7 +72,10 @@ impl Store {
         if dropped.is_empty() {
             return Ok(hole.revisions.end);
         }
-        let proven = hole.prove(self.image.layers.file.tx(), hidden_sum);
+        let tx = self.image.layers.file.tx();
+        let position = survey.holes.partition_point(|other| other.revisions.end <= from);
+        let hidden_sum = divide(tx, &survey.holes, survey.hidden_sum).map(|sums| sums[position]);
+        let proven = hole.prove(tx, hidden_sum);
         let remaining = kept.iter().map(|(key, change)| {
             let record_key = RecordKey { revision: change.revision, tombstone: change.is_tombstone() };
             if record_key.tombstone {
@@ -83,7 +88,7 @@ impl Store {
             return Err(bolt::Error::Corrupt { page: hole.page.failing_id, reason }.into());
         };
         let whole_sum = proven.filter(|proven| proven.damaged.is_none()).map(|Proven { sound, .. }| sum_of(&sound));
-        self.forget_hole(&hole, hidden_sum.or(whole_sum), sum_of(&remaining));
+        self.forget_hole(&hole, hidden_sum.or(whole_sum), &remaining);
         self.sweeper.records += dropped.len() as u64;
         for (_, change) in dropped {
             self.image.layers.live.sweep(RecordKey { revision: change.revision, tombstone: change.is_tombstone() });
@@ -98,10 +103,10 @@ impl Store {
 
     fn survey(&mut self) -> Result<()> {
         let layers = &self.image.layers;
-        let mut hidden_sum = self.note.sum;
-        let mut account_for = |key: RecordKey, record: &[u8]| {
+        let mut hidden = self.note;
+        let mut account_for = |key: RecordKey, record: &Bytes| {
             if !layers.is_swept(key) {
-                hidden_sum = hidden_sum.wrapping_sub(record_hash(key, record));
+                hidden.subtract(key, record);
             }
         };
         let mut holes = read_around_holes(layers.file.tx(), |key, record| {
@@ -114,19 +119,27 @@ impl Store {
             .for_each(|(key, record)| account_for(*key, record));
         let file_end = layers.first_unwritten().unwrap_or(Revision::first_of(self.image.revision + 1));
         holes.iter_mut().for_each(|hole| hole.revisions.end = hole.revisions.end.min(file_end));
-        if holes.is_empty() && self.note.has_excess {
-            self.subtract_hidden(std::mem::take(&mut hidden_sum), true);
+        if holes.is_empty() {
+            self.note.index_sum = self.note.index_sum.wrapping_sub(std::mem::take(&mut hidden.index_sum));
+            if self.note.has_excess {
+                self.subtract_hidden(std::mem::take(&mut hidden.sum), true);
+            }
         }
-        self.sweeper.survey = Some(Survey { holes, hidden_sum });
+        self.sweeper.survey = Some(Survey { holes, hidden_sum: hidden.sum, hidden_index_sum: hidden.index_sum });
         Ok(())
     }
 
     /// `hole_sum` is the sum over the records that the hole had, if that is known.
-    fn forget_hole(&mut self, hole: &Hole, hole_sum: Option<u64>, remaining_sum: u64) {
+    fn forget_hole(&mut self, hole: &Hole, hole_sum: Option<u64>, remaining: &[Record]) {
+        let remaining_sum = sum_of(remaining);
         let Some(survey) = &mut self.sweeper.survey else { return };
         survey.holes.retain(|other| other.page.id != hole.page.id);
         survey.hidden_sum = survey.hidden_sum.wrapping_sub(hole_sum.unwrap_or(remaining_sum));
         let is_last = survey.holes.is_empty();
+        // If more than values is damaged, the sum is wrong, and proves nothing until the last hole makes up for that.
+        let index_sum = if is_last { survey.hidden_index_sum } else { index_sum_of(&hole.unchecked_records()) };
+        survey.hidden_index_sum = survey.hidden_index_sum.wrapping_sub(index_sum);
+        self.note.index_sum = self.note.index_sum.wrapping_sub(index_sum).wrapping_add(index_sum_of(remaining));
         match hole_sum {
             Some(sum) => self.subtract_hidden(sum.wrapping_sub(remaining_sum), is_last),
             None => self.note.has_excess = true,
