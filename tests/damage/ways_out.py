@@ -73,6 +73,39 @@ def recover_saves_what_is_intact_and_lists_the_rest(c: Cluster) -> None:
 
 
 @scenario
+def recover_needs_neither_the_meta_pages_nor_the_list_of_buckets(c: Cluster) -> None:
+    start_with_a_short_log(c)
+    c.servers[0].stop()
+    source = c.servers[0].dir
+    old = shutil.copytree(source, c.folder / "old")
+    c.launch(0, "--snapshot-count=100000").ready()
+    c.put(0, "account", "only-in-the-log")
+    c.servers[0].stop()
+    shutil.rmtree(old / "member/wal")
+    shutil.copytree(source / "member/wal", old / "member/wal")
+    db = old / "member/snap/db"
+    content = db.read_bytes()
+    overwrite(db, 0, bytes(2 * PAGE_BYTES))
+    report = c.etcdutl("recover", old, "--dry-run", "--skip-unreadable")
+    check("Lost" not in report, report)
+    for meta in 0, PAGE_BYTES:
+        overwrite(db, int.from_bytes(content[meta + 32 : meta + 40], "little") * PAGE_BYTES, bytes(PAGE_BYTES))
+    c.recover(old, "--skip-unreadable", says="Lost: whether authentication was on")
+    check((c.get(5), c.get(5, "key/29")) == ("only-in-the-log", SIBLING), "an intact value is lost")
+
+
+@scenario
+def recover_needs_no_ids_in_the_log_of_its_only_source(c: Cluster) -> None:
+    start_with_a_short_log(c)
+    c.put(0, "account", "newer")
+    c.servers[0].stop()
+    for segment in c.segments(0):
+        overwrite(segment, 0, bytes(512))
+    c.recover(c.servers[0].dir, "--skip-unreadable", says="only what is intact in it counts")
+    check((c.get(5), c.get(5, "key/29")) == ("newer", SIBLING), "an intact value is lost")
+
+
+@scenario
 def recover_applies_the_entries_behind_a_hole(c: Cluster) -> None:
     start_with_a_short_log(c)
     c.servers[0].stop()

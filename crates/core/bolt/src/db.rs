@@ -25,8 +25,9 @@ pub struct Options {
     pub read_only: bool,
     /// Opens the commit before the last one. Only for a read-only database.
     pub previous_commit: bool,
-    /// Accepts a file that lacks its end, whose pages are then unreadable. Only for a read-only database.
-    pub may_be_cut_short: bool,
+    /// Accepts a file that lacks its end, whose pages are then unreadable. Also accepts damaged meta pages, if the checksums
+    /// have their commits; only [`ReadTx::salvage_buckets`] finds the buckets of these. Only for a read-only database.
+    pub may_lack_pages: bool,
     /// Replaces an empty file with a new database, like bbolt. An empty file may be what is left of a lost database,
     /// so only set this if the caller can restore the data.
     pub replace_empty: bool,
@@ -49,7 +50,7 @@ impl Default for Options {
             page_cache_bytes: 32 << 20,
             read_only: false,
             previous_commit: false,
-            may_be_cut_short: false,
+            may_lack_pages: false,
             replace_empty: false,
             freelist_sync: false,
             page_size: 4096,

@@ -12,7 +12,7 @@ use disk::{Disk, File, Lock, Open};
 
 use crate::cache::Cache;
 use crate::check::{ScannedPair, Visitor, Walk};
-use crate::checksums::{ChecksumFile, Checksums, PageSum};
+use crate::checksums::{ChecksumFile, Checksums, PageSum, replace_lost_metas};
 use crate::create::create;
 use crate::db::{Counters, Db, Options, Published, Writer};
 use crate::error::{During, Error, Result};
@@ -52,9 +52,13 @@ impl LockedFile {
         if file_len == 0 {
             return Err(Error::Invalid { reason: "the file is empty" });
         }
-        let metas = Metas::read(&*file, options.checksums.is_some())?;
+        let may_lack_pages = options.may_lack_pages && options.read_only;
+        let metas = match (Metas::read(&*file, options.checksums.is_some()), &options.checksums) {
+            (found, Some(checksums)) if may_lack_pages => replace_lost_metas(found, disk.as_ref(), &*file, checksums)?,
+            (found, _) => found?,
+        };
         let meta = if options.previous_commit && options.read_only { metas.previous()? } else { metas.newest()? };
-        if file_len < meta.size() && !(options.may_be_cut_short && options.read_only) {
+        if file_len < meta.size() && !may_lack_pages {
             return Err(Error::Invalid { reason: "the file is cut short" });
         }
         let checksums = open_checksums(disk, &options, &meta);

@@ -66,13 +66,11 @@ impl ChecksumFile {
         let mut sums = vec![PageSum::NONE; meta.high_water as usize];
         let mut first_bytes = None;
         loop {
-            let mut content = records.next()?;
+            let content = records.next()?;
             let first_bytes = *first_bytes.get_or_insert(content.len());
-            let seal = content.try_get_u32_le()?;
-            let txid = content.try_get_u64_le()?;
-            let note_len = content.try_get_u32_le()? as usize;
-            let note = content.split_off(..note_len).ok_or_else(damaged)?;
-            apply_runs(content, &mut sums)?;
+            let Commit { seal, txid, note, runs } = Commit::decode(content)?;
+            // Pages beyond `sums` were cut off by a later commit.
+            for_each_page(runs, |id, sum| sums.get_mut(id as usize).into_iter().for_each(|place| *place = sum))?;
             if seal == meta.seal && txid == meta.txid {
                 // The next record overwrites those of commits that did not happen.
                 let offset = (bytes.len() - records.rest.len()) as u64;
@@ -189,16 +187,39 @@ impl<'a> Records<'a> {
     }
 }
 
-/// The transaction ID and the seal of each record up to the first damaged one, and whether there is none such.
-pub(super) fn seals(file: &[u8]) -> io::Result<(Vec<(u64, u32)>, bool)> {
-    let mut records = Records::of(file)?;
-    let mut seals = Vec::new();
-    while !records.rest.is_empty() {
-        let Ok(mut content) = records.next() else { return Ok((seals, false)) };
-        let seal = content.try_get_u32_le()?;
-        seals.push((content.try_get_u64_le()?, seal));
+/// The content of a record.
+pub(super) struct Commit<'a> {
+    pub seal: u32,
+    pub txid: u64,
+    note: &'a [u8],
+    pub runs: &'a [u8],
+}
+
+impl<'a> Commit<'a> {
+    fn decode(mut content: &'a [u8]) -> io::Result<Commit<'a>> {
+        let (seal, txid) = (content.try_get_u32_le()?, content.try_get_u64_le()?);
+        let note_len = content.try_get_u32_le()? as usize;
+        let (note, runs) = content.split_at_checked(note_len).ok_or_else(damaged)?;
+        Ok(Commit { seal, txid, note, runs })
     }
-    Ok((seals, true))
+}
+
+pub(super) fn read(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {
+    let file = disk.open(path, Open::Read)?;
+    let mut bytes = vec![0; file.len()? as usize];
+    file.read_exact_at(0, &mut bytes)?;
+    Ok(bytes)
+}
+
+/// The records up to the first damaged one, and whether there is none such.
+pub(super) fn commits(file: &[u8]) -> io::Result<(Vec<Commit<'_>>, bool)> {
+    let mut records = Records::of(file)?;
+    let mut commits = Vec::new();
+    while !records.rest.is_empty() {
+        let Ok(content) = records.next() else { return Ok((commits, false)) };
+        commits.push(Commit::decode(content)?);
+    }
+    Ok((commits, true))
 }
 
 fn damaged() -> io::Error {
@@ -236,15 +257,11 @@ fn encode_body(txid: u64, note: &[u8], changes: impl Iterator<Item = (u64, PageS
     body
 }
 
-/// Pages beyond `sums` were cut off by a later commit.
-fn apply_runs(mut runs: &[u8], sums: &mut [PageSum]) -> io::Result<()> {
+pub(super) fn for_each_page(mut runs: &[u8], mut visit: impl FnMut(u64, PageSum)) -> io::Result<()> {
     while !runs.is_empty() {
         let first = runs.try_get_u64_le()?;
         for position in 0..runs.try_get_u64_le()? {
-            let sum = PageSum(runs.try_get_u64_le()?);
-            if let Some(place) = sums.get_mut(first.saturating_add(position) as usize) {
-                *place = sum;
-            }
+            visit(first.saturating_add(position), PageSum(runs.try_get_u64_le()?));
         }
     }
     Ok(())

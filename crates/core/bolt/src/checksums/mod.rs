@@ -4,6 +4,7 @@
 //! checksum after it is written, and loses it when it becomes free.
 
 mod file;
+mod lost_metas;
 mod origin;
 mod page_sum;
 
@@ -14,6 +15,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 
 use crate::error::{Error, Result};
 pub(crate) use file::ChecksumFile;
+pub(crate) use lost_metas::{UNKNOWN_ROOT, replace_lost_metas};
 pub use origin::Origin;
 pub(crate) use page_sum::{PageSum, rewind};
 

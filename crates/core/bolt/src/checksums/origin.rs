@@ -5,7 +5,7 @@ use std::path::Path;
 
 use disk::{Disk, Open};
 
-use super::file::seals;
+use super::file::{commits, read};
 use crate::page::{Meta, Metas};
 
 /// Who has made the last commit of a database.
@@ -35,19 +35,17 @@ impl Origin {
 }
 
 fn compare(disk: &dyn Disk, meta: &Meta, checksums: &Path) -> io::Result<Origin> {
-    let file = disk.open(checksums, Open::Read)?;
-    let mut bytes = vec![0; file.len()? as usize];
-    file.read_exact_at(0, &mut bytes)?;
-    let (seals, is_intact) = seals(&bytes)?;
+    let bytes = read(disk, checksums)?;
+    let (commits, is_intact) = commits(&bytes)?;
     // The seal is not covered by the checksum of its meta page.
     let is_same =
         |seal: u32| seal.to_le_bytes().iter().zip(meta.seal.to_le_bytes()).filter(|(a, b)| **a != *b).count() <= 1;
-    let of_commit = seals.iter().find(|(txid, _)| *txid == meta.txid);
+    let of_commit = commits.iter().find(|commit| commit.txid == meta.txid);
     Ok(match of_commit {
-        Some((_, seal)) if is_same(*seal) => Origin::Own,
+        Some(commit) if is_same(commit.seal) => Origin::Own,
         _ if meta.seal == 0 => Origin::Unsealed,
         Some(_) => Origin::OtherChecksums,
-        None if is_intact && !seals.is_empty() => Origin::OtherChecksums,
+        None if is_intact && !commits.is_empty() => Origin::OtherChecksums,
         None => Origin::Unknown,
     })
 }

@@ -1,12 +1,12 @@
 //! Reads what is intact in a damaged tree, and checks guesses about the rest against the checksums.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use crc32c::{crc32c, crc32c_combine};
 
 use super::{Bucket, ReadTx, Root};
-use crate::checksums::{PageSum, rewind};
+use crate::checksums::{PageSum, UNKNOWN_ROOT, rewind};
 use crate::error::{Error, Result};
 use crate::page::{DEPTH_MAX, HEADER, Header, Page};
 use crate::write::Node;
@@ -105,10 +105,31 @@ impl Bucket {
 }
 
 impl ReadTx {
+    /// The buckets in all intact leaves, by name, for a list of buckets that can't be read from its root. `None` without
+    /// checksums. The database must be read-only, and have no nested buckets.
+    pub fn salvage_buckets(&self) -> Option<BTreeMap<Bytes, Bucket>> {
+        let mut buckets = BTreeMap::new();
+        self.visit_leaves(&mut |leaf| {
+            // The caller misses a bucket that can't be opened, like one in a lost page.
+            let open = |i| Some((leaf.key_bytes(i), Bucket::open(self, leaf.id(), &leaf.value_bytes(i)).ok()?));
+            buckets.extend((0..leaf.count()).filter(|i| leaf.is_bucket(*i)).filter_map(open));
+        })?;
+        Some(buckets)
+    }
+
+    /// Stands in for a bucket that was not found. Its root is an unreadable page.
+    pub fn lost_bucket(&self) -> Bucket {
+        Bucket::new(self.clone(), Root::Page(UNKNOWN_ROOT), 0)
+    }
+
     /// Passes the pairs of all leaves of all buckets to `visit`, in file order, also those below an unreadable branch.
     /// Returns the other pages in use that are no sound branches; `None` without checksums, which tell the pages in use
     /// from outdated ones. The database must be read-only.
     pub fn salvage_leaves(&self, visit: &mut dyn FnMut(Bytes, Bytes)) -> Option<Vec<u64>> {
+        self.visit_leaves(&mut |leaf| pairs_of(leaf).for_each(|(key, value)| visit(key, value)))
+    }
+
+    fn visit_leaves(&self, visit: &mut dyn FnMut(&Page)) -> Option<Vec<u64>> {
         assert!(self.shared().options.read_only, "pages that only older readers need would count as used");
         let store = &self.shared().store;
         store.checksums.as_ref()?;
@@ -118,7 +139,7 @@ impl ReadTx {
             match is_used.then(|| store.read_page(id, self.meta().high_water)) {
                 Some(Ok(page)) => {
                     if page.is_leaf() {
-                        pairs_of(&page).for_each(|(key, value)| visit(key, value));
+                        visit(&page);
                     }
                     id += u64::from(page.header().overflow);
                 }

@@ -36,7 +36,7 @@ impl FileView {
         let held_bytes = stats.pending_pages * stats.page_size;
         let mut inner =
             Inner { tx, buckets, last: EntryId::default(), size: stats.size, size_in_use: stats.in_use, held_bytes };
-        inner.last = EntryId { term: number(&inner, MetaKey::Term)?, index: number(&inner, MetaKey::ConsistentIndex)? };
+        inner.last = last_entry(inner.bucket(Bucket::Meta))?;
         Ok(FileView(Arc::new(inner)))
     }
 
@@ -89,11 +89,7 @@ impl FileView {
 
     /// A revision in the `meta` bucket; -1 if absent.
     pub fn meta_revision(&self, key: MetaKey) -> Result<i64> {
-        let Some(value) = self.get(Bucket::Meta, key.bytes())? else { return Ok(-1) };
-        Revision::from_bytes(&value).map(|revision| revision.main).ok_or_else(|| Error::Corrupt {
-            bucket: Bucket::Meta.name(),
-            what: format!("{} is no revision: {value:02x?}", key.name()),
-        })
+        meta_revision(self.0.bucket(Bucket::Meta), key)
     }
 
     pub fn cursor(&self, bucket: Bucket) -> Option<bolt::Cursor> {
@@ -107,8 +103,23 @@ impl Inner {
     }
 }
 
-fn number(file: &Inner, key: MetaKey) -> Result<u64> {
-    let Some(meta) = file.bucket(Bucket::Meta) else { return Ok(0) };
+/// See [`FileView::last`].
+pub fn last_entry(meta: Option<&bolt::Bucket>) -> Result<EntryId> {
+    Ok(EntryId { term: number(meta, MetaKey::Term)?, index: number(meta, MetaKey::ConsistentIndex)? })
+}
+
+/// See [`FileView::meta_revision`].
+pub fn meta_revision(meta: Option<&bolt::Bucket>, key: MetaKey) -> Result<i64> {
+    let Some(meta) = meta else { return Ok(-1) };
+    let Some(value) = meta.get(key.bytes())? else { return Ok(-1) };
+    Revision::from_bytes(&value).map(|revision| revision.main).ok_or_else(|| Error::Corrupt {
+        bucket: Bucket::Meta.name(),
+        what: format!("{} is no revision: {value:02x?}", key.name()),
+    })
+}
+
+fn number(meta: Option<&bolt::Bucket>, key: MetaKey) -> Result<u64> {
+    let Some(meta) = meta else { return Ok(0) };
     let Some(value) = meta.get(key.bytes())? else { return Ok(0) };
     let bytes: [u8; 8] = value[..].try_into().map_err(|_| Error::Corrupt {
         bucket: Bucket::Meta.name(),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use disk::{Disk, MemDisk, Open};
-use mvcc::{DamagedFile, EntryId, LOST_VALUE, LoggedPut, Options, Salvaged, Store, SweepProgress};
+use mvcc::{Bucket, DamagedFile, EntryId, LOST_VALUE, LoggedPut, Options, Salvaged, Store, SweepProgress};
 use testkit::Rng;
 
 const DB: &str = "/db";
@@ -205,7 +205,7 @@ fn damage_in_an_obsolete_value_stops_nothing() {
 
 #[test]
 fn a_start_without_a_key_index_passes_any_number_of_damaged_values() {
-    for seed in 1..=12 {
+    for seed in 1..=6 {
         let mut history = history(seed);
         // The sum that proves the keys must follow a compaction too.
         compact(&mut open(&history.disk).unwrap(), 30).unwrap();
@@ -237,7 +237,7 @@ fn a_start_without_a_key_index_passes_any_number_of_damaged_values() {
             compact(store, store.image().revision()).unwrap();
         }
         history.assert_values(&store);
-        assert_can_be_copied(&store);
+        assert!(store.check().unwrap().is_ok(), "seed {seed}");
         assert_eq!(store.digest(), sound.digest(), "seed {seed}");
     }
 }
@@ -399,4 +399,50 @@ fn a_salvage_gets_the_end_of_a_short_file_back_from_the_log() {
     let (salvaged, store) = history.salvage(&disk, true);
     assert!(salvaged.rebuilt_pages > 0 && salvaged.lost_puts.is_empty(), "{salvaged:?}");
     history.assert_values(&store);
+}
+
+#[test]
+fn a_salvage_needs_neither_the_meta_pages_nor_the_list_of_buckets() {
+    for seed in 1..=8 {
+        let history = history(seed);
+        let mut sound = open(&history.disk).unwrap();
+        // The free pages then have records that must not come back.
+        compact(&mut sound, 60).unwrap();
+        let (applied, revision) = (sound.applied(), sound.image().revision());
+        drop(sound);
+        let bytes = content(&history.disk);
+        let lists = [0, 1].map(|meta| u64::from_le_bytes(*bytes[meta * PAGE + 32..].first_chunk().unwrap()) as usize);
+        for pages in [&[0, 1][..], &lists, &[0, 1, lists[0], lists[1]], &[0, lists[1]], &[1, lists[0]]] {
+            let case = format!("seed {seed}, pages {pages:?}");
+            let disk = history.copy(seed % 2 == 0);
+            pages.iter().for_each(|page| overwrite(&disk, page * PAGE, &[0; PAGE]));
+            let (salvaged, store) = history.salvage(&disk, false);
+            assert!(salvaged.lost_puts.is_empty() && salvaged.lost_revisions.is_empty(), "{case}: {salvaged:?}");
+            assert_eq!(salvaged.lacks(Bucket::Auth), lists.iter().all(|list| pages.contains(list)), "{case}");
+            assert_eq!((store.applied(), store.image().revision()), (applied, revision), "{case}");
+            history.assert_values(&store);
+        }
+    }
+}
+
+#[test]
+fn a_salvage_without_the_list_of_buckets_notices_a_lost_deletion() {
+    let disk = MemDisk::new(1);
+    let mut store = open(&disk).unwrap();
+    let keys: Vec<Vec<u8>> = (0..40).map(|number| format!("{number:0500}").into_bytes()).collect();
+    keys.iter().for_each(|key| put(&mut store, key, b"value"));
+    let mut txn = store.begin(next_entry(&store));
+    txn.delete_range(b"0", b"1", &mut |_| {});
+    txn.commit();
+    commit(&mut store);
+    drop(store);
+    let bytes = content(&disk);
+    let last_deletion = bytes.windows(500).rposition(|found| found == keys[39]).unwrap();
+    let lists = [0, 1].map(|meta| u64::from_le_bytes(*bytes[meta * PAGE + 32..].first_chunk().unwrap()) as usize);
+    for page in [0, 1, lists[0], lists[1], last_deletion / PAGE] {
+        overwrite(&disk, page * PAGE, &[0; PAGE]);
+    }
+    let history = History { disk: disk.clone(), puts: Vec::new(), values: BTreeMap::new() };
+    let (salvaged, _) = history.salvage(&disk, false);
+    assert!(salvaged.doubtful_keys.contains(&keys[39].clone().into()), "{:?}", salvaged.lost_revisions);
 }

@@ -64,6 +64,9 @@ impl Losses {
         lines
             .extend(self.uncertain_keys.iter().map(|key| format!("Write with an uncertain outcome: {}.", quoted(key))));
         lines.extend(self.buckets.iter().map(|bucket| format!("Lost: a part of the bucket {bucket:?}.")));
+        if self.buckets.iter().any(|name| name == mvcc::Bucket::Auth.name()) {
+            lines.push("Lost: whether authentication was on. It is off in the new cluster.".to_owned());
+        }
         lines.extend(
             self.has_lost_root
                 .then(|| "Lost: the password of root. docs/authentication.md says how to set one.".to_owned()),

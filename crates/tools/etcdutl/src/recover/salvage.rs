@@ -11,7 +11,7 @@ use node::boot::foreign::CertainMembers;
 use prost::Message;
 use proto::etcdserverpb::compare::CompareTarget;
 use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::{Compare, RequestOp};
+use proto::etcdserverpb::{Compare, Metadata, RequestOp};
 use proto::raftpb::{ConfState, Entry};
 use proto::{authpb, walpb};
 use state::auth::ROOT;
@@ -35,8 +35,16 @@ fn open(files: &Files) -> mvcc::Result<DamagedFile> {
 }
 
 /// `whole_log` is the directory, if its log could be read. The new database is made in `scratch`.
-pub fn salvage(files: &Files, whole_log: Option<&Directory>, scratch: &Path) -> Result<(Summary, Replayed), Failure> {
-    let identity = wal::identity(&OverlayDisk, files.dir.wal()).ok_or("no log says which member it is")?;
+pub fn salvage(
+    files: &Files,
+    whole_log: Option<&Directory>,
+    is_only_source: bool,
+    scratch: &Path,
+) -> Result<(Summary, Replayed), Failure> {
+    // Without the IDs, nothing shows that other sources are of the same cluster.
+    let needs_no_ids = is_only_source && !files.is_set_aside && wal::exists(&OverlayDisk, files.dir.wal())?;
+    let identity = wal::identity(&OverlayDisk, files.dir.wal()).or(needs_no_ids.then(Metadata::default));
+    let identity = identity.ok_or("no log says which member it is")?;
     let file = open(files)?;
     let applied = file.applied();
     let remains = if files.is_set_aside { Remains::default() } else { Remains::read(&OverlayDisk, files.dir.wal())? };
@@ -51,6 +59,8 @@ pub fn salvage(files: &Files, whole_log: Option<&Directory>, scratch: &Path) -> 
     let start = LogStart { record, ..LogStart::default() };
     let mut state = State::open(state_options(&path, identity.node_id, &start))?;
     let why_foreign = match whole_log {
+        // The members would be the proof.
+        _ if salvaged.lacks(Bucket::Members) || salvaged.lacks(Bucket::MembersRemoved) => None,
         Some(directory) => directory.why_foreign(&state)?,
         None => {
             let conf_state = Some(ConfState { voters: vec![identity.node_id], ..ConfState::default() });
@@ -118,7 +128,8 @@ fn apply_remains(
         };
         has_diverged |= operations.compares.iter().any(needs_lost_value);
         let is_refused = matches!(state.apply(entry)?.outcome, Some(Err(_)));
-        if has_diverged && (is_refused || !operations.compares.is_empty()) {
+        let is_unchecked = operations.has_user && salvaged.lacks(Bucket::Auth);
+        if is_unchecked || (has_diverged && (is_refused || !operations.compares.is_empty())) {
             losses.uncertain_keys.extend(operations.written_keys());
         }
     }
@@ -197,15 +208,19 @@ pub struct Operations {
     puts: Vec<proto::etcdserverpb::PutRequest>,
     /// The first key of each range.
     deleted: Vec<Bytes>,
+    /// Whether the outcome depends on the permissions of a user.
+    has_user: bool,
 }
 
 impl Operations {
     pub fn of(entry: &Entry) -> Operations {
         let mut operations = Operations::default();
-        match state::command::decode(entry).map(|decoded| decoded.command) {
-            Ok(Command::Put(put)) => operations.add(Request::RequestPut(put)),
-            Ok(Command::DeleteRange(delete)) => operations.add(Request::RequestDeleteRange(delete)),
-            Ok(Command::Txn(txn)) => operations.add(Request::RequestTxn(txn)),
+        let Ok(decoded) = state::command::decode(entry) else { return operations };
+        operations.has_user = decoded.caller.is_some_and(|caller| !caller.username.is_empty());
+        match decoded.command {
+            Command::Put(put) => operations.add(Request::RequestPut(put)),
+            Command::DeleteRange(delete) => operations.add(Request::RequestDeleteRange(delete)),
+            Command::Txn(txn) => operations.add(Request::RequestTxn(txn)),
             _ => {}
         }
         operations

@@ -100,8 +100,9 @@ pub fn inspect(directories: &[Files], flags: &Values, scratch: &Path) -> Result<
     // A source that is whole is worth more than one with holes, even if it is older.
     if sources.summaries.iter().all(|summary| matches!(summary.kind, Kind::Database { .. })) {
         let damaged = std::mem::take(&mut sources.damaged);
-        damaged.iter().for_each(|directory| sources.add_salvaged(&directory.files, Some(directory), scratch));
-        without_log.into_iter().for_each(|files| sources.add_salvaged(files, None, scratch));
+        let is_only = directories.len() == 1;
+        damaged.iter().for_each(|directory| sources.add_salvaged(&directory.files, Some(directory), is_only, scratch));
+        without_log.into_iter().for_each(|files| sources.add_salvaged(files, None, is_only, scratch));
     }
     Ok(Sources { sound, ..sources })
 }
@@ -204,13 +205,13 @@ impl Sources {
     }
 
     /// Takes the place of the directory's database, if that was added alone. The directory still counts as unreadable.
-    fn add_salvaged(&mut self, files: &Files, whole_log: Option<&Directory>, scratch: &Path) {
+    fn add_salvaged(&mut self, files: &Files, whole_log: Option<&Directory>, is_only_source: bool, scratch: &Path) {
         if !files.db.exists() {
             return;
         }
         let salvaged = scratch_dir(scratch)
             .map_err(Failure::from)
-            .and_then(|dir| Ok((salvage(files, whole_log, dir.path())?, dir)));
+            .and_then(|dir| Ok((salvage(files, whole_log, is_only_source, dir.path())?, dir)));
         let ((summary, replayed), scratch) = match salvaged {
             Ok(salvaged) => salvaged,
             Err(failure) => return cli::errln!("Cannot salvage {}: {failure}", files.name),

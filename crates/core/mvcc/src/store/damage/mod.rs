@@ -118,25 +118,29 @@ fn divide(tx: &ReadTx, holes: &[Hole], hidden_sum: u64) -> Option<Vec<u64>> {
     if holes.len() == 1 {
         return Some(vec![hidden_sum]);
     }
-    // Each half has the combinations for its holes, by their sums.
-    let mut halves = [(); 2].map(|()| BTreeMap::from([(0_u64, Vec::new())]));
-    for (position, hole) in holes.iter().enumerate() {
-        let sums = hole.possible_sums(tx);
-        let half = halves.iter_mut().min_by_key(|half| half.len())?;
-        if !(1..=COMBINATIONS_MAX).contains(&(half.len() * sums.len())) {
+    let (mut choices, mut counts) = (Vec::new(), [1, 1]);
+    for hole in holes {
+        let (sums, half) = (hole.possible_sums(tx), usize::from(counts[1] < counts[0]));
+        counts[half] *= sums.len();
+        if !(1..=COMBINATIONS_MAX).contains(&counts[half]) {
             return None;
         }
-        let extended = half.iter().flat_map(|(total, parts)| {
-            sums.iter().map(move |sum| (total.wrapping_add(*sum), [&parts[..], &[(position, *sum)]].concat()))
-        });
-        *half = extended.collect();
+        choices.push((half, sums));
     }
-    let [left, right] = &halves;
-    let mut parts = left
-        .iter()
-        .find_map(|(total, parts)| Some([&parts[..], right.get(&hidden_sum.wrapping_sub(*total))?].concat()))?;
-    parts.sort_unstable();
-    Some(parts.into_iter().map(|(_, sum)| sum).collect())
+    // A combination has one digit for each hole of its half, the lowest first.
+    let pick = |combination: &mut usize, sums: &[u64]| {
+        let sum = sums[*combination % sums.len()];
+        *combination /= sums.len();
+        sum
+    };
+    let total = |wanted: usize, mut combination: usize| {
+        let of_half = choices.iter().filter(|(half, _)| *half == wanted);
+        of_half.fold(0_u64, |total, (_, sums)| total.wrapping_add(pick(&mut combination, sums)))
+    };
+    let by_total: BTreeMap<u64, usize> = (0..counts[0]).map(|first| (total(0, first), first)).collect();
+    let complete = |second| Some([*by_total.get(&hidden_sum.wrapping_sub(total(1, second)))?, second]);
+    let mut combinations = (0..counts[1]).find_map(complete)?;
+    Some(choices.iter().map(|(half, sums)| pick(&mut combinations[*half], sums)).collect())
 }
 
 fn sum_of(records: &[Record]) -> u64 {

@@ -13,15 +13,15 @@ use bytes::Bytes;
 use disk::Disk;
 
 use super::guess::Guesser;
-use super::{Fit, Hole, NEVER, changes_within, divide, fit, read_around_holes};
-use crate::backend::file_view::FileView;
+use super::{Fit, Hole, NEVER, changes_within, divide, fit, read_bucket_around_holes};
+use crate::backend::file_view::{last_entry, meta_revision};
 use crate::backend::record_log::Record;
 use crate::backend::{Bucket, MetaKey};
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::index::Change;
 use crate::record;
 use crate::revision::{RecordKey, Revision};
-use crate::store::digest::{Note, record_hash};
+use crate::store::digest::Note;
 use crate::store::rebuild::{self, LoadedKeys, change_of};
 use crate::store::{EntryId, index_file};
 
@@ -55,9 +55,19 @@ pub struct Salvaged {
     pub incomplete_buckets: Vec<String>,
 }
 
-/// The last commit of a database whose `meta` bucket can be read.
+impl Salvaged {
+    /// Whether this is among the incomplete buckets.
+    pub fn lacks(&self, bucket: Bucket) -> bool {
+        self.incomplete_buckets.iter().any(|name| name == bucket.name())
+    }
+}
+
+/// The last commit of a database, or the one before it.
 pub struct DamagedFile {
     tx: ReadTx,
+    /// By name. Those that are lost have an unreadable root.
+    buckets: BTreeMap<Bytes, bolt::Bucket>,
+    has_lost_buckets: bool,
     applied: EntryId,
     /// The last compaction that was swept.
     finished: i64,
@@ -72,23 +82,38 @@ impl DamagedFile {
             let checksums = Some(checksums.to_owned());
             let options = bolt::Options {
                 read_only: true,
-                may_be_cut_short: true,
+                may_lack_pages: true,
                 previous_commit,
                 checksums,
                 ..bolt::Options::default()
             };
-            let file = LockedFile::open(disk, db, options.clone())?;
-            let note = file.note().and_then(|bytes| Note::decode(&bytes)).map(|(note, _)| note);
-            let mut keys = index_file::read(&**disk, index, &file, false).map(|saved| saved.keys);
-            let view = FileView::pin(&Db::open(disk.clone(), db, options)?)?;
-            let finished = view.meta_revision(MetaKey::FinishedCompact)?;
-            keys.iter_mut().for_each(|keys| drop(keys.index.compact_slice(finished, b"", usize::MAX)));
-            Ok(DamagedFile { tx: view.tx().clone(), applied: view.last(), finished, note, keys })
+            DamagedFile::open_commit(disk, db, index, options)
         };
+        let last = open(false);
+        if last.as_ref().map_or_else(|error| !error.is_damage(), |file| !file.has_lost_buckets) {
+            return last;
+        }
         // Each commit has a list of buckets of its own. Only checksums show that no page of an older one has been reused.
-        open(false).or_else(|error: Error| {
-            open(true).ok().filter(|file| error.is_damage() && file.note.is_some()).ok_or(error)
-        })
+        let is_better =
+            |previous: &DamagedFile| previous.note.is_some() && (last.is_err() || !previous.has_lost_buckets);
+        open(true).ok().filter(is_better).map_or(last, Ok)
+    }
+
+    fn open_commit(disk: &Arc<dyn Disk>, db: &Path, index: &Path, options: bolt::Options) -> Result<DamagedFile> {
+        let file = LockedFile::open(disk, db, options.clone())?;
+        let (note, noted_entry) = file.note().and_then(|bytes| Note::decode(&bytes)).unzip();
+        let mut keys = index_file::read(&**disk, index, &file, false).map(|saved| saved.keys);
+        let tx = Db::open(disk.clone(), db, options)?.read();
+        let (buckets, mut has_lost_buckets) = find_buckets(&tx)?;
+        let meta = buckets.get(Bucket::Meta.name().as_bytes());
+        let stored = last_entry(meta).and_then(|entry| Ok((entry, meta_revision(meta, MetaKey::FinishedCompact)?)));
+        has_lost_buckets |= stored.is_err();
+        let (applied, finished) = match (stored, noted_entry.flatten()) {
+            (Err(error), Some(entry)) if error.is_damage() => (entry, -1),
+            (stored, _) => stored?,
+        };
+        keys.iter_mut().for_each(|keys| drop(keys.index.compact_slice(finished, b"", usize::MAX)));
+        Ok(DamagedFile { tx, buckets, has_lost_buckets, applied, finished, note, keys })
     }
 
     /// The last entry that the commit contains.
@@ -108,19 +133,26 @@ impl DamagedFile {
         path: &Path,
         puts_of: &dyn Fn(&[u8]) -> Vec<LoggedPut>,
     ) -> Result<Salvaged> {
-        let mut copy = NewFile { db: Db::open(disk, path, bolt::Options::default())?, tx: None, bytes: 0, sum: 0 };
+        let mut copy =
+            NewFile { db: Db::open(disk, path, bolt::Options::default())?, tx: None, bytes: 0, sums: Note::default() };
         let mut salvaged = Salvaged::default();
-        for name in self.tx.buckets()? {
-            copy.tx()?.create_bucket_if_missing(&name)?;
-            if let Some(bucket) = self.tx.bucket(&name)?.filter(|_| name != Bucket::Key.name())
-                && !bucket.salvage(&mut |key, value| copy.put(&name, key, value))?.is_empty()
-            {
-                salvaged.incomplete_buckets.push(String::from_utf8_lossy(&name).into_owned());
+        for (name, bucket) in &self.buckets {
+            copy.tx()?.create_bucket_if_missing(name)?;
+            if name != Bucket::Key.name() && !bucket.salvage(&mut |key, value| copy.put(name, key, value))?.is_empty() {
+                salvaged.incomplete_buckets.push(String::from_utf8_lossy(name).into_owned());
             }
         }
+        if salvaged.lacks(Bucket::Meta) {
+            for (key, number) in [(MetaKey::ConsistentIndex, self.applied.index), (MetaKey::Term, self.applied.term)] {
+                copy.put(Bucket::Meta.name().as_bytes(), key.bytes().into(), number.to_be_bytes().to_vec().into())?;
+            }
+        }
+        let Some(records) = self.buckets.get(Bucket::Key.name().as_bytes()) else {
+            return copy.commit().map(|()| salvaged);
+        };
         // Without checksums, damage can also show as a record that has no valid form.
         let mut invalid = Vec::new();
-        let holes = read_around_holes(&self.tx, |key, record| match record::decode(record.clone()) {
+        let holes = read_bucket_around_holes(records, |key, record| match record::decode(record.clone()) {
             Ok(_) => copy.put_record((key, record)),
             Err(_) => {
                 invalid.push(key.revision.main..=key.revision.main);
@@ -154,6 +186,10 @@ impl DamagedFile {
         let mut missing: BTreeMap<Revision, (Bytes, Change)> =
             changes.into_iter().map(|it| (it.1.revision, it)).collect();
         let are_leaves_found = self.copy_orphans(&holes, copy, &mut missing)?;
+        // The sums also tell a lost list of buckets from a lost leaf, and compacted records of the index from missing ones.
+        if self.note.is_some_and(|note| (note.sum, note.index_sum) == (copy.sums.sum, copy.sums.index_sum)) {
+            return Ok(());
+        }
         let mut left = Vec::new();
         for hole in holes.iter().filter(|hole| hole.page.is_leaf || !are_leaves_found) {
             let changes: Vec<_> = missing.range(hole.revisions.clone()).map(|(_, change)| change.clone()).collect();
@@ -167,7 +203,7 @@ impl DamagedFile {
             missing.retain(|revision, _| !hole.revisions.contains(revision));
             salvaged.rebuilt_pages += 1;
         }
-        let sums = self.note.and_then(|note| divide(&self.tx, &left, note.sum.wrapping_sub(copy.sum)));
+        let sums = self.note.and_then(|note| divide(&self.tx, &left, note.sum.wrapping_sub(copy.sums.sum)));
         let prove = |(hole, sum): (&Hole, u64)| hole.prove(&self.tx, Some(sum));
         if let Some(all) = sums.and_then(|sums| left.iter().zip(sums).map(prove).collect::<Option<Vec<_>>>()) {
             for record in all.iter().flat_map(|proven| &proven.sound) {
@@ -184,7 +220,7 @@ impl DamagedFile {
             return Ok(());
         };
         let missing: Vec<_> = missing.into_values().collect();
-        let hidden_sum = self.note.map(|note| note.sum.wrapping_sub(copy.sum));
+        let hidden_sum = self.note.map(|note| note.sum.wrapping_sub(copy.sums.sum));
         if let Some(records) = hidden_sum.and_then(|sum| guesser.by_sum(&keys.index, &missing, sum)) {
             salvaged.rebuilt_pages += left.len();
             return records.into_iter().try_for_each(|record| copy.put_record(record));
@@ -216,7 +252,7 @@ impl DamagedFile {
             }
         });
         // A page that has counted as a branch may be a leaf, if nothing has shown the depth of the tree.
-        let has_all_puts = self.note.is_some_and(|note| note.sum == copy.sum);
+        let has_all_puts = self.note.is_some_and(|note| note.sum == copy.sums.sum);
         let is_known = |id: &u64| holes.iter().any(|hole| hole.page.id == *id);
         outcome.map(|()| has_all_puts && unreadable.is_some_and(|ids| ids.iter().all(is_known)))
     }
@@ -237,6 +273,23 @@ impl DamagedFile {
     }
 }
 
+/// Also returns whether any of etcd's buckets is lost.
+fn find_buckets(tx: &ReadTx) -> Result<(BTreeMap<Bytes, bolt::Bucket>, bool)> {
+    let open = |name: Bytes| tx.bucket(&name).map(|bucket| Some((name, bucket?))).transpose();
+    let mut buckets = match tx.buckets().and_then(|names| names.into_iter().filter_map(open).collect()) {
+        Ok(buckets) => return Ok((buckets, false)),
+        Err(error) if error.is_corruption() => tx.salvage_buckets().ok_or(error)?,
+        Err(error) => return Err(error.into()),
+    };
+    let found = buckets.len();
+    // A database with checksums has had them all.
+    for bucket in Bucket::ALL {
+        buckets.entry(bucket.name().into()).or_insert_with(|| tx.lost_bucket());
+    }
+    let has_lost_buckets = buckets.len() > found;
+    Ok((buckets, has_lost_buckets))
+}
+
 fn report_unknown(hole: &Hole, salvaged: &mut Salvaged) {
     let (start, end) = (hole.revisions.start, hole.revisions.end);
     let last = if end.sub == 0 && end != NEVER { end.main - 1 } else { end.main };
@@ -251,8 +304,8 @@ struct NewFile {
     tx: Option<WriteTx>,
     /// Since the last commit.
     bytes: usize,
-    /// Over the hashes of the records so far.
-    sum: u64,
+    /// Over the records so far.
+    sums: Note,
 }
 
 impl NewFile {
@@ -269,7 +322,7 @@ impl NewFile {
     }
 
     fn put_record(&mut self, (key, record): Record) -> Result<()> {
-        self.sum = self.sum.wrapping_add(record_hash(key, &record));
+        self.sums.add(key, &record);
         self.put(Bucket::Key.name().as_bytes(), Bytes::copy_from_slice(key.to_bytes().as_slice()), record)
     }
 
