@@ -26,6 +26,7 @@ fn random_options(rng: &mut StdRng) -> StateOptions {
         member_id: rng.random_range(1..9),
         v2_snapshot: None,
         snapshot_conf_state: None,
+        has_lost_entries: false,
         compat_version: [Version::V3_6, Version::V3_7][rng.random_range(0..2)],
         quota: [Quota::Off, Quota::Bytes(1)][rng.random_range(0..2)],
         lease_checkpoint_persist: rng.random(),
