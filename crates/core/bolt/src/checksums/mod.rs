@@ -4,6 +4,7 @@
 //! checksum after it is written, and loses it when it becomes free.
 
 mod file;
+mod lost_metas;
 mod origin;
 mod page_sum;
 
@@ -14,8 +15,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 
 use crate::error::{Error, Result};
 pub(crate) use file::ChecksumFile;
+pub(crate) use lost_metas::{UNKNOWN_ROOT, replace_lost_metas};
 pub use origin::Origin;
-pub(crate) use page_sum::PageSum;
+pub(crate) use page_sum::{PageSum, rewind};
 
 /// A page that differs from what was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,12 +1,12 @@
 //! Reads what is intact in a damaged tree, and checks guesses about the rest against the checksums.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use crc32c::{crc32c, crc32c_combine};
 
 use super::{Bucket, ReadTx, Root};
-use crate::checksums::PageSum;
+use crate::checksums::{PageSum, UNKNOWN_ROOT, rewind};
 use crate::error::{Error, Result};
 use crate::page::{DEPTH_MAX, HEADER, Header, Page};
 use crate::write::Node;
@@ -47,15 +47,22 @@ impl UnreadablePage {
             .any(|pages| store.is_intact(self.id, &node.encode(self.id, pages as u32 - 1, pages * store.page_size)))
     }
 
-    /// Whether the checksums prove that all is right except the value of one unchecked pair, whose CRC-32C was `crc`.
-    pub fn is_intact_except(&self, tx: &ReadTx, element: usize, crc: u32) -> bool {
+    /// For each unchecked pair, the CRC-32C that its value must have had if all else in the page is right.
+    pub fn implied_crcs(&self, tx: &ReadTx) -> Vec<u32> {
         let store = &tx.shared().store;
-        let (Some(page), Some(checksums)) = (&self.unchecked, &store.checksums) else { return false };
-        let value = page.value_range(element);
-        let (before, after) = (&page.bytes()[..value.start], &page.bytes()[value.end..]);
-        let found = crc32c_combine(crc32c_combine(crc32c(before), crc, value.len()), crc32c(after), after.len());
+        let (Some(page), Some(checksums)) = (&self.unchecked, &store.checksums) else { return Vec::new() };
         let sums = checksums.of_range(self.id..self.id + page.header().pages());
-        found == sums.iter().fold(0, |whole, sum| crc32c_combine(whole, sum.crc32c(), store.page_size))
+        let right = sums.iter().fold(0, |whole, sum| crc32c_combine(whole, sum.crc32c(), store.page_size));
+        let (mut syndrome, mut position) = (right ^ crc32c(page.bytes()), page.bytes().len());
+        let mut crcs = Vec::new();
+        for value in (0..page.count()).rev().filter(|i| !page.is_bucket(*i)).map(|i| page.value_range(i)) {
+            // Only a damaged element points behind its successor.
+            let Some(distance) = position.checked_sub(value.end) else { return Vec::new() };
+            (syndrome, position) = (rewind(syndrome, distance), value.end);
+            crcs.push(crc32c(&page.bytes()[value]) ^ syndrome);
+        }
+        crcs.reverse();
+        crcs
     }
 
     /// False once the page has become free.
@@ -98,10 +105,31 @@ impl Bucket {
 }
 
 impl ReadTx {
+    /// The buckets in all intact leaves, by name, for a list of buckets that can't be read from its root. `None` without
+    /// checksums. The database must be read-only, and have no nested buckets.
+    pub fn salvage_buckets(&self) -> Option<BTreeMap<Bytes, Bucket>> {
+        let mut buckets = BTreeMap::new();
+        self.visit_leaves(&mut |leaf| {
+            // The caller misses a bucket that can't be opened, like one in a lost page.
+            let open = |i| Some((leaf.key_bytes(i), Bucket::open(self, leaf.id(), &leaf.value_bytes(i)).ok()?));
+            buckets.extend((0..leaf.count()).filter(|i| leaf.is_bucket(*i)).filter_map(open));
+        })?;
+        Some(buckets)
+    }
+
+    /// Stands in for a bucket that was not found. Its root is an unreadable page.
+    pub fn lost_bucket(&self) -> Bucket {
+        Bucket::new(self.clone(), Root::Page(UNKNOWN_ROOT), 0)
+    }
+
     /// Passes the pairs of all leaves of all buckets to `visit`, in file order, also those below an unreadable branch.
     /// Returns the other pages in use that are no sound branches; `None` without checksums, which tell the pages in use
     /// from outdated ones. The database must be read-only.
     pub fn salvage_leaves(&self, visit: &mut dyn FnMut(Bytes, Bytes)) -> Option<Vec<u64>> {
+        self.visit_leaves(&mut |leaf| pairs_of(leaf).for_each(|(key, value)| visit(key, value)))
+    }
+
+    fn visit_leaves(&self, visit: &mut dyn FnMut(&Page)) -> Option<Vec<u64>> {
         assert!(self.shared().options.read_only, "pages that only older readers need would count as used");
         let store = &self.shared().store;
         store.checksums.as_ref()?;
@@ -111,7 +139,7 @@ impl ReadTx {
             match is_used.then(|| store.read_page(id, self.meta().high_water)) {
                 Some(Ok(page)) => {
                     if page.is_leaf() {
-                        pairs_of(&page).for_each(|(key, value)| visit(key, value));
+                        visit(&page);
                     }
                     id += u64::from(page.header().overflow);
                 }

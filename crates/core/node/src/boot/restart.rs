@@ -72,7 +72,8 @@ pub(super) fn restart(
     };
     let state_options = after_snapshot(options.state_options(dir, identity.node_id), &base);
     let index_min = skipped::database_index_min(&base, &contents);
-    let mut state = open_for_log(&state_options, dir, index_min, unix_secs, notes).map_err(unless_ahead)?;
+    let for_log = skipped::for_log(&state_options, &contents);
+    let mut state = open_for_log(&for_log, dir, index_min, unix_secs, notes).map_err(unless_ahead)?;
     skipped::accept(&mut contents, &state, &snap_files)?;
     refuse_foreign(&state, dir, &base, &contents)?;
     log_backend(&state, base.record.index);
