@@ -3,7 +3,9 @@
 import base64
 import hashlib
 import json
+import os
 import shutil
+from collections.abc import Callable
 from pathlib import Path
 
 from cluster import ACCOUNT, PAGE_BYTES, Cluster, offsets_of, overwrite, smudge
@@ -19,6 +21,12 @@ def start_with_a_short_log(c: Cluster) -> None:
     c.wipe(0)
     c.restore(0, "commit.db")
     c.launch(0).ready()
+
+
+def zero_page_without_checksums(data_dir: Path, text: str) -> None:
+    (data_dir / "member/checksums").unlink()
+    for offset in offsets_of(data_dir / "member/snap/db", text):
+        overwrite(data_dir / "member/snap/db", offset // PAGE_BYTES * PAGE_BYTES, bytes(PAGE_BYTES))
 
 
 def fingerprint(folder: Path) -> dict[Path, bytes]:
@@ -138,10 +146,55 @@ def recover_does_not_take_an_older_log_for_all_of_a_damaged_database(c: Cluster)
     shutil.rmtree(source / "member/wal")
     shutil.copytree(old, source / "member/wal")
     smudge(c.db(0), "damaged-after-the-copy")
-    report = c.etcdutl("recover", source, "--dry-run", status=1)
-    check("No acknowledged" not in report, report)
+    spoilers: dict[str, Callable[[Path], object]] = {
+        "cut": lambda copy: os.truncate(copy / "member/snap/db", PAGE_BYTES),
+        "unchecked": lambda copy: zero_page_without_checksums(copy, "intact-after"),
+        "unchanged": lambda _: None,
+    }
+    for name, spoil in spoilers.items():
+        copy = Path(shutil.copytree(source, c.folder / name))
+        spoil(copy)
+        report = c.attempt("etcdutl", "recover", copy, "--dry-run")
+        check("No acknowledged" not in report.stdout and (report.returncode or "May be lost" in report.stdout), report)
     c.recover(source, "--skip-unreadable", says='Lost key: "damaged"')
     check(c.get(5, "intact") == "intact-after-the-copy-" + "x" * 1500, "an intact value is lost")
+
+
+@scenario
+def recover_saves_a_log_without_its_database(c: Cluster) -> None:
+    start_with_a_short_log(c)
+    c.put(0, "logged", "after the restore")
+    c.servers[0].stop()
+    c.db(0).unlink()
+    c.recover(c.servers[0].dir, "--skip-unreadable", says="Lost writes: the entries 1 to 1")
+    check((c.get(5, "logged"), c.get(5)) == ("after the restore", ""), "the data is not that of the log")
+
+
+@scenario
+def recover_saves_a_damaged_database_without_its_log(c: Cluster) -> None:
+    c.start(size=1)
+    c.servers[0].stop()
+    shutil.rmtree(c.servers[0].dir / "member/wal")
+    smudge(c.db(0), ACCOUNT)
+    c.recover(c.servers[0].dir, "--skip-unreadable", says='Lost key: "account"')
+    check(c.get(5, "key/29") == SIBLING, "an intact value is lost")
+
+
+@scenario
+def recover_refuses_histories_that_have_parted(c: Cluster) -> None:
+    """Both have the same term and revision at each index."""
+    c.start(size=1)
+    c.servers[0].stop()
+    source = c.servers[0].dir
+    before = shutil.copytree(source, c.folder / "before")
+    for side in "one", "other":
+        c.launch(0, "--snapshot-count=1000").ready()
+        c.put(0, "side", side)
+        c.servers[0].stop()
+        source.rename(c.folder / side)
+        shutil.copytree(before, source)
+    report = c.etcdutl("recover", c.folder / "one", c.folder / "other", "--dry-run", status=1)
+    check("different histories" in report, report)
 
 
 @scenario

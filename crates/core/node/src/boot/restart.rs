@@ -65,9 +65,12 @@ pub(super) fn restart(
     }
     // A repair would hide that the log has lost its end. Beside a log that is whole, that index is the damage.
     let unless_ahead = |error: BootError| match error.is_database_damage() && db_index > last_index && mark.is_none() {
-        true => {
-            BootError::LogBehindDb { wal: dir.wal().to_owned(), consistent_index: db_index, last_index, is_alone: false }
-        }
+        true => BootError::LogBehindDb {
+            wal: dir.wal().to_owned(),
+            consistent_index: db_index,
+            last_index,
+            is_alone: false,
+        },
         false => error,
     };
     let state_options = after_snapshot(options.state_options(dir, identity.node_id), &base);
@@ -145,7 +148,7 @@ fn is_copied_in(origin: Origin, unmarked_entries: u64) -> bool {
 
 /// Whether a later leader has replaced uncommitted entries of this log by those that the database has. That is so if a deposed
 /// leader gets the database of another member. Its own entries must then not count as committed.
-fn has_replaced_tail(contents: &Contents, state: &State) -> bool {
+pub fn has_replaced_tail(contents: &Contents, state: &State) -> bool {
     let applied = state.consistent();
     let is_replaced = |entry: &Entry| entry.index == applied.index && entry.term < applied.term;
     applied.index > contents.hard_state.commit && contents.entries.iter().any(is_replaced)

@@ -92,20 +92,23 @@ pub fn choose(sources: &[Summary], differing: &BTreeSet<String>) -> Result<usize
         let is_settled = !a.has_leader() && !b.has_leader();
         let lag = if matches!(a.kind, Kind::Archive { .. }) { archive::REVISION_LAG_MAX } else { 0 };
         let is_comparable = is_settled && !differing.contains(&a.name) && !differing.contains(&b.name);
-        if is_comparable
-            && a.commit_index >= b.commit_index
-            && a.commit_revision.saturating_add(lag) < b.commit_revision
-        {
-            return Err(format!(
-                "{} and {} have the same cluster id but different histories, as after a restore or \
-                 --force-new-cluster; leave one of them out",
-                a.name, b.name
-            ));
+        let has_lower_revision = is_comparable && a.commit_revision.saturating_add(lag) < b.commit_revision;
+        // A running member tells its current term, and a database of etcd 3.4 none.
+        let has_lower_term = !matches!(b.kind, Kind::Member { .. }) && (1..b.commit_term).contains(&a.commit_term);
+        if a.commit_index >= b.commit_index && (has_lower_revision || has_lower_term) {
+            return Err(different_histories(&a.name, &b.name));
         }
     }
     let complete = sources.iter().enumerate().filter(|(_, source)| sources.iter().all(|other| source.contains(other)));
     let best = complete.rev().max_by_key(|(_, source)| source.rank());
     best.map(|(position, _)| position).ok_or_else(|| "no source can be read".to_owned())
+}
+
+pub fn different_histories(one: &str, other: &str) -> String {
+    format!(
+        "{one} and {other} have the same cluster id but different histories, as after a restore or --force-new-cluster; \
+         leave one of them out"
+    )
 }
 
 /// The names of the databases that lead to the same data as an unverified source, and of those that don't. The database
@@ -215,6 +218,8 @@ mod tests {
         let sources = [directory(1, (2, 10), &[]), restored];
         assert!(choose(&sources, &BTreeSet::new()).unwrap_err().contains("different histories"));
         assert_eq!(choose(&sources, &BTreeSet::from(["d2".to_owned()])), Ok(0));
+        let forced = [directory(1, (2, 10), &[]), directory(2, (3, 5), &[])];
+        assert!(choose(&forced, &BTreeSet::new()).unwrap_err().contains("different histories"));
     }
 
     #[test]

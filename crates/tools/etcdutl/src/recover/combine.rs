@@ -63,7 +63,7 @@ fn open_base(damaged: &Directory, base: Base<'_>, file: &Path) -> Result<Option<
         Base::Directory(sound) if sound.log.identity.cluster_id == identity.cluster_id => {
             let mut state = match sound.open_state() {
                 Ok(state) => state,
-                Err(Unusable::Damaged(_)) => return Ok(None),
+                Err(Unusable::Damaged(_) | Unusable::Foreign(_)) => return Ok(None),
                 Err(Unusable::Other(failure)) => return Err(failure),
             };
             let commit_index = sound.commit_index(&state);

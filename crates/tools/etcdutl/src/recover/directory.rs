@@ -38,6 +38,8 @@ pub struct Directory {
 pub enum Unusable {
     /// Another source may stand in for it.
     Damaged(String),
+    /// The same, but it says nothing about this log.
+    Foreign(String),
     Other(Failure),
 }
 
@@ -62,12 +64,17 @@ impl Directory {
 
     fn reaching_its_mark(self) -> Result<Directory, Failure> {
         let marked = CommitMark::read(&disk::RealDisk, &self.files.dir, self.log.identity).unwrap_or(0);
-        if marked > self.last_index() {
-            return Err(
-                format!("the log ends at entry {}, before the committed entry {marked}", self.last_index()).into()
-            );
+        self.reaches(marked).map(|()| self)
+    }
+
+    /// Fails if the log ends before this committed entry.
+    pub fn reaches(&self, committed: u64) -> Result<(), Failure> {
+        match self.last_index() {
+            last if last < committed => {
+                Err(format!("the log ends at entry {last}, before the committed entry {committed}").into())
+            }
+            _ => Ok(()),
         }
-        Ok(self)
     }
 
     /// For a log that is damaged only where the database has its entries already. `None` if that is not so.
@@ -141,7 +148,7 @@ impl Directory {
     /// A database that the log does not continue counts as damaged, as it does at a start.
     fn own(&self, state: State) -> Result<State, Unusable> {
         match self.why_foreign(&state) {
-            Ok(Some(why)) => Err(Unusable::Damaged(why)),
+            Ok(Some(why)) => Err(Unusable::Foreign(why)),
             Ok(None) => Ok(state),
             Err(error) => Err(Unusable::Other(error.into())),
         }
@@ -152,13 +159,33 @@ impl Directory {
         let EntryId { term, index } = state.consistent();
         // etcd 3.4 stores no term.
         let other = self.log.entries.iter().find(|entry| entry.index == index && term != 0 && entry.term != term);
-        let by_term = other.map(|entry| {
+        let by_term = other.filter(|_| !self.has_replaced_tail(state)).map(|entry| {
             format!(
                 "it belongs to another log: its entry {index} has term {term}, that of this log term {}",
                 entry.term
             )
         });
         Ok(CertainMembers::of(&self.start.record, &self.log.entries).contradict(state.image(), index)?.or(by_term))
+    }
+
+    /// Whether a later leader has replaced uncommitted entries of this log by those that the state has.
+    pub fn has_replaced_tail(&self, state: &State) -> bool {
+        node::boot::has_replaced_tail(&self.log, state)
+    }
+
+    /// Whether the member has last run on these very log files. Otherwise they may be an older copy.
+    pub fn is_log_whole(&self) -> bool {
+        CommitMark::read(&disk::RealDisk, &self.files.dir, self.log.identity).is_some()
+    }
+
+    /// Whether both logs have committed different entries at one index.
+    pub fn forks_from(&self, other: &Directory) -> bool {
+        let after = self.start.record.index.max(other.start.record.index);
+        let commit = self.log.hard_state.commit.min(other.log.hard_state.commit);
+        let shared = |log: &Contents| -> Vec<_> {
+            log.entries.iter().filter(|entry| entry.index > after && entry.index <= commit).cloned().collect()
+        };
+        self.log.identity.cluster_id == other.log.identity.cluster_id && shared(&self.log) != shared(&other.log)
     }
 
     /// The last entry that this log or the state knows to be committed.
@@ -169,10 +196,8 @@ impl Directory {
     /// Applies the log to a state that this log continues.
     pub fn replay(&self, mut state: State) -> Result<(Summary, Replayed), Failure> {
         let Directory { start, log, .. } = self;
-        let (commit_index, last_index) = (self.commit_index(&state), self.last_index());
-        if commit_index > last_index {
-            return Err(format!("the log ends at entry {last_index}, before the committed entry {commit_index}").into());
-        }
+        let commit_index = self.commit_index(&state);
+        self.reaches(commit_index)?;
         let (committed, tail) = log.entries.split_at((commit_index - start.record.index) as usize);
         let applied_index = state.applied().index;
         committed

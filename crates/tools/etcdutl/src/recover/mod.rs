@@ -117,7 +117,13 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let witnesses = is_unconfirmed.then(|| sources.witnesses(chosen, &scratch));
     sources.summaries[chosen].warnings.extend(witnesses.as_ref().and_then(Witnesses::warning));
     sources.differing.extend(witnesses.iter().flat_map(|witnesses| witnesses.differing.iter().cloned()));
-    let plan = Plan { sources: &sources.summaries, chosen, differing: &sources.differing, target: &target };
+    let plan = Plan {
+        sources: &sources.summaries,
+        chosen,
+        differing: &sources.differing,
+        doubtful_logs: &sources.doubtful_logs,
+        target: &target,
+    };
     print(&if is_json { format!("{}\n", plan.json(&sources.unreadable)) } else { plan.text() })?;
     if !sources.unreadable.is_empty() && !flags.get(SKIP_UNREADABLE) {
         return Err(Exit::error(

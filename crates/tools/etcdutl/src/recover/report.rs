@@ -16,12 +16,20 @@ pub struct Plan<'a> {
     pub chosen: usize,
     /// The names of the sources whose data differs from that of others.
     pub differing: &'a BTreeSet<String>,
+    /// The names of the directories whose log may be an older copy.
+    pub doubtful_logs: &'a BTreeSet<String>,
     pub target: &'a RestoreOptions,
 }
 
 impl Plan<'_> {
     fn source(&self) -> &Summary {
         &self.sources[self.chosen]
+    }
+
+    /// A log that may be an older copy counts as unread.
+    fn risk(&self) -> Risk {
+        let trusted = self.sources.iter().filter(|source| !self.doubtful_logs.contains(&source.name));
+        risk(&Vec::from_iter(trusted.cloned()), self.source())
     }
 
     pub fn text(&self) -> String {
@@ -58,7 +66,7 @@ impl Plan<'_> {
             "unreadable": Value::from_iter(unreadable.iter().map(failure)),
             "chosen": self.source().name,
             "revision": self.source().revision,
-            "may_lose_writes": matches!(risk(self.sources, self.source()), Risk::UnreadLogs(_)) || !self.has_all_data(),
+            "may_lose_writes": matches!(self.risk(), Risk::UnreadLogs(_)) || !self.has_all_data(),
             "differing": self.differing,
             "lost": self.source().losses.json(),
             "warnings": self.warnings(),
@@ -90,7 +98,7 @@ impl Plan<'_> {
                  To see the data of one source, recover from it alone."
             ));
         }
-        lines.push(match risk(self.sources, self.source()) {
+        lines.push(match self.risk() {
             Risk::None { .. } if !self.has_all_data() => return lines,
             Risk::None { logs, voters } => format!(
                 "No acknowledged write is lost, unless a directory is an older copy: the logs of {logs} of {voters} \
@@ -129,6 +137,9 @@ impl Plan<'_> {
         for source in self.sources {
             let name = source.name.escape_debug();
             lines.extend(source.warnings.iter().map(|warning| format!("Warning: {name} {warning}.")));
+            if self.doubtful_logs.contains(&source.name) {
+                lines.push(format!("Warning: the log of {name} may be an older copy, and its database can't tell."));
+            }
             if matches!(self.source().kind, Kind::Member { .. }) && source.last_index() > self.source().last_index() {
                 lines.push(format!(
                     "Warning: the log of {name} goes on to revision {}, and that end is dropped although it may have \

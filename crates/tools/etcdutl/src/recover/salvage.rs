@@ -25,12 +25,7 @@ use super::files::Files;
 use super::losses::Losses;
 use super::overlay::OverlayDisk;
 
-/// The last entry that a damaged database has applied, if the checksums show that it is the member's own.
-pub fn verified_index(files: &Files) -> Option<u64> {
-    open(files).ok().filter(DamagedFile::is_verified).map(|file| file.applied().index)
-}
-
-fn open(files: &Files) -> mvcc::Result<DamagedFile> {
+pub fn open_damaged(files: &Files) -> mvcc::Result<DamagedFile> {
     DamagedFile::open(&(Arc::new(OverlayDisk) as Arc<dyn Disk>), &files.db, &files.checksums, &files.key_index)
 }
 
@@ -42,12 +37,13 @@ pub fn salvage(
     scratch: &Path,
 ) -> Result<(Summary, Replayed), Failure> {
     // Without the IDs, nothing shows that other sources are of the same cluster.
-    let needs_no_ids = is_only_source && !files.is_set_aside && wal::exists(&OverlayDisk, files.dir.wal())?;
+    let needs_no_ids = is_only_source && !files.is_set_aside;
     let identity = wal::identity(&OverlayDisk, files.dir.wal()).or(needs_no_ids.then(Metadata::default));
     let identity = identity.ok_or("no log says which member it is")?;
-    let file = open(files)?;
+    let file = open_damaged(files)?;
     let applied = file.applied();
-    let remains = if files.is_set_aside { Remains::default() } else { Remains::read(&OverlayDisk, files.dir.wal())? };
+    let has_log = !files.is_set_aside && wal::exists(&OverlayDisk, files.dir.wal())?;
+    let remains = if has_log { Remains::read(&OverlayDisk, files.dir.wal())? } else { Remains::default() };
     if remains.entries.get(&applied.index).is_some_and(|entry| applied.term != 0 && entry.term > applied.term) {
         return Err("its log does not continue its database".into());
     }
@@ -57,11 +53,12 @@ pub fn salvage(
 
     let record = walpb::Snapshot { index: applied.index, term: applied.term, conf_state: None };
     let start = LogStart { record, ..LogStart::default() };
-    let mut state = State::open(state_options(&path, identity.node_id, &start))?;
+    let state = State::open(state_options(&path, identity.node_id, &start))?;
     let why_foreign = match whole_log {
         // The members would be the proof.
         _ if salvaged.lacks(Bucket::Members) || salvaged.lacks(Bucket::MembersRemoved) => None,
         Some(directory) => directory.why_foreign(&state)?,
+        None if identity == Metadata::default() => None,
         None => {
             let conf_state = Some(ConfState { voters: vec![identity.node_id], ..ConfState::default() });
             CertainMembers::of(&walpb::Snapshot { conf_state, ..Default::default() }, &[])
@@ -71,19 +68,8 @@ pub fn salvage(
     if let Some(why) = why_foreign {
         return Err(why.into());
     }
-    let (mut losses, revision) = (Losses::default(), state.image().revision());
-    apply_remains(&mut state, &remains, &salvaged, &mut losses)?;
-    let last = state.applied();
-    let marked = CommitMark::read(&disk::RealDisk, &files.dir, identity).filter(|_| !files.is_set_aside);
-    let commit = remains.commit.max(marked.unwrap_or(0));
-    losses.entries.extend((commit > last.index).then_some(last.index + 1..=commit));
     let rebuilt_pages = salvaged.rebuilt_pages;
-    settle_lost_keys(&mut state, salvaged, revision, &mut losses)?;
-
-    // All of the log is applied, so an empty one follows.
-    let start = LogStart { record: walpb::Snapshot { index: last.index, term: last.term, conf_state: None }, ..start };
-    let log = Contents { identity, ..Contents::default() };
-    let (mut summary, replayed) = Directory { files: files.clone(), start, log }.replay(state)?;
+    let (mut summary, replayed) = finish(files, identity, state, &remains, salvaged)?;
     if file.is_verified() {
         (summary.is_verified, summary.content_hash) = (!files.is_refuted, None);
     }
@@ -92,6 +78,41 @@ pub fn salvage(
     }
     let rebuilt = if rebuilt_pages > 0 { format!(", and {rebuilt_pages} pages are rebuilt") } else { String::new() };
     summary.warnings.push(format!("is damaged, so only what is intact in it counts{rebuilt}"));
+    Ok((summary, replayed))
+}
+
+/// For a directory of whose database nothing is left. The writes of its log are applied to an empty one.
+pub fn salvage_log(directory: &Directory, scratch: &Path) -> Result<(Summary, Replayed), Failure> {
+    let (files, identity) = (&directory.files, directory.log.identity);
+    let state = State::open(state_options(&scratch.join("db"), identity.node_id, &LogStart::default()))?;
+    let lost = [Bucket::Key, Bucket::Lease, Bucket::Auth, Bucket::AuthUsers, Bucket::AuthRoles];
+    let salvaged = Salvaged { incomplete_buckets: lost.map(|it| it.name().to_owned()).into(), ..Salvaged::default() };
+    let remains = Remains::read(&OverlayDisk, files.dir.wal())?;
+    let (mut summary, replayed) = finish(files, identity, state, &remains, salvaged)?;
+    summary.warnings.push("has lost its database, so only the writes in its log count".to_owned());
+    Ok((summary, replayed))
+}
+
+/// Applies the log to what was salvaged of the database, and lists the losses.
+fn finish(
+    files: &Files,
+    identity: Metadata,
+    mut state: State,
+    remains: &Remains,
+    salvaged: Salvaged,
+) -> Result<(Summary, Replayed), Failure> {
+    let (mut losses, revision) = (Losses::default(), state.image().revision());
+    apply_remains(&mut state, remains, &salvaged, &mut losses)?;
+    let last = state.applied();
+    let marked = CommitMark::read(&disk::RealDisk, &files.dir, identity).filter(|_| !files.is_set_aside);
+    let commit = remains.commit.max(marked.unwrap_or(0));
+    losses.entries.extend((commit > last.index).then_some(last.index + 1..=commit));
+    settle_lost_keys(&mut state, salvaged, revision, &mut losses)?;
+
+    // All of the log is applied, so an empty one follows.
+    let record = walpb::Snapshot { index: last.index, term: last.term, conf_state: None };
+    let (start, log) = (LogStart { record, ..LogStart::default() }, Contents { identity, ..Contents::default() });
+    let (summary, replayed) = Directory { files: files.clone(), start, log }.replay(state)?;
     Ok((Summary { losses, ..summary }, replayed))
 }
 

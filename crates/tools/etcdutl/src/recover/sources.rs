@@ -7,14 +7,15 @@ use std::path::Path;
 use archive::Archive;
 use cli::Values;
 use cli::exit::Exit;
+use mvcc::DamagedFile;
 use state::State;
 use tempfile::TempDir;
 
-use super::choice::{Kind, Summary, Witnesses};
+use super::choice::{Kind, Summary, Witnesses, different_histories};
 use super::combine::{Base, Combined, combine, writes_at_risk};
 use super::directory::{Directory, Replayed, Unusable};
 use super::files::Files;
-use super::salvage::{salvage, verified_index};
+use super::salvage::{open_damaged, salvage, salvage_log};
 use super::{ARCHIVE, CACERT, CERT, ENDPOINTS, Failure, KEY, member};
 
 const REFUTED: &str = "has data that differed from that of other members";
@@ -36,6 +37,8 @@ pub struct Sources {
     pub unreadable: Vec<(String, String)>,
     /// The names of the sources whose data is known to differ from that of others.
     pub differing: BTreeSet<String>,
+    /// The names of the directories whose log may be an older copy, since their database can't be read at all.
+    pub doubtful_logs: BTreeSet<String>,
     /// The directories whose log and database can both be used, the verified ones first.
     sound: Vec<Directory>,
     /// Those of which only the log can be used.
@@ -72,9 +75,15 @@ pub fn inspect(directories: &[Files], flags: &Values, scratch: &Path) -> Result<
                     sound.insert(place, directory);
                 }
             }
-            Opened::DamagedDatabase(directory, why) => damaged.push((directory, why)),
+            Opened::DamagedDatabase(directory, fault) => damaged.push((directory, fault)),
             Opened::WithoutLog => without_log.push(files),
             Opened::Done => {}
+        }
+    }
+    let logs: Vec<&Directory> = sound.iter().chain(damaged.iter().map(|(directory, _)| directory)).collect();
+    for (position, one) in logs.iter().enumerate() {
+        if let Some(other) = logs[position + 1..].iter().find(|other| one.forks_from(other)) {
+            return Err(Exit::error(different_histories(&one.name(), &other.name())));
         }
     }
     for unverified in &sound[verified..] {
@@ -90,8 +99,9 @@ pub fn inspect(directories: &[Files], flags: &Values, scratch: &Path) -> Result<
         announce(&name);
         sources.add(&name, inspect_archive(url, flags), Content::Archive);
     }
-    for (directory, why) in damaged {
-        if let Err(failure) = sources.add_damaged(&directory, &why, &sound, scratch) {
+    for (directory, fault) in damaged {
+        if let Err(failure) = sources.add_damaged(&directory, &fault, &sound, scratch) {
+            let why = fault.why;
             sources
                 .add_unreadable(&directory.name(), &format!("its database is damaged ({why}), and {failure}").into());
         }
@@ -103,6 +113,11 @@ pub fn inspect(directories: &[Files], flags: &Values, scratch: &Path) -> Result<
         let is_only = directories.len() == 1;
         damaged.iter().for_each(|directory| sources.add_salvaged(&directory.files, Some(directory), is_only, scratch));
         without_log.into_iter().for_each(|files| sources.add_salvaged(files, None, is_only, scratch));
+        if sources.summaries.is_empty() {
+            damaged.iter().for_each(|directory| sources.add_log_alone(directory, scratch));
+        }
+    } else if !sources.unreadable.is_empty() {
+        cli::errln!("To see what is intact in a directory that cannot be read, name it alone");
     }
     Ok(Sources { sound, ..sources })
 }
@@ -110,12 +125,17 @@ pub fn inspect(directories: &[Files], flags: &Values, scratch: &Path) -> Result<
 /// How much of a directory can be used.
 enum Opened {
     Sound(Directory, Box<State>),
-    /// With the reason.
-    DamagedDatabase(Directory, String),
+    DamagedDatabase(Directory, DatabaseFault),
     /// Its database has been added, if that is sound.
     WithoutLog,
     /// It has been added, or counts as unreadable.
     Done,
+}
+
+struct DatabaseFault {
+    why: String,
+    /// The database has had at least this revision.
+    revision_min: i64,
 }
 
 /// The hash of what this log makes of the base.
@@ -174,25 +194,39 @@ impl Sources {
             Ok(directory) => directory,
             Err(failure) => return self.add_without_log(files, &failure),
         };
-        let opened = directory.open_state();
-        let committed = match &opened {
-            Ok(state) => state.consistent().index,
-            Err(Unusable::Damaged(_)) => verified_index(files).unwrap_or(0),
-            Err(Unusable::Other(_)) => 0,
-        };
-        let last = directory.last_index();
-        if committed > last {
-            let failure = format!("the log ends at entry {last}, before the committed entry {committed}");
-            return self.add_without_log(files, &failure.into());
-        }
-        match opened {
-            Ok(state) => Opened::Sound(directory, Box::new(state)),
-            Err(Unusable::Damaged(why)) => Opened::DamagedDatabase(directory, why),
+        match directory.open_state() {
+            Ok(state) if directory.has_replaced_tail(&state) => {
+                self.add_without_log(files, &"a later leader has replaced the end of its log".into())
+            }
+            Ok(state) => match directory.reaches(state.consistent().index) {
+                Ok(()) => Opened::Sound(directory, Box::new(state)),
+                Err(failure) => self.add_without_log(files, &failure),
+            },
+            Err(Unusable::Damaged(why)) => self.open_damaged(directory, why),
+            Err(Unusable::Foreign(why)) => Opened::DamagedDatabase(directory, DatabaseFault { why, revision_min: 0 }),
             Err(Unusable::Other(failure)) => {
                 self.add_unreadable(name, &failure);
                 Opened::Done
             }
         }
+    }
+
+    /// What can still be read of the database shows whether the log has all its writes.
+    fn open_damaged(&mut self, directory: Directory, why: String) -> Opened {
+        let (files, is_log_whole) = (&directory.files, directory.is_log_whole());
+        let file = files.db.exists().then(|| open_damaged(files));
+        if matches!(file, Some(Err(_))) && !is_log_whole {
+            self.doubtful_logs.insert(directory.name());
+        }
+        let file = file.and_then(Result::ok);
+        // Beside a log that is whole, an index beyond its end is part of the damage, unless checksums confirm it.
+        let applied = file.as_ref().filter(|file| file.is_verified() || !is_log_whole).map(DamagedFile::applied);
+        if let Err(failure) = directory.reaches(applied.map_or(0, |applied| applied.index)) {
+            return self.add_without_log(files, &failure);
+        }
+        // Records that can't be listed show nothing.
+        let revision_min = file.and_then(|file| file.revision_min().ok()).unwrap_or(0);
+        Opened::DamagedDatabase(directory, DatabaseFault { why, revision_min })
     }
 
     /// The directory counts as unreadable even if its database is added, because its log may have had more.
@@ -223,6 +257,18 @@ impl Sources {
         self.summaries.push(summary);
         self.contents.push(Content::Directory(replayed));
         self.scratch_dirs.push(scratch);
+    }
+
+    /// The directory still counts as unreadable.
+    fn add_log_alone(&mut self, directory: &Directory, scratch: &Path) {
+        let scratch = scratch_dir(scratch).map_err(Failure::from);
+        match scratch.and_then(|dir| Ok((salvage_log(directory, dir.path())?, dir))) {
+            Ok((salvaged, scratch)) => {
+                self.add(&directory.name(), Ok(salvaged), Content::Directory);
+                self.scratch_dirs.push(scratch);
+            }
+            Err(failure) => cli::errln!("Cannot salvage the log of {}: {failure}", directory.name()),
+        }
     }
 
     /// Nothing shows that an unverified database is right, so its log is applied to a verified one, if it continues that.
@@ -287,7 +333,7 @@ impl Sources {
     fn add_damaged(
         &mut self,
         damaged: &Directory,
-        why: &str,
+        DatabaseFault { why, revision_min }: &DatabaseFault,
         sound: &[Directory],
         scratch: &Path,
     ) -> Result<(), Failure> {
@@ -305,6 +351,11 @@ impl Sources {
         match combined? {
             Combined::NothingNew => {
                 cli::errln!("Leaving out {}: its database is damaged, and {base} is ahead of its log", damaged.name())
+            }
+            // For example, the database came from a snapshot, and the log was begun beside it.
+            Combined::Replayed(summary, _) if summary.revision < *revision_min => {
+                let revision = summary.revision;
+                return Err(format!("it has revision {revision_min}, but {base} leads only to {revision}").into());
             }
             Combined::Replayed(mut summary, replayed) => {
                 summary.warnings.push(format!("has a damaged database ({why}), so its state is rebuilt from {base}"));

@@ -121,6 +121,17 @@ impl DamagedFile {
         self.applied
     }
 
+    /// The highest revision of the records that can be read. Reads them all.
+    pub fn revision_min(&self) -> Result<i64> {
+        let Some(records) = self.buckets.get(Bucket::Key.name().as_bytes()) else { return Ok(0) };
+        let mut revision = 0;
+        read_bucket_around_holes(records, |key, _| {
+            revision = key.revision.main;
+            Ok(())
+        })?;
+        Ok(revision)
+    }
+
     /// See [`crate::Store::is_verified`].
     pub fn is_verified(&self) -> bool {
         self.note.is_some_and(|note| note.is_verified)
