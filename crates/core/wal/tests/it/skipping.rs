@@ -198,7 +198,7 @@ fn an_interrupted_write_is_repaired_as_it_is_without_the_damage() {
     let (mut repairs, mut holes) = (0, 0);
     for seed in 0..rounds("QUORATE_SEEDS", 4) * 10 {
         let (history, mut rng) = (History::new(seed), Rng(seed));
-        let options = Options { segment_bytes: 1 << 14 };
+        let (before, options) = (history.disk.fork(1), Options { segment_bytes: 1 << 14 });
         let mut wal = Wal::open(shared(&history.disk), Path::new(DIR), &history.snapshot, options).unwrap().wal;
         let ((path, start), hard) = (wal.position(), history.sound.hard_state);
         let entries = (1..6).map(|n| entry(wal.last_index() + n, hard.term + 1, vec![7; rng.below(900) as usize]));
@@ -214,7 +214,13 @@ fn an_interrupted_write_is_repaired_as_it_is_without_the_damage() {
             write(&torn, &path, &bytes);
             let damaged = torn.fork(1);
             let (file, frame) = &history.frames[rng.below(history.applied) as usize];
-            damaged.corrupt(file, frame.start + 12, 1).unwrap();
+            let alone = before.fork(1);
+            [&damaged, &alone].into_iter().for_each(|disk| disk.corrupt(file, frame.start + 12, 1).unwrap());
+            // A last entry that has replaced others leaves a doubt about the end, with or without the write.
+            if history.open(&alone).is_err() {
+                assert_eq!(history.frames.last(), Some(&(file.clone(), frame.clone())), "seed {seed}");
+                continue;
+            }
 
             let case = format!("seed {seed}, round {round}");
             assert!(
