@@ -229,7 +229,9 @@ def can_stop_says_whether_it_knows_the_links_of_etcd(c: Cluster) -> None:
         c.launch(member, among=everybody, release="" if member == 1 else "3.7")
     c.await_members("m1 m2 m3")
     await_page(c, 1, "can-stop", "a majority is 2; their connections with each other were not checked")
-    expect(c.ctl("member", "can-stop", "m1", "--wait=1m", at=[1]), "m1 can stop: 2 other voters are ready, and a majority is 2\n")
+    verdict = "m1 can stop: 2 other voters are ready, and a majority is 2"
+    unchecked = "not checked on m2, m3: damage, free space, large packets, and what a start needs"
+    expect(c.ctl("member", "can-stop", "m1", "--wait=1m", at=[1]), f"{verdict}; {unchecked}\n")
 
 
 @scenario

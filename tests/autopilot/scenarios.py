@@ -116,6 +116,23 @@ def a_dead_voter_is_replaced_and_finds_a_place_later(c: Cluster) -> None:
 
 
 @scenario
+def a_replacement_is_not_ready_while_the_dead_voter_counts(c: Cluster) -> None:
+    """The long wait leaves the removal to the test."""
+    flags = ["--autopilot", "--autopilot-dead-after=1h", "--autopilot-stable-after=1s"]
+    c.found(*flags)
+    c.join(4, *flags)
+    c.await_members("m1 m2 m3 (m4)")
+    ids = c.members()
+    c.kill(3)
+    c.await_note("m3 has been silent")
+    eventually("a promotion", lambda: c.ctl("member", "promote", f"{ids['(m4)']:x}", at=[1, 2]), tolerated=(Failed,))
+    eventually("m4 waits", lambda: "a failed voter has not been removed" in fetch(f"{c.urls(4)}/readyz")[1])
+    expect([fetch(f"{c.urls(1)}/readyz")[0], fetch(f"{c.urls(4)}/health")[0]], [200, 200])
+    eventually("a removal", lambda: c.ctl("member", "remove", f"{ids['m3']:x}", at=[1, 2]), tolerated=(Failed,))
+    eventually("m4 is ready", lambda: fetch(f"{c.urls(4)}/readyz")[0] == 200)
+
+
+@scenario
 def the_autopilot_works_among_members_of_etcd(c: Cluster) -> None:
     c.launch(1, among=[1], release="3.7").ready()
     c.join(2, *AUTOPILOT)

@@ -1,5 +1,6 @@
 """The faults. Each brings one about, expects its finding, and mends it; the caller then expects no finding."""
 
+import json
 import os
 import resource
 import shutil
@@ -188,6 +189,8 @@ def link_works_one_way(c: Cluster) -> None:
     c.start()
     c.block((3, 2))
     c.expect("link-broken", "m3 cannot connect to m2")
+    check("no connection with each other" in c.ctl("member", "can-stop", "m1", status=1), "m1 may stop")
+    check(json.loads(c.attempt(*c.command("doctor", "-w", "json")).stdout)["failures_tolerated"] == 0, "one may fail")
     c.unblock()
 
 
@@ -242,8 +245,9 @@ def disk_slow(c: Cluster) -> None:
 def disk_hangs(c: Cluster) -> None:
     millis = with_shim(c, "DRILL_SYNC")
     millis.write_text("1000000")
-    put(c)
+    check("m3: " in c.ctl("member", "can-stop", "m2", status=1), "an idle disk that hangs counts as ready")
     c.expect("disk-slow", "m3 hangs")
+    c.ctl("member", "can-stop", "m3", "--wait=1m")
     millis.unlink()
 
 

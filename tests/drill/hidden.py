@@ -36,12 +36,31 @@ def large_packets_are_lost(c: Cluster) -> None:
     c.start()
     drop_large_packets(c)
     c.expect("large-packets", "from m1 to m2")
+    check("no connection with each other" in c.ctl("member", "can-stop", "m2", status=1), "m2 may stop")
     stop_writes(c)
     c.expect("writes-fail", "m1")
     eventually("/health fails", lambda: not is_healthy(c, 1, "/health"))
     check(c.attempt(*c.command("member", "can-stop", "m2")).returncode != 0, "a member may stop although nothing commits")
     c.unblock()
     c.expect("stalled", "m1", secs=60)
+
+
+@fault
+def a_follower_that_cannot_forward_stays_alive(c: Cluster) -> None:
+    c.start()
+    retry("m1 leads", lambda: c.ctl("move-leader", c.id_of(1), at=[1, 2, 3]))
+    lease = c.call("lease/grant", TTL=600)["ID"]
+    c.filter(f"meta skgid {c.port(3)} tcp dport {c.port(1, 1)} reject with tcp reset;")
+
+    def is_unready() -> bool:
+        with suppress(OSError):
+            c.call("lease/timetolive", member=3, ID=lease)
+        return not is_healthy(c, 3, "/readyz")
+
+    eventually("m3 is not ready", is_unready)
+    retry("a write at m3", lambda: c.ctl("put", "k", "v", at=[3]))
+    check(is_healthy(c, 3, "/health") and is_healthy(c, 3, "/livez"), "a member that commits writes would be restarted")
+    c.unblock()
 
 
 @fault
@@ -122,6 +141,7 @@ def commit_of_the_database_hangs(c: Cluster) -> None:
     c.expect("disk-slow", "A write of its database has not ended", secs=25)
     health = c.attempt(*c.command("endpoint", "health", at=[3]))
     check(health.returncode == 1 and "unhealthy" in health.stderr, health)
+    check(is_healthy(c, 3, "/health") and not is_healthy(c, 3, "/readyz"), "a member that commits writes would be restarted")
     millis.unlink()
     retry("m3 is healthy", lambda: c.ctl("endpoint", "health", at=[3]) is not None)
 
@@ -311,5 +331,6 @@ def credentials_of_the_archive_vanish(c: Cluster) -> None:
     c.launch(1, store, size=1, before=f"export AWS_SHARED_CREDENTIALS_FILE={file}").ready()
     file.unlink()
     c.expect("file-unusable", "AWS_SHARED_CREDENTIALS_FILE")
+    check("might not start again" in c.ctl("member", "ready", status=1), "m1 may be restarted")
     c.servers[1].stop()
     c.launch(1, size=1).ready()

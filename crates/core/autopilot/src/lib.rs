@@ -2,7 +2,8 @@
 //! passes in what it has seen, and carries out at most one [`Step`] of each round.
 //!
 //! [`Autopilot`] remembers for how long things have lasted. `membership` and `leadership` decide by that alone,
-//! and `brake` holds back a step that repeats. `stored` has the settings, and `comparison` judges differing member lists.
+//! and `brake` holds back a step that repeats. `stored` has the settings, `comparison` judges differing member lists, and
+//! [`readiness`] says what a cluster can do without.
 
 mod brake;
 pub mod comparison;
@@ -18,7 +19,7 @@ mod tests;
 use std::time::Duration;
 
 use proto::etcdserverpb::Member;
-use proto::quoratepb::MemberReport;
+use proto::quoratepb::{MemberReadiness, MemberReport};
 pub use round::{Autopilot, Contact, Inputs, RaftView, dead_members, heard_members};
 
 /// The time between two rounds.
@@ -102,7 +103,21 @@ struct Seen {
     disconnected: Vec<u64>,
     /// `None` if it has not told in this round.
     priority: Option<u64>,
+    /// Whether it had the priority 0 when it last told.
+    is_arbiter: bool,
     sync: Option<Duration>,
+}
+
+impl Seen {
+    fn readiness(&self) -> MemberReadiness {
+        let member = Member { id: self.id, name: self.name.clone(), is_learner: self.is_learner, ..Member::default() };
+        MemberReadiness {
+            member: Some(member),
+            error: if self.healthy_for.is_some() { "" } else { "it is not healthy" }.to_owned(),
+            disconnected: self.disconnected.clone(),
+            ..MemberReadiness::default()
+        }
+    }
 }
 
 /// The members with which the sender of a report has no connection, as far as it tells.

@@ -1,11 +1,13 @@
 //! Who gets a vote, and who is removed.
 //!
 //! A promotion adds a healthy voter, so it can't cost a majority. A voter is removed only above the size, and only if the
-//! healthy ones of the rest are a majority. It must be dead, unless an operator has asked for fewer voters.
+//! cluster commits without it. It must be dead, unless an operator has asked for fewer voters.
 
 use std::time::Duration;
 
-use crate::{Decision, Options, Seen, Step, majority, rank, seconds};
+use proto::quoratepb::MemberReadiness;
+
+use crate::{Decision, Options, Seen, Step, rank, readiness, seconds};
 
 pub(crate) struct Membership<'a> {
     pub options: &'a Options,
@@ -20,7 +22,9 @@ pub(crate) struct Membership<'a> {
 impl Membership<'_> {
     /// Adds to `notes` what is not due yet, or can't be done.
     pub fn decide(&self, notes: &mut Vec<String>) -> Option<Decision> {
-        if !has_majority(self.voters()) {
+        // This leader commits with all healthy voters, whatever links they lack among themselves.
+        let under_leader = |member: &Seen| MemberReadiness { disconnected: Vec::new(), ..member.readiness() };
+        if readiness::failures_tolerated(&Vec::from_iter(self.members.iter().map(under_leader))).is_none() {
             notes.push("Changes no member while the healthy voters are no majority.".to_owned());
             return None;
         }
@@ -75,10 +79,16 @@ impl Membership<'_> {
             notes.push(format!("Will remove {name} in {}{condition}: {why}.", seconds(left)));
             return None;
         }
-        // Unhealthy voters go first, so this follows from the majority of all.
-        assert!(has_majority(self.voters().filter(|other| other.id != voter.id)), "{name} is needed for a majority");
+        if let Err(refusal) = readiness::can_remove(&Vec::from_iter(self.members.iter().map(Seen::readiness)), voter.id)
+        {
+            notes.push(format!("{refusal}."));
+            return None;
+        }
         let dead = if self.is_dead(voter) { "it is dead, " } else { "" };
-        Some(Decision { step: Step::Remove(voter.id), reason: format!("Removes {name}: {dead}{why}.") })
+        Some(Decision {
+            step: Step::Remove(voter.id),
+            reason: format!("Removes {name}: {dead}{why}.{}", site_warning(voter)),
+        })
     }
 
     fn promote(&self, notes: &mut Vec<String>) -> Option<Decision> {
@@ -118,11 +128,12 @@ impl Membership<'_> {
     /// What becomes of a silent voter.
     fn prospect(&self, voter: &Seen, spare: Option<&Seen>) -> String {
         let state = format!("{} has been silent for {}.", voter.name, seconds(voter.silent_for));
+        let warning = site_warning(voter);
         match spare {
             _ if self.size.is_none() => format!("{state} It stays, since no size is set (etcdctl autopilot set-size)."),
             None => format!("{state} It stays, since no replacement is ready; start one with --join."),
-            Some(spare) if self.is_dead(voter) => format!("{state} {} will replace it.", spare.name),
-            Some(spare) => format!("{state} {} will replace it in {}.", spare.name, self.until_dead(voter)),
+            Some(spare) if self.is_dead(voter) => format!("{state} {} will replace it.{warning}", spare.name),
+            Some(spare) => format!("{state} {} will replace it in {}.{warning}", spare.name, self.until_dead(voter)),
         }
     }
 
@@ -141,6 +152,11 @@ impl Membership<'_> {
     }
 }
 
-fn has_majority<'a>(voters: impl Iterator<Item = &'a Seen> + Clone) -> bool {
-    voters.clone().filter(|voter| voter.healthy_for.is_some()).count() >= majority(voters.count())
+/// The autopilot knows no sites. With a spare's vote in place of an arbiter's, one site may have the majority.
+fn site_warning(voter: &Seen) -> String {
+    if !voter.is_arbiter {
+        return String::new();
+    }
+    let name = &voter.name;
+    format!(" Warning: {name} has the priority 0. If it breaks ties at a third site, put another voter there.")
 }

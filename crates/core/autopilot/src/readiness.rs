@@ -1,11 +1,37 @@
-//! Whether a cluster can do without a member now. Either result is a sentence with the reason.
+//! What a cluster can do without. All commands, pages, metrics and steps that need to know this ask here.
+//!
+//! The cluster commits if a majority of its voters is ready, and each two of those are linked. One voter that reaches a
+//! majority is not enough: if its log is shorter than that of another one, neither of them can be elected.
+//!
+//! Each verdict is a sentence with the reason.
 
 use proto::etcdserverpb::Member;
 use proto::quoratepb::MemberReadiness;
 
 use crate::{majority, name_of};
 
+/// How many voters may fail, whichever they are. `None` if the cluster is not certain to commit even with all of them.
+///
+/// The number is exact. The largest linked groups of ready voters have a voter in common as long as they are majorities
+/// (Hajnal, "A theorem on k-saturated graphs", 1965), so the worst failure makes each of them one smaller.
+pub fn failures_tolerated(members: &[MemberReadiness]) -> Option<usize> {
+    let voters: Vec<&MemberReadiness> = members.iter().filter(|row| is_voter(row)).collect();
+    let ready: Vec<&MemberReadiness> = voters.iter().copied().filter(|row| is_ready(row)).collect();
+    largest_group(&ready, are_linked).checked_sub(majority(voters.len()))
+}
+
+/// Whether the cluster goes on without the member, and the member comes back.
 pub fn can_stop(members: &[MemberReadiness], id: u64) -> Result<String, String> {
+    let verdict = can_lose(members, id)?;
+    let row = find(members, id)?;
+    match why_gone_for_good(members, row) {
+        Some(why) => Err(format!("{} cannot stop: the cluster could do without it, but {why}", name_in(row))),
+        None => Ok(verdict),
+    }
+}
+
+/// Whether the cluster goes on without the member, which stays in its list.
+pub fn can_lose(members: &[MemberReadiness], id: u64) -> Result<String, String> {
     check(members, id, "stop", 0)
 }
 
@@ -13,41 +39,103 @@ pub fn can_remove(members: &[MemberReadiness], id: u64) -> Result<String, String
     check(members, id, "be removed", 1)
 }
 
+/// Whether all voters are ready, and can be restarted in turn. One or two voters never go on during a restart, so they only
+/// need to come back.
+pub fn can_restart_in_turn(members: &[MemberReadiness]) -> Result<(), String> {
+    let voters = || members.iter().filter(|row| is_voter(row));
+    let unready =
+        voters().filter(|row| !is_ready(row)).map(|row| format!("{} is not ready: {}", name_in(row), row.error));
+    let unready: Vec<String> = unready.collect();
+    if !unready.is_empty() {
+        return Err(unready.join("; "));
+    }
+    let has_margin = voters().count() > majority(voters().count());
+    voters().try_for_each(|row| match why_gone_for_good(members, row) {
+        Some(why) => Err(format!("{} cannot stop: {why}", name_in(row))),
+        None if has_margin => can_lose(members, id_of(row)).map(drop),
+        None => Ok(()),
+    })
+}
+
 /// Whether the voters that are to stay are all ready and connected with each other. Otherwise the autopilot would take one
 /// of them for the surplus, while the others are being removed.
 pub fn can_stay(members: &[MemberReadiness], stays: impl Fn(&Member) -> bool) -> Result<(), String> {
-    let is_staying =
-        |row: &&MemberReadiness| row.member.as_ref().is_some_and(|member| !member.is_learner && stays(member));
+    let is_staying = |row: &&MemberReadiness| is_voter(row) && row.member.as_ref().is_some_and(&stays);
     let voters: Vec<&MemberReadiness> = members.iter().filter(is_staying).collect();
-    match voters.iter().find(|row| !row.error.is_empty()) {
+    match voters.iter().find(|row| !is_ready(row)) {
         Some(row) => Err(format!("{} is to stay, but is not ready: {}", name_in(row), row.error)),
         None => broken_link(&voters).map_or(Ok(()), Err),
     }
 }
 
+/// Whether a voter that is too many, and has failed, leaves the cluster weaker than its size promises.
+pub fn awaits_removal(members: &[MemberReadiness], size: usize) -> bool {
+    let voters = members.iter().filter(|row| is_voter(row)).count();
+    voters > size && failures_tolerated(members).unwrap_or(0) < size.saturating_sub(majority(size))
+}
+
 fn check(members: &[MemberReadiness], id: u64, verb: &str, removed: usize) -> Result<String, String> {
-    let row = members.iter().find(|row| id_of(row) == id).ok_or_else(|| format!("{id:x} is not a member"))?;
+    let row = find(members, id)?;
     let name = name_in(row);
     if !is_voter(row) {
         return Ok(format!("{name} can {verb}: it is a learner"));
     }
     let others = members.iter().filter(|row| is_voter(row) && id_of(row) != id);
-    let (ready, unready): (Vec<_>, Vec<_>) = others.partition(|row| row.error.is_empty());
+    let (ready, unready): (Vec<_>, Vec<_>) = others.partition(|row| is_ready(row));
     let needed = majority(ready.len() + unready.len() + 1 - removed);
     let count = format!("{} other {} ready", ready.len(), if ready.len() == 1 { "voter is" } else { "voters are" });
     if ready.len() < needed {
         let causes: String = unready.iter().map(|row| format!("; {}: {}", name_in(row), row.error)).collect();
         return Err(format!("{name} cannot {verb}: {count}, but a majority is {needed}{causes}"));
     }
-    let one_can_lead = |is_linked: fn(&MemberReadiness, &MemberReadiness) -> bool| {
-        ready.iter().any(|leader| ready.iter().filter(|other| is_linked(leader, other)).count() >= needed)
-    };
-    if let Some(link) = broken_link(&ready).filter(|_| !one_can_lead(are_linked)) {
+    if let Some(link) = broken_link(&ready).filter(|_| largest_group(&ready, are_linked) < needed) {
         return Err(format!("{name} cannot {verb}: {count}, but {link}"));
     }
-    let unchecked =
-        if one_can_lead(are_known_linked) { "" } else { "; their connections with each other were not checked" };
-    Ok(format!("{name} can {verb}: {count}, and a majority is {needed}{unchecked}"))
+    let mut verdict = format!("{name} can {verb}: {count}, and a majority is {needed}");
+    if largest_group(&ready, are_known_linked) < needed {
+        verdict += "; their connections with each other were not checked";
+    }
+    let silent = ready.iter().copied().chain(is_ready(row).then_some(row)).filter(|row| !row.tells_all);
+    let mut names: Vec<String> = silent.map(name_in).collect();
+    if !names.is_empty() {
+        names.sort();
+        let facts = "damage, free space, large packets, and what a start needs";
+        verdict += &format!("; not checked on {}: {facts}", names.join(", "));
+    }
+    Ok(verdict)
+}
+
+/// A member that works over old connections can't make new ones after a restart. One that has failed already loses nothing
+/// by that, and the restart may be its remedy.
+fn why_gone_for_good(members: &[MemberReadiness], row: &MemberReadiness) -> Option<String> {
+    if !row.start_obstacle.is_empty() {
+        return Some(row.start_obstacle.clone());
+    }
+    let others = || members.iter().filter(|other| is_voter(other) && is_ready(other) && id_of(other) != id_of(row));
+    let is_isolated = others().next().is_some() && others().all(|other| !are_linked(row, other));
+    (is_ready(row) && is_isolated).then(|| "it could not connect with any other voter again".to_owned())
+}
+
+type Link = fn(&MemberReadiness, &MemberReadiness) -> bool;
+
+/// The size of the largest group in which each two members are linked.
+fn largest_group(rows: &[&MemberReadiness], is_linked: Link) -> usize {
+    let Some(position) = rows.iter().position(|one| rows.iter().any(|other| !is_linked(one, other))) else {
+        return rows.len();
+    };
+    let mut others = rows.to_vec();
+    let doubtful = others.swap_remove(position);
+    let without_it = largest_group(&others, is_linked);
+    others.retain(|other| is_linked(doubtful, other));
+    if others.len() < without_it { without_it } else { without_it.max(1 + largest_group(&others, is_linked)) }
+}
+
+fn find(members: &[MemberReadiness], id: u64) -> Result<&MemberReadiness, String> {
+    members.iter().find(|row| id_of(row) == id).ok_or_else(|| format!("{id:x} is not a member"))
+}
+
+fn is_ready(row: &MemberReadiness) -> bool {
+    row.error.is_empty()
 }
 
 fn is_voter(row: &MemberReadiness) -> bool {
@@ -67,7 +155,7 @@ fn are_linked(one: &MemberReadiness, other: &MemberReadiness) -> bool {
 fn broken_link(rows: &[&MemberReadiness]) -> Option<String> {
     rows.iter().find_map(|one| {
         let other = rows.iter().find(|other| !are_linked(one, other))?;
-        Some(format!("{} and {} have no connection with each other", name_in(one), name_in(other)))
+        Some(format!("{} and {} have no connection with each other that works", name_in(one), name_in(other)))
     })
 }
 
@@ -77,4 +165,108 @@ fn id_of(row: &MemberReadiness) -> u64 {
 
 fn name_in(row: &MemberReadiness) -> String {
     row.member.as_ref().map(name_of).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The voters m1, m2 and so on, and one learner.
+    fn rows(voters: u64, down: &[u64], broken: &[(u64, u64)]) -> Vec<MemberReadiness> {
+        let row = |id: u64| MemberReadiness {
+            member: Some(Member { id, name: format!("m{id}"), is_learner: id > voters, ..Member::default() }),
+            error: if down.contains(&id) { "down" } else { "" }.to_owned(),
+            disconnected: broken.iter().filter(|(from, _)| *from == id).map(|(_, to)| *to).collect(),
+            tells_links: true,
+            tells_all: true,
+            ..MemberReadiness::default()
+        };
+        (1..=voters + 1).map(row).collect()
+    }
+
+    #[test]
+    fn a_member_can_go_if_the_ready_others_are_a_majority() {
+        let verdicts = |voters, down: &[u64], id| {
+            let rows = rows(voters, down, &[]);
+            (can_stop(&rows, id).is_ok(), can_remove(&rows, id).is_ok())
+        };
+        assert_eq!(
+            [verdicts(3, &[], 1), verdicts(3, &[2], 2), verdicts(3, &[2], 4), verdicts(5, &[2], 1)],
+            [(true, true); 4]
+        );
+        assert_eq!([verdicts(3, &[2], 1), verdicts(1, &[], 1), verdicts(3, &[], 9)], [(false, false); 3]);
+        assert_eq!([verdicts(2, &[], 1), verdicts(4, &[2], 1)], [(false, true); 2]);
+    }
+
+    #[test]
+    fn voters_without_a_link_are_no_majority() {
+        let (three, five) = (rows(3, &[], &[(2, 3)]), rows(5, &[5], &[(2, 3)]));
+        let refusal =
+            "m1 cannot stop: 2 other voters are ready, but m2 and m3 have no connection with each other that works";
+        assert_eq!(can_stop(&three, 1), Err(refusal.to_owned()));
+        assert_eq!([1, 2, 3].map(|id| can_remove(&three, id).is_ok()), [false, true, true]);
+        assert_eq!([1, 2].map(|id| can_stop(&five, id).is_ok()), [false, true], "m4 may have the shortest log");
+        let can_stay = |kept: [u64; 2]| can_stay(&five, |member| kept.contains(&member.id)).is_ok();
+        assert_eq!([[1, 2], [2, 3], [1, 5]].map(can_stay), [true, false, false]);
+        assert_eq!(can_restart_in_turn(&three), Err(refusal.to_owned()));
+        assert_eq!(
+            [1, 2, 5].map(|voters| can_restart_in_turn(&rows(voters, &[], &[(2, 3)]))),
+            [Ok(()), Ok(()), Ok(())]
+        );
+    }
+
+    /// Tries each set of broken links, and then each set of failures.
+    #[test]
+    fn the_tolerated_failures_are_the_most_that_always_leave_a_linked_majority() {
+        for voters in 1..=5_u64 {
+            let pairs: Vec<_> = (1..=voters).flat_map(|one| (1..one).map(move |other| (one, other))).collect();
+            let has = |set: u32, id: u64| set >> (id - 1) & 1 == 1;
+            let sets = || 0..1_u32 << voters;
+            for choice in 0..1_u32 << pairs.len() {
+                let chosen = pairs.iter().zip(1..).filter(|(_, number)| has(choice, *number));
+                let broken: Vec<(u64, u64)> = chosen.map(|(pair, _)| *pair).collect();
+                let is_quorum = |set: &u32| {
+                    2 * u64::from(set.count_ones()) > voters
+                        && !broken.iter().any(|(a, b)| has(*set, *a) && has(*set, *b))
+                };
+                let commits_without = |failed: u32| sets().filter(is_quorum).any(|quorum| quorum & failed == 0);
+                let fewest_fatal =
+                    sets().filter(|failed| !commits_without(*failed)).map(u32::count_ones).min().unwrap();
+                let rows = rows(voters, &[], &broken);
+                assert_eq!(failures_tolerated(&rows), (fewest_fatal as usize).checked_sub(1), "{voters}: {broken:?}");
+                for id in 1..=voters {
+                    assert_eq!(can_lose(&rows, id).is_ok(), commits_without(1 << (id - 1)), "m{id}: {broken:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_member_that_would_not_come_back_cannot_stop() {
+        let mut blocked = rows(3, &[], &[]);
+        "it lacks a file".clone_into(&mut blocked[0].start_obstacle);
+        let refusal = "m1 cannot stop: the cluster could do without it, but it lacks a file";
+        assert_eq!(can_stop(&blocked, 1), Err(refusal.to_owned()));
+        assert!(can_stop(&blocked, 2).is_ok() && can_lose(&blocked, 1).is_ok());
+        assert_eq!(can_restart_in_turn(&blocked), Err("m1 cannot stop: it lacks a file".to_owned()));
+        let isolated = |down: &[u64]| can_stop(&rows(3, down, &[(1, 2), (3, 1)]), 1).is_ok();
+        assert_eq!([isolated(&[]), isolated(&[1])], [false, true]);
+    }
+
+    #[test]
+    fn what_members_do_not_tell_is_named_and_does_not_block() {
+        let mut rows = rows(3, &[], &[]);
+        rows[1..].iter_mut().for_each(|row| (row.tells_links, row.tells_all) = (false, false));
+        let verdict = "m1 can stop: 2 other voters are ready, and a majority is 2; their connections with each other were \
+                       not checked; not checked on m2, m3: damage, free space, large packets, and what a start needs";
+        assert_eq!(can_stop(&rows, 1), Ok(verdict.to_owned()));
+        assert!(can_stop(&rows, 2).is_ok_and(|verdict| !verdict.contains("connections")));
+    }
+
+    #[test]
+    fn only_a_failed_voter_beyond_the_size_is_awaited() {
+        let awaits = |voters, down: &[u64], size| awaits_removal(&rows(voters, down, &[]), size);
+        assert_eq!([awaits(4, &[1], 3), awaits(6, &[1], 5)], [true; 2]);
+        assert_eq!([awaits(4, &[], 3), awaits(3, &[1], 3), awaits(2, &[], 3), awaits(2, &[], 1)], [false; 4]);
+    }
 }

@@ -75,6 +75,8 @@ pub struct Contact {
 #[derive(Debug, Default)]
 pub struct Autopilot {
     period: Option<Period>,
+    /// The members that were silent for the leader in the last round, and did not answer this one either.
+    silences: BTreeMap<u64, Silence>,
     syncs: BTreeMap<u64, Syncs>,
     priorities: BTreeMap<u64, u64>,
     /// From when on the leadership may move again, after this member has moved it, and after any member.
@@ -87,7 +89,7 @@ pub struct Autopilot {
     steps_taken: u64,
 }
 
-/// Rounds without a gap under one leader. Nothing has lasted for longer than its period.
+/// Rounds without a gap under one leader. Only the silence of a member may have lasted for longer than its period.
 #[derive(Debug, Default)]
 struct Period {
     term: u64,
@@ -102,6 +104,12 @@ struct Period {
     surplus_since: Option<Duration>,
 }
 
+#[derive(Clone, Copy, Debug)]
+struct Silence {
+    since: Duration,
+    noted_at: Duration,
+}
+
 impl Period {
     fn lasts(&self, term: u64, leader: u64, now: Duration) -> bool {
         (self.term, self.leader) == (term, leader) && now <= self.last_round + GAP_MAX
@@ -114,8 +122,12 @@ impl Autopilot {
         self.note_reports(raft, inputs);
         let period = self.period.take().filter(|period| period.lasts(term, leader, now));
         self.release_brake(raft, inputs, period.is_none());
-        let mut period =
-            period.unwrap_or_else(|| Period { term, leader, began: now, due_index: committed, ..Period::default() });
+        self.silences.retain(|id, silence| !inputs.reports.contains_key(id) && now <= silence.noted_at + GAP_MAX);
+        let mut period = period.unwrap_or_else(|| {
+            let known_since = self.silences.iter().map(|(id, silence)| (*id, silence.since)).collect();
+            Period { term, leader, began: now, due_index: committed, known_since, ..Period::default() }
+        });
+        self.note_silences(raft, inputs);
         let decision = if leader == raft.own {
             self.lead(options, raft, inputs, &mut period)
         } else {
@@ -197,6 +209,17 @@ impl Autopilot {
         }
         self.syncs.retain(|id, _| raft.has_member(*id));
         self.priorities.retain(|id, _| raft.has_member(*id));
+    }
+
+    /// If this member leads next, it goes on counting. Otherwise each handover would put off the removal of a dead voter.
+    fn note_silences(&mut self, raft: &RaftView<'_>, inputs: &Inputs) {
+        let Some(status) = inputs.report(raft.leader).and_then(|report| report.status.as_ref()) else { return };
+        let silent = status.members.iter().filter(|it| it.silent_ms > 0 && !inputs.reports.contains_key(&it.id));
+        let silence = |member: &MemberHealth| {
+            let since = raft.now.saturating_sub(Duration::from_millis(member.silent_ms));
+            (member.id, Silence { since, noted_at: raft.now })
+        };
+        self.silences = silent.map(silence).collect();
     }
 
     /// A leader that runs etcd follows none of these rules, so the best of the others asks it for the leadership.
@@ -308,6 +331,7 @@ impl Autopilot {
             silent_for: if answers { Duration::ZERO } else { now - heard_at.unwrap_or_default().max(known_since) },
             disconnected: inputs.report(id).map(|report| disconnected(report, raft.members)).unwrap_or_default(),
             priority: inputs.reports.contains_key(&id).then(|| self.priority(id)),
+            is_arbiter: self.priority(id) == 0,
             sync: self.syncs.get(&id).and_then(|syncs| syncs.usual(now)),
         }
     }
@@ -334,6 +358,7 @@ impl Autopilot {
             priority: self.priority(member.id),
             sync_us: member.sync.map_or(0, |sync| sync.as_micros().max(1) as u64),
             heard: member.is_heard,
+            silent_ms: member.silent_for.as_millis() as u64,
         }
     }
 }

@@ -2,13 +2,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use proto::etcdserverpb::Member;
-use proto::quoratepb::{MemberLinks, MemberReadiness, MemberReport};
+use proto::quoratepb::{MemberLinks, MemberReport};
 
 use crate::Step::{LiftNoSpace, MoveLeader, Promote, Remove};
 use crate::comparison::Standing::{Disputed, Outvoted, Trusted};
 use crate::comparison::{Compared, Comparison};
 use crate::stored::{self, Stored};
-use crate::{Autopilot, Contact, Inputs, Options, RaftView, Step, readiness};
+use crate::{Autopilot, Contact, Inputs, Options, RaftView, Step};
 
 /// Members m1, m2 and so on, each with an autopilot of its own. m1 leads, and the size is the number of voters.
 #[derive(Default)]
@@ -24,6 +24,8 @@ struct Cluster {
     behind: Vec<u64>,
     /// They answer heartbeats, but no request to their peer URLs.
     unreachable: Vec<u64>,
+    /// They answer requests, but no heartbeats.
+    unheard: Vec<u64>,
     etcd: Vec<u64>,
     no_space: Vec<u64>,
     is_disputed: bool,
@@ -63,9 +65,12 @@ impl Cluster {
             report.syncs += 1;
             report.syncs_us += self.sync_us.get(id).unwrap_or(&2000);
             report.handover_wait_ms = self.pilots.entry(*id).or_default().handover_wait(now).as_millis() as u64;
+            report.status = self.pilots[id].status(1, *id, now).cloned();
             reports.insert(*id, Some(report.clone()).filter(|_| !self.etcd.contains(id)));
             let matched = if self.behind.contains(id) { 0 } else { self.secs };
-            self.contacts.insert(*id, Contact { heard_at: Some(now), matched });
+            if !self.unheard.contains(id) {
+                self.contacts.insert(*id, Contact { heard_at: Some(now), matched });
+            }
         }
         reports.retain(|id, _| !self.unreachable.contains(id));
         let inputs = Inputs { stored: Ok(self.stored.clone()), reports, no_space: self.no_space.clone() };
@@ -297,42 +302,48 @@ fn no_space_is_lifted_only_on_request_and_with_evidence() {
 }
 
 #[test]
-fn a_member_can_go_if_the_ready_others_are_a_majority() {
-    let verdicts = |voters, down: &[u64], id| {
-        let row = |member: Member| {
-            let error = if down.contains(&member.id) { "down" } else { "" }.to_owned();
-            MemberReadiness { member: Some(member), error, ..MemberReadiness::default() }
-        };
-        let rows: Vec<_> = Cluster::new(voters, 1).members.into_iter().map(row).collect();
-        (readiness::can_stop(&rows, id).is_ok(), readiness::can_remove(&rows, id).is_ok())
-    };
-    assert_eq!(
-        [verdicts(3, &[], 1), verdicts(3, &[2], 2), verdicts(3, &[2], 4), verdicts(5, &[2], 1)],
-        [(true, true); 4]
-    );
-    assert_eq!([verdicts(3, &[2], 1), verdicts(1, &[], 1), verdicts(3, &[], 9)], [(false, false); 3]);
-    assert_eq!([verdicts(2, &[], 1), verdicts(4, &[2], 1)], [(false, true); 2]);
+fn a_handover_does_not_restart_the_wait_for_a_removal() {
+    let mut cluster = Cluster { down: vec![2], ..Cluster::new(3, 1) };
+    cluster.report(4).priority = 9;
+    assert_eq!(cluster.run(100), [(30, Promote(4)), (31, MoveLeader(4)), (32, Remove(2))]);
+
+    let mut cluster = Cluster { down: vec![2], ..Cluster::new(3, 1) };
+    cluster.run(20);
+    cluster.leader = 3;
+    assert_eq!(cluster.run(100), [(11, Promote(4)), (12, Remove(2))], "the count that it takes over is one round old");
 }
 
 #[test]
-fn voters_without_a_link_are_no_majority() {
-    let rows = |voters, down: u64| {
-        let row = |member: Member| MemberReadiness {
-            error: if member.id == down { "down" } else { "" }.to_owned(),
-            disconnected: if member.id == 2 { vec![3] } else { Vec::new() },
-            tells_links: member.id == 2,
-            member: Some(member),
-        };
-        Cluster::new(voters, 0).members.into_iter().map(row).collect::<Vec<_>>()
-    };
-    let refusal = "m1 cannot stop: 2 other voters are ready, but m2 and m3 have no connection with each other";
-    assert_eq!(readiness::can_stop(&rows(3, 0), 1), Err(refusal.to_owned()));
-    assert_eq!([1, 2, 3].map(|id| readiness::can_remove(&rows(3, 0), id).is_ok()), [false, true, true]);
-    assert!(readiness::can_stop(&rows(5, 5), 1).is_ok(), "m4 can lead m2 and m3");
-    let is_unchecked = |id| readiness::can_stop(&rows(3, 0), id).is_ok_and(|reason| reason.ends_with("not checked"));
-    assert_eq!([2, 3].map(is_unchecked), [true, false], "only m2 tells its links");
-    let can_stay = |kept: [u64; 2]| readiness::can_stay(&rows(5, 5), |member| kept.contains(&member.id)).is_ok();
-    assert_eq!([[1, 2], [2, 3], [1, 5]].map(can_stay), [true, false, false]);
+fn a_new_leader_takes_over_no_silence_that_it_has_not_shared() {
+    let mut cluster = Cluster::new(3, 1);
+    cluster.run(1);
+    cluster.unheard = vec![2];
+    cluster.run(25);
+    (cluster.leader, cluster.down) = (3, vec![2]);
+    assert_eq!(cluster.run(100), [(30, Promote(4)), (31, Remove(2))]);
+}
+
+#[test]
+fn a_spare_that_replaces_an_arbiter_comes_with_a_warning() {
+    let mut cluster = Cluster::new(3, 1);
+    cluster.report(3).priority = 0;
+    cluster.run(1);
+    cluster.down = vec![3];
+    cluster.run(10);
+    assert!(
+        cluster.notes().contains("m3 has the priority 0. If it breaks ties at a third site"),
+        "{}",
+        cluster.notes()
+    );
+}
+
+#[test]
+fn a_dead_voter_stays_while_the_rest_is_no_linked_majority() {
+    let mut cluster = Cluster { down: vec![6], ..Cluster::new(6, 0) };
+    cluster.stored.size = Some(5);
+    (2..=5).for_each(|id| cluster.report(id).links = Some(MemberLinks { connected: vec![1] }));
+    assert_eq!(cluster.run(100), []);
+    assert!(cluster.notes().contains("m6 cannot be removed"), "{}", cluster.notes());
 }
 
 #[test]

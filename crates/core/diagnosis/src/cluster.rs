@@ -7,6 +7,7 @@ use proto::quoratepb::{
 };
 
 use crate::finding::shown;
+use crate::readiness;
 
 pub(crate) struct Cluster<'a> {
     pub members: &'a [Member],
@@ -97,7 +98,7 @@ impl<'a> Cluster<'a> {
     }
 
     pub fn majority(&self) -> usize {
-        self.voters() / 2 + 1
+        autopilot::majority(self.voters())
     }
 
     pub fn is_voter(&self, id: u64) -> bool {
@@ -137,7 +138,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Whether something answers at its URL, but nobody has reached the member itself.
-    fn is_mixed_up(&self, id: u64) -> bool {
+    pub fn is_mixed_up(&self, id: u64) -> bool {
         let has_told_status = self.reporting().any(|facts| facts.id == id);
         !has_told_status
             && self.links_to(id).next().is_some()
@@ -156,7 +157,7 @@ impl<'a> Cluster<'a> {
     }
 
     pub fn failures_tolerated(&self) -> usize {
-        self.leader.map_or(0, |_| self.voters_working().saturating_sub(self.majority()))
+        autopilot::readiness::failures_tolerated(&readiness::rows(self)).unwrap_or(0)
     }
 
     /// Whether a command that needs a majority can work.
@@ -167,10 +168,13 @@ impl<'a> Cluster<'a> {
     /// Whether the other voters are a majority that works, and none of it knows of a fault in its data. All advice that
     /// gives up a member's data needs this proof that a sound copy remains.
     pub fn can_do_without(&self, id: u64) -> bool {
-        let is_sound = |id: u64| self.integrity_of(id).is_none_or(|facts| integrity::is_fit(facts) && !facts.disputed);
-        let others = self.members.iter().filter(|member| !member.is_learner && member.id != id);
-        let sound = others.filter(|member| self.works(member.id) && is_sound(member.id));
-        self.leader.is_some() && self.split_endpoints.is_empty() && sound.count() >= self.majority()
+        let mut rows = readiness::rows(self);
+        for (member, row) in self.members.iter().zip(&mut rows) {
+            if member.id == id || self.integrity_of(member.id).is_some_and(|facts| facts.disputed) {
+                "its data may be wrong".clone_into(&mut row.error);
+            }
+        }
+        self.split_endpoints.is_empty() && autopilot::readiness::failures_tolerated(&rows).is_some()
     }
 
     pub fn name(&self, id: u64) -> String {

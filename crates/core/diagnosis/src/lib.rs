@@ -13,6 +13,7 @@ mod load;
 mod members;
 mod network;
 mod past;
+mod readiness;
 mod records;
 mod requests;
 mod series;
@@ -28,7 +29,7 @@ use std::collections::BTreeMap;
 use cluster::Cluster;
 pub use finding::shell_word;
 use proto::quoratepb::member_facts::Detail;
-use proto::quoratepb::{ClusterFacts, Diagnosis, Finding};
+use proto::quoratepb::{ClusterFacts, Diagnosis, Finding, MemberReadiness};
 use serde_json::{Value, json};
 
 /// Causes come before what follows from them.
@@ -66,6 +67,11 @@ pub fn diagnose(facts: &ClusterFacts) -> Diagnosis {
         voters_up: cluster.voters_up() as i64,
         failures_tolerated: cluster.failures_tolerated() as i64,
     }
+}
+
+/// A row for each member, from which [`autopilot::readiness`] tells what the cluster can do without.
+pub fn readiness(facts: &ClusterFacts) -> Vec<MemberReadiness> {
+    readiness::rows(&Cluster::of(facts))
 }
 
 /// The form in which `etcdctl doctor` and the console's API show it. IDs are hexadecimal, as commands take them.

@@ -200,11 +200,15 @@ fn unused(cluster: &Cluster<'_>, (facts, store): (&MemberFacts, &StoreFacts)) ->
     })
 }
 
+pub(crate) fn hangs(disk: &DiskFacts) -> bool {
+    disk.stalled_ms >= STALLED_MS_MIN || disk.commit_ms >= crate::timeline::millis(crate::timeline::COMMIT_HANG_MIN)
+}
+
 fn slow_disk(name: &str, disk: &DiskFacts) -> Option<Finding> {
     let finding = if disk.stalled_ms >= STALLED_MS_MIN {
         critical("disk-slow", format!("The disk of {name} hangs"))
             .because(format!("No sync of its log has ended for {}, although entries wait.", span(disk.stalled_ms)))
-    } else if i128::from(disk.commit_ms) >= crate::timeline::COMMIT_HANG_MIN.as_millis() as i128 {
+    } else if hangs(disk) {
         critical("disk-slow", format!("The disk of {name} hangs"))
             .because(format!("A write of its database has not ended for {}.", span(disk.commit_ms)))
     } else if disk.slow_syncs >= SLOW_SYNCS_MIN && 4 * disk.slow_syncs >= disk.syncs {

@@ -285,6 +285,44 @@ fn a_member_at_whose_url_another_one_answers_is_not_counted_on() {
 }
 
 #[test]
+fn the_margin_and_the_verdict_on_a_stop_follow_from_the_same_facts() {
+    type Change = fn(&mut ClusterFacts);
+    let verdicts = |change: Change| {
+        let mut cluster = healthy();
+        change(&mut cluster);
+        let rows = crate::readiness(&cluster);
+        (
+            diagnose(&cluster).failures_tolerated,
+            [10, 11, 12].map(|id| autopilot::readiness::can_stop(&rows, id).is_ok()),
+        )
+    };
+    assert_eq!(verdicts(|_| ()), (1, [true; 3]));
+    assert_eq!(verdicts(|cluster| raise(cluster, AlarmType::Nospace)), (1, [true; 3]));
+    let links: [Change; 2] = [
+        |cluster| break_links(cluster, |from, to| (from, to) == (12, 11)),
+        |cluster| cluster.facts[1].links[1].drops_large_packets = true,
+    ];
+    assert_eq!(links.map(verdicts), [(0, [false, true, true]); 2]);
+    let faults_of_m1: [Change; 6] = [
+        |cluster| kill(cluster, 11),
+        |cluster| raise(cluster, AlarmType::Corrupt),
+        |cluster| cluster.facts[1].stopping = true,
+        |cluster| cluster.facts[1].write = failed(),
+        |cluster| cluster.facts[1].disk = Some(DiskFacts { stalled_ms: 3000, ..DiskFacts::default() }),
+        |cluster| cluster.facts[1].integrity = Some(IntegrityFacts { damage: "x".into(), ..Default::default() }),
+    ];
+    assert_eq!(faults_of_m1.map(verdicts), [(0, [false, true, false]); 6]);
+    let obstacles_of_m1: [Change; 3] = [
+        |cluster| cluster.facts[1].unusable_files.push(UnusableFile { error: "gone".into(), ..Default::default() }),
+        |cluster| cluster.facts[1].certificates.push(CertificateFacts { error: "gone".into(), ..Default::default() }),
+        |cluster| cluster.facts[1].integrity = Some(IntegrityFacts { log_damage_needed: true, ..Default::default() }),
+    ];
+    assert_eq!(obstacles_of_m1.map(verdicts), [(1, [true, false, true]); 3]);
+    let full: Change = |cluster| cluster.facts[1].disk = Some(DiskFacts { path: "/".into(), ..DiskFacts::default() });
+    assert_eq!(verdicts(full), (0, [false; 3]));
+}
+
+#[test]
 fn a_member_is_given_up_only_beside_a_sound_majority() {
     let doubts: [fn(&mut ClusterFacts); 6] = [
         |cluster| cluster.facts[1].write = failed(),

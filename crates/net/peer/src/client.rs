@@ -155,8 +155,9 @@ impl PeerClient {
     }
 
     /// Returns the encoded `MemberFacts` of the member at `url`. Members of etcd answer with the status 404.
-    pub async fn facts(&self, url: &str, timeout: Duration) -> Result<Bytes, RequestError> {
-        let response = self.get(url, "/quorate/facts", Bytes::new(), HeaderMap::new(), timeout).await?;
+    pub async fn facts(&self, url: &str, proof: crate::WriteProof, timeout: Duration) -> Result<Bytes, RequestError> {
+        let path = format!("/quorate/facts{}", proof.query());
+        let response = self.get(url, &path, Bytes::new(), HeaderMap::new(), timeout).await?;
         Ok(expect_ok(url, response)?.into_body())
     }
 

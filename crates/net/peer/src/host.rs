@@ -81,7 +81,7 @@ pub trait Host: Send + Sync + 'static {
     fn downgrade_enabled(&self) -> BoxFuture<Result<bool, proto::errors::ClientError>>;
 
     /// The encoded `MemberFacts`. `None` while the member starts or stops.
-    fn facts(&self) -> BoxFuture<Option<Bytes>>;
+    fn facts(&self, proof: WriteProof) -> BoxFuture<Option<Bytes>>;
 
     /// The encoded `MemberReport`, likewise.
     fn report(&self, request: ReportRequest) -> BoxFuture<Option<Bytes>>;
@@ -97,13 +97,35 @@ pub trait Host: Send + Sync + 'static {
     }
 }
 
+/// How a member shows in its facts that it takes writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WriteProof {
+    /// Writes of the last minutes will do, so that the disk may rest.
+    Recent,
+    /// It writes now. Earlier releases treat this like `Recent`.
+    Fresh,
+}
+
+impl WriteProof {
+    pub(crate) fn query(self) -> &'static str {
+        match self {
+            WriteProof::Recent => "",
+            WriteProof::Fresh => "?write",
+        }
+    }
+
+    pub(crate) fn of_query(query: Option<&str>) -> WriteProof {
+        if query == Some("write") { WriteProof::Fresh } else { WriteProof::Recent }
+    }
+}
+
 /// What a member wants besides the report of another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReportRequest {
     Plain,
     /// The other member is to run the autopilot's rounds too.
     Rounds,
-    /// The other member is to try its links now. A stream shows a silent link only after seconds.
+    /// The other member is to try its links now. Earlier releases ask for this before they let a member stop.
     ProbedLinks,
 }
 

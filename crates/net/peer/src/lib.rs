@@ -44,7 +44,7 @@ pub use client::{CallError, MemberList, PeerClient, PeerVersions, RequestError};
 pub use config::{Config, Dialing, Identity, Limits};
 pub use host::{
     BoxFuture, HashKv, HashKvError, Host, LeaseError, PromoteError, ReportRequest, SnapshotGuard, SnapshotSink,
-    SnapshotSource, Versions,
+    SnapshotSource, Versions, WriteProof,
 };
 pub use observer::{Observer, Sender};
 pub use transport::{PeerStatus, Transport, TransportTask, VersionsCallback};

@@ -10,15 +10,24 @@ use std::sync::{MutexGuard, PoisonError};
 use telemetry::logging;
 
 impl AutopilotDriver {
-    /// Why clients should use other members, with the name of the check.
-    pub fn why_unready(&self) -> Option<(&'static str, String)> {
+    /// A conflict that makes this member's answers doubtful, with the name of the check.
+    pub fn why_unhealthy(&self) -> Option<(&'static str, String)> {
         let conflicts = self.conflicts.borrow();
         if conflicts.membership_outvoted {
             Some(("membership", format!("{}; `etcdctl doctor` has the remedy", conflicts.membership)))
         } else if conflicts.outnumbered {
             Some(("join", format!("{}; `etcdctl doctor` has the remedy", conflicts.other_cluster)))
-        } else if self.awaits_address_check.load(Relaxed) {
+        } else {
+            None
+        }
+    }
+
+    /// What must still happen before this member is ready, although it may work.
+    pub fn why_unready(&self) -> Option<(&'static str, String)> {
+        if self.awaits_address_check.load(Relaxed) {
             Some(("join", "the addresses of --join have not been checked yet".to_owned()))
+        } else if self.awaits_removal() {
+            Some(("autopilot", "a failed voter has not been removed yet; see `etcdctl autopilot status`".to_owned()))
         } else {
             None
         }

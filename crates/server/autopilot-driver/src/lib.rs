@@ -1,4 +1,4 @@
-//! Gathers what the autopilot's rounds, `can-stop` and the comparison of member lists need from the other members,
+//! Gathers what the autopilot's rounds and the comparison of member lists need from the other members,
 //! through their peer URLs. It decides nothing. The work runs on the thread of the peer protocol, and never between a
 //! request and its answer.
 
@@ -16,7 +16,7 @@ use node::joining::strangers::Strangers;
 use node::{Event, SettingsReader};
 use peer::{PeerClient, ReportRequest};
 use proto::etcdserverpb::{AlarmType, Member, TxnRequest};
-use proto::quoratepb::{AutopilotStatusResponse, ConflictFacts, MemberReadiness, MemberReport, SizeFacts};
+use proto::quoratepb::{AutopilotStatusResponse, ConflictFacts, MemberReport, SizeFacts};
 use runtime::files::Mirror;
 use runtime::latest::Latest;
 use std::path::{Path, PathBuf};
@@ -98,7 +98,8 @@ pub struct AutopilotDriver {
     /// Set as soon as the process is asked to end. The node learns it only after the clients have gone.
     is_stopping: AtomicBool,
     running: OnceLock<(Handle, MemberHandle)>,
-    readiness: Latest<Vec<MemberReadiness>>,
+    /// Whether it has the autopilot, was no voter at its start, and has not been ready since.
+    is_newcomer: AtomicBool,
     status: Latest<Option<Result<AutopilotStatusResponse, StatusError>>>,
 }
 
@@ -110,6 +111,7 @@ impl AutopilotDriver {
         size: watch::Sender<Option<SizeFacts>>,
     ) -> Arc<AutopilotDriver> {
         let settings = SettingsReader::from_file(member.identity.cluster_id, settings_file(&config.data_dir).content());
+        let is_voter = member.published.reader.view().members().voters().any(|it| it.id == member.identity.member_id);
         Arc::new(AutopilotDriver {
             member: member.clone(),
             peers: PeerClient::new(member.settings.dialing.clone()),
@@ -126,7 +128,7 @@ impl AutopilotDriver {
             rounds_requested: AtomicU32::new(0),
             is_stopping: AtomicBool::new(false),
             running: OnceLock::new(),
-            readiness: Latest::default(),
+            is_newcomer: AtomicBool::new(config.automation.autopilot.is_enabled && !is_voter),
             status: Latest::default(),
         })
     }
@@ -140,6 +142,8 @@ impl AutopilotDriver {
             loop {
                 ticks.tick().await;
                 self.publish_size();
+                // Also if nobody asks, or a later failure would find this member still new.
+                self.awaits_removal();
                 let is_requested =
                     self.rounds_requested.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok();
                 if is_requested || self.options.wants_rounds() {

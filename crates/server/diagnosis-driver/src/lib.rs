@@ -7,6 +7,7 @@ mod history;
 mod links;
 mod own;
 mod probes;
+mod readiness;
 mod settings;
 mod starts;
 mod trend;
@@ -20,8 +21,10 @@ use futures_util::future::join_all;
 use integrity_driver::IntegrityDriver;
 use member::context::MemberContext;
 use member::handle::MemberHandle;
+use peer::WriteProof;
 use proto::quoratepb::{
-    Attempt, CertificateFacts, ClusterFacts, ConflictFacts, LinkFacts, MemberFacts, ServiceFacts, Setting, SizeFacts,
+    Attempt, CertificateFacts, ClusterFacts, ConflictFacts, LinkFacts, MemberFacts, MemberReadiness, ServiceFacts,
+    Setting, SizeFacts,
 };
 use runtime::latest::Latest;
 use starts::StartRecord;
@@ -47,6 +50,7 @@ pub struct Doctor {
     history: history::History,
     links: Latest<Vec<LinkFacts>>,
     all: Latest<ClusterFacts>,
+    readiness: Latest<(Vec<MemberReadiness>, Option<tokio::time::Instant>)>,
     /// Set by the thread of the service registry, if there is one.
     pub services: watch::Sender<Option<ServiceFacts>>,
     /// Set by whatever finds a conflict.
@@ -82,6 +86,7 @@ impl Doctor {
             history: history::History::default(),
             links: Latest::default(),
             all: Latest::default(),
+            readiness: Latest::default(),
             services: watch::Sender::default(),
             conflicts: watch::Sender::default(),
             size: watch::Sender::default(),
@@ -95,8 +100,7 @@ impl Doctor {
         let mut syncs = trend::Syncs::default();
         loop {
             let sample = trend::Sample::of(&self.member);
-            let disk_hangs = self.trend.up_to(sample).disk.stalled_ms >= diagnosis::timeline::millis(STALL_MIN)
-                || self.member.gauges.commit_age() >= COMMIT_HANG_MIN;
+            let log_hangs = self.trend.up_to(sample).disk.stalled_ms >= diagnosis::timeline::millis(STALL_MIN);
             self.trend.add(sample);
             let moment = self.moment(syncs.slowest_since_last_call(&self.member));
             self.timeline().add(moment);
@@ -107,7 +111,7 @@ impl Doctor {
                 .into_iter()
                 .for_each(|episode| self.timeline().record(moment.at, episode));
             let entries_wait = moment.has_leader && self.timeline().stalled_for() >= STALL_MIN;
-            self.member.gauges.set_writes_stall(disk_hangs || entries_wait);
+            self.member.gauges.set_writes_stall(log_hangs || entries_wait);
             tokio::time::sleep(trend::SAMPLE_INTERVAL).await;
         }
     }
@@ -135,11 +139,17 @@ impl Doctor {
         self.timeline.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Why clients should use other members, with the name of the check. Heartbeats, and so linearizable reads, go on
-    /// while disks hang, so a read alone would miss this. In etcd they don't.
-    pub fn why_unready(&self) -> Option<(&'static str, String)> {
+    /// Why this member commits no writes, with the name of the check. Heartbeats, and so linearizable reads, go on while
+    /// disks hang, so a read alone would miss this. In etcd they don't.
+    pub fn why_unhealthy(&self) -> Option<(&'static str, String)> {
         let why = "entries have waited for seconds, for a disk or for the network; run `etcdctl doctor`";
         self.member.gauges.do_writes_stall().then(|| ("writes", why.to_owned()))
+    }
+
+    /// Why clients should use other members, although this one may still commit writes.
+    pub fn why_unready(&self) -> Option<(&'static str, String)> {
+        let why = "a write of the database has not ended for seconds; run `etcdctl doctor`";
+        (self.member.gauges.commit_age() >= COMMIT_HANG_MIN).then(|| ("writes", why.to_owned()))
     }
 
     /// Without this call, the next start reports a crash.
@@ -148,15 +158,15 @@ impl Doctor {
     }
 
     /// What this member tells the others.
-    pub async fn own_facts(self: Arc<Self>) -> Option<MemberFacts> {
+    pub async fn own_facts(self: Arc<Self>, proof: WriteProof) -> Option<MemberFacts> {
         let doctor = self.clone();
-        self.spawn(async move { doctor.gather_own().await }).await
+        self.spawn(async move { doctor.gather_own(proof).await }).await
     }
 
     /// The facts of all members that this one can reach. `None` while the member starts or stops.
     pub async fn facts(self: &Arc<Self>, age_max: Duration) -> Option<ClusterFacts> {
         let doctor = self.clone();
-        self.spawn(async move { doctor.all.get(age_max, doctor.gather_all()).await }).await
+        self.spawn(async move { doctor.all.get(age_max, doctor.gather_all(WriteProof::Recent)).await }).await
     }
 
     /// The result of the last [`Doctor::facts`], at once.
@@ -190,12 +200,13 @@ impl Doctor {
         self.running.get()?.0.spawn(work).await.ok()
     }
 
-    async fn gather_all(&self) -> ClusterFacts {
+    async fn gather_all(&self, proof: WriteProof) -> ClusterFacts {
         let view = self.member.published.reader.view();
         let (members, members_index) = (view.members().to_proto(), view.applied_entry().index);
         drop(view);
         let others = members.iter().filter(|member| member.id != self.member.identity.member_id);
-        let (mut own, replies) = tokio::join!(self.gather_own(), join_all(others.map(|member| self.facts_of(member))));
+        let (mut own, replies) =
+            tokio::join!(self.gather_own(proof), join_all(others.map(|member| self.facts_of(member, proof))));
         for reply in replies.iter().flatten().filter(|reply| reply.is_of_other_member) {
             let to_it = own.links.iter_mut().filter(|link| link.to == reply.facts.id);
             to_it.for_each(|link| link.error.clone_from(&reply.facts.error));

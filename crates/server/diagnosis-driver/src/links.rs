@@ -3,11 +3,11 @@
 use crate::Doctor;
 use diagnosis::timeline::millis;
 use futures_util::future::select_ok;
-use peer::{Dialing, PeerClient, RequestError};
+use peer::{Dialing, PeerClient, RequestError, WriteProof};
 use prost::Message;
 use proto::etcdserverpb::Member;
 use proto::quoratepb::member_facts::Detail;
-use proto::quoratepb::{LinkFacts, MemberFacts};
+use proto::quoratepb::{Attempt, LinkFacts, MemberFacts};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -123,12 +123,21 @@ impl Doctor {
         link
     }
 
+    /// Makes the member do a linearizable read. This is the one request between members for which etcd does that too.
+    pub(crate) async fn read_at(&self, member: &Member) -> Attempt {
+        let read = async {
+            let url = self.find(member).await?;
+            Ok::<_, LinkError>(self.peers.client().downgrade_enabled(url, self.timeout()).await?)
+        };
+        Attempt { error: read.await.err().map(|error| error.to_string()).unwrap_or_default(), took_ms: 0 }
+    }
+
     /// `None` if the member can't be reached, which its link tells.
-    pub(crate) async fn facts_of(&self, member: &Member) -> Option<Reply> {
+    pub(crate) async fn facts_of(&self, member: &Member, proof: WriteProof) -> Option<Reply> {
         let url = self.find(member).await.ok()?;
         let mut is_of_other_member = false;
         // The other member may wait for its own links that long.
-        let error = match self.peers.client().facts(url, self.timeout() * 5 / 2).await.map(MemberFacts::decode) {
+        let error = match self.peers.client().facts(url, proof, self.timeout() * 5 / 2).await.map(MemberFacts::decode) {
             Ok(Ok(facts)) if facts.id == member.id => return Some(Reply { facts, is_of_other_member }),
             Ok(Ok(facts)) => {
                 is_of_other_member = true;

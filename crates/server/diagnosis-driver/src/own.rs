@@ -5,6 +5,7 @@ use crate::trend::Sample;
 use diagnosis::timeline::millis;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
+use peer::WriteProof;
 use proto::quoratepb::episode::Kind;
 use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::{DiskFacts, IntegrityFacts, MemberFacts, StoreFacts};
@@ -18,7 +19,7 @@ const REFUSAL_AGE_MAX: Duration = Duration::from_secs(15);
 const COMPACTION_AGE_MS_MAX: i64 = 3_600_000;
 
 impl Doctor {
-    pub(crate) async fn gather_own(&self) -> MemberFacts {
+    pub(crate) async fn gather_own(&self, proof: WriteProof) -> MemberFacts {
         let (member, id) = (&self.member, self.member.identity.member_id);
         let others = member.published.reader.view().members().to_proto();
         let links = join_all(others.iter().filter(|other| other.id != id).map(|other| self.link_to(other)));
@@ -32,7 +33,7 @@ impl Doctor {
         };
         let probes = async {
             tokio::select! {
-                probes = self.probe() => probes,
+                probes = self.probe(proof) => probes,
                 Some(()) = lacks_majority => None,
             }
         };
@@ -83,6 +84,7 @@ impl Doctor {
             unusable_files: files.unusable,
             refused_certificate: member.metrics.peers.refusal_within(REFUSAL_AGE_MAX).unwrap_or_default(),
             has_users: view.auth().is_enabled(),
+            stopping: self.running.get().is_some_and(|(_, handle)| handle.stopped().now_or_never().is_some()),
             // Only members need the numbers that they compare.
             integrity: Some(IntegrityFacts {
                 digests: Vec::new(),

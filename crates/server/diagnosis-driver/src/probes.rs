@@ -1,9 +1,11 @@
-//! Whether reads and writes work at this member. A write is tried only if recent traffic does not show that.
+//! Whether reads and writes work at this member. A member applies only what its own disk has synced, so a write also probes
+//! that disk.
 
 use crate::Doctor;
 use diagnosis::attempts::{Attempts, RETRY_PAUSE};
 use member::failure::Failure;
 use member::handle::MemberHandle;
+use peer::WriteProof;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use proto::quoratepb::Attempt;
@@ -11,19 +13,23 @@ use state::command::Caller;
 use std::time::{Duration, Instant};
 use telemetry::metrics::Op;
 
-/// However often somebody asks, a member proposes no more probes than one in this time.
+/// A probe that is no older counts as recent.
 const WRITE_AGE_MAX: Duration = Duration::from_secs(2);
 
 impl Doctor {
     /// The write and the read. Without a leader, neither is tried.
-    pub(crate) async fn probe(&self) -> Option<(Attempt, Attempt)> {
+    pub(crate) async fn probe(&self, proof: WriteProof) -> Option<(Attempt, Attempt)> {
         let (_, handle) = self.running.get().filter(|_| self.member.published.status.has_leader())?;
         let timeout = 2 * self.timeout();
         let write = async {
-            if self.timeline().proves_writes(self.started_at.elapsed()) {
-                return Attempt::default();
-            }
-            self.write.get(WRITE_AGE_MAX, attempt(timeout, || list_alarms(handle))).await
+            let age_max = match proof {
+                WriteProof::Fresh => Duration::ZERO,
+                WriteProof::Recent if self.timeline().proves_writes(self.started_at.elapsed()) => {
+                    return Attempt::default();
+                }
+                WriteProof::Recent => WRITE_AGE_MAX,
+            };
+            self.write.get(age_max, attempt(timeout, || list_alarms(handle))).await
         };
         let read = attempt(timeout, || async { Ok(handle.catch_up().await?) });
         Some(tokio::join!(write, read))

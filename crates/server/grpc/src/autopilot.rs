@@ -2,6 +2,7 @@
 
 use super::call::admission::admit;
 use autopilot_driver::AutopilotDriver;
+use diagnosis_driver::Doctor;
 use member::failure::status;
 use member::handle::MemberHandle;
 use proto::calls::Method;
@@ -14,6 +15,7 @@ use tonic::{Request, Response, Status};
 pub struct AutopilotService {
     pub handle: MemberHandle,
     pub autopilot: Arc<AutopilotDriver>,
+    pub doctor: Arc<Doctor>,
 }
 
 impl AutopilotService {
@@ -32,7 +34,7 @@ impl AutopilotService {
 
     pub async fn readiness(&self, request: Request<ReadinessRequest>) -> Result<Response<ReadinessResponse>, Status> {
         admit(&self.handle, &request)?.require(&self.handle, Method::Readiness.privilege()).await.map_err(status)?;
-        let members = self.autopilot.readiness().await.ok_or_else(|| status(ClientError::Stopped))?;
+        let members = self.doctor.readiness().await.ok_or_else(|| status(ClientError::Stopped))?;
         Ok(Response::new(ReadinessResponse { header: self.header(), members }))
     }
 

@@ -83,7 +83,11 @@ impl Services {
             accounting: Arc::new(accounting::AccountingService { handle: handle.clone() }),
             search: Arc::new(search::SearchService { handle: handle.clone() }),
             activity: Arc::new(activity::ActivityService { recorder: recorder.clone() }),
-            autopilot: Arc::new(autopilot::AutopilotService { handle: handle.clone(), autopilot: autopilot.clone() }),
+            autopilot: Arc::new(autopilot::AutopilotService {
+                handle: handle.clone(),
+                autopilot: autopilot.clone(),
+                doctor: doctor.clone(),
+            }),
             doctor: Arc::new(doctor::DoctorService { handle: handle.clone(), doctor: doctor.clone() }),
             lock: Arc::new(concurrency::lock::LockService { handle: handle.clone() }),
             election: Arc::new(concurrency::election::ElectionService { handle: handle.clone() }),

@@ -3,8 +3,12 @@
 use axum::body::Body;
 use axum::http::{HeaderValue, Response, StatusCode, Uri, header};
 
-use super::{Alarm, Context, Read, TEXT, parameters, plain_text, with_type};
+use super::{Alarm, Context, Read, Status, TEXT, parameters, plain_text, with_type};
+use std::time::Duration;
 use telemetry::logging;
+
+/// How often a read that waits looks whether there is still hope for it.
+const HOPE_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Check {
@@ -74,7 +78,8 @@ pub(super) async fn run(context: &Context, set: CheckSet, uri: &Uri) -> Response
     if set.endpoint == "readyz" && !set.single {
         let authentication =
             context.status.awaits_authentication().then(|| ("authentication", "it is not on yet".to_owned()));
-        for (name, why) in authentication.into_iter().chain(context.status.why_unready()) {
+        let fault = context.status.why_unhealthy().or_else(|| context.status.why_unready());
+        for (name, why) in authentication.into_iter().chain(fault) {
             let failure = format!("[-]{name} failed: {why}");
             report.push_str(&format!("{failure}\n"));
             failures.push(failure);
@@ -105,6 +110,8 @@ enum CheckError {
     Corrupt,
     #[error("not supported for learner")]
     Learner,
+    #[error("{0}")]
+    Unhealthy(String),
     #[error(transparent)]
     Read(#[from] member::failure::Failure),
     #[error(transparent)]
@@ -121,9 +128,23 @@ async fn run_check(context: &Context, check: Check) -> Result<(), CheckError> {
         Check::SerializableRead => Ok(status.probe(Read::Serializable).await?),
         Check::LinearizableRead => {
             status.check_forwarding().await?;
-            Ok(status.probe(Read::Linearizable).await?)
+            tokio::select! {
+                biased;
+                read = status.probe(Read::Linearizable) => Ok(read?),
+                why = unhealthy(status.as_ref()) => Err(CheckError::Unhealthy(why)),
+            }
         }
         Check::NonLearner if status.is_learner() => Err(CheckError::Learner),
         Check::NonLearner => Ok(()),
+    }
+}
+
+/// Ends once the member knows that it is unhealthy. A read would wait for a hung disk for longer than probes do.
+async fn unhealthy(status: &dyn Status) -> String {
+    loop {
+        tokio::time::sleep(HOPE_INTERVAL).await;
+        if let Some((_, why)) = status.why_unhealthy() {
+            return why;
+        }
     }
 }

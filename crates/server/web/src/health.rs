@@ -29,7 +29,8 @@ pub(super) async fn can_stop(context: &Context) -> Response<Body> {
     plain_text(if advice.is_safe { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }, &advice.reason)
 }
 
-/// The reason why the member is unhealthy, or `None`.
+/// The reason why the member is unhealthy, or `None`. Many installations restart a member that fails this check, so one that
+/// commits writes passes, apart from alarms and conflicts.
 async fn reason(context: &Context, excluded: &[String], serializable: bool) -> Option<String> {
     let status = &context.status;
     if let Some((member, alarm)) =
@@ -45,10 +46,7 @@ async fn reason(context: &Context, excluded: &[String], serializable: bool) -> O
         logging::warn("serving /health false; no leader", &[]);
         return Some("RAFT NO LEADER".into());
     }
-    if !serializable && let Err(why) = status.check_forwarding().await {
-        return Some(format!("LEADER UNREACHABLE: {why}"));
-    }
-    if !serializable && let Some((_, why)) = status.why_unready() {
+    if !serializable && let Some((_, why)) = status.why_unhealthy() {
         return Some(format!("NOT READY: {why}"));
     }
     let read = if serializable { Read::Serializable } else { Read::Linearizable };

@@ -69,7 +69,11 @@ pub trait Status: Send + Sync + 'static {
     fn awaits_authentication(&self) -> bool {
         false
     }
-    /// Why clients should use other members although this one works, with a name for the check.
+    /// Why this member commits no writes, or is in conflict with the others, with a name for the check.
+    fn why_unhealthy(&self) -> Option<(&'static str, String)> {
+        None
+    }
+    /// Why clients should use other members although this one works. A restart would not help, so only `/readyz` fails.
     fn why_unready(&self) -> Option<(&'static str, String)> {
         None
     }

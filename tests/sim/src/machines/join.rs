@@ -244,6 +244,7 @@ impl Tasks {
     pub async fn follow_up(&self, pid: Pid, config: &Config) -> Response<()> {
         let joiner = member_options::joiner(config);
         let mut failures = 0;
+        let mut current_since = None;
         for turn in 1_usize.. {
             self.sleep(pause_after(failures)).await;
             let Status { id, leader, .. } = self.status(pid)?;
@@ -252,7 +253,9 @@ impl Tasks {
             if !is_current && turn.is_multiple_of(TURNS_PER_QUESTION) {
                 self.check_membership(pid, id).await?;
             }
-            let asked = if is_current && !is_voter { self.ask_for_vote(pid, &joiner, turn).await } else { Ok(()) };
+            current_since = is_current.then(|| current_since.unwrap_or(self.now()));
+            let is_stable = current_since.is_some_and(|since| joiner.is_stable(self.now() - since));
+            let asked = if is_stable && !is_voter { self.ask_for_vote(pid, &joiner, turn).await } else { Ok(()) };
             failures = if asked.is_ok() { 0 } else { failures + 1 };
             if let Err(reason) = asked {
                 self.world().log(pid.machine).insert("waiting to become a voter", reason);

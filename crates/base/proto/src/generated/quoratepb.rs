@@ -636,6 +636,9 @@ pub struct MemberFacts {
     /// Whether authentication is on.
     #[prost(bool, tag = "33")]
     pub has_users: bool,
+    /// Whether its process has been asked to end.
+    #[prost(bool, tag = "34")]
+    pub stopping: bool,
 }
 /// Nested message and enum types in `MemberFacts`.
 pub mod member_facts {
@@ -1054,6 +1057,9 @@ pub struct MemberHealth {
     /// Whether it has just answered the leader's heartbeats.
     #[prost(bool, tag = "7")]
     pub heard: bool,
+    /// For how long no member has heard from it.
+    #[prost(uint64, tag = "8")]
+    pub silent_ms: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadinessRequest {}
@@ -1068,15 +1074,21 @@ pub struct ReadinessResponse {
 pub struct MemberReadiness {
     #[prost(message, optional, tag = "1")]
     pub member: ::core::option::Option<super::etcdserverpb::Member>,
-    /// Empty if the member has just made a linearizable read, and is not stopping.
+    /// Why the cluster can't count on it now. Empty if it is ready.
     #[prost(string, tag = "2")]
     pub error: ::prost::alloc::string::String,
-    /// The members with which it says that it has no connection.
+    /// The members to which it can't connect, or can't send large packets.
     #[prost(uint64, repeated, tag = "3")]
     pub disconnected: ::prost::alloc::vec::Vec<u64>,
     /// Whether it has said so. Members of etcd and of earlier releases don't.
     #[prost(bool, tag = "4")]
     pub tells_links: bool,
+    /// Why it would not start again. Empty if no reason is known.
+    #[prost(string, tag = "5")]
+    pub start_obstacle: ::prost::alloc::string::String,
+    /// Whether it has told about its data, its free space, large packets and what a start needs.
+    #[prost(bool, tag = "6")]
+    pub tells_all: bool,
 }
 /// What members tell each other for the autopilot.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -317,6 +317,11 @@ impl Joiner {
         FirstStart { members, token: self.token.clone(), existing: Some(existing) }
     }
 
+    /// Whether a learner has kept up with the log for long enough. With a vote it may be needed for the majority at once.
+    pub fn is_stable(&self, current_for: Duration) -> bool {
+        !self.autopilot.is_enabled || current_for >= self.autopilot.stable_after
+    }
+
     /// Whether a learner that has caught up asks for a vote. Free places go to the lowest IDs, so that two learners
     /// don't take the same one.
     pub fn wants_vote(&self, id: u64, cluster: &ClusterView) -> bool {

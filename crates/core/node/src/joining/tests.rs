@@ -55,6 +55,15 @@ fn expect_of(record: &Record, survey: &Survey, kind: &str, words: &str) {
 }
 
 #[test]
+fn only_with_the_autopilot_a_learner_must_be_stable_before_it_asks_for_a_vote() {
+    let is_stable = |is_enabled, secs| {
+        let autopilot = autopilot::Options { is_enabled, ..autopilot::Options::default() };
+        Joiner { autopilot, ..joiner(4) }.is_stable(std::time::Duration::from_secs(secs))
+    };
+    assert_eq!([is_stable(false, 0), is_stable(true, 9), is_stable(true, 10)], [true, false, true]);
+}
+
+#[test]
 fn only_exactly_so_many_empty_members_found_a_cluster() {
     let with =
         |third: &[Answer], kind, words| expect(&record(1), &[&[empty(1), empty(2)], third].concat(), kind, words);

@@ -143,7 +143,9 @@ async fn route(context: RequestContext, request: Request<Incoming>) -> Response 
         "/members/hashkv" => handlers::hash_kv(&context, request).await.unwrap_or_else(|refusal| refusal),
         "/version" => handlers::version(&context),
         "/quorate/checks" | "/quorate/integrity" => handlers::optional_service(&context, request).await,
-        "/quorate/facts" => handlers::encoded(context.shared.host.facts().await),
+        "/quorate/facts" => {
+            handlers::encoded(context.shared.host.facts(crate::WriteProof::of_query(request.uri().query())).await)
+        }
         "/quorate/report" => {
             handlers::encoded(context.shared.host.report(crate::ReportRequest::of_query(request.uri().query())).await)
         }

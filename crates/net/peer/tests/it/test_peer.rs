@@ -132,10 +132,10 @@ pub struct HostHandle(pub Arc<TestHost>);
 
 impl Host for HostHandle {
     fn report(&self, _: peer::ReportRequest) -> BoxFuture<Option<bytes::Bytes>> {
-        self.facts()
+        self.facts(peer::WriteProof::Recent)
     }
 
-    fn facts(&self) -> BoxFuture<Option<bytes::Bytes>> {
+    fn facts(&self, _: peer::WriteProof) -> BoxFuture<Option<bytes::Bytes>> {
         Box::pin(async { None })
     }
     fn receive(&self, messages: Vec<Message>) -> usize {

@@ -60,7 +60,8 @@ impl Status for MemberStatus {
             let read = self.handle.view().kv().get_kv(b"a", 0);
             metrics.ranges.observe(Op::Range, read.is_ok(), began.elapsed());
             metrics.ranges_run.inc();
-            read.map(drop).map_err(|error| Failure::Other(error.to_string()))
+            // Damage under this one key says nothing about the member, which goes on and repairs itself.
+            read.err().filter(|error| !error.is_damage()).map_or(Ok(()), |error| Err(Failure::Other(error.to_string())))
         })
     }
 
@@ -70,7 +71,7 @@ impl Status for MemberStatus {
 
     fn can_stop(&self) -> Pending<'_, StopAdvice> {
         Box::pin(async {
-            let Some(members) = self.autopilot.readiness().await else {
+            let Some(members) = self.doctor.readiness().await else {
                 return StopAdvice { is_safe: false, reason: ClientError::Stopped.to_string() };
             };
             let outcome = autopilot::readiness::can_stop(&members, self.handle.shared.identity.member_id);
@@ -82,12 +83,13 @@ impl Status for MemberStatus {
         self.enables_auth && !self.handle.view().auth().is_enabled()
     }
 
+    fn why_unhealthy(&self) -> Option<(&'static str, String)> {
+        let of_data = self.doctor.integrity.why_unready();
+        of_data.or_else(|| self.autopilot.why_unhealthy()).or_else(|| self.doctor.why_unhealthy())
+    }
+
     fn why_unready(&self) -> Option<(&'static str, String)> {
-        self.doctor
-            .integrity
-            .why_unready()
-            .or_else(|| self.autopilot.why_unready())
-            .or_else(|| self.doctor.why_unready())
+        self.autopilot.why_unready().or_else(|| self.doctor.why_unready())
     }
 
     fn identity(&self) -> String {

@@ -11,6 +11,7 @@ use node::Event;
 use node::joining::{ClusterView, NO_MAJORITY};
 use proto::etcdserverpb::MemberPromoteRequest;
 use std::sync::Arc;
+use std::time::Instant;
 use telemetry::logging;
 use tokio::sync::watch;
 
@@ -39,6 +40,7 @@ impl Join {
         let turns = async {
             let mut log = WaitLog::default();
             let mut failures = 0;
+            let mut current_since = None;
             for turn in 1_usize.. {
                 tokio::time::sleep(pause_after(failures)).await;
                 let leader = handle.shared.published.status.get().leader;
@@ -53,7 +55,9 @@ impl Join {
                 if !is_current && is_due {
                     self.check_membership(&handle, &mut log).await;
                 }
-                let asked = if is_current && !is_voter {
+                current_since = is_current.then(|| current_since.unwrap_or_else(Instant::now));
+                let is_stable = current_since.is_some_and(|since| self.joiner.is_stable(since.elapsed()));
+                let asked = if is_stable && !is_voter {
                     self.ask_for_vote(&handle, &autopilot, leader, turn).await
                 } else {
                     Ok(())

@@ -240,9 +240,9 @@ impl ::peer::Host for Host {
         Some(Box::pin(doctor.integrity.clone().respond(handle.clone(), request)))
     }
 
-    fn facts(&self) -> BoxFuture<Option<Bytes>> {
+    fn facts(&self, proof: ::peer::WriteProof) -> BoxFuture<Option<Bytes>> {
         let doctor = self.running.get().map(|running| running.doctor.clone());
-        Box::pin(async move { Some(doctor?.own_facts().await?.encode_to_vec().into()) })
+        Box::pin(async move { Some(doctor?.own_facts(proof).await?.encode_to_vec().into()) })
     }
 }
 

@@ -20,7 +20,8 @@ pub const COMMAND: Command = Command {
     args_usage: "<name or ID>",
     short: "Says whether the cluster keeps its majority if a member stops",
     long: "Says whether the cluster keeps its majority if a member stops.\n\n\
-           The exit code is 0 only if it does. The command does not lock anything, so stop one member at a time.",
+           The exit code is 0 only if it does, and nothing is known that keeps the member from starting again.\n\
+           The command does not lock anything, so stop one member at a time.",
     example: "  @NAME@ member can-stop m2 --wait 5m && ssh m2 systemctl restart etcd",
     flags: FLAGS,
     run: Some(run),

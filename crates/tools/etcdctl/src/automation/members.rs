@@ -16,6 +16,8 @@ use crate::doctor::{Metrics, metrics_page};
 
 pub const WAIT: TypedFlag<Duration> = TypedFlag::new("wait", "10m", "timeout for the whole replacement");
 const PAUSE: Duration = Duration::from_millis(500);
+/// The member waits for one that hangs before it answers. That must not hide a yes to the restart of that one.
+const READINESS_TIMEOUT_MIN: Duration = Duration::from_secs(15);
 
 /// Why an attempt has not reached its goal.
 pub enum Halt {
@@ -165,7 +167,8 @@ impl<'a> Cluster<'a> {
 
     /// As a member sees it. etcd can't tell, so then each member is asked from here.
     async fn reported_readiness(&self) -> Result<Vec<MemberReadiness>, Error> {
-        match self.timed().call(&methods::READINESS, ReadinessRequest {}).await {
+        let deadline = self.ctx.deadline().max(tokio::time::Instant::now() + READINESS_TIMEOUT_MIN);
+        match self.client.until(Some(deadline)).call(&methods::READINESS, ReadinessRequest {}).await {
             Err(error) if error.code() == Code::Unimplemented => {}
             response => return Ok(response?.members),
         }

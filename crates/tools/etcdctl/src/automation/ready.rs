@@ -1,6 +1,5 @@
 //! `member ready`
 
-use autopilot::name_of;
 use cli::exit::Exit;
 use cli::{Command, Invocation, print};
 use ctl_common::archive::wants_json;
@@ -14,7 +13,7 @@ pub const COMMAND: Command = Command {
     name: "ready",
     short: "Says whether all voters are ready",
     long: "Says whether all voters are ready.\n\n\
-           The exit code is 0 only if each voter answers a linearizable read and is not stopping. Unlike `endpoint health`,\n\
+           The exit code is 0 only if each voter takes a write now, and they can be restarted in turn. Unlike `endpoint health`,\n\
            the command also passes during a NOSPACE alarm, and if the cluster has a learner.",
     example: "  @NAME@ member ready && ./restart-one-by-one",
     generation: 2,
@@ -30,12 +29,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let is_json = wants_json(ctx.printer.format)?;
         let cluster = Cluster::new(ctx)?;
         let rows = cluster.readiness().await?;
-        let mut failures: Vec<String> = rows
-            .iter()
-            .filter_map(|row| Some((row.member.as_ref()?, &row.error)))
-            .filter(|(member, error)| !member.is_learner && !error.is_empty())
-            .map(|(member, error)| format!("{} is not ready: {error}", name_of(member)))
-            .collect();
+        let mut failures = Vec::from_iter(autopilot::readiness::can_restart_in_turn(&rows).err());
         let voters = rows.iter().filter_map(|row| row.member.as_ref()).filter(|member| !member.is_learner).count();
         let size = leader_status(&cluster.timed()).await.size as usize;
         // A voter that is missing altogether is in no row. It matters if the others can't do without one more.

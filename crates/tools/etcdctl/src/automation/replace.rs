@@ -116,7 +116,7 @@ impl Plan {
         }
         if old_goes_first {
             let refuse = |why| Exit::error(format!("{why}; if a majority is lost for good, use `etcdutl recover`"));
-            autopilot::readiness::can_stop(rows, old.id).map_err(refuse)?;
+            autopilot::readiness::can_lose(rows, old.id).map_err(refuse)?;
         }
         Ok(Plan { old: Some(old.clone()), old_goes_first, name, peer_urls })
     }

@@ -1,0 +1,92 @@
+//! Which members the cluster can count on, and which would start again. [`autopilot::readiness`] draws the conclusions.
+
+use proto::etcdserverpb::{AlarmType, Member};
+use proto::quoratepb::member_facts::Detail;
+use proto::quoratepb::{LinkFacts, MemberFacts, MemberReadiness};
+
+use crate::cluster::{Cluster, Request};
+use crate::finding::shown;
+use crate::space::hangs;
+
+/// With less, a member can't make the next segment of its log.
+const FREE_BYTES_MIN: i64 = 64_000_000;
+
+pub(crate) fn rows(cluster: &Cluster<'_>) -> Vec<MemberReadiness> {
+    let row = |member: &Member| {
+        let facts = cluster.facts_of(member.id).filter(|facts| facts.detail() == Detail::All);
+        let is_broken = |link: &&LinkFacts| !link.error.is_empty() || link.drops_large_packets;
+        let links = cluster.links().filter(|(from, _)| *from == member.id).map(|(_, link)| link);
+        MemberReadiness {
+            member: Some(member.clone()),
+            error: why_failed(cluster, member.id).unwrap_or_default(),
+            disconnected: links.filter(is_broken).map(|link| link.to).collect(),
+            tells_links: facts.is_some(),
+            start_obstacle: facts.and_then(|facts| start_obstacle(cluster, facts)).unwrap_or_default(),
+            tells_all: facts.is_some(),
+        }
+    };
+    cluster.members.iter().map(row).collect()
+}
+
+/// Causes come before what follows from them.
+fn why_failed(cluster: &Cluster<'_>, id: u64) -> Option<String> {
+    if !cluster.is_running(id) || cluster.is_mixed_up(id) {
+        let error = cluster.links_to(id).map(|(_, link)| &link.error).find(|error| !error.is_empty());
+        return Some(error.map_or("it does not answer".to_owned(), |error| shown(error.as_bytes())));
+    }
+    if let Some(fault) = cluster.facts_of(id).and_then(own_fault) {
+        return Some(fault.to_owned());
+    }
+    if cluster.alarms(AlarmType::Corrupt).any(|alarm| alarm.member_id == id) {
+        return Some("the alarm CORRUPT names it".to_owned());
+    }
+    let outcome = |request| {
+        let errors = cluster.attempts(request).filter(|(tried, _)| *tried == id).map(|(_, attempt)| &attempt.error);
+        errors.max_by_key(|error| !error.is_empty())
+    };
+    match (outcome(Request::Write), outcome(Request::Read)) {
+        (Some(error), _) if !error.is_empty() => Some(format!("a write fails there: {}", shown(error.as_bytes()))),
+        (_, Some(error)) if !error.is_empty() => Some("it has no leader, or is behind".to_owned()),
+        // A linearizable read proves a leader, also if the member that asks knows none.
+        (_, Some(_)) => None,
+        (_, None) => (cluster.leader.is_none() || cluster.is_cut_off(id)).then(|| "it has no leader".to_owned()),
+    }
+}
+
+fn own_fault(facts: &MemberFacts) -> Option<&'static str> {
+    if facts.stopping {
+        Some("it is stopping")
+    } else if facts.conflicts.as_ref().is_some_and(|conflicts| conflicts.membership_outvoted) {
+        Some("its list of members differs from the majority's")
+    } else if facts.integrity.as_ref().is_some_and(|data| !integrity::is_fit(data)) {
+        Some("its data is damaged, or differs from the majority's")
+    } else if facts.disk.as_ref().is_some_and(hangs) {
+        Some("its disk hangs")
+    } else {
+        is_disk_full(facts).then_some("its disk is full")
+    }
+}
+
+fn is_disk_full(facts: &MemberFacts) -> bool {
+    let Some(disk) = &facts.disk else { return false };
+    (!disk.path.is_empty() && disk.free_bytes < FREE_BYTES_MIN) || !disk.path_without_inodes.is_empty()
+}
+
+/// A damaged database is no obstacle, because a start repairs it. Nor is a lost directory, which only a restart ends.
+fn start_obstacle(cluster: &Cluster<'_>, facts: &MemberFacts) -> Option<String> {
+    if cluster.has_lost_directory(facts.id) {
+        return None;
+    }
+    let files = facts.unusable_files.iter().map(|file| (&file.path, &file.error));
+    let certificates = facts.certificates.iter().map(|file| (&file.path, &file.error));
+    let why = if let Some((path, error)) = files.chain(certificates).find(|(_, error)| !error.is_empty()) {
+        format!("it cannot use {}: {}", shown(path.as_bytes()), shown(error.as_bytes()))
+    } else if is_disk_full(facts) {
+        "its disk is full".to_owned()
+    } else if facts.integrity.as_ref().is_some_and(|data| data.log_damage_needed) {
+        "its log is damaged".to_owned()
+    } else {
+        return None;
+    };
+    Some(format!("it might not start again, since {why}"))
+}
