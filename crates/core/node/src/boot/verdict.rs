@@ -62,9 +62,12 @@ pub struct Keeper {
 impl Keeper {
     /// `own` has what [`read`] has found.
     pub fn resume(disk: &dyn Disk, dir: &MemberDir, own: &IntegrityFacts) -> Keeper {
-        // A file that can't be read stays until there is a verdict to store.
-        let stored = read_file(disk, &dir.path(layout::VERDICT)).unwrap_or_default();
-        Keeper { judge: Judge::resume(own), dir: dir.clone(), stored: Some(stored) }
+        let stored = match read_file(disk, &dir.path(layout::VERDICT)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Some(Vec::new()),
+            // One that is empty or can't be read must go too, once a comparison has ended the doubt.
+            read => read.ok().filter(|content| !content.is_empty()),
+        };
+        Keeper { judge: Judge::resume(own), dir: dir.clone(), stored }
     }
 
     /// A verdict is about one database, so it ends when that is replaced.

@@ -215,6 +215,8 @@ impl Directory {
         let torn = log.torn_at.is_some().then_some(TORN);
         let corrected = state.image().damage().map(|_| "has a wrong byte in its database, which the checksums correct");
         let warnings = torn.into_iter().chain(corrected).chain((!alarms.is_empty()).then_some(HAS_ALARMS));
+        let has_v2_keys = !state.v2_view().is_empty_below(state::v2::KEYS_PREFIX);
+        let warnings = warnings.chain(has_v2_keys.then_some("has keys of the v2 API, which the new cluster will lack"));
         let content_hash = content_hash(&state)?;
         let summary = Summary {
             name: self.name(),
