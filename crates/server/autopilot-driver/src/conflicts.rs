@@ -44,7 +44,7 @@ impl AutopilotDriver {
         match found {
             _ if !is_new => {}
             (_, evidence) if evidence.is_empty() => logging::info("--join leads to no other cluster any more", &[]),
-            (true, evidence) => report("not ready, because another cluster holds most addresses of --join", evidence),
+            (true, evidence) => report("not ready, because --join leads to another cluster", evidence),
             (false, evidence) => report("found another cluster behind --join", evidence),
         }
     }

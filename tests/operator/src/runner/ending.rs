@@ -91,7 +91,8 @@ impl Runner<'_> {
         has_size && voters.iter().all(is_ready)
     }
 
-    /// A cluster that should serve but doesn't: a majority runs, and no other cluster has more of the addresses.
+    /// A cluster that should serve but doesn't: a majority runs, and no other cluster has more of the addresses. A
+    /// cluster of one gives way to any other.
     fn unavailable(&self) -> Option<u64> {
         let record = &self.record;
         let serves = |cluster: &u64| !record.select(|it| it.has_data_of(*cluster) && it.is_ready()).is_empty();
@@ -101,7 +102,8 @@ impl Runner<'_> {
             // A cluster that was outnumbered stays unready in a tie, so that only the other one serves.
             let is_outnumbered = others.any(|other| {
                 let foreign = record.listed_members_at_most(*other);
-                foreign > own || (foreign == own && own > 0 && serves(other))
+                let is_alone = record.clusters[cluster].latest.voters().len() == 1;
+                foreign > own || (foreign > 0 && is_alone) || (foreign == own && own > 0 && serves(other))
             });
             record.has_majority(*cluster, |home| home.process.is_some()) && !is_outnumbered
         };

@@ -314,7 +314,8 @@ impl Tasks {
             };
             let replies = join_all(self.listed(pid).into_iter().map(&ask)).await;
             let urls = [Some(replies).filter(|replies| !replies.is_empty())];
-            let other = check.update(&self.identity(pid)?, &urls, self.now());
+            let members = self.view(pid)?.members().len();
+            let other = check.update(&self.identity(pid)?, members, &urls, self.now());
             let is_outnumbered = other.as_ref().is_some_and(|other| other.is_outnumbered);
             self.world().member(pid).ok_or(NO_MEMBER)?.autopilot.holds_addresses = !is_outnumbered;
             self.world().report_conflict(pid, "another cluster", other.map(|other| other.evidence));

@@ -33,6 +33,7 @@ pub use self::error::BootError;
 pub use self::join::{ExistingCluster, JoinedCluster};
 pub use self::last_known::{LastKnown, members_of_log};
 pub use self::leftovers::{DbFault, Leftover, LogCoverage};
+pub(crate) use self::restart::RESTORED_TERM;
 use crate::applier::{Applier, ApplierOptions, fill_applied, lease_changes};
 use crate::config::Config;
 use crate::event::{AppliedBatch, Now};

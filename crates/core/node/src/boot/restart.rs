@@ -20,7 +20,7 @@ use crate::snapshot_receiver::received_dbs;
 /// The mark is written for each sector of the log, which holds fewer entries than this.
 const UNMARKED_ENTRIES_MAX: u64 = 32;
 /// Only a restore makes a snapshot in this term, since the first election begins the next one.
-const RESTORED_TERM: u64 = 1;
+pub(crate) const RESTORED_TERM: u64 = 1;
 
 pub(super) fn restart(
     options: &BootOptions,

@@ -2,7 +2,8 @@
 //! clusters should be ready.
 //!
 //! Between two clusters, each URL has one vote, for the one with more members behind it. So one wrong URL can't outvote a right one,
-//! however many addresses its host name has.
+//! however many addresses its host name has. A cluster of one member always loses: it is most likely a machine that was
+//! started before it got `--join`, and all other machines may be such clusters too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -73,9 +74,15 @@ pub struct AddressCheck {
 }
 
 impl AddressCheck {
-    /// `urls` has the same order in each call.
-    pub fn update(&mut self, own: &Identity, urls: &[UrlReplies], now: Duration) -> Option<OtherCluster> {
-        self.note(own, urls, now);
+    /// `urls` has the same order in each call. `own_members` is the number of members in the own cluster, after the replies.
+    pub fn update(
+        &mut self,
+        own: &Identity,
+        own_members: usize,
+        urls: &[UrlReplies],
+        now: Duration,
+    ) -> Option<OtherCluster> {
+        self.note(own, own_members, urls, now);
         let mut addresses = BTreeMap::<Side, BTreeSet<&str>>::new();
         let mut members = Members::new();
         let mut by_url = vec![Members::new(); urls.len()];
@@ -111,10 +118,10 @@ impl AddressCheck {
             own.cluster_id,
             list(Side::Own)
         );
-        Some(OtherCluster { is_outnumbered: self.outnumbered_by.is_some(), evidence })
+        Some(OtherCluster { is_outnumbered: self.outnumbered_by.is_some() || own_members == 1, evidence })
     }
 
-    fn note(&mut self, own: &Identity, urls: &[UrlReplies], now: Duration) {
+    fn note(&mut self, own: &Identity, own_members: usize, urls: &[UrlReplies], now: Duration) {
         let mut earlier = std::mem::take(&mut self.seen);
         for (position, replies) in urls.iter().enumerate() {
             for (address, reply) in replies.iter().flatten() {
@@ -122,7 +129,7 @@ impl AddressCheck {
                 if let Reply::Member(other @ Identity { leader: 1.., .. }) = reply {
                     let key = (position, address.clone());
                     let since = earlier.get(&key).and_then(|seen| seen.disowned_since);
-                    self.seen.insert(key, Sighting::of(own, other, since, now));
+                    self.seen.insert(key, Sighting::of(own, own_members, other, since, now));
                 }
             }
         }
@@ -139,14 +146,22 @@ impl AddressCheck {
 
 impl Sighting {
     /// After `--force-new-cluster` two clusters have one ID. One of them has removed the members of the other.
-    fn of(own: &Identity, other: &Identity, disowned_since: Option<Duration>, now: Duration) -> Sighting {
+    fn of(
+        own: &Identity,
+        own_members: usize,
+        other: &Identity,
+        disowned_since: Option<Duration>,
+        now: Duration,
+    ) -> Sighting {
         let is_disowned = own.removed.contains(&other.member_id) || other.removed.contains(&own.member_id);
         let disowned_since = is_disowned.then(|| disowned_since.unwrap_or(now));
         // A leader that was really removed steps down at once.
         let has_own_leader = is_disowned && own.removed.contains(&other.leader);
         let is_split_off = has_own_leader || disowned_since.is_some_and(|since| now >= since + SPLIT_AFTER);
         let is_copy = other.member_id == own.member_id && ![0, own.process].contains(&other.process);
-        let is_own = other.cluster_id == own.cluster_id && !is_split_off && !is_copy;
+        // All clusters that have begun with the default flags have the same ID.
+        let is_unknown = own_members == 1 && other.member_id != own.member_id && !is_disowned;
+        let is_own = other.cluster_id == own.cluster_id && !is_split_off && !is_copy && !is_unknown;
         let side = if is_own { Side::Own } else { Side::Other(other.cluster_id) };
         Sighting { member_id: other.member_id, side, at: now, disowned_since }
     }

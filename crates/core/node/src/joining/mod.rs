@@ -6,6 +6,7 @@
 //!
 //! `addresses` judges, while the member runs, whether they lead to another cluster too. `removal` judges whether a member
 //! that was told of its removal may give up its data. `strangers` notices members of another cluster that call this one.
+//! `unused` judges whether a member with a log may start anew.
 
 pub mod addresses;
 mod founding;
@@ -13,6 +14,7 @@ pub mod removal;
 pub mod strangers;
 #[cfg(test)]
 mod tests;
+pub mod unused;
 
 use std::time::Duration;
 
@@ -44,10 +46,18 @@ pub struct Record {
     pub nonce: String,
     /// The newest last.
     pub agreed: Vec<Founding>,
-    /// The subdirectory with the data of this member, which was removed.
+    /// The subdirectory with the earlier data of this member.
     pub set_aside: Option<String>,
+    /// Whether that data is of a cluster that was never used. Otherwise the member was removed.
+    pub was_unused: bool,
     /// How many earlier members it has removed.
     pub removals: u32,
+}
+
+impl Record {
+    fn was_removed(&self) -> bool {
+        self.set_aside.is_some() && !self.was_unused
+    }
 }
 
 /// What a member without a log tells the others.
@@ -192,7 +202,7 @@ impl Joiner {
             size: self.size,
             token: self.token.clone(),
             agreed: record.agreed.last().cloned(),
-            was_removed: record.set_aside.is_some(),
+            was_removed: record.was_removed(),
             own_addresses: Vec::new(),
         }
     }
@@ -242,7 +252,7 @@ impl Joiner {
 
     fn enter(&self, cluster: &ClusterView, record: &Record, survey: &Survey) -> Step {
         let ClusterView { members, stored, dead, .. } = cluster;
-        let was_removed = record.set_aside.is_some();
+        let was_removed = record.was_removed();
         if cluster.rewrites_settings {
             return Step::Wait("the leader is storing the settings of the cluster".to_owned());
         }

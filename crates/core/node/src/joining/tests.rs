@@ -163,6 +163,10 @@ fn a_member_that_is_removed_again_and_again_waits_and_then_stops() {
 /// Each URL is a word, with a letter for each address: `o` is the own cluster, `x` and `y` are others, `-` silent and `e` empty.
 /// Returns whether the member is outnumbered, or `None` if there is nothing to report.
 fn judge(check: &mut addresses::AddressCheck, urls: &str, secs: u64) -> Option<bool> {
+    judge_among(3, check, urls, secs)
+}
+
+fn judge_among(own_members: usize, check: &mut addresses::AddressCheck, urls: &str, secs: u64) -> Option<bool> {
     use addresses::{Identity, Reply};
     let mut member_id = 0;
     let mut reply = |letter| {
@@ -187,7 +191,7 @@ fn judge(check: &mut addresses::AddressCheck, urls: &str, secs: u64) -> Option<b
     };
     let urls: Vec<_> = urls.split(' ').map(|url| Some(url.chars().map(&mut reply).collect())).collect();
     let own = Identity { cluster_id: 1, member_id: 1, leader: 1, removed: (101..110).collect(), process: 1 };
-    check.update(&own, &urls, Duration::from_secs(secs)).map(|other| other.is_outnumbered)
+    check.update(&own, own_members, &urls, Duration::from_secs(secs)).map(|other| other.is_outnumbered)
 }
 
 #[test]
@@ -215,6 +219,20 @@ fn only_a_minority_of_the_addresses_is_outnumbered() {
     for (urls, verdict) in cases {
         assert_eq!(judge(&mut Default::default(), urls, 0), verdict, "{urls}");
     }
+}
+
+#[test]
+fn a_cluster_of_one_is_not_ready_beside_any_other() {
+    let alone = |urls| judge_among(1, &mut Default::default(), urls, 0);
+    assert_eq!(["ox", "o x y", "x", "ott", "oo"].map(alone), [Some(true); 5]);
+    assert_eq!(["o", "oee", "o--", "onn"].map(alone), [None; 4]);
+}
+
+#[test]
+fn a_member_that_has_given_up_an_unused_cluster_is_like_a_new_one() {
+    let unused = Record { set_aside: Some("folder".into()), was_unused: true, ..record(1) };
+    expect(&unused, &[1, 2, 3].map(empty), "Agree", "");
+    expect(&unused, &[member(view(&[2, 3, 4], &[]))], "AddLearner", "");
 }
 
 #[test]

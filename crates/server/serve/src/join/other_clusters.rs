@@ -56,7 +56,8 @@ impl Join {
             let asked = join_all(urls.iter().map(|url| self.identify_all(url, &clients))).await;
             let (replies, used): (Vec<UrlReplies>, Vec<Clients>) = asked.into_iter().unzip();
             clients = used.into_iter().flatten().collect();
-            autopilot.note_other_cluster(check.update(&identity_of(handle), &replies, began.elapsed()));
+            let members = handle.view().members().len();
+            autopilot.note_other_cluster(check.update(&identity_of(handle), members, &replies, began.elapsed()));
             tokio::time::sleep(INTERVAL).await;
         }
     }

@@ -92,12 +92,22 @@ pub(super) fn set_aside_ages(config: &Config) -> Vec<Duration> {
 
 /// Moves the member's files away, so that it can join as a new one. No thread may still write to them.
 pub(crate) fn set_member_aside(config: &Config) -> Result<(), ServeError> {
+    set_aside(config, Record::default())
+}
+
+/// Like [`set_member_aside`], for a member whose cluster was never used. It may found another one.
+pub(crate) fn set_unused_aside(config: &Config) -> Result<(), ServeError> {
+    logging::info("giving up a cluster of one member that was never used, because of --join", &[]);
+    set_aside(config, Record { was_unused: true, ..Record::default() })
+}
+
+fn set_aside(config: &Config, record: Record) -> Result<(), ServeError> {
     // A signal waits for the end of the move. Otherwise one removal could leave two directories.
     let _signals = runtime::exit::Signals::listen()?;
     let begun = member_dir(config).begin_aside(&RealDisk, Reason::Removed, unix_secs());
     let folder = begun.map_err(failed("cannot set the data of the removed member aside in", &config.data_dir))?;
     let set_aside = folder.file_name().map(|name| name.to_string_lossy().into_owned());
-    write(config, &Record { set_aside, ..Record::default() })?;
+    write(config, &Record { set_aside, ..record })?;
     move_member(config, &folder)
 }
 

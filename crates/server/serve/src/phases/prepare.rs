@@ -11,6 +11,7 @@ use config::Config;
 use member::archiver::Destination;
 use member::startup::{open, options};
 use node::boot::{BootError, BootedMember};
+use node::joining::unused::is_unused;
 use peer::Dialing;
 use registry_driver::Services;
 use runtime::clock::Clock;
@@ -88,6 +89,11 @@ impl Prepared {
             listeners = Listeners::bind(config, security)?;
         }
         let booted = open::open(config, first_start, dialing, &self.metrics, self.clock)?;
+        if self.join.is_some() && !booted.fresh && is_unused(&disk::RealDisk, &booted.dir, &booted.reader.view()) {
+            drop(booted);
+            join::record::set_unused_aside(config)?;
+            return self.boot(config, listeners);
+        }
         // The start has removed a mark that is about another log.
         let mark = booted.dir.path(wal::layout::LOST_ENTRIES);
         if config.force_new_cluster && mark.exists() {
