@@ -68,6 +68,10 @@ fn of_config(error: &ConfigError) -> &'static str {
         Resolver(_) => "Check /etc/resolv.conf and /etc/hosts.",
         Options(_) => FLAGS,
         RootPassword(_) => "Put root's password into the file of --root-password-file, as its only line.",
+        LongRootPassword { .. } => {
+            "Choose a shorter password, such as one from `openssl rand -hex 32`. If root has this one already, keep its first \
+             72 bytes: the rest has no effect."
+        }
         JoinTls(_) => TLS_FILES,
         ProxyIo { .. } => "Check that the proxy's user may write in --data-dir, and that the disk has room.",
         ProxyFile { .. } => "Move that file away. The proxy then takes the members from its flags.",

@@ -71,6 +71,12 @@ pub enum ConfigError {
     Options(config::ConfigError),
     #[error("{0}")]
     RootPassword(String),
+    #[error(
+        "--enable-auth: the password in {} has {bytes} bytes, but at most {} are possible",
+        .path.display(),
+        state::auth::password::BYTES_MAX
+    )]
+    LongRootPassword { path: PathBuf, bytes: usize },
     #[error("--join: {0}")]
     JoinTls(SecurityError),
     #[error("{call} {path}: {}", go_io_text(.source))]

@@ -1,6 +1,6 @@
-//! The list of the leader's jobs, and the one that a follower may take over.
+//! The list of the leader's jobs, and those that a follower may take over.
 
-use crate::join::setup::{EnableAuth, store_settings};
+use crate::join::setup::{enable_auth, store_settings};
 use crate::peers::corruption::{CompactionCheck, HashCheck};
 use autopilot_driver::AutopilotDriver;
 use config::{Config, Gate};
@@ -18,7 +18,7 @@ pub fn start(config: &Config, handle: &MemberHandle, autopilot: &Arc<AutopilotDr
     transport.spawn(Box::pin(store_settings(handle.clone(), autopilot.clone())));
     if let Some(password_file) = config.automation.root_password_file.clone().filter(|_| config.automation.enables_auth)
     {
-        transport.spawn(Box::pin(leader_jobs::run(EnableAuth { password_file }, handle.clone())));
+        transport.spawn(Box::pin(enable_auth(handle.clone(), password_file)));
     }
     if config.gates.enabled(Gate::CompactHashCheck) {
         let job = CompactionCheck::new(config.compact_hash_check_time);

@@ -3,16 +3,16 @@
 use super::calls::PeerCalls;
 use super::survey::{Found, is_denial};
 use super::waiting::{self, Waiting};
-use super::{Join, WaitLog, pause_after, record};
+use super::{Join, WaitLog, password, pause_after, record};
 use crate::{JoinError, OpenListener, ServeError};
-use client::methods;
+use client::{Code, methods};
 use futures_util::future::join_all;
 use member::archiver::Destination;
 use member::startup::{joining, options};
 use node::boot::ExistingCluster;
-use node::joining::{FirstStart, Founding, Offer, Record, Step};
+use node::joining::{Answer, FirstStart, Founding, Offer, Record, Step};
 use peer::{Dialing, PeerClient};
-use proto::etcdserverpb::{Member, MemberAddRequest, MemberRemoveRequest};
+use proto::etcdserverpb::{AuthStatusRequest, Member, MemberAddRequest, MemberRemoveRequest};
 use runtime::service_manager;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -129,6 +129,7 @@ impl Entry<'_> {
         found.survey.calls = self.calls.recent();
         found.survey.has_listened = self.calls.has_listened();
         found.survey.set_aside_ages = record::set_aside_ages(&self.join.config);
+        self.check_password(&found).await?;
         match self.join.joiner.decide(&self.record, &found.survey) {
             Step::Wait(reason) => Err(Halt::Wait(reason)),
             Step::Refuse(cause) => Err(refuse(JoinError::Refused(cause))),
@@ -142,6 +143,24 @@ impl Entry<'_> {
             Step::Remove(id) => self.change_members(&found, Some(id)).await,
             Step::AddLearner => self.change_members(&found, None).await,
         }
+    }
+
+    /// Before the member founds a cluster, or becomes a part of one.
+    async fn check_password(&self, found: &Found) -> Result<(), Halt> {
+        let Err(unusable) = password::check(&self.join.config) else { return Ok(()) };
+        let is_member = |(_, answer): &(String, Answer)| matches!(answer, Answer::Member { .. } | Answer::Denied(_));
+        let may_be_on = match found.cluster() {
+            Some((_, _, client)) => {
+                match self.join.timed(client).call(&methods::AUTH_STATUS, AuthStatusRequest {}).await {
+                    // etcd 3.4 does not tell.
+                    Err(error) if error.code() == Code::Unimplemented => true,
+                    status => status?.enabled,
+                }
+            }
+            // Without a majority, the member does not join yet.
+            None => found.survey.answers.iter().any(is_member),
+        };
+        if may_be_on { Ok(()) } else { Err(Halt::Fail(unusable.into())) }
     }
 
     /// The IDs of the clusters that answer at these peer URLs.

@@ -3,13 +3,14 @@
 //! `entry` runs before a member without a log starts, and `follow_up` while it serves. `survey` asks the addresses,
 //! `waiting` answers such questions, and `calls` notes who calls the peer URLs meanwhile. `other_clusters` keeps asking
 //! whose addresses they are. `removal` has a removal confirmed, `rejoining` gives up a damaged log, and `forcing` guards `--force-new-cluster`. `record` has
-//! the files, and `setup` the jobs for the cluster's settings.
+//! the files, and `setup` the jobs for the cluster's settings. `password` checks that `--enable-auth` can work.
 
 pub(crate) mod calls;
 mod entry;
 mod follow_up;
 pub(crate) mod forcing;
 pub(crate) mod other_clusters;
+pub(crate) mod password;
 pub(crate) mod record;
 mod rejoining;
 mod removal;

@@ -1,20 +1,19 @@
 //! The jobs that bring flags into the replicated state. Each can be repeated, and interrupted anywhere.
 
+use super::WaitLog;
 use autopilot_driver::AutopilotDriver;
 use grpc::auth::AuthService;
 use member::handle::MemberHandle;
-use member::leader_jobs::LeaderJob;
 use proto::etcdserverpb::*;
 use state::command::Caller;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 use telemetry::logging;
 use telemetry::metrics::Op;
 use tonic::Request;
 
 const ROOT: &str = "root";
-/// After so many turns, a follower restores the settings. Its leader then runs etcd or an earlier release.
+/// After so many turns, a follower does a job. Its leader then lacks the flag, or runs etcd or an earlier release.
 const FOLLOWER_WAIT_TURNS: u32 = 4;
 
 /// Stores `--cluster-size` and the token unless the cluster has them, and undoes what a copy or a deletion has done to the
@@ -59,43 +58,45 @@ fn log_write(op: &RequestOp) {
     }
 }
 
-/// `--enable-auth`
-pub struct EnableAuth {
-    pub password_file: PathBuf,
-}
-
-impl LeaderJob for EnableAuth {
-    fn interval(&self) -> Duration {
-        super::PAUSE
-    }
-
-    async fn step(&mut self, handle: &MemberHandle) {
-        if handle.view().auth().is_enabled() {
-            return;
+/// `--enable-auth`. Never ends.
+///
+/// A follower stands in for a leader without the flag. Otherwise a rolling restart that adds the flag would wait for ever
+/// for its first member, which is not ready before authentication is on.
+pub async fn enable_auth(handle: MemberHandle, password_file: PathBuf) {
+    let mut log = WaitLog::default();
+    let mut due_turns = 0;
+    loop {
+        tokio::time::sleep(super::PAUSE).await;
+        let status = &handle.shared.published.status;
+        let is_due = status.has_leader() && !status.is_learner() && !handle.view().auth().is_enabled();
+        due_turns = if is_due { due_turns + 1 } else { 0 };
+        let is_leader = status.get().leader == handle.shared.identity.member_id;
+        let is_its_turn = (is_leader && is_due) || due_turns > FOLLOWER_WAIT_TURNS;
+        // A member that is behind must not act on an old state.
+        if !is_its_turn || handle.read_index().await.is_err() || handle.view().auth().is_enabled() {
+            continue;
         }
-        match self.enable(handle).await {
+        match switch_on(&handle, &password_file).await {
             Ok(()) => logging::info("switched authentication on, because of --enable-auth", &[]),
-            Err(error) => logging::warn("failed to switch authentication on", &[("error", error.message().into())]),
+            Err(error) => log.note("failed to switch authentication on", error.message()),
         }
+        // Members that try at once undo each other's steps, so a follower waits again.
+        due_turns = 0;
     }
 }
 
-impl EnableAuth {
-    /// The calls have no caller, so they fail if another leader has switched authentication on meanwhile.
-    async fn enable(&self, handle: &MemberHandle) -> Result<(), tonic::Status> {
-        let service = AuthService { handle: handle.clone() };
-        let users = handle.view().auth().clone();
-        let name = ROOT.to_owned();
-        let password =
-            super::read_password(&self.password_file).map_err(|error| tonic::Status::unknown(error.to_string()))?;
-        if users.user(ROOT).is_some() {
-            // It may be a user that can't have a password.
-            service.user_delete(Request::new(AuthUserDeleteRequest { name: name.clone() })).await?;
-        }
-        service.user_add(Request::new(AuthUserAddRequest { name, password, ..Default::default() })).await?;
-        service
-            .user_grant_role(Request::new(AuthUserGrantRoleRequest { user: ROOT.into(), role: ROOT.into() }))
-            .await?;
-        service.auth_enable(Request::new(AuthEnableRequest {})).await.map(drop)
+/// The calls have no caller, so they fail if another member has switched authentication on meanwhile. The last one fails
+/// unless root is complete.
+async fn switch_on(handle: &MemberHandle, password_file: &Path) -> Result<(), tonic::Status> {
+    let service = AuthService { handle: handle.clone() };
+    let users = handle.view().auth().clone();
+    let name = ROOT.to_owned();
+    let password = super::read_password(password_file).map_err(|error| tonic::Status::unknown(error.to_string()))?;
+    if users.user(ROOT).is_some() {
+        // It may be a user that can't have a password.
+        service.user_delete(Request::new(AuthUserDeleteRequest { name: name.clone() })).await?;
     }
+    service.user_add(Request::new(AuthUserAddRequest { name, password, ..Default::default() })).await?;
+    service.user_grant_role(Request::new(AuthUserGrantRoleRequest { user: ROOT.into(), role: ROOT.into() })).await?;
+    service.auth_enable(Request::new(AuthEnableRequest {})).await.map(drop)
 }

@@ -3,7 +3,7 @@
 use super::ServeError;
 use super::listeners::Listeners;
 use crate::ConfigError;
-use crate::join::{self, Join, forcing};
+use crate::join::{self, Join, forcing, password};
 use crate::peers::corruption;
 use activity::Activity;
 use auth::TokenOptions;
@@ -104,6 +104,7 @@ impl Prepared {
             return Err(BootError::LostEntries { mark }.into());
         }
         self.join.iter().try_for_each(|join| join.refuse_copy(&booted, dialing))?;
+        password::check_before_serving(config, &booted)?;
         join::record::remove(config)?;
         if !booted.fresh && config.gates.enabled(config::Gate::InitialCorruptCheck) {
             corruption::check_before_serving(&booted, dialing)?;
