@@ -1,5 +1,7 @@
-//! Member lists that differ, a second cluster at the same addresses, and steps that the autopilot has given up.
+//! Member lists that differ, a second cluster at the same addresses, steps that the autopilot has given up, and
+//! authentication that is wanted but off.
 
+use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::{ConflictFacts, Finding, Trial};
 
 use crate::cluster::Cluster;
@@ -18,6 +20,7 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
         findings.extend(lists_of_trials(cluster));
     }
     findings.extend(split(cluster));
+    findings.extend(authentication_off(cluster));
     let seeing_other = all().filter(|(_, conflicts)| !conflicts.other_cluster.is_empty());
     if let Some((id, conflicts)) = seeing_other.max_by_key(|(_, conflicts)| conflicts.outnumbered) {
         findings.push(other_cluster(cluster, id, conflicts));
@@ -33,6 +36,23 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
                 .of(id)
         }));
     }
+}
+
+/// A member that is behind may not know yet that it is on.
+fn authentication_off(cluster: &Cluster<'_>) -> Option<Finding> {
+    let newest =
+        cluster.reporting().filter(|facts| facts.detail() == Detail::All).max_by_key(|facts| facts.applied_index);
+    let wanting: Vec<u64> = cluster.reporting().filter(|facts| facts.wants_users).map(|facts| facts.id).collect();
+    (!wanting.is_empty() && !newest?.has_users).then(|| {
+        let names = cluster.names(wanting);
+        critical("authentication-off", "Authentication is wanted, but off")
+            .because(format!("--enable-auth is set on {names}."))
+            .so("Whoever reaches a member can read and change all keys. Members with that flag are not ready.")
+            .remedy(format!(
+                "A voter with that flag switches it on within seconds, if the cluster takes writes. Otherwise look for \
+                 `failed to switch authentication on` in the log of {names}, and check --root-password-file."
+            ))
+    })
 }
 
 fn evidence(cluster: &Cluster<'_>, id: u64, text: &str) -> String {
@@ -114,7 +134,11 @@ fn other_cluster(cluster: &Cluster<'_>, id: u64, conflicts: &ConflictFacts) -> F
         );
     }
     let names = cluster.names(cluster.members.iter().map(|member| member.id));
-    finding.so("The other cluster holds more of the addresses, so the members of this one are not ready.").remedy(format!(
+    let consequence = match cluster.members {
+        [_] => "This cluster has only one member, so that member is not ready.",
+        _ => "The other cluster holds more of the addresses, so the members of this one are not ready.",
+    };
+    finding.so(consequence).remedy(format!(
         "If an address is wrong, correct --join or its DNS name. If the data here is what you need, stop the members at \
          the other cluster's addresses; this cluster is ready 30 s later. If not, save a snapshot here, and stop {names} of this cluster. Move their data \
          directories away, and start them, so that they join the other cluster."

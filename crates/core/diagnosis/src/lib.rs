@@ -11,6 +11,7 @@ pub mod facts;
 mod finding;
 mod load;
 mod members;
+mod moves;
 mod network;
 mod past;
 mod records;
@@ -32,12 +33,13 @@ use proto::quoratepb::{ClusterFacts, Diagnosis, Finding};
 use serde_json::{Value, json};
 
 /// Causes come before what follows from them.
-const RULES: [fn(&Cluster<'_>, &mut Vec<Finding>); 13] = [
+const RULES: [fn(&Cluster<'_>, &mut Vec<Finding>); 14] = [
     conflicts::check,
     damage::check,
     certificates::check,
     members::check,
     network::check,
+    moves::check,
     space::check,
     requests::check,
     records::check,

@@ -377,6 +377,29 @@ fn the_past_counts_without_handovers_and_says_whether_it_is_over() {
 }
 
 #[test]
+fn authentication_that_is_wanted_must_be_on() {
+    let titles = |has_users: bool| {
+        after(|cluster| {
+            cluster.facts.iter_mut().for_each(|facts| facts.has_users = has_users);
+            (cluster.facts[1].wants_users, cluster.facts[1].has_users) = (true, false);
+            cluster.facts[1].applied_index -= 1;
+        })
+    };
+    assert_eq!([titles(true), titles(false)], [&[][..], &["Authentication is wanted, but off"]]);
+}
+
+#[test]
+fn a_member_has_moved_only_if_the_others_miss_it() {
+    let with_new_flag = |cluster: &mut ClusterFacts| cluster.facts[1].moved_to = vec!["http://new:2380".into()];
+    assert_eq!(after(with_new_flag), [""; 0]);
+    let titles = after(|cluster| {
+        with_new_flag(cluster);
+        break_links(cluster, |_, to| to == 11);
+    });
+    assert_eq!(titles, ["The peer URL of m1 has changed", "etcdctl member update b --peer-urls=http://new:2380"]);
+}
+
+#[test]
 fn a_commit_that_hangs_is_a_slow_disk() {
     let titles =
         |commit_ms| after(|cluster| cluster.facts[1].disk = Some(DiskFacts { commit_ms, ..DiskFacts::default() }));

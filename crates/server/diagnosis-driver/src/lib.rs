@@ -42,6 +42,9 @@ pub struct Doctor {
     write: Latest<Attempt>,
     settings: Vec<Setting>,
     compacts_by_itself: bool,
+    enables_auth: bool,
+    /// Those of the flags. Empty for the default, which says nothing about where the member is.
+    peer_urls: Vec<String>,
     trend: trend::Trend,
     files: files::Files,
     history: history::History,
@@ -66,6 +69,7 @@ impl Doctor {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default();
         let starts =
             StartRecord::note_start(wal::MemberDir::new(&config.data_dir, None).path(wal::layout::STARTS), now);
+        let peer_urls = config.initial_advertise_peer_urls.iter().filter(|url| url.host() != "localhost");
         Arc::new(Doctor {
             member: member.clone(),
             activity: activity.clone(),
@@ -77,6 +81,8 @@ impl Doctor {
             write: Latest::default(),
             settings: settings::of(config, member),
             compacts_by_itself: config.auto_compaction().is_ok_and(|mode| mode != config::AutoCompaction::Off),
+            enables_auth: config.automation.enables_auth,
+            peer_urls: peer_urls.map(ToString::to_string).collect(),
             trend: trend::Trend::default(),
             files: files::Files::new(config, certificates),
             history: history::History::default(),

@@ -2,8 +2,8 @@
 
 use crate::Doctor;
 use diagnosis::timeline::millis;
-use futures_util::future::select_ok;
-use peer::{Dialing, PeerClient, RequestError};
+use futures_util::future::{join_all, select_ok};
+use peer::{Dialing, PeerClient, ReportRequest, RequestError};
 use prost::Message;
 use proto::etcdserverpb::Member;
 use proto::quoratepb::member_facts::Detail;
@@ -87,6 +87,19 @@ impl Doctor {
         };
         let (link, drops_large_packets) = tokio::join!(self.measure(url), self.drops_large_packets(url));
         LinkFacts { to: member.id, drops_large_packets, ..link }
+    }
+
+    /// See [`MemberFacts::moved_to`]. The flag alone proves nothing, since it may be outdated after a `member update`.
+    pub(crate) async fn moved_to(&self, members: &[Member]) -> Vec<String> {
+        let id = self.member.identity.member_id;
+        let is_elsewhere = |own: &Member| own.peer_urls.iter().all(|url| !self.peer_urls.contains(url));
+        if !members.iter().any(|member| member.id == id && is_elsewhere(member)) {
+            return Vec::new();
+        }
+        let peers = self.peers.client();
+        let ask = self.peer_urls.iter().map(|url| peers.report(url, ReportRequest::Plain, self.timeout()));
+        let answers_there = join_all(ask).await.into_iter().flatten().flatten().any(|report| report.id == id);
+        if answers_there { self.peer_urls.clone() } else { Vec::new() }
     }
 
     /// A busy member may be late once. So the second large request must fail while a small one succeeds quickly.

@@ -36,7 +36,8 @@ impl Doctor {
                 Some(()) = lacks_majority => None,
             }
         };
-        let (links, files, store, probes) = tokio::join!(links.clone(), self.files.look(), self.store(), probes);
+        let (links, files, store, probes, moved_to) =
+            tokio::join!(links.clone(), self.files.look(), self.store(), probes, self.moved_to(&others));
         let (write, read) = probes.unzip();
         // The rest is read last, so that it is not older than it must be.
         let (node, view) = (member.published.status.get(), member.published.reader.view());
@@ -83,6 +84,8 @@ impl Doctor {
             unusable_files: files.unusable,
             refused_certificate: member.metrics.peers.refusal_within(REFUSAL_AGE_MAX).unwrap_or_default(),
             has_users: view.auth().is_enabled(),
+            wants_users: self.enables_auth,
+            moved_to,
             // Only members need the numbers that they compare.
             integrity: Some(IntegrityFacts {
                 digests: Vec::new(),

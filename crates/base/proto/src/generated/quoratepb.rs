@@ -636,6 +636,12 @@ pub struct MemberFacts {
     /// Whether authentication is on.
     #[prost(bool, tag = "33")]
     pub has_users: bool,
+    /// Whether it has --enable-auth.
+    #[prost(bool, tag = "50")]
+    pub wants_users: bool,
+    /// The peer URLs in its flags, if it answers there and the list of members has none of them.
+    #[prost(string, repeated, tag = "51")]
+    pub moved_to: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Nested message and enum types in `MemberFacts`.
 pub mod member_facts {
@@ -685,7 +691,7 @@ pub struct ConflictFacts {
     /// Which other cluster the addresses of --join lead to.
     #[prost(string, tag = "3")]
     pub other_cluster: ::prost::alloc::string::String,
-    /// Whether that cluster holds more of them, so that this member is not ready.
+    /// Whether that cluster holds more of them, or this member is alone, so that it is not ready.
     #[prost(bool, tag = "4")]
     pub outnumbered: bool,
     #[prost(string, repeated, tag = "5")]

@@ -3376,6 +3376,22 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
+            Field {
+                number: 50,
+                name: "wants_users",
+                camel: "wantsUsers",
+                kind: FieldType::Bool,
+                repeated: false,
+                oneof: None,
+            },
+            Field {
+                number: 51,
+                name: "moved_to",
+                camel: "movedTo",
+                kind: FieldType::String,
+                repeated: true,
+                oneof: None,
+            },
         ],
     },
     Message {

@@ -79,7 +79,17 @@ impl Join {
             return Some(format!("it has got no data yet; check that they can connect to {urls}"));
         }
         let known = members.iter().find(|member| member.id == id && self.has_moved(member))?.peer_urls.join(",");
-        Some(format!("they know it at {known}; if it has moved, run `etcdctl member update {id:x} --peer-urls={urls}`"))
+        let holder = members.iter().find(|member| !self.has_moved(member));
+        let remedy = match holder.map(autopilot::name_of) {
+            Some(name) => format!("run `etcdctl doctor` for the commands, since {name} is still listed at {urls}"),
+            None => format!("run `etcdctl member update {id:x} --peer-urls={urls}`"),
+        };
+        let without_majority = if handle.shared.published.status.has_leader() {
+            ""
+        } else {
+            ". That needs a majority; if there is none, give the members their old addresses back, or use `etcdutl recover`"
+        };
+        Some(format!("they know it at {known}; if it has moved, {remedy}{without_majority}"))
     }
 
     async fn has_caught_up(&self, handle: &MemberHandle) -> bool {
