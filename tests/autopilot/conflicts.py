@@ -156,7 +156,11 @@ def settings_that_are_deleted_in_a_full_database_outlast_a_restart(c: Cluster) -
     c.servers[1].start()
     c.await_note("is paused. The size is 5")
     expect("the size is 5, but the voters are only 1" in c.ctl("member", "ready", status=1), True)
-    expect("space exceeded" in c.ctl("autopilot", "resume", status=1), True)
+    c.ctl("autopilot", "resume")
+    c.await_note("is on. The size is 5")
+    expect("NOSPACE" in c.ctl("alarm", "list"), True)
+    c.ctl("autopilot", "pause")
+    c.ctl("del", "--prefix", "/")
     c.ctl("alarm", "disarm")
     eventually("the keys are back", lambda: c.ctl("get", "/quorate/cluster/paused"))
 
@@ -297,6 +301,7 @@ def copies_of_a_single_member_are_reported(c: Cluster) -> None:
     c.launch(1, *join).ready()
     for member in (1, 2):
         await_page(c, member, "metrics", "quorate_join_other_cluster 1")
+        await_page(c, member, "readyz", "[-]join failed: --join leads to a copy of this member")
 
 
 @scenario

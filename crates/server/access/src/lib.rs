@@ -14,5 +14,6 @@ pub mod table;
 mod void_settings;
 
 pub use credentials::Credentials;
+pub use limit_keys::changes_only_settings;
 pub use memory_budget::CallerId;
 pub use void_settings::refuse_void_setting;

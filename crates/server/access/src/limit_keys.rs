@@ -9,11 +9,18 @@ use autopilot::stored;
 use member::failure::Failure;
 use member::handle::MemberHandle;
 use mvcc::Image;
-use proto::etcdserverpb::PutRequest;
+use proto::etcdserverpb::{PutRequest, TxnRequest};
 use tonic::Code;
 
 /// The applier copies the table of limits for each change.
 const LIMIT_KEYS_MAX: i64 = 10_000;
+/// Far more than all settings together.
+const SETTINGS_BYTES_MAX: u64 = 16 << 10;
+
+/// Whether the transaction is one of `etcdctl autopilot`, which even a full database takes.
+pub fn changes_only_settings(handle: &MemberHandle, txn: &TxnRequest) -> bool {
+    stored::is_rewrite(txn, handle.shared.identity.cluster_id) && state::quota::txn_cost(txn) <= SETTINGS_BYTES_MAX
+}
 
 /// Why a limit or a setting can't be put.
 #[derive(Debug, thiserror::Error)]

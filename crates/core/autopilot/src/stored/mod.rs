@@ -12,7 +12,7 @@ mod tests;
 use serde::{Deserialize, Serialize};
 
 pub use self::resolve::{Change, Record, Resolved, SettingKeys};
-pub use self::rewrite::LeaderFlags;
+pub use self::rewrite::{LeaderFlags, is_rewrite};
 
 pub const PREFIX: &[u8] = b"/quorate/cluster/";
 pub const PREFIX_END: &[u8] = b"/quorate/cluster0";

@@ -6,7 +6,9 @@ use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
 
-use super::{ID, PAUSED, PREFIX, PREFIX_END, Record, Resolved, SIZE, SettingKeys, Stored, TOKEN, record_key};
+use super::{
+    ID, PAUSED, PREFIX, PREFIX_END, Record, Resolved, SIZE, SettingKeys, Stored, TOKEN, is_setting, record_key,
+};
 
 /// A transaction must stay below `--max-txn-ops`. The next one deletes further records.
 const FOREIGN_RECORDS_MAX: usize = 8;
@@ -89,6 +91,18 @@ impl SettingKeys {
         wanted.retain(|(key, value)| self.value(key) != value.as_ref().map(String::as_bytes));
         wanted.into_iter().map(|(key, value)| (key.to_vec(), value.map(String::into_bytes))).collect()
     }
+}
+
+/// Whether this is a transaction of [`SettingKeys::rewrite`] for this cluster: it writes the record, and only settings.
+pub fn is_rewrite(txn: &TxnRequest, cluster_id: u64) -> bool {
+    let changes_setting = |op: &RequestOp| match &op.request {
+        Some(Request::RequestPut(put)) => is_setting(&put.key),
+        Some(Request::RequestDeleteRange(delete)) => is_setting(&delete.key) && delete.range_end.is_empty(),
+        Some(Request::RequestRange(_) | Request::RequestTxn(_)) | None => false,
+    };
+    let writes_record =
+        |op: &RequestOp| matches!(&op.request, Some(Request::RequestPut(put)) if put.key == record_key(cluster_id));
+    txn.failure.is_empty() && txn.success.iter().all(changes_setting) && txn.success.iter().any(writes_record)
 }
 
 fn exists(key: &'static [u8]) -> Compare {

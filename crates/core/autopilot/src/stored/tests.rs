@@ -233,3 +233,14 @@ fn a_cluster_without_the_flags_gets_no_keys() {
     cluster.repair();
     assert_eq!(cluster.pairs(), BTreeMap::new());
 }
+
+#[test]
+fn only_a_change_of_the_own_settings_is_a_rewrite() {
+    use proto::etcdserverpb::{PutRequest, RequestOp, request_op};
+    let paused = Stored { is_paused: true, ..Stored::default() };
+    let mut txn = SettingKeys::new(7, 1, Vec::new()).rewrite(&Resolved::default(), &paused).expect("it is a change");
+    assert_eq!([is_rewrite(&txn, 7), is_rewrite(&txn, 8), is_rewrite(&Default::default(), 7)], [true, false, false]);
+    let put = PutRequest { key: "/other".into(), ..PutRequest::default() };
+    txn.success.push(RequestOp { request: Some(request_op::Request::RequestPut(put)) });
+    assert!(!is_rewrite(&txn, 7));
+}

@@ -5,6 +5,7 @@ mod budget;
 pub mod range;
 pub mod range_stream;
 mod reply;
+mod settings;
 pub mod throttle;
 
 use self::abandoned::Waits;
@@ -14,7 +15,7 @@ use self::throttle::Origin;
 use crate::call::admission::admit;
 use crate::call::slow_log::Details;
 use crate::call::unary::Reply;
-use access::{Credentials, refuse_void_setting};
+use access::{Credentials, changes_only_settings, refuse_void_setting};
 use activity::describe;
 use admission::request::KvRequest;
 use httpserver::ConnectionState;
@@ -79,7 +80,11 @@ impl KvService {
             on_reader_thread(move || inputs::read_txn_inputs(view.kv(), &request)).await??;
         }
         let space = credentials.reserve_space(&self.handle, Write::Txn(&request)).await?;
-        let outcome = credentials.propose_key_request(&self.handle, Op::Txn, |entry| entry.txn = Some(*request)).await;
+        let outcome = if changes_only_settings(&self.handle, &request) {
+            Box::pin(settings::propose(&self.handle, credentials, request)).await
+        } else {
+            credentials.propose_key_request(&self.handle, Op::Txn, |entry| entry.txn = Some(*request)).await
+        };
         admitted.finish(began, space.settle(outcome)?)
     }
 
@@ -230,7 +235,9 @@ impl KvService {
         let request = Box::new(request.into_inner());
         async move {
             let credentials = credentials?;
-            self.handle.check_quota(quota::txn_cost(&request)).await?;
+            if !changes_only_settings(&self.handle, &request) {
+                self.handle.check_quota(quota::txn_cost(&request)).await?;
+            }
             checks::txn(&request, self.handle.shared.settings.limits.txn_ops_max).map_err(status)?;
             if !checks::is_read_only(&request) {
                 return Ok(self.write_txn(&credentials, request, &peer).await?);

@@ -77,7 +77,8 @@ fn resume(invocation: &Invocation) -> Result<(), Exit> {
     })
 }
 
-/// A full database still takes a deletion. Returns whether that has ended the pause; after a copy it does not.
+/// For members of etcd and of earlier releases, whose full database takes only a deletion.
+/// Returns whether that has ended the pause; after a copy it does not.
 async fn resume_by_deletion(client: &Client) -> Result<bool, client::Error> {
     let request = DeleteRangeRequest { key: stored::PAUSED.into(), ..DeleteRangeRequest::default() };
     match client.call(&methods::DELETE_RANGE, request).await {
@@ -137,7 +138,10 @@ async fn read_settings(client: &Client) -> Result<(SettingKeys, Result<Resolved,
             let keys = SettingKeys::of_range(header.cluster_id, header.revision, &found.kvs);
             let resolved = keys.resolve(None).map(|mut resolved| {
                 // A leader can't restore deleted keys in a full database.
-                resolved.stored.is_paused |= status.paused && resolved.record.is_none();
+                if resolved.record.is_none() {
+                    resolved.stored.is_paused |= status.paused;
+                    resolved.stored.size = resolved.stored.size.or((status.size > 0).then_some(status.size as usize));
+                }
                 resolved
             });
             return Ok((keys, resolved));
@@ -149,6 +153,7 @@ async fn read_settings(client: &Client) -> Result<(SettingKeys, Result<Resolved,
 /// Writes the keys together with the record that binds them to this cluster. It writes only a change, so that a
 /// repetition works on a full database too. The client's deadline ends the attempts.
 async fn change_settings(client: &Client, change: impl Fn(&mut Stored)) -> Result<(), client::Error> {
+    let mut has_met_quota = false;
     loop {
         let (keys, resolved) = read_settings(client).await?;
         // An invalid value is overwritten.
@@ -158,8 +163,12 @@ async fn change_settings(client: &Client, change: impl Fn(&mut Stored)) -> Resul
         change(&mut stored);
         let is_in_effect = is_valid && stored == resolved.stored;
         let Some(txn) = keys.rewrite(&resolved, &stored).filter(|_| !is_in_effect) else { return Ok(()) };
-        if client.call(&methods::TXN, txn).await?.succeeded {
-            return Ok(());
+        match client.call(&methods::TXN, txn).await {
+            Ok(response) if response.succeeded => return Ok(()),
+            Ok(_) => {}
+            // A member above its quota says so even if it has applied the transaction. The next turn shows whether it has.
+            Err(error) if error.known() == Some(ClientError::NoSpace) && !has_met_quota => has_met_quota = true,
+            Err(error) => return Err(error),
         }
     }
 }
