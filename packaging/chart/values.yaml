@@ -20,7 +20,7 @@ storage:
   className: ""
 
 auth:
-  # A Secret with the password of root. It switches authentication on.
+  # A Secret with the password of root. It switches authentication on, also in a running release.
   secret: ""
   passwordKey: password
   # A Secret with a private key, for signed tokens in place of simple ones.
@@ -61,6 +61,8 @@ restore:
   url: ""
   toTime: ""
   toRevision: ""
+  # Or from the claims that are left of a cluster without a majority, for example [data-etcd-0]. See "Lost majority" in the manual.
+  claims: []
 
 autopilot:
   # At least five election timeouts.
@@ -69,7 +71,7 @@ autopilot:
   liftNospace: false
 
 hooks:
-  # Before an upgrade: refuse it if a member is down or cut off.
+  # Before an upgrade: refuse it if a member is down or cut off. `false` stays with --reuse-values; --no-hooks skips it once.
   check: true
   # Before an upgrade or a rollback, and after an installation over old volumes: store the size, and remove the members beyond it.
   resize: true

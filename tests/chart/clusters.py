@@ -3,6 +3,7 @@
 import base64
 import json
 import secrets
+import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -123,6 +124,52 @@ def upgrade_check(programs: Path, folder: Path) -> None:
         run_jobs(programs, folder, objects, "pre-upgrade")
 
 
+def later_users(programs: Path, folder: Path) -> None:
+    """The first pod of a rolling update that adds users becomes ready, although it does not lead."""
+    with release(programs, folder, render(), 3) as members:
+        statuses = [json.loads(member.run("etcdctl", "endpoint", "status", "-w=json"))[0]["Status"] for member in members]
+        number = next(number for number, status in enumerate(statuses) if status["leader"] != status["header"]["member_id"])
+        objects = render("--set=auth.secret=given,extraArgs={--bcrypt-cost=4}")
+        objects |= secret_entries(objects)
+        run_jobs(programs, folder, objects, "pre-upgrade")
+        members[number].kill()
+        members[number] = pod(programs, folder, objects, number)
+        members[number].start()
+        members[number].await_page(2381, "/readyz")
+        refused("user name is empty", *members[number - 1].words("etcdctl", "put", "a", "b"))
+        members[number - 1].await_page(2381, "/readyz")
+
+
+def lost_majority(programs: Path, folder: Path) -> None:
+    """A release of the same name goes on with the data of the one volume that is left, and keeps that volume until it is replaced."""
+    with release(programs, folder, render(), 3) as (first, *lost):
+        first.run("etcdctl", "put", "a", "b")
+    for member in lost:
+        shutil.rmtree(member.root)
+    objects = render("--set=restore.claims={data-db-0}")
+    run_jobs(programs, folder, objects, "pre-install")
+    with release(programs, folder, objects, 3, awaited=0) as (old, *new):
+        for member in new:
+            member.await_page(2381, "/readyz")
+        expect("the key", new[1].run("etcdctl", "get", "a", "--print-value-only"), "b\n")
+        refused("503", "curl", "-sSf", "--noproxy", "*", f"http://{old.address}:2381/readyz")
+        old.kill()
+        shutil.rmtree(old.root / "var/lib/etcd/data")
+        old.start()
+        old.await_page(2381, "/readyz")
+        expect("the voters", voter_names(old), ["db-0", "db-1", "db-2"])
+
+
+def pending_pods(programs: Path, folder: Path) -> None:
+    """The check passes only after the resize has taken back a scale-up. `lookups.hooks_of_upgrades` checks that order."""
+    objects = render("--set=replicas=1")
+    with release(programs, folder, objects, 1) as (first,):
+        run_jobs(programs, folder, render("--set=replicas=3"), "pre-upgrade")
+        objects["Job/db-check"]["metadata"]["annotations"]["helm.sh/hook-weight"] = "1"
+        run_jobs(programs, folder, objects, "pre-upgrade")
+        expect("the size", setting(first, "size"), "1")
+
+
 def reinstall(programs: Path, folder: Path) -> None:
     """An installation over old volumes has as many voters as replicas."""
     with release(programs, folder, render("--set=replicas=1"), 1) as (first,):
@@ -154,4 +201,4 @@ def restored_token(programs: Path, folder: Path) -> None:
         expect("the voters", voter_names(first), ["db-0"])
 
 
-CHECKS = (compose, all_flags, etcdctl_flags, upgrade_check, reinstall, restored_token)
+CHECKS = (compose, all_flags, etcdctl_flags, upgrade_check, later_users, lost_majority, pending_pods, reinstall, restored_token)

@@ -115,6 +115,43 @@ def stalled_upgrade(_programs: Path, folder: Path) -> None:
         expect("the command in the manual", manual_commands("When no pod is ready")[1][1:], advice[1].split()[3:])
 
 
+def hooks_of_upgrades(_programs: Path, folder: Path) -> None:
+    """The check follows the resize only in a scale-down. If the manual's command skips it, the next upgrade has it again."""
+
+    def weight_of_check() -> list[str]:
+        hooks = run(HELM[4], "get", "hooks", "etcd", f"--namespace={space.name}")
+        return re.findall(r'name: "etcd-check".*?hook-weight: "(-?\d+)"', hooks, re.DOTALL)
+
+    space = Namespace(folder, 4)
+    run(*space.helm("install", IMAGE_FLAG, "--set=replicas=1"))
+    ((_, *skipping),) = manual_commands("Upgrade while a member is down")
+    run(HELM[4], *skipping, f"--namespace={space.name}")
+    for replicas, weight in ((3, "-1"), (1, "1")):
+        notes = run(*space.upgrade(f"replicas={replicas}"))
+        expect(f"the check before scaling to {replicas}", (weight_of_check(), "IS OFF" in notes), ([weight], False))
+    expect("a warning without the check", "IS OFF" in run(*space.upgrade("hooks.check=false")), True)
+
+
+def claims_of_a_recovery(_programs: Path, folder: Path) -> None:
+    """Each old claim must be a source or be gone. The manual's commands get to an installation."""
+    space = Namespace(folder, 4)
+    run(*space.helm("install", IMAGE_FLAG))
+    claim = space.get("statefulsets")["etcd"]["spec"]["volumeClaimTemplates"][0]
+    space.kubectl("create", "-f-", stdin="".join(json.dumps(claim | {"metadata": {"name": f"data-etcd-{number}"}}) for number in range(3)))
+    values = folder / "running.yaml"
+    saving, uninstalling, deleting, installing, _ = (words[1:] for words in manual_commands("Lost majority"))
+    values.write_text(run(HELM[4], *saving[:-1], f"--namespace={space.name}"))
+    run(HELM[4], *uninstalling, f"--namespace={space.name}")
+    installing = [str(values) if word == values.name else word for word in installing] + [f"--namespace={space.name}", "--no-hooks"]
+    refused("the claim data-etcd-1 exists", *space.helm("install", IMAGE_FLAG, "--set=restore.claims={data-etcd-0}"))
+    space.kubectl(*deleting)
+    refused("which does not exist", *space.helm("install", IMAGE_FLAG, "--set=restore.claims={data-etcd-0,typo}"))
+    run(HELM[4], *installing)
+    expect("the size during a recovery", space.get("configmaps")["etcd-size"].get("data"), None)
+    run(*space.helm("upgrade", "--reuse-values", "--set-json=restore.claims=[]"))
+    expect("the size afterwards", space.get("configmaps")["etcd-size"]["data"], {"ETCD_CLUSTER_SIZE": "3"})
+
+
 def old_volumes(_programs: Path, folder: Path) -> None:
     """Only an installation over old claims gets the Job that stores the size. One that can't get a majority is refused."""
     space = Namespace(folder, 4)
@@ -178,4 +215,13 @@ def larger_volumes(_programs: Path, folder: Path) -> None:
         expect("the pods", [pod["metadata"]["uid"] for pod in space.get("pods").values()], pods)
 
 
-CHECKS = (fixed_values, old_volumes, kept_authorities, running_subchart, stalled_upgrade, larger_volumes)
+CHECKS = (
+    fixed_values,
+    hooks_of_upgrades,
+    claims_of_a_recovery,
+    old_volumes,
+    kept_authorities,
+    running_subchart,
+    stalled_upgrade,
+    larger_volumes,
+)

@@ -48,7 +48,7 @@ class Container:
         words = [*(f"{name}={value}" for name, value in self.variables.items()), *command]
         words = [re.sub(r"\$\((\w+)\)", lambda match: self.variables[match[1]], word) for word in words]
         words = [re.sub(r"0\.0\.0\.0|127\.0\.0\.1", self.address, word) for word in words]
-        words = [re.sub(r"=(/var/lib/etcd|/etc/quorate)", rf"={self.root}\1", word) for word in words]
+        words = [re.sub(r"(^|=)(/var/lib/etcd|/etc/quorate)", rf"\1{self.root}\2", word) for word in words]
         return ["env", "-i", f"PATH={self.programs}", *words]
 
     def run(self, *command: str) -> str:
@@ -69,11 +69,14 @@ def from_template(programs: Path, folder: Path, objects: dict[str, Object], owne
     pod = objects[owner]["spec"]["template"]["spec"]
     volumes = pod.get("volumes", [])
     # A Job with the claim of a member works in that member's folder.
-    claims = [volume["persistentVolumeClaim"]["claimName"] for volume in volumes if "persistentVolumeClaim" in volume]
-    root = folder / (claims[0].removeprefix("data-") if claims else name)
+    claims = {volume["name"]: volume["persistentVolumeClaim"]["claimName"] for volume in volumes if "persistentVolumeClaim" in volume}
+    root = folder / claims.pop("data", name).removeprefix("data-")
     containers = []
     for container in pod["containers"]:
         mounts = {mount["name"]: root / mount["mountPath"].lstrip("/") for mount in container["volumeMounts"]}
+        for volume_name, claim in claims.items():
+            mounts[volume_name].parent.mkdir(parents=True, exist_ok=True)
+            mounts[volume_name].symlink_to(folder / claim.removeprefix("data-") / "var/lib/etcd")
         for mount in mounts.values():
             mount.mkdir(parents=True, exist_ok=True)
         for volume in volumes:

@@ -1,4 +1,5 @@
 {{- if .Values.hooks.check }}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.name" .) }}
 ---
 # A StatefulSet restarts its highest pod even if a lower one is down, which can cost the majority.
 apiVersion: batch/v1
@@ -7,7 +8,8 @@ metadata:
   {{- include "quorate.metadata" (list . "-check") | nindent 2 }}
   annotations:
     helm.sh/hook: pre-upgrade
-    helm.sh/hook-weight: "-1"
+    {{- /* Pods that are to go must not fail it, so then it follows the resize. They may never have started. */}}
+    helm.sh/hook-weight: {{ lt (int .Values.replicas) (int ($running.spec).replicas) | ternary "1" "-1" | quote }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 1

@@ -31,6 +31,9 @@
 {{- if and (or .toTime .toRevision) (not .url) }}
 {{- fail "restore.toTime and restore.toRevision need restore.url" }}
 {{- end }}
+{{- if and .url .claims }}
+{{- fail "set only one of restore.url and restore.claims" }}
+{{- end }}
 {{- if and .toTime .toRevision }}
 {{- fail "set only one of restore.toTime and restore.toRevision" }}
 {{- end }}

@@ -9,7 +9,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "quorate.metadata" (list . "-size") | nindent 2 }}
 {{- /* Without a size, the members never found an empty cluster in place of the restored one. */}}
-{{- if not .Values.restore.url }}
+{{- if not (include "quorate.restores" .) }}
 data:
   ETCD_CLUSTER_SIZE: {{ quote .Values.replicas }}
 {{- end }}

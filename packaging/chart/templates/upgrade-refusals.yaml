@@ -41,7 +41,7 @@
 {{- end }}
 {{- end }}
 
-{{- if and .Values.restore.url (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-size")).data }}
+{{- if and (include "quorate.restores" .) (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-size")).data }}
 {{- fail "only `helm install` restores, and this release is running" }}
 {{- end }}
 {{- end }}
