@@ -11,6 +11,7 @@ pub mod facts;
 mod finding;
 mod load;
 mod members;
+mod moves;
 mod network;
 mod past;
 mod readiness;
@@ -33,12 +34,13 @@ use proto::quoratepb::{ClusterFacts, Diagnosis, Finding, MemberReadiness};
 use serde_json::{Value, json};
 
 /// Causes come before what follows from them.
-const RULES: [fn(&Cluster<'_>, &mut Vec<Finding>); 13] = [
+const RULES: [fn(&Cluster<'_>, &mut Vec<Finding>); 14] = [
     conflicts::check,
     damage::check,
     certificates::check,
     members::check,
     network::check,
+    moves::check,
     space::check,
     requests::check,
     records::check,

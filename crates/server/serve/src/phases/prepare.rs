@@ -3,7 +3,7 @@
 use super::ServeError;
 use super::listeners::Listeners;
 use crate::ConfigError;
-use crate::join::{self, Join, forcing};
+use crate::join::{self, Join, forcing, password};
 use crate::peers::corruption;
 use activity::Activity;
 use auth::TokenOptions;
@@ -11,6 +11,7 @@ use config::Config;
 use member::archiver::Destination;
 use member::startup::{open, options};
 use node::boot::{BootError, BootedMember};
+use node::joining::unused::is_unused;
 use peer::Dialing;
 use registry_driver::Services;
 use runtime::clock::Clock;
@@ -88,6 +89,11 @@ impl Prepared {
             listeners = Listeners::bind(config, security)?;
         }
         let booted = open::open(config, first_start, dialing, &self.metrics, self.clock)?;
+        if self.join.is_some() && !booted.fresh && is_unused(&disk::RealDisk, &booted.dir, &booted.reader.view()) {
+            drop(booted);
+            join::record::set_unused_aside(config)?;
+            return self.boot(config, listeners);
+        }
         // The start has removed a mark that is about another log.
         let mark = booted.dir.path(wal::layout::LOST_ENTRIES);
         if config.force_new_cluster && mark.exists() {
@@ -98,6 +104,7 @@ impl Prepared {
             return Err(BootError::LostEntries { mark }.into());
         }
         self.join.iter().try_for_each(|join| join.refuse_copy(&booted, dialing))?;
+        password::check_before_serving(config, &booted)?;
         join::record::remove(config)?;
         if !booted.fresh && config.gates.enabled(config::Gate::InitialCorruptCheck) {
             corruption::check_before_serving(&booted, dialing)?;
