@@ -1,14 +1,16 @@
 """Faults in which the cluster works, and its clients still don't get their work done."""
 
 import json
+import signal
 import socket
+import ssl
 import subprocess
 import time
 from contextlib import ExitStack
 from functools import partial
 
 from cluster import Cluster
-from faults import fault, put, repeating
+from faults import certify, fault, put, repeating
 from harness import check, encoded, eventually, retry
 
 
@@ -82,3 +84,64 @@ def member_starts_as_a_new_cluster(c: Cluster) -> None:
     retry("m3 is removed", lambda: c.ctl("member", "remove", c.id_of(3)))
     retry("m3 is added", lambda: c.ctl("member", "add", "m3", f"--peer-urls={c.peer_url(3)}"))
     c.launch(3, "--initial-cluster-state=existing").ready()
+
+
+@fault
+def client_certificate_is_refused(c: Cluster) -> None:
+    own = certify(c, "own", 400)
+    listeners = f"--listen-client-urls={c.urls(1)},https://127.0.0.1:{c.port(1, 5)}"
+    c.start(listeners, f"--cert-file={own}", f"--key-file={c.folder}/own.key", f"--trusted-ca-file={own}", size=1)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    context.load_cert_chain(certify(c, "application", 400), c.folder / "application.key")
+
+    def connect() -> None:
+        with context.wrap_socket(socket.create_connection(("127.0.0.1", c.port(1, 5)), 5)) as connection:
+            connection.recv(1)
+
+    with repeating(connect, 0.5):
+        c.expect("client-certificate", 'as "application": tls: failed to verify certificate', in_metric=False)
+
+
+@fault
+def renewals_do_not_reach_the_leader(c: Cluster) -> None:
+    c.start()
+    lease = c.call("lease/grant", TTL=600)["ID"]
+    c.block((3, 1))
+    with repeating(lambda: c.call("lease/keepalive", 3, ID=lease)):
+        findings = c.expect_symptom("Renewals of leases fail at m3")
+        c.unblock()
+    check("renewals-fail" not in [each["kind"] for each in findings], findings)
+
+
+@fault
+def leader_lacks_cpu_time(c: Cluster) -> None:
+    def starve() -> None:
+        c.servers[1].freeze()
+        # This is the pause that a CPU limit imposes.
+        time.sleep(0.35)
+        c.servers[1].process.send_signal(signal.SIGCONT)
+
+    c.start()
+    c.without_console = {1, 2, 3}
+    with ExitStack() as stack:
+        stack.enter_context(repeating(starve, 0.04))
+        for _ in range(3):
+            stack.enter_context(repeating(lambda: c.call("kv/put", 2, key=encoded("k")), 0.1))
+        c.expect_symptom("Calls of clients take long at m2", asked=2)
+
+
+@fault
+def logins_wait_for_the_disk(c: Cluster) -> None:
+    millis = c.folder / "millis"
+    c.start(size=1, before={1: f"export LD_PRELOAD={c.folder.parent}/shim.so DRILL_SYNC={millis}"})
+    for words in ["user", "add", "root:pw"], ["user", "grant-role", "root", "root"], ["auth", "enable"]:
+        c.ctl(*words)
+    c.ctl_flags = ["--user=root:pw", "--dial-timeout=1s"]
+    c.without_console = {1}
+    millis.write_text("1200")
+    c.expect("disk-slow", "m1", in_metric=False)
+    millis.write_text("1000000")
+    c.expect("writes-fail", "the login has timed out; the member's metrics have the findings disk-slow", in_metric=False)
+    millis.unlink()

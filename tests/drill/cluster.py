@@ -131,6 +131,14 @@ class Cluster(harness.Cluster):
             eventually(f"the metric has {kind}", lambda: series in fetch(f"{self.servers[asked].client}/metrics"), secs * self.slack)
         return next(filter(is_it, findings))
 
+    def expect_symptom(self, title: str, asked: int = 1) -> list[Finding]:
+        """Returns all findings of the present, once one has this title, or names it as a consequence."""
+
+        def has_it(findings: list[Finding]) -> bool:
+            return any(title in f"{finding['title']} {finding['consequence']}" for finding in findings)
+
+        return [each for each in self.await_all(f"{title} is named", has_it, 15 * self.slack, asked) if not each["past"]]
+
     def follow(self, finding: Finding) -> None:
         """Runs the advised commands as they are printed."""
         if not finding["commands"]:

@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 
 from cluster import Cluster
-from harness import Failed, encoded, eventually, fetch
+from harness import Failed, check, encoded, eventually, fetch, output
 
 Fault = Callable[[Cluster], None]
 FAULTS: list[Fault] = []
@@ -109,7 +109,10 @@ def member_lost_for_good(c: Cluster) -> None:
     c.start()
     c.kill(3)
     shutil.rmtree(c.servers[3].dir)
-    c.follow(c.expect("member-unreachable", "m3"))
+    finding = c.expect("member-unreachable", "m3")
+    look, removal = finding["commands"]
+    check(f"{c.urls(3)} is unhealthy" in c.attempt("bash", "-c", look).stderr, "the first command does not show that m3 is down")
+    output(c.attempt("bash", "-c", removal))
     c.expect("even-voters")
     eventually("the addition", lambda: c.ctl("member", "add", "m3", "--learner", f"--peer-urls={c.peer_url(3)}"), tolerated=(Failed,))
     c.expect("member-not-started")
@@ -224,7 +227,8 @@ def member_behind(c: Cluster) -> None:
     point = f"http://127.0.0.1:{c.port(3, 5)}/beforeWritebackBuf"
     subprocess.run(["curl", "-fs", "-XPUT", point, "-d", 'sleep("100s")'], check=True)
     put(c)
-    c.expect("member-behind", "m3")
+    # After ten seconds, the commit that hangs is named as the cause.
+    c.expect_symptom("m3 is behind")
     c.kill(3)
     c.revive(3)
 
@@ -244,6 +248,8 @@ def disk_hangs(c: Cluster) -> None:
     millis.write_text("1000000")
     put(c)
     c.expect("disk-slow", "m3 hangs")
+    findings = [each for each in c.doctor(1) if each["level"] == "critical"]
+    check(len(findings) == 1 and "Writes fail at m3" in findings[0]["consequence"], findings)
     millis.unlink()
 
 

@@ -37,7 +37,8 @@ def large_packets_are_lost(c: Cluster) -> None:
     drop_large_packets(c)
     c.expect("large-packets", "from m1 to m2")
     stop_writes(c)
-    c.expect("writes-fail", "m1")
+    findings = c.expect_symptom("Writes fail at m1")
+    check([each["kind"] for each in findings if each["level"] == "critical"] == ["large-packets"], findings)
     eventually("/health fails", lambda: not is_healthy(c, 1, "/health"))
     check(c.attempt(*c.command("member", "can-stop", "m2")).returncode != 0, "a member may stop although nothing commits")
     c.unblock()
@@ -94,7 +95,7 @@ def large_packets_are_lost_at_a_client_port(c: Cluster) -> None:
     c.start()
     c.filter(f"tcp dport {c.port(3)} meta length > 1400 drop;")
     c.without_console = {1, 2, 3}
-    c.expect("reads-fail", "m3", in_metric=False)
+    c.expect_symptom("Linearizable reads fail at m3")
     c.unblock()
 
 
@@ -300,6 +301,7 @@ def inodes_run_out(c: Cluster) -> None:
         for number in range(100):
             (others / str(number)).touch()
     c.expect("disk-full", "inodes")
+    check("m1: in memory" in c.attempt(*c.command("doctor")).stdout, "doctor does not say that the only copy is in memory")
     shutil.rmtree(others)
 
 
@@ -313,3 +315,32 @@ def credentials_of_the_archive_vanish(c: Cluster) -> None:
     c.expect("file-unusable", "AWS_SHARED_CREDENTIALS_FILE")
     c.servers[1].stop()
     c.launch(1, size=1).ready()
+
+
+@fault
+def flags_of_an_emergency_stay(c: Cluster) -> None:
+    c.start(size=1)
+    c.servers[1].stop()
+    c.launch(1, "--force-new-cluster", "--unsafe-no-fsync", size=1).ready()
+    c.expect("no-syncs", in_metric=False)
+    retry("m2 is added", lambda: c.ctl("member", "add", "m2", "--learner", f"--peer-urls={c.peer_url(2)}"))
+    c.expect("force-new-cluster", "m1", in_metric=False)
+    c.servers[1].await_line("--force-new-cluster is still set")
+    c.ctl("member", "remove", c.id_of(2))
+    c.servers[1].stop()
+    c.launch(1, size=1).ready()
+
+
+@fault
+def password_for_joining_is_stale(c: Cluster) -> None:
+    file = c.folder / "password"
+    file.write_text("old\n")
+    joining = [f"--join={c.urls(1)}", "--cluster-size=1", "--enable-auth", f"--root-password-file={file}"]
+    c.add(1, c.ours / "etcd", *joining, among=[]).ready().await_line("switched authentication on")
+    c.without_console = {1}
+    c.ctl_flags = ["--user=root:old"]
+    c.expect_nothing()
+    c.ctl("user", "passwd", "root", "--interactive=false", text="new\n")
+    c.ctl_flags = ["--user=root:new"]
+    c.expect("join-password", "m1", in_metric=False)
+    file.write_text("new\n")

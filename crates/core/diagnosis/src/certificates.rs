@@ -68,6 +68,14 @@ fn outside_validity(cluster: &Cluster<'_>, facts: &MemberFacts, file: &Certifica
     Some(finding.so("New connections that rely on it fail outside that time.").remedy(remedy))
 }
 
+/// Whether a finding is about a certificate for peers that is not valid now.
+pub(crate) fn breaks_links(cluster: &Cluster<'_>, finding: &Finding) -> bool {
+    let Some(facts) = cluster.facts_of(finding.member_id) else { return false };
+    let is_invalid = |file: &&CertificateFacts| !(file.not_before_ms..file.not_after_ms).contains(&facts.time_ms);
+    let invalid = facts.certificates.iter().filter(|file| file.flag.starts_with("--peer-")).filter(is_invalid);
+    invalid.filter_map(|file| outside_validity(cluster, facts, file)).any(|own| own.title == finding.title)
+}
+
 /// One member does not accept the peer certificate of another one.
 pub(crate) struct Refusal<'a> {
     pub owner: u64,

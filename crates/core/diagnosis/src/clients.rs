@@ -3,15 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::quoratepb::episode::Kind;
-use proto::quoratepb::{Episode, Finding};
+use proto::quoratepb::{Episode, Finding, LatencyFacts};
 
 use crate::cluster::Cluster;
 use crate::finding::{Parts, count, shell_word, shown, span, warning};
+use crate::latency::RECENT_SECONDS;
 use crate::series::Series;
 
 /// Trouble with calls counts if it has occurred in so many different seconds of the window. A person's mistake does not.
 const SECONDS_MIN: usize = 5;
 const WINDOW_MS: i64 = 12_000;
+/// A command with a wrong certificate gives up sooner. A program goes on, but may pause for minutes between attempts.
+const HANDSHAKES_SPAN_MS_MIN: i64 = 10_000;
+/// Calls are slow if most of them were in so many of the recent seconds.
+const SLOW_SECONDS_MIN: i64 = 8;
+/// As in etcd's alert `etcdGRPCRequestsSlow`.
+const SLOW_MINUTES_MIN: i64 = 10;
 const CUTS_MIN: usize = 6;
 /// etcd's proxy watches from such a revision on purpose, only to learn when the leader is lost.
 const NEVER_REACHED: i64 = 1 << 62;
@@ -22,7 +29,10 @@ const LOCK_WAIT_MS_MIN: i64 = 20_000;
 pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     let series = |kind| Series::of(cluster.reporting(), kind);
     findings.extend(series(Kind::RefusedCall).and_then(lasting).map(|series| refused_calls(cluster, &series)));
-    findings.extend(series(Kind::SlowCall).and_then(lasting).map(|series| slow_calls(cluster, &series)));
+    findings.extend(series(Kind::RefusedHandshake).and_then(|series| refused_handshakes(cluster, &series)));
+    findings.extend(series(Kind::FailedRenewal).and_then(|series| failed_renewals(cluster, series)));
+    let very_slow = series(Kind::SlowCall).and_then(lasting).map(|series| very_slow_calls(cluster, &series));
+    findings.extend(very_slow.or_else(|| high_latency(cluster)));
     findings.extend(series(Kind::CutWatch).and_then(|series| cut_watches(cluster, series)));
     findings.extend(series(Kind::FutureWatch).and_then(|series| future_watches(cluster, series)));
     findings.extend(series(Kind::LockWait).and_then(|series| contended_lock(&series)));
@@ -40,7 +50,7 @@ fn seconds(series: &Series<'_>) -> usize {
 fn last_call(series: &Series<'_>) -> String {
     match series.newest().filter(|(_, episode)| !episode.detail.is_empty()) {
         Some((_, episode)) => format!("The last one was {}.", shown(&episode.detail)),
-        None => "Only root may see the calls.".to_owned(),
+        None => "Only root may see the details.".to_owned(),
     }
 }
 
@@ -51,14 +61,68 @@ fn refused_calls(cluster: &Cluster<'_>, series: &Series<'_>) -> Finding {
         .remedy("Correct the client's requests or its login, or give it the permission or the limit that it needs.")
 }
 
-fn slow_calls(cluster: &Cluster<'_>, series: &Series<'_>) -> Finding {
-    warning("calls-slow", format!("Calls of clients take long at {}", series.members(cluster)))
-        .because(format!("In the last seconds, they took up to {}. {}", span(series.longest_ms()), last_call(series)))
+fn refused_handshakes(cluster: &Cluster<'_>, series: &Series<'_>) -> Option<Finding> {
+    let ages = || series.episodes().map(|episode| episode.ended_ms_ago);
+    let is_pattern = seconds(series) >= SECONDS_MIN && ages().max()? - ages().min()? >= HANDSHAKES_SPAN_MS_MIN;
+    let finding = warning("client-certificate", format!("Clients fail to connect to {}", series.members(cluster)))
+        .so("Those clients can't make any call.")
+        .of_all(series.member_ids());
+    let evidence = format!("TLS handshakes keep failing because of a certificate. {}", last_call(series));
+    let remedy = "Give that client a valid certificate from a CA in --trusted-ca-file. After a \"remote error\", it is \
+                  the client that refuses the member's certificate (docs/tls.md).";
+    is_pattern.then(|| series.tell(finding, &evidence, remedy))
+}
+
+/// The renewals of one stream wait and fail together, so the time of the wait counts too. An election is shorter.
+fn failed_renewals(cluster: &Cluster<'_>, series: Series<'_>) -> Option<Finding> {
+    let recent = series.filter(|episode| episode.ended_ms_ago < WINDOW_MS)?;
+    let has_lasted = seconds(&recent) >= SECONDS_MIN || recent.longest_ms() >= 1000 * SECONDS_MIN as i64;
+    has_lasted.then(|| {
+        warning("renewals-fail", format!("Renewals of leases fail at {}", recent.members(cluster)))
+            .because(format!("They have failed or got no response for several seconds. {}", last_call(&recent)))
+            .so("Those leases expire, and their clients lose their keys and locks.")
+            .remedy(
+                "Check that these members can connect to the peer URL of the leader, and that the client may write all \
+                 keys of its lease.",
+            )
+            .of_all(recent.member_ids())
+    })
+}
+
+fn very_slow_calls(cluster: &Cluster<'_>, series: &Series<'_>) -> Finding {
+    let evidence = format!("In the last seconds, they took up to {}. {}", span(series.longest_ms()), last_call(series));
+    slow_calls(cluster, &series.member_ids().collect::<Vec<_>>()).because(evidence)
+}
+
+fn high_latency(cluster: &Cluster<'_>) -> Option<Finding> {
+    let all = cluster
+        .reporting()
+        .flat_map(|facts| [(facts.id, "writes", facts.write_latency), (facts.id, "reads", facts.read_latency)]);
+    let (ids, sentences): (Vec<u64>, Vec<String>) =
+        all.filter_map(|(id, noun, latency)| Some((id, how_slow(noun, latency?)?))).unzip();
+    let evidence = format!("At {}, {}.", cluster.name(*ids.first()?), sentences.first()?);
+    Some(slow_calls(cluster, &ids).because(evidence))
+}
+
+fn how_slow(noun: &str, LatencyFacts { limit_ms, slow_seconds, slow_minutes }: LatencyFacts) -> Option<String> {
+    if slow_seconds >= SLOW_SECONDS_MIN {
+        return Some(format!(
+            "most {noun} took over {limit_ms} ms in {slow_seconds} of the last {RECENT_SECONDS} seconds"
+        ));
+    }
+    (slow_minutes >= SLOW_MINUTES_MIN)
+        .then(|| format!("more than 1 % of the {noun} have taken over {limit_ms} ms for {slow_minutes} minutes"))
+}
+
+fn slow_calls(cluster: &Cluster<'_>, ids: &[u64]) -> Finding {
+    warning("calls-slow", format!("Calls of clients take long at {}", cluster.names(ids.iter().copied())))
         .so("Their clients may time out.")
         .remedy(
-            "If no other finding names a cause, look for callers that read or write much, and for a lack of CPU time:",
+            "If no other finding names a cause, look for a lack of CPU time there and on the leader, and for callers that \
+             read or write much:",
         )
         .run("etcdctl top")
+        .of_all(ids.iter().copied())
 }
 
 /// Clients end their streams at any time. A timeout ends most of them after the same time.

@@ -6,6 +6,8 @@ use proto::quoratepb::{ClusterFacts, MemberFacts, StoreFacts};
 
 /// A status has no times. A member that is so many entries behind refuses requests.
 const OVERDUE_ENTRIES: u64 = 5000;
+/// How the error of an endpoint or of an attempt begins if the login got no response. The password may well be right.
+pub const LOGIN_TIMEOUT: &str = "the login has timed out";
 const HIDDEN: &str = "only root may see the cause";
 
 /// Keeps the more detailed facts of a member. Of a member that tells nothing, the first reason is kept.

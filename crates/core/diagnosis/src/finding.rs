@@ -15,6 +15,8 @@ pub(crate) fn critical(kind: &str, title: impl Into<String>) -> Finding {
 
 pub(crate) trait Parts: Sized {
     fn of(self, member_id: u64) -> Finding;
+    /// A finding about several members concerns the cluster.
+    fn of_all(self, member_ids: impl IntoIterator<Item = u64>) -> Finding;
     fn because(self, evidence: impl Into<String>) -> Finding;
     fn so(self, consequence: impl Into<String>) -> Finding;
     fn remedy(self, remedy: impl Into<String>) -> Finding;
@@ -25,6 +27,10 @@ pub(crate) trait Parts: Sized {
 impl Parts for Finding {
     fn of(self, member_id: u64) -> Finding {
         Finding { member_id, ..self }
+    }
+
+    fn of_all(self, member_ids: impl IntoIterator<Item = u64>) -> Finding {
+        self.of(member_ids.into_iter().reduce(|one, other| if one == other { one } else { 0 }).unwrap_or(0))
     }
 
     fn because(self, evidence: impl Into<String>) -> Finding {

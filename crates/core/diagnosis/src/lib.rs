@@ -2,6 +2,7 @@
 //! the metrics all use it; they differ only in whom they can ask. docs/doctor.md lists the findings.
 
 pub mod attempts;
+mod causes;
 mod certificates;
 mod clients;
 mod cluster;
@@ -9,6 +10,7 @@ mod conflicts;
 mod damage;
 pub mod facts;
 mod finding;
+pub mod latency;
 mod load;
 mod members;
 mod network;
@@ -49,8 +51,12 @@ const RULES: [fn(&Cluster<'_>, &mut Vec<Finding>); 13] = [
 ];
 
 pub fn diagnose(facts: &ClusterFacts) -> Diagnosis {
+    if let Some(diagnosis) = requests::without_login(facts) {
+        return diagnosis;
+    }
     let (cluster, mut findings) = (Cluster::of(facts), Vec::new());
     RULES.iter().for_each(|rule| rule(&cluster, &mut findings));
+    let mut findings = causes::fold(&cluster, findings);
     findings.sort_by_key(|finding| !finding.critical);
     Diagnosis {
         findings,
@@ -60,7 +66,7 @@ pub fn diagnose(facts: &ClusterFacts) -> Diagnosis {
             facts.untried.clone(),
         ]
         .concat(),
-        data_checks: damage::checks(&cluster),
+        data_checks: setup::in_memory(&cluster).into_iter().chain(damage::checks(&cluster)).collect(),
         leader: cluster.leader.unwrap_or(0),
         voters: cluster.voters() as i64,
         voters_up: cluster.voters_up() as i64,

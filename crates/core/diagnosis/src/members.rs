@@ -119,7 +119,8 @@ fn missing(cluster: &Cluster<'_>, member: &Member) -> Finding {
              memory. Then start it again on its own data directory.",
             urls(member)
         );
-        let second = "Only if its data is lost for good, remove it, and then add a new member:";
+        let second = "The first command shows whether it is back. Only if its data is lost for good, remove it with the \
+                      second one, and then add a new member:";
         (Finding { critical: !member.is_learner, ..finding }, first, second)
     };
     let finding = finding.because(evidence).so(margin(cluster));
@@ -128,6 +129,7 @@ fn missing(cluster: &Cluster<'_>, member: &Member) -> Finding {
     if !cluster.can_do_without(id) || has_other_faults {
         return finding.remedy(first);
     }
+    let finding = if member.name.is_empty() { finding } else { finding.run("etcdctl endpoint health --cluster") };
     finding.remedy(format!("{first} {second}")).run(format!("etcdctl member remove {id:x}"))
 }
 

@@ -7,6 +7,7 @@ use crate::certificates::refusal_of;
 use crate::cluster::Cluster;
 use crate::facts::is_same;
 use crate::finding::{Parts, critical, shown, span, warning};
+use crate::requests::late_login;
 
 /// An election timeout should cover so many round trips.
 const ROUND_TRIPS_PER_TIMEOUT: i64 = 10;
@@ -22,7 +23,8 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
 }
 
 /// A member that is missing has a finding of its own.
-fn endpoint(cluster: &Cluster<'_>, FailedEndpoint { endpoint, error }: &FailedEndpoint) -> Option<Finding> {
+fn endpoint(cluster: &Cluster<'_>, failed: &FailedEndpoint) -> Option<Finding> {
+    let FailedEndpoint { endpoint, error } = failed;
     let owner = cluster.members.iter().find(|member| member.client_urls.iter().any(|url| is_same(endpoint, url)));
     let known = owner.map_or("No member advertises it".to_owned(), |owner| format!("{} runs", cluster.name(owner.id)));
     let finding =
@@ -30,6 +32,7 @@ fn endpoint(cluster: &Cluster<'_>, FailedEndpoint { endpoint, error }: &FailedEn
             .because(format!("{known}. From here: {}", shown(error.as_bytes())))
             .so("Clients that have only this endpoint fail.")
             .remedy("Check the address, the firewall and the certificate, and the member's --listen-client-urls.");
+    let finding = late_login(failed).unwrap_or(finding);
     owner.is_none_or(|owner| cluster.is_running(owner.id)).then(|| finding.of(owner.map_or(0, |owner| owner.id)))
 }
 

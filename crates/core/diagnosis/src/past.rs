@@ -104,7 +104,8 @@ fn elections(cluster: &Cluster<'_>) -> Option<Finding> {
 fn stalls(cluster: &Cluster<'_>, series: &Series<'_>) -> Finding {
     let names = series.members(cluster);
     let finding = warning("stalled", format!("Writes have stood still at {names}"))
-        .so("Clients there waited or timed out meanwhile.");
+        .so("Clients there waited or timed out meanwhile.")
+        .of_all(series.member_ids());
     let evidence = format!(
         "For up to {}, there was no leader, or entries waited and none was applied.",
         span(series.longest_ms())

@@ -1,10 +1,11 @@
 //! Whether the cluster does its job: writes, linearizable reads, client URLs and tokens. These findings need no known
 //! cause, so an unknown one can't look healthy.
 
-use proto::quoratepb::{Attempt, Finding, Trial};
+use proto::quoratepb::{Attempt, ClusterFacts, Diagnosis, FailedEndpoint, Finding, Trial};
 
 use crate::attempts::SLOW_MS;
 use crate::cluster::{Cluster, Request};
+use crate::facts::LOGIN_TIMEOUT;
 use crate::finding::{Parts, critical, shown, span, warning};
 
 const FIND_THE_CAUSE: &str = "Fix the causes that other findings name. If there are none, check the disks, the CPU load and \
@@ -44,9 +45,8 @@ fn failing(cluster: &Cluster<'_>, request: Request) -> Option<Finding> {
         ),
     };
     let evidence = format!("{what} has failed at {}: {}.", cluster.name(first), shown(attempt.error.as_bytes()));
-    let is_of_one = failed.iter().all(|(id, _)| *id == first);
     let finding = Finding { critical: failed.iter().any(|(id, _)| cluster.is_voter(*id)), ..finding };
-    Some(finding.because(evidence).so(consequence).remedy(FIND_THE_CAUSE).of(if is_of_one { first } else { 0 }))
+    Some(finding.because(evidence).so(consequence).remedy(FIND_THE_CAUSE).of_all(failed.iter().map(|(id, _)| *id)))
 }
 
 fn slow(cluster: &Cluster<'_>) -> Option<Finding> {
@@ -59,7 +59,23 @@ fn slow(cluster: &Cluster<'_>) -> Option<Finding> {
     let finding = warning("requests-slow", format!("Requests are slow at {names}"))
         .because(format!("A small {noun} took {} at {}.", span(took_ms), cluster.name(id)))
         .so("Clients may time out, and lose their leases and locks.");
-    Some(finding.remedy(FIND_THE_CAUSE))
+    Some(finding.remedy(FIND_THE_CAUSE).of_all(slow.iter().map(|(_, id, _)| *id)))
+}
+
+/// The diagnosis if no member has told anything, because logins time out.
+pub(crate) fn without_login(facts: &ClusterFacts) -> Option<Diagnosis> {
+    let finding = facts.failed_endpoints.iter().find_map(late_login).filter(|_| facts.facts.is_empty())?;
+    let unchecked = vec!["everything else (that needs a login)".to_owned()];
+    Some(Diagnosis { findings: vec![finding], unchecked, ..Diagnosis::default() })
+}
+
+pub(crate) fn late_login(FailedEndpoint { endpoint, error }: &FailedEndpoint) -> Option<Finding> {
+    error.starts_with(LOGIN_TIMEOUT).then(|| {
+        critical("writes-fail", format!("Logins time out at {}", shown(endpoint.as_bytes())))
+            .because(format!("From here, {}.", shown(error.as_bytes())))
+            .so("A login waits for the cluster as a write does, so clients there can't write or log in.")
+            .remedy("Check the disks, the CPU load and the network of the members, and read their logs.")
+    })
 }
 
 fn unusable_url(cluster: &Cluster<'_>, trial: &Trial) -> Option<Finding> {

@@ -37,7 +37,11 @@ impl<'a> Series<'a> {
 
     /// The names of the members that tell the episodes.
     pub fn members(&self, cluster: &Cluster<'_>) -> String {
-        cluster.names(self.0.iter().map(|(facts, _)| facts.id))
+        cluster.names(self.member_ids())
+    }
+
+    pub fn member_ids(&self) -> impl Iterator<Item = u64> {
+        self.0.iter().map(|(facts, _)| facts.id)
     }
 
     pub fn longest_ms(&self) -> i64 {

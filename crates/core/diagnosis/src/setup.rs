@@ -1,4 +1,4 @@
-//! Files that the next start needs, and versions and settings that differ between members.
+//! What the next start needs, data that would not survive it, and versions and settings that differ between members.
 
 use std::collections::BTreeMap;
 
@@ -6,12 +6,15 @@ use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::{Finding, MemberFacts, UnusableFile};
 
 use crate::cluster::Cluster;
-use crate::finding::{Parts, shown, warning};
+use crate::finding::{Parts, critical, shown, warning};
 
 pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     for facts in cluster.reporting().filter(|facts| !cluster.has_lost_directory(facts.id)) {
         findings.extend(facts.unusable_files.iter().map(|file| unusable_file(cluster, facts.id, file)));
     }
+    findings.extend(cluster.reporting().filter_map(|facts| forced(cluster, facts)));
+    findings.extend(stale_password(cluster));
+    findings.extend(no_syncs(cluster));
     findings.extend(versions(cluster));
     let mut settings = BTreeMap::<&str, Vec<(u64, String)>>::new();
     for facts in cluster.reporting() {
@@ -40,11 +43,73 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
 }
 
 fn unusable_file(cluster: &Cluster<'_>, id: u64, file: &UnusableFile) -> Finding {
-    warning("file-unusable", format!("{} cannot use {}", cluster.name(id), shown(file.path.as_bytes())))
+    let title = format!("{} cannot use {}", cluster.name(id), shown(file.path.as_bytes()));
+    let finding = if ["--data-dir", "--wal-dir"].contains(&file.setting.as_str()) {
+        critical("file-unusable", title)
+            .so("It stops when it must create the next file of its log or a snapshot, and will not start again.")
+            .remedy("Don't restart the member. Correct the owner, the permissions or the mount of the directory now.")
+    } else {
+        warning("file-unusable", title)
+            .so("It goes on with what it has read, and will not start again.")
+            .remedy("Don't restart the member. Put the file back, or correct its permissions or its mount.")
+    };
+    finding
         .because(format!("It needs it for {}: {}.", shown(file.setting.as_bytes()), shown(file.error.as_bytes())))
-        .so("It goes on with what it has open or has read, and will not start again.")
-        .remedy("Don't restart the member. Put the file back, or correct its permissions or its mount.")
         .of(id)
+}
+
+fn forced(cluster: &Cluster<'_>, facts: &MemberFacts) -> Option<Finding> {
+    (facts.forces_new_cluster && cluster.members.len() > 1).then(|| {
+        warning("force-new-cluster", format!("{} still runs with --force-new-cluster", cluster.name(facts.id)))
+            .because(format!(
+                "It was started with that flag, and the cluster now has {} members.",
+                cluster.members.len()
+            ))
+            .so("If it starts with the flag again, it removes all other members, and their newer writes are lost.")
+            .remedy(
+                "Remove the flag from its unit, its variables or its configuration file now. This finding ends when it \
+                 has restarted without the flag.",
+            )
+            .of(facts.id)
+    })
+}
+
+fn stale_password(cluster: &Cluster<'_>) -> Option<Finding> {
+    let ids = || cluster.reporting().filter(|facts| facts.has_stale_password).map(|facts| facts.id);
+    ids().next().map(|_| {
+        warning("join-password", format!("The password for --join is wrong on {}", cluster.names(ids())))
+            .because("The file in --root-password-file does not have the current password of root.")
+            .so("A member with that file can't join, for example after it has lost its disk.")
+            .remedy("Write the current password into the file, also on spare machines. No restart is needed.")
+            .of_all(ids())
+    })
+}
+
+/// Whether all voters have told their facts, and these meet a condition.
+fn all_voters(cluster: &Cluster<'_>, condition: impl Fn(&MemberFacts) -> bool) -> bool {
+    let mut voters = cluster.members.iter().filter(|member| !member.is_learner);
+    cluster.voters() > 0 && voters.all(|voter| cluster.facts_of(voter.id).is_some_and(&condition))
+}
+
+fn skips_syncs(facts: &MemberFacts) -> bool {
+    facts.settings.iter().any(|setting| setting.name == "unsafe-no-fsync" && setting.value == "on")
+}
+
+/// If only some members have the flag, their settings differ.
+fn no_syncs(cluster: &Cluster<'_>) -> Option<Finding> {
+    all_voters(cluster, skips_syncs).then(|| {
+        warning("no-syncs", "No voting member syncs its data")
+            .because("All of them run with --unsafe-no-fsync.")
+            .so("A power failure can lose acknowledged writes, and can damage all copies of the data.")
+            .remedy("Unless this cluster is only for tests, remove the flag, and restart the members one at a time.")
+    })
+}
+
+/// A sentence if no copy is durable, and one is in memory. That is no finding, because tests do it on purpose.
+pub(crate) fn in_memory(cluster: &Cluster<'_>) -> Option<String> {
+    let names = cluster.names(cluster.reporting().filter(|facts| facts.is_in_memory).map(|facts| facts.id));
+    let is_volatile = !names.is_empty() && all_voters(cluster, |facts| facts.is_in_memory || skips_syncs(facts));
+    is_volatile.then(|| format!("{names}: in memory (tmpfs); no voting member keeps the data through a power failure"))
 }
 
 /// Members of Quorate and of etcd may work together for long, so only their releases of etcd must be the same.

@@ -4,6 +4,10 @@ use proto::quoratepb::*;
 
 use super::{diagnose, facts, shell_word};
 
+mod causes;
+mod clients;
+mod setup;
+
 const DAY_MS: i64 = 86_400_000;
 
 /// Members 10, 11 and 12, which are called m0, m1 and m2. The first one leads.
@@ -83,7 +87,10 @@ fn a_healthy_cluster_has_no_finding_and_a_margin() {
 
 #[test]
 fn down_cut_off_one_way_and_behind_are_told_apart() {
-    assert_eq!(after(|cluster| kill(cluster, 11)), ["m1 cannot be reached", "etcdctl member remove b"]);
+    assert_eq!(
+        after(|cluster| kill(cluster, 11)),
+        ["m1 cannot be reached", "etcdctl endpoint health --cluster", "etcdctl member remove b"]
+    );
     let cut_off = |cluster: &mut ClusterFacts| {
         break_links(cluster, |from, to| from == 11 || to == 11);
         cluster.facts[1].leader = 0;

@@ -40,6 +40,7 @@ pub struct Found {
     pub room: Option<(u64, String)>,
     pub path_without_inodes: Option<String>,
     pub unusable: Vec<UnusableFile>,
+    pub is_in_memory: bool,
 }
 
 impl Files {
@@ -89,8 +90,16 @@ impl Inventory {
             room: with_sizes.map(|(disk, path)| (disk.f_bavail.saturating_mul(disk.f_frsize), path.clone())).min(),
             path_without_inodes: without_inodes.map(|(_, path)| path.clone()),
             unusable: unusable.collect(),
+            is_in_memory: self.folders.iter().any(|(_, path)| is_in_memory(path)),
         }
     }
+}
+
+fn is_in_memory(folder: &Path) -> bool {
+    // From statfs(2) of Linux.
+    const TMPFS_MAGIC: i128 = 0x0102_1994;
+    const RAMFS_MAGIC: i128 = 0x8584_58f6;
+    rustix::fs::statfs(folder).is_ok_and(|found| [TMPFS_MAGIC, RAMFS_MAGIC].contains(&i128::from(found.f_type)))
 }
 
 fn check_writable(folder: &Path) -> io::Result<()> {

@@ -4,6 +4,8 @@
 
 mod files;
 mod history;
+mod join_password;
+mod latencies;
 mod links;
 mod own;
 mod probes;
@@ -30,6 +32,9 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
+/// The log repeats its warning about `--force-new-cluster` after this time.
+const FORCED_WARNING_INTERVAL: Duration = Duration::from_secs(3600);
+
 pub struct Doctor {
     member: Arc<MemberContext>,
     activity: Arc<Activity>,
@@ -42,6 +47,9 @@ pub struct Doctor {
     write: Latest<Attempt>,
     settings: Vec<Setting>,
     compacts_by_itself: bool,
+    forces_new_cluster: bool,
+    join_password: join_password::JoinPassword,
+    latencies: latencies::Latencies,
     trend: trend::Trend,
     files: files::Files,
     history: history::History,
@@ -57,11 +65,13 @@ pub struct Doctor {
 }
 
 impl Doctor {
+    /// `forces_new_cluster` is the flag of the process. After a repair, `config` no longer has it.
     pub fn new(
         config: &Config,
         member: &Arc<MemberContext>,
         activity: &Arc<Activity>,
         certificates: Certificates,
+        forces_new_cluster: bool,
     ) -> Arc<Doctor> {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default();
         let starts =
@@ -77,6 +87,9 @@ impl Doctor {
             write: Latest::default(),
             settings: settings::of(config, member),
             compacts_by_itself: config.auto_compaction().is_ok_and(|mode| mode != config::AutoCompaction::Off),
+            forces_new_cluster,
+            join_password: join_password::JoinPassword::new(config),
+            latencies: latencies::Latencies::new(config, member),
             trend: trend::Trend::default(),
             files: files::Files::new(config, certificates),
             history: history::History::default(),
@@ -93,7 +106,10 @@ impl Doctor {
     pub async fn run(self: Arc<Self>, handle: MemberHandle) {
         self.running.get_or_init(|| (Handle::current(), handle));
         let mut syncs = trend::Syncs::default();
+        let mut forced_warned_at = None;
         loop {
+            self.warn_if_forced(&mut forced_warned_at);
+            self.latencies.sample();
             let sample = trend::Sample::of(&self.member);
             let disk_hangs = self.trend.up_to(sample).disk.stalled_ms >= diagnosis::timeline::millis(STALL_MIN)
                 || self.member.gauges.commit_age() >= COMMIT_HANG_MIN;
@@ -109,6 +125,16 @@ impl Doctor {
             let entries_wait = moment.has_leader && self.timeline().stalled_for() >= STALL_MIN;
             self.member.gauges.set_writes_stall(disk_hangs || entries_wait);
             tokio::time::sleep(trend::SAMPLE_INTERVAL).await;
+        }
+    }
+
+    fn warn_if_forced(&self, warned_at: &mut Option<Instant>) {
+        let is_due = self.forces_new_cluster && warned_at.is_none_or(|at| at.elapsed() >= FORCED_WARNING_INTERVAL);
+        if is_due && self.member.published.reader.view().members().iter().count() > 1 {
+            let message = "--force-new-cluster is still set, and the cluster has other members; remove the flag, or the \
+                           next start removes them and loses their newer writes";
+            telemetry::logging::warn(message, &[]);
+            *warned_at = Some(Instant::now());
         }
     }
 

@@ -36,7 +36,8 @@ impl Doctor {
                 Some(()) = lacks_majority => None,
             }
         };
-        let (links, files, store, probes) = tokio::join!(links.clone(), self.files.look(), self.store(), probes);
+        let (links, files, store, probes, has_stale_password) =
+            tokio::join!(links.clone(), self.files.look(), self.store(), probes, self.join_password.is_stale(member));
         let (write, read) = probes.unzip();
         // The rest is read last, so that it is not older than it must be.
         let (node, view) = (member.published.status.get(), member.published.reader.view());
@@ -44,6 +45,7 @@ impl Doctor {
         let (free_bytes, path) = files.room.unwrap_or_default();
         let mut episodes = self.timeline().episodes(self.started_at.elapsed());
         episodes.retain(|episode| episode.kind() != Kind::LockWait || view.kv().key_meta(&episode.detail).is_some());
+        let [write_latency, read_latency] = self.latencies.facts().map(Some);
         MemberFacts {
             id,
             detail: Detail::All as i32,
@@ -83,6 +85,11 @@ impl Doctor {
             unusable_files: files.unusable,
             refused_certificate: member.metrics.peers.refusal_within(REFUSAL_AGE_MAX).unwrap_or_default(),
             has_users: view.auth().is_enabled(),
+            forces_new_cluster: self.forces_new_cluster,
+            has_stale_password,
+            is_in_memory: files.is_in_memory,
+            write_latency,
+            read_latency,
             // Only members need the numbers that they compare.
             integrity: Some(IntegrityFacts {
                 digests: Vec::new(),

@@ -486,6 +486,10 @@ pub mod episode {
         FutureWatch = 11,
         /// A client began to wait for the key of a lock in `detail`, which still exists.
         LockWait = 12,
+        /// A TLS handshake with a client failed for a certificate. `detail` has the client and the error.
+        RefusedHandshake = 13,
+        /// The renewal of a lease failed after `length_ms`, or its client stopped waiting. `detail` has the error.
+        FailedRenewal = 14,
     }
     impl Kind {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -507,6 +511,8 @@ pub mod episode {
                 Self::CutWatch => "CUT_WATCH",
                 Self::FutureWatch => "FUTURE_WATCH",
                 Self::LockWait => "LOCK_WAIT",
+                Self::RefusedHandshake => "REFUSED_HANDSHAKE",
+                Self::FailedRenewal => "FAILED_RENEWAL",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -525,6 +531,8 @@ pub mod episode {
                 "CUT_WATCH" => Some(Self::CutWatch),
                 "FUTURE_WATCH" => Some(Self::FutureWatch),
                 "LOCK_WAIT" => Some(Self::LockWait),
+                "REFUSED_HANDSHAKE" => Some(Self::RefusedHandshake),
+                "FAILED_RENEWAL" => Some(Self::FailedRenewal),
                 _ => None,
             }
         }
@@ -636,6 +644,19 @@ pub struct MemberFacts {
     /// Whether authentication is on.
     #[prost(bool, tag = "33")]
     pub has_users: bool,
+    /// Whether its process was started with --force-new-cluster.
+    #[prost(bool, tag = "40")]
+    pub forces_new_cluster: bool,
+    /// Whether it has --join, and its --root-password-file does not have the password of root.
+    #[prost(bool, tag = "41")]
+    pub has_stale_password: bool,
+    /// Whether its log or its database is on a file system in memory.
+    #[prost(bool, tag = "42")]
+    pub is_in_memory: bool,
+    #[prost(message, optional, tag = "43")]
+    pub write_latency: ::core::option::Option<LatencyFacts>,
+    #[prost(message, optional, tag = "44")]
+    pub read_latency: ::core::option::Option<LatencyFacts>,
 }
 /// Nested message and enum types in `MemberFacts`.
 pub mod member_facts {
@@ -672,6 +693,19 @@ pub mod member_facts {
             }
         }
     }
+}
+/// How long the requests of clients take at a member.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LatencyFacts {
+    /// A request that takes longer is slow.
+    #[prost(int64, tag = "1")]
+    pub limit_ms: i64,
+    /// In how many of the last 15 seconds most requests were slow.
+    #[prost(int64, tag = "2")]
+    pub slow_seconds: i64,
+    /// For how many minutes in a row more than one request in a hundred has been slow.
+    #[prost(int64, tag = "3")]
+    pub slow_minutes: i64,
 }
 /// What keeps a member from trusting its cluster, or its autopilot from acting. Each text is empty if all is well.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

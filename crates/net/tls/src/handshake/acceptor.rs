@@ -65,6 +65,7 @@ pub struct RejectedConnection {
 /// For whom a certificate was issued.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CertificateNames {
+    pub common_name: String,
     pub ip_addresses: Vec<String>,
     pub dns_names: Vec<String>,
 }
@@ -301,6 +302,11 @@ fn failed(failure: &io::Error) -> RejectedConnection {
 }
 
 impl RejectedConnection {
+    /// Whether one side has refused the certificate of the other. Port scans and health checks present none.
+    pub fn is_for_certificate(&self) -> bool {
+        !self.quiet && (self.certificate.is_some() || go_errors::is_certificate_alert(&self.error))
+    }
+
     fn new(error: &str) -> RejectedConnection {
         RejectedConnection { error: error.to_owned(), ..RejectedConnection::default() }
     }
@@ -308,6 +314,7 @@ impl RejectedConnection {
     /// Adds what is known about the client.
     fn with_info(self, info: &HandshakeInfo) -> RejectedConnection {
         let names = |certificate: &Certificate| CertificateNames {
+            common_name: certificate.common_name().to_owned(),
             ip_addresses: certificate.ip_addresses().iter().map(ToString::to_string).collect(),
             dns_names: certificate.dns_names().to_vec(),
         };

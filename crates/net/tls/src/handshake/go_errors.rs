@@ -40,6 +40,11 @@ fn tls_error_text(error: &Error) -> String {
     }
 }
 
+/// Whether the text of an error says that the other end has refused this side's certificate.
+pub(crate) fn is_certificate_alert(text: &str) -> bool {
+    text.starts_with("remote error: ") && text.contains("certificate")
+}
+
 /// The other end uses a different protocol.
 pub const NOT_TLS: &str = "tls: first record does not look like a TLS handshake";
 

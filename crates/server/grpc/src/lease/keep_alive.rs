@@ -14,14 +14,17 @@ use futures_util::stream::{FuturesOrdered, StreamExt};
 use member::failure::{Failure, status};
 use member::handle::MemberHandle;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
+use proto::quoratepb::episode::Kind;
 use state::auth::Access;
 use std::sync::Arc;
-use std::time::Instant;
-use telemetry::metrics::StreamApi;
-use tonic::{Request, Status};
+use std::time::{Duration, Instant};
+use telemetry::metrics::{ClientEpisodes, StreamApi};
+use tonic::{Code, Request, Status};
 
 /// The renewals of one stream that are on their way to the leader at a time.
 const FORWARDED_MAX: usize = 256;
+/// A client may end its stream at any time. If a renewal has waited this long by then, it counts as failed.
+const ABANDONED_AFTER: Duration = Duration::from_secs(1);
 
 pub fn serve(
     handle: Arc<MemberHandle>,
@@ -104,9 +107,43 @@ impl Renewals {
 impl Renewer {
     async fn renew(&self, id: i64) -> Renewed {
         let began = Instant::now();
+        let mut pending = PendingRenewal { episodes: &self.handle.shared.metrics.episodes, began: Some(began) };
         let response = renew(&self.handle, &self.credentials, id).await.map_err(Status::from);
+        pending.end(response.as_ref().err());
         self.tap.report(&LeaseKeepAliveRequest { id }, began, response.as_ref().err()).await;
         response
+    }
+}
+
+/// Tells the diagnosis of a renewal that fails, or that is dropped after a long wait.
+struct PendingRenewal<'a> {
+    episodes: &'a ClientEpisodes,
+    /// `None` once it has ended.
+    began: Option<Instant>,
+}
+
+impl PendingRenewal<'_> {
+    fn end(&mut self, error: Option<&Status>) {
+        // Tokens expire in normal use, and the client then logs in again.
+        let error = error.filter(|error| !matches!(error.code(), Code::Unauthenticated | Code::InvalidArgument));
+        if let Some((began, error)) = self.began.take().zip(error) {
+            self.note(began, error.message());
+        }
+    }
+
+    fn note(&self, began: Instant, error: &str) {
+        self.episodes.note(Kind::FailedRenewal, |episode| {
+            episode.length_ms = began.elapsed().as_millis() as i64;
+            episode.detail = format!("a renewal: {error}").into();
+        });
+    }
+}
+
+impl Drop for PendingRenewal<'_> {
+    fn drop(&mut self) {
+        if let Some(began) = self.began.filter(|began| began.elapsed() >= ABANDONED_AFTER) {
+            self.note(began, "its stream ended before the leader had answered");
+        }
     }
 }
 

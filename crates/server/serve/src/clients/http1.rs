@@ -75,7 +75,7 @@ async fn connection<S: Http1Service>(
     let remote = socket.remote();
     let Ok(stream) = socket.connect() else { return };
     let admitted = tokio::select! {
-        admitted = listen::admit(stream, tls, Listener::Http, remote) => admitted,
+        admitted = listen::admit(stream, tls, Listener::Http, remote, None) => admitted,
         () = listen::stopped(&mut stop) => return,
     };
     let Some(Admitted { stream, .. }) = admitted else { return };

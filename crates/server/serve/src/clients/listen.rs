@@ -12,6 +12,7 @@ use member::active_calls::ActiveCalls;
 use member::context::MemberContext;
 use memory_budget::Ledger;
 use netio::{Accepted, Stream};
+use proto::quoratepb::episode::Kind;
 use sockets::listen::{ConnectionLimits, Listening, open_files};
 use sockets::security::TlsListener;
 use std::net::SocketAddr;
@@ -19,7 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use telemetry::logging::{self, lines};
-use telemetry::metrics::Metrics;
+use telemetry::metrics::{ClientEpisodes, Metrics};
 use tls::Peek;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, watch};
@@ -217,6 +218,7 @@ pub async fn serve(
     mut connections: mpsc::UnboundedReceiver<Assigned>,
     routes: ListenerRoutes,
     settings: ConnectionSettings,
+    metrics: Arc<Metrics>,
     mut stop: watch::Receiver<bool>,
 ) {
     let mut tasks = tokio::task::JoinSet::new();
@@ -226,7 +228,7 @@ pub async fn serve(
                 Some(assigned) => {
                     let listener_routes = routes.of_listener(assigned.listener);
                     let (active_calls, peer) = (routes.active_calls.clone(), assigned.peer.clone());
-                    let served = connection(assigned, listener_routes, active_calls, settings, stop.clone());
+                    let served = connection(assigned, listener_routes, active_calls, settings, metrics.clone(), stop.clone());
                     peer.account.set_task(tasks.spawn(served));
                 }
                 None => break,
@@ -247,12 +249,14 @@ pub struct Admitted {
     pub has_chosen_http2: bool,
 }
 
-/// Performs the TLS handshake if the listener requires one; `None` if it failed, which is logged.
+/// Performs the TLS handshake if the listener requires one; `None` if it failed, which is logged. `episodes` learn
+/// of clients that fail for a certificate.
 pub async fn admit(
     stream: Stream,
     tls: &ListenerTls,
     listener: Listener,
     remote: Option<SocketAddr>,
+    episodes: Option<&ClientEpisodes>,
 ) -> Option<Admitted> {
     let listener_tls = match tls {
         ListenerTls::Plain => None,
@@ -275,9 +279,19 @@ pub async fn admit(
         Err(rejected) => {
             let remote = remote.map_or_else(|| "@".to_owned(), |remote| remote.to_string());
             log_rejected(listener, &remote, &rejected);
+            let is_of_client = matches!(listener, Listener::Client | Listener::Grpc | Listener::Http);
+            if let Some(episodes) = episodes.filter(|_| is_of_client && rejected.is_for_certificate()) {
+                episodes.note(Kind::RefusedHandshake, |episode| episode.detail = describe(&remote, &rejected).into());
+            }
             None
         }
     }
+}
+
+fn describe(remote: &str, rejected: &tls::RejectedConnection) -> String {
+    // Anybody can send a certificate, with a name of any length.
+    let name = rejected.certificate.as_ref().map(|names| format!(" as \"{:.64}\"", names.common_name));
+    format!("from {remote}{}: {:.200}", name.unwrap_or_default(), rejected.error)
 }
 
 fn log_rejected(listener: Listener, remote: &str, rejected: &tls::RejectedConnection) {
@@ -294,6 +308,7 @@ async fn connection(
     routes: Routes,
     active_calls: ActiveCalls,
     settings: ConnectionSettings,
+    metrics: Arc<Metrics>,
     stop: watch::Receiver<bool>,
 ) {
     let Assigned { socket, listener, tls, peer, slot: _slot } = assigned;
@@ -307,7 +322,7 @@ async fn connection(
     };
     let mut stopping = stop.clone();
     let admitted = tokio::select! {
-        admitted = admit(stream, &tls, listener, remote) => admitted,
+        admitted = admit(stream, &tls, listener, remote, Some(&metrics.episodes)) => admitted,
         () = stopped(&mut stopping) => return,
         () = peer.evicted() => return,
     };

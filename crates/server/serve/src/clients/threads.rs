@@ -134,7 +134,13 @@ impl ThreadStart {
         tokio::spawn(memory_budget::empty_thread_cache());
         let delivering = tokio::spawn(deliver_batches(batches));
         let feeding = tokio::spawn(handle.watch_hub.clone().feed(feed, handle.key_watchers.clone()));
-        let serving = listen::serve(connections, http.routes(&handle), connection_settings(&http.config), stop);
+        let serving = listen::serve(
+            connections,
+            http.routes(&handle),
+            connection_settings(&http.config),
+            http.metrics.clone(),
+            stop,
+        );
         tokio::select! {
             () = serving => {}
             // Without the first no request gets a reply, and without the second no watcher an event.

@@ -33,6 +33,8 @@ pub(super) struct Prepared {
     pub metrics: Arc<Metrics>,
     pub activity: Arc<Activity>,
     pub spans: Option<Exporter>,
+    /// Whether the process was started with `--force-new-cluster`, which only its first member obeys.
+    pub is_forced: bool,
 }
 
 impl Prepared {
@@ -63,8 +65,20 @@ impl Prepared {
         let activity = Activity::start(config, &metrics)?;
         let spans = config.tracing.as_ref().map(Exporter::start).transpose().map_err(ServeError::Tracing)?;
 
-        let prepared =
-            Prepared { tokens, archive, clock, security, join, limits, services, dialing, metrics, activity, spans };
+        let prepared = Prepared {
+            tokens,
+            archive,
+            clock,
+            security,
+            join,
+            limits,
+            services,
+            dialing,
+            metrics,
+            activity,
+            spans,
+            is_forced: config.force_new_cluster,
+        };
         Ok((prepared, listeners))
     }
 

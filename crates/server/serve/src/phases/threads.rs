@@ -40,8 +40,20 @@ impl Threads {
         booted: BootedMember,
         timeout: SnapshotTimeout,
     ) -> Result<Threads, ServeError> {
-        let Prepared { tokens, archive, clock, security, join, limits, services, dialing, metrics, activity, spans } =
-            prepared;
+        let Prepared {
+            tokens,
+            archive,
+            clock,
+            security,
+            join,
+            limits,
+            services,
+            dialing,
+            metrics,
+            activity,
+            spans,
+            is_forced,
+        } = prepared;
         let (clock, limits, security) = (*clock, *limits, security.clone());
         let count = processors::client_threads(limits.files);
         // The thread of the peer protocol waits for replies as well, but watches nothing.
@@ -83,7 +95,7 @@ impl Threads {
 
         let of_clients = security.clients.map(|listener| listener.acceptor);
         let certificates = Certificates { files: security.certificate_files, of_clients, of_peers: acceptor };
-        let doctor = Doctor::new(config, &member.shared, activity, certificates);
+        let doctor = Doctor::new(config, &member.shared, activity, certificates, *is_forced);
         let autopilot = AutopilotDriver::new(config, &member.shared, doctor.conflicts.clone(), doctor.size.clone());
         let http = HttpServices {
             console: security.console.map(|tls| console::Shared::new(config, tls)),

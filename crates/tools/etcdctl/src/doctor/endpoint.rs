@@ -3,15 +3,19 @@
 use std::time::Duration;
 
 use client::{Client, Code, Error, http1, methods};
+use diagnosis::facts::LOGIN_TIMEOUT;
+use proto::errors::ClientError;
 use proto::etcdserverpb::{MemberListRequest, StatusRequest};
 use proto::quoratepb::member_facts::Detail;
-use proto::quoratepb::{ClusterFacts, DiagnoseRequest, MemberFacts};
+use proto::quoratepb::{Attempt, ClusterFacts, DiagnoseRequest, MemberFacts};
 
 use super::etcd_metrics::Metrics;
 use crate::context::Context;
 
 /// How often a connection attempt is checked for a failure.
 const DIAL_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// How often a member at which a login waits is asked whether it has lost its leader.
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Members wait this long for each other at most, which comes on top of the command's timeout.
 const GATHERING_TIME: Duration = Duration::from_secs(5);
 
@@ -32,8 +36,10 @@ impl Answer {
     pub fn excludes(&self, other: &Answer) -> bool {
         let is_listed = |id: u64| self.facts.members.iter().any(|member| member.id == id);
         let leads = self.leader() == Some(self.member_id) && is_listed(self.member_id);
-        let is_voter = other.facts.members.iter().any(|member| member.id == other.member_id && !member.is_learner);
-        leads && is_voter && !is_listed(other.member_id) && other.leader().is_some_and(|leader| !is_listed(leader))
+        leads
+            && other.is_voter()
+            && !is_listed(other.member_id)
+            && other.leader().is_some_and(|leader| !is_listed(leader))
     }
 
     /// Whether one other member of its cluster advertises this endpoint. Several would advertise that of a load balancer.
@@ -41,6 +47,10 @@ impl Answer {
         let advertises = |urls: &Vec<String>| urls.iter().any(|url| diagnosis::facts::is_same(endpoint, url));
         let others = self.facts.members.iter().filter(|member| advertises(&member.client_urls));
         matches!(others.collect::<Vec<_>>()[..], [member] if member.id != self.member_id)
+    }
+
+    fn is_voter(&self) -> bool {
+        self.facts.members.iter().any(|member| member.id == self.member_id && !member.is_learner)
     }
 
     fn leader(&self) -> Option<u64> {
@@ -51,27 +61,80 @@ impl Answer {
 
 /// Errs with the reason.
 pub async fn ask(ctx: &Context, endpoint: &str) -> Result<Answer, String> {
-    // Without a leader, a login only times out, and Quorate answers without one.
-    let without_login = async {
-        let client = connect(ctx, endpoint, false).await.ok()?;
-        diagnose(ctx, client).await.ok().filter(|answer| answer.leader().is_none())
-    };
     tokio::select! {
         answer = ask_as_user(ctx, endpoint) => answer,
-        Some(answer) = without_login, if ctx.has_secret() => Ok(answer),
+        Some(answer) = ask_leaderless(ctx, endpoint), if ctx.has_secret() => Ok(answer),
     }
 }
 
+/// Without a leader, a login only times out, and Quorate answers without one.
+async fn ask_leaderless(ctx: &Context, endpoint: &str) -> Option<Answer> {
+    let client = connect(ctx, endpoint, false).await.ok()?;
+    diagnose(ctx, client).await.ok().filter(|answer| answer.leader().is_none())
+}
+
 async fn ask_as_user(ctx: &Context, endpoint: &str) -> Result<Answer, String> {
-    let mut client = connect(ctx, endpoint, true).await?;
-    match client.login().await {
-        Ok(()) => {}
+    let client = connect(ctx, endpoint, true).await?;
+    let is_late = match client.login().await {
+        Ok(()) => return ask_with(ctx, endpoint, client).await,
         // A login needs a leader, and a voter.
-        Err(error) if matches!(error.code(), Code::DeadlineExceeded | Code::Unavailable | Code::FailedPrecondition) => {
-            client = connect(ctx, endpoint, false).await?;
-        }
+        Err(error) if has_timed_out(&error) || error.code() == Code::FailedPrecondition => has_timed_out(&error),
         Err(error) => return Err(error.to_string()),
+    };
+    let anonymous = ask_with(ctx, endpoint, connect(ctx, endpoint, false).await?).await;
+    let should_log_in = match &anonymous {
+        Ok(answer) => answer.leader().is_some() && answer.is_voter(),
+        Err(error) => error.contains(ClientError::UserEmpty.text()),
+    };
+    if is_late && should_log_in { ask_patiently(ctx, endpoint, client, anonymous.ok()).await } else { anonymous }
+}
+
+fn has_timed_out(error: &Error) -> bool {
+    matches!(error.code(), Code::DeadlineExceeded | Code::Unavailable)
+}
+
+/// A login is as slow as a write, and slow writes are a reason to ask. `anonymous` is what the member tells without one.
+async fn ask_patiently(
+    ctx: &Context,
+    endpoint: &str,
+    client: Client,
+    anonymous: Option<Answer>,
+) -> Result<Answer, String> {
+    let loses_leader = async {
+        loop {
+            tokio::time::sleep(LEADER_CHECK_INTERVAL).await;
+            if let Some(answer) = ask_leaderless(ctx, endpoint).await {
+                return answer;
+            }
+        }
+    };
+    let timed = client.until(Some(ctx.deadline() + GATHERING_TIME));
+    let status = tokio::select! {
+        // The first call logs in.
+        status = timed.call(&methods::STATUS, StatusRequest {}) => status,
+        answer = loses_leader => return Ok(answer),
+    };
+    if !status.is_err_and(|error| has_timed_out(&error)) {
+        return ask_with(ctx, endpoint, client).await;
     }
+    if let Some(mut answer) = anonymous {
+        let own = answer.facts.facts.iter_mut().filter(|facts| facts.id == answer.member_id);
+        own.for_each(|facts| facts.write = Some(late_login()));
+        return Ok(answer);
+    }
+    // The metrics need no login. Without them, the cause stays unknown.
+    let page = metrics_page(ctx, endpoint).await.unwrap_or_default();
+    match Vec::from_iter(Metrics(&page).finding_kinds()).join(", ") {
+        kinds if kinds.is_empty() => Err(LOGIN_TIMEOUT.to_owned()),
+        kinds => Err(format!("{LOGIN_TIMEOUT}; the member's metrics have the findings {kinds}")),
+    }
+}
+
+pub fn late_login() -> Attempt {
+    Attempt { error: LOGIN_TIMEOUT.to_owned(), ..Attempt::default() }
+}
+
+async fn ask_with(ctx: &Context, endpoint: &str, client: Client) -> Result<Answer, String> {
     match diagnose(ctx, client.clone()).await {
         Err(error) if error.code() == Code::Unimplemented => ask_etcd(ctx, endpoint, client).await,
         answer => answer.map_err(|error| error.to_string()),

@@ -1,5 +1,7 @@
 //! The facts that a member of etcd has only on its page of metrics.
 
+use std::collections::BTreeSet;
+
 use proto::etcdserverpb::Member;
 use proto::quoratepb::{LinkFacts, MemberFacts};
 
@@ -26,6 +28,11 @@ impl Metrics<'_> {
 
     pub fn member_id(&self) -> Option<u64> {
         u64::from_str_radix(self.series("etcd_server_id").next()?.0.split('"').nth(1)?, 16).ok()
+    }
+
+    /// The kinds of the findings that a member of Quorate has, each once.
+    pub fn finding_kinds(&self) -> BTreeSet<&str> {
+        self.series("quorate_finding").filter_map(|(labels, _)| labels.split('"').nth(1)).collect()
     }
 
     pub fn is_connected(&self, peer: u64) -> bool {

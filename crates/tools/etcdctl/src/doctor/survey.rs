@@ -1,7 +1,7 @@
 //! Asks the given endpoints, then the members of which those know too little, and at last tries to use them all.
 
 use cli::exit::Exit;
-use diagnosis::facts::is_same;
+use diagnosis::facts::{LOGIN_TIMEOUT, is_same};
 use futures_util::future::join_all;
 use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::{ClusterFacts, Diagnosis, FailedEndpoint, MemberFacts, Trial};
@@ -26,7 +26,8 @@ impl Survey {
                 Err(error) => survey.facts.failed_endpoints.push(FailedEndpoint { endpoint, error }),
             }
         }
-        if survey.answers.is_empty() {
+        let has_late_login = survey.facts.failed_endpoints.iter().any(|failed| failed.error.starts_with(LOGIN_TIMEOUT));
+        if survey.answers.is_empty() && !has_late_login {
             return Err(Exit::error(no_answer(&survey.facts.failed_endpoints)));
         }
         survey.ask_others(ctx, asks_all).await;

@@ -44,10 +44,19 @@ pub async fn run(ctx: &Context, facts: &mut ClusterFacts, answers: &[(String, An
     let urls = urls_to_try(ctx, facts, &known);
     let open_and_use = async |(member_id, endpoint): (u64, String)| {
         let trial = Trial { member_id, endpoint, ..Trial::default() };
-        let opened = tokio::time::timeout(TIMEOUT, open(ctx, facts, cluster_id, &trial)).await;
-        match opened.unwrap_or_else(|_| Err("no response in time".to_owned())) {
-            Ok(session) => Ok(use_member(facts, session).await),
-            Err(error) => Err(Trial { error, ..trial }),
+        let is_learner = facts.members.iter().any(|member| member.id == member_id && member.is_learner);
+        let connected = tokio::time::timeout(TIMEOUT, endpoint::connect(ctx, &trial.endpoint, !is_learner)).await;
+        let client = match connected.unwrap_or_else(|_| Err(endpoint::NO_CONNECTION.to_owned())) {
+            Ok(client) => client,
+            Err(error) => return Err(Trial { error, ..trial }),
+        };
+        let logs_in = client.config().credentials.is_some() && facts.facts.iter().any(|facts| facts.has_users);
+        match tokio::time::timeout(TIMEOUT, open(client, facts, cluster_id, &trial)).await {
+            Ok(Ok(session)) => Ok(use_member(facts, session).await),
+            Ok(Err(error)) => Err(Trial { error, ..trial }),
+            // The URL works, and a login waits as a write does.
+            Err(_) if logs_in => Err(Trial { write: Some(endpoint::late_login()), ..trial }),
+            Err(_) => Err(Trial { error: "no response in time".to_owned(), ..trial }),
         }
     };
     let (mut sessions, others) = tokio::join!(
@@ -120,9 +129,8 @@ fn urls_to_try(ctx: &Context, facts: &mut ClusterFacts, known: &[Session]) -> Ve
 }
 
 /// Nothing is written before it is known that the right cluster answers.
-async fn open(ctx: &Context, facts: &ClusterFacts, cluster_id: u64, trial: &Trial) -> Result<Session, String> {
+async fn open(client: Client, facts: &ClusterFacts, cluster_id: u64, trial: &Trial) -> Result<Session, String> {
     let is_learner = facts.members.iter().any(|member| member.id == trial.member_id && member.is_learner);
-    let client = endpoint::connect(ctx, &trial.endpoint, !is_learner).await?;
     let header = match client.call(&methods::STATUS, StatusRequest {}).await {
         Ok(status) => status.header.unwrap_or_default(),
         // Nobody can log in at a learner, and a member with users tells nothing without that.

@@ -1,0 +1,44 @@
+//! Set-ups that work now, and fail at the next start or the next loss.
+
+use super::*;
+
+#[test]
+fn the_flag_that_forces_a_new_cluster_counts_beside_other_members() {
+    let among = |members| {
+        after(|cluster| {
+            cluster.members.truncate(members);
+            cluster.facts[0].forces_new_cluster = true;
+        })
+    };
+    assert_eq!([among(1), among(3)], [&[][..], &["m0 still runs with --force-new-cluster"]]);
+}
+
+#[test]
+fn stale_passwords_are_one_finding() {
+    let titles = after(|cluster| cluster.facts[1..].iter_mut().for_each(|facts| facts.has_stale_password = true));
+    assert_eq!(titles, ["The password for --join is wrong on m1, m2"]);
+}
+
+#[test]
+fn a_directory_that_takes_no_files_is_critical() {
+    let is_critical = |setting: &str| {
+        let mut cluster = healthy();
+        cluster.facts[1].unusable_files.push(UnusableFile { setting: setting.into(), ..UnusableFile::default() });
+        diagnose(&cluster).findings[0].critical
+    };
+    assert_eq!(["--data-dir", "--wal-dir", "--audit-policy"].map(is_critical), [true, true, false]);
+}
+
+#[test]
+fn data_without_a_durable_copy_is_reported_but_is_not_critical() {
+    let mut cluster = healthy();
+    cluster.facts[1..].iter_mut().for_each(|facts| facts.is_in_memory = true);
+    assert_eq!(diagnose(&cluster), diagnose(&healthy()));
+    cluster.facts[0].is_in_memory = true;
+    let Diagnosis { findings, data_checks, .. } = diagnose(&cluster);
+    assert!(findings.is_empty() && data_checks[0].starts_with("m0, m1, m2: in memory"), "{data_checks:?}");
+    let setting = Setting { name: "unsafe-no-fsync".into(), value: "on".into() };
+    cluster.facts.iter_mut().for_each(|facts| facts.settings.push(setting.clone()));
+    let findings = diagnose(&cluster).findings;
+    assert!(matches!(&findings[..], [one] if one.kind == "no-syncs" && !one.critical), "{findings:?}");
+}
