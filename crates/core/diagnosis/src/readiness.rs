@@ -77,6 +77,11 @@ fn start_obstacle(cluster: &Cluster<'_>, facts: &MemberFacts) -> Option<String> 
     if cluster.has_lost_directory(facts.id) {
         return None;
     }
+    if facts.forces_new_cluster && cluster.members.len() > 1 {
+        let why = "it was started with --force-new-cluster, which would remove all other members at its next start. Take the \
+                   flag out of its command line, and then restart it without asking";
+        return Some(why.to_owned());
+    }
     let files = facts.unusable_files.iter().map(|file| (&file.path, &file.error));
     let certificates = facts.certificates.iter().map(|file| (&file.path, &file.error));
     let why = if let Some((path, error)) = files.chain(certificates).find(|(_, error)| !error.is_empty()) {

@@ -4,6 +4,10 @@ use proto::quoratepb::*;
 
 use super::{diagnose, facts, shell_word};
 
+mod causes;
+mod clients;
+mod setup;
+
 const DAY_MS: i64 = 86_400_000;
 
 /// Members 10, 11 and 12, which are called m0, m1 and m2. The first one leads.
@@ -83,7 +87,10 @@ fn a_healthy_cluster_has_no_finding_and_a_margin() {
 
 #[test]
 fn down_cut_off_one_way_and_behind_are_told_apart() {
-    assert_eq!(after(|cluster| kill(cluster, 11)), ["m1 cannot be reached", "etcdctl member remove b"]);
+    assert_eq!(
+        after(|cluster| kill(cluster, 11)),
+        ["m1 cannot be reached", "etcdctl endpoint health --cluster", "etcdctl member remove b"]
+    );
     let cut_off = |cluster: &mut ClusterFacts| {
         break_links(cluster, |from, to| from == 11 || to == 11);
         cluster.facts[1].leader = 0;
@@ -312,12 +319,13 @@ fn the_margin_and_the_verdict_on_a_stop_follow_from_the_same_facts() {
         |cluster| cluster.facts[1].integrity = Some(IntegrityFacts { damage: "x".into(), ..Default::default() }),
     ];
     assert_eq!(faults_of_m1.map(verdicts), [(0, [false, true, false]); 6]);
-    let obstacles_of_m1: [Change; 3] = [
+    let obstacles_of_m1: [Change; 4] = [
+        |cluster| cluster.facts[1].forces_new_cluster = true,
         |cluster| cluster.facts[1].unusable_files.push(UnusableFile { error: "gone".into(), ..Default::default() }),
         |cluster| cluster.facts[1].certificates.push(CertificateFacts { error: "gone".into(), ..Default::default() }),
         |cluster| cluster.facts[1].integrity = Some(IntegrityFacts { log_damage_needed: true, ..Default::default() }),
     ];
-    assert_eq!(obstacles_of_m1.map(verdicts), [(1, [true, false, true]); 3]);
+    assert_eq!(obstacles_of_m1.map(verdicts), [(1, [true, false, true]); 4]);
     let full: Change = |cluster| cluster.facts[1].disk = Some(DiskFacts { path: "/".into(), ..DiskFacts::default() });
     assert_eq!(verdicts(full), (0, [false; 3]));
 }

@@ -37,8 +37,9 @@ impl Doctor {
                 Some(()) = lacks_majority => None,
             }
         };
-        let (links, files, store, probes, moved_to) =
-            tokio::join!(links.clone(), self.files.look(), self.store(), probes, self.moved_to(&others));
+        let (moved_to, has_stale_password) = (self.moved_to(&others), self.join_password.is_stale(member));
+        let (links, files, store, probes, moved_to, has_stale_password) =
+            tokio::join!(links.clone(), self.files.look(), self.store(), probes, moved_to, has_stale_password);
         let (write, read) = probes.unzip();
         // The rest is read last, so that it is not older than it must be.
         let (node, view) = (member.published.status.get(), member.published.reader.view());
@@ -46,6 +47,7 @@ impl Doctor {
         let (free_bytes, path) = files.room.unwrap_or_default();
         let mut episodes = self.timeline().episodes(self.started_at.elapsed());
         episodes.retain(|episode| episode.kind() != Kind::LockWait || view.kv().key_meta(&episode.detail).is_some());
+        let [write_latency, read_latency] = self.latencies.facts().map(Some);
         MemberFacts {
             id,
             detail: Detail::All as i32,
@@ -88,6 +90,11 @@ impl Doctor {
             stopping: self.running.get().is_some_and(|(_, handle)| handle.stopped().now_or_never().is_some()),
             wants_users: self.enables_auth,
             moved_to,
+            forces_new_cluster: self.forces_new_cluster,
+            has_stale_password,
+            is_in_memory: files.is_in_memory,
+            write_latency,
+            read_latency,
             // Only members need the numbers that they compare.
             integrity: Some(IntegrityFacts {
                 digests: Vec::new(),
