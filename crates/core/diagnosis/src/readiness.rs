@@ -6,6 +6,7 @@ use proto::quoratepb::{LinkFacts, MemberFacts, MemberReadiness};
 
 use crate::cluster::{Cluster, Request};
 use crate::finding::shown;
+use crate::setup::is_data_directory;
 use crate::space::hangs;
 
 /// With less, a member can't make the next segment of its log.
@@ -62,6 +63,8 @@ fn own_fault(facts: &MemberFacts) -> Option<&'static str> {
         Some("its data is damaged, or differs from the majority's")
     } else if facts.disk.as_ref().is_some_and(hangs) {
         Some("its disk hangs")
+    } else if facts.unusable_files.iter().any(is_data_directory) {
+        Some("it cannot write in its directory")
     } else {
         is_disk_full(facts).then_some("its disk is full")
     }

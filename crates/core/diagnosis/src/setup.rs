@@ -42,9 +42,14 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
+/// Whether it is the directory of the database or of the log, in which a running member must create files too.
+pub(crate) fn is_data_directory(file: &UnusableFile) -> bool {
+    ["--data-dir", "--wal-dir"].contains(&file.setting.as_str())
+}
+
 fn unusable_file(cluster: &Cluster<'_>, id: u64, file: &UnusableFile) -> Finding {
     let title = format!("{} cannot use {}", cluster.name(id), shown(file.path.as_bytes()));
-    let finding = if ["--data-dir", "--wal-dir"].contains(&file.setting.as_str()) {
+    let finding = if is_data_directory(file) {
         critical("file-unusable", title)
             .so("It stops when it must create the next file of its log or a snapshot, and will not start again.")
             .remedy("Don't restart the member. Correct the owner, the permissions or the mount of the directory now.")

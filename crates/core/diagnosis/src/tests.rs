@@ -327,7 +327,11 @@ fn the_margin_and_the_verdict_on_a_stop_follow_from_the_same_facts() {
     ];
     assert_eq!(obstacles_of_m1.map(verdicts), [(1, [true, false, true]); 4]);
     let full: Change = |cluster| cluster.facts[1].disk = Some(DiskFacts { path: "/".into(), ..DiskFacts::default() });
-    assert_eq!(verdicts(full), (0, [false; 3]));
+    let unwritable: Change = |cluster| {
+        cluster.facts[1].unusable_files =
+            vec![UnusableFile { setting: "--wal-dir".into(), path: "/".into(), error: "denied".into() }]
+    };
+    assert_eq!([full, unwritable].map(verdicts), [(0, [false; 3]); 2]);
 }
 
 #[test]
