@@ -166,7 +166,7 @@ def recover_saves_a_log_without_its_database(c: Cluster) -> None:
     c.put(0, "logged", "after the restore")
     c.servers[0].stop()
     c.db(0).unlink()
-    c.recover(c.servers[0].dir, "--skip-unreadable", says="Lost writes: the entries 1 to 1")
+    c.recover(c.servers[0].dir, "--skip-unreadable", says="Lost revisions: 1 and later ones in the database")
     check((c.get(5, "logged"), c.get(5)) == ("after the restore", ""), "the data is not that of the log")
 
 

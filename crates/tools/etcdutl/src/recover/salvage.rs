@@ -85,8 +85,9 @@ pub fn salvage(
 pub fn salvage_log(directory: &Directory, scratch: &Path) -> Result<(Summary, Replayed), Failure> {
     let (files, identity) = (&directory.files, directory.log.identity);
     let state = State::open(state_options(&scratch.join("db"), identity.node_id, &LogStart::default()))?;
-    let lost = [Bucket::Key, Bucket::Lease, Bucket::Auth, Bucket::AuthUsers, Bucket::AuthRoles];
-    let salvaged = Salvaged { incomplete_buckets: lost.map(|it| it.name().to_owned()).into(), ..Salvaged::default() };
+    let lost = [Bucket::Lease, Bucket::Auth, Bucket::AuthUsers, Bucket::AuthRoles];
+    let incomplete_buckets = lost.map(|bucket| bucket.name().to_owned()).into();
+    let salvaged = Salvaged { lost_revisions: Vec::from([1..=i64::MAX]), incomplete_buckets, ..Salvaged::default() };
     let remains = Remains::read(&OverlayDisk, files.dir.wal())?;
     let (mut summary, replayed) = finish(files, identity, state, &remains, salvaged)?;
     summary.warnings.push("has lost its database, so only the writes in its log count".to_owned());
