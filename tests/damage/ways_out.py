@@ -182,14 +182,15 @@ def recover_saves_a_damaged_database_without_its_log(c: Cluster) -> None:
 
 @scenario
 def recover_refuses_histories_that_have_parted(c: Cluster) -> None:
-    """Both have the same term and revision at each index."""
+    """Both have the same term and revision at each index, and one has saved snapshots since."""
     c.start(size=1)
     c.servers[0].stop()
     source = c.servers[0].dir
     before = shutil.copytree(source, c.folder / "before")
-    for side in "one", "other":
-        c.launch(0, "--snapshot-count=1000").ready()
-        c.put(0, "side", side)
+    for side, writes in ("one", 1), ("other", 45):
+        c.launch(0).ready()
+        for _ in range(writes):
+            c.put(0, "side", side)
         c.servers[0].stop()
         source.rename(c.folder / side)
         shutil.copytree(before, source)
@@ -245,3 +246,15 @@ def a_salvaged_cluster_still_has_root(c: Cluster) -> None:
     check("Authentication Status: true" in server.ctl(c.ours, "auth", "status"), "authentication is off")
     refusal = c.attempt(*c.command("--user=root:", "get", "account", at=[5]))
     check(refusal.returncode and b"\n\x04root\x1a\x04root" in c.db(5).read_bytes(), "root is open, or missing")
+
+
+@scenario
+def recover_takes_members_that_were_founded_by_different_programs(c: Cluster) -> None:
+    c.size = 2
+    for member, programs in enumerate([c.ours, c.etcd]):
+        c.launch(member, programs=programs)
+    c.put(0, "key")
+    check(c.get(1, "key") == "x", "m1 lacks the key")
+    for member in (0, 1):
+        c.kill(member)
+    c.etcdutl("recover", c.servers[0].dir, c.servers[1].dir, "--dry-run")

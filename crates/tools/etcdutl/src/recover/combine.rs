@@ -107,13 +107,18 @@ fn reach_back(directory: &Directory, index: u64) -> Option<Directory> {
     (reaching.last_index() == directory.last_index()).then_some(reaching)
 }
 
+/// The same directory, with as much of its log after `index` as is left.
+pub fn longest_log(directory: &Directory, index: u64) -> Option<Directory> {
+    let records = wal::valid_snapshot_records(&OverlayDisk, directory.files.dir.wal()).unwrap_or_default();
+    records.iter().find_map(|record| reach_back(directory, record.index.max(index)))
+}
+
 /// Says which writes only the log of this directory has.
 pub fn writes_at_risk(damaged: &Directory, sound: &[Summary]) -> String {
     let is_comparable = |source: &&Summary| source.cluster_id == damaged.log.identity.cluster_id;
     let known_to = sound.iter().filter(is_comparable).map(|source| source.commit_index).max().unwrap_or(0);
     // The writes before the last snapshot are at risk too, as far as the log still has them.
-    let records = wal::valid_snapshot_records(&OverlayDisk, damaged.files.dir.wal()).unwrap_or_default();
-    let longest = records.iter().find_map(|record| reach_back(damaged, record.index.max(known_to)));
+    let longest = longest_log(damaged, known_to);
     let mut keys = BTreeSet::new();
     for entry in longest.as_ref().unwrap_or(damaged).log.entries.iter().filter(|entry| entry.index > known_to) {
         keys.extend(Operations::of(entry).written_keys());

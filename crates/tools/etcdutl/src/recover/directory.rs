@@ -178,16 +178,6 @@ impl Directory {
         CommitMark::read(&disk::RealDisk, &self.files.dir, self.log.identity).is_some()
     }
 
-    /// Whether both logs have committed different entries at one index.
-    pub fn forks_from(&self, other: &Directory) -> bool {
-        let after = self.start.record.index.max(other.start.record.index);
-        let commit = self.log.hard_state.commit.min(other.log.hard_state.commit);
-        let shared = |log: &Contents| -> Vec<_> {
-            log.entries.iter().filter(|entry| entry.index > after && entry.index <= commit).cloned().collect()
-        };
-        self.log.identity.cluster_id == other.log.identity.cluster_id && shared(&self.log) != shared(&other.log)
-    }
-
     /// The last entry that this log or the state knows to be committed.
     pub fn commit_index(&self, state: &State) -> u64 {
         self.log.hard_state.commit.max(state.consistent().index).max(self.start.record.index)

@@ -6,6 +6,7 @@ mod choice;
 mod combine;
 mod directory;
 mod files;
+mod forks;
 mod losses;
 mod member;
 mod output;

@@ -16,9 +16,12 @@ use super::combine::{Base, Combined, combine, writes_at_risk};
 use super::directory::{Directory, Replayed, Unusable};
 use super::files::Files;
 use super::salvage::{open_damaged, salvage, salvage_log};
-use super::{ARCHIVE, CACERT, CERT, ENDPOINTS, Failure, KEY, member};
+use super::{ARCHIVE, CACERT, CERT, ENDPOINTS, Failure, KEY, forks, member};
 
 const REFUTED: &str = "has data that differed from that of other members";
+const LOG_ALONE: &str = "its log alone";
+const NOT_IN_LOG: &str =
+    "may have had more keys, if its database was ever replaced by that of a snapshot. No log has those";
 const OTHER_LOG: &str = "has the log of another member beside its database, so it counts as that member";
 
 /// Where the state of a source comes from.
@@ -81,10 +84,8 @@ pub fn inspect(directories: &[Files], flags: &Values, scratch: &Path) -> Result<
         }
     }
     let logs: Vec<&Directory> = sound.iter().chain(damaged.iter().map(|(directory, _)| directory)).collect();
-    for (position, one) in logs.iter().enumerate() {
-        if let Some(other) = logs[position + 1..].iter().find(|other| one.forks_from(other)) {
-            return Err(Exit::error(different_histories(&one.name(), &other.name())));
-        }
+    if let Some((one, other)) = forks::find(&logs) {
+        return Err(Exit::error(different_histories(&one.name(), &other.name())));
     }
     for unverified in &sound[verified..] {
         sources.prefer_verified(unverified, &sound[..verified], scratch);
@@ -338,7 +339,7 @@ impl Sources {
         scratch: &Path,
     ) -> Result<(), Failure> {
         let scratch = scratch_dir(scratch)?;
-        let mut bases = vec![("its log alone".to_owned(), Base::Empty)];
+        let mut bases = vec![(LOG_ALONE.to_owned(), Base::Empty)];
         bases.extend(self.bases(sound));
         let mut outcomes = bases.into_iter().map(|(name, base)| (name, combine(damaged, base, scratch.path())));
         let found = outcomes.find_map(|(name, outcome)| Some((name, outcome.transpose()?)));
@@ -359,6 +360,7 @@ impl Sources {
             }
             Combined::Replayed(mut summary, replayed) => {
                 summary.warnings.push(format!("has a damaged database ({why}), so its state is rebuilt from {base}"));
+                summary.warnings.extend((base == LOG_ALONE && *revision_min == 0).then(|| NOT_IN_LOG.to_owned()));
                 self.summaries.push(*summary);
                 self.contents.push(Content::Directory(replayed));
                 self.scratch_dirs.push(scratch);
