@@ -63,20 +63,10 @@ pub(super) fn restart(
         let fault = DbFault::Ahead { index: db_index, last_index };
         return Err(BootError::DbUnfit { path: dir.db(), fault, log: LogCoverage::after(base.record.index) });
     }
-    // A repair would hide that the log has lost its end. Beside a log that is whole, that index is the damage.
-    let unless_ahead = |error: BootError| match error.is_database_damage() && db_index > last_index && mark.is_none() {
-        true => BootError::LogBehindDb {
-            wal: dir.wal().to_owned(),
-            consistent_index: db_index,
-            last_index,
-            is_alone: false,
-        },
-        false => error,
-    };
     let state_options = after_snapshot(options.state_options(dir, identity.node_id), &base);
     let index_min = skipped::database_index_min(&base, &contents);
     let for_log = skipped::for_log(&state_options, &contents);
-    let mut state = open_for_log(&for_log, dir, index_min, unix_secs, notes).map_err(unless_ahead)?;
+    let mut state = open_for_log(&for_log, dir, index_min, unix_secs, notes)?;
     skipped::accept(&mut contents, &state, &snap_files)?;
     refuse_foreign(&state, dir, &base, &contents)?;
     log_backend(&state, base.record.index);
