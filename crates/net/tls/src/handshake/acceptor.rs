@@ -56,7 +56,7 @@ pub struct TlsConnection<S> {
 pub struct RejectedConnection {
     pub server_name: String,
     /// The names in the client's certificate, if it sent one.
-    pub certificate: Option<CertificateNames>,
+    pub certificate: Option<Box<CertificateNames>>,
     pub error: String,
     /// Not worth a log message: the client has disconnected, or it can't verify this side's generated certificate.
     pub quiet: bool,
@@ -319,7 +319,7 @@ impl RejectedConnection {
             dns_names: certificate.dns_names().to_vec(),
         };
         RejectedConnection {
-            certificate: info.certificate.as_ref().map(names),
+            certificate: info.certificate.as_ref().map(names).map(Box::new),
             error: info.refusal.as_ref().map_or(self.error, go_errors::cert_error_text),
             ..self
         }
