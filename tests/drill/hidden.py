@@ -47,24 +47,6 @@ def large_packets_are_lost(c: Cluster) -> None:
 
 
 @fault
-def a_follower_that_cannot_forward_stays_alive(c: Cluster) -> None:
-    c.start()
-    retry("m1 leads", lambda: c.ctl("move-leader", c.id_of(1), at=[1, 2, 3]))
-    lease = c.call("lease/grant", TTL=600)["ID"]
-    c.filter(f"meta skgid {c.port(3)} tcp dport {c.port(1, 1)} reject with tcp reset;")
-
-    def is_unready() -> bool:
-        with suppress(OSError):
-            c.call("lease/timetolive", member=3, ID=lease)
-        return not is_healthy(c, 3, "/readyz")
-
-    eventually("m3 is not ready", is_unready)
-    retry("a write at m3", lambda: c.ctl("put", "k", "v", at=[3]))
-    check(is_healthy(c, 3, "/health") and is_healthy(c, 3, "/livez"), "a member that commits writes would be restarted")
-    c.unblock()
-
-
-@fault
 def etcd_commits_nothing(c: Cluster) -> None:
     c.start(programs=c.reference)
     drop_large_packets(c)
@@ -169,7 +151,7 @@ def volumes_are_swapped(c: Cluster) -> None:
     c.start()
     swap()
     c.without_console = {2, 3}
-    c.expect("link-broken", "is mixed up")
+    check("give them back" in c.expect("member-moved", "m2, m3")["remedy"], "doctor does not think of swapped volumes")
     swap()
     c.without_console = set()
 

@@ -52,7 +52,7 @@ async fn relay_connection(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn renewals_overlap_avoid_a_silent_url_and_show_a_blocked_path_in_the_health_check() {
+async fn renewals_overlap_avoid_a_silent_url_and_show_a_blocked_path_in_the_readiness() {
     const RENEWALS: i64 = 600;
     let ports = vec![free_ports(2), free_ports(2)];
     let hidden = free_ports(1);
@@ -78,17 +78,19 @@ async fn renewals_overlap_avoid_a_silent_url_and_show_a_blocked_path_in_the_heal
 
     door.abort();
     let mut waiting = Vec::new();
-    let health = || http(cluster.ports[1], "GET", "/health");
+    let readiness = || http(cluster.ports[1], "GET", "/readyz");
     let is_named = |(status, body): &(u16, String)| *status == 503 && body.contains("can't be forwarded to the leader");
-    until("the cause in the health check", async || {
+    until("the cause in the readiness", async || {
         // The relay's connections end a moment later, so the first renewals may still get through.
         let renewal = tokio_stream::iter([LeaseKeepAliveRequest { id: 1 }]);
         waiting.push(leases.lease_keep_alive(renewal).await.expect("a stream"));
-        Some(health()).filter(is_named)
+        Some(readiness()).filter(is_named)
     })
     .await;
+    // The member commits writes, so a liveness probe must not restart it.
+    assert_eq!(["/health", "/livez"].map(|path| http(cluster.ports[1], "GET", path).0), [200; 2]);
     let _door = relay(cluster.ports[0] + 1, hidden, 0).await;
-    until("health", async || (health().0 == 200).then_some(())).await;
+    until("readiness", async || (readiness().0 == 200).then_some(())).await;
 
     // The first of the leader's URLs passes everything but renewals.
     let silent = free_ports(1);

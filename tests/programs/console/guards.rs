@@ -90,7 +90,7 @@ async fn a_read_only_console_proposes_nothing() {
         let changes = Method::of_path(method.rpc).expect("a row").row().changes;
         if method.rpc.starts_with("/quoratepb.") && changes == Changes::Nothing {
             // If the table of calls is wrong about one of Quorate's own calls, the index below shows it.
-            for path in method.paths {
+            for path in method.paths.iter().filter(|_| !method.rpc.ends_with("/Readiness")) {
                 assert_ne!(browser.call(path, "{}").await.err().as_deref(), Some(READ_ONLY), "{path}");
             }
         } else if !reads.split(' ').any(|read| method.rpc.ends_with(&format!("/{read}"))) {
@@ -117,7 +117,8 @@ async fn a_read_only_console_proposes_nothing() {
     // What follows the first object is ignored.
     browser.ok("/v3/kv/txn", format!("{{}} {}", json!({ "success": [{ "request_put": key }] }))).await;
     assert_eq!(index().await, before);
-    // The list of alarms goes through the log, but changes nothing.
+    // The list of alarms goes through the log, but changes nothing. A check of readiness probes the disks with it.
+    assert!(browser.ok("/v3/quorate/readiness", "{}").await["members"][0]["error"].is_null());
     assert!(browser.ok("/v3/maintenance/alarm", json!({ "action": "GET" })).await["alarms"].is_null());
     assert_eq!(browser.ok("/api/session", "").await["write"], false);
 }

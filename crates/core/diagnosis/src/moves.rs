@@ -39,7 +39,8 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
         return;
     }
     let finding = finding.remedy(
-        "Correct the list of members, in this order. If a URL is still taken, its holder first gets one that leads nowhere:",
+        "If members have got each other's data directories by mistake, stop them and give them back. Otherwise correct the \
+         list of members, in this order. If a URL is still taken, its holder first gets one that leads nowhere:",
     );
     findings.push(updates(listed, moved).into_iter().fold(finding, |finding, (id, urls)| {
         finding.run(format!("etcdctl member update {id:x} --peer-urls={}", shell_word(urls.join(",").as_bytes())))
