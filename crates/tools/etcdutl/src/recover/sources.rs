@@ -40,7 +40,7 @@ pub struct Sources {
     pub unreadable: Vec<(String, String)>,
     /// The names of the sources whose data is known to differ from that of others.
     pub differing: BTreeSet<String>,
-    /// The names of the directories whose log may be an older copy, since their database can't be read at all.
+    /// The names of the directories whose log may be an older copy, since no record of their database can be read.
     pub doubtful_logs: BTreeSet<String>,
     /// The directories whose log and database can both be used, the verified ones first.
     sound: Vec<Directory>,
@@ -215,11 +215,7 @@ impl Sources {
     /// What can still be read of the database shows whether the log has all its writes.
     fn open_damaged(&mut self, directory: Directory, why: String) -> Opened {
         let (files, is_log_whole) = (&directory.files, directory.is_log_whole());
-        let file = files.db.exists().then(|| open_damaged(files));
-        if matches!(file, Some(Err(_))) && !is_log_whole {
-            self.doubtful_logs.insert(directory.name());
-        }
-        let file = file.and_then(Result::ok);
+        let file = files.db.exists().then(|| open_damaged(files).ok()).flatten();
         // Beside a log that is whole, an index beyond its end is part of the damage, unless checksums confirm it.
         let applied = file.as_ref().filter(|file| file.is_verified() || !is_log_whole).map(DamagedFile::applied);
         if let Err(failure) = directory.reaches(applied.map_or(0, |applied| applied.index)) {
@@ -227,6 +223,10 @@ impl Sources {
         }
         // Records that can't be listed show nothing.
         let revision_min = file.and_then(|file| file.revision_min().ok()).unwrap_or(0);
+        // Of such a database, not even the last commit may be left.
+        if revision_min == 0 && files.db.exists() && !is_log_whole {
+            self.doubtful_logs.insert(directory.name());
+        }
         Opened::DamagedDatabase(directory, DatabaseFault { why, revision_min })
     }
 
