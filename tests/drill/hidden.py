@@ -9,7 +9,7 @@ import urllib.error
 from contextlib import suppress
 from pathlib import Path
 
-from cluster import Cluster
+from cluster import Cluster, Finding
 from faults import certify, fault, put, with_shim
 from harness import Failed, check, encoded, eventually, fetch, output, retry
 
@@ -151,7 +151,12 @@ def volumes_are_swapped(c: Cluster) -> None:
     c.start()
     swap()
     c.without_console = {2, 3}
-    check("give them back" in c.expect("member-moved", "m2, m3")["remedy"], "doctor does not think of swapped volumes")
+
+    # Once such a member answers, it looks like one that has moved.
+    def names_the_swap(finding: Finding) -> bool:
+        return "is mixed up" in finding["evidence"] or "each other's data directories" in finding["remedy"]
+
+    c.await_all("the swap is named", lambda findings: any(map(names_the_swap, findings)), 15 * c.slack, 1)
     swap()
     c.without_console = set()
 
