@@ -35,9 +35,11 @@ impl Cluster<'_> {
         let running = self.running();
         let others_are_majority = 2 * (running.len() - refusing) > running.len();
         let has_checksums = Path::new(&host.tree.data).join("member/checksums").exists();
-        if exception == Exception::TornCopy && !others_are_majority && has_checksums && message.contains(UNCHECKED) {
+        let may_uncheck = exception == Exception::TornCopy && has_checksums && !host.was_unchecked;
+        if may_uncheck && !others_are_majority && message.contains(UNCHECKED) {
             // The exception stays, since the file may be unusable without its checksums too.
             self.run_advice(&UNCHECKED.replace("DIR", &host.tree.data))?;
+            self.host(machine).was_unchecked = true;
             self.start(machine, self.hosts[&machine].launch)?;
             self.exceptions_met.insert(exception);
             return Ok(Advice::Followed);

@@ -31,6 +31,8 @@ const ETCD_PATIENCE: Duration = Duration::from_secs(12);
 const PATIENCE: Duration = Duration::from_secs(45);
 
 pub struct Host {
+    /// Whether its checksums were removed since its last start by a step. That start makes new ones, and may fail again.
+    pub was_unchecked: bool,
     pub disks: Disks,
     pub tree: Tree,
     pub backup: Tree,
@@ -76,6 +78,7 @@ impl<'a> Cluster<'a> {
         let host = |machine: &Machine| {
             let disks = Disks::new(&directory.join(format!("m{machine}")));
             let host = Host {
+                was_unchecked: false,
                 tree: disks.tree(layout_of(steps)),
                 disks,
                 backup: Tree::plain(&directory.join(format!("m{machine}-backup"))),

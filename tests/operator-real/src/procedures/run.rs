@@ -91,7 +91,7 @@ impl Run<'_> {
             _ => Machines::new(),
         };
         for (machine, host) in self.cluster.hosts.iter_mut().filter(|(machine, _)| started.contains(machine)) {
-            host.exceptions = self.history.exceptions(*machine);
+            (host.exceptions, host.was_unchecked) = (self.history.exceptions(*machine), false);
         }
         self.history.note(now, step);
     }
