@@ -142,7 +142,7 @@ impl AutopilotDriver {
             loop {
                 ticks.tick().await;
                 self.publish_size();
-                // Also if nobody asks, or a later failure would find this member still new.
+                // The call records when this member stops being new, which must happen before a later failure.
                 self.awaits_removal();
                 let is_requested =
                     self.rounds_requested.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok();

@@ -13,7 +13,7 @@ use state::command::Caller;
 use std::time::{Duration, Instant};
 use telemetry::metrics::Op;
 
-/// A probe that is no older counts as recent.
+/// The greatest age at which a write probe still counts as recent.
 const WRITE_AGE_MAX: Duration = Duration::from_secs(2);
 
 impl Doctor {

@@ -7,8 +7,8 @@ use super::{Alarm, Context, Read, Status, TEXT, parameters, plain_text, with_typ
 use std::time::Duration;
 use telemetry::logging;
 
-/// How often a read that waits looks whether there is still hope for it.
-const HOPE_INTERVAL: Duration = Duration::from_millis(500);
+/// How often the health of the member is polled while a read waits.
+const HEALTH_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Check {
@@ -142,7 +142,7 @@ async fn run_check(context: &Context, check: Check) -> Result<(), CheckError> {
 /// Ends once the member knows that it is unhealthy. A read would wait for a hung disk for longer than probes do.
 async fn unhealthy(status: &dyn Status) -> String {
     loop {
-        tokio::time::sleep(HOPE_INTERVAL).await;
+        tokio::time::sleep(HEALTH_POLL_INTERVAL).await;
         if let Some((_, why)) = status.why_unhealthy() {
             return why;
         }

@@ -192,7 +192,7 @@ pub enum BootNote {
     RebuildsDb { path: PathBuf },
     /// One of Quorate's own files was removed, because it described files that have been replaced.
     Stale { path: PathBuf },
-    /// The member goes on from its database, although the log lacks the last entry of that.
+    /// The member goes on from its database, although the log ends before the database's last entry.
     SkippedEntries { last_index: u64, consistent_index: u64 },
     /// Uncommitted entries were dropped to form a new cluster.
     Discarded { entries: u64 },
