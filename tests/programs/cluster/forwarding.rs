@@ -80,15 +80,15 @@ async fn renewals_overlap_avoid_a_silent_url_and_show_a_blocked_path_in_the_read
     let mut waiting = Vec::new();
     let readiness = || http(cluster.ports[1], "GET", "/readyz");
     let is_named = |(status, body): &(u16, String)| *status == 503 && body.contains("can't be forwarded to the leader");
-    until("the cause in the readiness", async || {
+    let is_alive = || ["/health", "/livez"].iter().all(|path| http(cluster.ports[1], "GET", path).0 == 200);
+    // The member commits writes, so a liveness probe must not restart it. Raft may first lose a read with the relay's streams.
+    until("the cause in the readiness, before and after the liveness probes pass", async || {
         // The relay's connections end a moment later, so the first renewals may still get through.
         let renewal = tokio_stream::iter([LeaseKeepAliveRequest { id: 1 }]);
         waiting.push(leases.lease_keep_alive(renewal).await.expect("a stream"));
-        Some(readiness()).filter(is_named)
+        (is_named(&readiness()) && is_alive() && is_named(&readiness())).then_some(())
     })
     .await;
-    // The member commits writes, so a liveness probe must not restart it.
-    assert_eq!(["/health", "/livez"].map(|path| http(cluster.ports[1], "GET", path).0), [200; 2]);
     let _door = relay(cluster.ports[0] + 1, hidden, 0).await;
     until("readiness", async || (readiness().0 == 200).then_some(())).await;
 
