@@ -299,11 +299,9 @@ def an_unreadable_database_beside_an_older_log_waits_for_a_majority(c: Cluster) 
     check(c.get(2, "last") == "x", "the last write is lost")
 
 
-@scenario
-def a_deposed_leader_goes_on_from_the_database_of_another_member(c: Cluster) -> None:
-    """Its log has other entries at the indexes that this database has applied."""
-    # The leader must take the writes before it notices that it is alone.
-    c.start("--election-timeout=3000")
+def depose_m0(c: Cluster) -> None:
+    """Leaves m0 down, with entries in its log that the others replace. The election timeout must be long enough for m0 to take
+    these writes before it notices that it is alone."""
     retry("m0 leads", lambda: c.ctl("move-leader", c.id_of(0)))
     for member in (1, 2):
         c.kill(member)
@@ -315,11 +313,36 @@ def a_deposed_leader_goes_on_from_the_database_of_another_member(c: Cluster) -> 
         c.kill(0)
     for member in (1, 2):
         c.servers[member].start()
-    c.put(1, "last")
+
+
+def start_m0_with_the_database_of_m1(c: Cluster) -> None:
     c.servers[1].stop()
     shutil.copyfile(c.db(1), c.db(0))
     for member in (1, 0):
         c.servers[member].start()
+
+
+@scenario
+def a_deposed_leader_with_the_database_of_another_member_gets_its_v2_keys_too(c: Cluster) -> None:
+    c.start("--election-timeout=3000", "--enable-v2")
+    keys = [f"{server.client}/v2/keys" for server in c.servers.values()]
+    retry("a v2 write", lambda: fetch(f"{keys[0]}/early?value=1", method="PUT"))
+    depose_m0(c)
+    retry("a v2 write", lambda: fetch(f"{keys[1]}/late?value=2", method="PUT"))
+    c.put(1, "last")
+    start_m0_with_the_database_of_m1(c)
+    c.get(0, "last")
+    found = {node["key"] for node in json.loads(retry("a v2 read", lambda: fetch(f"{keys[0]}?quorum=true")))["node"]["nodes"]}
+    check(found == {"/early", "/late"}, found)
+
+
+@scenario
+def a_deposed_leader_goes_on_from_the_database_of_another_member(c: Cluster) -> None:
+    """Its log has other entries at the indexes that this database has applied."""
+    c.start("--election-timeout=3000")
+    depose_m0(c)
+    c.put(1, "last")
+    start_m0_with_the_database_of_m1(c)
     check((c.get(0, "last"), c.get(0, "tail/00")) == ("x", ""), "m0 lacks the data of the others")
     c.put(0, "more")
     c.servers[0].stop()

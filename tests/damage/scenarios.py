@@ -149,6 +149,16 @@ def a_single_member_goes_on_and_is_recovered_with_its_archive(c: Cluster) -> Non
 
 
 @scenario
+def recover_promises_nothing_for_a_database_of_which_nothing_is_left(c: Cluster) -> None:
+    """It may have come from a snapshot, whose keys no log has."""
+    c.start(size=1)
+    c.servers[0].stop()
+    c.db(0).write_bytes(bytes(c.db(0).stat().st_size))
+    report = c.etcdutl("recover", c.servers[0].dir, "--dry-run")
+    check("may have had more keys" in report and "No acknowledged write is lost" not in report, report)
+
+
+@scenario
 def recover_combines_the_best_log_with_a_sound_database(c: Cluster) -> None:
     c.start()
     c.kill(0)

@@ -76,7 +76,14 @@ pub(super) fn restart(
     if state.members().is_removed(identity.node_id) {
         return Err(BootError::Removed);
     }
-    if (options.force_new_cluster && state.consistent().index > last_index) || has_replaced_tail(&contents, &state) {
+    let is_tail_replaced = has_replaced_tail(&contents, &state);
+    if is_tail_replaced && !options.force_new_cluster && skipped::uses_v2_keys(&state, &contents.entries) {
+        // A repair brings the v2 tree too.
+        let why = "it has entries that the log lacks, and these may have changed keys of the v2 API".to_owned();
+        let log = LogCoverage::after(base.record.index);
+        return Err(BootError::DbUnfit { path: dir.db(), fault: DbFault::Damaged { why }, log });
+    }
+    if is_tail_replaced || (options.force_new_cluster && state.consistent().index > last_index) {
         notes.push(BootNote::SkippedEntries { last_index, consistent_index: state.consistent().index });
         skip_to_database(state, &contents, wal, &snap_files)?;
         return restart(options, dir, unix_secs, notes);

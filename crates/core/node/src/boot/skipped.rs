@@ -80,6 +80,11 @@ pub(super) fn accept(contents: &mut Contents, state: &State, files: &SnapFiles) 
     Ok(())
 }
 
+/// Whether the cluster has used the v2 API, as far as this member's log tells.
+pub(super) fn uses_v2_keys(state: &State, entries: &[Entry]) -> bool {
+    has_v2_keys(state.v2_view()) || entries.iter().any(is_v2_request_for_keys)
+}
+
 /// The gap may also have held the record of the newest snapshot file, so that the state lacks the tree of that file.
 fn may_have_lost_v2_keys(skipped: &SkippedDamage, entries: &[Entry], files: &SnapFiles) -> bool {
     // A file that can't be read is no sign of v2 keys, just as at any other start.

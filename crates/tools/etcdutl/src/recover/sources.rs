@@ -20,7 +20,7 @@ use super::{ARCHIVE, CACERT, CERT, ENDPOINTS, Failure, KEY, forks, member};
 
 const REFUTED: &str = "has data that differed from that of other members";
 const LOG_ALONE: &str = "its log alone";
-const NOT_IN_LOG: &str =
+pub const NOT_IN_LOG: &str =
     "may have had more keys, if its database was ever replaced by that of a snapshot. No log has those";
 const OTHER_LOG: &str = "has the log of another member beside its database, so it counts as that member";
 
