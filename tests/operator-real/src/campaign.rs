@@ -99,11 +99,15 @@ pub fn run_generated<A: Script>(
     Ok(totals.into_inner().expect("no worker panics").report(expected))
 }
 
-pub fn replay(options: &Options, actions: &[Action]) -> Result<bool, BoxError> {
+pub fn replay_actions(options: &Options, actions: &[Action]) -> Result<bool, BoxError> {
     let lacks = |program: &Program| !options.programs.has(*program);
     if actions.iter().any(|action| matches!(action, Action::Bootstrap(program, _) if lacks(program))) {
         return Err("the actions need a program that no option names".into());
     }
+    replay(options, actions)
+}
+
+pub fn replay<A: Script>(options: &Options, actions: &[A]) -> Result<bool, BoxError> {
     let verdict = run_and_report(options, "replay", actions)?;
     println!("{}", verdict.trace);
     Ok(verdict.failure.is_none())

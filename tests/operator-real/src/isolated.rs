@@ -9,11 +9,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use operator::parse_actions;
 use serde_json::{Value, json};
 
-use crate::BoxError;
 use crate::backend::Processes;
 use crate::campaign::Script;
-use crate::options::{Options, Programs};
-use crate::procedures;
+use crate::options::{Generator, Options, Programs};
+use crate::{BoxError, answers, procedures};
 
 pub type Counts = BTreeMap<String, u64>;
 
@@ -87,7 +86,11 @@ pub fn run_inside(options: &Options, folder: &Path) -> Result<(), BoxError> {
         return Err("--inside is only for the first process of new namespaces".into());
     }
     let text = fs::read_to_string(folder.join("actions.txt"))?;
-    let judge = if options.has_procedures { procedures::judge } else { judge_actions };
+    let judge = match options.generator {
+        Generator::Actions => judge_actions,
+        Generator::Procedures => procedures::judge,
+        Generator::Answers => answers::judge,
+    };
     let Verdict { failure, counts, trace, actions_begun } = judge(&options.programs, folder, &text)?;
     let result = json!({"failure": failure, "counts": counts, "actions_begun": actions_begun});
     fs::write(folder.join("trace.txt"), trace + "\n")?;

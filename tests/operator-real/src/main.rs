@@ -3,6 +3,7 @@
 //! The program starts itself once for each run, in new namespaces. So all runs have the same addresses and names, and
 //! no server outlives its run.
 
+mod answers;
 mod backend;
 mod campaign;
 mod clients;
@@ -19,7 +20,7 @@ mod upgrade;
 
 use std::process::ExitCode;
 
-use options::{Mode, Options};
+use options::{Generator, Mode, Options};
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
@@ -37,12 +38,16 @@ fn main() -> ExitCode {
 /// Returns whether the test has passed.
 fn run() -> Result<bool, BoxError> {
     let options = Options::parse()?;
-    match &options.mode {
-        Mode::Seeds if options.has_procedures => procedures::run_seeds(&options),
-        Mode::Seeds => campaign::run_seeds(&options),
-        Mode::Replay(text) if options.has_procedures => procedures::replay(&options, text),
-        Mode::Replay(text) => campaign::replay(&options, &operator::parse_actions(text)?),
-        Mode::Upgrade => upgrade::run(&options),
-        Mode::Inside(folder) => isolated::run_inside(&options, folder).map(|()| true),
+    match (&options.mode, options.generator) {
+        (Mode::Seeds, Generator::Actions) => campaign::run_seeds(&options),
+        (Mode::Seeds, Generator::Procedures) => procedures::run_seeds(&options),
+        (Mode::Seeds, Generator::Answers) => answers::run_seeds(&options),
+        (Mode::Replay(text), Generator::Actions) => campaign::replay_actions(&options, &operator::parse_actions(text)?),
+        (Mode::Replay(text), Generator::Procedures) => {
+            campaign::replay(&options, &operator::procedures::parse_steps(text)?)
+        }
+        (Mode::Replay(text), Generator::Answers) => campaign::replay(&options, &operator::answers::parse_steps(text)?),
+        (Mode::Upgrade, _) => upgrade::run(&options),
+        (Mode::Inside(folder), _) => isolated::run_inside(&options, folder).map(|()| true),
     }
 }

@@ -28,6 +28,13 @@ pub struct Loopback {
     hosts: Vec<Machine>,
 }
 
+/// The connections that one machine opens to another, with the packets that go either way on them.
+pub struct Direction {
+    pub from: Machine,
+    pub to: Machine,
+    pub only_large: bool,
+}
+
 pub fn host_name(machine: Machine) -> String {
     format!("m{machine}.cluster.test")
 }
@@ -121,23 +128,34 @@ impl Loopback {
         Ok(())
     }
 
-    /// All connections have local addresses at both ends. So each is marked with the machine that opens it, and a
-    /// partition drops its packets in both directions by that mark and its destination.
     fn write_rules(&self) -> Result<(), BoxError> {
+        let is_cut_off = |machine: &Machine| self.network.cut_off.contains(machine);
+        let mut directions = Vec::new();
+        for from in 1..=MACHINES_MAX {
+            let only_large = match self.network.loss {
+                Loss::Inbound if is_cut_off(&from) => continue,
+                Loss::Outbound if !is_cut_off(&from) => continue,
+                loss => loss == Loss::Large,
+            };
+            let other_side = (1..=MACHINES_MAX).filter(|to| is_cut_off(to) != is_cut_off(&from));
+            directions.extend(other_side.map(|to| Direction { from, to, only_large }));
+        }
+        self.drop_packets(&directions)
+    }
+
+    /// Replaces all earlier losses.
+    ///
+    /// All connections have local addresses at both ends. So each is marked with the machine that opens it, and its
+    /// packets are dropped by that mark and its destination.
+    pub fn drop_packets(&self, directions: &[Direction]) -> Result<(), BoxError> {
         let mut rules = String::new();
         for from in 1..=MACHINES_MAX {
             writeln!(rules, "ct state new meta skgid {} ct mark set {from}", group(from))?;
-            let is_cut_off = |machine: &Machine| self.network.cut_off.contains(machine);
-            let condition = match self.network.loss {
-                Loss::Inbound if is_cut_off(&from) => continue,
-                Loss::Outbound if !is_cut_off(&from) => continue,
-                Loss::All | Loss::Inbound | Loss::Outbound => "",
-                Loss::Large => "meta length > 1400",
-            };
-            for to in (1..=MACHINES_MAX).filter(|to| is_cut_off(to) != is_cut_off(&from)) {
-                writeln!(rules, "ct mark {from} ct original ip daddr {} {condition} drop", ipv4(to))?;
-                writeln!(rules, "ct mark {from} ct original ip6 daddr {} {condition} drop", ipv6(to))?;
-            }
+        }
+        for &Direction { from, to, only_large } in directions {
+            let condition = if only_large { "meta length > 1400" } else { "" };
+            writeln!(rules, "ct mark {from} ct original ip daddr {} {condition} drop", ipv4(to))?;
+            writeln!(rules, "ct mark {from} ct original ip6 daddr {} {condition} drop", ipv6(to))?;
         }
         let file = self.folder.join("rules.nft");
         let chain = format!("chain output {{\ntype filter hook output priority 0;\n{rules}}}");

@@ -12,13 +12,20 @@ use crate::BoxError;
 
 pub struct Options {
     pub mode: Mode,
-    /// Whether seeds and replays are those of [`operator::procedures`].
-    pub has_procedures: bool,
+    pub generator: Generator,
     pub programs: Programs,
     pub first_seed: u64,
     pub extent: Extent,
     pub jobs: usize,
     pub shrink_for: Duration,
+}
+
+/// What the seeds generate, and what a replay reads.
+#[derive(Clone, Copy)]
+pub enum Generator {
+    Actions,
+    Procedures,
+    Answers,
 }
 
 pub enum Mode {
@@ -103,6 +110,11 @@ fn command() -> Command {
                 .help("Runs what people do to the files, on etcd 3.7 and on Quorate, and compares the results")
                 .action(ArgAction::SetTrue)
                 .conflicts_with("upgrade"),
+            Arg::new("answers")
+                .long("answers")
+                .help("Stops and kills members where can-stop and doctor allow it, beside other faults; needs cc")
+                .action(ArgAction::SetTrue)
+                .conflicts_with_all(["upgrade", "procedures"]),
             option("inside", "DIR", "").hide(true),
         ])
 }
@@ -122,9 +134,14 @@ impl Options {
             Some(minutes) => Extent::Time(Duration::from_secs(60 * minutes)),
             None => Extent::Seeds(count("seeds").ok_or("a default is missing")?),
         };
+        let generator = match (matches.get_flag("procedures"), matches.get_flag("answers")) {
+            (true, _) => Generator::Procedures,
+            (_, true) => Generator::Answers,
+            _ => Generator::Actions,
+        };
         Ok(Options {
             mode,
-            has_procedures: matches.get_flag("procedures"),
+            generator,
             programs: programs(&matches)?,
             first_seed: number("from")?,
             extent,

@@ -116,6 +116,10 @@ impl Server {
         Ok(self.log_from(self.log_begin)?.lines().last().is_some_and(|line| line.contains("waiting to repair")))
     }
 
+    pub fn has_logged(&self, text: &str) -> Result<bool, BoxError> {
+        Ok(self.log_from(self.log_begin)?.contains(text))
+    }
+
     /// The texts of the last errors of a process that has ended, or else its last line.
     pub fn last_words(&self) -> Result<String, BoxError> {
         let log = self.log_from(self.log_begin)?;

@@ -7,6 +7,26 @@ use crate::BoxError;
 
 pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// Why a run cannot go on.
+pub enum Problem {
+    /// A check, and how the cluster has failed it.
+    Broken(&'static str, String),
+    /// The test's own means have failed.
+    Test(BoxError),
+}
+
+impl From<BoxError> for Problem {
+    fn from(error: BoxError) -> Problem {
+        Problem::Test(error)
+    }
+}
+
+impl From<std::io::Error> for Problem {
+    fn from(error: std::io::Error) -> Problem {
+        Problem::Test(error.into())
+    }
+}
+
 /// For a program that the test itself needs, such as `mount`.
 pub fn succeed(command: &mut Command) -> Result<(), BoxError> {
     let output = command.output().map_err(|error| format!("{command:?}: {error}"))?;

@@ -10,9 +10,11 @@
 //! | a check | a function and its row in `checks/mod.rs` |
 //! | a destructive action | a variant of `Harm` in `record/harm.rs`, with the promises that it ends |
 //!
-//! [`procedures`] is a second generator, for what people do to the files. Its oracle is etcd.
+//! [`procedures`] is a second generator, for what people do to the files. Its oracle is etcd. [`answers`] is a third,
+//! which does what `can-stop` and `doctor` say is safe.
 
 mod action;
+pub mod answers;
 mod backend;
 mod checks;
 pub mod damage;

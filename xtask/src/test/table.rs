@@ -357,6 +357,10 @@ fn faults() -> Vec<Suite> {
                 Percent(160),
                 "{checked}/operator-real --procedures --ours {checked} {3.7} --seeds 500 --jobs 6",
             ),
+        suite("operator-answers", "what `can-stop` and `doctor` call safe is safe, beside broken links and disks")
+            .needs(&[Root, Program("nft"), Program("setpriv"), Program("cc")])
+            .short(70, Percent(80), "{debug}/operator-real --answers --ours {debug} {3.7} --from 13 --seeds 4 --jobs 4")
+            .full(3700, Percent(80), "{checked}/operator-real --answers --ours {checked} {3.7} --minutes 60 --jobs 6"),
         suite("operator-upgrade", "an upgrade keeps writes, members, size and pause; `doctor` judges the last release")
             .needs(&[Root, Program("nft"), Program("setpriv")])
             .full(

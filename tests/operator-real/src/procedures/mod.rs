@@ -19,6 +19,7 @@ use crate::campaign::{self, Script};
 use crate::isolated::Verdict;
 use crate::network::Loopback;
 use crate::options::{Extent, Options, Programs};
+use crate::tools::Problem;
 
 /// What must hold wherever it holds for etcd.
 mod check {
@@ -36,25 +37,6 @@ mod check {
 const CONFIRMATIONS: usize = 2;
 /// With this many seeds, every kind of step and the common exceptions must occur.
 const SEEDS_FOR_ALL_EVENTS: u64 = 300;
-
-enum Problem {
-    /// A check, and how the cluster has failed it.
-    Broken(&'static str, String),
-    /// The test's own means have failed.
-    Test(BoxError),
-}
-
-impl From<BoxError> for Problem {
-    fn from(error: BoxError) -> Problem {
-        Problem::Test(error)
-    }
-}
-
-impl From<std::io::Error> for Problem {
-    fn from(error: std::io::Error) -> Problem {
-        Problem::Test(error.into())
-    }
-}
 
 impl Script for Step {
     const OPTIONS: &[&str] = &["--procedures"];
@@ -89,12 +71,6 @@ pub fn run_seeds(options: &Options) -> Result<bool, BoxError> {
     expected.sort();
     expected.dedup();
     campaign::run_generated(options, generate, &expected.iter().map(String::as_str).collect::<Vec<_>>())
-}
-
-pub fn replay(options: &Options, text: &str) -> Result<bool, BoxError> {
-    let verdict = campaign::run_and_report(options, "replay", &parse_steps(text)?)?;
-    println!("{}", verdict.trace);
-    Ok(verdict.failure.is_none())
 }
 
 /// Runs one sequence in namespaces of its own.

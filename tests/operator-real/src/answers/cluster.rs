@@ -1,0 +1,241 @@
+//! The machines of one run, their faults, and the commands that reach them.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use operator::answers::{LinkFault, Step};
+use operator::{Machine, Machines, Observation, Program, Signal};
+
+use crate::BoxError;
+use crate::network::{CLIENT_PORT, Direction, Loopback, PEER_PORT, host_name};
+use crate::options::Programs;
+use crate::server::Server;
+use crate::tools::{poll, succeed, wait_for};
+
+/// It delays each sync by the milliseconds in the file that `DRILL_SYNC` names.
+const SHIM_SOURCE: &str = include_str!("../../../drill/shim.c");
+/// `doctor` warns below 256 MiB of free space.
+const DISK_BYTES: u64 = 1 << 30;
+/// Longer than any `--wait` of the test.
+const COMMAND_MAX: Duration = Duration::from_secs(200);
+pub const ROOT_LOGIN: &str = "root:secret";
+
+pub struct Cluster<'a> {
+    programs: &'a Programs,
+    folder: PathBuf,
+    loopback: Loopback,
+    pub machines: Machines,
+    pub is_secure: bool,
+    pub needs_login: bool,
+    servers: BTreeMap<Machine, Server>,
+    pub faults: Faults,
+}
+
+#[derive(Default)]
+pub struct Faults {
+    pub links: Vec<(LinkFault, Machine, Machine)>,
+    pub full_disks: Machines,
+    pub hung_disks: Machines,
+}
+
+pub struct Reply {
+    pub has_succeeded: bool,
+    pub output: String,
+    pub errors: String,
+}
+
+impl Faults {
+    pub fn has_broken_link(&self, machine: Machine) -> bool {
+        self.links.iter().any(|(_, one, other)| [*one, *other].contains(&machine))
+    }
+
+    pub fn concern(&self, machine: Machine) -> bool {
+        self.has_broken_link(machine) || self.full_disks.contains(&machine) || self.hung_disks.contains(&machine)
+    }
+
+    pub fn kinds(&self) -> Vec<String> {
+        let mut kinds: Vec<String> = self.links.iter().map(|(fault, ..)| format!("{fault:?}")).collect();
+        kinds.extend(self.full_disks.iter().map(|_| "full disk".to_owned()));
+        kinds.extend(self.hung_disks.iter().map(|_| "hung disk".to_owned()));
+        kinds
+    }
+}
+
+impl<'a> Cluster<'a> {
+    pub fn new(programs: &'a Programs, folder: &Path, steps: &[Step]) -> Result<Cluster<'a>, BoxError> {
+        let size = steps.iter().find_map(|step| if let Step::Members(size) = step { Some(*size) } else { None });
+        let cluster = Cluster {
+            programs,
+            folder: folder.to_owned(),
+            loopback: Loopback::new(folder)?,
+            machines: (1..=size.unwrap_or(3)).collect(),
+            is_secure: steps.contains(&Step::Secure),
+            needs_login: false,
+            servers: BTreeMap::new(),
+            faults: Faults::default(),
+        };
+        for machine in &cluster.machines {
+            let disk = cluster.disk(*machine);
+            fs::create_dir(&disk)?;
+            succeed(
+                Command::new("mount").args(["-t", "tmpfs", "-o", &format!("size={DISK_BYTES}"), "tmpfs"]).arg(disk),
+            )?;
+        }
+        fs::write(folder.join("shim.c"), SHIM_SOURCE)?;
+        succeed(Command::new("cc").args(["-shared", "-fPIC", "-o", "shim.so", "shim.c"]).current_dir(folder))?;
+        cluster.write_certificate()?;
+        Ok(cluster)
+    }
+
+    /// One certificate serves all members, and is its own authority. All connections come from 127.0.0.1.
+    fn write_certificate(&self) -> Result<(), BoxError> {
+        let names = self.machines.iter().map(|machine| host_name(*machine)).chain(["127.0.0.1".to_owned()]);
+        let rcgen::CertifiedKey { cert, signing_key } = rcgen::generate_simple_self_signed(Vec::from_iter(names))?;
+        fs::write(self.folder.join("cert.pem"), cert.pem())?;
+        Ok(fs::write(self.folder.join("key.pem"), signing_key.serialize_pem())?)
+    }
+
+    fn disk(&self, machine: Machine) -> PathBuf {
+        self.folder.join(format!("disk-{machine}"))
+    }
+
+    fn sync_delay_file(&self, machine: Machine) -> PathBuf {
+        self.folder.join(format!("sync-delay-{machine}"))
+    }
+
+    fn scheme(&self) -> &'static str {
+        if self.is_secure { "https" } else { "http" }
+    }
+
+    fn url(&self, machine: Machine, port: u16) -> String {
+        format!("{}://{}:{port}", self.scheme(), host_name(machine))
+    }
+
+    fn arguments(&self, machine: Machine) -> Vec<String> {
+        let listener = |port| format!("{}://{}", self.scheme(), self.loopback.address(machine, port));
+        let members: Vec<String> =
+            self.machines.iter().map(|member| format!("m{member}={}", self.url(*member, PEER_PORT))).collect();
+        let mut arguments = vec![
+            format!("--name=m{machine}"),
+            format!("--data-dir={}/data", self.disk(machine).display()),
+            format!("--listen-client-urls={}", listener(CLIENT_PORT)),
+            format!("--listen-peer-urls={}", listener(PEER_PORT)),
+            format!("--advertise-client-urls={}", self.url(machine, CLIENT_PORT)),
+            format!("--initial-advertise-peer-urls={}", self.url(machine, PEER_PORT)),
+            format!("--initial-cluster={}", members.join(",")),
+            "--bcrypt-cost=4".to_owned(),
+        ];
+        if self.is_secure {
+            let files = [
+                ("cert-file", "cert.pem"),
+                ("key-file", "key.pem"),
+                ("peer-cert-file", "cert.pem"),
+                ("peer-key-file", "key.pem"),
+                ("peer-trusted-ca-file", "cert.pem"),
+            ];
+            arguments.extend(files.map(|(flag, name)| format!("--{flag}={}", self.folder.join(name).display())));
+        }
+        arguments
+    }
+
+    pub fn start(&mut self, machine: Machine) -> Result<(), BoxError> {
+        self.set_hung(machine, false)?;
+        let mut words = vec![
+            format!("LD_PRELOAD={}", self.folder.join("shim.so").display()),
+            format!("DRILL_SYNC={}", self.sync_delay_file(machine).display()),
+            self.programs.path(Program::Current, "etcd").display().to_string(),
+        ];
+        words.extend(self.arguments(machine));
+        let log = self.folder.join(format!("machine-{machine}.log"));
+        let server = Server::start(machine, Path::new("env"), &words, &self.loopback.hosts_file(machine), log)?;
+        self.servers.insert(machine, server);
+        Ok(())
+    }
+
+    pub fn end(&mut self, machine: Machine, signal: Signal) -> Result<(), BoxError> {
+        self.servers.remove(&machine).map_or(Ok(()), |mut server| server.signal(signal))
+    }
+
+    /// The machines whose servers have ended by themselves, with how.
+    pub fn ended(&mut self) -> Result<BTreeMap<Machine, Observation>, BoxError> {
+        let mut ended = BTreeMap::new();
+        for (machine, server) in &mut self.servers {
+            ended.extend(server.end()?.map(|how| (*machine, how)));
+        }
+        Ok(ended)
+    }
+
+    pub fn running(&mut self) -> Result<Machines, BoxError> {
+        let ended = self.ended()?;
+        Ok(self.servers.keys().copied().filter(|machine| !ended.contains_key(machine)).collect())
+    }
+
+    /// Whether the server has come as far as it can without a leader.
+    pub fn has_opened_data(&mut self, machine: Machine) -> Result<bool, BoxError> {
+        Ok(self.running()?.contains(&machine) && self.servers[&machine].has_logged("starting etcd server")?)
+    }
+
+    pub fn set_broken_links(&mut self, links: Vec<(LinkFault, Machine, Machine)>) -> Result<(), BoxError> {
+        let mut directions = Vec::new();
+        for &(fault, from, to) in &links {
+            let only_large = fault == LinkFault::Large;
+            directions.push(Direction { from, to, only_large });
+            directions.extend((fault != LinkFault::OneWay).then_some(Direction { from: to, to: from, only_large }));
+        }
+        self.faults.links = links;
+        self.loopback.drop_packets(&directions)
+    }
+
+    pub fn set_full(&mut self, machine: Machine, is_full: bool) -> Result<(), BoxError> {
+        let disk = self.disk(machine);
+        let resize = || -> Result<(), BoxError> {
+            let space = rustix::fs::statvfs(&disk)?;
+            let bytes = if is_full { (space.f_blocks - space.f_bfree) * space.f_frsize } else { DISK_BYTES };
+            succeed(Command::new("mount").args(["-o", &format!("remount,size={bytes}")]).arg(&disk))
+        };
+        // The server may take more space between the two calls.
+        if !poll(COMMAND_MAX, || resize().is_ok()) {
+            return resize();
+        }
+        self.faults.full_disks.remove(&machine);
+        self.faults.full_disks.extend(is_full.then_some(machine));
+        Ok(())
+    }
+
+    pub fn set_hung(&mut self, machine: Machine, hangs: bool) -> Result<(), BoxError> {
+        self.faults.hung_disks.remove(&machine);
+        self.faults.hung_disks.extend(hangs.then_some(machine));
+        Ok(fs::write(self.sync_delay_file(machine), if hangs { "3600000" } else { "0" })?)
+    }
+
+    pub fn etcdctl(&self, program: Program, endpoints: &Machines, words: &[&str]) -> Result<Reply, BoxError> {
+        let [output, errors] = ["output.txt", "errors.txt"].map(|name| self.folder.join(name));
+        let mut command = self.prepare(program, endpoints, words);
+        let mut child = command.stdout(File::create(&output)?).stderr(File::create(&errors)?).spawn()?;
+        let has_succeeded = wait_for(&mut child, COMMAND_MAX)?.success();
+        let reply = Reply { has_succeeded, output: fs::read_to_string(output)?, errors: fs::read_to_string(errors)? };
+        let mut log = File::options().create(true).append(true).open(self.folder.join("etcdctl.log"))?;
+        write!(log, "==== at {endpoints:?}: {:.60}\n{}{}", words.join(" "), reply.output, reply.errors)?;
+        Ok(reply)
+    }
+
+    /// Starts etcd's own load of 150 writes a second, which lasts for a minute.
+    pub fn start_load(&self, prefix: &str) -> Result<Child, BoxError> {
+        let words = ["check", "perf", "--load=s", "--prefix", prefix];
+        Ok(self.prepare(Program::Etcd37, &self.machines, &words).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?)
+    }
+
+    fn prepare(&self, program: Program, endpoints: &Machines, words: &[&str]) -> Command {
+        let urls: Vec<String> = endpoints.iter().map(|machine| self.url(*machine, CLIENT_PORT)).collect();
+        let mut command = Command::new(self.programs.path(program, "etcdctl"));
+        command.arg(format!("--endpoints={}", urls.join(",")));
+        command.args(self.is_secure.then_some("--cacert=cert.pem"));
+        command.args(self.needs_login.then(|| format!("--user={ROOT_LOGIN}")));
+        command.args(words).env_clear().current_dir(&self.folder).stdin(Stdio::null());
+        command
+    }
+}
