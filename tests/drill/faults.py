@@ -194,6 +194,8 @@ def link_works_one_way(c: Cluster) -> None:
     c.expect("link-broken", "m3 cannot connect to m2")
     check("no connection with each other" in c.ctl("member", "can-stop", "m1", status=1), "m1 may stop")
     check(json.loads(c.attempt(*c.command("doctor", "-w", "json")).stdout)["failures_tolerated"] == 0, "one may fail")
+    # m3 can't ask m2 for its state, so the answer must come from another member.
+    check("not checked" not in c.ctl("member", "can-stop", "m3", "--wait=1m", at=[3]), "m2 counts as ready without a check")
     c.unblock()
 
 
@@ -251,6 +253,9 @@ def disk_hangs(c: Cluster) -> None:
     millis.write_text("1000000")
     check("m3: " in c.ctl("member", "can-stop", "m2", status=1), "an idle disk that hangs counts as ready")
     c.expect("disk-slow", "m3 hangs")
+    # Its read waits for an entry that it can't apply, so a probe would time out.
+    readiness = partial(c.attempt, "curl", "-s", f"{c.servers[3].client}/readyz")
+    eventually("/readyz does not wait for its read", lambda: "linearizable_read failed: entries have waited" in readiness().stdout)
     c.ctl("member", "can-stop", "m3", "--wait=1m")
     findings = [each for each in c.doctor(1) if each["level"] == "critical"]
     check(len(findings) == 1 and "Writes fail at m3" in findings[0]["consequence"], findings)

@@ -7,6 +7,7 @@ import subprocess
 import time
 import urllib.error
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 from cluster import Cluster, Finding
@@ -44,6 +45,19 @@ def large_packets_are_lost(c: Cluster) -> None:
     check(c.attempt(*c.command("member", "can-stop", "m2")).returncode != 0, "a member may stop although nothing commits")
     c.unblock()
     c.expect("stalled", "m1", secs=60)
+
+
+@fault
+def large_packets_miss_one_member(c: Cluster) -> None:
+    """Its reads get their index, and then wait for an entry that never arrives."""
+    connections = (f"meta skgid {c.port(3)} tcp dport {c.port(1, 1)}", f"tcp dport {c.port(3, 1)}")
+    c.filter("".join(f"{connection} ct mark set {c.port(3)};" for connection in connections))
+    c.start()
+    c.filter(f"ct mark {c.port(3)} meta length > 1400 drop;")
+    c.ctl("put", "large", "v" * 5000)
+    health = partial(c.attempt, "curl", "-s", "--max-time", "60", f"{c.servers[3].client}/health")
+    eventually("/health answers with a failure", lambda: '"health":"false"' in output(health()))
+    c.unblock()
 
 
 @fault
@@ -291,6 +305,7 @@ def peer_certificates_are_refused(c: Cluster) -> None:
         # For a wrong address, the others close the connection and tell m3 no reason.
         c.without_console = {3} if authority == "ca" else set()
         expect_only("The peer certificate of m3 is refused by m1, m2")
+        check("connections that are open already" in c.ctl("member", "can-stop", "m3", status=1), "m3 may stop")
         issue(c, "p3", "ca")
         c.without_console = set()
         c.expect_nothing()
@@ -323,6 +338,30 @@ def credentials_of_the_archive_vanish(c: Cluster) -> None:
     check("might not start again" in c.ctl("member", "ready", status=1), "m1 may be restarted")
     c.servers[1].stop()
     c.launch(1, size=1).ready()
+
+
+@fault
+def configuration_and_log_folder_spoil(c: Cluster) -> None:
+    logs, file = c.folder / "logs", c.folder / "etcd.yaml"
+    logs.mkdir()
+    settings: dict[str, object] = {"name": "m1", "log-outputs": ["stderr", f"{logs}/m1"]}
+    settings |= dict.fromkeys(("listen-client-urls", "advertise-client-urls"), c.urls(1))
+    settings |= dict.fromkeys(("listen-peer-urls", "initial-advertise-peer-urls"), c.peer_url(1))
+    text = json.dumps(settings)
+    file.write_text(text)
+    c.launch(1, f"--config-file={file}", size=1).ready()
+    c.without_console = {1}
+    retry("m1 is ready", lambda: c.ctl("member", "ready"))
+    retry("m2 is added", lambda: c.ctl("member", "add", "m2", "--learner", f"--peer-urls={c.peer_url(2)}"))
+    file.write_text(json.dumps(settings | {"force-new-cluster": True}))
+    check("--force-new-cluster" in c.ctl("member", "ready", status=1), "m1 may be restarted")
+    c.ctl("member", "remove", c.id_of(2))
+    file.write_text("name: [")
+    c.expect("file-unusable", "--config-file: a start would refuse its content")
+    file.write_text(text)
+    shutil.rmtree(logs)
+    check("m1: no such file" in c.ctl("member", "ready", status=1), "m1 may be restarted")
+    logs.mkdir()
 
 
 @fault

@@ -65,7 +65,7 @@ fn broken_links(cluster: &Cluster<'_>, to: u64) -> Option<Finding> {
              {sources}. If not, check what stands between them."
         )
     } else {
-        format!("Check the firewall, the name and the certificate of the peer URL of {name}.")
+        format!("Check the firewall and DNS at {sources}, and the firewall, the name and the certificate at {name}.")
     };
     let finding = warning("link-broken", format!("{sources} cannot connect to {name}"))
         .because(format!("{known}. From {}: {}", cluster.name(*first), shown(link.error.as_bytes())))

@@ -1,6 +1,7 @@
 //! Which members the cluster can count on, and which would start again. [`autopilot::readiness`] draws the conclusions.
 
 use proto::etcdserverpb::{AlarmType, Member};
+use proto::quoratepb::link_facts::Cause;
 use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::{LinkFacts, MemberFacts, MemberReadiness};
 
@@ -17,12 +18,15 @@ pub(crate) fn rows(cluster: &Cluster<'_>) -> Vec<MemberReadiness> {
         let facts = cluster.facts_of(member.id).filter(|facts| facts.detail() == Detail::All);
         let is_broken = |link: &&LinkFacts| !link.error.is_empty() || link.drops_large_packets;
         let links = cluster.links().filter(|(from, _)| *from == member.id).map(|(_, link)| link);
+        let error = why_failed(cluster, member.id);
+        let obstacle = facts.and_then(|facts| start_obstacle(cluster, facts));
+        let obstacle = obstacle.or_else(|| network_obstacle(cluster, member.id, error.is_none()));
         MemberReadiness {
             member: Some(member.clone()),
-            error: why_failed(cluster, member.id).unwrap_or_default(),
+            error: error.unwrap_or_default(),
             disconnected: links.filter(is_broken).map(|link| link.to).collect(),
             tells_links: facts.is_some(),
-            start_obstacle: facts.and_then(|facts| start_obstacle(cluster, facts)).unwrap_or_default(),
+            start_obstacle: obstacle.unwrap_or_default(),
             tells_all: facts.is_some(),
         }
     };
@@ -35,7 +39,11 @@ fn why_failed(cluster: &Cluster<'_>, id: u64) -> Option<String> {
         let error = cluster.links_to(id).map(|(_, link)| &link.error).find(|error| !error.is_empty());
         return Some(error.map_or("it does not answer".to_owned(), |error| shown(error.as_bytes())));
     }
-    if let Some(fault) = cluster.facts_of(id).and_then(own_fault) {
+    // Others reach it, but it may hide any fault.
+    let Some(facts) = cluster.facts_of(id).filter(|facts| facts.detail() > Detail::Nothing) else {
+        return Some("it has not told its state to the member that was asked".to_owned());
+    };
+    if let Some(fault) = own_fault(facts) {
         return Some(fault.to_owned());
     }
     if cluster.alarms(AlarmType::Corrupt).any(|alarm| alarm.member_id == id) {
@@ -75,15 +83,33 @@ fn is_disk_full(facts: &MemberFacts) -> bool {
     (!disk.path.is_empty() && disk.free_bytes < FREE_BYTES_MIN) || !disk.path_without_inodes.is_empty()
 }
 
+/// A member may still vote and serve over connections that a restart would end.
+fn network_obstacle(cluster: &Cluster<'_>, id: u64, is_ready: bool) -> Option<String> {
+    if !cluster.is_running(id) {
+        let is_refused = |link: &&LinkFacts| link.has_old_connection && link.cause() != Cause::Unknown;
+        let link = cluster.links_to(id).map(|(_, link)| link).find(is_refused)?;
+        return Some(format!("it works only over connections that are open already: {}", shown(link.error.as_bytes())));
+    }
+    if cluster.facts_of(id).is_none() {
+        return Some("the member that was asked can't learn whether it would start again; ask another one".to_owned());
+    }
+    let fails = |from, to| cluster.links_to(to).any(|(tried_by, link)| tried_by == from && !link.error.is_empty());
+    let leader = cluster.leader.filter(|leader| is_ready && fails(id, *leader) && fails(*leader, id))?;
+    Some(format!(
+        "it could not connect with the leader {} again; mend that link, or move the leader",
+        cluster.name(leader)
+    ))
+}
+
 /// A damaged database is no obstacle, because a start repairs it. Nor is a lost directory, which only a restart ends.
 fn start_obstacle(cluster: &Cluster<'_>, facts: &MemberFacts) -> Option<String> {
+    if facts.forces_new_cluster && cluster.members.len() > 1 {
+        let why = "it has --force-new-cluster, which would remove all other members at its next start. Take the flag out, \
+                   and unless it was in the configuration file, restart the member without asking";
+        return Some(why.to_owned());
+    }
     if cluster.has_lost_directory(facts.id) {
         return None;
-    }
-    if facts.forces_new_cluster && cluster.members.len() > 1 {
-        let why = "it was started with --force-new-cluster, which would remove all other members at its next start. Take the \
-                   flag out of its command line, and then restart it without asking";
-        return Some(why.to_owned());
     }
     let files = facts.unusable_files.iter().map(|file| (&file.path, &file.error));
     let certificates = facts.certificates.iter().map(|file| (&file.path, &file.error));

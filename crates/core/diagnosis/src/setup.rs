@@ -54,9 +54,9 @@ fn unusable_file(cluster: &Cluster<'_>, id: u64, file: &UnusableFile) -> Finding
             .so("It stops when it must create the next file of its log or a snapshot, and will not start again.")
             .remedy("Don't restart the member. Correct the owner, the permissions or the mount of the directory now.")
     } else {
-        warning("file-unusable", title)
-            .so("It goes on with what it has read, and will not start again.")
-            .remedy("Don't restart the member. Put the file back, or correct its permissions or its mount.")
+        warning("file-unusable", title).so("It goes on with what it has read, and will not start again.").remedy(
+            "Don't restart the member. Put the file back, or correct its content, its permissions or its mount.",
+        )
     };
     finding
         .because(format!("It needs it for {}: {}.", shown(file.setting.as_bytes()), shown(file.error.as_bytes())))
@@ -67,13 +67,13 @@ fn forced(cluster: &Cluster<'_>, facts: &MemberFacts) -> Option<Finding> {
     (facts.forces_new_cluster && cluster.members.len() > 1).then(|| {
         warning("force-new-cluster", format!("{} still runs with --force-new-cluster", cluster.name(facts.id)))
             .because(format!(
-                "It was started with that flag, and the cluster now has {} members.",
+                "Its configuration has that flag, and the cluster now has {} members.",
                 cluster.members.len()
             ))
             .so("If it starts with the flag again, it removes all other members, and their newer writes are lost.")
             .remedy(
-                "Remove the flag from its unit, its variables or its configuration file now. This finding ends when it \
-                 has restarted without the flag.",
+                "Remove the flag from its unit, its variables or its configuration file now. Only the file is read again; \
+                 otherwise this finding ends when it has restarted without the flag.",
             )
             .of(facts.id)
     })

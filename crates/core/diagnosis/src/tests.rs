@@ -1,4 +1,5 @@
 use proto::etcdserverpb::{AlarmMember, AlarmType, Member, ResponseHeader, StatusResponse};
+use proto::quoratepb::link_facts::Cause;
 use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::*;
 
@@ -310,7 +311,8 @@ fn the_margin_and_the_verdict_on_a_stop_follow_from_the_same_facts() {
         |cluster| cluster.facts[1].links[1].drops_large_packets = true,
     ];
     assert_eq!(links.map(verdicts), [(0, [false, true, true]); 2]);
-    let faults_of_m1: [Change; 6] = [
+    let faults_of_m1: [Change; 7] = [
+        |cluster| cluster.facts[1] = MemberFacts { id: 11, error: "timed out".into(), ..MemberFacts::default() },
         |cluster| kill(cluster, 11),
         |cluster| raise(cluster, AlarmType::Corrupt),
         |cluster| cluster.facts[1].stopping = true,
@@ -318,7 +320,17 @@ fn the_margin_and_the_verdict_on_a_stop_follow_from_the_same_facts() {
         |cluster| cluster.facts[1].disk = Some(DiskFacts { stalled_ms: 3000, ..DiskFacts::default() }),
         |cluster| cluster.facts[1].integrity = Some(IntegrityFacts { damage: "x".into(), ..Default::default() }),
     ];
-    assert_eq!(faults_of_m1.map(verdicts), [(0, [false, true, false]); 6]);
+    assert_eq!(faults_of_m1.map(verdicts), [(0, [false, true, false]); 7]);
+    let is_not_asked: Change = |cluster| drop(cluster.facts.remove(1));
+    let is_refused: Change = |cluster| {
+        cluster.facts.remove(1);
+        break_links(cluster, |_, to| to == 11);
+        let links = cluster.facts.iter_mut().flat_map(|facts| &mut facts.links).filter(|link| link.to == 11);
+        links.for_each(|link| (link.cause, link.has_old_connection) = (Cause::OtherCertificate as i32, true));
+    };
+    assert_eq!([is_not_asked, is_refused].map(verdicts), [(0, [false; 3]); 2]);
+    let misses_leader: Change = |cluster| break_links(cluster, |from, to| from + to == 10 + 11);
+    assert_eq!(verdicts(misses_leader), (0, [true, false, false]));
     let obstacles_of_m1: [Change; 4] = [
         |cluster| cluster.facts[1].forces_new_cluster = true,
         |cluster| cluster.facts[1].unusable_files.push(UnusableFile { error: "gone".into(), ..Default::default() }),
@@ -326,6 +338,11 @@ fn the_margin_and_the_verdict_on_a_stop_follow_from_the_same_facts() {
         |cluster| cluster.facts[1].integrity = Some(IntegrityFacts { log_damage_needed: true, ..Default::default() }),
     ];
     assert_eq!(obstacles_of_m1.map(verdicts), [(1, [true, false, true]); 4]);
+    let forced_without_directory: Change = |cluster| {
+        cluster.facts[1].forces_new_cluster = true;
+        cluster.facts[1].integrity = Some(IntegrityFacts { lost_directory: "gone".into(), ..Default::default() });
+    };
+    assert!(!verdicts(forced_without_directory).1[1]);
     let full: Change = |cluster| cluster.facts[1].disk = Some(DiskFacts { path: "/".into(), ..DiskFacts::default() });
     let unwritable: Change = |cluster| {
         cluster.facts[1].unusable_files =

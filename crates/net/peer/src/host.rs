@@ -102,8 +102,10 @@ pub trait Host: Send + Sync + 'static {
 pub enum WriteProof {
     /// Writes of the last minutes will do, so that the disk may rest.
     Recent,
-    /// It writes now. Earlier releases treat this like `Recent`.
+    /// It writes now. Earlier releases treat this and the next like `Recent`.
     Fresh,
+    /// The member that asks has just written. A linearizable read then shows that this member's disk has taken that entry.
+    Read,
 }
 
 impl WriteProof {
@@ -111,11 +113,16 @@ impl WriteProof {
         match self {
             WriteProof::Recent => "",
             WriteProof::Fresh => "?write",
+            WriteProof::Read => "?read",
         }
     }
 
     pub(crate) fn of_query(query: Option<&str>) -> WriteProof {
-        if query == Some("write") { WriteProof::Fresh } else { WriteProof::Recent }
+        match query {
+            Some("write") => WriteProof::Fresh,
+            Some("read") => WriteProof::Read,
+            _ => WriteProof::Recent,
+        }
     }
 }
 

@@ -93,6 +93,7 @@ pub fn config(s: &Settings, is_from_flags: bool) -> Result<Config, Failure> {
             Duration::from_millis(300),
         ),
         gates: s.get(flags::FEATURE_GATES).clone(),
+        file: None,
         log: log(s)?,
         audit: super::audit::config(s)?,
         enable_pprof: s.get(flags::ENABLE_PPROF),

@@ -169,6 +169,9 @@ pub struct Config {
     pub warning_unary_request_duration: Duration,
     pub gates: Gates,
 
+    /// The file that all this was read from.
+    pub file: Option<PathBuf>,
+
     // Logging and metrics.
     pub log: LogConfig,
     /// `None` if the audit log is off.

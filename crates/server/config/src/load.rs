@@ -151,7 +151,8 @@ fn read(
         settings = from_file(&path, source, notices)?;
     }
     renamed_flags::apply(&mut settings, notices)?;
-    let config = build::config(&settings, path.is_empty())?;
+    let config =
+        Config { file: (!path.is_empty()).then(|| path.clone().into()), ..build::config(&settings, path.is_empty())? };
     source.open_log(&config.log)?;
     validate::check(&settings, &config, notices)?;
     Ok(run(config, &quoted, source))

@@ -1,7 +1,7 @@
 //! What only the file system knows: when certificates end, how much room is left, and whether the next start would find
 //! the files that it needs.
 
-use config::Config;
+use config::{Config, ConfigError, Loaded, LogConfig};
 use proto::quoratepb::{CertificateFacts, UnusableFile};
 use runtime::latest::Background;
 use rustix::fs::{Access, AtFlags, CWD};
@@ -30,8 +30,12 @@ struct Inventory {
     certificates: Certificates,
     /// Those of the database and of the log. These and the next have the setting that names them.
     folders: [(&'static str, PathBuf); 2],
-    inputs: Vec<(&'static str, PathBuf)>,
+    inputs: Vec<(&'static str, PathBuf, Check)>,
+    config_file: Option<PathBuf>,
 }
+
+/// Whether a start could use this file.
+type Check = fn(&Path) -> io::Result<()>;
 
 #[derive(Clone, Default)]
 pub struct Found {
@@ -41,6 +45,8 @@ pub struct Found {
     pub path_without_inodes: Option<String>,
     pub unusable: Vec<UnusableFile>,
     pub is_in_memory: bool,
+    /// What the configuration file says now, if there is one.
+    pub forces_new_cluster: Option<bool>,
 }
 
 impl Files {
@@ -48,7 +54,8 @@ impl Files {
         let log_flag = if config.wal_dir.is_some() { "--wal-dir" } else { "--data-dir" };
         let folders =
             [("--data-dir", member::startup::options::member_dir(config).snap()), (log_flag, config.wal_path())];
-        let inventory = Inventory { certificates, folders, inputs: inputs(config) };
+        let config_file = config.file.clone().filter(|path| path.is_file());
+        let inventory = Inventory { certificates, folders, inputs: inputs(config), config_file };
         Files { inventory: Arc::new(inventory), found: Background::default() }
     }
 
@@ -58,8 +65,8 @@ impl Files {
     }
 }
 
-/// The files that a start reads, without certificates and their keys.
-fn inputs(config: &Config) -> Vec<(&'static str, PathBuf)> {
+/// The files that a start opens, without certificates and their keys.
+fn inputs(config: &Config) -> Vec<(&'static str, PathBuf, Check)> {
     let mut inputs =
         vec![("--client-crl-file", config.client_tls.crl.clone()), ("--peer-crl-file", config.peer_tls.crl.clone())];
     inputs.extend(config.automation.root_password_file.clone().map(|path| ("--root-password-file", path)));
@@ -67,8 +74,11 @@ fn inputs(config: &Config) -> Vec<(&'static str, PathBuf)> {
     inputs.extend(config.services.checks.iter().map(|it| ("--service-check-trusted-ca-file", it.trusted_ca.clone())));
     inputs.extend(config.token_key_files().map(|path| ("--auth-token", path.into())));
     inputs.extend(config.archive.iter().flat_map(|archive| archivestore::credential_files(&archive.url)));
-    // A pipe, such as that of a process substitution, can be read only once.
-    inputs.retain(|(_, path)| path.is_file());
+    let mut inputs = Vec::from_iter(inputs.into_iter().map(|(setting, path)| (setting, path, check_readable as Check)));
+    inputs.push(("the database", member::startup::options::member_dir(config).db(), check_creatable));
+    inputs.extend(config.log.outputs.iter().map(|path| ("--log-outputs", path.into(), check_creatable as Check)));
+    // A pipe, such as that of a process substitution, can be read only once. What this start did without is not needed.
+    inputs.retain(|(_, path, check)| path.is_file() && check(path).is_ok());
     inputs
 }
 
@@ -80,8 +90,12 @@ impl Inventory {
         let with_sizes = disks.iter().filter(|(disk, _)| disk.f_blocks > 0);
         let without_inodes = disks.iter().find(|(disk, _)| disk.f_files > 0 && disk.f_favail < FREE_INODES_MIN);
         let folders = self.folders.iter().map(|(setting, path)| (setting, path, check_writable(path)));
-        let inputs = self.inputs.iter().map(|(setting, path)| (setting, path, check_readable(path)));
-        let unusable = folders.chain(inputs).filter_map(|(setting, path, outcome)| {
+        let inputs = self.inputs.iter().map(|(setting, path, check)| (setting, path, check(path)));
+        let configured = self.config_file.as_ref().map(|path| (path, read_configuration(path)));
+        let forces_new_cluster =
+            configured.as_ref().and_then(|(_, config)| Some(config.as_ref().ok()?.force_new_cluster));
+        let config_file = configured.map(|(path, config)| (&"--config-file", path, config.map(drop)));
+        let unusable = folders.chain(inputs).chain(config_file).filter_map(|(setting, path, outcome)| {
             let error = gotext::io_error_text(&outcome.err()?);
             Some(UnusableFile { setting: (*setting).to_owned(), path: text_of(path), error })
         });
@@ -91,6 +105,7 @@ impl Inventory {
             path_without_inodes: without_inodes.map(|(_, path)| path.clone()),
             unusable: unusable.collect(),
             is_in_memory: self.folders.iter().any(|(_, path)| is_in_memory(path)),
+            forces_new_cluster,
         }
     }
 }
@@ -102,8 +117,34 @@ fn is_in_memory(folder: &Path) -> bool {
     rustix::fs::statfs(folder).is_ok_and(|found| [TMPFS_MAGIC, RAMFS_MAGIC].contains(&i128::from(found.f_type)))
 }
 
-fn check_writable(folder: &Path) -> io::Result<()> {
-    Ok(rustix::fs::accessat(CWD, folder, Access::WRITE_OK, AtFlags::EACCESS)?)
+fn check_creatable(file: &Path) -> io::Result<()> {
+    check_writable(&if file.exists() { file.to_owned() } else { Path::new(".").join(file).with_file_name("") })
+}
+
+/// The error does not quote the file, which may hold secrets.
+fn read_configuration(file: &Path) -> io::Result<Box<Config>> {
+    struct DryRun(String);
+
+    impl config::Source for DryRun {
+        fn read(&mut self, _: &str) -> io::Result<String> {
+            Ok(self.0.clone())
+        }
+
+        fn open_log(&mut self, _: &LogConfig) -> Result<(), ConfigError> {
+            Ok(())
+        }
+    }
+
+    let arguments = [format!("--config-file={}", file.display())];
+    let (_notices, loaded) = config::load(&arguments, &[], &mut DryRun(std::fs::read_to_string(file)?));
+    match loaded {
+        Ok(Loaded::Run(config, _)) => Ok(config),
+        Ok(Loaded::Help | Loaded::Version) | Err(_) => Err(io::Error::other("a start would refuse its content")),
+    }
+}
+
+fn check_writable(path: &Path) -> io::Result<()> {
+    Ok(rustix::fs::accessat(CWD, path, Access::WRITE_OK, AtFlags::EACCESS)?)
 }
 
 fn check_readable(file: &Path) -> io::Result<()> {

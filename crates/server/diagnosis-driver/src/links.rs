@@ -29,8 +29,17 @@ impl Connections {
     }
 
     pub fn client(&self) -> PeerClient {
+        self.client_not_older_than(CONNECTION_AGE_MAX)
+    }
+
+    /// Later requests make new connections.
+    pub fn renew(&self) {
+        self.client_not_older_than(Duration::ZERO);
+    }
+
+    fn client_not_older_than(&self, age_max: Duration) -> PeerClient {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-        if current.0.elapsed() > CONNECTION_AGE_MAX {
+        if current.0.elapsed() >= age_max {
             *current = (Instant::now(), PeerClient::new(self.dialing.clone()));
         }
         current.1.clone()
@@ -56,15 +65,16 @@ enum LinkError {
 }
 
 impl Doctor {
-    /// For a first response, and again for all round trips.
+    /// For a response on a connection that exists, and again for all round trips.
     pub(crate) fn timeout(&self) -> Duration {
         self.member.settings.limits.election_timeout.clamp(Duration::from_secs(1), Duration::from_secs(2))
     }
 
-    /// The first URL of a member at which this cluster answers.
+    /// The first URL of a member at which this cluster answers. That may need a lookup and a handshake too, and a link that is
+    /// only slow must not count as broken.
     async fn find<'a>(&self, member: &'a Member) -> Result<&'a str, LinkError> {
         let attempt = |url: &'a String| async move {
-            let list = self.peers.client().members(url, self.timeout()).await?;
+            let list = self.peers.client().members(url, 2 * self.timeout()).await?;
             match list.cluster {
                 cluster if cluster == self.member.identity.cluster_id => Ok(url.as_str()),
                 cluster => Err(LinkError::OtherCluster { url: url.clone(), cluster }),
@@ -81,7 +91,8 @@ impl Doctor {
         let url = match self.find(member).await {
             Ok(url) => url,
             Err(error @ LinkError::Request(RequestError::Unreachable { cause, .. })) => {
-                return LinkFacts { cause: cause as i32, ..failed(error.to_string()) };
+                let has_old_connection = self.member.metrics.peers.is_active(member.id);
+                return LinkFacts { cause: cause as i32, has_old_connection, ..failed(error.to_string()) };
             }
             Err(error) => return failed(error.to_string()),
         };
@@ -145,24 +156,34 @@ impl Doctor {
         Attempt { error: read.await.err().map(|error| error.to_string()).unwrap_or_default(), took_ms: 0 }
     }
 
+    /// A member says so here as soon as it gets the signal. A member that does not answer may have ended.
+    pub(crate) async fn is_stopping(&self, member: &Member) -> bool {
+        let Ok(url) = self.find(member).await else { return true };
+        let report = self.peers.client().report(url, ReportRequest::Plain, 2 * self.timeout()).await;
+        report.map_or(true, |report| report.is_some_and(|report| report.stopping))
+    }
+
     /// `None` if the member can't be reached, which its link tells.
     pub(crate) async fn facts_of(&self, member: &Member, proof: WriteProof) -> Option<Reply> {
         let url = self.find(member).await.ok()?;
-        let mut is_of_other_member = false;
+        let (mut detail, mut is_of_other_member) = (Detail::Nothing, false);
         // The other member may wait for its own links that long.
         let error = match self.peers.client().facts(url, proof, self.timeout() * 5 / 2).await.map(MemberFacts::decode) {
             Ok(Ok(facts)) if facts.id == member.id => return Some(Reply { facts, is_of_other_member }),
             Ok(Ok(facts)) => {
-                is_of_other_member = true;
+                (detail, is_of_other_member) = (Detail::Version, true);
                 format!("{url} leads to the member {:x}; its address or its data directory is mixed up", facts.id)
             }
             Ok(Err(error)) => error.to_string(),
-            Err(RequestError::Status { status: 404, .. }) => "it runs etcd, or an earlier Quorate".to_owned(),
+            Err(RequestError::Status { status: 404, .. }) => {
+                // Such a member can't tell more. One that can, and does not, counts as failed.
+                detail = Detail::Version;
+                "it runs etcd, or an earlier Quorate".to_owned()
+            }
             Err(error) => error.to_string(),
         };
         let version = self.peers.client().version(url, self.timeout()).await.ok()?.server.to_string();
-        let facts =
-            MemberFacts { id: member.id, detail: Detail::Version as i32, error, version, ..MemberFacts::default() };
+        let facts = MemberFacts { id: member.id, detail: detail as i32, error, version, ..MemberFacts::default() };
         Some(Reply { facts, is_of_other_member })
     }
 }

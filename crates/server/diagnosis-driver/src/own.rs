@@ -21,6 +21,10 @@ const COMPACTION_AGE_MS_MAX: i64 = 3_600_000;
 impl Doctor {
     pub(crate) async fn gather_own(&self, proof: WriteProof) -> MemberFacts {
         let (member, id) = (&self.member, self.member.identity.member_id);
+        if proof != WriteProof::Recent {
+            // Somebody is about to act, and may have changed a certificate a moment ago.
+            self.peers.renew();
+        }
         let others = member.published.reader.view().members().to_proto();
         let links = join_all(others.iter().filter(|other| other.id != id).map(|other| self.link_to(other)));
         let links = self.links.get(LINKS_AGE_MAX, links).shared();
@@ -90,7 +94,7 @@ impl Doctor {
             stopping: self.running.get().is_some_and(|(_, handle)| handle.stopped().now_or_never().is_some()),
             wants_users: self.enables_auth,
             moved_to,
-            forces_new_cluster: self.forces_new_cluster,
+            forces_new_cluster: files.forces_new_cluster.unwrap_or(self.forces_new_cluster),
             has_stale_password,
             is_in_memory: files.is_in_memory,
             write_latency,

@@ -24,6 +24,7 @@ impl Doctor {
         let write = async {
             let age_max = match proof {
                 WriteProof::Fresh => Duration::ZERO,
+                WriteProof::Read => return Attempt::default(),
                 WriteProof::Recent if self.timeline().proves_writes(self.started_at.elapsed()) => {
                     return Attempt::default();
                 }
@@ -33,6 +34,10 @@ impl Doctor {
         };
         let read = attempt(timeout, || async { Ok(handle.catch_up().await?) });
         Some(tokio::join!(write, read))
+    }
+
+    pub(crate) async fn can_write_now(&self) -> bool {
+        self.probe(WriteProof::Fresh).await.is_some_and(|(write, _)| write.error.is_empty())
     }
 }
 

@@ -1,9 +1,8 @@
 //! Which members the cluster can count on now. All evidence is younger than the question.
 
 use crate::Doctor;
-use futures_util::future::join_all;
+use futures_util::future::{OptionFuture, join_all};
 use peer::WriteProof;
-use proto::etcdserverpb::Member;
 use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::{MemberReadiness, Trial};
 use std::sync::Arc;
@@ -26,19 +25,23 @@ impl Doctor {
             tokio::time::sleep_until(next).await;
         }
         let next = Instant::now() + INTERVAL_MIN;
-        if let Some((_, handle)) = self.running.get() {
-            // So that the list of members is current. If this fails, the facts show it.
-            let _behind = tokio::time::timeout(self.timeout(), handle.catch_up()).await;
+        // One entry probes all disks, and makes the list of members current. An entry from each member would queue up several
+        // syncs, for which a leader on a slow disk hands over.
+        let proof = if self.can_write_now().await { WriteProof::Read } else { WriteProof::Fresh };
+        let mut facts = self.gather_all(proof).await;
+        let others = facts.members.iter().filter(|member| member.id != self.member.identity.member_id);
+        let told = others.filter_map(|member| Some((member, facts.facts.iter().find(|told| told.id == member.id)?)));
+        let last_looks = told.filter(|(_, told)| told.detail() > Detail::Nothing).map(async |(member, told)| {
+            // Members of etcd try nothing themselves, nor does a member that had no leader a moment ago.
+            let read = OptionFuture::from(told.read.is_none().then(|| self.read_at(member)));
+            let (read, is_stopping) = tokio::join!(read, self.is_stopping(member));
+            (Trial { member_id: member.id, read, ..Trial::default() }, is_stopping)
+        });
+        for (trial, is_stopping) in join_all(Vec::from_iter(last_looks)).await {
+            let told = facts.facts.iter_mut().filter(|told| told.id == trial.member_id);
+            told.for_each(|told| told.stopping |= is_stopping);
+            facts.trials.push(trial);
         }
-        let mut facts = self.gather_all(WriteProof::Fresh).await;
-        // Members of etcd try nothing themselves. This one has just written, so their read shows that their disks have that.
-        let is_untried =
-            |member: &&Member| facts.facts.iter().any(|told| told.id == member.id && told.detail() < Detail::All);
-        let trial = async |member: &Member| {
-            let read = Some(self.read_at(member).await);
-            Trial { member_id: member.id, read, ..Trial::default() }
-        };
-        facts.trials = join_all(facts.members.iter().filter(is_untried).map(&trial)).await;
         (diagnosis::readiness(&facts), Some(next))
     }
 }

@@ -756,6 +756,9 @@ pub struct LinkFacts {
     /// Whether small requests get a response, and large ones don't.
     #[prost(bool, tag = "6")]
     pub drops_large_packets: bool,
+    /// Whether raft's messages still pass, although a new connection has failed.
+    #[prost(bool, tag = "7")]
+    pub has_old_connection: bool,
 }
 /// Nested message and enum types in `LinkFacts`.
 pub mod link_facts {

@@ -3124,6 +3124,14 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
+            Field {
+                number: 7,
+                name: "has_old_connection",
+                camel: "hasOldConnection",
+                kind: FieldType::Bool,
+                repeated: false,
+                oneof: None,
+            },
         ],
     },
     Message {

@@ -54,7 +54,9 @@ impl Status for MemberStatus {
     fn probe(&self, read: Read) -> Pending<'_, Result<(), Failure>> {
         Box::pin(async move {
             if read == Read::Linearizable {
-                self.handle.read_index().await?;
+                // A read has no limit of its own while it waits for entries that never arrive.
+                let limit = self.handle.shared.settings.limits.request_timeout;
+                tokio::time::timeout(limit, self.handle.read_index()).await.unwrap_or(Err(ClientError::Timeout))?;
             }
             let (began, metrics) = (Instant::now(), &self.metrics);
             let read = self.handle.view().kv().get_kv(b"a", 0);

@@ -117,6 +117,10 @@ impl Peers {
         lock(&self.0).refusal.clone().filter(|(at, _)| at.elapsed() <= age_max).map(|(_, reason)| reason)
     }
 
+    pub fn is_active(&self, remote: u64) -> bool {
+        lock(&self.0).plain.get(&(Family::ActivePeers, LabelValue::Member(remote))).is_some_and(|count| *count > 0)
+    }
+
     /// Counts a promotion that this member refused as the leader.
     pub fn promotion_failed(&self, reason: &str) {
         lock(&self.0).add(Family::PromotionFailed, LabelValue::Named(reason.to_owned()), 1);

@@ -9,14 +9,14 @@ use client::{Client, Code, Error, methods};
 use futures_util::future::join_all;
 use proto::errors::ClientError;
 use proto::etcdserverpb::{Member, MemberListRequest, MemberRemoveRequest, MoveLeaderRequest, StatusRequest};
-use proto::quoratepb::{MemberReadiness, ReadinessRequest};
+use proto::quoratepb::{MemberReadiness, ReadinessRequest, ReadinessResponse};
 
 use crate::context::Context;
 use crate::doctor::{Metrics, metrics_page};
 
 pub const WAIT: TypedFlag<Duration> = TypedFlag::new("wait", "10m", "timeout for the whole replacement");
 const PAUSE: Duration = Duration::from_millis(500);
-/// The member waits for one that hangs before it answers. That must not hide a yes to the restart of that one.
+/// A member answers only after it has given up on those that hang, which takes longer than the default command timeout.
 const READINESS_TIMEOUT_MIN: Duration = Duration::from_secs(15);
 
 /// Why an attempt has not reached its goal.
@@ -167,10 +167,9 @@ impl<'a> Cluster<'a> {
 
     /// As a member sees it. etcd can't tell, so then each member is asked from here.
     async fn reported_readiness(&self) -> Result<Vec<MemberReadiness>, Error> {
-        let deadline = self.ctx.deadline().max(tokio::time::Instant::now() + READINESS_TIMEOUT_MIN);
-        match self.client.until(Some(deadline)).call(&methods::READINESS, ReadinessRequest {}).await {
+        match self.ask_readiness(&self.client).await {
             Err(error) if error.code() == Code::Unimplemented => {}
-            response => return Ok(response?.members),
+            response => return Ok(self.best_view(response?).await),
         }
         let (cluster_id, _) = self.status().await?;
         let row = |member: Member| async move {
@@ -178,6 +177,33 @@ impl<'a> Cluster<'a> {
             MemberReadiness { member: Some(member), error, ..MemberReadiness::default() }
         };
         Ok(join_all(self.members().await?.into_iter().map(row)).await)
+    }
+
+    async fn ask_readiness(&self, client: &Client) -> Result<ReadinessResponse, Error> {
+        let deadline = self.ctx.deadline().max(tokio::time::Instant::now() + READINESS_TIMEOUT_MIN);
+        client.until(Some(deadline)).call(&methods::READINESS, ReadinessRequest {}).await
+    }
+
+    /// A member counts those as failed that it can't ask, although it may be the broken one itself. So then the others are
+    /// asked too. Each view errs only on the safe side, so the one with the most ready members is the best.
+    async fn best_view(&self, first: ReadinessResponse) -> Vec<MemberReadiness> {
+        if first.members.iter().all(|row| row.error.is_empty() || row.tells_all) {
+            return first.members;
+        }
+        let header = first.header.unwrap_or_default();
+        let view_of = async |member: &Member| {
+            let client = self.client_of(member, header.cluster_id).await.ok()?;
+            Some(self.ask_readiness(&client).await.ok()?.members)
+        };
+        let others = first.members.iter().filter_map(|row| row.member.as_ref());
+        let views = join_all(others.filter(|member| member.id != header.member_id).map(&view_of)).await;
+        let worth = |rows: &[MemberReadiness]| {
+            (rows.iter().filter(|row| row.error.is_empty()).count(), rows.iter().filter(|row| row.tells_all).count())
+        };
+        views
+            .into_iter()
+            .flatten()
+            .fold(first.members, |best, view| if worth(&view) > worth(&best) { view } else { best })
     }
 
     /// Removes a member if the rest has a ready majority. A leader first hands over to a member that `stays`: if it
