@@ -358,10 +358,13 @@ def configuration_and_log_folder_spoil(c: Cluster) -> None:
     c.ctl("member", "remove", c.id_of(2))
     file.write_text("name: [")
     c.expect("file-unusable", "--config-file: a start would refuse its content")
+    for edit in {"data-dir": "elsewhere"}, {"client-transport-security": {"trusted-ca-file": "elsewhere"}}:
+        file.write_text(json.dumps(settings | edit))
+        check("elsewhere" in c.ctl("member", "ready", status=1), f"m1 may be restarted with {edit}")
     file.write_text(text)
     shutil.rmtree(logs)
     check("m1: no such file" in c.ctl("member", "ready", status=1), "m1 may be restarted")
-    logs.mkdir()
+    file.write_text(json.dumps(settings | {"log-outputs": ["stdout"]}))
 
 
 @fault

@@ -112,7 +112,7 @@ fn why_gone_for_good(members: &[MemberReadiness], row: &MemberReadiness) -> Opti
         return Some(row.start_obstacle.clone());
     }
     let others = || members.iter().filter(|other| is_voter(other) && is_ready(other) && id_of(other) != id_of(row));
-    let is_isolated = others().next().is_some() && others().all(|other| !are_linked(row, other));
+    let is_isolated = others().next().is_some() && others().all(|other| row.disconnected.contains(&id_of(other)));
     (is_ready(row) && is_isolated).then(|| "it could not connect with any other voter again".to_owned())
 }
 
@@ -249,8 +249,12 @@ mod tests {
         assert_eq!(can_stop(&blocked, 1), Err(refusal.to_owned()));
         assert!(can_stop(&blocked, 2).is_ok() && can_lose(&blocked, 1).is_ok());
         assert_eq!(can_restart_in_turn(&blocked), Err("m1 cannot stop: it lacks a file".to_owned()));
-        let isolated = |down: &[u64]| can_stop(&rows(3, down, &[(1, 2), (3, 1)]), 1).is_ok();
+        let isolated = |down: &[u64]| can_stop(&rows(3, down, &[(1, 2), (1, 3)]), 1).is_ok();
         assert_eq!([isolated(&[]), isolated(&[1])], [false, true]);
+        assert!(
+            can_stop(&rows(3, &[], &[(2, 1), (3, 1)]), 1).is_ok(),
+            "a restart may correct the address at which it listens"
+        );
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! Which members the cluster can count on, and which would start again. [`autopilot::readiness`] draws the conclusions.
 
 use proto::etcdserverpb::{AlarmType, Member};
-use proto::quoratepb::link_facts::Cause;
 use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::{LinkFacts, MemberFacts, MemberReadiness};
 
@@ -85,20 +84,23 @@ fn is_disk_full(facts: &MemberFacts) -> bool {
 
 /// A member may still vote and serve over connections that a restart would end.
 fn network_obstacle(cluster: &Cluster<'_>, id: u64, is_ready: bool) -> Option<String> {
-    if !cluster.is_running(id) {
-        let is_refused = |link: &&LinkFacts| link.has_old_connection && link.cause() != Cause::Unknown;
-        let link = cluster.links_to(id).map(|(_, link)| link).find(is_refused)?;
+    let from_it = || cluster.links().filter(|(from, _)| *from == id).map(|(_, link)| link);
+    let to_it = || cluster.links_to(id).map(|(_, link)| link);
+    let is_old = |link: &&LinkFacts| link.has_old_connection;
+    let reaches_nobody = from_it().all(|link| !link.error.is_empty());
+    let is_unreached = to_it().all(|link| !link.error.is_empty());
+    if let Some(link) = from_it().chain(to_it()).find(is_old).filter(|_| reaches_nobody && is_unreached) {
         return Some(format!("it works only over connections that are open already: {}", shown(link.error.as_bytes())));
     }
-    if cluster.facts_of(id).is_none() {
+    if cluster.is_running(id) && cluster.facts_of(id).is_none() {
         return Some("the member that was asked can't learn whether it would start again; ask another one".to_owned());
     }
-    let fails = |from, to| cluster.links_to(to).any(|(tried_by, link)| tried_by == from && !link.error.is_empty());
-    let leader = cluster.leader.filter(|leader| is_ready && fails(id, *leader) && fails(*leader, id))?;
-    Some(format!(
-        "it could not connect with the leader {} again; mend that link, or move the leader",
-        cluster.name(leader)
-    ))
+    // A leader that runs etcd does not tell whether it could connect.
+    let leader = cluster.leader.filter(|_| is_ready)?;
+    let fails = from_it().any(|link| link.to == leader && !link.error.is_empty());
+    let works_back = cluster.links_to(id).any(|(from, link)| from == leader && link.error.is_empty());
+    let why = format!("it could not connect with the leader {} again", cluster.name(leader));
+    (fails && !works_back).then(|| format!("{why}; mend that link, or move the leader"))
 }
 
 /// A damaged database is no obstacle, because a start repairs it. Nor is a lost directory, which only a restart ends.

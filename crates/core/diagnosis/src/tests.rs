@@ -1,5 +1,4 @@
 use proto::etcdserverpb::{AlarmMember, AlarmType, Member, ResponseHeader, StatusResponse};
-use proto::quoratepb::link_facts::Cause;
 use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::*;
 
@@ -326,7 +325,7 @@ fn the_margin_and_the_verdict_on_a_stop_follow_from_the_same_facts() {
         cluster.facts.remove(1);
         break_links(cluster, |_, to| to == 11);
         let links = cluster.facts.iter_mut().flat_map(|facts| &mut facts.links).filter(|link| link.to == 11);
-        links.for_each(|link| (link.cause, link.has_old_connection) = (Cause::OtherCertificate as i32, true));
+        links.for_each(|link| link.has_old_connection = true);
     };
     assert_eq!([is_not_asked, is_refused].map(verdicts), [(0, [false; 3]); 2]);
     let misses_leader: Change = |cluster| break_links(cluster, |from, to| from + to == 10 + 11);

@@ -1,12 +1,11 @@
 //! What only the file system knows: when certificates end, how much room is left, and whether the next start would find
 //! the files that it needs.
 
-use config::{Config, ConfigError, Loaded, LogConfig};
+use crate::next_start::{Start, check_writable, unusable};
+use config::Config;
 use proto::quoratepb::{CertificateFacts, UnusableFile};
 use runtime::latest::Background;
-use rustix::fs::{Access, AtFlags, CWD};
 use sockets::security::{CertificateFile, Listeners};
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tls::{Acceptor, Certificate};
@@ -28,14 +27,10 @@ pub struct Files {
 
 struct Inventory {
     certificates: Certificates,
-    /// Those of the database and of the log. These and the next have the setting that names them.
+    /// Those of the database and of the log, with the setting that names them.
     folders: [(&'static str, PathBuf); 2],
-    inputs: Vec<(&'static str, PathBuf, Check)>,
-    config_file: Option<PathBuf>,
+    start: Start,
 }
-
-/// Whether a start could use this file.
-type Check = fn(&Path) -> io::Result<()>;
 
 #[derive(Clone, Default)]
 pub struct Found {
@@ -54,8 +49,7 @@ impl Files {
         let log_flag = if config.wal_dir.is_some() { "--wal-dir" } else { "--data-dir" };
         let folders =
             [("--data-dir", member::startup::options::member_dir(config).snap()), (log_flag, config.wal_path())];
-        let config_file = config.file.clone().filter(|path| path.is_file());
-        let inventory = Inventory { certificates, folders, inputs: inputs(config), config_file };
+        let inventory = Inventory { certificates, folders, start: Start::new(config) };
         Files { inventory: Arc::new(inventory), found: Background::default() }
     }
 
@@ -65,23 +59,6 @@ impl Files {
     }
 }
 
-/// The files that a start opens, without certificates and their keys.
-fn inputs(config: &Config) -> Vec<(&'static str, PathBuf, Check)> {
-    let mut inputs =
-        vec![("--client-crl-file", config.client_tls.crl.clone()), ("--peer-crl-file", config.peer_tls.crl.clone())];
-    inputs.extend(config.automation.root_password_file.clone().map(|path| ("--root-password-file", path)));
-    inputs.extend(config.audit.iter().filter_map(|audit| Some(("--audit-policy", audit.policy.clone()?))));
-    inputs.extend(config.services.checks.iter().map(|it| ("--service-check-trusted-ca-file", it.trusted_ca.clone())));
-    inputs.extend(config.token_key_files().map(|path| ("--auth-token", path.into())));
-    inputs.extend(config.archive.iter().flat_map(|archive| archivestore::credential_files(&archive.url)));
-    let mut inputs = Vec::from_iter(inputs.into_iter().map(|(setting, path)| (setting, path, check_readable as Check)));
-    inputs.push(("the database", member::startup::options::member_dir(config).db(), check_creatable));
-    inputs.extend(config.log.outputs.iter().map(|path| ("--log-outputs", path.into(), check_creatable as Check)));
-    // A pipe, such as that of a process substitution, can be read only once. What this start did without is not needed.
-    inputs.retain(|(_, path, check)| path.is_file() && check(path).is_ok());
-    inputs
-}
-
 impl Inventory {
     fn look(&self) -> Found {
         let disks = self.folders.iter().filter_map(|(_, path)| Some((rustix::fs::statvfs(path).ok()?, text_of(path))));
@@ -89,23 +66,16 @@ impl Inventory {
         // Some file systems report no sizes at all, and others no inodes.
         let with_sizes = disks.iter().filter(|(disk, _)| disk.f_blocks > 0);
         let without_inodes = disks.iter().find(|(disk, _)| disk.f_files > 0 && disk.f_favail < FREE_INODES_MIN);
-        let folders = self.folders.iter().map(|(setting, path)| (setting, path, check_writable(path)));
-        let inputs = self.inputs.iter().map(|(setting, path, check)| (setting, path, check(path)));
-        let configured = self.config_file.as_ref().map(|path| (path, read_configuration(path)));
-        let forces_new_cluster =
-            configured.as_ref().and_then(|(_, config)| Some(config.as_ref().ok()?.force_new_cluster));
-        let config_file = configured.map(|(path, config)| (&"--config-file", path, config.map(drop)));
-        let unusable = folders.chain(inputs).chain(config_file).filter_map(|(setting, path, outcome)| {
-            let error = gotext::io_error_text(&outcome.err()?);
-            Some(UnusableFile { setting: (*setting).to_owned(), path: text_of(path), error })
-        });
+        let folders = self.folders.iter().filter_map(|(setting, path)| unusable(setting, path, check_writable(path)));
+        let next = self.start.next();
+        let certificates = self.certificates.files.iter().filter(|file| !next.dropped_tls_files.contains(&file.path));
         Found {
-            certificates: self.certificates.files.iter().flat_map(|file| self.certificates.facts_of(file)).collect(),
+            certificates: certificates.flat_map(|file| self.certificates.facts_of(file)).collect(),
             room: with_sizes.map(|(disk, path)| (disk.f_bavail.saturating_mul(disk.f_frsize), path.clone())).min(),
             path_without_inodes: without_inodes.map(|(_, path)| path.clone()),
-            unusable: unusable.collect(),
+            unusable: folders.chain(next.unusable).collect(),
             is_in_memory: self.folders.iter().any(|(_, path)| is_in_memory(path)),
-            forces_new_cluster,
+            forces_new_cluster: next.forces_new_cluster,
         }
     }
 }
@@ -115,43 +85,6 @@ fn is_in_memory(folder: &Path) -> bool {
     const TMPFS_MAGIC: i128 = 0x0102_1994;
     const RAMFS_MAGIC: i128 = 0x8584_58f6;
     rustix::fs::statfs(folder).is_ok_and(|found| [TMPFS_MAGIC, RAMFS_MAGIC].contains(&i128::from(found.f_type)))
-}
-
-fn check_creatable(file: &Path) -> io::Result<()> {
-    check_writable(&if file.exists() { file.to_owned() } else { Path::new(".").join(file).with_file_name("") })
-}
-
-/// The error does not quote the file, which may hold secrets.
-fn read_configuration(file: &Path) -> io::Result<Box<Config>> {
-    struct DryRun(String);
-
-    impl config::Source for DryRun {
-        fn read(&mut self, _: &str) -> io::Result<String> {
-            Ok(self.0.clone())
-        }
-
-        fn open_log(&mut self, _: &LogConfig) -> Result<(), ConfigError> {
-            Ok(())
-        }
-    }
-
-    let arguments = [format!("--config-file={}", file.display())];
-    let (_notices, loaded) = config::load(&arguments, &[], &mut DryRun(std::fs::read_to_string(file)?));
-    match loaded {
-        Ok(Loaded::Run(config, _)) => Ok(config),
-        Ok(Loaded::Help | Loaded::Version) | Err(_) => Err(io::Error::other("a start would refuse its content")),
-    }
-}
-
-fn check_writable(path: &Path) -> io::Result<()> {
-    Ok(rustix::fs::accessat(CWD, path, Access::WRITE_OK, AtFlags::EACCESS)?)
-}
-
-fn check_readable(file: &Path) -> io::Result<()> {
-    match io::Read::read(&mut std::fs::File::open(file)?, &mut [0])? {
-        0 => Err(io::Error::other("the file is empty")),
-        _ => Ok(()),
-    }
 }
 
 impl Certificates {

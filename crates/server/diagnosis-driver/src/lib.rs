@@ -7,6 +7,7 @@ mod history;
 mod join_password;
 mod latencies;
 mod links;
+mod next_start;
 mod own;
 mod probes;
 mod readiness;

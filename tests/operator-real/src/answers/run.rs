@@ -73,19 +73,22 @@ impl Run<'_> {
     fn found(&mut self) -> Result<(), Problem> {
         self.mend()?;
         if self.cluster.is_secure {
-            self.insist(&["user", "add", ROOT_LOGIN], "already exists")?;
-            self.insist(&["auth", "enable"], "user name is empty")?;
+            self.insist(&["user", "add", ROOT_LOGIN])?;
+            self.insist(&["role", "add", "root"])?;
+            self.insist(&["user", "grant-role", "root", "root"])?;
+            self.insist(&["auth", "enable"])?;
             self.cluster.needs_login = true;
             self.count("secure");
         }
         Ok(())
     }
 
-    /// Repeats a command of the set-up. The error with these words shows that an earlier attempt has taken effect.
-    fn insist(&mut self, words: &[&str], error_if_done: &str) -> Result<(), Problem> {
+    /// Repeats a command of the set-up. Some errors show that an earlier attempt has taken effect.
+    fn insist(&mut self, words: &[&str]) -> Result<(), Problem> {
         self.eventually(check::WORKS, &format!("{words:?} fails"), |run| {
             let reply = run.cluster.etcdctl(Program::Etcd37, &[1].into(), words)?;
-            Ok(reply.has_succeeded || reply.errors.contains(error_if_done))
+            Ok(reply.has_succeeded
+                || ["already exists", "user name is empty"].iter().any(|it| reply.errors.contains(it)))
         })
     }
 

@@ -8,9 +8,12 @@ use cli::{TypedFlag, print};
 use client::{Client, Code, Error, methods};
 use futures_util::future::join_all;
 use proto::errors::ClientError;
-use proto::etcdserverpb::{Member, MemberListRequest, MemberRemoveRequest, MoveLeaderRequest, StatusRequest};
+use proto::etcdserverpb::{
+    Member, MemberListRequest, MemberRemoveRequest, MoveLeaderRequest, ResponseHeader, StatusRequest,
+};
 use proto::quoratepb::{MemberReadiness, ReadinessRequest, ReadinessResponse};
 
+use super::views;
 use crate::context::Context;
 use crate::doctor::{Metrics, metrics_page};
 
@@ -167,43 +170,36 @@ impl<'a> Cluster<'a> {
 
     /// As a member sees it. etcd can't tell, so then each member is asked from here.
     async fn reported_readiness(&self) -> Result<Vec<MemberReadiness>, Error> {
-        match self.ask_readiness(&self.client).await {
-            Err(error) if error.code() == Code::Unimplemented => {}
-            response => return Ok(self.best_view(response?).await),
+        let first = match self.ask_readiness(&self.client).await {
+            Err(error) if error.code() == Code::Unimplemented => self.readiness_seen_from_here().await?,
+            response => response?,
+        };
+        if views::is_complete(&first) {
+            return Ok(first.members);
         }
+        let header = first.header.unwrap_or_default();
+        let view_of = async |member: &Member| {
+            let client = self.client_of(member, header.cluster_id).await.ok()?;
+            self.ask_readiness(&client).await.ok()
+        };
+        let others = first.members.iter().filter_map(|row| row.member.as_ref());
+        let others = join_all(others.filter(|member| member.id != header.member_id).map(&view_of)).await;
+        Ok(views::combine(first, others.into_iter().flatten()))
+    }
+
+    async fn readiness_seen_from_here(&self) -> Result<ReadinessResponse, Error> {
         let (cluster_id, _) = self.status().await?;
         let row = |member: Member| async move {
             let error = self.client_of(&member, cluster_id).await.err().unwrap_or_default();
             MemberReadiness { member: Some(member), error, ..MemberReadiness::default() }
         };
-        Ok(join_all(self.members().await?.into_iter().map(row)).await)
+        let members = join_all(self.members().await?.into_iter().map(row)).await;
+        Ok(ReadinessResponse { header: Some(ResponseHeader { cluster_id, ..ResponseHeader::default() }), members })
     }
 
     async fn ask_readiness(&self, client: &Client) -> Result<ReadinessResponse, Error> {
         let deadline = self.ctx.deadline().max(tokio::time::Instant::now() + READINESS_TIMEOUT_MIN);
         client.until(Some(deadline)).call(&methods::READINESS, ReadinessRequest {}).await
-    }
-
-    /// A member counts those as failed that it can't ask, although it may be the broken one itself. So then the others are
-    /// asked too. Each view errs only on the safe side, so the one with the most ready members is the best.
-    async fn best_view(&self, first: ReadinessResponse) -> Vec<MemberReadiness> {
-        if first.members.iter().all(|row| row.error.is_empty() || row.tells_all) {
-            return first.members;
-        }
-        let header = first.header.unwrap_or_default();
-        let view_of = async |member: &Member| {
-            let client = self.client_of(member, header.cluster_id).await.ok()?;
-            Some(self.ask_readiness(&client).await.ok()?.members)
-        };
-        let others = first.members.iter().filter_map(|row| row.member.as_ref());
-        let views = join_all(others.filter(|member| member.id != header.member_id).map(&view_of)).await;
-        let worth = |rows: &[MemberReadiness]| {
-            (rows.iter().filter(|row| row.error.is_empty()).count(), rows.iter().filter(|row| row.tells_all).count())
-        };
-        views
-            .into_iter()
-            .flatten()
-            .fold(first.members, |best, view| if worth(&view) > worth(&best) { view } else { best })
     }
 
     /// Removes a member if the rest has a ready majority. A leader first hands over to a member that `stays`: if it

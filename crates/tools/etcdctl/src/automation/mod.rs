@@ -7,6 +7,7 @@ mod repair;
 mod replace;
 mod settings;
 mod status;
+mod views;
 
 use cli::Command;
 
