@@ -154,10 +154,12 @@ impl Run<'_> {
             return Ok(());
         }
         self.count(if is_remedy { "can-stop: yes to the remedy" } else { "can-stop: yes" });
+        // A server that has ended by itself, on a full disk, can tell nobody what its start needs.
+        let was_running = self.cluster.running()?.contains(&machine);
         self.cluster.end(machine, Signal::Stop)?;
         self.await_writes(check::STOP_IS_SAFE, answer.output.trim())?;
         self.cluster.start(machine)?;
-        self.await_start(machine)
+        if was_running { self.await_start(machine) } else { Ok(()) }
     }
 
     fn kill_if_tolerated(&mut self, victims: &Machines) -> Result<(), Problem> {
