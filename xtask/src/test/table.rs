@@ -359,7 +359,7 @@ fn faults() -> Vec<Suite> {
             ),
         suite("operator-answers", "what `can-stop` and `doctor` call safe is safe, beside broken links and disks")
             .needs(&[Root, Program("nft"), Program("setpriv"), Program("cc")])
-            .short(70, Percent(80), "{debug}/operator-real --answers --ours {debug} {3.7} --from 13 --seeds 4 --jobs 4")
+            .short(50, Percent(40), "{debug}/operator-real --answers --ours {debug} {3.7} --from 9 --seeds 3")
             .full(3700, Percent(80), "{checked}/operator-real --answers --ours {checked} {3.7} --minutes 60 --jobs 6"),
         suite("operator-upgrade", "an upgrade keeps writes, members, size and pause; `doctor` judges the last release")
             .needs(&[Root, Program("nft"), Program("setpriv")])

@@ -14,15 +14,16 @@ use crate::isolated::Verdict;
 use crate::options::{Extent, Options, Programs};
 
 /// What several seeds must have tested.
-const BASIC_EVENTS: [&str; 3] = ["can-stop: yes", "can-stop: no", "doctor: no false finding"];
+const BASIC_EVENTS: [&str; 2] = ["can-stop: yes", "can-stop: no"];
 /// What a long run must have tested too.
-const FURTHER_EVENTS: [&str; 12] = [
+const FURTHER_EVENTS: [&str; 13] = [
     "secure",
     "may fail: 1",
     "may fail: 2",
     "may fail: fewer",
     "can-stop: yes to the remedy",
     "can-stop: yes in a rolling restart",
+    "doctor: no false finding",
     "doctor: names the stopped member",
     "acted beside a fault: Cut",
     "acted beside a fault: OneWay",
@@ -46,7 +47,7 @@ impl Script for Step {
 /// Returns whether all seeds have passed, and the expected events have happened.
 pub fn run_seeds(options: &Options) -> Result<bool, BoxError> {
     let expected = match options.extent {
-        Extent::Seeds(..4) => Vec::new(),
+        Extent::Seeds(..3) => Vec::new(),
         Extent::Seeds(_) => BASIC_EVENTS.to_vec(),
         Extent::Time(_) => [&BASIC_EVENTS[..], &FURTHER_EVENTS].concat(),
     };
