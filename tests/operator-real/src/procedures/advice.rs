@@ -58,6 +58,7 @@ impl Cluster<'_> {
             self.halt(&running, Signal::Stop)?;
             self.restore_all(&running, &self.hosts[&machine].tree.db())?;
         } else if !others_are_majority && message.contains("etcdutl recover") {
+            self.has_salvaged_torn_copy |= exception == Exception::TornCopy && self.hosts[&machine].was_unchecked;
             self.recover(&running)?;
         } else {
             return Ok(Advice::None);

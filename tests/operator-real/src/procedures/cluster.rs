@@ -31,7 +31,7 @@ const ETCD_PATIENCE: Duration = Duration::from_secs(12);
 const PATIENCE: Duration = Duration::from_secs(45);
 
 pub struct Host {
-    /// Whether its checksums were removed since its last start by a step. That start makes new ones, and may fail again.
+    /// Whether the advice to remove its checksums was followed since its last start by a step.
     pub was_unchecked: bool,
     pub disks: Disks,
     pub tree: Tree,
@@ -57,6 +57,8 @@ pub struct Cluster<'a> {
     pub token: String,
     /// The exceptions that the operator has met since this was last emptied.
     pub exceptions_met: BTreeSet<Exception>,
+    /// Whether a torn copy did not even start unchecked. Which pages survive is luck, so etcd's copy may have more keys.
+    pub has_salvaged_torn_copy: bool,
     loopback: &'a Loopback,
     logs: PathBuf,
     has_frequent_snapshots: bool,
@@ -98,6 +100,7 @@ impl<'a> Cluster<'a> {
             shell: Shell { directory, log: logs.with_extension("commands.log") },
             token: "first".to_owned(),
             exceptions_met: BTreeSet::new(),
+            has_salvaged_torn_copy: false,
             loopback,
             logs,
             has_frequent_snapshots: steps.contains(&Step::FrequentSnapshots),

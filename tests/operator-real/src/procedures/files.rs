@@ -137,7 +137,7 @@ impl Tree {
     }
 
     /// A database that is missing has no text.
-    pub fn positions_of(&self, text: &str) -> Vec<u64> {
+    fn positions_of(&self, text: &str) -> Vec<u64> {
         let mut content = Vec::new();
         if File::open(self.db()).and_then(|file| file.take(DB_USED_BYTES_MAX).read_to_end(&mut content)).is_err() {
             return Vec::new();

@@ -8,9 +8,10 @@ use serde_json::json;
 
 use super::cluster::{Cluster, Host};
 use super::files::Tree;
-use super::service::{Key, OBSOLETE_VALUE, value_of};
+use super::service::OBSOLETE_VALUE;
 use super::{Problem, check};
 use crate::BoxError;
+use crate::gateway::number;
 use crate::tools::poll;
 
 impl Cluster<'_> {
@@ -90,12 +91,17 @@ impl Cluster<'_> {
         Ok(true)
     }
 
-    /// Returns whether the database file of each running member has the key.
-    pub fn flush(&self, last_key: Key) -> bool {
+    /// Returns whether the database file of each running member has come to that member's revision. The bytes of a key would
+    /// not show that, since they are written before their commit ends.
+    pub fn flush(&self) -> bool {
         self.running().into_iter().all(|machine| {
-            // Both servers write their database before they hash it.
-            self.gateway(machine).call("maintenance/hash", json!({}));
-            poll(self.patience(), || !self.hosts[&machine].tree.positions_of(&value_of(last_key)).is_empty())
+            let Some(status) = self.gateway(machine).call("maintenance/status", json!({})) else { return false };
+            let revision: i64 = number(&status["header"]["revision"]);
+            let db = self.hosts[&machine].tree.db();
+            let script = format!(
+                "cp {db} flushed.db && etcdutl snapshot status -w json flushed.db | grep -q '\"revision\":{revision},'"
+            );
+            poll(self.patience(), || matches!(self.shell.run(&script, &self.tools(Program::Etcd37)), Ok(None)))
         })
     }
 

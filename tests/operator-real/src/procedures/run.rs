@@ -41,14 +41,23 @@ struct Run<'a> {
     acknowledged: Keys,
     /// The writes of `TryWrite` that were not acknowledged.
     refused: Keys,
+    /// The writes that were only in the pages that a torn copy lacks.
+    destroyed: Keys,
     outcome: Outcome,
 }
 
 /// Stops at the first failure. `oracle` is the outcome of etcd, which has passed all of these steps.
 pub fn run<'a>(cluster: Cluster<'a>, steps: &[Step], oracle: Option<&'a Outcome>) -> Result<Outcome, BoxError> {
     let history = History::new(&cluster.hosts.keys().copied().collect());
-    let mut run =
-        Run { cluster, history, oracle, acknowledged: Keys::new(), refused: Keys::new(), outcome: Outcome::default() };
+    let mut run = Run {
+        cluster,
+        history,
+        oracle,
+        acknowledged: Keys::new(),
+        refused: Keys::new(),
+        destroyed: Keys::new(),
+        outcome: Outcome::default(),
+    };
     match run.perform_all(steps) {
         Ok(()) => {}
         Err(Problem::Broken(check, detail)) => {
@@ -74,7 +83,7 @@ impl Run<'_> {
             let had_effect = match step {
                 Step::Write(count) => self.write(now, (*count).into()).map(|()| true)?,
                 Step::TryWrite => self.try_write(now),
-                Step::Flush => self.acknowledged.last().is_some_and(|key| self.cluster.flush(*key)),
+                Step::Flush => self.cluster.flush(),
                 _ => self.cluster.perform(step)?,
             };
             if had_effect {
@@ -134,7 +143,12 @@ impl Run<'_> {
     }
 
     fn compare(&mut self, keys: &Keys, expected: &Checkpoint) -> Result<(), Problem> {
-        let is_excused = |key: &&_| self.refused.contains(key) || self.history.may_lack(key.0);
+        if std::mem::take(&mut self.cluster.has_salvaged_torn_copy) {
+            self.destroyed.extend(expected.keys.difference(keys));
+            self.count("torn copies that had to be salvaged".to_owned());
+        }
+        let is_excused =
+            |key: &&_| self.refused.contains(key) || self.destroyed.contains(key) || self.history.may_lack(key.0);
         let missing: Vec<_> = expected.keys.difference(keys).filter(|key| !is_excused(key)).collect();
         if !missing.is_empty() {
             return Err(Problem::Broken(check::DATA, format!("only etcd has the writes (step, number) {missing:?}")));

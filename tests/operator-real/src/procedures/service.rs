@@ -26,7 +26,7 @@ fn name(key: Key) -> String {
     format!("{}-{}", key.0, key.1)
 }
 
-pub fn value_of(key: Key) -> String {
+fn value_of(key: Key) -> String {
     format!("the value of {}.", name(key))
 }
 

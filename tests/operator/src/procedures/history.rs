@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use super::step::{Disk, Manner, Part, Placement, Source, Step};
+use super::step::{Disk, Launch, Manner, Part, Placement, Source, Step};
 use crate::action::{Machine, Machines};
 
 /// The situations in which Quorate may refuse although etcd goes on.
@@ -79,6 +79,7 @@ impl History {
         }
         match step {
             Step::Flush => self.running.clone().into_iter().for_each(|machine| self.of(machine).flushed = now),
+            Step::Start(machines, Launch::Forced) => machines.iter().for_each(|machine| self.force(*machine)),
             Step::Start(machines, _) => machines.iter().for_each(|machine| self.start(*machine)),
             Step::Rejoin(machine) => self.start(*machine),
             Step::Kill(machines) => self.running.retain(|machine| !machines.contains(machine)),
@@ -149,6 +150,16 @@ impl History {
         let lacking = files.flushed.max(files.log.unwrap_or(0))..files.db.unwrap_or(0);
         self.unflushed.extend(lacking);
         self.running.insert(machine);
+    }
+
+    /// Both servers drop the entries after their durable commit index, unless the database has them. So in files of a running
+    /// member, the last writes depend on when its database was written. A sole voter of Quorate keeps its whole log.
+    fn force(&mut self, machine: Machine) {
+        let files = *self.of(machine);
+        if self.files.len() > 1 {
+            self.unflushed.extend(files.flushed..files.db.unwrap_or(0));
+        }
+        self.start(machine);
     }
 
     fn stop(&mut self, now: usize, machines: &Machines) {
