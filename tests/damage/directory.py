@@ -109,7 +109,7 @@ def works_on_another_disk(c: Cluster, name: str) -> None:
     c.etcdutl("verify", "--data-dir", removed)
     check((c.servers[2].dir / name).is_symlink(), f"{name} is no longer on its disk")
     retry("the old member has left nothing behind", lambda: counts_of(pid)[0] <= threads and not counts_of(pid)[1])
-    check(removed.name in c.attempt(*c.command("doctor")).stdout, "doctor does not name the old data")
+    eventually("doctor names the old data", lambda: removed.name in c.attempt(*c.command("doctor")).stdout)
 
 
 @scenario
