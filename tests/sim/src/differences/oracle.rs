@@ -13,6 +13,7 @@
 //! So the last right copy survives, unless it is unverified and knows of no difference, or is a precaution that gives way
 //! to newer ones, or its member is removed.
 
+use disk::MemDisk;
 use integrity::RequestKind;
 use proto::quoratepb::IntegrityFacts;
 use wal::aside::Kept;
@@ -61,6 +62,11 @@ impl HostData {
             next(self.knows_difference, integrity::may_differ(before), integrity::may_differ(after));
         self.is_overruled = next(self.is_overruled, before.overruled, after.overruled);
     }
+}
+
+/// What is on a disk, also if its power was cut a moment ago, or if a fault waits for its next read.
+fn readable_copy(disk: &MemDisk) -> MemDisk {
+    disk.fork(0).kill()
 }
 
 impl Simulation {
@@ -123,7 +129,7 @@ impl Simulation {
     /// The promises 1 and 2.
     fn check_right_data_is_kept(&mut self, member: usize) {
         let host = &self.hosts[member];
-        let disk = host.disk.fork(0);
+        let disk = readable_copy(&host.disk);
         let has_database = |kept: &Kept| disk::Disk::exists(&disk, &kept.path.join(layout::DB.text)).unwrap_or(false);
         let newest = member_dir().kept(&disk).into_iter().rfind(has_database);
         let copy = newest.filter(|kept| self.data_in(member, kept) != Data::Wrong);
@@ -149,7 +155,7 @@ impl Simulation {
     }
 
     fn has_right_copy(&self, member: usize) -> bool {
-        let kept = member_dir().kept(&self.hosts[member].disk.fork(0));
+        let kept = member_dir().kept(&readable_copy(&self.hosts[member].disk));
         kept.iter().any(|kept| self.data_in(member, kept) == Data::Right)
     }
 
