@@ -38,7 +38,7 @@ fn why_failed(cluster: &Cluster<'_>, id: u64) -> Option<String> {
         let error = cluster.links_to(id).map(|(_, link)| &link.error).find(|error| !error.is_empty());
         return Some(error.map_or("it does not answer".to_owned(), |error| shown(error.as_bytes())));
     }
-    // Others reach it, but it may hide any fault.
+    // Others reach it, but without its facts nothing shows that it is sound.
     let Some(facts) = cluster.facts_of(id).filter(|facts| facts.detail() > Detail::Nothing) else {
         return Some("it has not told its state to the member that was asked".to_owned());
     };

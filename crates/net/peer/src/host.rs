@@ -102,7 +102,7 @@ pub trait Host: Send + Sync + 'static {
 pub enum WriteProof {
     /// Writes of the last minutes will do, so that the disk may rest.
     Recent,
-    /// It writes now. Earlier releases treat this and the next like `Recent`.
+    /// It writes now. Earlier releases treat `Fresh` and `Read` like `Recent`.
     Fresh,
     /// The member that asks has just written. A linearizable read then shows that this member's disk has taken that entry.
     Read,

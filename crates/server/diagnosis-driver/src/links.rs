@@ -156,7 +156,7 @@ impl Doctor {
         Attempt { error: read.await.err().map(|error| error.to_string()).unwrap_or_default(), took_ms: 0 }
     }
 
-    /// A member says so here as soon as it gets the signal. A member that does not answer may have ended.
+    /// The report of a member shows a stop signal at once, also in earlier releases. No answer counts as stopping too.
     pub(crate) async fn is_stopping(&self, member: &Member) -> bool {
         let Ok(url) = self.find(member).await else { return true };
         let report = self.peers.client().report(url, ReportRequest::Plain, 2 * self.timeout()).await;
@@ -176,7 +176,7 @@ impl Doctor {
             }
             Ok(Err(error)) => error.to_string(),
             Err(RequestError::Status { status: 404, .. }) => {
-                // Such a member can't tell more. One that can, and does not, counts as failed.
+                // Only a member without this route is excused. After any other error, it counts as failed.
                 detail = Detail::Version;
                 "it runs etcd, or an earlier Quorate".to_owned()
             }

@@ -13,7 +13,7 @@ const STREAMS: [&str; 4] = ["default", "stderr", "stdout", "systemd/journal"];
 /// The start of this process.
 pub struct Start {
     config: Config,
-    /// The files that it has done without.
+    /// Files that were unusable at this start. It succeeded without them, so they are not checked.
     excused: Vec<PathBuf>,
 }
 
@@ -44,7 +44,7 @@ impl Start {
             found.extend(unusable("--config-file", file, outcome));
         }
         let config = reread.as_deref().unwrap_or(&self.config);
-        // Those in use have a check of their own.
+        // `files.rs` checks the TLS files that are in use.
         let (in_use, named) = (tls_files(&self.config), tls_files(config));
         let new = named
             .iter()
