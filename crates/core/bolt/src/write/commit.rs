@@ -15,6 +15,8 @@ use crate::page::{Meta, Page};
 
 /// Adjacent pages are written together, up to this many bytes.
 const WRITE_BYTES_MAX: usize = 1 << 20;
+/// If a commit replaces more pages, the next one may reuse them, so that a nearly full disk needs no room for both.
+const RESTING_PAGES_MAX: usize = 256;
 
 /// A phase of a commit. This crate reads no clock; a callback at the beginning of each phase lets the caller measure
 /// durations.
@@ -48,7 +50,11 @@ pub(crate) fn commit_with_writer(
     options: &CommitOptions,
     on_phase: OnPhase<'_>,
 ) -> Result<Commit> {
-    release(tx.shared(), writer);
+    // Scripts copy the file of a running member, the meta pages first. As in bbolt, replaced pages rest for one commit, so
+    // that such a copy survives two commits.
+    let last = tx.base.txid();
+    let rests = writer.free.replaced_by(last) <= RESTING_PAGES_MAX;
+    release(tx.shared(), writer, last.saturating_sub(rests.into()));
     on_phase(CommitPhase::Spill);
     let commit = match Plan::make(tx, &mut writer.free, options, on_phase)? {
         None => Commit { txid: tx.base.txid(), pages: 0 },
@@ -64,12 +70,12 @@ pub(crate) fn commit_with_writer(
     Ok(commit)
 }
 
-/// Frees pages that no reader needs any more. Pages replaced by a commit are needed by readers of earlier states.
-pub(crate) fn release(shared: &Shared, writer: &mut Writer) {
+/// Frees the pages that commits up to `txid_max` have replaced, unless readers of earlier states need them.
+pub(crate) fn release(shared: &Shared, writer: &mut Writer, txid_max: u64) {
     let published = shared.published();
     let oldest = published.pins.keys().next().copied().unwrap_or(published.meta.txid);
     drop(published);
-    let freed = writer.free.release(oldest);
+    let freed = writer.free.release(oldest.min(txid_max));
     if let Some(checksums) = &shared.store.checksums {
         checksums.set(freed.into_iter().map(|id| (id, PageSum::NONE)));
     }

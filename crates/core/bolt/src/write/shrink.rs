@@ -62,7 +62,7 @@ impl WriteTx {
 }
 
 fn shrink_step(tx: WriteTx, shared: &Shared, writer: &mut Writer, budget_pages: u64) -> Result<ShrinkResult> {
-    release(shared, writer);
+    release(shared, writer, tx.base.txid());
     let base = *tx.base.meta();
     failpoint::hit!("defragBeforeCopy");
     let moved = move_tail(&tx, writer, budget_pages)?;

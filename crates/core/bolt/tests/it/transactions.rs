@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::common::{assert_sound, open, options, seeds};
+use crate::common::{assert_sound, content, open, options, seeds};
 use bolt::{CommitPhase, Db, Options};
 use bytes::Bytes;
 use disk::{MemDisk, RealDisk};
@@ -122,6 +122,23 @@ fn concurrent_readers_see_one_state() {
     let stats = db.stats();
     assert_eq!((stats.pins, stats.oldest_pin), (0, None));
     assert!(stats.cache_hits > 0 && stats.cache_misses > 0 && stats.cache_bytes <= 64 << 10);
+}
+
+#[test]
+fn a_slow_copy_survives_two_commits() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("db");
+    let db = Db::open(Arc::new(RealDisk), &path, options(4096)).unwrap();
+    for round in 0..20 {
+        write_all(&db, 3 * round, 100);
+        let (expected, mut bytes) = (content(&db.read()).unwrap(), std::fs::read(&path).unwrap());
+        (1..=2).for_each(|later| write_all(&db, 3 * round + later, 100));
+        bytes.splice(2 * 4096.., std::fs::read(&path).unwrap().split_off(2 * 4096));
+        let copy = dir.path().join("copy");
+        std::fs::write(&copy, bytes).unwrap();
+        let copy = Db::open(Arc::new(RealDisk), &copy, options(4096)).unwrap();
+        assert_eq!(content(&copy.read()).unwrap(), expected);
+    }
 }
 
 fn write_all(db: &Db, round: u64, keys: u64) {
