@@ -49,6 +49,8 @@ struct Files {
     is_log_overwritten: bool,
     /// The log was begun beside a database that had data already.
     is_log_incomplete: bool,
+    /// The log was written beside other members, so its last entries need not be committed.
+    is_log_shared: bool,
 }
 
 #[derive(Default)]
@@ -76,6 +78,7 @@ impl History {
         for machine in &self.running {
             let files = self.files.entry(*machine).or_default();
             (files.db, files.log, files.rest) = (Some(now), Some(now), Some(now));
+            files.is_log_shared |= self.running.len() > 1;
         }
         match step {
             Step::Flush => self.running.clone().into_iter().for_each(|machine| self.of(machine).flushed = now),
@@ -156,7 +159,7 @@ impl History {
     /// member, the last writes depend on when its database was written. A sole voter of Quorate keeps its whole log.
     fn force(&mut self, machine: Machine) {
         let files = *self.of(machine);
-        if self.files.len() > 1 {
+        if std::mem::take(&mut self.of(machine).is_log_shared) {
             self.unflushed.extend(files.flushed..files.db.unwrap_or(0));
         }
         self.start(machine);
@@ -216,6 +219,7 @@ impl Files {
         if has(Part::Log) {
             self.is_log_overwritten = manner == Manner::Overwrite && self.log.is_some();
             (self.log, self.is_log_incomplete) = (other.log, other.is_log_incomplete);
+            self.is_log_shared = other.is_log_shared;
         }
         if has(Part::Rest) {
             self.rest = other.rest;
@@ -261,5 +265,13 @@ mod tests {
         assert_eq!([0, 2, 4].map(|step| alone.may_lack(step)), [false, true, false]);
         let whole = after(&format!("{copy}; put-back 1 all replace; start 1"));
         assert_eq!([0, 2, 4].map(|step| whole.may_lack(step)), [false; 3]);
+    }
+
+    #[test]
+    fn a_forced_sole_voter_may_lack_nothing() {
+        let mut history = History::new(&[1, 2, 3].into());
+        let steps = parse_steps("write 1; kill 1,2,3; force 1; write 1; kill 1; force 1").unwrap();
+        steps.iter().enumerate().for_each(|(now, step)| history.note(now, step));
+        assert_eq!([0, 3].map(|step| history.may_lack(step)), [true, false]);
     }
 }
