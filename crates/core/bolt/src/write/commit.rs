@@ -50,18 +50,16 @@ pub(crate) fn commit_with_writer(
     options: &CommitOptions,
     on_phase: OnPhase<'_>,
 ) -> Result<Commit> {
-    // Scripts copy the file of a running member, the meta pages first. As in bbolt, replaced pages rest for one commit, so
-    // that such a copy survives two commits.
-    let last = tx.base.txid();
-    let rests = writer.free.replaced_by(last) <= RESTING_PAGES_MAX;
-    release(tx.shared(), writer, last.saturating_sub(rests.into()));
+    release(tx.shared(), writer, tx.base.txid().saturating_sub(writer.pages_rest.into()));
     on_phase(CommitPhase::Spill);
     let commit = match Plan::make(tx, &mut writer.free, options, on_phase)? {
         None => Commit { txid: tx.base.txid(), pages: 0 },
         Some(plan) => {
             on_phase(CommitPhase::Write);
             let replaced = stand_in::replaced_pages(&tx.stand_ins, &plan.freed);
+            let pages_rest = !options.trim && plan.freed.len() <= RESTING_PAGES_MAX;
             let commit = execute(tx.shared(), writer, plan, options.note.clone())?;
+            writer.pages_rest = pages_rest;
             stand_in::discard(tx.shared(), &replaced, commit.txid);
             commit
         }

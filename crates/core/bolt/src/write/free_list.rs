@@ -127,11 +127,6 @@ impl FreeList {
         self.pending.entry(txid).or_default().extend(pages);
     }
 
-    /// The number of pending pages that this commit has replaced.
-    pub(crate) fn replaced_by(&self, txid: u64) -> usize {
-        self.pending.get(&txid).map_or(0, Vec::len)
-    }
-
     /// Frees the pages replaced by commits up to `txid`. Requires that no reader is older than `txid` and that its
     /// meta page is durable. Returns their ids.
     pub(crate) fn release(&mut self, txid: u64) -> Vec<u64> {
