@@ -39,6 +39,13 @@ def only_a_cluster_that_was_never_used_gives_way(c: Cluster) -> None:
 
 
 @scenario
+def a_cluster_that_join_has_founded_does_not_give_way(c: Cluster) -> None:
+    for _ in range(2):
+        c.launch(1, f"--initial-advertise-peer-urls={DEFAULT_PEER_URL}", f"--join={c.urls(1)}", "--cluster-size=1").ready().stop()
+    expect(list(c.folder.glob("m1/removed-*")), [])
+
+
+@scenario
 def a_password_that_root_cannot_get_is_refused(c: Cluster) -> None:
     (c.folder / "password").write_text(73 * "p")
     flags = ["--enable-auth", "--root-password-file=password"]

@@ -13,15 +13,20 @@ use state::{Command, StateView};
 use wal::MemberDir;
 
 use crate::boot::RESTORED_TERM;
+use crate::ids::member_id;
 
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
+const DEFAULT_TOKEN: &str = "etcd-cluster";
 
 /// Whether the member is alone at the default peer URL, was never restored, and has never had a key, a user, a lease or a
-/// change of members. A log that can't be read from its first entry on proves nothing.
-pub fn is_unused(disk: &dyn Disk, dir: &MemberDir, state: &StateView) -> bool {
+/// change of members. A log that can't be read from its first entry on proves nothing. `token` is that of the flags.
+pub fn is_unused(disk: &dyn Disk, dir: &MemberDir, state: &StateView, token: &str) -> bool {
     // This comes first, so that the start of an ordinary member does not read its log again.
     let is_empty = state.kv().revision() <= 1 && state.auth().revision() <= 1 && state.leases().is_empty();
-    if !is_empty || state.members().has_had_several() {
+    // A cluster that `--join` has founded has a random token. Its member would found another one at each start.
+    let ids = [DEFAULT_TOKEN, token].map(|token| member_id(&[DEFAULT_PEER_URL.to_owned()], token, None));
+    let is_from_flags = ids.iter().any(|id| state.members().get(*id).is_some());
+    if !is_empty || !is_from_flags || state.members().has_had_several() {
         return false;
     }
     let Ok(snapshots) = wal::valid_snapshot_records(disk, dir.wal()) else { return false };

@@ -103,7 +103,9 @@ impl Prepared {
             listeners = Listeners::bind(config, security)?;
         }
         let booted = open::open(config, first_start, dialing, &self.metrics, self.clock)?;
-        if self.join.is_some() && !booted.fresh && is_unused(&disk::RealDisk, &booted.dir, &booted.reader.view()) {
+        let token = &config.initial_cluster_token;
+        if self.join.is_some() && !booted.fresh && is_unused(&disk::RealDisk, &booted.dir, &booted.reader.view(), token)
+        {
             drop(booted);
             join::record::set_unused_aside(config)?;
             return self.boot(config, listeners);
