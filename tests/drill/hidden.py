@@ -62,7 +62,14 @@ def large_packets_miss_one_member(c: Cluster) -> None:
 
 @fault
 def etcd_commits_nothing(c: Cluster) -> None:
+    def last_index() -> int:
+        return max(each["Status"]["raftIndex"] for each in json.loads(c.ctl("endpoint", "status", "-w", "json")))
+
     c.start(programs=c.reference)
+    retry("all are ready", lambda: c.ctl("member", "ready"))
+    before = last_index()
+    c.ctl("member", "can-stop", "m2")
+    check(last_index() > before, "no write has probed the disks")
     drop_large_packets(c)
     stop_writes(c)
     c.expect("writes-fail", in_metric=False)
@@ -361,10 +368,40 @@ def configuration_and_log_folder_spoil(c: Cluster) -> None:
     for edit in {"data-dir": "elsewhere"}, {"client-transport-security": {"trusted-ca-file": "elsewhere"}}:
         file.write_text(json.dumps(settings | edit))
         check("elsewhere" in c.ctl("member", "ready", status=1), f"m1 may be restarted with {edit}")
+    broken = c.folder / "broken"
+    broken.write_text("rules: [\n\n]]")
+    edits: list[dict[str, object]] = [
+        {"client-transport-security": {"cert-file": str(certify(c, "one", 9)), "key-file": str(broken)}},
+        {"audit-log": f"{logs}/audit", "audit-policy": str(broken)},
+        {"root-password-file": str(broken), "enable-auth": True},
+    ]
+    for spoilt in edits:
+        file.write_text(json.dumps(settings | spoilt))
+        refusal = c.ctl("member", "ready", status=1)
+        check("cannot use" in refusal and file.name not in refusal, f"{spoilt}: {refusal}")
     file.write_text(text)
     shutil.rmtree(logs)
     check("m1: no such file" in c.ctl("member", "ready", status=1), "m1 may be restarted")
     file.write_text(json.dumps(settings | {"log-outputs": ["stdout"]}))
+
+
+@fault
+def certificate_ends_while_its_successor_waits_for_a_start(c: Cluster) -> None:
+    def configure(name: str, days: int) -> None:
+        tls = {"cert-file": str(certify(c, name, days)), "key-file": f"{c.folder}/{name}.key"}
+        file.write_text(json.dumps(settings | {"client-transport-security": tls}))
+
+    file = c.folder / "etcd.yaml"
+    settings: dict[str, object] = {"name": "m1"}
+    settings |= dict.fromkeys(("listen-client-urls", "advertise-client-urls"), c.urls(1))
+    settings |= dict.fromkeys(("listen-peer-urls", "initial-advertise-peer-urls"), c.peer_url(1))
+    configure("old", 5)
+    c.launch(1, f"--config-file={file}", size=1).ready()
+    c.without_console = {1}
+    configure("new", 400)
+    c.expect("certificate", "old.crt ends in 4 days")
+    c.servers[1].stop()
+    c.launch(1, f"--config-file={file}", size=1).ready()
 
 
 @fault

@@ -26,7 +26,7 @@ pub(crate) fn rows(cluster: &Cluster<'_>) -> Vec<MemberReadiness> {
             disconnected: links.filter(is_broken).map(|link| link.to).collect(),
             tells_links: facts.is_some(),
             start_obstacle: obstacle.unwrap_or_default(),
-            tells_all: facts.is_some(),
+            tells_all: facts.is_some_and(|facts| facts.tells_next_start),
         }
     };
     cluster.members.iter().map(row).collect()
@@ -63,7 +63,7 @@ fn why_failed(cluster: &Cluster<'_>, id: u64) -> Option<String> {
 
 fn own_fault(facts: &MemberFacts) -> Option<&'static str> {
     if facts.stopping {
-        Some("it is stopping")
+        Some("it is stopping, or has just ceased to answer")
     } else if facts.conflicts.as_ref().is_some_and(|conflicts| conflicts.membership_outvoted) {
         Some("its list of members differs from the majority's")
     } else if facts.integrity.as_ref().is_some_and(|data| !integrity::is_fit(data)) {
@@ -85,11 +85,12 @@ fn is_disk_full(facts: &MemberFacts) -> bool {
 /// A member may still vote and serve over connections that a restart would end.
 fn network_obstacle(cluster: &Cluster<'_>, id: u64, is_ready: bool) -> Option<String> {
     let from_it = || cluster.links().filter(|(from, _)| *from == id).map(|(_, link)| link);
-    let to_it = || cluster.links_to(id).map(|(_, link)| link);
-    let is_old = |link: &&LinkFacts| link.has_old_connection;
-    let reaches_nobody = from_it().all(|link| !link.error.is_empty());
-    let is_unreached = to_it().all(|link| !link.error.is_empty());
-    if let Some(link) = from_it().chain(to_it()).find(is_old).filter(|_| reaches_nobody && is_unreached) {
+    let with_others = || from_it().map(|link| (link.to, link)).chain(cluster.links_to(id));
+    let voters = || cluster.members.iter().filter(|member| !member.is_learner).map(|member| member.id);
+    let can_connect = |voter: &u64| with_others().any(|(other, link)| other == *voter && link.error.is_empty());
+    let others_needed = (autopilot::majority(voters().count()) - 1).max(1);
+    let lacks_majority = voters().filter(can_connect).count() < others_needed;
+    if let Some((_, link)) = with_others().find(|(_, link)| link.has_old_connection).filter(|_| lacks_majority) {
         return Some(format!("it works only over connections that are open already: {}", shown(link.error.as_bytes())));
     }
     if cluster.is_running(id) && cluster.facts_of(id).is_none() {

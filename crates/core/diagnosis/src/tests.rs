@@ -12,7 +12,10 @@ const DAY_MS: i64 = 86_400_000;
 
 /// Members 10, 11 and 12, which are called m0, m1 and m2. The first one leads.
 fn healthy() -> ClusterFacts {
-    let ids = 10..13;
+    healthy_with(10..13)
+}
+
+fn healthy_with(ids: std::ops::Range<u64>) -> ClusterFacts {
     let member = |id: u64| Member { id, name: format!("m{}", id - 10), ..Member::default() };
     let link = |to| LinkFacts { to, round_trip_us: 500, ..LinkFacts::default() };
     let store =
@@ -20,6 +23,7 @@ fn healthy() -> ClusterFacts {
     let facts = |id| MemberFacts {
         id,
         detail: Detail::All as i32,
+        tells_next_start: true,
         version: "3.7.5".into(),
         quorate_version: "0.1.0".into(),
         leader: 10,
@@ -39,6 +43,25 @@ fn healthy() -> ClusterFacts {
         facts: ids.clone().map(facts).collect(),
         ..ClusterFacts::default()
     }
+}
+
+#[test]
+fn a_yes_names_an_earlier_release_as_not_checked() {
+    let mut cluster = healthy();
+    cluster.facts[1].tells_next_start = false;
+    let verdict = autopilot::readiness::can_stop(&crate::readiness(&cluster), 11).unwrap();
+    assert!(verdict.contains("not checked on m1"), "{verdict}");
+}
+
+#[test]
+fn a_member_that_could_connect_only_with_a_minority_must_not_stop() {
+    let mut cluster = healthy_with(10..15);
+    break_links(&mut cluster, |from, to| (from < 13) != (to < 13));
+    let links = cluster.facts.iter_mut().flat_map(|facts| &mut facts.links);
+    links.for_each(|link| link.has_old_connection = !link.error.is_empty());
+    let rows = crate::readiness(&cluster);
+    let has_obstacle = Vec::from_iter(rows.iter().map(|row| row.start_obstacle.contains("open already")));
+    assert_eq!(has_obstacle, [false, false, false, true, true]);
 }
 
 fn break_links(cluster: &mut ClusterFacts, is_broken: impl Fn(u64, u64) -> bool) {

@@ -19,7 +19,7 @@ pub use certificate::Certificate;
 pub use certificate::time::UnixTime;
 pub use error::{CertError, SetupError};
 pub use files::self_signed::self_signed;
-pub use files::{check_pair, read_certificates};
+pub use files::{check_pair, check_revocations, read_certificates};
 pub use handshake::acceptor::{
     Acceptor, CertificateNames, HANDSHAKE_RECORD, Peek, RejectedConnection, ServerStream, TlsConnection,
 };

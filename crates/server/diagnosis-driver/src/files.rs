@@ -68,9 +68,13 @@ impl Inventory {
         let without_inodes = disks.iter().find(|(disk, _)| disk.f_files > 0 && disk.f_favail < FREE_INODES_MIN);
         let folders = self.folders.iter().filter_map(|(setting, path)| unusable(setting, path, check_writable(path)));
         let next = self.start.next();
-        let certificates = self.certificates.files.iter().filter(|file| !next.dropped_tls_files.contains(&file.path));
+        // A certificate is presented until the next start, although that start may not need its file.
+        let facts_of = |file: &CertificateFile| {
+            let is_needed = !next.dropped_tls_files.contains(&file.path);
+            self.certificates.facts_of(file).into_iter().filter(move |facts| is_needed || facts.error.is_empty())
+        };
         Found {
-            certificates: certificates.flat_map(|file| self.certificates.facts_of(file)).collect(),
+            certificates: self.certificates.files.iter().flat_map(facts_of).collect(),
             room: with_sizes.map(|(disk, path)| (disk.f_bavail.saturating_mul(disk.f_frsize), path.clone())).min(),
             path_without_inodes: without_inodes.map(|(_, path)| path.clone()),
             unusable: folders.chain(next.unusable).collect(),

@@ -6,7 +6,10 @@ use proto::quoratepb::UnusableFile;
 use rustix::fs::{Access, AtFlags, CWD};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
+/// It does not quote the file, which may hold secrets.
+const REFUSED: &str = "a start would refuse its content";
 /// The log outputs that are no files.
 const STREAMS: [&str; 4] = ["default", "stderr", "stdout", "systemd/journal"];
 
@@ -46,10 +49,12 @@ impl Start {
         let config = reread.as_deref().unwrap_or(&self.config);
         // `files.rs` checks the TLS files that are in use.
         let (in_use, named) = (tls_files(&self.config), tls_files(config));
-        let new = named
-            .iter()
-            .filter(|path| !in_use.contains(path))
-            .map(|path| -> Input { ("TLS", path.clone(), check_readable) });
+        let new = named.iter().filter(|path| !in_use.contains(path)).map(|path| input("TLS", path, check_readable));
+        let pairs = [&config.client_tls, &config.peer_tls]
+            .into_iter()
+            .flat_map(|tls| [(&tls.cert, &tls.key), (&tls.client_cert, &tls.client_key)])
+            .filter(|(cert, key)| cert.is_file() && key.is_file() && !(in_use.contains(cert) && in_use.contains(key)));
+        found.extend(pairs.filter_map(|(cert, key)| unusable("TLS", cert, check_certificate(cert, key))));
         for (setting, path, check) in inputs(config).into_iter().chain(new) {
             let is_special = path.exists() && !path.is_file();
             if !is_special && !self.excused.contains(&path) {
@@ -79,18 +84,28 @@ pub fn unusable(setting: &str, path: &Path, outcome: io::Result<()>) -> Option<U
 
 /// The files that a start opens, without certificates and their keys.
 fn inputs(config: &Config) -> Vec<Input> {
-    let mut read =
-        vec![("--client-crl-file", config.client_tls.crl.clone()), ("--peer-crl-file", config.peer_tls.crl.clone())];
-    read.extend(config.automation.root_password_file.clone().map(|path| ("--root-password-file", path)));
-    read.extend(config.audit.iter().filter_map(|audit| Some(("--audit-policy", audit.policy.clone()?))));
-    read.extend(config.services.checks.iter().map(|it| ("--service-check-trusted-ca-file", it.trusted_ca.clone())));
-    read.extend(config.token_key_files().map(|path| ("--auth-token", path.into())));
-    read.extend(config.archive.iter().flat_map(|archive| archivestore::credential_files(&archive.url)));
-    read.retain(|(_, path)| !path.as_os_str().is_empty());
+    let mut all = vec![
+        input("--client-crl-file", &config.client_tls.crl, check_revocations),
+        input("--peer-crl-file", &config.peer_tls.crl, check_revocations),
+        input("the database", member_dir(config).db(), check_creatable),
+    ];
+    let password = config.automation.root_password_file.iter();
+    all.extend(password.map(|path| input("--root-password-file", path, check_password)));
+    let policy = config.audit.iter().filter_map(|audit| audit.policy.as_ref());
+    all.extend(policy.map(|path| input("--audit-policy", path, check_policy)));
+    let checks = config.services.checks.iter();
+    all.extend(checks.map(|checks| input("--service-check-trusted-ca-file", &checks.trusted_ca, check_readable)));
+    all.extend(config.token_key_files().map(|path| input("--auth-token", path, check_readable)));
+    let credentials = config.archive.iter().flat_map(|archive| archivestore::credential_files(&archive.url));
+    all.extend(credentials.map(|(setting, path)| input(setting, path, check_readable)));
     let logs = config.log.outputs.iter().filter(|output| !STREAMS.contains(&output.as_str()));
-    let written = logs.map(|path| ("--log-outputs", path.into())).chain([("the database", member_dir(config).db())]);
-    let read = read.into_iter().map(|(setting, path)| -> Input { (setting, path, check_readable) });
-    read.chain(written.map(|(setting, path)| -> Input { (setting, path, check_creatable) })).collect()
+    all.extend(logs.map(|path| input("--log-outputs", path, check_creatable)));
+    all.retain(|(_, path, _)| !path.as_os_str().is_empty());
+    all
+}
+
+fn input(setting: &'static str, path: impl Into<PathBuf>, check: fn(&Path) -> io::Result<()>) -> Input {
+    (setting, path.into(), check)
 }
 
 fn tls_files(config: &Config) -> Vec<PathBuf> {
@@ -100,7 +115,6 @@ fn tls_files(config: &Config) -> Vec<PathBuf> {
     paths.filter(|path| !path.as_os_str().is_empty()).cloned().collect()
 }
 
-/// The error does not quote the file, which may hold secrets.
 fn read_configuration(file: &Path) -> io::Result<Box<Config>> {
     struct DryRun(String);
 
@@ -118,8 +132,33 @@ fn read_configuration(file: &Path) -> io::Result<Box<Config>> {
     let (_notices, loaded) = config::load(&arguments, &[], &mut DryRun(std::fs::read_to_string(file)?));
     match loaded {
         Ok(Loaded::Run(config, _)) => Ok(config),
-        Ok(Loaded::Help | Loaded::Version) | Err(_) => Err(io::Error::other("a start would refuse its content")),
+        Ok(Loaded::Help | Loaded::Version) | Err(_) => Err(io::Error::other(REFUSED)),
     }
+}
+
+fn check_content(file: &Path, is_valid: impl FnOnce() -> bool) -> io::Result<()> {
+    check_readable(file)?;
+    if is_valid() { Ok(()) } else { Err(io::Error::other(REFUSED)) }
+}
+
+fn check_revocations(file: &Path) -> io::Result<()> {
+    check_content(file, || tls::check_revocations(file).is_ok())
+}
+
+fn check_password(file: &Path) -> io::Result<()> {
+    check_content(file, || cli::read_password_file("root-password-file", file).is_ok())
+}
+
+fn check_policy(file: &Path) -> io::Result<()> {
+    check_content(file, || activity::audit_log::read_policy(file).is_ok())
+}
+
+fn check_certificate(cert: &Path, key: &Path) -> io::Result<()> {
+    tls::check_pair(cert, key).map_err(io::Error::other)?;
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() as i64;
+    let certificates = tls::read_certificates(cert).map_err(io::Error::other)?;
+    let has_expired = certificates.first().is_some_and(|own| own.not_after().0 < now);
+    if has_expired { Err(io::Error::other("the certificate has expired")) } else { Ok(()) }
 }
 
 fn check_creatable(file: &Path) -> io::Result<()> {

@@ -99,6 +99,7 @@ impl Doctor {
             is_in_memory: files.is_in_memory,
             write_latency,
             read_latency,
+            tells_next_start: true,
             // Only members need the numbers that they compare.
             integrity: Some(IntegrityFacts {
                 digests: Vec::new(),

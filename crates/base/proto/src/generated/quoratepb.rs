@@ -666,6 +666,9 @@ pub struct MemberFacts {
     pub write_latency: ::core::option::Option<LatencyFacts>,
     #[prost(message, optional, tag = "41")]
     pub read_latency: ::core::option::Option<LatencyFacts>,
+    /// Whether it has checked its configuration for the next start. Earlier releases only check some files.
+    #[prost(bool, tag = "42")]
+    pub tells_next_start: bool,
 }
 /// Nested message and enum types in `MemberFacts`.
 pub mod member_facts {
@@ -1185,6 +1188,9 @@ pub struct MemberReport {
     /// Whether entries of its log have waited for seconds, and none was applied.
     #[prost(bool, tag = "18")]
     pub writes_stall: bool,
+    /// The members that have not had a stream to it for long enough, or whose link has made it hand over not long ago.
+    #[prost(uint64, repeated, tag = "19")]
+    pub doubtful_links: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberLinks {

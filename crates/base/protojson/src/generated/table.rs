@@ -3477,6 +3477,14 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
+            Field {
+                number: 42,
+                name: "tells_next_start",
+                camel: "tellsNextStart",
+                kind: FieldType::Bool,
+                repeated: false,
+                oneof: None,
+            },
         ],
     },
     Message {

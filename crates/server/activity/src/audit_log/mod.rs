@@ -266,7 +266,7 @@ impl Receipt {
     }
 }
 
-fn read_policy(path: &Path) -> Result<Policy, AuditError> {
+pub fn read_policy(path: &Path) -> Result<Policy, AuditError> {
     let file = std::fs::read(path).map_err(|source| AuditError::ReadPolicy { path: path.into(), source })?;
     Policy::parse(file).map_err(|reason| AuditError::InvalidPolicy { path: path.into(), reason })
 }

@@ -9,7 +9,7 @@ use client::{Client, Code, Error, methods};
 use futures_util::future::join_all;
 use proto::errors::ClientError;
 use proto::etcdserverpb::{
-    Member, MemberListRequest, MemberRemoveRequest, MoveLeaderRequest, ResponseHeader, StatusRequest,
+    AlarmRequest, Member, MemberListRequest, MemberRemoveRequest, MoveLeaderRequest, ResponseHeader, StatusRequest,
 };
 use proto::quoratepb::{MemberReadiness, ReadinessRequest, ReadinessResponse};
 
@@ -170,10 +170,13 @@ impl<'a> Cluster<'a> {
 
     /// As a member sees it. etcd can't tell, so then each member is asked from here.
     async fn reported_readiness(&self) -> Result<Vec<MemberReadiness>, Error> {
-        let first = match self.ask_readiness(&self.client).await {
-            Err(error) if error.code() == Code::Unimplemented => self.readiness_seen_from_here().await?,
-            response => response?,
-        };
+        let mut first = self.any_view().await?;
+        if !views::is_informed(&first) {
+            // etcd and earlier releases only read. A member whose disk hangs can't apply this entry, so its next read fails.
+            // The list of alarms changes nothing, and a cluster that refuses it may still be ready.
+            let _listed = self.timed().call(&methods::ALARM, AlarmRequest::default()).await;
+            first = self.any_view().await?;
+        }
         if views::is_complete(&first) {
             return Ok(first.members);
         }
@@ -185,6 +188,13 @@ impl<'a> Cluster<'a> {
         let others = first.members.iter().filter_map(|row| row.member.as_ref());
         let others = join_all(others.filter(|member| member.id != header.member_id).map(&view_of)).await;
         Ok(views::combine(first, others.into_iter().flatten()))
+    }
+
+    async fn any_view(&self) -> Result<ReadinessResponse, Error> {
+        match self.ask_readiness(&self.client).await {
+            Err(error) if error.code() == Code::Unimplemented => self.readiness_seen_from_here().await,
+            response => response,
+        }
     }
 
     async fn readiness_seen_from_here(&self) -> Result<ReadinessResponse, Error> {

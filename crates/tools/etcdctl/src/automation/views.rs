@@ -27,7 +27,8 @@ pub fn combine(first: ReadinessResponse, others: impl Iterator<Item = ReadinessR
     rows
 }
 
-fn is_informed(view: &ReadinessResponse) -> bool {
+/// Whether a member of this release has the view, and so has probed the disks.
+pub fn is_informed(view: &ReadinessResponse) -> bool {
     own_row(view).is_some()
 }
 
