@@ -109,9 +109,8 @@ pub(crate) struct Writer {
     pub(crate) file_len: u64,
     /// Pages from here on were not written since the file was last truncated here.
     pub(crate) written_end: u64,
-    /// Whether the next commit must not reuse the pages that the last one has replaced. Scripts copy the file of a running
-    /// member, the meta pages first. With this rest, such a copy survives two commits, as with bbolt.
-    pub(crate) pages_rest: bool,
+    /// The next commit must not reuse the pages that so many of the last ones have replaced.
+    pub(crate) resting_commits: u64,
     pub(crate) poisoned: bool,
 }
 

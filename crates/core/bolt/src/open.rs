@@ -128,7 +128,8 @@ impl LockedFile {
             make_durable(&*store.file, &metas, &meta)?;
         }
         let written_end = file_len.div_ceil(u64::from(meta.page_size));
-        let writer = free.map(|free| Writer { free, metas, file_len, written_end, pages_rest: false, poisoned: false });
+        let writer =
+            free.map(|free| Writer { free, metas, file_len, written_end, resting_commits: 0, poisoned: false });
         Ok(Db::new(store, options, Published { meta, pins: BTreeMap::new(), counters }, writer))
     }
 }

@@ -15,8 +15,11 @@ use crate::page::{Meta, Page};
 
 /// Adjacent pages are written together, up to this many bytes.
 const WRITE_BYTES_MAX: usize = 1 << 20;
-/// If a commit replaces more pages, the next one may reuse them, so that a nearly full disk needs no room for both.
-const RESTING_PAGES_MAX: usize = 256;
+/// Scripts copy the file of a running member, the meta pages first. Replaced pages rest for so many commits, so that such a
+/// copy survives three. With bbolt it survives two, and sometimes three.
+const RESTING_COMMITS_MAX: u64 = 2;
+/// If a commit replaces more pages, the next one may reuse them, so that the rest costs little space.
+const RESTING_PAGES_MAX: usize = 64;
 
 /// A phase of a commit. This crate reads no clock; a callback at the beginning of each phase lets the caller measure
 /// durations.
@@ -50,7 +53,7 @@ pub(crate) fn commit_with_writer(
     options: &CommitOptions,
     on_phase: OnPhase<'_>,
 ) -> Result<Commit> {
-    release(tx.shared(), writer, tx.base.txid().saturating_sub(writer.pages_rest.into()));
+    release(tx.shared(), writer, tx.base.txid().saturating_sub(writer.resting_commits));
     on_phase(CommitPhase::Spill);
     let commit = match Plan::make(tx, &mut writer.free, options, on_phase)? {
         None => Commit { txid: tx.base.txid(), pages: 0 },
@@ -59,7 +62,7 @@ pub(crate) fn commit_with_writer(
             let replaced = stand_in::replaced_pages(&tx.stand_ins, &plan.freed);
             let pages_rest = !options.trim && plan.freed.len() <= RESTING_PAGES_MAX;
             let commit = execute(tx.shared(), writer, plan, options.note.clone())?;
-            writer.pages_rest = pages_rest;
+            writer.resting_commits = if pages_rest { RESTING_COMMITS_MAX.min(writer.resting_commits + 1) } else { 0 };
             stand_in::discard(tx.shared(), &replaced, commit.txid);
             commit
         }

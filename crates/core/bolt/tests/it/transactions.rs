@@ -125,14 +125,14 @@ fn concurrent_readers_see_one_state() {
 }
 
 #[test]
-fn a_slow_copy_survives_two_commits() {
+fn a_slow_copy_survives_three_commits() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("db");
     let db = Db::open(Arc::new(RealDisk), &path, options(4096)).unwrap();
     for round in 0..20 {
-        write_all(&db, 3 * round, 100);
+        write_all(&db, 4 * round, 100);
         let (expected, mut bytes) = (content(&db.read()).unwrap(), std::fs::read(&path).unwrap());
-        (1..=2).for_each(|later| write_all(&db, 3 * round + later, 100));
+        (1..=3).for_each(|later| write_all(&db, 4 * round + later, 100));
         bytes.splice(2 * 4096.., std::fs::read(&path).unwrap().split_off(2 * 4096));
         let copy = dir.path().join("copy");
         std::fs::write(&copy, bytes).unwrap();
