@@ -26,7 +26,10 @@ impl Cluster<'_> {
             commands_in(message).find(|command| command.starts_with("rm ") && command.ends_with("log-commit"));
         let is_meant = |exception: &&Exception| match exception {
             Exception::LogOverwritten => removal.is_some(),
-            Exception::DatabaseAhead => message.contains("is at entry") && message.contains(" ends at "),
+            // etcd too refuses a database that is older than a snapshot in the log, but saves its snapshots at other moments.
+            Exception::DatabaseAhead => {
+                message.contains("is at entry") && (message.contains(" ends at ") || message.contains("from snapshot"))
+            }
             Exception::NoLog => message.contains("no write-ahead log") || message.contains("backend is missing"),
             Exception::TornCopy => message.contains("checksum"),
             Exception::MovedAway => false,

@@ -12,7 +12,7 @@ use crate::action::{Machine, Machines};
 /// The situations in which Quorate may refuse although etcd goes on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exception {
-    /// The database and the log are from different moments, and the database is ahead.
+    /// The database and the log are from different moments. The database is ahead, or behind a snapshot in the log.
     DatabaseAhead,
     /// An older log was written into the same files, so it looks like a log that has lost its end.
     LogOverwritten,
@@ -45,7 +45,8 @@ struct Files {
     rest: Option<usize>,
     /// The database has all writes before this time.
     flushed: usize,
-    is_db_torn: bool,
+    /// When the pages of the database were copied, if that was later than its meta pages.
+    torn_at: Option<usize>,
     is_log_overwritten: bool,
     /// The log was begun beside a database that had data already.
     is_log_incomplete: bool,
@@ -126,7 +127,7 @@ impl History {
             (Exception::DatabaseAhead, has_both && files.db != files.log),
             (Exception::LogOverwritten, files.is_log_overwritten && files.rest != files.log),
             (Exception::NoLog, if files.db.is_some() { files.log.is_none() } else { files.is_log_incomplete }),
-            (Exception::TornCopy, files.is_db_torn),
+            (Exception::TornCopy, files.torn_at.is_some()),
             (Exception::MovedAway, self.away.contains(&machine)),
         ];
         conditions.into_iter().filter_map(|(exception, holds)| holds.then_some(exception)).collect()
@@ -148,9 +149,11 @@ impl History {
 
     fn start(&mut self, machine: Machine) {
         let files = self.of(machine);
-        (files.is_db_torn, files.is_log_overwritten) = (false, false);
+        files.is_log_overwritten = false;
         files.is_log_incomplete |= files.db.is_some() && files.log.is_none();
-        let lacking = files.flushed.max(files.log.unwrap_or(0))..files.db.unwrap_or(0);
+        // A write during the copy of a database is in that copy only by accident.
+        let copied_at = files.torn_at.take().max(files.db);
+        let lacking = files.flushed.max(files.log.unwrap_or(0))..copied_at.unwrap_or(0);
         self.unflushed.extend(lacking);
         self.running.insert(machine);
     }
@@ -212,9 +215,9 @@ impl Files {
     fn take(&mut self, other: &Files, parts: &[Part], manner: Manner) {
         let has = |inner| parts.iter().any(|part| part.covers(inner));
         if has(Part::Db) {
-            (self.db, self.flushed, self.is_db_torn) = (other.db, other.flushed, other.is_db_torn);
-        } else if has(Part::Pages) {
-            self.is_db_torn |= self.db != other.db;
+            (self.db, self.flushed, self.torn_at) = (other.db, other.flushed, other.torn_at);
+        } else if has(Part::Pages) && self.db != other.db {
+            self.torn_at = other.db.or(self.db);
         }
         if has(Part::Log) {
             self.is_log_overwritten = manner == Manner::Overwrite && self.log.is_some();
