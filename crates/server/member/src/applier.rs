@@ -205,7 +205,7 @@ fn deliver_output(output: &mut ApplierOutput, links: &mut ApplierLinks, pending_
         let view = links.reader.view();
         links.lease_owners.retain(|id| view.leases().get(id).is_some());
         members_changed(links);
-        links.watchers.notify_missed();
+        links.watchers.notify_installed();
     }
     for effect in output.effects.drain(..) {
         take_effect(&effect, links);

@@ -21,6 +21,7 @@
 mod encode;
 mod hub;
 mod interval_tree;
+mod missed;
 mod progress;
 mod publish;
 mod requests;
@@ -37,6 +38,7 @@ mod watcher_index;
 mod tests;
 
 pub use hub::{CallerNumber, Hub, HubConfig, HubStats, StreamId};
+pub use missed::Missed;
 pub use response::{Events, HeldEvents, ResponseKind, StreamResponse};
 pub use router::{Interest, Quiet, Route, Router};
 pub use stored::StoredEvents;

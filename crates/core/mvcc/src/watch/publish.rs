@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use super::encode::EventEncoder;
 use super::hub::Hub;
+use super::missed::Missed;
 use super::responses::ResponseBuilder;
 use super::router::Quiet;
 use super::watcher::Phase;
+use super::watcher_index::WatchTarget;
 use crate::event::EventBatch;
 use crate::view::View;
 
@@ -31,7 +33,7 @@ impl Hub {
             return Ok(());
         }
         if first > self.revision + 1 {
-            self.fall_back(first - 1);
+            self.fall_back(first - 1, |_| true);
         }
         let hits = self.hits(batch);
         self.revision = last;
@@ -42,20 +44,30 @@ impl Hub {
         result
     }
 
+    /// In place of batches that were dropped, and in their order. The watchers that they may concern read history.
+    pub fn pass_over(&mut self, missed: &Missed) {
+        self.skip(missed.quiet);
+        if missed.first > self.revision + 1 {
+            self.fall_back(missed.first - 1, |_| true);
+        }
+        self.fall_back(missed.last, |target| missed.may_concern(target));
+        self.respond_to_waiting_progress_requests();
+    }
+
     /// To be called after a snapshot was installed, or if batches were lost and no other may follow soon. Synced
     /// watchers continue in the history of this view, or end if their revision is compacted there. Later batches up to
     /// the revision of the view are skipped.
     pub fn reset(&mut self, view: &View) {
         self.skip(self.route.quiet(0));
-        self.fall_back(view.revision());
+        self.fall_back(view.revision(), |_| true);
         self.respond_to_waiting_progress_requests();
     }
 
     /// Skips the events up to `revision`. Watchers that need them read history.
-    fn fall_back(&mut self, revision: i64) {
+    fn fall_back(&mut self, revision: i64, is_concerned: impl Fn(&WatchTarget) -> bool) {
         let next = self.revision + 1;
         for number in self.watchers.all_synced() {
-            let Some(watcher) = self.watchers.get_mut(number) else {
+            let Some(watcher) = self.watchers.get_mut(number).filter(|watcher| is_concerned(&watcher.target)) else {
                 continue;
             };
             watcher.next = watcher.next.max(next);

@@ -1,13 +1,13 @@
 //! Delivers published batches of events to the client threads that they concern, over one bounded feed per thread. A
-//! thread that falls behind misses batches and is notified of that, even if no other batch follows; its hub then reads
-//! the missing events from history.
+//! thread that falls behind gets only the keys of the further batches, after those in its feed. Its hub then reads their
+//! events from history.
 
 use mvcc::EventBatch;
-use mvcc::watch::{Quiet, Route, Router};
-use std::sync::Arc;
+use mvcc::watch::{Missed, Quiet, Route, Router};
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
-use tokio::sync::mpsc::{self, error::TrySendError};
+use tokio::sync::mpsc;
 
 /// Batches that may be queued for one hub.
 const BATCHES_MAX: usize = 256;
@@ -38,27 +38,45 @@ impl Drop for Queued {
 
 struct Feed {
     batches: mpsc::Sender<(Quiet, Arc<Queued>)>,
-    missed: Arc<Notify>,
+    overflow: Arc<Overflow>,
+    installed: Arc<Notify>,
+}
+
+/// While it has something, no batch is added to the feed, so it follows all that are in there.
+#[derive(Default)]
+struct Overflow {
+    missed: Mutex<Option<Missed>>,
+    begun: Notify,
+}
+
+impl Overflow {
+    fn lock(&self) -> MutexGuard<'_, Option<Missed>> {
+        self.missed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// A hub's end.
 pub struct FeedEnd {
     route: Route,
     batches: mpsc::Receiver<(Quiet, Arc<Queued>)>,
-    missed: Arc<Notify>,
+    overflow: Arc<Overflow>,
+    installed: Arc<Notify>,
 }
 
-/// A batch, and the revisions before it that did not concern the thread.
-pub type Delivery = (Quiet, Arc<EventBatch>);
+pub enum Delivery {
+    /// A batch, and the revisions before it that did not concern the thread.
+    Batch(Quiet, Arc<EventBatch>),
+    Missed(Missed),
+}
 
 /// One feed per thread.
 pub fn feeds(threads: usize) -> (Feeds, Vec<FeedEnd>) {
     let router = Router::default();
     let feed = || {
         let (sender, receiver) = mpsc::channel(BATCHES_MAX);
-        let missed = Arc::new(Notify::new());
-        let feed = Feed { batches: sender, missed: missed.clone() };
-        (feed, FeedEnd { route: router.add_route(), batches: receiver, missed })
+        let (overflow, installed) = (Arc::<Overflow>::default(), Arc::new(Notify::new()));
+        let feed = Feed { batches: sender, overflow: overflow.clone(), installed: installed.clone() };
+        (feed, FeedEnd { route: router.add_route(), batches: receiver, overflow, installed })
     };
     let (feeds, ends) = (0..threads).map(|_| feed()).unzip();
     (Feeds { feeds, router, deliveries: Vec::new(), queued_bytes: Arc::default() }, ends)
@@ -77,28 +95,44 @@ impl Feeds {
         for (thread, quiet) in self.deliveries.drain(..) {
             let feed = &self.feeds[thread];
             let is_behind = is_full && feed.batches.capacity() < BATCHES_MAX;
-            // If it is closed, the thread has stopped, and its watches with it.
-            if is_behind || matches!(feed.batches.try_send((quiet, queued.clone())), Err(TrySendError::Full(_))) {
-                feed.missed.notify_one();
+            let mut missed = feed.overflow.lock();
+            if let Some(missed) = &mut *missed {
+                missed.add(quiet, &queued.batch);
+            } else if is_behind || feed.batches.try_send((quiet, queued.clone())).is_err() {
+                *missed = Some(Missed::new(quiet, &queued.batch));
+                feed.overflow.begun.notify_one();
             }
         }
     }
 
     /// For the changes in an installed snapshot, which come in no batch.
-    pub fn notify_missed(&self) {
-        self.feeds.iter().for_each(|feed| feed.missed.notify_one());
+    pub fn notify_installed(&self) {
+        self.feeds.iter().for_each(|feed| feed.installed.notify_one());
     }
 }
 
 impl FeedEnd {
     /// `None` once the applier has ended.
     pub async fn next(&mut self) -> Option<Delivery> {
-        self.batches.recv().await.map(|(quiet, queued)| (quiet, queued.batch.clone()))
+        loop {
+            if let Some(missed) = self.take_missed() {
+                return Some(missed);
+            }
+            tokio::select! {
+                biased;
+                batch = self.batches.recv() => return batch.map(delivery),
+                () = self.overflow.begun.notified() => {}
+            }
+        }
     }
 
-    /// `None` if no batch is queued.
+    fn take_missed(&mut self) -> Option<Delivery> {
+        self.overflow.lock().take_if(|_| self.batches.is_empty()).map(Delivery::Missed)
+    }
+
+    /// `None` if nothing is queued.
     pub fn try_next(&mut self) -> Option<Delivery> {
-        self.batches.try_recv().ok().map(|(quiet, queued)| (quiet, queued.batch.clone()))
+        self.take_missed().or_else(|| self.batches.try_recv().ok().map(delivery))
     }
 
     /// The thread gets only the batches that it has asked for here.
@@ -106,10 +140,14 @@ impl FeedEnd {
         self.route.clone()
     }
 
-    /// Notified when a batch was lost.
-    pub fn missed(&self) -> Arc<Notify> {
-        self.missed.clone()
+    /// Notified when a snapshot was installed.
+    pub fn installed(&self) -> Arc<Notify> {
+        self.installed.clone()
     }
+}
+
+fn delivery((quiet, queued): (Quiet, Arc<Queued>)) -> Delivery {
+    Delivery::Batch(quiet, queued.batch.clone())
 }
 
 #[cfg(test)]
@@ -117,12 +155,18 @@ mod tests {
     use super::*;
     use state::testing::Machine;
 
+    async fn next_batch(end: &mut FeedEnd) -> Arc<EventBatch> {
+        match end.next().await {
+            Some(Delivery::Batch(_, batch)) => batch,
+            _ => panic!("no batch"),
+        }
+    }
+
     #[tokio::test]
     async fn a_thread_that_falls_behind_is_notified() {
         let mut machine = Machine::empty();
         let (mut feeds, mut ends) = feeds(1);
         let mut end = ends.remove(0);
-        let missed = end.missed();
         feeds.feed(machine.put("first"));
         end.next().await.expect("nothing is known of the revisions before the first batch");
         feeds.feed(machine.put("before anyone listened"));
@@ -130,14 +174,14 @@ mod tests {
         for number in 0..BATCHES_MAX {
             feeds.feed(machine.put(&format!("{number}")));
         }
-        let quiet = tokio::time::timeout(std::time::Duration::ZERO, missed.notified()).await;
-        assert!(quiet.is_err(), "nothing was lost yet");
-        feeds.feed(machine.put("lost"));
-        missed.notified().await;
+        assert!(end.overflow.lock().is_none(), "nothing was lost yet");
         for number in 0..BATCHES_MAX {
-            let (_, batch) = end.next().await.expect("a batch");
-            assert_eq!(batch.events[0].kv.key, number.to_string());
+            feeds.feed(machine.put("lost"));
+            assert_eq!(next_batch(&mut end).await.events[0].kv.key, number.to_string());
         }
+        assert!(matches!(end.next().await, Some(Delivery::Missed(_))));
+        feeds.feed(machine.put("later"));
+        assert_eq!(next_batch(&mut end).await.events[0].kv.key, "later");
         drop(feeds);
         assert!(end.next().await.is_none());
     }
@@ -151,9 +195,9 @@ mod tests {
         for _ in 0..40 {
             let batch = machine.put(&key);
             feeds.feed(batch.clone());
-            assert!(Arc::ptr_eq(&ends[0].next().await.expect("a batch").1, &batch));
+            assert!(Arc::ptr_eq(&next_batch(&mut ends[0]).await, &batch));
         }
-        ends[1].missed().notified().await;
+        assert!(ends[1].overflow.lock().is_some());
         assert_eq!(ends[1].batches.len(), QUEUED_BYTES_MAX / key.len());
         drop(ends);
         assert_eq!(feeds.queued_bytes.load(Ordering::Relaxed), 0);

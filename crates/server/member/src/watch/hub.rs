@@ -157,7 +157,7 @@ impl WatchHub {
 
     /// Feeds the hub until the applier has ended.
     pub async fn feed(self, mut feed: FeedEnd, key_watchers: KeyWatchers) {
-        let missed = feed.missed();
+        let installed = feed.installed();
         let mut epochs = self.shared.auth.guard.epochs();
         loop {
             let (behind, tick) = {
@@ -167,7 +167,7 @@ impl WatchHub {
             let timeout = tick.map_or(IDLE, |at| at.saturating_sub(self.clock.now().monotonic));
             tokio::select! {
                 biased;
-                () = missed.notified() => {
+                () = installed.notified() => {
                     // It moves the hub beyond the quiet revisions, which may be compacted.
                     feed.try_next().iter().for_each(|delivery| self.publish(delivery));
                     self.catch_up();
@@ -176,7 +176,10 @@ impl WatchHub {
                 delivery = feed.next() => match delivery {
                     Some(delivery) => {
                         self.publish(&delivery);
-                        key_watchers.notify(&delivery.1);
+                        match &delivery {
+                            Delivery::Batch(_, batch) => key_watchers.notify(batch),
+                            Delivery::Missed(_) => key_watchers.notify_missed(),
+                        }
                     }
                     None => return,
                 },
@@ -189,7 +192,7 @@ impl WatchHub {
         }
     }
 
-    /// Continues from history after a loss. Batches that are still in the feed are then known, and skipped.
+    /// Continues from history after a snapshot. Batches that are still in the feed are then known, and skipped.
     fn catch_up(&self) {
         let view = self.shared.published.reader.view();
         self.lock().hub.reset(view.kv());
@@ -207,13 +210,21 @@ impl WatchHub {
         self.shared.metrics.watch_progress.observe(began.elapsed());
     }
 
-    fn publish(&self, (quiet, batch): &Delivery) {
+    fn publish(&self, delivery: &Delivery) {
         let term = self.shared.published.reader.view().applied_entry().term;
         let outcome = {
             let mut inner = self.lock();
             inner.hub.set_raft_term(term);
-            inner.hub.skip(*quiet);
-            inner.hub.publish(batch)
+            match delivery {
+                Delivery::Batch(quiet, batch) => {
+                    inner.hub.skip(*quiet);
+                    inner.hub.publish(batch)
+                }
+                Delivery::Missed(missed) => {
+                    inner.hub.pass_over(missed);
+                    Ok(())
+                }
+            }
         };
         // Watchers whose events could not be read try again from history.
         if let Err(failure) = outcome {

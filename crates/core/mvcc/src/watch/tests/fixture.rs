@@ -47,6 +47,14 @@ impl Fixture {
         self.view().revision()
     }
 
+    /// Gives the hub only the keys of the batches that are on their way.
+    pub(super) fn overflow(&mut self) {
+        let Some((quiet, first)) = self.pending_batches.pop_front() else { return };
+        let mut missed = crate::watch::Missed::new(quiet, &first);
+        self.pending_batches.drain(..).for_each(|(quiet, batch)| missed.add(quiet, &batch));
+        self.hub.pass_over(&missed);
+    }
+
     fn entry(&mut self) -> EntryId {
         self.index += 1;
         EntryId { term: 1, index: self.index }

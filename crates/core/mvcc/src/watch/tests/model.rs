@@ -91,7 +91,8 @@ impl Run {
                 let batch = self.fixture.store.publish();
                 self.fixture.unrouted_batches.extend(batch);
             }
-            47..57 => self.fixture.feed(),
+            47..54 => self.fixture.feed(),
+            54..57 => self.fixture.overflow(),
             57..64 => self.create(),
             64..66 => self.cancel(),
             66..80 => self.sync(),

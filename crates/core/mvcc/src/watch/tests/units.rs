@@ -251,6 +251,25 @@ fn a_queued_revision_outlasts_its_compaction_for_a_while() {
 }
 
 #[test]
+fn a_compaction_after_an_overflow_ends_only_the_watchers_that_have_missed_events() {
+    let mut fixture = Fixture::new(HubConfig::default());
+    let stream = fixture.open();
+    for (key, end) in [("hot/", "hot0"), ("hot/7", ""), ("ho", "hot/"), ("quiet", ""), ("hou", "\0")] {
+        fixture.hub.create(stream, &create(key, end, 0), 1);
+    }
+    for number in 0..10 {
+        fixture.apply(&[put(&format!("hot/{number}"), "v")]);
+        fixture.publish();
+    }
+    fixture.compact(11).unwrap();
+    fixture.publish();
+    fixture.overflow();
+    fixture.sync();
+    let ended = fixture.drain(stream).into_iter().filter(|response| response.canceled);
+    assert_eq!(Vec::from_iter(ended.map(|response| response.watch_id)), [0, 1]);
+}
+
+#[test]
 fn a_hub_gets_only_the_batches_that_concern_it_and_still_knows_the_revision() {
     let mut fixture = Fixture::new(HubConfig::default());
     let stream = fixture.open();
