@@ -67,6 +67,23 @@ fn cancelled_waits_leave_no_lock_or_leadership() {
 }
 
 #[test]
+fn a_lock_that_is_lost_while_its_command_runs_is_an_error() {
+    let server = server();
+    let folder = testkit::TempDir::new("lost-lock");
+    let end = folder.path().join("end");
+    let job = format!("echo ${{ETCD_LOCK_KEY#job/}}; until [ -e {} ]; do /bin/sleep 0.05; done", end.display());
+    let mut holder =
+        etcdctl(&server.address, &["lock", "--ttl=3", "job", "/bin/sh", "--", "-c", &job]).spawn().expect("it starts");
+    let first_line = |output: &mut dyn BufRead| output.lines().next().expect("a line").expect("text");
+    let lease = first_line(&mut BufReader::new(holder.stdout.take().expect("a pipe")));
+    assert!(run(&server.address, &["lease", "revoke", &lease]).status.success());
+    let mut errors = BufReader::new(holder.stderr.take().expect("a pipe"));
+    assert!(first_line(&mut errors).contains("the lock was lost"));
+    std::fs::write(end, "").expect("written");
+    assert_eq!(holder.wait().expect("it ends").code(), Some(1));
+}
+
+#[test]
 fn a_server_stops_on_a_signal_during_its_start() {
     let folder = testkit::TempDir::new("signals");
     let port = free_ports(2);

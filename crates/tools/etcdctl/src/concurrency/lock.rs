@@ -57,7 +57,15 @@ async fn hold(
 ) -> Result<(), Exit> {
     signals.run_until_signal(mutex.lock()).await?;
     if !command.is_empty() {
-        return execute(mutex, command).await;
+        let mut running = std::pin::pin!(execute(mutex, command));
+        tokio::select! {
+            biased;
+            () = session.lost() => {}
+            outcome = &mut running => return outcome,
+        }
+        // As with etcd, the command is not interrupted: it may be in the middle of something.
+        cli::errln!("Warning: the lock was lost, because its session has expired; the command is still running");
+        return running.await.and(Err(Exit::error("the lock was lost while the command ran")));
     }
     let request = RangeRequest { key: mutex.key().clone(), ..RangeRequest::default() };
     let response = signals.run_until_signal(ctx.client.call(&methods::RANGE, request)).await?;
