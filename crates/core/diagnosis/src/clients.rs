@@ -76,7 +76,12 @@ fn refused_handshakes(cluster: &Cluster<'_>, series: &Series<'_>) -> Option<Find
 /// The renewals of one stream wait and fail together, so the time of the wait counts too. An election is shorter.
 fn failed_renewals(cluster: &Cluster<'_>, series: Series<'_>) -> Option<Finding> {
     let recent = series.filter(|episode| episode.ended_ms_ago < WINDOW_MS)?;
-    let has_lasted = seconds(&recent) >= SECONDS_MIN || recent.longest_ms() >= 1000 * SECONDS_MIN as i64;
+    // The seconds in which one has waited or failed. A client with one renewal at a time fails only every few seconds.
+    let waits = recent.episodes().flat_map(|episode| {
+        let seconds = (episode.length_ms / 1000).clamp(1, SECONDS_MIN as i64);
+        (episode.ended_ms_ago / 1000..).take(seconds as usize)
+    });
+    let has_lasted = waits.collect::<BTreeSet<_>>().len() >= SECONDS_MIN;
     has_lasted.then(|| {
         warning("renewals-fail", format!("Renewals of leases fail at {}", recent.members(cluster)))
             .because(format!("They have failed or got no response for several seconds. {}", last_call(&recent)))

@@ -14,6 +14,7 @@ fn renewals_count_if_they_fail_for_longer_than_an_election() {
     let after = |times: &[(i64, i64)]| after_episodes(episode::Kind::FailedRenewal, times.iter().copied());
     let refused = [(0, 0), (1, 0), (2, 0), (3, 0), (4, 0)];
     assert_eq!([after(&[(3, 7)]), after(&refused)], [["Renewals of leases fail at m0"]; 2]);
+    assert_eq!(after(&[(0, 2), (3, 2), (6, 2)]), ["Renewals of leases fail at m0"]);
     assert_eq!([after(&[(1, 2); 50]), after(&[(12, 7)])], [[""; 0]; 2]);
 }
 
