@@ -108,10 +108,13 @@ def client_certificate_is_refused(c: Cluster) -> None:
 def renewals_do_not_reach_the_leader(c: Cluster) -> None:
     c.start()
     lease = c.call("lease/grant", TTL=600)["ID"]
+    # Otherwise m2 would take over.
+    c.ctl("autopilot", "pause")
     c.block((3, 1))
     with repeating(lambda: c.call("lease/keepalive", 3, ID=lease)):
         findings = c.expect_symptom("Renewals of leases fail at m3")
         c.unblock()
+    c.ctl("autopilot", "resume")
     check("renewals-fail" not in [each["kind"] for each in findings], findings)
 
 

@@ -401,7 +401,7 @@ def certificate_ends_while_its_successor_waits_for_a_start(c: Cluster) -> None:
     configure("new", 400)
     c.expect("certificate", "old.crt ends in 4 days")
     c.servers[1].stop()
-    c.launch(1, f"--config-file={file}", size=1).ready()
+    c.servers[1].start()
 
 
 @fault

@@ -20,7 +20,7 @@ const USUAL_IN_ARCHIVE: [&str; 3] = ["leader wrote", "snapshot", "restore"];
 
 /// At least about every fourth run has these.
 const SOME_RUNS: u64 = 20;
-const COMMON: [EventKind; 17] = [
+const COMMON: [EventKind; 18] = [
     EventKind::DiskFailure,
     EventKind::ReadFailed,
     EventKind::WriteFailed,
@@ -31,6 +31,7 @@ const COMMON: [EventKind; 17] = [
     EventKind::ClockJump,
     EventKind::Pause,
     EventKind::LeaderPaused,
+    EventKind::WriteRepeated,
     EventKind::KeepAliveForwarded,
     EventKind::LeaseExpired,
     EventKind::LeaseOverLeaderChange,

@@ -50,6 +50,8 @@ pub enum EventKind {
     ClockJump,
     Pause,
     LeaderPaused,
+    /// A write was proven lost, and proposed again.
+    WriteRepeated,
     KeepAliveForwarded,
     LeaseRenewed,
     LeaseCheckpoint,
@@ -104,7 +106,7 @@ pub enum EventKind {
 
 impl EventKind {
     /// All kinds in display order.
-    pub const ALL: [EventKind; 63] = [
+    pub const ALL: [EventKind; 64] = [
         EventKind::Write,
         EventKind::Read,
         EventKind::WatchEvent,
@@ -138,6 +140,7 @@ impl EventKind {
         EventKind::ClockJump,
         EventKind::Pause,
         EventKind::LeaderPaused,
+        EventKind::WriteRepeated,
         EventKind::KeepAliveForwarded,
         EventKind::LeaseRenewed,
         EventKind::LeaseCheckpoint,

@@ -61,6 +61,8 @@ pub struct Running {
     pub job: Option<CommitJob>,
     /// The waiting requests by ticket.
     pub waiting: BTreeMap<u64, Requester>,
+    /// The proposals of those that are writes.
+    pub writes: BTreeMap<u64, node::Proposal>,
     /// The time of the next scheduled wake-up.
     pub wake_at: Duration,
     pub applier_wake_at: Duration,
@@ -95,6 +97,7 @@ impl Running {
             applier_busy: false,
             job: None,
             waiting: BTreeMap::new(),
+            writes: BTreeMap::new(),
             wake_at: Duration::MAX,
             applier_wake_at: Duration::MAX,
             archiver: None,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use autopilot::links::{LinkCheck, LinkReports};
 use node::{Event, IncomingDb, ReadySnapshot, SnapshotTo, VersionReport};
 use proto::raftpb::{Message, MessageType};
 
@@ -28,6 +29,19 @@ impl Simulation {
         // As beside members of etcd, so that additions of learners carry no limit and the appliers have to ask.
         let reads_learner_limit = self.hosts.iter().map(|host| (host.id, false)).collect();
         self.handle(member, Event::Compared { standing: Default::default(), reads_learner_limit });
+    }
+
+    pub fn check_links(&mut self, member: usize, check: LinkCheck) {
+        let reached = |from: usize, id: &u64| self.host_by_id.get(id).copied().filter(|to| self.answers(*to, from));
+        let report = |id: &u64| {
+            let peer = reached(member, id)?;
+            let mut report = self.hosts[peer].running.as_ref()?.booted.node.report();
+            report.links.as_mut()?.connected.retain(|other| reached(peer, other).is_some());
+            Some((*id, Some(report)))
+        };
+        let of_candidates = check.candidates.iter().filter_map(report).collect();
+        let of_suspects = check.living_suspects(&of_candidates).iter().filter_map(report).collect();
+        self.handle(member, Event::LinksChecked(Box::new(LinkReports { check, of_candidates, of_suspects })));
     }
 
     pub fn send(&mut self, from: usize, message: Message) {

@@ -35,6 +35,8 @@ pub enum InjectedBug {
     SnapshotGateOff,
     /// A verdict is not written to the disk.
     VerdictNotStored,
+    /// A write is proposed again after a timeout, without a proof of its loss.
+    RepeatsAfterTimeout,
 }
 
 /// A kind of entry.

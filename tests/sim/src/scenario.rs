@@ -280,6 +280,11 @@ impl Scenario {
         self.simulation.network.split(&[member].into(), members, false);
     }
 
+    /// Drops the messages from one member to another.
+    pub fn cut(&mut self, from: usize, to: usize) {
+        self.simulation.network.cut.insert((from, to));
+    }
+
     /// Removes all network partitions.
     pub fn heal(&mut self) {
         self.simulation.network.heal();

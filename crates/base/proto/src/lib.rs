@@ -11,6 +11,7 @@ pub mod calls;
 pub mod errors;
 mod holdings;
 pub mod keys;
+pub mod peer;
 mod search;
 mod secrets;
 

@@ -57,7 +57,8 @@ impl Leadership<'_> {
 
     /// Under a leader that lacks a link, the member at its other end would be cut off.
     fn reaches_all(&self, voter: &Seen) -> bool {
-        self.members.iter().all(|other| other.is_learner || !other.is_heard || !voter.disconnected.contains(&other.id))
+        let reaches = |id: &u64| !voter.disconnected.contains(id) && !voter.doubtful_links.contains(id);
+        self.members.iter().all(|other| other.is_learner || !other.is_heard || reaches(&other.id))
     }
 
     /// Whether it is slower than at least half of the others that could lead.

@@ -8,6 +8,7 @@
 mod brake;
 pub mod comparison;
 mod leadership;
+pub mod links;
 mod membership;
 pub mod readiness;
 mod round;
@@ -101,6 +102,8 @@ struct Seen {
     silent_for: Duration,
     /// The members with which it has no connection, as far as it tells.
     disconnected: Vec<u64>,
+    /// See [`MemberReport::doubtful_links`].
+    doubtful_links: Vec<u64>,
     /// `None` if it has not told in this round.
     priority: Option<u64>,
     /// Whether it had the priority 0 when it last told.

@@ -330,6 +330,7 @@ impl Autopilot {
             is_heard: answers,
             silent_for: if answers { Duration::ZERO } else { now - heard_at.unwrap_or_default().max(known_since) },
             disconnected: inputs.report(id).map(|report| disconnected(report, raft.members)).unwrap_or_default(),
+            doubtful_links: inputs.report(id).map(|report| report.doubtful_links.clone()).unwrap_or_default(),
             priority: inputs.reports.contains_key(&id).then(|| self.priority(id)),
             is_arbiter: self.priority(id) == 0,
             sync: self.syncs.get(&id).and_then(|syncs| syncs.usual(now)),

@@ -30,6 +30,8 @@ pub enum Action {
     /// Fetch `/version` from all other members and return the result with [`crate::Event::Versions`]. Only requested
     /// if there are other members.
     FetchVersions,
+    /// Ask the members about their links, and return the result with [`crate::Event::LinksChecked`].
+    CheckLinks(autopilot::links::LinkCheck),
     /// The cluster knows the member's name and client URLs, so the member is ready to serve.
     Published,
     /// For the applier: stream the state, sealed at its applied index, to this peer. An
@@ -83,6 +85,8 @@ pub struct ApplyBatch {
 #[derive(Clone, Debug, PartialEq)]
 pub enum NodeResponse {
     Failed(ClientError),
+    /// The proposal will never be applied, so its requester may propose it again.
+    Lost,
     /// The conf change was applied, and raft has adopted it.
     ConfChanged(Result<state::ApplyResponse, state::ApplyError>),
     /// The lease was renewed for this many seconds; `None` if it is unknown (reported to the client as TTL 0).

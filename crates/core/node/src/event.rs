@@ -90,6 +90,10 @@ pub enum Event {
     PeerActivity { peer: u64, connected: bool },
     /// A peer has opened a stream, and has said whether it takes the shortcuts of [`raft::RawNode::set_shortcuts`].
     PeerShortcuts { peer: u64, are_agreed: bool },
+    /// A peer has opened the stream on which it takes this member's messages, or with `None` that stream has ended.
+    PeerStream { peer: u64, opened_by: Option<proto::peer::Program> },
+    /// The result of [`crate::Action::CheckLinks`]. There is none while the autopilot is paused.
+    LinksChecked(Box<autopilot::links::LinkReports>),
     /// The peer refuses connections after a stream was open, so its process has ended.
     PeerProcessEnded { peer: u64 },
     /// The versions that the members report, as requested by [`crate::Action::FetchVersions`].

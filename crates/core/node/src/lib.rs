@@ -36,6 +36,7 @@ pub use applier::{
     Applier, ApplierError, ApplierOutput, CommitJob, CommitResult, LearnerQuestion, Observer, ReadySnapshot,
     SnapshotTo, V2WatchEvent,
 };
+pub use autopilot::links::LinkCheck;
 pub use boot::{
     BootError, BootNote, BootOptions, BootedMember, ExistingCluster, InitialMember, JoinedCluster, NewCluster, boot,
 };

@@ -40,6 +40,10 @@ pub trait Host: Send + Sync + 'static {
     /// Reports for each stream that a member opens whether it agrees to raft's shortcuts. Members of etcd don't.
     fn shortcuts(&self, _peer: u64, _are_agreed: bool) {}
 
+    /// Reports that a member has opened the stream on which it takes proposals, or with `None` that this stream has ended.
+    /// A proposal with a term is sent only on such a stream, and only if its program takes it. Otherwise it is lost.
+    fn stream(&self, _peer: u64, _opened_by: Option<proto::peer::Program>) {}
+
     /// Reports that a member whose stream was open now refuses connections at all its URLs. Usually its process has
     /// ended.
     fn process_ended(&self, peer: u64);

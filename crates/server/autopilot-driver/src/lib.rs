@@ -4,6 +4,7 @@
 
 mod comparison;
 mod conflicts;
+mod links;
 mod readiness;
 
 use autopilot::stored::{LeaderFlags, Stored};
@@ -154,6 +155,7 @@ impl AutopilotDriver {
         tokio::select! {
             () = rounds => {}
             () = self.remember_settings() => {}
+            () = self.check_links_on_request() => {}
             () = self.compare_forever(&handle) => {}
             () = handle.stopped() => self.is_stopping.store(true, Relaxed),
         }

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 /// Short, so that a check of readiness ends within the default timeout of `etcdctl` although a member is silent.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl AutopilotDriver {
     /// Whether this member has just joined, and the voter that it replaces still counts. Whoever waits for its readiness

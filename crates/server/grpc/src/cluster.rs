@@ -66,7 +66,7 @@ pub async fn change(
 pub async fn wait_until_linearizable(handle: &MemberHandle) -> Result<(), ClientError> {
     loop {
         match handle.catch_up().await {
-            Err(ClientError::Timeout | ClientError::LeaderChanged) => {}
+            Err(ClientError::Timeout) => {}
             outcome => return outcome,
         }
     }

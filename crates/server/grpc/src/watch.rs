@@ -49,7 +49,7 @@ fn open(
     let caller = Origin { handle: &handle, credentials: &credentials, peer: &peer }.caller();
     // Boxed, since `unfold` moves it with every response.
     let session = Box::new(Session {
-        termination: Termination::of(&handle, request.metadata()),
+        termination: Termination::of(&handle, request.metadata()).also_if_left_behind(&handle, request.metadata()),
         stream: handle.watch_hub.open(&caller, &peer.account),
         watchers: handle.shared.sharing.overload.watchers_of(&caller, &peer.account),
         peer,

@@ -34,6 +34,7 @@ pub struct MemberContext {
     pub auth: Authentication,
     pub sharing: Sharing,
     pub hubs: Hubs,
+    pub granted_locks: crate::granted_locks::GrantedLocks,
     pub forwarding: Forwarding,
     pub metrics: Arc<Metrics>,
     pub gauges: Arc<Gauges>,
@@ -190,6 +191,10 @@ pub struct Forwarding {
     pub unreachable_leader: AtomicU64,
     /// The position among the leader's URLs of the one that has answered last.
     pub working_url: AtomicUsize,
+    /// The number of forwarded calls that a leader has answered.
+    pub answers: AtomicU64,
+    /// Whether the leader has answered the last probe. Calls that wait for long share it.
+    pub does_leader_answer: runtime::latest::Latest<bool>,
 }
 
 impl Forwarding {
@@ -198,6 +203,8 @@ impl Forwarding {
             client: PeerClient::new(dialing),
             unreachable_leader: AtomicU64::new(0),
             working_url: AtomicUsize::new(0),
+            answers: AtomicU64::new(0),
+            does_leader_answer: Default::default(),
         }
     }
 }

@@ -10,7 +10,7 @@ use super::old_log::OldLogMessage;
 use super::replies::{PendingReplies, Reply};
 use crate::monitor::v2_stats::V2Stats;
 use ::peer::Transport;
-use node::{Action, Event, Node, Role, Status, Ticket, VersionReport};
+use node::{Action, Event, LinkCheck, Node, Role, Status, Ticket, VersionReport};
 use proto::raftpb::Message;
 use runtime::clock::Clock;
 use runtime::combiner::{Combiner, Next, Runner, Worker};
@@ -32,6 +32,8 @@ pub struct SharedStatus {
     is_learner: AtomicBool,
     has_leader: AtomicBool,
     leader_lost_at: Mutex<Option<Instant>>,
+    is_left_behind: watch::Sender<bool>,
+    link_check: watch::Sender<Option<LinkCheck>>,
 }
 
 /// The life cycle of the member.
@@ -76,6 +78,8 @@ impl SharedStatus {
             is_learner,
             has_leader: AtomicBool::new(status.leader != 0),
             leader_lost_at: Mutex::default(),
+            is_left_behind: watch::Sender::default(),
+            link_check: watch::Sender::default(),
         })
     }
 
@@ -97,13 +101,27 @@ impl SharedStatus {
         *self.leader_lost_at.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Resolves once [`Status::is_left_behind`] holds.
+    pub async fn left_behind(&self) {
+        // It errs only without the sender, which `self` has.
+        drop(self.is_left_behind.subscribe().wait_for(|is_left_behind| *is_left_behind).await);
+    }
+
+    /// The last [`Action::CheckLinks`].
+    pub fn link_checks(&self) -> watch::Receiver<Option<LinkCheck>> {
+        self.link_check.subscribe()
+    }
+
     fn set(&self, status: Status) {
         if status.leader == 0 && self.has_leader() {
             *self.leader_lost_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
         }
         self.has_leader.store(status.leader != 0, Ordering::Relaxed);
         self.is_learner.store(status.role == Role::Learner, Ordering::Relaxed);
-        *self.status.lock().unwrap_or_else(PoisonError::into_inner) = status;
+        let before = std::mem::replace(&mut *self.status.lock().unwrap_or_else(PoisonError::into_inner), status);
+        if before.is_left_behind != status.is_left_behind {
+            self.is_left_behind.send_replace(status.is_left_behind);
+        }
     }
 }
 
@@ -239,6 +257,7 @@ fn carry_out(action: Action, links: &DriverLinks, replies: &mut Vec<(Ticket, Rep
         Action::Send(messages) => outgoing.extend(messages),
         Action::SendSnapshot(message) => drop(links.applier.push(ApplierMessage::SendSnapshot(message))),
         Action::SnapshotRecorded { index } => drop(links.applier.push(ApplierMessage::SnapshotRecorded(index))),
+        Action::CheckLinks(check) => drop(links.status.link_check.send_replace(Some(check))),
         Action::FetchVersions => {
             let inbox = links.inbox.clone();
             let report = |(member, server)| VersionReport { member, server };

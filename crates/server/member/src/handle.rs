@@ -14,7 +14,7 @@ use bytes::Bytes;
 use config::Gate;
 use futures_util::future::Either;
 use integrity::RequestKind;
-use node::{Event, Proposal, ProposalKind, Ticket};
+use node::{Event, NodeResponse, Proposal, ProposalKind, Ticket};
 use proto::errors::ClientError;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest, RequestHeader, ResponseHeader};
@@ -22,6 +22,7 @@ use proto::raftpb::Snapshot;
 use state::command::Caller;
 use state::{EntryRequest, LocalReader, StateView};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use telemetry::logging::lines::{self, DatabaseSize};
 use telemetry::metrics::Op;
@@ -45,6 +46,8 @@ pub struct MemberHandle {
     pub key_watchers: KeyWatchers,
     pub watch_hub: WatchHub,
     stop: watch::Receiver<bool>,
+    /// See [`MemberHandle::outliving_caller`].
+    has_caller_gone: Option<Arc<AtomicBool>>,
 }
 
 impl MemberHandle {
@@ -66,7 +69,13 @@ impl MemberHandle {
             key_watchers,
             watch_hub,
             stop,
+            has_caller_gone: None,
         }
+    }
+
+    /// A handle for a write that is awaited even after its caller has gone. It is not repeated once the flag is set.
+    pub fn outliving_caller(&self, has_gone: Arc<AtomicBool>) -> MemberHandle {
+        MemberHandle { has_caller_gone: Some(has_gone), ..self.clone() }
     }
 
     /// The header field of a response that contains no keys.
@@ -125,6 +134,30 @@ impl MemberHandle {
         self.outbox.ask(ticket, event)
     }
 
+    /// Proposes a write again for as long as it is proven lost, within one request timeout. The caller is left with
+    /// [`Reply::Applied`] or an error.
+    pub(crate) async fn propose(
+        &self,
+        ticket: Ticket,
+        data: &Bytes,
+        kind: ProposalKind,
+        began: Instant,
+    ) -> Result<Reply, ClientError> {
+        let attempt = || self.ask(ticket, Event::Propose(Proposal { ticket, data: data.clone(), kind }));
+        let mut reply = attempt().await?;
+        while matches!(reply, Reply::Node(NodeResponse::Lost)) {
+            let deadline = began + self.shared.settings.limits.request_timeout;
+            let has_gone = self.has_caller_gone.as_ref().is_some_and(|has_gone| has_gone.load(Ordering::Relaxed));
+            if has_gone || Instant::now() >= deadline {
+                return Err(ClientError::TimeoutDueToLeaderFail);
+            }
+            // Boxed, so that the timer does not become part of every write.
+            let again = Box::pin(tokio::time::timeout_at(deadline.into(), attempt()));
+            reply = again.await.unwrap_or(Err(ClientError::TimeoutDueToLeaderFail))?;
+        }
+        Ok(reply)
+    }
+
     /// Proposes a request for `caller` and waits until it is applied. `fill` sets the field of the request; the header
     /// is set here. Also returns the entry's data, for the log line of a slow request.
     pub async fn propose_as<R: EntryRequest>(
@@ -149,8 +182,7 @@ impl MemberHandle {
             Op::LeaseRevoke if self.shared.settings.gates.enabled(Gate::PriorityRequest) => ProposalKind::LeaseExpiry,
             _ => ProposalKind::Client,
         };
-        let proposal = Proposal { ticket, data: data.clone(), kind };
-        let outcome = match self.ask(ticket, Event::Propose(proposal)).await {
+        let outcome = match self.propose(ticket, &data, kind, began).await {
             Ok(Reply::Applied(Ok(outcome))) => Ok((outcome, data)),
             Ok(Reply::Applied(Err(error))) => Err(error.into()),
             Err(error) => Err(error.into()),

@@ -12,6 +12,7 @@ mod committer;
 pub mod context;
 pub mod driver;
 pub mod failure;
+pub mod granted_locks;
 pub mod handle;
 pub mod inbox;
 pub mod leader_jobs;

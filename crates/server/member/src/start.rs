@@ -176,6 +176,7 @@ impl Member {
             auth,
             sharing,
             hubs: Hubs::default(),
+            granted_locks: Default::default(),
             metrics,
             gauges,
             was_verified_at_start,

@@ -7,13 +7,14 @@ use super::applier::ApplierMessage;
 use super::handle::MemberHandle;
 use super::replies::{PendingReplies, Reply};
 use integrity::RequestKind;
-use node::{Applier, Event as NodeEvent, Proposal, ProposalKind, Ticket};
+use node::{Applier, ProposalKind, Ticket};
 use proto::errors::ClientError;
 use proto::etcdserverpb::V2Request;
 use state::v2::{ErrorCode, Event, V2Error, V2Response as V2Reply, WatchId, encode_request};
 use state::{ApplyError, ApplyResponse};
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::sync::mpsc;
 
 /// Events that may be queued for one watcher.
@@ -130,8 +131,7 @@ impl MemberHandle {
         self.check_request(RequestKind::Write).map_err(failed)?;
         let ticket = self.next_ticket();
         let data = encode_request(&V2Request { id: ticket, ..request }).into();
-        let proposal = Proposal { ticket, data, kind: ProposalKind::Client };
-        match self.ask(ticket, NodeEvent::Propose(proposal)).await {
+        match self.propose(ticket, &data, ProposalKind::Client, Instant::now()).await {
             Ok(Reply::Applied(Ok(ApplyResponse::V2(V2Reply::Event(event))))) => Ok(event),
             Ok(Reply::Applied(Err(ApplyError::V2(refusal)))) => Err(refusal),
             Ok(Reply::Applied(Err(other))) => Err(internal(other.to_string())),

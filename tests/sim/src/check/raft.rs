@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
 use proto::raftpb::Entry;
 
 use crate::model::Model;
@@ -31,6 +32,8 @@ pub struct Consensus {
     /// Entries by index and term.
     written: BTreeMap<(u64, u64), WrittenEntry>,
     committed: Vec<CommittedEntry>,
+    /// The writes of clients, each with the index at which it was committed. Their tickets make them unique.
+    writes: BTreeMap<Bytes, Option<u64>>,
     /// Applies the committed entries.
     pub model: Model,
     /// State hashes by applied index, with the first member that reported them.
@@ -48,6 +51,7 @@ impl Consensus {
             leaders: BTreeMap::new(),
             written: BTreeMap::new(),
             committed: Vec::new(),
+            writes: BTreeMap::new(),
             model,
             hashes: BTreeMap::new(),
             hashes_compared: 0,
@@ -104,6 +108,11 @@ impl Consensus {
         assert_eq!(first, (crc, before), "log matching: entry {} of term {term} at {member}", entry.index);
     }
 
+    /// Called when a client's write is first proposed.
+    pub fn record_write(&mut self, data: &Bytes) {
+        self.writes.insert(data.clone(), None);
+    }
+
     /// Called when a member applies an entry. Returns whether it is the first one to do so.
     pub fn record_applied(&mut self, member: u64, entry: &Entry) -> bool {
         let seen = seen(entry);
@@ -115,6 +124,8 @@ impl Consensus {
             }
             None => {
                 assert_eq!(self.committed.len(), at, "entry {} is applied before earlier entries", entry.index);
+                let earlier = self.writes.get_mut(&entry.data).and_then(|index| index.replace(entry.index));
+                assert_eq!(earlier, None, "a write is applied twice, the second time as entry {}", entry.index);
                 self.committed.push(seen);
                 self.model.apply(entry);
                 true

@@ -19,7 +19,7 @@ use crate::event_counts::EventKind;
 use crate::member::Running;
 use crate::options::InjectedBug;
 use crate::rng::Rng;
-use crate::simulation::{Requester, SimEvent, Simulation};
+use crate::simulation::{MemberEvent, Requester, SimEvent, Simulation};
 
 pub use self::op::Op;
 
@@ -179,15 +179,32 @@ impl Simulation {
         let end = if ttl_ms == 0 { 0 } else { (now.unix_millis + ttl_ms) as i64 * 1_000_000 };
         let (path, val) = (path.to_owned(), value.to_owned());
         let put = V2Request { id: ticket, method: "PUT".into(), path, val, expiration: end, ..V2Request::default() };
-        let data = Bytes::from(put.encode_to_vec());
-        self.handle(member, Event::Propose(Proposal { ticket, data, kind: ProposalKind::Client }));
+        self.propose_write(member, ticket, put.encode_to_vec().into());
     }
 
     /// Proposes a request with a ticket.
     pub fn propose(&mut self, member: usize, ticket: u64, request: InternalRaftRequest) {
         let header = Some(RequestHeader { id: ticket, ..request.header.clone().unwrap_or_default() });
-        let data = Bytes::from(InternalRaftRequest { header, ..request }.encode_to_vec());
-        self.handle(member, Event::Propose(Proposal { ticket, data, kind: ProposalKind::Client }));
+        self.propose_write(member, ticket, InternalRaftRequest { header, ..request }.encode_to_vec().into());
+    }
+
+    fn propose_write(&mut self, member: usize, ticket: u64, data: Bytes) {
+        let Some(running) = &mut self.hosts[member].running else { return };
+        let proposal = Proposal { ticket, data, kind: ProposalKind::Client };
+        running.writes.insert(ticket, proposal.clone());
+        self.consensus.record_write(&proposal.data);
+        if self.options.injected_bug == Some(InjectedBug::RepeatsAfterTimeout) {
+            self.schedule_member_event(member, Duration::from_secs(1), MemberEvent::Repeat(ticket));
+        }
+        self.handle(member, Event::Propose(proposal));
+    }
+
+    pub fn repeat_write(&mut self, member: usize, ticket: u64) {
+        let Some(proposal) = self.hosts[member].running.as_ref().and_then(|it| it.writes.get(&ticket).cloned()) else {
+            return;
+        };
+        self.statistics.counts.one(EventKind::WriteRepeated);
+        self.handle(member, Event::Propose(proposal));
     }
 
     /// Handles a keep-alive that another member has forwarded to the presumed leader.

@@ -1,5 +1,7 @@
 //! Delivery of responses from members to the clients.
 
+use std::time::Duration;
+
 use node::NodeResponse;
 use proto::etcdserverpb::{RangeResponse, ResponseHeader, TxnResponse, response_op};
 use proto::mvccpb::KeyValue;
@@ -10,7 +12,7 @@ use crate::check::{Invocation, Response};
 use crate::event_counts::EventKind;
 use crate::options::InjectedBug;
 use crate::scenario::CallResult;
-use crate::simulation::{Requester, SimEvent, Simulation};
+use crate::simulation::{MemberEvent, Requester, SimEvent, Simulation};
 
 fn revision(header: &Option<ResponseHeader>) -> i64 {
     header.as_ref().map_or(0, |header| header.revision)
@@ -27,7 +29,9 @@ fn found_in_range(txn: &TxnResponse) -> Vec<KeyValue> {
 
 impl Simulation {
     fn requester(&mut self, member: usize, ticket: u64) -> Option<Requester> {
-        self.hosts[member].running.as_mut()?.waiting.remove(&ticket)
+        let running = self.hosts[member].running.as_mut()?;
+        running.writes.remove(&ticket);
+        running.waiting.remove(&ticket)
     }
 
     /// The client with its pending request, if it still waits for this response.
@@ -40,6 +44,9 @@ impl Simulation {
 
     /// Handles a response by the node itself.
     pub fn node_replied(&mut self, member: usize, ticket: u64, outcome: &NodeResponse) {
+        if *outcome == NodeResponse::Lost {
+            return self.schedule_member_event(member, Duration::ZERO, MemberEvent::Repeat(ticket));
+        }
         let Some(requester) = self.requester(member, ticket) else { return };
         match requester {
             Requester::Operator => self.operator_response(outcome),

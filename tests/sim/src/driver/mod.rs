@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use node::{Action, BootError, Event, ExistingCluster, InitialMember};
+use proto::peer::Program;
 use proto::raftpb::{Message, MessageType};
 use state::Version;
 
@@ -21,6 +22,8 @@ use crate::simulation::{MemberEvent, SimEvent, Simulation};
 const UNSYNCED_SLACK: usize = 2 << 20;
 /// Interval for checking a stalled disk or a paused member again.
 const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// A probe of a broken link waits that long.
+const LINK_CHECK_TIME: Duration = Duration::from_secs(1);
 const LOG_READ_TIME: Duration = Duration::from_millis(3);
 /// The shortest interval between two wake-ups of an applier.
 const APPLIER_PAUSE: Duration = Duration::from_micros(500);
@@ -92,6 +95,11 @@ impl Simulation {
                 let are_agreed = !(id ^ peer_id ^ u64::from(self.hosts[member].incarnation)).is_multiple_of(4);
                 self.handle(member, Event::PeerShortcuts { peer: peer_id, are_agreed });
                 self.handle(peer, Event::PeerShortcuts { peer: id, are_agreed });
+                // and some of those as if it were an earlier release
+                let is_earlier = !are_agreed && self.options.clients > 0 && self.options.seed.is_multiple_of(2);
+                let opened_by = Some(if is_earlier { Program::Unknown } else { Program::Current });
+                self.handle(member, Event::PeerStream { peer: peer_id, opened_by });
+                self.handle(peer, Event::PeerStream { peer: id, opened_by });
             }
         }
         self.step(member);
@@ -160,6 +168,8 @@ impl Simulation {
             MemberEvent::Question { question, asked_at } => self.answer_question(member, question, asked_at),
             MemberEvent::Versions => self.report_versions(member),
             MemberEvent::ReadLog(read) => self.read_log(member, read),
+            MemberEvent::Repeat(ticket) => self.repeat_write(member, ticket),
+            MemberEvent::CheckLinks(check) => self.check_links(member, check),
             MemberEvent::Repair => self.continue_repair(member),
         }
         self.step(member);
@@ -261,6 +271,9 @@ impl Simulation {
             }
             Action::FetchVersions => {
                 self.schedule_member_event(member, Duration::from_millis(20), MemberEvent::Versions)
+            }
+            Action::CheckLinks(check) => {
+                self.schedule_member_event(member, LINK_CHECK_TIME, MemberEvent::CheckLinks(check))
             }
             Action::ReadLog(read) => self.schedule_member_event(member, LOG_READ_TIME, MemberEvent::ReadLog(read)),
             // Without the pauses, segments go as early as they can.

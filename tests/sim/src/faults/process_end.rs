@@ -60,6 +60,7 @@ impl Simulation {
         let id = self.hosts[member].id;
         for peer in (0..self.hosts.len()).filter(|peer| *peer != member) {
             self.handle(peer, Event::PeerActivity { peer: id, connected: false });
+            self.handle(peer, Event::PeerStream { peer: id, opened_by: None });
         }
     }
 

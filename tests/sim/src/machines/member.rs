@@ -197,6 +197,8 @@ impl World {
             Action::ReadReady(tickets) => {
                 tickets.into_iter().for_each(|ticket| member.reply(ticket, CallResult::ReadReady));
             }
+            // The other simulation moves the leadership around broken links.
+            Action::CheckLinks(_) => {}
             Action::FetchVersions => self.fetch_versions(pid),
             Action::ReadLog(read) => self.after_us(200, 5000, pid, MemberWork::ReadLog(read)),
             Action::Purge { needed } => {

@@ -127,6 +127,7 @@ impl Tasks {
         }
         match result.ok_or(NO_RESPONSE)? {
             CallResult::Node(NodeResponse::Failed(error)) => Err(error.text().to_owned()),
+            CallResult::Node(NodeResponse::Lost) => Err("the proposal was lost".to_owned()),
             result => Ok(result),
         }
     }

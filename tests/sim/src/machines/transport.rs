@@ -83,10 +83,12 @@ impl World {
         let before = std::mem::replace(&mut member.connections.streams, streams.clone());
         for (&peer, _) in before.iter().filter(|(peer, end)| streams.get(peer) != Some(end)) {
             self.notify(pid, Event::PeerActivity { peer, connected: false });
+            self.notify(pid, Event::PeerStream { peer, opened_by: None });
         }
         for (&peer, _) in streams.iter().filter(|(peer, end)| before.get(peer) != Some(end)) {
             self.notify(pid, Event::PeerActivity { peer, connected: true });
             self.notify(pid, Event::PeerShortcuts { peer, are_agreed: true });
+            self.notify(pid, Event::PeerStream { peer, opened_by: Some(proto::peer::Program::Current) });
         }
         if is_news {
             self.after(REMOVED_GRACE_PERIOD, pid, MemberWork::Event(Event::RemovedFromCluster));

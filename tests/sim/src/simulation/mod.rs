@@ -40,6 +40,9 @@ pub enum MemberEvent {
     },
     Versions,
     ReadLog(node::LogRead),
+    /// The write with this ticket is proposed again, if it is still awaited.
+    Repeat(u64),
+    CheckLinks(node::LinkCheck),
     /// The next step of a repair.
     Repair,
 }

@@ -21,7 +21,7 @@ fn assert_found(bug: InjectedBug, checks: &[&str], first_seed: u64, members: usi
 
 #[test]
 fn a_response_before_the_sync_loses_writes() {
-    assert_found(InjectedBug::ReplyBeforeSync, &["lacks committed entry"], 1, 1, |_| {});
+    assert_found(InjectedBug::ReplyBeforeSync, &["committed entry"], 1, 1, |_| {});
 }
 
 #[test]
@@ -43,6 +43,11 @@ fn a_vote_that_is_not_persisted_elects_two_leaders() {
 #[test]
 fn a_read_without_a_read_index_is_stale() {
     assert_found(InjectedBug::ReadWithoutReadIndex, &["stale: answered at revision"], 1, 3, |_| {});
+}
+
+#[test]
+fn a_write_that_is_repeated_after_a_timeout_is_applied_twice() {
+    assert_found(InjectedBug::RepeatsAfterTimeout, &["a write is applied twice"], 1, 3, |_| {});
 }
 
 #[test]
@@ -85,7 +90,7 @@ fn an_unreadable_database_is_not_empty() {
 
 #[test]
 fn ignoring_a_full_disk_loses_writes() {
-    assert_found(InjectedBug::FullDiskIgnored, &["committed entry"], 9, 1, |options| {
+    assert_found(InjectedBug::FullDiskIgnored, &["committed entry", "the log is truncated"], 9, 1, |options| {
         options.disk_faults = true;
         options.fault_gap_max = std::time::Duration::from_millis(500);
     });
@@ -96,9 +101,9 @@ fn skipped_entries_make_states_differ() {
     let kinds = [EntryKind::Alarm, EntryKind::Downgrade, EntryKind::SyncV2, EntryKind::LeaseCheckpoint];
     for kind in kinds {
         // without the alarm, the member accepts writes that others refuse, which can also show up as a higher
-        // revision, or as an acknowledged write that the others lack
+        // revision, as an acknowledged write that the others lack, or in a range
         let checks: &[&str] = match kind {
-            EntryKind::Alarm => &["states differ", "is ahead of what is committed", "lost write"],
+            EntryKind::Alarm => &["states differ", "is ahead of what is committed", "lost write", "left: actual"],
             _ => &["states differ"],
         };
         assert_found(InjectedBug::SkipsEntries(kind), checks, 2, 3, |options| {

@@ -28,6 +28,7 @@ impl Node {
             priority: if self.standing == Standing::Outvoted || self.impairment.is_unfit { 0 } else { priority },
             outvoted: self.standing == Standing::Outvoted,
             links: Some(MemberLinks { connected: ids().filter(|id| self.peers.is_active(*id)).collect() }),
+            doubtful_links: self.doubtful_links(),
             stopping: self.stopping.is_some(),
             disk_hangs: self.disk_delay(self.now) >= self.config.election,
             handover_wait_ms: self.autopilot.handover_wait(self.now).as_millis() as u64,
@@ -44,7 +45,6 @@ impl Node {
         let last_heard = |id: u64| self.heard_at.get(&id).copied().flatten();
         let contact = |(id, matched): (u64, u64)| (id, Contact { heard_at: last_heard(id), matched });
         let contacts = self.core.matched().into_iter().map(contact).collect();
-        self.heard_at = self.members.iter().map(|member| (member.id, last_heard(member.id))).collect();
         let has_changes = self.core.has_pending_conf_change() || !self.changes.is_empty() || !self.transfers.is_empty();
         let raft = RaftView {
             now,

@@ -257,21 +257,26 @@ impl Node {
         tracing::warn!("local-member-id" = local_member_id, error = error.text(), "leadership transfer failed");
     }
 
-    /// Stops cleanly: transfers leadership to the voter with the highest priority and then the longest connection,
-    /// and syncs all entries.
+    /// Of the connected voters, one that answers, then the one with the highest priority, then with the longest connection.
+    pub(super) fn preferred_successor(&self) -> Option<u64> {
+        let suspects = self.suspects(self.now);
+        let rank = |id: &u64| self.peers.is_active(*id).then(|| (!suspects.contains(id), self.autopilot.priority(*id)));
+        let highest = self.other_voters().filter_map(|id| rank(&id)).max();
+        self.peers.longest_connected(self.other_voters().filter(|id| rank(id) == highest))
+    }
+
+    /// Stops cleanly: transfers leadership, and syncs all entries.
     pub(super) fn stop(&mut self, now: Duration) {
         if self.stopping.is_some() {
             return;
         }
         self.stopping = Some(Stopping::HandingOver);
         tracing::info!("server has stopped; stopping cluster version's monitor");
-        let others = self.members.iter().filter(|m| m.id != self.id && !m.is_learner).map(|m| m.id);
-        let priority = |id: &u64| self.peers.is_active(*id).then(|| self.autopilot.priority(*id));
-        let highest = others.clone().filter_map(|id| priority(&id)).max();
-        let skipped = match (self.is_leader(), others.clone().next()) {
+        let other_voter = self.other_voters().next();
+        let skipped = match (self.is_leader(), other_voter) {
             (false, _) => "skipped leadership transfer; local server is not leader",
             (true, None) => "skipped leadership transfer for single voting member cluster",
-            (true, Some(_)) => match self.peers.longest_connected(others.filter(|id| priority(id) == highest)) {
+            (true, Some(_)) => match self.preferred_successor() {
                 Some(target) => return self.start_transfer(None, target, now),
                 None => {
                     self.log_failed_transfer(ClientError::Unhealthy);

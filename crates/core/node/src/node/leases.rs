@@ -5,7 +5,7 @@
 //! lost its quorum notices that within two election timeouts. A new leader, elected at the earliest one election
 //! timeout after the quorum was lost, restarts all leases and extends them by one election timeout. So a lease lives
 //! at least as long as the old leader has promised. (A leader that was elected earlier extends them by two: see
-//! `leader_failover`.)
+//! `leader_failover`.) `lease_handover` has the rules for a transfer.
 
 use std::time::Duration;
 
@@ -74,6 +74,7 @@ impl Node {
 
     /// Responds to requests whose index is applied, and expires those that wait too long.
     pub(super) fn respond_to_lease_calls(&mut self, now: Duration) {
+        self.resume_leases(now);
         for call in std::mem::take(&mut self.lease_calls) {
             let waits = self.respond_to_lease_call(call, now);
             self.lease_calls.extend(waits);
@@ -85,8 +86,11 @@ impl Node {
         if call.expired {
             return Some(call);
         }
-        if call.index > self.applied.index {
-            if now < call.deadline {
+        let is_paused = self.lease_handover.is_paused && call.request == LeaseRequest::Renew;
+        if call.index > self.applied.index || is_paused {
+            // A transfer may take one election timeout, and then fail.
+            let transfer = self.lease_handover.fence.map_or(Duration::ZERO, |_| 2 * self.config.election);
+            if now < call.deadline + transfer {
                 return Some(call);
             }
             self.fail(call.ticket, ClientError::TimeoutWaitAppliedIndex);
@@ -148,6 +152,7 @@ impl Node {
         if now > self.now + self.config.heartbeat * PAUSE_HEARTBEATS && self.is_leader() {
             self.leadership_unconfirmed = true;
             self.reads.void_confirmation();
+            self.links.void_check();
         }
         self.now = now;
     }
@@ -183,6 +188,9 @@ impl Node {
         }
         if self.leadership_unconfirmed {
             return self.reads.want_confirmation();
+        }
+        if self.lease_handover.is_paused || self.core.is_transferring() {
+            return;
         }
         let expired = self.lessor.expired(now, self.applied.index);
         self.counters.leases_expired += expired.len() as u64;

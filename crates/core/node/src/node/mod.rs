@@ -11,7 +11,9 @@ mod compared;
 mod damage;
 mod leader_failover;
 mod leader_tasks;
+mod lease_handover;
 mod leases;
+mod links;
 mod pace;
 mod proposals;
 mod raft_core;
@@ -98,16 +100,20 @@ pub struct Node {
     /// Lease requests that wait until everything committed before them is applied.
     lease_calls: Vec<leases::LeaseCall>,
     revocations: revocations::Revocations,
+    lease_handover: lease_handover::LeaseHandover,
     /// Whether a quorum has to confirm the leadership after a pause. `unconfirmed_calls` wait for it.
     leadership_unconfirmed: bool,
     unconfirmed_calls: Vec<leases::LeaseCall>,
     compactor: Compactor,
     peers: PeerConnections,
+    links: links::Links,
     transfers: Vec<Transfer>,
+    /// See [`Status::is_left_behind`].
+    is_left_behind: bool,
     /// When leadership was last transferred because of a slow disk.
     disk_handover: Option<Duration>,
     autopilot: autopilot::Autopilot,
-    /// When each member has last answered a heartbeat. Only rounds of the autopilot add members.
+    /// When each member has last answered a heartbeat.
     heard_at: BTreeMap<u64, Option<Duration>>,
     /// What the comparisons of the members' lists say about this member's.
     standing: autopilot::comparison::Standing,
@@ -120,6 +126,8 @@ pub struct Node {
     own_flag_member_answers: bool,
     /// Conf changes that wait for the applier.
     changes: Vec<PendingConfChange>,
+    /// The request for this member's own removal, once it is proposed.
+    own_removal: Option<Ticket>,
     publication: Publication,
     version_discovery: VersionDiscovery,
     raising_no_space: Option<Duration>,
@@ -181,6 +189,10 @@ pub struct Status {
     pub unsynced_bytes: usize,
     /// Bytes of the entries that the log in memory holds.
     pub log_bytes: usize,
+    /// Whether its disk has hung for long, while the others have committed more.
+    pub is_left_behind: bool,
+    /// Whether all other members were last seen to run a release that announces bound proposals.
+    pub are_peers_current: bool,
 }
 
 /// The initial state of a node, created by [`crate::boot`].
@@ -230,11 +242,14 @@ impl Node {
             lessor,
             lease_calls: Vec::new(),
             revocations: revocations::Revocations::default(),
+            lease_handover: lease_handover::LeaseHandover::default(),
             leadership_unconfirmed: false,
             unconfirmed_calls: Vec::new(),
             compactor: Compactor::new(config.auto_compaction, now.monotonic, applied.revision),
             peers: PeerConnections::default(),
+            links: links::Links::default(),
             transfers: Vec::new(),
+            is_left_behind: false,
             disk_handover: None,
             autopilot: autopilot::Autopilot::default(),
             heard_at: BTreeMap::new(),
@@ -244,6 +259,7 @@ impl Node {
             reconnected: BTreeSet::new(),
             own_flag_member_answers: false,
             changes: Vec::new(),
+            own_removal: None,
             publication: Publication::default(),
             version_discovery: VersionDiscovery::default(),
             raising_no_space: None,
@@ -266,6 +282,7 @@ impl Node {
         if hard_state.commit > 0 {
             node.actions.push_back(Action::Durable { commit: hard_state.commit });
         }
+        node.note_links_of_members();
         node.campaign_if_alone();
         Ok(node)
     }
@@ -302,13 +319,18 @@ impl Node {
             Event::MoveLeader { ticket, target } => self.move_leader(ticket, target, at),
             Event::RaiseNoSpace => self.raise_no_space(at),
             Event::RaiseCorrupt { member } => self.raise_corrupt(member, at),
-            Event::RemovedFromCluster => self.end(Action::Stopped { removed: true }),
+            Event::RemovedFromCluster => {
+                self.confirm_own_removal();
+                self.end(Action::Stopped { removed: true });
+            }
             Event::Unreachable { peer } => self.core.report_unreachable(peer),
             Event::SnapshotReport { peer, failed } => self.snapshot_reported(peer, failed, at),
             Event::LogRead { peer, entries } => self.log_read(peer, entries),
             Event::PeerProcessEnded { peer } => self.peer_process_ended(peer, at),
             Event::PeerActivity { peer, connected } => self.peer_activity(peer, connected, at),
             Event::PeerShortcuts { peer, are_agreed } => self.core.set_shortcuts(peer, are_agreed),
+            Event::PeerStream { peer, opened_by } => self.peer_stream(peer, opened_by, at),
+            Event::LinksChecked(reports) => self.links_checked(&reports, at),
             Event::Versions(reports) => self.versions_reported(&reports, at),
             Event::Autopilot(inputs) => self.autopilot_round(&inputs, at),
             Event::Compared { standing, reads_learner_limit } => self.compared(standing, reads_learner_limit),
@@ -327,6 +349,9 @@ impl Node {
         }
         self.note_time(now.monotonic);
         loop {
+            if self.proposals.held() > 0 && self.leader != 0 && !self.must_hold() {
+                self.propose_held();
+            }
             if self.proposals_due() <= self.now {
                 self.propose_batch();
             }
@@ -383,6 +408,8 @@ impl Node {
             snapshot_index: self.snapshot_index,
             unsynced_bytes: self.in_flight_bytes,
             log_bytes: self.core.log_bytes(),
+            is_left_behind: self.is_left_behind,
+            are_peers_current: self.links.are_all_current,
         }
     }
 
@@ -400,7 +427,7 @@ impl Node {
 
     /// Passes a peer's message to raft. Drops messages for other members, and types that peers do not send. Also drops
     /// appends if too many entries are waiting (the leader sends them again), and forwarded proposals if this member
-    /// is overloaded or not the leader (these are lost).
+    /// is overloaded (these are lost).
     fn step(&mut self, message: Message) {
         let Ok(kind) = MessageType::try_from(message.msg_type) else { return };
         if message.from == 0 || message.from == self.id || message.to != self.id || self.impairment.has_lost_storage {
@@ -413,8 +440,7 @@ impl Node {
         }
         let dropped = match kind {
             MessageType::MsgApp => self.must_drop_appends(),
-            // a proposal is forwarded only once, to the member that the sender considers the leader
-            MessageType::MsgProp => !self.core.is_leader() || self.is_overloaded(ProposalKind::Client),
+            MessageType::MsgProp => self.is_overloaded(ProposalKind::Client),
             _ => false,
         };
         if dropped {
@@ -431,6 +457,7 @@ impl Node {
                 self.propose_batch();
                 self.core.step_peer(message);
             }
+            MessageType::MsgTimeoutNow => self.step_timeout_now(message),
             MessageType::MsgAppResp => self.step_append_response(message),
             _ => self.core.step_peer(message),
         }

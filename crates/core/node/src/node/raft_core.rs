@@ -116,6 +116,16 @@ impl RaftCore {
         self.raft.propose_batch(data).map_err(|_| Dropped)
     }
 
+    /// See [`RawNode::propose_bound`].
+    pub fn propose_bound(&mut self, data: Vec<Bytes>) -> Result<(), Dropped> {
+        self.raft.propose_bound(data).map_err(|_| Dropped)
+    }
+
+    /// Whether this leader hands over, and so takes no proposals.
+    pub fn is_transferring(&self) -> bool {
+        self.raft.basic_status().lead_transferee != 0
+    }
+
     pub fn propose_conf_change(&mut self, change: &ConfChange) -> Result<(), Dropped> {
         self.raft.propose_conf_change(change.clone()).map_err(|_| Dropped)
     }

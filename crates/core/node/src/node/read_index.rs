@@ -16,6 +16,9 @@ const ROUNDS_MAX: usize = 64;
 #[derive(Debug)]
 struct ReadRound {
     id: u64,
+    /// Each repetition has an ID of its own. etcd up to 3.6 would take a late response to an earlier heartbeat with the
+    /// same ID as a confirmation of all reads that it has queued in between.
+    repeated_ids: Vec<u64>,
     tickets: Vec<Ticket>,
     started: Duration,
     retry_at: Duration,
@@ -81,32 +84,33 @@ impl ReadIndexQueue {
     /// Begins a round for all waiting reads.
     pub fn begin(&mut self, id: u64, now: Duration) {
         let tickets = std::mem::take(&mut self.waiting);
-        let confirms = std::mem::take(&mut self.confirmation_wanted);
-        self.rounds.push_back(ReadRound { id, tickets, started: now, retry_at: now + RETRY, confirms });
+        let (confirms, repeated_ids) = (std::mem::take(&mut self.confirmation_wanted), Vec::new());
+        self.rounds.push_back(ReadRound { id, repeated_ids, tickets, started: now, retry_at: now + RETRY, confirms });
     }
 
-    /// The id of the last round, if its request must be repeated now.
-    pub fn retry(&mut self, now: Duration) -> Option<u64> {
-        let round = self.rounds.back_mut().filter(|round| now >= round.retry_at)?;
-        round.retry_at = now + RETRY;
+    /// Whether the request of the last round must be repeated now.
+    pub fn is_overdue(&self, now: Duration) -> bool {
+        let Some(round) = self.rounds.back().filter(|round| now >= round.retry_at) else { return false };
         tracing::warn!(
             "sent-request-id" = round.id,
             "retry-timeout" = ?RETRY,
             "waiting for ReadIndex response took too long, retrying"
         );
-        Some(round.id)
+        true
     }
 
-    /// The id of the last round, if any, to repeat its request because the leader may have lost it.
-    pub fn repeat_round(&mut self, now: Duration) -> Option<u64> {
+    /// The id with which to repeat the request of the last round, if there is one.
+    pub fn repeat_round(&mut self, new_id: impl FnOnce() -> u64, now: Duration) -> Option<u64> {
         let round = self.rounds.back_mut()?;
         round.retry_at = now + RETRY;
-        Some(round.id)
+        round.repeated_ids.push(new_id());
+        round.repeated_ids.last().copied()
     }
 
     /// Takes the response to a request. Ignores responses to finished rounds.
     pub fn finish_round(&mut self, id: u64, index: u64, now: Duration) -> RoundResult {
-        if let Some(position) = self.rounds.iter().position(|round| round.id == id) {
+        if let Some(position) = self.rounds.iter().position(|round| round.id == id || round.repeated_ids.contains(&id))
+        {
             let mut result = RoundResult { took: now.saturating_sub(self.rounds[0].started), confirms: false };
             for round in self.rounds.drain(..=position) {
                 result.confirms |= round.confirms;
@@ -139,15 +143,6 @@ impl ReadIndexQueue {
         }
     }
 
-    /// Fails the oldest round after a change of leader. The reads of later ones wait for a new round, as they would in
-    /// etcd, whose rounds don't overlap.
-    pub fn fail_round(&mut self) -> Vec<Ticket> {
-        let failed = self.rounds.pop_front().map(|round| round.tickets).unwrap_or_default();
-        self.void_confirmation();
-        self.waiting.extend(self.rounds.drain(..).flat_map(|round| round.tickets));
-        failed
-    }
-
     /// Fails the rounds that have timed out.
     pub fn expire(&mut self, now: Duration) -> Vec<Ticket> {
         let count = self.rounds.partition_point(|round| now >= round.started + self.timeout);
@@ -162,7 +157,8 @@ impl ReadIndexQueue {
 
     /// Removes and returns all reads, because the member stops.
     pub fn drain(&mut self) -> Vec<Ticket> {
-        let mut all = self.fail_round();
+        self.void_confirmation();
+        let mut all: Vec<Ticket> = self.rounds.drain(..).flat_map(|round| round.tickets).collect();
         all.append(&mut self.waiting);
         all.extend(self.confirmed.drain(..).flat_map(|(_, tickets)| tickets));
         all
@@ -203,10 +199,17 @@ mod tests {
     #[test]
     fn overlapping_rounds_fail_one_by_one() {
         assert_eq!(overlapping().expire(8 * SEC), [0, 1]);
-        let mut reads = overlapping();
-        assert_eq!(reads.fail_round(), [0]);
-        assert!(reads.needs_round());
-        assert_eq!(reads.drain(), [1, 2]);
+    }
+
+    #[test]
+    fn the_response_to_any_repetition_serves_all_rounds() {
+        for id in [102, 200, 201] {
+            let (mut reads, mut ready) = (overlapping(), Vec::new());
+            assert_eq!([200, 201].map(|id| reads.repeat_round(|| id, 3 * SEC)), [Some(200), Some(201)]);
+            reads.finish_round(id, 5, 3 * SEC);
+            reads.release(5, &mut ready);
+            assert_eq!(ready, [0, 1, 2]);
+        }
     }
 
     #[test]
@@ -245,12 +248,11 @@ mod tests {
     }
 
     #[test]
-    fn a_round_is_retried_with_its_id_and_given_up_in_the_end() {
+    fn a_round_is_retried_and_given_up_in_the_end() {
         let mut reads = ReadIndexQueue::new(7 * SEC);
         reads.add(1);
         reads.begin(100, SEC);
-        assert_eq!(reads.retry(SEC), None);
-        assert_eq!(reads.retry(SEC + RETRY), Some(100));
+        assert_eq!([SEC, SEC + RETRY].map(|now| reads.is_overdue(now)), [false, true]);
         assert!(reads.expire(7 * SEC).is_empty());
         assert_eq!(reads.expire(8 * SEC), [1]);
     }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use proto::errors::ClientError;
 use proto::raftpb::{Entry, HardState, Message, MessageType, Snapshot};
 
 use super::Node;
@@ -69,8 +68,11 @@ impl Node {
             self.soft_changed(soft, now);
         }
         self.hold_votes(&mut work);
-        for message in &work.messages {
+        for message in &mut work.messages {
             assert!(!promises_durability(message), "{:?} would be sent before the sync", message.msg_type());
+            if message.msg_type == MessageType::MsgTimeoutNow as i32 {
+                self.hand_over_leases(message, now);
+            }
         }
         self.send(work.messages);
         for (id, index) in work.reads {
@@ -116,9 +118,8 @@ impl Node {
     /// Called at the leader's first commit in its term, from which on it can answer read-index requests.
     fn first_commit_in_term(&mut self, now: Duration) {
         self.committed_in_term = true;
-        if let Some(id) = self.reads.repeat_round(now) {
+        if self.repeat_read_index(now) {
             tracing::info!("first commit in current term: resending ReadIndex request");
-            self.core.read_index(id);
         }
         if self.is_leader() {
             self.timers.check_versions_now();
@@ -301,6 +302,7 @@ impl Node {
         }
         if let Some(members) = &applied.members {
             self.members = members.clone();
+            self.note_links_of_members();
         }
         if applied.over_quota {
             self.raise_no_space(now);
@@ -314,6 +316,12 @@ impl Node {
         self.applied.leases.clear();
         self.unapplied.applied(self.applied.index);
         self.proposals.applied(self.applied.index, &tickets);
+        if self.applied.snapshot_installed {
+            self.proposals.void_proofs();
+        }
+        for ticket in self.proposals.take_lost(self.applied.term) {
+            self.reply(ticket, NodeResponse::Lost);
+        }
         self.compactor.compacted(self.applied.compact_revision, now);
         if version_changed {
             self.timers.check_versions_now();
@@ -340,6 +348,7 @@ impl Node {
         let changes: Vec<_> = self.applied_changes.extract_if(.., |(index, ..)| *index <= durable).collect();
         for (_, ticket, outcome) in changes {
             self.proposals.change_answered(ticket);
+            self.own_removal.take_if(|own| *own == ticket);
             self.reply(ticket, NodeResponse::ConfChanged(outcome));
         }
     }
@@ -351,6 +360,12 @@ impl Node {
             self.reads.begin(id, now);
             self.core.read_index(id);
         }
+    }
+
+    /// Asks again for the last round, if there is one.
+    pub(super) fn repeat_read_index(&mut self, now: Duration) -> bool {
+        let id = self.reads.repeat_round(|| self.ids.next(), now);
+        id.inspect(|id| self.core.read_index(*id)).is_some()
     }
 
     pub(super) fn release_reads(&mut self) {
@@ -370,13 +385,15 @@ impl Node {
         if is_leader && (!was_leader || soft.term_changed) {
             self.starting = false;
             self.leadership_unconfirmed = false;
-            self.lessor.promote(self.lease_extension(), now);
+            self.links.void_check();
+            self.take_over_leases(now);
         }
         if was_leader && (!is_leader || soft.term_changed) {
             self.proposals.leadership_lost();
         }
         if was_leader && !is_leader {
             self.lessor.demote();
+            (self.lease_handover.is_paused, self.lease_handover.fence) = (false, None);
             self.snapshots.clear();
             self.backlogs.clear();
             self.leadership_lost(now);
@@ -392,13 +409,9 @@ impl Node {
         self.leader_since = now;
         // finding the same leader again counts too
         self.counters.leader_changes += 1;
-        if self.had_leader {
-            for ticket in self.reads.fail_round() {
-                self.counters.reads_failed += 1;
-                self.fail(ticket, ClientError::LeaderChanged);
-            }
-        } else if let Some(id) = self.reads.repeat_round(now) {
-            self.core.read_index(id);
+        self.reads.void_confirmation();
+        if self.repeat_read_index(now) && self.had_leader {
+            self.counters.reads_failed += 1;
         }
         self.had_leader = true;
         self.finish_transfers(now);

@@ -3,7 +3,7 @@
 //! A follower may apply and acknowledge one before the leader does. A later renewal at the leader must then not succeed.
 //! Entries are read only when a request about a lease asks, and each only once, so writes cost nothing more.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message;
 use proto::etcdserverpb::LeaseRevokeRequest;
@@ -29,6 +29,17 @@ pub(super) struct Revocations {
 impl Revocations {
     /// The last entry that revokes this lease. It may be applied already, and is 0 if none is known.
     pub fn index_of(&mut self, lease: i64, core: &RaftCore, applied_index: u64) -> u64 {
+        self.read(core, applied_index);
+        self.indexes.get(&lease).copied().unwrap_or(0)
+    }
+
+    /// The leases with a revocation after the applied index.
+    pub fn unapplied(&mut self, core: &RaftCore, applied_index: u64) -> BTreeSet<i64> {
+        self.read(core, applied_index);
+        self.indexes.iter().filter(|(_, index)| **index > applied_index).map(|(lease, _)| *lease).collect()
+    }
+
+    fn read(&mut self, core: &RaftCore, applied_index: u64) {
         if self.term != core.term() {
             *self = Revocations { term: core.term(), ..Revocations::default() };
         }
@@ -43,6 +54,5 @@ impl Revocations {
         if self.indexes.len() as u64 > 2 * self.read_index.saturating_sub(applied_index) {
             self.indexes.retain(|_, index| *index > applied_index);
         }
-        self.indexes.get(&lease).copied().unwrap_or(0)
     }
 }

@@ -7,6 +7,9 @@ use std::time::Duration;
 use super::Node;
 use super::ready::InFlightBatch;
 
+/// See [`super::Status::is_left_behind`].
+const LEFT_BEHIND_AFTER: Duration = Duration::from_secs(10);
+
 impl Node {
     /// How long the oldest unconfirmed batch has been waiting for the disk.
     pub(super) fn disk_delay(&self, now: Duration) -> Duration {
@@ -17,6 +20,7 @@ impl Node {
     pub(super) fn check_slow_disk(&mut self, now: Duration) {
         let delay_max = self.config.election;
         let delay = self.disk_delay(now);
+        self.is_left_behind = delay > LEFT_BEHIND_AFTER && self.core.committed() > self.core.last_durable_index();
         if delay < delay_max || !self.is_current_leader() || self.stopping.is_some() {
             return;
         }

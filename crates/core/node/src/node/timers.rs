@@ -97,6 +97,7 @@ impl Node {
             || self.stopping.is_some()
             || !self.publication.is_done()
             || self.reads.wait_for_applied()
+            || self.proposals.awaits_proof(self.core.term())
             || !self.lease_calls.is_empty()
             || !self.changes.is_empty()
             || self.core.is_apply_limited()
@@ -145,6 +146,8 @@ impl Node {
         self.expire_requests(at);
         self.expire_transfers(at);
         self.check_slow_disk(at);
+        self.check_links(at);
+        self.void_lease_handover();
         self.check_snapshots(at);
         self.check_conf_changes(at);
         self.respond_to_lease_calls(at);
@@ -166,8 +169,8 @@ impl Node {
             };
             self.fail(expired.ticket, error);
         }
-        if let Some(id) = self.reads.retry(now) {
-            self.core.read_index(id);
+        if self.reads.is_overdue(now) {
+            self.repeat_read_index(now);
         }
         let expired = self.reads.expire(now);
         self.counters.reads_slow += u64::from(!expired.is_empty());

@@ -219,7 +219,9 @@ impl<S: Storage> Raft<S> {
             }
             // Already set. A refusal contains the term of its sender, which is 0 before its first election.
             MessageType::MsgPreVoteResp => {}
-            MessageType::MsgProp | MessageType::MsgReadIndex => message.term = 0,
+            // It has a term only if it is bound.
+            MessageType::MsgProp => {}
+            MessageType::MsgReadIndex => message.term = 0,
             _ => message.term = self.term,
         }
         match msg_type {

@@ -23,8 +23,12 @@ impl<S: Storage> Raft<S> {
                 return Ok(());
             }
             local if local.is_local() => return Err(Error::StepLocalMessage),
+            // A proposal with a term is bound to it. Only its sender may pass it to the leader.
+            MessageType::MsgProp if message.term == self.term && (self.role.is_leader() || message.from == self.id) => {
+            }
+            MessageType::MsgProp if message.term != 0 => return Err(Error::ProposalDropped),
             // independent of the sender's term
-            MessageType::MsgProp | MessageType::MsgReadIndex => message.term = 0,
+            MessageType::MsgReadIndex => message.term = 0,
             _ => {}
         }
         self.validate(&message, msg_type)?;

@@ -81,6 +81,14 @@ impl<S: Storage> RawNode<S> {
         self.propose_entries(data.into_iter().map(|data| Entry { data, ..Default::default() }).collect())
     }
 
+    /// Like [`Self::propose_batch`], but the data can only become entries of the current term, if the leader runs this
+    /// code or that of etcd.
+    pub fn propose_bound(&mut self, data: Vec<Bytes>) -> Result<(), Error> {
+        let entries = data.into_iter().map(|data| Entry { data, ..Default::default() }).collect();
+        let term = self.raft.term();
+        self.local(Message { msg_type: MessageType::MsgProp as i32, term, entries, ..Default::default() })
+    }
+
     /// Proposes a conf change. If it is currently not allowed (another one is not applied yet, or it does not match
     /// the joint configuration), the leader appends an empty entry instead.
     pub fn propose_conf_change(&mut self, change: impl Into<AnyConfChange>) -> Result<(), Error> {

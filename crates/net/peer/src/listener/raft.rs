@@ -124,7 +124,7 @@ fn open_stream(context: &RequestContext, request: &HeaderMap, rest: &str) -> Res
         return refuse(StatusCode::PRECONDITION_FAILED, "to field mismatch");
     }
     shared.host.shortcuts(from, headers::text(request, headers::SHORTCUTS) == "1");
-    Ok(response::stream(peer.open_stream(kind, context.connection.clone())))
+    Ok(response::stream(peer.open_stream(kind, context.connection.clone(), headers::program(request))))
 }
 
 /// Handles `POST /raft`.

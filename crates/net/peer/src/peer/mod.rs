@@ -28,6 +28,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Instant;
 
+use proto::peer::Program;
 use proto::raftpb::{Message, MessageType};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
@@ -199,6 +200,12 @@ impl Peer {
             }
         }
         let mut stream_queue = lock(&self.message);
+        let is_bound = message.msg_type == MessageType::MsgProp as i32 && message.term != 0;
+        if is_bound && !stream_queue.takes_bound_proposals() {
+            // Its sender may propose it again, so it must not reach a program that ignores its term.
+            self.shared.observer.sent_failures(self.id, 1);
+            return Ok(());
+        }
         if stream_queue.is_open() {
             return stream_queue.push(message);
         }
@@ -243,9 +250,21 @@ impl Peer {
     }
 
     /// Accepts a stream that the peer has opened.
-    pub fn open_stream(self: &Arc<Peer>, kind: StreamKind, connection: Weak<SharedTask>) -> StreamWriter {
+    pub fn open_stream(
+        self: &Arc<Peer>,
+        kind: StreamKind,
+        connection: Weak<SharedTask>,
+        program: Program,
+    ) -> StreamWriter {
         self.contacted.notify_waiters();
-        StreamWriter::attach(self.clone(), kind, connection)
+        StreamWriter::attach(self.clone(), kind, connection, program)
+    }
+
+    /// Call it with the stream's queue locked, so that the reports keep their order.
+    fn report_stream(&self, kind: StreamKind, opened_by: Option<Program>) {
+        if kind == StreamKind::Message {
+            self.shared.host.stream(self.id, opened_by);
+        }
     }
 
     fn record_stream(&self, direction: Direction, kind: StreamKind, open: bool, reason: &dyn Display) {

@@ -58,10 +58,11 @@ async fn post(peer: &Peer, body: Bytes) -> Result<(), PostError> {
     let mut headers = headers::sender_headers(&config.identity);
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/protobuf"));
     let request = HttpRequest { method: Method::POST, path: "/raft".to_owned(), headers, body };
+    // A proposal that arrives twice is applied twice. Raft repeats the other messages itself.
     let response = peer
         .shared
         .http_client
-        .request(&url, request, RESPONSE_BYTES_MAX, config.dialing.timeout + RESPONSE_TIMEOUT)
+        .request_once(&url, request, RESPONSE_BYTES_MAX, config.dialing.timeout + RESPONSE_TIMEOUT)
         .await;
     let outcome = match response {
         Ok(response) => check_response(peer, &response),

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 
+use proto::peer::Program;
 use proto::raftpb::Message;
 
 use crate::listener::SharedTask;
@@ -17,6 +18,8 @@ const BATCH_BYTES_MAX: usize = 4 << 20;
 #[derive(Debug, Default)]
 pub(crate) struct StreamQueue {
     open: bool,
+    /// At the other end of the last connection.
+    program: Option<Program>,
     /// The number of the last connection. An older one notices that it was replaced.
     generation: u64,
     queue: VecDeque<Message>,
@@ -41,6 +44,10 @@ impl StreamQueue {
         self.open
     }
 
+    pub fn takes_bound_proposals(&self) -> bool {
+        self.open && self.program.is_some_and(Program::takes_bound_proposals)
+    }
+
     /// Adds a message. A message above the size limit is accepted if the queue is empty.
     pub fn push(&mut self, message: Message) -> Result<(), QueueFull> {
         let memory_bytes = memory_bytes(&message);
@@ -61,9 +68,10 @@ impl StreamQueue {
 
     /// Attaches a connection, and replaces the one before. Returns the new connection's number and, if there was one
     /// before, how many messages were lost with it.
-    pub fn attach(&mut self, connection: Weak<SharedTask>) -> (u64, Option<usize>) {
+    pub fn attach(&mut self, connection: Weak<SharedTask>, program: Program) -> (u64, Option<usize>) {
         let lost = self.open.then(|| self.clear());
         self.open = true;
+        self.program = Some(program);
         self.connection = connection;
         self.generation += 1;
         (self.generation, lost)
@@ -128,10 +136,10 @@ mod tests {
     #[test]
     fn only_the_newest_connection_gets_messages() {
         let mut queue = StreamQueue::new(10, 1 << 20);
-        assert_eq!(queue.attach(Weak::new()), (1, None));
+        assert_eq!(queue.attach(Weak::new(), Program::Etcd), (1, None));
         assert_eq!(poll(&mut queue, 1), Poll::Pending);
         queue.push(Message::default()).unwrap();
-        assert_eq!(queue.attach(Weak::new()), (2, Some(1)));
+        assert_eq!(queue.attach(Weak::new(), Program::Etcd), (2, Some(1)));
         assert_eq!(poll(&mut queue, 1), Poll::Ready(None));
         assert_eq!(queue.detach(1), None);
         queue.push(Message::default()).unwrap();
@@ -146,7 +154,7 @@ mod tests {
     #[test]
     fn one_message_fits_regardless_of_its_size() {
         let mut queue = StreamQueue::new(2, 1000);
-        queue.attach(Weak::new());
+        queue.attach(Weak::new(), Program::Etcd);
         let large = Message { context: vec![0; 5000].into(), ..Message::default() };
         assert_eq!(queue.push(large.clone()), Ok(()));
         assert_eq!(queue.push(Message::default()), Err(QueueFull));

@@ -130,6 +130,7 @@ async fn dial(peer: &Peer, kind: StreamKind) -> Result<Incoming, StreamError> {
     let mut headers = headers::sender_headers(&config.identity);
     headers.insert(headers::RAFT_TO, headers::id(peer.id));
     headers.insert(headers::SHORTCUTS, 1.into());
+    headers.insert(headers::BOUND_PROPOSALS, 1.into());
     let body = Empty::new().map_err(|never| match never {}).boxed_unsync();
     let Dialing { timeout: dial_timeout, read_timeout, write_timeout, .. } = config.dialing;
     let timeout = dial_timeout + read_timeout;

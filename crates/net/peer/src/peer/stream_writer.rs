@@ -7,6 +7,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use http_body::{Body, Frame};
+use proto::peer::Program;
 use proto::raftpb::Message;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
@@ -26,8 +27,16 @@ pub(crate) struct StreamWriter {
 }
 
 impl StreamWriter {
-    pub(super) fn attach(peer: Arc<Peer>, kind: StreamKind, connection: Weak<SharedTask>) -> StreamWriter {
-        let (generation, lost) = peer.stream_queue(kind).attach(connection);
+    pub(super) fn attach(
+        peer: Arc<Peer>,
+        kind: StreamKind,
+        connection: Weak<SharedTask>,
+        program: Program,
+    ) -> StreamWriter {
+        let mut queue = peer.stream_queue(kind);
+        let (generation, lost) = queue.attach(connection, program);
+        peer.report_stream(kind, Some(program));
+        drop(queue);
         let (local_member_id, remote_peer_id) = peer.ids();
         tracing::info!(from = local_member_id, to = remote_peer_id, "stream-type" = kind.name(), "set message encoder");
         if let Some(lost) = lost {
@@ -99,7 +108,9 @@ impl Body for StreamWriter {
 
 impl Drop for StreamWriter {
     fn drop(&mut self) {
-        let lost = self.peer.stream_queue(self.kind).detach(self.generation);
+        let mut queue = self.peer.stream_queue(self.kind);
+        let lost = queue.detach(self.generation).inspect(|_| self.peer.report_stream(self.kind, None));
+        drop(queue);
         // The last write may have been lost too, so the peer is reported as unreachable even if the queue was empty.
         if let Some(lost) = lost {
             self.peer.report_lost(lost);

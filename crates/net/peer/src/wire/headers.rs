@@ -1,7 +1,8 @@
 //! HTTP headers of the peer protocol.
 
-use http::header::HeaderValue;
+use http::header::{ACCEPT_ENCODING, FORWARDED, HeaderValue, USER_AGENT, VIA};
 use http::{HeaderMap, HeaderName};
+use proto::peer::Program;
 use state::Version;
 
 use crate::config::{Identity, MIN_CLUSTER_VERSION};
@@ -17,6 +18,8 @@ pub(crate) const PEER_URLS: HeaderName = HeaderName::from_static("x-peerurls");
 pub(crate) const REQUESTS_AHEAD: HeaderName = HeaderName::from_static("x-quorate-requests-ahead");
 /// Not part of etcd's protocol. A request for a stream has the value 1 if its sender agrees to raft's shortcuts.
 pub(crate) const SHORTCUTS: HeaderName = HeaderName::from_static("x-quorate-shortcuts");
+/// Not part of etcd's protocol. A request for a stream has the value 1 if its sender is [`Program::Current`].
+pub(crate) const BOUND_PROPOSALS: HeaderName = HeaderName::from_static("x-quorate-bound-proposals");
 /// Only makes a probe and its response large.
 pub(crate) const PADDING: HeaderName = HeaderName::from_static("x-quorate-padding");
 /// The version of senders that don't report one.
@@ -55,6 +58,30 @@ impl StreamRequest<'_> {
             to: read_id(headers, RAFT_TO)?,
             urls: text(headers, PEER_URLS),
         })
+    }
+}
+
+/// The first releases of Quorate report one of these versions, and send no header of their own. A proxy that is written in
+/// Go may add the rest.
+const EARLY_QUORATE_VERSIONS: [&str; 8] = ["3.4.0", "3.4.45", "3.5.0", "3.5.37", "3.6.0", "3.6.17", "3.7.1", "3.7.4"];
+
+/// What has sent this request for a stream.
+pub(crate) fn program(request: &HeaderMap) -> Program {
+    let is_of_go = text(request, USER_AGENT).starts_with("Go-http-client/") && text(request, ACCEPT_ENCODING) == "gzip";
+    let is_foreign = |name: &HeaderName| {
+        name == VIA
+            || name == FORWARDED
+            || ["x-forwarded-", "x-quorate-"].iter().any(|it| name.as_str().starts_with(it))
+    };
+    let version = read_version(request, SERVER_VERSION).map(Version::minor_line);
+    let is_known = version.is_some_and(|version| (Version::V3_4..=Version::V3_7).contains(&version))
+        && !EARLY_QUORATE_VERSIONS.contains(&text(request, SERVER_VERSION));
+    if text(request, BOUND_PROPOSALS) == "1" {
+        Program::Current
+    } else if is_of_go && is_known && !request.keys().any(is_foreign) {
+        Program::Etcd
+    } else {
+        Program::Unknown
     }
 }
 
@@ -112,6 +139,21 @@ mod tests {
             headers.insert(SERVER_VERSION, HeaderValue::from_static(text));
             assert_eq!(read_version(&headers, SERVER_VERSION).map(|v| (v.major, v.minor)), read, "{text}");
         }
+    }
+
+    #[test]
+    fn only_what_no_earlier_release_can_have_sent_counts_as_etcd() {
+        let of_etcd = [(USER_AGENT, "Go-http-client/1.1"), (ACCEPT_ENCODING, "gzip"), (SERVER_VERSION, "3.6.18")];
+        let with = |(name, value)| {
+            let mut request =
+                HeaderMap::from_iter(of_etcd.clone().map(|(name, it)| (name, HeaderValue::from_static(it))));
+            request.insert::<HeaderName>(name, HeaderValue::from_static(value));
+            program(&request)
+        };
+        assert_eq!([(RAFT_TO, "1"), (BOUND_PROPOSALS, "1")].map(with), [Program::Etcd, Program::Current]);
+        let doubts =
+            [(USER_AGENT, ""), (SHORTCUTS, "1"), (VIA, "x"), (SERVER_VERSION, "3.7.1"), (SERVER_VERSION, "3.8.0")];
+        assert_eq!(doubts.map(with), [Program::Unknown; 5]);
     }
 
     #[test]

@@ -99,9 +99,21 @@ impl HttpClient {
         max: usize,
         timeout: Duration,
     ) -> Result<Response<Bytes>, HttpError> {
-        tokio::time::timeout(timeout, self.request_without_timeout(url, request, max))
-            .await
-            .map_err(|_| HttpError::TimedOut(timeout))?
+        let may_repeat = |error: &hyper::Error| error.is_canceled() || error.is_incomplete_message();
+        let response = self.request_without_timeout(url, request, max, may_repeat);
+        tokio::time::timeout(timeout, response).await.map_err(|_| HttpError::TimedOut(timeout))?
+    }
+
+    /// Like [`Self::request`], but it repeats no request that the other end may have got.
+    pub async fn request_once(
+        &self,
+        url: &PeerUrl,
+        request: HttpRequest,
+        max: usize,
+        timeout: Duration,
+    ) -> Result<Response<Bytes>, HttpError> {
+        let response = self.request_without_timeout(url, request, max, hyper::Error::is_canceled);
+        tokio::time::timeout(timeout, response).await.map_err(|_| HttpError::TimedOut(timeout))?
     }
 
     async fn request_without_timeout(
@@ -109,6 +121,7 @@ impl HttpClient {
         url: &PeerUrl,
         request: HttpRequest,
         max: usize,
+        may_repeat: fn(&hyper::Error) -> bool,
     ) -> Result<Response<Bytes>, HttpError> {
         // A connection is ready only a moment after its last response was read.
         if let Some(mut sender) = self.take_idle(url)
@@ -116,7 +129,7 @@ impl HttpClient {
         {
             match self.request_on(url, sender, request.clone(), max).await {
                 // The other end closed the idle connection at that moment.
-                Err(HttpError::Http(error)) if error.is_canceled() || error.is_incomplete_message() => {}
+                Err(HttpError::Http(error)) if may_repeat(&error) => {}
                 outcome => return outcome,
             }
         }

@@ -93,6 +93,18 @@ impl Termination {
         Termination(conditions)
     }
 
+    /// For a watch that requires a leader. Its client wants to move on if events no longer reach this member.
+    pub fn also_if_left_behind(self, handle: &Arc<MemberHandle>, metadata: &MetadataMap) -> Termination {
+        if wants_leader(metadata) {
+            let status = handle.shared.published.status.clone();
+            self.0.push(Box::pin(async move {
+                status.left_behind().await;
+                ClientError::NoLeader
+            }));
+        }
+        self
+    }
+
     /// See [`Termination`].
     pub async fn reason(&mut self) -> ClientError {
         self.0.next().await.unwrap_or(ClientError::Stopped)

@@ -7,10 +7,11 @@ use member::replies::Reply;
 use node::{Event, LeaseTime, NodeResponse, Ticket};
 use proto::errors::ClientError;
 use proto::etcdserverpb::{LeaseTimeToLiveRequest, LeaseTimeToLiveResponse};
+use tokio::time::Instant;
 
 /// Renews a lease. Returns its new TTL in seconds, or `None` if the lease does not exist.
 pub async fn renew(handle: &MemberHandle, id: i64) -> Result<Option<i64>, Failure> {
-    let deadline = leader::deadline(handle);
+    let (deadline, began) = (leader::deadline(handle), Instant::now());
     loop {
         match ask_node(handle, |ticket| Event::LeaseKeepAlive { ticket, lease: id }).await? {
             NodeResponse::LeaseRenewed { ttl_secs } => {
@@ -22,14 +23,24 @@ pub async fn renew(handle: &MemberHandle, id: i64) -> Result<Option<i64>, Failur
             NodeResponse::NotLeader { .. } => {}
             _ => return Err(Failure::wrong_reply()),
         }
-        let leader = leader::find(handle, deadline).await?;
-        let call = move |url: String, timeout| async move { handle.peer_client().lease_renew(&url, id, timeout).await };
-        let failure_message = "failed to renew a lease at the leader";
-        if let Some(ttl) = leader.ask_about_lease(handle, deadline, failure_message, call).await {
-            return Ok(ttl);
+        // The error is not "no leader", at which the Go client gives up leases that require one.
+        tokio::select! {
+            biased;
+            forwarded = forward_renewal(handle, id, deadline) => if let Some(ttl) = forwarded? { return Ok(ttl) },
+            () = leader::cut_off(handle, began) => return Err(ClientError::Timeout.into()),
         }
+    }
+}
+
+/// `None` if another attempt is due.
+async fn forward_renewal(handle: &MemberHandle, id: i64, deadline: Instant) -> Result<Option<Option<i64>>, Failure> {
+    let leader = leader::find(handle, deadline).await?;
+    let call = move |url: String, timeout| async move { handle.peer_client().lease_renew(&url, id, timeout).await };
+    let ttl = leader.ask_about_lease(handle, deadline, "failed to renew a lease at the leader", call).await;
+    if ttl.is_none() {
         leader::wait_before_retry(deadline, ClientError::Timeout).await?;
     }
+    Ok(ttl)
 }
 
 /// The remaining time of a lease; `None` if the lease does not exist.

@@ -89,6 +89,7 @@ impl Leader {
         if known.load(Relaxed) != unreachable {
             known.store(unreachable, Relaxed);
         }
+        handle.shared.forwarding.answers.fetch_add((unreachable == 0).into(), Relaxed);
         Some(response)
     }
 }
@@ -109,6 +110,32 @@ pub async fn check_path(handle: &MemberHandle) -> Result<(), UnreachableLeader> 
     if id == 0 || id != *handle.shared.published.leader.borrow() {
         return Ok(());
     }
+    probe(handle, id).await.inspect(|()| unreachable.store(0, Relaxed))
+}
+
+/// Resolves if a call that began at this time has waited for longer than an election or a handover takes, and no leader
+/// answers other calls or a probe. Its client then still has time for another member. A leader that is only slow gets more time.
+pub async fn cut_off(handle: &MemberHandle, began: Instant) {
+    let election_timeout = handle.shared.settings.limits.election_timeout.max(Duration::from_secs(1));
+    let answers = || handle.shared.forwarding.answers.load(Relaxed);
+    tokio::time::sleep_until(began + election_timeout).await;
+    let (answers_before, probe_at) = (answers(), began + 2 * election_timeout);
+    tokio::time::sleep_until(probe_at).await;
+    let ask = async {
+        let id = *handle.shared.published.leader.borrow();
+        id == handle.shared.identity.member_id || probe(handle, id).await.is_ok()
+    };
+    let end = probe_at + CHECK_TIMEOUT;
+    let does_answer =
+        Box::pin(tokio::time::timeout_at(end, handle.shared.forwarding.does_leader_answer.get(CHECK_TIMEOUT, ask)));
+    let has_answered_probe = does_answer.await == Ok(true);
+    tokio::time::sleep_until(end).await;
+    if has_answered_probe || answers() != answers_before {
+        std::future::pending().await
+    }
+}
+
+async fn probe(handle: &MemberHandle, id: u64) -> Result<(), UnreachableLeader> {
     let urls = urls_of(&handle.view().members().to_proto(), id);
     // All at once, so that silent URLs don't add up.
     let mut checks = FuturesUnordered::new();
@@ -118,10 +145,7 @@ pub async fn check_path(handle: &MemberHandle) -> Result<(), UnreachableLeader> 
     let mut failures = Vec::new();
     while let Some(outcome) = checks.next().await {
         match outcome {
-            Ok(_) => {
-                unreachable.store(0, Relaxed);
-                return Ok(());
-            }
+            Ok(_) => return Ok(()),
             Err(failure) => failures.push(failure.to_string()),
         }
     }

@@ -97,6 +97,10 @@ impl ::peer::Host for Host {
         self.inbox.send(Event::PeerShortcuts { peer, are_agreed });
     }
 
+    fn stream(&self, peer: u64, opened_by: Option<proto::peer::Program>) {
+        self.inbox.send(Event::PeerStream { peer, opened_by });
+    }
+
     fn process_ended(&self, peer: u64) {
         self.inbox.send(Event::PeerProcessEnded { peer });
     }

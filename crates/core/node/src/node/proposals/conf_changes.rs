@@ -1,6 +1,7 @@
 //! Proposals of conf changes, one at a time. While an earlier conf change may be unapplied, raft silently replaces a
 //! new one with an empty entry, and the requester would wait forever. A leader therefore holds conf changes back until
-//! the earlier ones are applied, including those forwarded by other members.
+//! the earlier ones are applied, including those forwarded by other members. They also wait during a handover, which a
+//! leader starts if the change removes it: after its removal, the others would refuse its messages.
 
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use proto::raftpb::{ConfChange, ConfChangeType, EntryType, Message};
 
 use super::HeldRequest;
 use super::membership::{CONNECTED_FOR, ReconfigRules, is_promotion};
+use crate::action::NodeResponse;
 use crate::event::Ticket;
 use crate::node::Node;
 
@@ -52,6 +54,8 @@ pub(in crate::node) struct PendingConfChange {
     /// the addition of the learner.
     index: u64,
     since: Duration,
+    /// Whether it has waited for a handover, successful or not.
+    follows_handover: bool,
 }
 
 #[derive(Debug)]
@@ -62,6 +66,10 @@ enum ConfChangeOrigin {
 }
 
 impl PendingConfChange {
+    fn new(origin: ConfChangeOrigin, index: u64, since: Duration) -> Self {
+        Self { origin, index, since, follows_handover: false }
+    }
+
     /// `None` if the requester waits at another member.
     pub fn ticket(&self) -> Option<Ticket> {
         match &self.origin {
@@ -69,6 +77,10 @@ impl PendingConfChange {
             ConfChangeOrigin::Forwarded(_) => None,
         }
     }
+}
+
+fn removes(change: &ConfChange, id: u64) -> bool {
+    (change.change_type, change.node_id) == (ConfChangeType::ConfChangeRemoveNode as i32, id)
 }
 
 /// Whether a message contains a conf change.
@@ -85,15 +97,12 @@ fn conf_changes(message: &Message) -> impl Iterator<Item = ConfChange> {
 impl Node {
     pub(in crate::node) fn propose_conf_change(&mut self, change: ConfChange, now: Duration) {
         let index = if is_promotion(&change) { self.core.committed() } else { 0 };
-        self.submit_conf_change(PendingConfChange { origin: ConfChangeOrigin::Local(change), index, since: now }, now);
+        self.submit_conf_change(PendingConfChange::new(ConfChangeOrigin::Local(change), index, now), now);
     }
 
     /// Handles a conf change that a follower has forwarded.
     pub(in crate::node) fn step_conf_change(&mut self, message: Message, now: Duration) {
-        self.submit_conf_change(
-            PendingConfChange { origin: ConfChangeOrigin::Forwarded(Box::new(message)), index: 0, since: now },
-            now,
-        );
+        self.submit_conf_change(PendingConfChange::new(ConfChangeOrigin::Forwarded(Box::new(message)), 0, now), now);
     }
 
     /// Proposes the changes that no longer have to wait, and expires those that wait too long.
@@ -103,9 +112,43 @@ impl Node {
         }
     }
 
-    fn submit_conf_change(&mut self, waiting: PendingConfChange, now: Duration) {
+    /// Whether the change removes this member, and passes the checks.
+    fn is_own_removal(&self, waiting: &PendingConfChange, now: Duration) -> bool {
+        let is_it = |change: &ConfChange, connected_by| {
+            removes(change, self.id) && self.validate_conf_change(change, connected_by).is_ok()
+        };
+        match &waiting.origin {
+            ConfChangeOrigin::Local(change) => is_it(change, now.checked_sub(CONNECTED_FOR)),
+            ConfChangeOrigin::Forwarded(message) => conf_changes(message).any(|change| is_it(&change, Some(now))),
+        }
+    }
+
+    /// Called when a peer has reported this member's removal. The entry itself may never arrive.
+    pub(in crate::node) fn confirm_own_removal(&mut self) {
+        let Some(ticket) = self.own_removal.take() else { return };
+        let members = self.members.iter().filter(|member| member.id != self.id).cloned().collect();
+        self.proposals.change_answered(ticket);
+        self.reply(ticket, NodeResponse::ConfChanged(Ok(state::ApplyResponse::Members { member: None, members })));
+    }
+
+    fn submit_conf_change(&mut self, mut waiting: PendingConfChange, now: Duration) {
         let is_early = waiting.index > self.applied.index;
-        let must_wait = is_early && self.is_current_leader() || self.core.has_pending_conf_change();
+        let is_busy = is_early && self.is_current_leader() || self.core.has_pending_conf_change();
+        let may_hand_over = self.is_current_leader() && !self.core.is_transferring() && !waiting.follows_handover;
+        if may_hand_over
+            && !is_busy
+            && self.is_own_removal(&waiting, now)
+            && let Some(target) = self.preferred_successor()
+        {
+            tracing::info!("{:x} hands leadership to {target:x} before its removal", self.id);
+            self.propose_batch();
+            self.core.transfer_leader(target);
+        }
+        waiting.follows_handover |= self.core.is_transferring();
+        // A new leader sends this member its entries only after it has acknowledged the first one.
+        let is_settled =
+            self.core.leader() != 0 && !self.core.is_transferring() && self.applied.term == self.core.term();
+        let must_wait = is_busy || (waiting.follows_handover && !is_settled);
         let waits = must_wait && self.stopping.is_none();
         match waiting.origin {
             ConfChangeOrigin::Local(change) if !waits => {
@@ -141,7 +184,7 @@ impl Node {
     fn step_forwarded(&mut self, message: Message, now: Duration) {
         let refusal = conf_changes(&message).find_map(|change| self.validate_conf_change(&change, Some(now)).err());
         match refusal {
-            None => self.core.step_peer(self.with_learner_limits(message)),
+            None => self.step_proposal(self.with_learner_limits(message)),
             Some(error) => {
                 let (id, from) = (self.id, message.from);
                 tracing::warn!("{id:x} dropped a change of membership that {from:x} passed on: {}", error.text());
@@ -185,7 +228,12 @@ impl Node {
         // keeps the order in the log: earlier proposals come first
         self.propose_batch();
         match self.core.propose_conf_change(&self.with_learner_limit(change.clone())) {
-            Ok(()) => self.proposals.change_sent(change.id),
+            Ok(()) => {
+                self.proposals.change_sent(change.id);
+                if removes(&change, self.id) {
+                    self.own_removal = Some(change.id);
+                }
+            }
             Err(_) if self.core.leader() == 0 => self.proposals.hold(HeldRequest::Change(change), started),
             Err(_) => {
                 self.counters.proposals_failed += 1;

@@ -1,7 +1,8 @@
 //! Pending proposals: held back without a leader, appended to the log, or forwarded with an unknown result.
 //!
 //! The applier responds to a proposal after applying it. This table only tracks which proposals may have to be
-//! expired. A proposal is never sent twice, and an expired one may still be applied.
+//! expired, and which are proven lost (docs/design.md). The node sends no proposal twice, and an expired one may still be
+//! applied.
 
 mod conf_changes;
 mod membership;
@@ -10,7 +11,7 @@ mod propose;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use proto::raftpb::ConfChange;
+use proto::raftpb::{ConfChange, Message};
 
 use crate::event::{Proposal, Ticket};
 
@@ -23,6 +24,8 @@ pub(in crate::node) use propose::UnappliedEntries;
 struct SentProposal {
     /// Its index in this leader's log; 0 if it was sent to another leader.
     index: u64,
+    /// The only term whose entry it can be. `None` if its loss can't be proven.
+    term: Option<u64>,
     ticket: Ticket,
     started: Duration,
 }
@@ -32,13 +35,16 @@ struct SentProposal {
 pub(in crate::node) enum HeldRequest {
     Request(Proposal),
     Change(ConfChange),
+    /// The proposals of another member.
+    Forwarded(Box<Message>),
 }
 
 impl HeldRequest {
-    fn ticket(&self) -> Ticket {
+    fn ticket(&self) -> Option<Ticket> {
         match self {
-            HeldRequest::Request(proposal) => proposal.ticket,
-            HeldRequest::Change(change) => change.id,
+            HeldRequest::Request(proposal) => Some(proposal.ticket),
+            HeldRequest::Change(change) => Some(change.id),
+            HeldRequest::Forwarded(_) => None,
         }
     }
 
@@ -46,6 +52,7 @@ impl HeldRequest {
         match self {
             HeldRequest::Request(proposal) => proposal.data.len(),
             HeldRequest::Change(change) => change.context.len(),
+            HeldRequest::Forwarded(message) => message.entries.iter().map(|entry| entry.data.len()).sum(),
         }
     }
 }
@@ -75,6 +82,8 @@ pub(in crate::node) struct Proposals {
     /// already have a response.
     unknown: VecDeque<SentProposal>,
     outstanding: BTreeSet<Ticket>,
+    /// No proposal in `unknown` is bound to an earlier term.
+    bound_term_min: Option<u64>,
     /// Conf changes that were sent. The leader may silently drop one, and only the requester's timeout applies.
     changes: BTreeSet<Ticket>,
     held: VecDeque<HeldProposal>,
@@ -88,6 +97,7 @@ impl Proposals {
             appended: VecDeque::new(),
             unknown: VecDeque::new(),
             outstanding: BTreeSet::new(),
+            bound_term_min: None,
             changes: BTreeSet::new(),
             held: VecDeque::new(),
             held_bytes: 0,
@@ -120,14 +130,15 @@ impl Proposals {
     }
 
     /// Records a proposal at `index` of this leader's log.
-    pub fn appended(&mut self, ticket: Ticket, index: u64, started: Duration) {
-        self.appended.push_back(SentProposal { index, ticket, started });
+    pub fn appended(&mut self, ticket: Ticket, index: u64, term: Option<u64>, started: Duration) {
+        self.appended.push_back(SentProposal { index, term, ticket, started });
     }
 
     /// Records a proposal that was sent to the leader, which may be another member.
-    pub fn forwarded(&mut self, ticket: Ticket, started: Duration) {
+    pub fn forwarded(&mut self, ticket: Ticket, term: Option<u64>, started: Duration) {
         self.outstanding.insert(ticket);
-        self.unknown.push_back(SentProposal { index: 0, ticket, started });
+        self.unknown.push_back(SentProposal { index: 0, term, ticket, started });
+        self.bound_term_min = self.bound_term_min.or(term);
     }
 
     /// Records a conf change that was sent to the leader, which may be another member.
@@ -156,6 +167,34 @@ impl Proposals {
         self.outstanding.extend(self.appended.iter().map(|sent| sent.ticket));
         self.unknown.extend(self.appended.drain(..));
         self.unknown.make_contiguous().sort_by_key(|sent| sent.started);
+        self.bound_term_min = self.unknown.iter().filter_map(|sent| sent.term).min();
+    }
+
+    /// Called when a database was installed, which may contain any of the proposals.
+    pub fn void_proofs(&mut self) {
+        self.unknown.iter_mut().chain(&mut self.appended).for_each(|sent| sent.term = None);
+    }
+
+    /// Whether an entry of this term may prove a proposal lost.
+    pub fn awaits_proof(&self, term: u64) -> bool {
+        self.bound_term_min.is_some_and(|bound| bound < term)
+    }
+
+    /// Removes and returns the proposals that can no longer be applied. Call [`Self::applied`] first. No record of them
+    /// remains, since their tickets may be proposed again.
+    pub fn take_lost(&mut self, applied_term: u64) -> Vec<Ticket> {
+        let mut lost = Vec::new();
+        if self.awaits_proof(applied_term) {
+            self.unknown.retain(|sent| {
+                let is_decided = sent.term.is_some_and(|term| term < applied_term);
+                if is_decided && self.outstanding.remove(&sent.ticket) {
+                    lost.push(sent.ticket);
+                }
+                !is_decided
+            });
+            self.bound_term_min = self.unknown.iter().filter_map(|sent| sent.term).min();
+        }
+        lost
     }
 
     /// Called when entries up to `index` are applied, among them this member's requests with these tickets.
@@ -178,7 +217,7 @@ impl Proposals {
     pub fn expire(&mut self, now: Duration) -> Vec<ExpiredProposal> {
         let limit = now.checked_sub(self.timeout);
         let Some(limit) = limit else { return Vec::new() };
-        self.take_out(|started| started <= limit, |request| matches!(request, HeldRequest::Request(_)))
+        self.take_out(|started| started <= limit, |request| !matches!(request, HeldRequest::Change(_)))
     }
 
     /// Removes and returns all proposals, because the member stops.
@@ -211,7 +250,8 @@ impl Proposals {
             let expires = is_expired(held.started) && of_kind(&held.request);
             if expires {
                 *bytes -= held.request.bytes();
-                out.push(ExpiredProposal { ticket: held.request.ticket(), started: held.started, unsent: true });
+                let unsent = |ticket| ExpiredProposal { ticket, started: held.started, unsent: true };
+                out.extend(held.request.ticket().map(unsent));
             }
             !expires
         });
@@ -229,9 +269,9 @@ mod tests {
     #[test]
     fn the_applied_are_forgotten_and_the_late_are_given_up() {
         let mut proposals = Proposals::new(7 * SEC);
-        proposals.appended(1, 10, SEC);
-        proposals.appended(2, 11, 2 * SEC);
-        proposals.forwarded(3, 3 * SEC);
+        proposals.appended(1, 10, None, SEC);
+        proposals.appended(2, 11, None, 2 * SEC);
+        proposals.forwarded(3, None, 3 * SEC);
         proposals.applied(10, &[]);
         assert_eq!(proposals.pending(), 2);
         assert!(proposals.expire(8 * SEC).is_empty());
@@ -243,7 +283,7 @@ mod tests {
     fn the_forwarded_are_forgotten_by_their_tickets() {
         let mut proposals = Proposals::new(7 * SEC);
         for ticket in 1..=3 {
-            proposals.forwarded(ticket, SEC * ticket as u32);
+            proposals.forwarded(ticket, None, SEC * ticket as u32);
         }
         proposals.applied(10, &[2, 9]);
         assert_eq!(proposals.pending(), 2);
@@ -256,13 +296,30 @@ mod tests {
     #[test]
     fn lost_leadership_leaves_only_time_or_the_ticket_to_tell() {
         let mut proposals = Proposals::new(7 * SEC);
-        proposals.forwarded(1, 2 * SEC);
-        proposals.appended(2, 11, SEC);
-        proposals.appended(3, 12, SEC);
+        proposals.forwarded(1, None, 2 * SEC);
+        proposals.appended(2, 11, None, SEC);
+        proposals.appended(3, 12, None, SEC);
         proposals.leadership_lost();
         proposals.applied(12, &[3]);
         assert_eq!(proposals.expire(8 * SEC), [ExpiredProposal { ticket: 2, started: SEC, unsent: false }]);
         assert_eq!(proposals.drain(), [1]);
+    }
+
+    #[test]
+    fn only_an_entry_of_a_later_term_proves_a_bound_proposal_lost_and_only_once() {
+        let mut proposals = Proposals::new(7 * SEC);
+        proposals.forwarded(1, None, SEC);
+        proposals.forwarded(2, Some(4), SEC);
+        proposals.void_proofs();
+        proposals.forwarded(3, Some(4), SEC);
+        proposals.forwarded(4, Some(4), SEC);
+        proposals.appended(5, 11, Some(5), SEC);
+        proposals.leadership_lost();
+        proposals.applied(9, &[4]);
+        assert_eq!([4, 5].map(|term| proposals.take_lost(term)), [vec![], vec![3]]);
+        proposals.forwarded(3, Some(6), SEC);
+        assert_eq!([5, 6, 7, 8].map(|term| proposals.take_lost(term)), [vec![], vec![5], vec![3], vec![]]);
+        assert_eq!(proposals.drain(), [1, 2]);
     }
 
     #[test]

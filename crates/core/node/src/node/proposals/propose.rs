@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use proto::errors::ClientError;
-use proto::raftpb::Entry;
+use proto::raftpb::{Entry, Message};
 use state::Version;
 
 use super::{HeldProposal, HeldRequest};
@@ -171,7 +171,7 @@ impl Node {
             return false;
         }
         for (index, ticket) in (first..).zip(tickets) {
-            self.proposals.appended(ticket, index, now);
+            self.proposals.appended(ticket, index, None, now);
         }
         true
     }
@@ -179,12 +179,9 @@ impl Node {
     /// Passes the collected proposals to raft, many entries at a time.
     pub(in crate::node) fn propose_batch(&mut self) {
         (self.next_round.bytes, self.next_round.previous_began) = (0, self.now);
-        for message in self.next_round.forwarded.drain(..) {
-            // a proposal is forwarded only once
-            if self.core.is_leader() {
-                self.core.step_peer(message);
-            }
-        }
+        let mut forwarded = std::mem::take(&mut self.next_round.forwarded);
+        forwarded.drain(..).for_each(|message| self.take_forwarded(message, self.now));
+        self.next_round.forwarded = forwarded;
         let batch = std::mem::take(&mut self.batch);
         let mut rest = batch.into_iter().peekable();
         while rest.peek().is_some() {
@@ -201,22 +198,46 @@ impl Node {
         }
     }
 
+    /// Whether proposals must wait, because there is no leader that could take them now.
+    pub(in crate::node) fn must_hold(&self) -> bool {
+        self.core.leader() == 0 || self.core.is_transferring() || self.awaits_stream()
+    }
+
+    fn take_forwarded(&mut self, message: Message, arrived: Duration) {
+        if self.must_hold() {
+            self.proposals.hold(HeldRequest::Forwarded(Box::new(message)), arrived);
+        } else {
+            self.step_proposal(message);
+        }
+    }
+
+    /// Appends the proposals of another member, or passes them on if they are not bound.
+    pub(super) fn step_proposal(&mut self, mut message: Message) {
+        if message.term == 0 && !self.core.is_leader() {
+            // The leader refuses a message that it seems to have sent itself.
+            message.from = self.id;
+        }
+        self.core.step_peer(message);
+    }
+
     fn propose_part(&mut self, part: Vec<(Proposal, Duration)>) {
+        if self.must_hold() {
+            return part.into_iter().for_each(|(it, started)| self.proposals.hold(HeldRequest::Request(it), started));
+        }
         let first = self.core.last_index() + 1;
         // The index is only known if both this member and its raft are leader. Otherwise the ticket identifies the
         // proposal.
         let leads = self.is_current_leader();
         let entries = part.iter().map(|(proposal, _)| proposal.data.clone()).collect();
-        match self.core.propose(entries) {
+        let term = self.can_bind().then(|| self.core.term());
+        match if term.is_some() { self.core.propose_bound(entries) } else { self.core.propose(entries) } {
             Ok(()) if leads => {
                 for (index, (proposal, started)) in (first..).zip(part) {
-                    self.proposals.appended(proposal.ticket, index, started);
+                    self.proposals.appended(proposal.ticket, index, term, started);
                 }
             }
-            Ok(()) => part.iter().for_each(|(proposal, started)| self.proposals.forwarded(proposal.ticket, *started)),
-            Err(_) if self.core.leader() == 0 => {
-                part.into_iter()
-                    .for_each(|(proposal, started)| self.proposals.hold(HeldRequest::Request(proposal), started));
+            Ok(()) => {
+                part.iter().for_each(|(proposal, started)| self.proposals.forwarded(proposal.ticket, term, *started))
             }
             Err(_) => {
                 self.counters.proposals_failed += part.len() as u64;
@@ -225,7 +246,7 @@ impl Node {
         }
     }
 
-    /// Sends the held-back proposals after a leader was found.
+    /// Sends the held-back proposals, unless they must go on waiting.
     pub(in crate::node) fn propose_held(&mut self) {
         for HeldProposal { request, started } in self.proposals.release_held() {
             match request {
@@ -234,6 +255,7 @@ impl Node {
                     self.batch.push((proposal, started));
                 }
                 HeldRequest::Change(change) => self.propose_conf_change(change, started),
+                HeldRequest::Forwarded(message) => self.take_forwarded(*message, started),
             }
         }
         self.propose_batch();

@@ -386,6 +386,7 @@ impl ScriptRunner {
                 Action::Reply(ticket, outcome) => format!("reply {ticket}: {outcome:?}"),
                 Action::ReadReady(tickets) => format!("read-ready {tickets:?}"),
                 Action::RoleChanged { role, term, leader } => format!("role {role:?} term={term} leader={leader}"),
+                Action::CheckLinks(check) => format!("check-links {:?}", check.suspects),
                 Action::FetchVersions => "ask-versions".into(),
                 Action::Published => "published".into(),
                 Action::SendSnapshot(message) => format!("snapshot to {}", message.to),

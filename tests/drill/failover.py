@@ -1,0 +1,39 @@
+"""Faults of one member or one link that the cluster works around, or of which it tells its clients."""
+
+import json
+import socket
+
+from cluster import Cluster
+from faults import fault, put, repeating, with_shim
+from harness import check, encoded, eventually
+
+
+def leader(c: Cluster, member: int) -> str:
+    return f"{int(c.call('maintenance/status', member).get('leader', 0)):x}"
+
+
+@fault
+def leadership_moves_around_a_broken_link(c: Cluster) -> None:
+    c.start()
+    lease, second = c.call("lease/grant", TTL=600)["ID"], c.id_of(2)
+    c.block((3, 1))
+    eventually("m2 leads", lambda: leader(c, 3) == second)
+    put(c)
+    check(c.call("lease/keepalive", 3, ID=lease)["result"]["TTL"] == "600", "the renewal at m3 fails")
+    c.expect("link-broken", "m3 cannot connect to m1")
+    c.unblock()
+
+
+@fault
+def watch_that_requires_a_leader_leaves_a_hanging_disk(c: Cluster) -> None:
+    millis = with_shim(c, "DRILL_SYNC")
+    body = json.dumps({"create_request": {"key": encoded("quiet")}})
+    head = f"POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nGrpc-Metadata-Hasleader: true\r\nContent-Length: {len(body)}\r\n\r\n"
+    with socket.create_connection(("127.0.0.1", c.port(3)), timeout=120) as connection, connection.makefile() as lines:
+        connection.sendall((head + body).encode())
+        check(any("created" in line for line in lines), "there is no watch")
+        millis.write_text("1000000")
+        with repeating(lambda: put(c), 1):
+            check(any("no leader" in line for line in lines), "the watch ends without its reason")
+    c.call("kv/range", 3, key=encoded("k"), serializable=True)
+    millis.unlink()
