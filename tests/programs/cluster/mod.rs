@@ -1,6 +1,7 @@
 //! Clusters of three processes: they start, lose members, recover, and change their membership.
 
 mod data;
+mod failover;
 mod forwarding;
 mod large_values;
 mod learners;

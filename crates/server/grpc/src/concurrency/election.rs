@@ -27,15 +27,29 @@ pub struct ElectionService {
 impl ElectionService {
     async fn win_election(&self, origin: Origin<'_>, request: CampaignRequest) -> Result<CampaignResponse, Failure> {
         let CampaignRequest { name, lease, value } = request;
-        let (position, mut guard) = queue::enqueue(origin, &name, lease, value.clone()).await?;
-        if position.existing.as_ref().is_some_and(|kv| kv.value != value) {
-            guard.release_on_drop(&position);
-            self.put_value(origin, &position.key, position.revision, position.lease, value).await?;
+        loop {
+            let (position, mut guard) = queue::enqueue(origin, &name, lease, value.clone()).await?;
+            let (key, rev) = (position.key.clone(), position.revision);
+            let has_other_value = position.existing.as_ref().is_some_and(|kv| kv.value != value);
+            if has_other_value {
+                guard.note_wait(&position);
+                let put = PutRequest { key: key.clone(), value: value.clone(), lease, ..Default::default() };
+                if !queue::put_created(origin, put, rev).await?.succeeded {
+                    continue;
+                }
+            }
+            queue::wait_for_turn(origin, &name, &position, &mut guard).await?;
+            let is_there = origin.handle.view().kv().key_meta(&key).is_some_and(|now| now.create_revision == rev);
+            if is_there && (has_other_value || queue::claim(origin, &position).await?) {
+                guard.keep();
+                let leader = LeaderKey { name, key, rev, lease: position.lease };
+                return Ok(CampaignResponse { header: position.header, leader: Some(leader) });
+            }
+            // Otherwise another call with this lease has deleted the key.
+            if origin.handle.view().leases().get(position.lease).is_none() {
+                return Err(ClientError::SessionExpired.into());
+            }
         }
-        queue::wait_for_turn(origin, &name, &position, &mut guard).await?;
-        guard.keep();
-        let leader = LeaderKey { name, key: position.key, rev: position.revision, lease: position.lease };
-        Ok(CampaignResponse { header: position.header, leader: Some(leader) })
     }
 
     /// Writes a value if the key still belongs to this campaign.
@@ -143,11 +157,7 @@ impl Observer {
         loop {
             if self.leader.is_none() {
                 self.epoch = self.handle.shared.auth.guard.epoch();
-                let found = match queue::oldest(&self.handle, &self.credentials, &self.prefix).await {
-                    // The stream outlives an election among the members, as a watch does.
-                    Err(Failure::Client(ClientError::LeaderChanged)) => continue,
-                    found => found?,
-                };
+                let found = queue::oldest(&self.handle, &self.credentials, &self.prefix).await?;
                 if let Some(kv) = found.first {
                     self.remember(&kv);
                     return Ok(LeaderResponse { header: found.header, kv: Some(kv) });

@@ -19,19 +19,26 @@ pub struct LockService {
 impl LockService {
     async fn acquire(&self, origin: Origin<'_>, request: LockRequest) -> Result<LockResponse, Failure> {
         let Origin { handle, credentials, .. } = origin;
-        let (position, mut guard) = queue::enqueue(origin, &request.name, request.lease, Default::default()).await?;
-        let mut header = position.header;
-        if queue::wait_for_turn(origin, &request.name, &position, &mut guard).await? {
-            // The lease may have expired while the call waited.
-            let own = RangeRequest { key: position.key.clone(), ..Default::default() };
-            let found = queue::read(handle, credentials, &own).await?;
-            if found.first.is_none_or(|kv| kv.create_revision != position.revision) {
+        loop {
+            let (position, mut guard) =
+                queue::enqueue(origin, &request.name, request.lease, Default::default()).await?;
+            let (mut header, mut is_there) = (position.header, true);
+            if queue::wait_for_turn(origin, &request.name, &position, &mut guard).await? {
+                // The lease may have expired while the call waited.
+                let own = RangeRequest { key: position.key.clone(), ..Default::default() };
+                let found = queue::read(handle, credentials, &own).await?;
+                (header, is_there) =
+                    (found.header, found.first.is_some_and(|kv| kv.create_revision == position.revision));
+            }
+            if is_there && queue::claim(origin, &position).await? {
+                guard.keep();
+                return Ok(LockResponse { header, key: position.key });
+            }
+            // Otherwise an earlier call with this lease has deleted the key.
+            if position.existing.is_none() || handle.view().leases().get(position.lease).is_none() {
                 return Err(ClientError::SessionExpired.into());
             }
-            header = found.header;
         }
-        guard.keep();
-        Ok(LockResponse { header, key: position.key })
     }
 }
 

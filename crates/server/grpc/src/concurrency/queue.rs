@@ -1,5 +1,6 @@
 //! What locks and elections share: a queue of keys under a common prefix, ordered by create revision.
 
+use super::release::ReleaseGuard;
 use crate::kv::throttle::Origin;
 use access::Credentials;
 use admission::request::KvRequest;
@@ -17,7 +18,6 @@ use proto::etcdserverpb::*;
 use proto::keys::{created_at, operation, prefix_end};
 use proto::mvccpb::KeyValue;
 use state::{ApplyResponse, checks, kv, quota};
-use telemetry::logging;
 use telemetry::metrics::Op;
 
 /// The TTL of a lease that the server grants itself, in seconds.
@@ -100,12 +100,12 @@ pub async fn enqueue(
     check(handle, &request).await?;
     credentials.queue(handle, &below(&prefix(name))).await?;
     let _turn = origin.turn_to_write(KvRequest::Txn(&request)).await?;
-    let mut guard = ReleaseGuard { handle: handle.clone(), credentials: credentials.clone(), acquired: None };
+    let mut guard = ReleaseGuard::new(handle, credentials, prefix(name));
     if is_own {
         grant(origin, lease).await?;
-        guard.acquired = Some(Acquired::Lease(lease));
+        guard.note_own_lease(lease);
     }
-    let response = propose(handle, credentials, request).await?;
+    let response = guard.create(&key, request).await?;
     let existing = match response.responses.into_iter().next().and_then(|op| op.response) {
         Some(Response::ResponseRange(found)) => found.kvs.into_iter().next(),
         _ => None,
@@ -114,15 +114,21 @@ pub async fn enqueue(
         (Some(kv), _) => kv.create_revision,
         (None, header) => header.as_ref().map_or(0, |header| header.revision),
     };
-    let position = QueuePosition { key, lease, revision, existing, header: response.header };
-    if position.existing.is_none() {
-        guard.release_on_drop(&position);
-    }
-    Ok((position, guard))
+    Ok((QueuePosition { key, lease, revision, existing, header: response.header }, guard))
 }
 
-/// Waits until the queue has no older key. Returns whether there was one. From the first wait on, the key is deleted if
-/// the call fails; an existing key that is already first stays with its owner, even if the call fails.
+/// Call this before a key is granted. If the call has only found it, an earlier call that has failed may be about to delete
+/// it, and this write voids that. Returns whether the key is still there.
+pub async fn claim(origin: Origin<'_>, position: &QueuePosition) -> Result<bool, Failure> {
+    let is_safe = position.existing.as_ref().is_none_or(|found| found.mod_revision != found.create_revision);
+    if is_safe || origin.handle.shared.granted_locks.contains(position.revision) {
+        return Ok(true);
+    }
+    let put = PutRequest { key: position.key.clone(), ignore_value: true, ignore_lease: true, ..Default::default() };
+    Ok(put_created(origin, put, position.revision).await?.succeeded)
+}
+
+/// Waits until the queue has no older key. Returns whether there was one.
 pub async fn wait_for_turn(
     Origin { handle, credentials, peer }: Origin<'_>,
     name: &Bytes,
@@ -140,7 +146,7 @@ pub async fn wait_for_turn(
     let mut memory = peer.account.buffer();
     // Every view since the key was created contains all older keys.
     while let Some(older) = read_local(handle, credentials, &before).await?.first {
-        guard.release_on_drop(position);
+        guard.note_wait(position);
         has_waited = true;
         memory.set(WAITING_BYTES + WAITING_KEYS * name.len());
         crate::watch_signs::note_wait_for(handle, &older.key);
@@ -193,7 +199,7 @@ async fn read_local(
     Ok(Found { header, first: response.kvs.into_iter().next() })
 }
 
-fn if_then_else(compare: Compare, success: Vec<Request>, failure: Vec<Request>) -> TxnRequest {
+pub(super) fn if_then_else(compare: Compare, success: Vec<Request>, failure: Vec<Request>) -> TxnRequest {
     let ops = |requests: Vec<Request>| requests.into_iter().map(operation).collect();
     TxnRequest { compare: vec![compare], success: ops(success), failure: ops(failure) }
 }
@@ -208,7 +214,7 @@ async fn check(handle: &MemberHandle, request: &TxnRequest) -> Result<(), Failur
     Ok(())
 }
 
-async fn propose(
+pub(super) async fn propose(
     handle: &MemberHandle,
     credentials: &Credentials,
     request: TxnRequest,
@@ -265,62 +271,6 @@ pub async fn delete(
             Ok(response)
         }
         _ => Err(Failure::wrong_reply()),
-    }
-}
-
-/// Releases what a call has acquired, if the call fails or its caller goes away before [`keep`](Self::keep).
-pub struct ReleaseGuard {
-    handle: MemberHandle,
-    credentials: Credentials,
-    acquired: Option<Acquired>,
-}
-
-enum Acquired {
-    /// A lease that this call granted. Revoking it also deletes the key.
-    Lease(i64),
-    /// A key and its create revision.
-    Key(Bytes, i64),
-}
-
-impl ReleaseGuard {
-    /// From now on, dropping the guard deletes the key.
-    pub fn release_on_drop(&mut self, position: &QueuePosition) {
-        // If the call granted the lease, revoking that deletes the key too.
-        self.acquired.get_or_insert_with(|| Acquired::Key(position.key.clone(), position.revision));
-    }
-
-    /// The call has succeeded: releases nothing.
-    pub fn keep(mut self) {
-        self.acquired = None;
-    }
-}
-
-impl Acquired {
-    async fn release(self, handle: &MemberHandle, credentials: &Credentials) -> Result<(), Failure> {
-        match self {
-            Acquired::Key(key, revision) => delete_created(handle, credentials, &key, revision).await.map(drop),
-            Acquired::Lease(id) => {
-                let request = LeaseRevokeRequest { id };
-                credentials.propose(handle, Op::LeaseRevoke, |entry| entry.lease_revoke = Some(request)).await.map(drop)
-            }
-        }
-    }
-}
-
-impl Drop for ReleaseGuard {
-    fn drop(&mut self) {
-        if let Some(acquired) = self.acquired.take() {
-            let handle = self.handle.clone();
-            let credentials = self.credentials.clone();
-            tokio::spawn(async move {
-                if let Err(failure) = acquired.release(&handle, &credentials).await {
-                    logging::warn(
-                        "failed to leave a queue; the key is deleted when its lease expires",
-                        &[("error", failure.to_string().into())],
-                    );
-                }
-            });
-        }
     }
 }
 
