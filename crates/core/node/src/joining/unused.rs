@@ -23,15 +23,14 @@ const DEFAULT_TOKEN: &str = "etcd-cluster";
 pub fn is_unused(disk: &dyn Disk, dir: &MemberDir, state: &StateView, token: &str) -> bool {
     // This comes first, so that the start of an ordinary member does not read its log again.
     let is_empty = state.kv().revision() <= 1 && state.auth().revision() <= 1 && state.leases().is_empty();
-    // A cluster that `--join` has founded has a random token. Its member would found another one at each start.
-    let ids = [DEFAULT_TOKEN, token].map(|token| member_id(&[DEFAULT_PEER_URL.to_owned()], token, None));
-    let is_from_flags = ids.iter().any(|id| state.members().get(*id).is_some());
-    if !is_empty || !is_from_flags || state.members().has_had_several() {
+    if !is_empty || state.members().has_had_several() {
         return false;
     }
     let Ok(snapshots) = wal::valid_snapshot_records(disk, dir.wal()) else { return false };
     let Ok(log) = wal::read_beside_database(disk, dir.wal(), &walpb::Snapshot::default(), 0) else { return false };
-    shows_no_use(&snapshots, &log.entries)
+    // A cluster that `--join` has founded has a random token. Its member would found another one at each start.
+    let ids = [DEFAULT_TOKEN, token].map(|token| member_id(&[DEFAULT_PEER_URL.to_owned()], token, None));
+    ids.contains(&log.identity.node_id) && shows_no_use(&snapshots, &log.entries)
 }
 
 fn shows_no_use(snapshots: &[walpb::Snapshot], entries: &[Entry]) -> bool {
