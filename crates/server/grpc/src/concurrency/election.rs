@@ -39,8 +39,7 @@ impl ElectionService {
                 }
             }
             queue::wait_for_turn(origin, &name, &position, &mut guard).await?;
-            let is_there = origin.handle.view().kv().key_meta(&key).is_some_and(|now| now.create_revision == rev);
-            if is_there && (has_other_value || queue::claim(origin, &position).await?) {
+            if position.is_there(origin.handle) && (has_other_value || queue::claim(origin, &position).await?) {
                 guard.keep();
                 let leader = LeaderKey { name, key, rev, lease: position.lease };
                 return Ok(CampaignResponse { header: position.header, leader: Some(leader) });

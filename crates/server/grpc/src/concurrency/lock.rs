@@ -22,15 +22,13 @@ impl LockService {
         loop {
             let (position, mut guard) =
                 queue::enqueue(origin, &request.name, request.lease, Default::default()).await?;
-            let (mut header, mut is_there) = (position.header, true);
+            let mut header = position.header;
             if queue::wait_for_turn(origin, &request.name, &position, &mut guard).await? {
-                // The lease may have expired while the call waited.
+                // The lease may have expired while the call waited, and this member may not know yet.
                 let own = RangeRequest { key: position.key.clone(), ..Default::default() };
-                let found = queue::read(handle, credentials, &own).await?;
-                (header, is_there) =
-                    (found.header, found.first.is_some_and(|kv| kv.create_revision == position.revision));
+                header = queue::read(handle, credentials, &own).await?.header;
             }
-            if is_there && queue::claim(origin, &position).await? {
+            if position.is_there(handle) && queue::claim(origin, &position).await? {
                 guard.keep();
                 return Ok(LockResponse { header, key: position.key });
             }

@@ -41,6 +41,14 @@ pub struct QueuePosition {
     pub header: Option<ResponseHeader>,
 }
 
+impl QueuePosition {
+    /// Call this after [`wait_for_turn`], even if that has not waited: a member that catches up may apply the creation of the
+    /// key, its deletion and that of all older keys at once.
+    pub fn is_there(&self, handle: &MemberHandle) -> bool {
+        handle.view().kv().key_meta(&self.key).is_some_and(|now| now.create_revision == self.revision)
+    }
+}
+
 /// The first pair that a read found, and the header of its response.
 pub struct Found {
     pub header: Option<ResponseHeader>,
