@@ -1,15 +1,17 @@
 //! What clients notice of a change of the leader, and of calls for locks that fail.
 
 use super::Cluster;
-use crate::common::{get, put, until};
+use crate::common::{get, http, put, until};
 use bytes::Bytes;
 use client::rpc::v3electionpb::election_client::ElectionClient;
 use client::rpc::v3lockpb::lock_client::LockClient;
 use futures_util::future::join_all;
-use proto::etcdserverpb::{DeleteRangeRequest, LeaseGrantRequest, RangeRequest};
+use proto::etcdserverpb::{DeleteRangeRequest, LeaseGrantRequest, LeaseRevokeRequest, RangeRequest};
 use proto::v3electionpb::CampaignRequest;
 use proto::v3lockpb::LockRequest;
 use std::cell::Cell;
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 use testkit::Rng;
 use tonic::transport::Channel;
@@ -61,6 +63,31 @@ async fn no_request_fails_when_the_leader_changes() {
     under_load(&mut cluster, &others, async |cluster| drop(cluster.remove(leader, id).await.expect("removed"))).await;
 }
 
+/// Waits until so many writes of this member's clients are on their way.
+async fn has_proposals(cluster: &Cluster, index: usize, count: usize) {
+    let line = format!("\netcd_server_proposals_pending {count}\n");
+    until(&line, async || http(cluster.ports[index], "GET", "/metrics").1.contains(&line).then_some(())).await;
+}
+
+#[tokio::test]
+async fn a_write_is_not_repeated_after_its_http_client_has_closed_the_connection() {
+    let mut cluster = Cluster::form("closed", &["--election-timeout=5000"]).await;
+    let (leader, [follower, _]) = leader_and_others(&cluster).await;
+    cluster.put(follower, "first", "").await.expect("a write");
+    cluster.server(leader).signal("-STOP");
+    let mut connection = TcpStream::connect(("127.0.0.1", cluster.ports[follower])).expect("connected");
+    let request = "POST /v3/kv/put HTTP/1.1\r\nHost: x\r\nContent-Length: 14\r\n\r\n{\"key\":\"a2V5\"}";
+    connection.write_all(request.as_bytes()).expect("sent");
+    // The member can't tell this from a close, and the test can still read its decision.
+    connection.shutdown(Shutdown::Write).expect("ended");
+    has_proposals(&cluster, follower, 1).await;
+    cluster.take(leader).kill();
+    let mut response = String::new();
+    connection.read_to_string(&mut response).expect("a response");
+    assert!(response.contains("request timed out"), "{response}");
+    assert_eq!(cluster.get(follower, "key").await, None);
+}
+
 /// Asks for the lock, or for the leadership, and returns the key.
 async fn acquire(channel: Channel, name: &'static str, lease: i64) -> Bytes {
     if name == "lock" {
@@ -87,13 +114,11 @@ async fn a_call_that_is_given_up_before_its_commit_leaves_no_key() {
         let revision =
             async || get(&mut cluster.server(leader).kv().await, "-").await.header.expect("a header").revision;
         let before = revision().await;
-        let gauge =
-            |text: &str| crate::common::http(cluster.ports[leader], "GET", "/metrics").1.contains(text).then_some(());
-        until("no proposal", async || gauge("etcd_server_proposals_pending 0")).await;
+        has_proposals(&cluster, leader, 0).await;
         others.iter().for_each(|index| cluster.server(*index).signal("-STOP"));
         tokio::select! {
             _ = acquire(channel.clone(), name, 1) => panic!("it was granted without a majority"),
-            () = until("the proposal", async || gauge("etcd_server_proposals_pending 1")) => {}
+            () = has_proposals(&cluster, leader, 1) => {}
         }
         // The response follows the reset of the call on the same connection.
         let local = RangeRequest { key: "-".into(), serializable: true, ..Default::default() };
@@ -102,6 +127,42 @@ async fn a_call_that_is_given_up_before_its_commit_leaves_no_key() {
         until("the key was created and deleted", async || (revision().await == before + 2).then_some(())).await;
         assert_eq!(queue(&cluster, leader, name).await, []);
     }
+}
+
+#[tokio::test]
+async fn a_member_that_catches_up_grants_no_lock_whose_key_is_gone() {
+    let cluster = Cluster::form("lagging", &["--election-timeout=5000"]).await;
+    let (leader, [lagging, _]) = leader_and_others(&cluster).await;
+    let mut leases = cluster.leases(leader).await;
+    for id in [1, 2] {
+        leases.lease_grant(LeaseGrantRequest { ttl: 600, id }).await.expect("granted");
+    }
+    let channel = cluster.channel(lagging).await;
+    acquire(channel.clone(), "lock", 1).await;
+    cluster.server(leader).signal("-STOP");
+    let second = async { LockClient::new(channel).lock(LockRequest { name: "lock".into(), lease: 2 }).await };
+    let steps = async {
+        has_proposals(&cluster, lagging, 1).await;
+        cluster.server(lagging).signal("-STOP");
+        cluster.server(leader).signal("-CONT");
+        until("the second key", async || {
+            cluster.put(leader, "other", "").await.expect("a write");
+            let is_queued = queue(&cluster, leader, "lock").await.len() == 2;
+            if !is_queued {
+                // The member may have been stopped before it could forward the proposal.
+                ["-CONT", "-STOP"].into_iter().for_each(|signal| cluster.server(lagging).signal(signal));
+            }
+            is_queued.then_some(())
+        })
+        .await;
+        // In this order, the second key is never the first of the queue.
+        for id in [2, 1] {
+            leases.lease_revoke(LeaseRevokeRequest { id }).await.expect("revoked");
+        }
+        cluster.server(lagging).signal("-CONT");
+    };
+    let (outcome, ()) = tokio::join!(second, steps);
+    assert_eq!(outcome.expect_err("a lock without a key").message(), "mutex: session is expired");
 }
 
 #[tokio::test]
@@ -129,7 +190,7 @@ async fn no_cleanup_deletes_the_key_of_an_immediate_retry() {
             let release = DeleteRangeRequest { key, ..Default::default() };
             cluster.server(0).kv().await.delete_range(release).await.expect("released");
         }
-        let revocation = proto::etcdserverpb::LeaseRevokeRequest { id: lease };
+        let revocation = LeaseRevokeRequest { id: lease };
         cluster.leases(0).await.lease_revoke(revocation).await.expect("revoked");
     };
     join_all([("lock", 1), ("lock", 2), ("election", 3), ("election", 4)].map(&session)).await;

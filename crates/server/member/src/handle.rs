@@ -22,7 +22,6 @@ use proto::raftpb::Snapshot;
 use state::command::Caller;
 use state::{EntryRequest, LocalReader, StateView};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use telemetry::logging::lines::{self, DatabaseSize};
 use telemetry::metrics::Op;
@@ -46,8 +45,6 @@ pub struct MemberHandle {
     pub key_watchers: KeyWatchers,
     pub watch_hub: WatchHub,
     stop: watch::Receiver<bool>,
-    /// See [`MemberHandle::outliving_caller`].
-    has_caller_gone: Option<Arc<AtomicBool>>,
 }
 
 impl MemberHandle {
@@ -69,13 +66,7 @@ impl MemberHandle {
             key_watchers,
             watch_hub,
             stop,
-            has_caller_gone: None,
         }
-    }
-
-    /// A handle for a write that is awaited even after its caller has gone. It is not repeated once the flag is set.
-    pub fn outliving_caller(&self, has_gone: Arc<AtomicBool>) -> MemberHandle {
-        MemberHandle { has_caller_gone: Some(has_gone), ..self.clone() }
     }
 
     /// The header field of a response that contains no keys.
@@ -147,8 +138,7 @@ impl MemberHandle {
         let mut reply = attempt().await?;
         while matches!(reply, Reply::Node(NodeResponse::Lost)) {
             let deadline = began + self.shared.settings.limits.request_timeout;
-            let has_gone = self.has_caller_gone.as_ref().is_some_and(|has_gone| has_gone.load(Ordering::Relaxed));
-            if has_gone || Instant::now() >= deadline {
+            if crate::departure::has_caller_gone() || Instant::now() >= deadline {
                 return Err(ClientError::TimeoutDueToLeaderFail);
             }
             // Boxed, so that the timer does not become part of every write.

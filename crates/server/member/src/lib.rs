@@ -10,6 +10,7 @@ mod applier;
 pub mod archiver;
 mod committer;
 pub mod context;
+pub mod departure;
 pub mod driver;
 pub mod failure;
 pub mod granted_locks;

@@ -5,14 +5,13 @@ use super::queue::{self, QueuePosition};
 use access::Credentials;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use member::departure::Departure;
 use member::failure::Failure;
 use member::handle::MemberHandle;
 use proto::etcdserverpb::compare::{CompareResult, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, DeleteRangeRequest, LeaseRevokeRequest, TxnRequest, TxnResponse};
 use proto::keys::{created_at, equals, prefix_end};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use telemetry::logging;
 use telemetry::metrics::Op;
 
@@ -21,7 +20,7 @@ pub struct ReleaseGuard {
     handle: MemberHandle,
     credentials: Credentials,
     prefix: Bytes,
-    has_caller_gone: Arc<AtomicBool>,
+    departure: Departure,
     acquired: Option<Acquired>,
 }
 
@@ -39,7 +38,7 @@ enum Acquired {
 impl ReleaseGuard {
     pub fn new(handle: &MemberHandle, credentials: &Credentials, prefix: Bytes) -> ReleaseGuard {
         let (handle, credentials) = (handle.clone(), credentials.clone());
-        ReleaseGuard { handle, credentials, prefix, has_caller_gone: Arc::default(), acquired: None }
+        ReleaseGuard { handle, credentials, prefix, departure: Departure::default(), acquired: None }
     }
 
     pub fn note_own_lease(&mut self, lease: i64) {
@@ -48,9 +47,9 @@ impl ReleaseGuard {
 
     /// Proposes the transaction that creates the key. If the caller goes away meanwhile, the guard awaits its outcome.
     pub async fn create(&mut self, key: &Bytes, request: TxnRequest) -> Result<TxnResponse, Failure> {
-        let (handle, credentials) =
-            (self.handle.outliving_caller(self.has_caller_gone.clone()), self.credentials.clone());
-        let creation = Box::pin(async move { queue::propose(&handle, &credentials, request).await });
+        let (handle, credentials) = (self.handle.clone(), self.credentials.clone());
+        let creation = async move { queue::propose(&handle, &credentials, request).await };
+        let creation = Box::pin(self.departure.govern(creation));
         if matches!(self.acquired, Some(Acquired::Lease(_))) {
             return creation.await;
         }
@@ -116,7 +115,7 @@ impl Acquired {
 impl Drop for ReleaseGuard {
     fn drop(&mut self) {
         let Some(acquired) = self.acquired.take() else { return };
-        self.has_caller_gone.store(true, Ordering::Relaxed);
+        self.departure.note();
         let (handle, credentials, prefix) = (self.handle.clone(), self.credentials.clone(), self.prefix.clone());
         tokio::spawn(async move {
             if let Err(failure) = acquired.release(&handle, &credentials, &prefix).await {

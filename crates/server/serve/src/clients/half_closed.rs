@@ -17,6 +17,7 @@ use hyper::service::Service;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use httpserver::ConnectionState;
+use member::departure::Departure;
 use web::gateway;
 
 /// Time that a call that waits for other clients has after its own client's end of input. A client that waits for a
@@ -28,8 +29,8 @@ const WAITING_CALL_TIMEOUT: Duration = Duration::from_secs(1);
 struct PendingAnswer {
     /// A request has arrived, and its response was not sent completely.
     answer: AtomicBool,
-    /// The client has closed its sending side.
-    has_ended: AtomicBool,
+    /// The client has closed its sending side. If it has closed both, that looks the same.
+    end: Departure,
     /// Wakes the task that reads the connection.
     reader: Mutex<Option<Waker>>,
 }
@@ -66,7 +67,7 @@ impl Body for Http1Body {
         let this = self.get_mut();
         let polled = Pin::new(&mut this.body).poll_frame(context);
         // `hyper` has returned everything that arrived before the end.
-        if polled.is_pending() && this.pending.has_ended.load(Ordering::Relaxed) {
+        if polled.is_pending() && this.pending.end.has_happened() {
             this.pending.settle();
         }
         polled
@@ -110,7 +111,7 @@ where
         let waits = gateway::waits_for_others(request.uri().path());
         let response = self.routes.call(request.map(|body| Http1Body { body, pending: pending.clone() }));
         Box::pin(async move {
-            let mut response = std::pin::pin!(response);
+            let mut response = std::pin::pin!(pending.end.govern(response));
             let early =
                 if waits { tokio::time::timeout(WAITING_CALL_TIMEOUT, response.as_mut()).await.ok() } else { None };
             let answer = match early {
@@ -140,7 +141,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for HalfClosed<S> {
             let before = buffer.filled().len();
             std::task::ready!(Pin::new(&mut this.stream).poll_read(context, buffer))?;
             this.has_ended = buffer.filled().len() == before && buffer.remaining() > 0;
-            this.pending.has_ended.store(this.has_ended, Ordering::Relaxed);
+            if this.has_ended {
+                this.pending.end.note();
+            }
         }
         if this.has_ended && this.pending.answer.load(Ordering::Relaxed) {
             *this.pending.reader.lock().unwrap_or_else(PoisonError::into_inner) = Some(context.waker().clone());
