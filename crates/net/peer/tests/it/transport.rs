@@ -1,7 +1,7 @@
 //! Messages between transports.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
 
 use bytes::Bytes;
 use proto::raftpb::{Entry, Message, MessageType};
@@ -165,6 +165,32 @@ fn a_sender_outside_the_member_list_is_reached_by_posts() {
     assert_eq!(peers[0].transport.status(), []);
     TestPeer::introduce(&peers);
     peers[0].host.wait_connected(2, true);
+}
+
+/// Reads one posted message.
+fn read_post(connection: &mut BufReader<TcpStream>) {
+    let head = connection.lines().map(Result::unwrap).take_while(|line| !line.is_empty());
+    let length = head.filter_map(|line| line.strip_prefix("Content-Length: ")?.parse().ok()).last().unwrap();
+    connection.read_exact(&mut vec![0; length]).unwrap();
+}
+
+#[test]
+fn a_post_without_a_response_is_not_repeated() {
+    let (sender, listener) = (TestPeer::start(1), TcpListener::bind("127.0.0.1:0").unwrap());
+    sender.transport.add_remote(2, vec![format!("http://{}", listener.local_addr().unwrap())]);
+    let propose = || sender.transport.send(vec![Message { term: 0, ..of_type(MessageType::MsgProp, 1, 2) }]);
+    propose();
+    let mut connection = BufReader::new(listener.accept().unwrap().0);
+    read_post(&mut connection);
+    connection.get_mut().write_all(b"HTTP/1.1 204 No Content\r\n\r\n").unwrap();
+    sender.host.wait("the first response", |recorded| recorded.sent_bytes.get(&2).copied());
+    // To the sender, this looks like an idle connection that was closed just as it was used again.
+    propose();
+    read_post(&mut connection);
+    drop(connection);
+    sender.host.wait("the report of the loss", |recorded| recorded.sent_failures.get(&2).copied());
+    listener.set_nonblocking(true).unwrap();
+    assert!(listener.accept().is_err(), "the proposal was posted again");
 }
 
 #[test]
