@@ -21,6 +21,7 @@ mod model;
 mod network;
 mod operator;
 mod options;
+mod progress;
 mod repair;
 mod rng;
 mod scenario;
@@ -34,6 +35,7 @@ pub use coverage::Coverage;
 pub use event_counts::{EventCounts, EventKind};
 pub use machines::{MACHINE_EVENTS, abilities, run_actions};
 pub use options::{EntryKind, InjectedBug, Options};
+pub use progress::check_progress;
 pub use scenario::{Call, CallResult, Scenario};
 use simulation::Simulation;
 

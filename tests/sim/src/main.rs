@@ -1,7 +1,8 @@
 //! `cargo run -p sim -- --seeds N --from S` runs many seeds. `--seed S` runs one and prints a summary. `--soak
 //! [--steps N] [--seed S]` executes one long run of a million or the given number of steps, and prints its progress. With
 //! `--archive`, the members of `--seed` and `--seeds` keep a continuous archive; with `--tamper`, in a store that also
-//! loses objects. `--damage` damages files, and `--differ` makes the data of members differ.
+//! loses objects. `--damage` damages files, and `--differ` makes the data of members differ. `--progress` has one fault in each seed,
+//! which the clients of the other members must not notice.
 //! With `--operator`, machines with `--join` go through the operator test; `--actions` replaces the list
 //! that the seed would give. Seeds also fail if they lack events that so many of them should have ([`Coverage`]).
 
@@ -27,7 +28,7 @@ fn check(args: &[String]) -> Result<(), String> {
     let mut rest = args.iter();
     while let Some(arg) = rest.next() {
         match arg.as_str() {
-            "--soak" | "--archive" | "--tamper" | "--damage" | "--differ" | "--operator" => {}
+            "--soak" | "--archive" | "--tamper" | "--damage" | "--differ" | "--progress" | "--operator" => {}
             "--actions" if args.iter().any(|arg| arg == "--operator") => {
                 operator::parse_actions(rest.next().ok_or("--actions wants a list")?)?;
             }
@@ -45,7 +46,7 @@ fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     if let Err(reason) = check(&args) {
         eprintln!(
-            "{reason}; usage: sim [--archive | --tamper | --damage | --differ | --operator [--actions LIST]] ([--seeds N] [--from S] | --seed S) | --soak [--steps N] [--seed S]"
+            "{reason}; usage: sim [--archive | --tamper | --damage | --differ | --progress | --operator [--actions LIST]] ([--seeds N] [--from S] | --seed S) | --soak [--steps N] [--seed S]"
         );
         return ExitCode::from(2);
     }
@@ -62,7 +63,25 @@ fn main() -> ExitCode {
         let actions = value(&args, "--actions").map(|list| operator::parse_actions(list).expect("it was checked"));
         return operator_test::run(from..from + count, actions);
     }
+    if args.iter().any(|arg| arg == "--progress") {
+        return progress(from, count);
+    }
     seeds(from, count, mode)
+}
+
+fn progress(from: u64, count: u64) -> ExitCode {
+    let mut failed = Vec::new();
+    for seed in from..from + count {
+        match std::panic::catch_unwind(|| sim::check_progress(seed)) {
+            Ok(summary) => println!("seed {seed}: {summary}"),
+            Err(_) => {
+                println!("seed {seed}: FAILED\n  replay: cargo run -p sim -- --progress --seed {seed}");
+                failed.push(seed);
+            }
+        }
+    }
+    println!("{count} seeds from {from}: {} failed {failed:?}", failed.len());
+    if count > 0 && failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn soak(seed: u64, steps: u64) -> ExitCode {

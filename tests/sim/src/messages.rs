@@ -65,7 +65,8 @@ impl Simulation {
         let host = &self.hosts[to];
         if host.is_paused(now) {
             // some messages wait in buffers, others are lost
-            if let Some(until) = host.paused_until.filter(|_| self.rng.permille(500)) {
+            let waits = self.rng.permille(500) || self.options.pauses_lose_nothing;
+            if let Some(until) = host.paused_until.filter(|_| waits) {
                 self.schedule.at(until, SimEvent::Deliver { from, to, message: Box::new(message), sent });
             }
             return;

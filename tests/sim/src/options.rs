@@ -105,6 +105,8 @@ pub struct Options {
     pub clock_jumps: bool,
     /// Whether members immediately notice the end of a peer's process. Some partitions cause the same symptom.
     pub refused_connections: bool,
+    /// Whether the buffers of a paused member hold all messages until it goes on.
+    pub pauses_lose_nothing: bool,
     /// Whether members keep a continuous archive.
     pub archive: bool,
     /// Whether its store also loses, hides and misplaces objects.
@@ -162,6 +164,7 @@ impl Options {
             v2_keys: more.permille(600),
             clock_jumps: more.permille(500),
             refused_connections: more.permille(700),
+            pauses_lose_nothing: false,
             archive: false,
             tampers: false,
             damaged_hosts: 0,
@@ -264,6 +267,7 @@ impl Options {
             v2_keys: false,
             clock_jumps: false,
             refused_connections: false,
+            pauses_lose_nothing: false,
             archive: false,
             tampers: false,
             damaged_hosts: 0,
