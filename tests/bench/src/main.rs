@@ -2,11 +2,13 @@
 //! side. `bench sweep` does so at growing sizes and draws plots, and `bench plot` draws them again. `bench auth` measures the cost of
 //! authentication, and `bench kubernetes` that of a large Kubernetes cluster. `bench database` measures starts and
 //! maintenance with a very large database. `bench overload` and `bench fairness` measure what one caller can do to the others.
+//! `bench failover` measures what clients notice when a member fails.
 
 use bench::BoxError;
 use bench::auth;
 use bench::client::{Dataset, Operation};
 use bench::cluster::{Setup, Target, Transport};
+use bench::failover::{self, Event};
 use bench::load::{self, Load, Pace, Until};
 use bench::measurement::{Kubernetes, Measurement, SharedDatabase};
 use bench::overload::{fairness, lists};
@@ -140,12 +142,27 @@ fn command() -> Command {
         .arg(option("rounds", "3", "number of runs, of which the median counts"))
         .arg(option("port", "22700", "client port of the member; it also uses the next port"))
         .arg(server.clone());
+    let failover = Command::new("failover")
+        .about("Counts the failed requests of three members while one member or link fails")
+        .after_help("Needs root, nft, strace, and a network namespace that has only loopback.")
+        .arg(
+            Arg::new("events")
+                .long("events")
+                .value_delimiter(',')
+                .value_parser(Event::NAMES.map(|(name, _)| name))
+                .help("default: all"),
+        )
+        .arg(Arg::new("mixed").long("mixed").action(ArgAction::SetTrue).help(
+            "mix the first program with each other one, and fail if more requests fail than with the other one alone",
+        ))
+        .arg(option("rounds", "5", "number of runs of each event"))
+        .arg(server.clone());
     let echo =
         Command::new("echo").about("Runs the minimal gRPC server").arg(option("port", "22700", "port to listen on"));
     Command::new("bench")
         .about("Measures etcd servers under load")
         .subcommand_required(true)
-        .subcommands([run, compare, sweep, plot, auth, kubernetes, database, overload, fairness, echo])
+        .subcommands([run, compare, sweep, plot, auth, kubernetes, database, overload, fairness, failover, echo])
         .subcommand(Command::new(slow_syncs::EXEC).hide(true).arg(Arg::new("words").num_args(1..)))
         .subcommand(Command::new(slow_syncs::SUPERVISE).hide(true))
 }
@@ -342,6 +359,17 @@ async fn fair_share(matches: &ArgMatches) -> Result<bool, BoxError> {
     Ok(is_fair || !is_judged)
 }
 
+async fn failures(matches: &ArgMatches) -> Result<bool, BoxError> {
+    let is_wanted =
+        |name: &str| matches.get_many::<String>("events").is_none_or(|mut names| names.any(|wanted| wanted == name));
+    let events = Vec::from_iter(Event::NAMES.into_iter().filter(|(name, _)| is_wanted(name)));
+    let rounds = number::<std::num::NonZeroUsize>(matches, "rounds")?.get();
+    if matches.get_flag("mixed") {
+        return failover::mix(&targets(matches)?, &events, rounds).await;
+    }
+    failover::compare(&targets(matches)?, &events, rounds).await
+}
+
 fn exit_code(has_passed: bool) -> ExitCode {
     if has_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
@@ -359,10 +387,15 @@ fn main() -> Result<ExitCode, BoxError> {
         Some(("database", matches)) => runtime.block_on(database(matches))?,
         Some(("overload", matches)) => return runtime.block_on(overload(matches)).map(exit_code),
         Some(("fairness", matches)) => return runtime.block_on(fair_share(matches)).map(exit_code),
+        Some(("failover", matches)) => return runtime.block_on(failures(matches)).map(exit_code),
         Some(("echo", matches)) => bench::echo::serve(number(matches, "port")?)?,
         Some((slow_syncs::EXEC, matches)) => slow_syncs::exec(matches.get_many("words").unwrap_or_default())?,
         Some((slow_syncs::SUPERVISE, _)) => slow_syncs::supervise()?,
-        _ => return Err("run, compare, sweep, plot, auth, kubernetes, database, overload, fairness or echo".into()),
+        _ => {
+            return Err(
+                "run, compare, sweep, plot, auth, kubernetes, database, overload, fairness, failover or echo".into()
+            );
+        }
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -254,6 +254,20 @@ fn mixed_clusters() -> Vec<Suite> {
             .needs(&[Program("setpriv")])
             .short(60, Percent(20), "{debug}/e2e mixed-random --ours {debug} {3.5} {3.6} {3.7} --rounds 5")
             .full(250, Percent(50), "{checked}/e2e mixed-random --ours {checked} {3.5} {3.6} {3.7} --rounds 40"),
+        suite(
+            "mixed-failover",
+            "beside etcd or earlier releases, no write is applied twice, and no more requests fail",
+        )
+        .needs(&[Root, Program("nft"), Installed("references"), Installed("etcd-3.4"), Installed("releases")])
+        .full(
+            1500,
+            Percent(60),
+            "{release}/bench failover --mixed --rounds 1 --server ours={release}/etcd \\
+                 --events kill-leader,restart-leader,move-leader,remove-leader,pause-leader,deaf-leader \\
+                 --server 3.4={cache}/etcd-3.4/etcd --server 3.5={cache}/references/3.5/etcd \\
+                 --server 3.6={cache}/references/3.6/etcd --server 3.7={cache}/references/3.7/etcd \\
+                 --server 0.1={cache}/quorate-e471d76/etcd --server 0.2={cache}/quorate-f15c4bbf/etcd",
+        ),
     ]
 }
 
@@ -263,6 +277,12 @@ fn simulations() -> Vec<Suite> {
         suite("sim", "simulated clusters keep all promises while messages, disks and members fail")
             .short(160, Background, "{debug}/sim --seeds 80")
             .full(1000, Background, "{checked}/sim --seeds 500"),
+        // `cargo test` has the short form.
+        suite("sim-progress", "with one faulty member or link, each request at another member succeeds in time").full(
+            600,
+            Background,
+            "{checked}/sim --progress --seeds 5000",
+        ),
         suite("sim-archive", "an archive restores to what a simulated cluster had, while its store fails too")
             .short(70, Background, "{debug}/sim --archive --from 10001 --seeds 30")
             .full(1200, Background, "{checked}/sim --archive --from 10001 --seeds 500"),
@@ -407,7 +427,7 @@ fn users() -> Vec<Suite> {
     vec![
         suite("clients", "libraries for Go, Python, Node, Java and Rust work, also through the proxies and over TLS")
             .needs(&[Installed("clients"), Installed("python"), Program("curl"), Program("openssl")])
-            .short(130, Percent(50), "tests/clients/run --ours {debug}"),
+            .short(145, Percent(50), "tests/clients/run --ours {debug}"),
         suite("recipes", "the recipes do what their page says")
             .needs(&[Installed("clients"), Installed("python")])
             .short(25, Percent(60), "{cache}/venv/bin/python recipes/run --ours {debug}"),
@@ -616,11 +636,14 @@ fn resources() -> Vec<Suite> {
 /// These fail only if a server or a request does. docs/performance.md has the commands for precise figures.
 fn figures() -> Vec<Suite> {
     vec![
-        suite("failover", "figures: the time without a leader, compared with etcd").needs(&[Disk]).full(
-            100,
-            Percent(50),
-            "{debug}/e2e failover --ours {release} {3.5.1} --rounds 4 --no-verdict",
-        ),
+        suite("failover", "figures: no request fails at the other members when one member or link does")
+            .needs(&[Root, Disk, Program("nft"), Program("strace"), Installed("references")])
+            .full(
+                400,
+                Alone,
+                "{release}/bench failover --rounds 1 --server ours={release}/etcd \\
+                 --server 3.7={cache}/references/3.7/etcd",
+            ),
         suite("bench", "figures: throughput, latency and memory, compared with etcd")
             .needs(&[Disk, Installed("references"), Installed("benchmark")])
             .full(

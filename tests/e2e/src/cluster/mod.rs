@@ -1,8 +1,7 @@
 //! Clusters of several processes, of Quorate or etcd: starts them, injects faults, and checks what their clients saw.
-//! The suites `cluster-faults`, `mixed`, `mixed-random`, `failover`, `transfer` and `hostile-peer` use these modules.
+//! The suites `cluster-faults`, `mixed`, `mixed-random`, `transfer` and `hostile-peer` use these modules.
 
 pub mod client;
-pub mod failover;
 pub mod failpoints;
 pub mod faults;
 pub mod hashes;

@@ -7,7 +7,6 @@ mod cluster_faults;
 mod crash;
 mod delay_proxy;
 mod differential;
-mod failover;
 mod failpoints;
 mod hostile;
 mod hostile_peer;
@@ -52,6 +51,6 @@ macro_rules! subcommands {
 
 subcommands! {
     differential, auth_differential, v2_differential, transcripts, interchange, mixed, mixed_auth, mixed_random,
-    crash, failpoints, cluster_faults, transfer, failover,
+    crash, failpoints, cluster_faults, transfer,
     hostile, hostile_peer, v2_hostile, attacks, tls_table, delay_proxy
 }
