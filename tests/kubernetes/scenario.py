@@ -6,6 +6,7 @@ import re
 import shutil
 import signal
 
+import failover
 import load
 from api import ApiError, until_served
 from steady_state import SteadyState, total
@@ -126,11 +127,15 @@ class Scenario:
         return sorted(self.plane.machines, key=leads)
 
     def restart(self) -> None:
-        """Restarts each member under load, once gracefully and once with SIGKILL."""
-        for number in (signal.SIGTERM, signal.SIGKILL):
-            for kubelet in self.plane.kubelets:
-                kubelet.restart("etcd", number)
-                self.counts["restarts"] += 1
+        """Restarts each member under load, once with SIGKILL and once gracefully."""
+        kubelets = self.plane.kubelets
+        if len(kubelets) > 1:
+            self.counts.update(failover.kill_each_member(self.plane))
+        else:
+            kubelets[0].restart("etcd", signal.SIGKILL)
+        for kubelet in kubelets:
+            kubelet.restart("etcd", signal.SIGTERM)
+        self.counts["restarts"] += 2 * len(kubelets)
         until_served(lambda: self.api.text("GET", "/readyz"))
 
     def damage(self, machine: Machine) -> None:

@@ -131,19 +131,20 @@ fn source() -> Vec<Suite> {
              MYPYPATH=tests:tests/kubernetes types tests/chart/{*.py,run,render}
              MYPYPATH=tests types tests/wakeups/run
              MYPYPATH=tests types tests/kubernetes/upstream/{run,recorder/etcd}
-             MYPYPATH=tests:tests/tutorials types --follow-imports=silent tests/kubernetes/{measure,programs.py}
-             ruff check --no-cache --ignore E402 tests/wakeups/run tests/kubernetes/{measure,programs.py,upstream/{run,recorder/etcd}}
+             MYPYPATH=tests:tests/tutorials types --follow-imports=silent tests/kubernetes/{measure,programs.py,failover.py}
+             ruff check --no-cache --ignore E402 tests/wakeups/run tests/kubernetes/{measure,programs.py,failover.py,upstream/{run,recorder/etcd}}
              ruff check --no-cache --ignore E402 tests/chart/{*.py,run,render} tests/{key-index,million-keys}/run
              ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,clumsy,damage,drill,monitoring,released,sharing}/{*.py,run}
              ruff check --no-cache --ignore E402 tests/services/{*.py,run,cost}",
         ),
-        suite("go-vet", "the Go code that starts servers for Kubernetes' tests has no warnings")
-            .needs(&[Installed("kubernetes-storage"), Program("go")])
+        suite("go-vet", "the Go code that starts servers has no warnings")
+            .needs(&[Installed("kubernetes-storage"), Installed("clients"), Program("go")])
             .short(
                 20,
                 Percent(100),
                 "cd tests/kubernetes/upstream
-                 diff <(gofmt -l server envtest) /dev/null
+                 diff <(gofmt -l server envtest ../../clients/go/failover) /dev/null
+                 go vet -C ../../clients/go ./failover
                  go vet go.etcd.io/etcd/server/v3/embed",
             ),
         suite("shellcheck", "the scripts that run the tests and make a release have no warnings").needs(&[Program("shellcheck")]).short(
