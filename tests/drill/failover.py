@@ -5,7 +5,7 @@ import socket
 
 from cluster import Cluster
 from faults import fault, put, repeating, with_shim
-from harness import check, encoded, eventually
+from harness import check, encoded, eventually, output
 
 
 def leader(c: Cluster, member: int) -> str:
@@ -36,4 +36,6 @@ def watch_that_requires_a_leader_leaves_a_hanging_disk(c: Cluster) -> None:
         with repeating(lambda: put(c), 1):
             check(any("no leader" in line for line in lines), "the watch ends without its reason")
     c.call("kv/range", 3, key=encoded("k"), serializable=True)
+    c.ctl("snapshot", "save", f"{c.folder}/left-behind.db", at=[3])
+    output(c.attempt("etcdutl", "snapshot", "restore", f"{c.folder}/left-behind.db", f"--data-dir={c.folder}/restored"))
     millis.unlink()

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use proto::mvccpb::KeyValue;
 
-use crate::backend::Bucket;
 use crate::backend::layers::Layers;
 use crate::backend::scan::RawScan;
+use crate::backend::{Bucket, SnapshotSource};
 use crate::error::{Error, Result};
 use crate::index::{Index, KeyMeta, KeyRange};
 use crate::record;
@@ -33,6 +33,11 @@ impl Image {
     /// The current revision; 1 if the store is empty.
     pub fn revision(&self) -> i64 {
         self.revision
+    }
+
+    /// The file as of its last commit, which may lack entries up to [`Image::applied`].
+    pub fn committed_file(&self) -> SnapshotSource {
+        SnapshotSource::new(self.layers.file.clone(), self.layers.file.last())
     }
 
     /// The newest compacted revision; -1 if there is none.

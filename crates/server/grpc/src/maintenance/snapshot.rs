@@ -6,11 +6,11 @@ use member::failure::Failure;
 use member::handle::{MemberHandle, on_reader_thread};
 use member::pins::Pinned;
 use memory_budget::Charge;
-use mvcc::SnapshotChunks;
+use mvcc::{SnapshotChunks, SnapshotSource};
 use proto::etcdserverpb::SnapshotResponse;
 use ring::digest::{Context, SHA256};
 use std::time::Instant;
-use telemetry::logging::lines;
+use telemetry::logging::{self, lines};
 use tokio_stream::Stream;
 use tonic::Status;
 
@@ -35,12 +35,24 @@ struct Progress {
     _memory: Charge,
 }
 
+/// The applied state needs a commit. A member that is left behind can't make one, and its state is outdated in any case.
+async fn source(handle: &MemberHandle) -> Result<SnapshotSource, Failure> {
+    tokio::select! {
+        biased;
+        source = handle.snapshot_source() => source,
+        () = handle.shared.published.status.left_behind() => {
+            logging::warn("the disk hangs, so the snapshot has only what was committed to the database before", &[]);
+            Ok(handle.view().kv().committed_file())
+        }
+    }
+}
+
 /// The messages of a snapshot of the current applied state.
 pub async fn parts(
     handle: MemberHandle,
     memory: Charge,
 ) -> Result<impl Stream<Item = Result<SnapshotResponse, Status>> + Send + use<>, Failure> {
-    let (began, source) = (Instant::now(), handle.snapshot_source().await?);
+    let (began, source) = (Instant::now(), source(&handle).await?);
     let versions = handle.view().versions();
     let version = versions.storage.filter(|_| handle.shared.identity.version >= state::Version::V3_6);
     let (len, version) = (source.len(), version.map(|version| version.to_string()).unwrap_or_default());
