@@ -29,6 +29,8 @@ pub enum ProposalKind {
     /// The revocation of an expired lease or of leases of this member's choice. Has twice the limit, because it frees
     /// space.
     LeaseExpiry,
+    /// An alarm or the name of this member, for which no caller waits. Has twice the limit too.
+    Own,
 }
 
 /// An entry to be proposed, already encoded and with its id inside.

@@ -127,7 +127,6 @@ impl Tasks {
         }
         match result.ok_or(NO_RESPONSE)? {
             CallResult::Node(NodeResponse::Failed(error)) => Err(error.text().to_owned()),
-            CallResult::Node(NodeResponse::Lost) => Err("the proposal was lost".to_owned()),
             result => Ok(result),
         }
     }
@@ -146,12 +145,16 @@ impl Tasks {
     pub async fn propose(&self, pid: Pid, request: InternalRaftRequest) -> Response<ApplyResponse> {
         let event = |ticket| {
             let header = Some(RequestHeader { id: ticket, ..RequestHeader::default() });
-            let data = InternalRaftRequest { header, ..request }.encode_to_vec().into();
+            let data = InternalRaftRequest { header, ..request.clone() }.encode_to_vec().into();
             Event::Propose(Proposal { ticket, data, kind: ProposalKind::Client })
         };
-        match self.ask(pid, REQUEST_TIMEOUT, event).await? {
-            CallResult::Applied(result) => result.map_err(|error| error.to_string()),
-            other => panic!("the response to a proposal is {other:?}"),
+        let deadline = self.now() + REQUEST_TIMEOUT;
+        loop {
+            match self.ask(pid, deadline.saturating_sub(self.now()), event).await? {
+                CallResult::Applied(result) => return result.map_err(|error| error.to_string()),
+                CallResult::Node(NodeResponse::Lost) => {}
+                other => panic!("the response to a proposal is {other:?}"),
+            }
         }
     }
 

@@ -150,13 +150,13 @@ impl Node {
         }
         self.raising_no_space = Some(now);
         let id = self.ids.next();
-        self.propose_own(requests::no_space(id, self.id), id, ProposalKind::LeaseExpiry, now);
+        self.propose_own(requests::no_space(id, self.id), id, now);
     }
 
     /// Proposes the CORRUPT alarm for a member. Not repeated here, because the checks run again.
     pub(super) fn raise_corrupt(&mut self, member: u64, now: Duration) {
         let id = self.ids.next();
-        self.propose_own(requests::corrupt(id, member), id, ProposalKind::LeaseExpiry, now);
+        self.propose_own(requests::corrupt(id, member), id, now);
     }
 
     pub(super) fn expire_stale_alarm(&mut self, now: Duration) {
@@ -176,7 +176,7 @@ impl Node {
         self.publication.proposed = Some((id, now));
         let (name, urls) = (&self.config.name, &self.config.client_urls);
         let data = requests::member_attributes(id, self.id, name, urls, self.proposal_version());
-        self.propose_own(data, id, ProposalKind::Client, now);
+        self.propose_own(data, id, now);
     }
 
     /// Publishes again after a change of leader, because the old one may have lost the proposal. Repeating it has no
@@ -222,10 +222,11 @@ impl Node {
         self.transfers.push(Transfer { ticket, target, started: now, deadline });
     }
 
-    /// Called when there is a new leader. Completes the transfers to it.
+    /// Called when there is a new leader. Completes the transfers to it. For a stop, any other member will do.
     pub(super) fn finish_transfers(&mut self, now: Duration) {
-        let leader = self.leader;
-        let done: Vec<Transfer> = self.transfers.extract_if(.., |transfer| transfer.target == leader).collect();
+        let (leader, has_left) = (self.leader, self.leader != self.id);
+        let is_done = |transfer: &mut Transfer| transfer.target == leader || (transfer.ticket.is_none() && has_left);
+        let done: Vec<Transfer> = self.transfers.extract_if(.., is_done).collect();
         if let Some(transfer) = done.first() {
             tracing::info!(
                 "local-member-id" = %format_args!("{:x}", self.id),
@@ -240,7 +241,7 @@ impl Node {
         }
     }
 
-    /// Expires transfers that take too long.
+    /// Expires transfers that take too long. If raft has given up the successor of a stop, another one may have become better.
     pub(super) fn expire_transfers(&mut self, now: Duration) {
         let expired: Vec<Transfer> = self.transfers.extract_if(.., |transfer| now >= transfer.deadline).collect();
         for transfer in expired {
@@ -248,6 +249,14 @@ impl Node {
                 Some(ticket) => self.fail(ticket, ClientError::TimeoutLeaderTransfer),
                 None => self.log_failed_transfer(ClientError::TimeoutLeaderTransfer),
             }
+        }
+        if let Some(of_stop) = self.transfers.iter().position(|transfer| transfer.ticket.is_none())
+            && self.is_current_leader()
+            && !self.core.is_transferring()
+            && let Some(target) = self.preferred_successor().filter(|target| *target != self.transfers[of_stop].target)
+        {
+            self.transfers[of_stop].target = target;
+            self.core.transfer_leader(target);
         }
     }
 
@@ -293,8 +302,12 @@ impl Node {
 
     /// Continues the shutdown if its last step is complete.
     pub(super) fn advance_stop(&mut self) {
+        let has_handed_over = || {
+            self.transfers.iter().all(|transfer| transfer.ticket.is_some())
+                && !self.changes.iter().any(|change| change.outlasts_stop())
+        };
         match self.stopping {
-            Some(Stopping::HandingOver) if self.transfers.iter().all(|transfer| transfer.ticket.is_some()) => {
+            Some(Stopping::HandingOver) if has_handed_over() => {
                 let hard_state = Some(self.core.hard_state()).filter(|hard_state| hard_state.term > 0);
                 self.deferred_hard_state = None;
                 self.submit(LogBatch { hard_state, sync: true, ..LogBatch::default() }, Vec::new());

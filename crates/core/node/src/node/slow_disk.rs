@@ -9,6 +9,10 @@ use super::ready::InFlightBatch;
 
 /// See [`super::Status::is_left_behind`].
 const LEFT_BEHIND_AFTER: Duration = Duration::from_secs(10);
+/// A member that leads again within so many election timeouts of its handover has no better successor.
+const RETURN_TIMEOUTS: u32 = 10;
+/// It then keeps the leadership for so many, since each election costs the clients more than the slow disk does.
+const KEEP_TIMEOUTS: u32 = 60;
 
 impl Node {
     /// How long the oldest unconfirmed batch has been waiting for the disk.
@@ -24,7 +28,10 @@ impl Node {
         if delay < delay_max || !self.is_current_leader() || self.stopping.is_some() {
             return;
         }
-        if self.disk_handover.is_some_and(|at| now < at + delay_max) || !self.transfers.is_empty() {
+        let has_returned =
+            |at: Duration| at < self.leader_since && self.leader_since < at + delay_max * RETURN_TIMEOUTS;
+        let is_early = |at: Duration| now < at + delay_max * if has_returned(at) { KEEP_TIMEOUTS } else { 1 };
+        if self.disk_handover.is_some_and(is_early) || !self.transfers.is_empty() {
             return;
         }
         let Some(target) = self.successor() else { return };

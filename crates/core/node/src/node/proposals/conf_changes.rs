@@ -15,6 +15,7 @@ use super::membership::{CONNECTED_FOR, ReconfigRules, is_promotion};
 use crate::action::NodeResponse;
 use crate::event::Ticket;
 use crate::node::Node;
+use crate::node::leader_tasks::Stopping;
 
 /// How long a promotion waits for the applier.
 const PROMOTION_WAIT: Duration = Duration::from_secs(1);
@@ -77,6 +78,11 @@ impl PendingConfChange {
             ConfChangeOrigin::Forwarded(_) => None,
         }
     }
+
+    /// Whether a stopping member still passes the change on to its successor. Its requester would never learn of a refusal.
+    pub fn outlasts_stop(&self) -> bool {
+        self.follows_handover && self.ticket().is_none()
+    }
 }
 
 fn removes(change: &ConfChange, id: u64) -> bool {
@@ -134,7 +140,8 @@ impl Node {
     fn submit_conf_change(&mut self, mut waiting: PendingConfChange, now: Duration) {
         let is_early = waiting.index > self.applied.index;
         let is_busy = is_early && self.is_current_leader() || self.core.has_pending_conf_change();
-        let may_hand_over = self.is_current_leader() && !self.core.is_transferring() && !waiting.follows_handover;
+        let is_free = self.is_current_leader() && !self.core.is_transferring() && self.stopping.is_none();
+        let may_hand_over = is_free && !waiting.follows_handover;
         if may_hand_over
             && !is_busy
             && self.is_own_removal(&waiting, now)
@@ -149,8 +156,9 @@ impl Node {
         let is_settled =
             self.core.leader() != 0 && !self.core.is_transferring() && self.applied.term == self.core.term();
         let must_wait = is_busy || (waiting.follows_handover && !is_settled);
-        let waits = must_wait && self.stopping.is_none();
+        let waits = must_wait && (self.stopping.is_none() || waiting.outlasts_stop());
         match waiting.origin {
+            ConfChangeOrigin::Local(change) if self.stopping.is_some() => self.fail(change.id, ClientError::Stopped),
             ConfChangeOrigin::Local(change) if !waits => {
                 match self.validate_conf_change(&change, now.checked_sub(CONNECTED_FOR)) {
                     Ok(()) => self.send_conf_change(change, waiting.since),
@@ -215,10 +223,10 @@ impl Node {
             matched: matched.as_ref(),
         };
         match self.stopping {
-            Some(_) => Err(ClientError::Stopped),
-            None if self.is_queue_full() => Err(ClientError::RequestTooManyRequests),
-            None if self.standing != Standing::Trusted => Err(ClientError::Unhealthy),
-            None => rules.check(change).and_then(|()| self.check_further_learner(change)),
+            Some(Stopping::Syncing { .. } | Stopping::Stopped) => Err(ClientError::Stopped),
+            _ if self.is_queue_full() => Err(ClientError::RequestTooManyRequests),
+            _ if self.standing != Standing::Trusted => Err(ClientError::Unhealthy),
+            _ => rules.check(change).and_then(|()| self.check_further_learner(change)),
         }
     }
 

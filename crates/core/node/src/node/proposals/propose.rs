@@ -10,6 +10,7 @@ use proto::raftpb::{Entry, Message};
 use state::Version;
 
 use super::{HeldProposal, HeldRequest};
+use crate::action::NodeResponse;
 use crate::event::{Proposal, ProposalKind, Ticket};
 use crate::node::Node;
 
@@ -88,7 +89,7 @@ impl Node {
     pub(in crate::node) fn is_overloaded(&self, kind: ProposalKind) -> bool {
         let lag_max = match kind {
             ProposalKind::Client => APPLY_LAG_MAX,
-            ProposalKind::LeaseExpiry => APPLY_LAG_MAX_LEASE_EXPIRY,
+            ProposalKind::LeaseExpiry | ProposalKind::Own => APPLY_LAG_MAX_LEASE_EXPIRY,
         };
         self.core.committed().saturating_sub(self.applied.index) > lag_max || self.is_queue_full()
     }
@@ -146,8 +147,8 @@ impl Node {
     }
 
     /// Proposes an own request that any leader may append. Nothing waits for its response.
-    pub(in crate::node) fn propose_own(&mut self, data: Bytes, ticket: Ticket, kind: ProposalKind, now: Duration) {
-        self.propose(Proposal { ticket, data, kind }, now);
+    pub(in crate::node) fn propose_own(&mut self, data: Bytes, ticket: Ticket, now: Duration) {
+        self.propose(Proposal { ticket, data, kind: ProposalKind::Own }, now);
     }
 
     /// Proposes requests that must only be appended by this member as leader: a revocation forwarded by a deposed
@@ -246,10 +247,14 @@ impl Node {
         }
     }
 
-    /// Sends the held-back proposals, unless they must go on waiting.
+    /// Sends the held-back proposals, unless they must go on waiting. A caller gets its write back instead: if it has gone
+    /// meanwhile, it may have written a newer value through another member.
     pub(in crate::node) fn propose_held(&mut self) {
         for HeldProposal { request, started } in self.proposals.release_held() {
             match request {
+                HeldRequest::Request(proposal) if proposal.kind != ProposalKind::Own => {
+                    self.reply(proposal.ticket, NodeResponse::Lost);
+                }
                 HeldRequest::Request(proposal) => {
                     self.in_flight_bytes += proposal.data.len();
                     self.batch.push((proposal, started));
