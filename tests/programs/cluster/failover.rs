@@ -26,7 +26,10 @@ async fn under_load(cluster: &mut Cluster, at: &[usize], event: impl AsyncFnOnce
         while !has_ended.get() {
             let written = put(&mut kv, "key", Vec::new()).await.expect("a write").header.expect("a header").revision;
             writes.set(writes.get() + 1);
-            assert!(revision(kv.clone()).await >= written);
+            // A call that requires a leader waits for the election too.
+            let mut read = tonic::Request::new(RangeRequest { key: "key".into(), ..Default::default() });
+            read.metadata_mut().insert("hasleader", "true".parse().expect("a value"));
+            assert!(kv.range(read).await.expect("a read").into_inner().header.expect("a header").revision >= written);
         }
     });
     let steps = async {
@@ -47,7 +50,7 @@ async fn leader_and_others(cluster: &Cluster) -> (usize, [usize; 2]) {
 
 #[tokio::test]
 async fn no_request_fails_when_the_leader_changes() {
-    let mut cluster = Cluster::form("failover", &["--strict-reconfig-check=false"]).await;
+    let mut cluster = Cluster::form("failover", &["--strict-reconfig-check=false", "--election-timeout=3000"]).await;
     under_load(&mut cluster, &[0, 1, 2], async |cluster| {
         for _ in 0..5 {
             let (leader, others) = leader_and_others(cluster).await;
@@ -163,6 +166,38 @@ async fn a_member_that_catches_up_grants_no_lock_whose_key_is_gone() {
     };
     let (outcome, ()) = tokio::join!(second, steps);
     assert_eq!(outcome.expect_err("a lock without a key").message(), "mutex: session is expired");
+}
+
+#[tokio::test]
+async fn a_waiter_that_leaves_or_whose_member_stops_blocks_nobody() {
+    let mut cluster = Cluster::form("waiters", &["--election-timeout=5000"]).await;
+    let (leader, [follower, _]) = leader_and_others(&cluster).await;
+    for id in [1, 2, 3] {
+        cluster.leases(leader).await.lease_grant(LeaseGrantRequest { ttl: 600, id }).await.expect("granted");
+    }
+    let has_keys = async |cluster: &Cluster, count: usize| {
+        until("the length of the queue", async || (queue(cluster, leader, "lock").await.len() == count).then_some(()))
+            .await;
+    };
+    let key = acquire(cluster.channel(leader).await, "lock", 1).await;
+
+    let mut locks = LockClient::new(cluster.channel(follower).await);
+    let waiter = tokio::spawn(async move { locks.lock(LockRequest { name: "lock".into(), lease: 2 }).await });
+    has_keys(&cluster, 2).await;
+    let stopping = cluster.take(follower);
+    tokio::task::spawn_blocking(|| stopping.stop()).await.expect("stopped");
+    waiter.await.expect("no panic").expect_err("the lock is taken");
+    has_keys(&cluster, 1).await;
+
+    let mut connection = TcpStream::connect(("127.0.0.1", cluster.ports[leader])).expect("connected");
+    let body = r#"{"name":"bG9jaw==","lease":3}"#;
+    write!(connection, "POST /v3/lock/lock HTTP/1.1\r\nHost: x\r\nContent-Length: {}\r\n\r\n{body}", body.len())
+        .expect("sent");
+    has_keys(&cluster, 2).await;
+    drop(connection);
+    let release = DeleteRangeRequest { key, ..Default::default() };
+    cluster.server(leader).kv().await.delete_range(release).await.expect("released");
+    has_keys(&cluster, 0).await;
 }
 
 #[tokio::test]

@@ -151,11 +151,9 @@ impl Services {
 
     fn admit(self: &Arc<Self>, request: handlers::HttpRequest, call: Call) -> ResponseFuture {
         match admission::admit_method(&self.handle, call.method()) {
-            // The clients of a leader that has ended arrive just during the election, and a refusal would end their
-            // watches for good. Members of etcd still believe in the old leader then.
-            Ok(())
-                if call.method().flow() != Flow::Unary && admission::lacks_leader(&self.handle, request.headers()) =>
-            {
+            // The clients of a leader that has ended arrive just during the election, and a refusal would fail their calls
+            // and end their watches for good. Members of etcd still believe in the old leader then.
+            Ok(()) if admission::lacks_leader(&self.handle, request.headers()) => {
                 let services = self.clone();
                 Box::pin(async move {
                     services.handle.election_ended().await;

@@ -29,6 +29,7 @@ impl Departure {
     }
 }
 
-pub(crate) fn has_caller_gone() -> bool {
+/// Whether the running call has been left by its caller.
+pub fn has_caller_gone() -> bool {
     DEPARTURES.try_with(|departures| departures.iter().any(Departure::has_happened)).unwrap_or(false)
 }

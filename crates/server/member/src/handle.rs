@@ -2,6 +2,7 @@
 
 use super::active_calls::ActiveCalls;
 use super::applier::ApplierMessage;
+use super::cleanups::Cleanups;
 use super::context::MemberContext;
 use super::failure::Failure;
 use super::outbox::Outbox;
@@ -42,6 +43,7 @@ pub struct MemberHandle {
     pub active_calls: ActiveCalls,
     /// The large responses of this thread take turns to send a piece.
     pub piece_turns: FairSemaphore,
+    pub cleanups: Cleanups,
     pub key_watchers: KeyWatchers,
     pub watch_hub: WatchHub,
     stop: watch::Receiver<bool>,
@@ -63,6 +65,7 @@ impl MemberHandle {
             number,
             active_calls,
             piece_turns: FairSemaphore::new(Capacity::Total(1)),
+            cleanups: Cleanups::default(),
             key_watchers,
             watch_hub,
             stop,

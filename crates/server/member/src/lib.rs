@@ -8,6 +8,7 @@
 pub mod active_calls;
 mod applier;
 pub mod archiver;
+pub mod cleanups;
 mod committer;
 pub mod context;
 pub mod departure;

@@ -5,6 +5,7 @@ use crate::kv::throttle::Origin;
 use access::Credentials;
 use admission::request::KvRequest;
 use bytes::{BufMut, Bytes, BytesMut};
+use member::departure::has_caller_gone;
 use member::failure::Failure;
 use member::handle::{MemberHandle, on_reader_thread};
 use member::usage::write::Write;
@@ -159,6 +160,10 @@ pub async fn wait_for_turn(
         memory.set(WAITING_BYTES + WAITING_KEYS * name.len());
         crate::watch_signs::note_wait_for(handle, &older.key);
         wait_until_gone(handle, &older).await;
+    }
+    // Over HTTP/1, a call runs on for a moment after its caller has gone.
+    if has_waited && has_caller_gone() {
+        return Err(ClientError::Timeout.into());
     }
     Ok(has_waited)
 }

@@ -117,7 +117,7 @@ impl Drop for ReleaseGuard {
         let Some(acquired) = self.acquired.take() else { return };
         self.departure.note();
         let (handle, credentials, prefix) = (self.handle.clone(), self.credentials.clone(), self.prefix.clone());
-        tokio::spawn(async move {
+        self.handle.cleanups.spawn(async move {
             if let Err(failure) = acquired.release(&handle, &credentials, &prefix).await {
                 logging::warn(
                     "failed to leave a queue; the key is deleted when its lease expires",

@@ -141,6 +141,12 @@ impl ThreadStart {
             http.metrics.clone(),
             stop,
         );
+        let serving = async {
+            serving.await;
+            // Without a majority they can't end, and the whole cluster may be stopping.
+            let patience = 2 * handle.shared.settings.limits.election_timeout;
+            drop(tokio::time::timeout(patience, handle.cleanups.ended()).await);
+        };
         tokio::select! {
             () = serving => {}
             // Without the first no request gets a reply, and without the second no watcher an event.
