@@ -153,7 +153,7 @@ fn command() -> Command {
                 .help("default: all"),
         )
         .arg(Arg::new("mixed").long("mixed").action(ArgAction::SetTrue).help(
-            "mix the first program with each other one, and fail if more requests fail than with the other one alone",
+            "mix the first program with each other one, and fail if 50 % more requests fail than with that one alone",
         ))
         .arg(option("rounds", "5", "number of runs of each event"))
         .arg(server.clone());

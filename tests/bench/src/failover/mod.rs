@@ -52,14 +52,16 @@ pub async fn compare(targets: &[Target], events: &[(&str, Event)], rounds: usize
     Ok(failed.first() == Some(&0))
 }
 
-/// Mixes the first program with each other one. Returns whether no mix has failed more requests than that other program alone.
+/// Mixes the first program with each other one. Returns whether no mix has clearly failed more requests than that one alone.
 pub async fn mix(targets: &[Target], events: &[(&str, Event)], rounds: usize) -> Result<bool, BoxError> {
     let [ours, others @ ..] = targets else { return Err("give at least one --server".into()) };
     let mut is_no_worse = true;
     for other in others {
         let mixes = [Mix::alone(other), Mix::led_by(other, ours), Mix::led_by(ours, other)];
         let failed = measure(&mixes, events, rounds).await?;
-        is_no_worse &= failed.iter().all(|count| *count <= failed[0]);
+        // Where a lost write has no proof, as many fail as with the other program alone. That number varies with the time of
+        // the election, which is random, between one and two timeouts.
+        is_no_worse &= failed.iter().all(|count| *count <= failed[0] + failed[0] / 2);
     }
     Ok(is_no_worse)
 }
