@@ -304,7 +304,7 @@ impl Node {
     pub(super) fn advance_stop(&mut self) {
         let has_handed_over = || {
             self.transfers.iter().all(|transfer| transfer.ticket.is_some())
-                && !self.changes.iter().any(|change| change.outlasts_stop())
+                && !self.changes.iter().any(|change| change.outlasts_stop_of(self.id))
         };
         match self.stopping {
             Some(Stopping::HandingOver) if has_handed_over() => {

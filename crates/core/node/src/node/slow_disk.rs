@@ -11,7 +11,7 @@ use super::ready::InFlightBatch;
 const LEFT_BEHIND_AFTER: Duration = Duration::from_secs(10);
 /// A member that leads again within so many election timeouts of its handover has no better successor.
 const RETURN_TIMEOUTS: u32 = 10;
-/// It then keeps the leadership for so many, since each election costs the clients more than the slow disk does.
+/// It then keeps the leadership for so many, unless it is left behind, since elections cost more than a slow disk.
 const KEEP_TIMEOUTS: u32 = 60;
 
 impl Node {
@@ -30,7 +30,8 @@ impl Node {
         }
         let has_returned =
             |at: Duration| at < self.leader_since && self.leader_since < at + delay_max * RETURN_TIMEOUTS;
-        let is_early = |at: Duration| now < at + delay_max * if has_returned(at) { KEEP_TIMEOUTS } else { 1 };
+        let timeouts = |at: Duration| if has_returned(at) && !self.is_left_behind { KEEP_TIMEOUTS } else { 1 };
+        let is_early = |at: Duration| now < at + delay_max * timeouts(at);
         if self.disk_handover.is_some_and(is_early) || !self.transfers.is_empty() {
             return;
         }

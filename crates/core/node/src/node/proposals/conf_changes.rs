@@ -79,9 +79,11 @@ impl PendingConfChange {
         }
     }
 
-    /// Whether a stopping member still passes the change on to its successor. Its requester would never learn of a refusal.
-    pub fn outlasts_stop(&self) -> bool {
-        self.follows_handover && self.ticket().is_none()
+    /// Whether the stopping member `id` still passes the change on to its successor: only its own removal, whose requester
+    /// would never learn of a refusal. The checks of any other change would count this member as running.
+    pub fn outlasts_stop_of(&self, id: u64) -> bool {
+        let ConfChangeOrigin::Forwarded(message) = &self.origin else { return false };
+        self.follows_handover && conf_changes(message).all(|change| removes(&change, id))
     }
 }
 
@@ -156,7 +158,7 @@ impl Node {
         let is_settled =
             self.core.leader() != 0 && !self.core.is_transferring() && self.applied.term == self.core.term();
         let must_wait = is_busy || (waiting.follows_handover && !is_settled);
-        let waits = must_wait && (self.stopping.is_none() || waiting.outlasts_stop());
+        let waits = must_wait && (self.stopping.is_none() || waiting.outlasts_stop_of(self.id));
         match waiting.origin {
             ConfChangeOrigin::Local(change) if self.stopping.is_some() => self.fail(change.id, ClientError::Stopped),
             ConfChangeOrigin::Local(change) if !waits => {
@@ -223,7 +225,9 @@ impl Node {
             matched: matched.as_ref(),
         };
         match self.stopping {
-            Some(Stopping::Syncing { .. } | Stopping::Stopped) => Err(ClientError::Stopped),
+            Some(stopping) if stopping != Stopping::HandingOver || !removes(change, self.id) => {
+                Err(ClientError::Stopped)
+            }
             _ if self.is_queue_full() => Err(ClientError::RequestTooManyRequests),
             _ if self.standing != Standing::Trusted => Err(ClientError::Unhealthy),
             _ => rules.check(change).and_then(|()| self.check_further_learner(change)),
