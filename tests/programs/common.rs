@@ -113,6 +113,16 @@ impl Server {
     pub fn signal(&self, name: &str) {
         let sent = Command::new("kill").args([name, &self.pid().to_string()]).status();
         assert!(sent.expect("kill runs").success(), "the server was gone:\n{}", self.log());
+        // On a busy machine, the threads go on answering for a while after the signal.
+        while name == "-STOP" && self.has_running_thread() {
+            std::thread::yield_now();
+        }
+    }
+
+    fn has_running_thread(&self) -> bool {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.pid())).into_iter().flatten().flatten();
+        let mut states = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("status")).ok());
+        states.any(|status| ["R", "S", "D"].iter().any(|state| status.contains(&format!("\nState:\t{state}"))))
     }
 
     /// Waits until the log contains a text. Returns how many times it does.
