@@ -12,6 +12,7 @@ use tokio::time::Instant;
 /// Renews a lease. Returns its new TTL in seconds, or `None` if the lease does not exist.
 pub async fn renew(handle: &MemberHandle, id: i64) -> Result<Option<i64>, Failure> {
     let (deadline, began) = (leader::deadline(handle), Instant::now());
+    let mut first_term = None;
     loop {
         match ask_node(handle, |ticket| Event::LeaseKeepAlive { ticket, lease: id }).await? {
             NodeResponse::LeaseRenewed { ttl_secs } => {
@@ -23,11 +24,12 @@ pub async fn renew(handle: &MemberHandle, id: i64) -> Result<Option<i64>, Failur
             NodeResponse::NotLeader { .. } => {}
             _ => return Err(Failure::wrong_reply()),
         }
+        let term = *first_term.get_or_insert_with(|| handle.shared.published.status.get().term);
         // The error is not "no leader", at which the Go client gives up leases that require one.
         tokio::select! {
             biased;
             forwarded = forward_renewal(handle, id, deadline) => if let Some(ttl) = forwarded? { return Ok(ttl) },
-            () = leader::cut_off(handle, began) => return Err(ClientError::Timeout.into()),
+            () = leader::cut_off(handle, began, term) => return Err(ClientError::Timeout.into()),
         }
     }
 }

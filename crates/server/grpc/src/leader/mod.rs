@@ -115,7 +115,8 @@ pub async fn check_path(handle: &MemberHandle) -> Result<(), UnreachableLeader> 
 
 /// Resolves if a call that began at this time has waited for longer than an election or a handover takes, and no leader
 /// answers other calls or a probe. Its client then still has time for another member. A leader that is only slow gets more time.
-pub async fn cut_off(handle: &MemberHandle, began: Instant) {
+/// So does an election that is repeated: with pre-vote, the term only rises above `term` at a member that reaches a majority.
+pub async fn cut_off(handle: &MemberHandle, began: Instant, term: u64) {
     let election_timeout = handle.shared.settings.limits.election_timeout.max(Duration::from_secs(1));
     let answers = || handle.shared.forwarding.answers.load(Relaxed);
     tokio::time::sleep_until(began + election_timeout).await;
@@ -130,7 +131,7 @@ pub async fn cut_off(handle: &MemberHandle, began: Instant) {
         Box::pin(tokio::time::timeout_at(end, handle.shared.forwarding.does_leader_answer.get(CHECK_TIMEOUT, ask)));
     let has_answered_probe = does_answer.await == Ok(true);
     tokio::time::sleep_until(end).await;
-    if has_answered_probe || answers() != answers_before {
+    if has_answered_probe || answers() != answers_before || handle.shared.published.status.get().term > term {
         std::future::pending().await
     }
 }
