@@ -241,7 +241,7 @@ impl Node {
         }
     }
 
-    /// Expires transfers that take too long. If raft has given up the successor of a stop, another one may have become better.
+    /// Expires transfers that take too long. A stopping leader whose successor has not taken over tries another one.
     pub(super) fn expire_transfers(&mut self, now: Duration) {
         let expired: Vec<Transfer> = self.transfers.extract_if(.., |transfer| now >= transfer.deadline).collect();
         for transfer in expired {

@@ -11,7 +11,8 @@ use super::ready::InFlightBatch;
 const LEFT_BEHIND_AFTER: Duration = Duration::from_secs(10);
 /// A member that leads again within so many election timeouts of its handover has no better successor.
 const RETURN_TIMEOUTS: u32 = 10;
-/// It then keeps the leadership for so many, unless it is left behind, since elections cost more than a slow disk.
+/// The election timeouts for which such a member keeps the leadership, since elections cost more than a slow disk. The
+/// wait ends early after [`LEFT_BEHIND_AFTER`].
 const KEEP_TIMEOUTS: u32 = 60;
 
 impl Node {

@@ -143,7 +143,7 @@ impl ThreadStart {
         );
         let serving = async {
             serving.await;
-            // Without a majority they can't end, and the whole cluster may be stopping.
+            // Cleanups need a majority, and the whole cluster may be stopping, so the wait is bounded.
             let patience = 2 * handle.shared.settings.limits.election_timeout;
             drop(tokio::time::timeout(patience, handle.cleanups.ended()).await);
         };

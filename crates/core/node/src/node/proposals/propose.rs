@@ -247,8 +247,8 @@ impl Node {
         }
     }
 
-    /// Sends the held-back proposals, unless they must go on waiting. A caller gets its write back instead: if it has gone
-    /// meanwhile, it may have written a newer value through another member.
+    /// Sends the held-back proposals, unless they must go on waiting. A client's write is answered with `Lost`
+    /// instead, so that only a caller that still waits proposes it. One that has gone may have written a newer value since.
     pub(in crate::node) fn propose_held(&mut self) {
         for HeldProposal { request, started } in self.proposals.release_held() {
             match request {
