@@ -105,6 +105,14 @@ impl<S: Storage> Raft<S> {
         }
     }
 
+    /// Two members whose timeouts end together grant each other's pre-votes, and would then split the vote. So the one with the
+    /// higher ID gives up this attempt. Its timer runs on, in case the other one can't win.
+    pub(super) fn yield_to(&mut self, rival: u64) {
+        if rival < self.id && matches!(self.role, Role::PreCandidate(_)) {
+            self.role = Role::Follower;
+        }
+    }
+
     fn become_pre_candidate(&mut self) {
         assert!(!self.role.is_leader(), "a leader cannot campaign");
         self.leader = NONE;

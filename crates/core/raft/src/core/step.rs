@@ -161,6 +161,9 @@ impl<S: Storage> Raft<S> {
             || (self.vote == NONE && self.leader == NONE)
             || (pre && request.term > self.term);
         let granted = may_vote && self.log.is_up_to_date(EntryId { term: request.log_term, index: request.index });
+        if pre && granted {
+            self.yield_to(request.from);
+        }
         let last = self.log.last_id();
         tracing::info!(
             "{:x} [logterm: {}, index: {}, vote: {:x}] {} {msg_type:?} {} {:x} [logterm: {}, index: {}] at term {}",
