@@ -257,7 +257,9 @@ impl Simulation {
             MembershipEvent::Removed { id } => {
                 let Some(index) = self.host_by_id.get(&id).copied() else { return };
                 self.hosts[index].lifecycle = Lifecycle::Removed;
-                let delay = Duration::from_millis(self.rng.between(0, RETIRED_WITHIN_MS));
+                // In a script, the member may be the one that was asked, and switching it off would be a second fault.
+                let earliest = if self.options.operator_gap_max.is_some() { 0 } else { RETIRED_WITHIN_MS / 2 };
+                let delay = Duration::from_millis(self.rng.between(earliest, RETIRED_WITHIN_MS));
                 self.schedule.after(delay, SimEvent::Retire { member: index });
             }
         }

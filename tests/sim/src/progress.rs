@@ -117,7 +117,12 @@ pub fn check_progress(seed: u64) -> String {
             match scenario.result(*call) {
                 Some(CallResult::Applied(Ok(_)) | CallResult::ReadReady) => false,
                 None if took <= event.timeouts_max() * ELECTION => true,
-                other => panic!("{event:?} among {members}: a request has the result {other:?} after {took:?}"),
+                other => {
+                    let term = scenario.status(asked[0]).term;
+                    panic!(
+                        "{event:?} among {members}: a request has the result {other:?} after {took:?}, in term {term}"
+                    )
+                }
             }
         });
     }
