@@ -21,11 +21,9 @@ pub(crate) struct Digests {
     tables: Option<TableDigests>,
 }
 
-/// The parts that are computed from a whole table, and only after an entry that may change it.
+/// The parts that are computed only after an entry that may change them.
 #[derive(Clone, Copy)]
 struct TableDigests {
-    /// The revision of the users, and whether authentication is on. Each change of users or roles changes these.
-    auth_state: (u64, bool),
     users: u32,
     alarms: u32,
     members: u32,
@@ -74,14 +72,10 @@ impl State {
     }
 
     fn table_digests(&self) -> TableDigests {
-        let auth = &self.tables.auth;
-        let auth_state = (auth.revision(), auth.is_enabled());
-        let known = self.digests.tables.filter(|known| known.auth_state == auth_state);
         let alarms = self.tables.alarms.all();
         let alarm_crcs = alarms.iter().map(|alarm| crc32c_append(1, &alarm.encode_to_vec()));
         TableDigests {
-            auth_state,
-            users: known.map_or_else(|| auth.digest(), |known| known.users),
+            users: self.tables.auth.digest(),
             // A sum, because their order depends on whether they were loaded or raised.
             alarms: alarm_crcs.fold(0, u32::wrapping_add),
             members: self.tables.members.iter().fold(0, |crc, member| crc32c_append(crc, &member.id.to_le_bytes())),

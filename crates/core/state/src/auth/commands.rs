@@ -7,7 +7,7 @@ use proto::authpb::{self, permission::Type};
 use proto::errors::ClientError;
 use proto::etcdserverpb as pb;
 
-use super::{AuthStore, ROOT, User, is_valid_range, password, tokens_are_named_as_in_3_4};
+use super::{AuthStore, ROOT, is_valid_range, password, tokens_are_named_as_in_3_4};
 use crate::applied::{ApplyResponse, Effect};
 use crate::command::AuthCommand;
 use crate::versions::Version;
@@ -76,7 +76,7 @@ pub(crate) fn execute(store: &mut Arc<AuthStore>, command: AuthCommand, cx: &mut
         }
         AuthCommand::UserList => ApplyResponse::AuthUserList(pb::AuthUserListResponse {
             header,
-            users: store.users.keys().cloned().collect(),
+            users: store.users.keys().map(ToString::to_string).collect(),
         }),
         AuthCommand::UserChangePassword(r) => {
             Arc::make_mut(store).user_change_password(r, cx)?;
@@ -104,7 +104,7 @@ pub(crate) fn execute(store: &mut Arc<AuthStore>, command: AuthCommand, cx: &mut
         }),
         AuthCommand::RoleList => ApplyResponse::AuthRoleList(pb::AuthRoleListResponse {
             header,
-            roles: store.roles.keys().cloned().collect(),
+            roles: store.roles.keys().map(ToString::to_string).collect(),
         }),
         AuthCommand::RoleGrantPermission(r) => {
             Arc::make_mut(store).role_grant_permission(r, cx)?;
@@ -175,7 +175,7 @@ impl AuthStore {
             return Err(ClientError::UserEmpty);
         }
         check_name(&r.name)?;
-        if self.users.contains_key(&r.name) {
+        if self.user(&r.name).is_some() {
             return Err(ClientError::UserAlreadyExist);
         }
         let password = match r.options {
@@ -192,7 +192,7 @@ impl AuthStore {
     fn put_user(&mut self, user: authpb::User, cx: &mut AuthContext<'_>) {
         let name = String::from_utf8_lossy(&user.name).into_owned();
         cx.writes.push(AuthWrite::PutUser(user.clone()));
-        self.users.insert(name, User::new(user));
+        self.set_user(&name, Some(user));
         self.increment_revision(cx);
     }
 
@@ -201,8 +201,9 @@ impl AuthStore {
             tracing::error!("user-name" = r.name, "cannot delete 'root' user");
             return Err(ClientError::InvalidAuthMgmt);
         }
-        let user = self.users.remove(&r.name).ok_or(ClientError::UserNotFound)?;
-        tracing::info!("user-name" = r.name, "user-roles" = ?user.stored.roles, "deleted a user");
+        let user = self.stored_user(&r.name)?;
+        self.set_user(&r.name, None);
+        tracing::info!("user-name" = r.name, "user-roles" = ?user.roles, "deleted a user");
         cx.writes.push(AuthWrite::DeleteUser(r.name.clone()));
         self.increment_revision(cx);
         cx.effects.push(Effect::UserTokensDropped { username: r.name });
@@ -228,7 +229,7 @@ impl AuthStore {
 
     fn user_grant_role(&mut self, r: pb::AuthUserGrantRoleRequest, cx: &mut AuthContext<'_>) -> CheckResult {
         let mut user = self.stored_user(&r.user)?;
-        if r.role != ROOT && !self.roles.contains_key(&r.role) {
+        if r.role != ROOT && self.role(&r.role).is_none() {
             return Err(ClientError::RoleNotFound);
         }
         if user.roles.contains(&r.role) {
@@ -279,7 +280,7 @@ impl AuthStore {
             return Err(ClientError::RoleEmpty);
         }
         check_name(&r.name)?;
-        if self.roles.contains_key(&r.name) {
+        if self.role(&r.name).is_some() {
             return Err(ClientError::RoleAlreadyExist);
         }
         tracing::info!("role-name" = r.name, "created a role");
@@ -290,8 +291,7 @@ impl AuthStore {
     fn put_role(&mut self, role: authpb::Role, cx: &mut AuthContext<'_>) {
         let name = String::from_utf8_lossy(&role.name).into_owned();
         cx.writes.push(AuthWrite::PutRole(role.clone()));
-        self.roles.insert(name, role);
-        self.forget_permissions();
+        self.set_role(&name, Some(role));
         self.increment_revision(cx);
     }
 
@@ -300,14 +300,15 @@ impl AuthStore {
             tracing::error!("role-name" = r.role, "cannot delete 'root' role");
             return Err(ClientError::InvalidAuthMgmt);
         }
-        self.roles.remove(&r.role).ok_or(ClientError::RoleNotFound)?;
+        self.role(&r.role).ok_or(ClientError::RoleNotFound)?;
         tracing::info!("role-name" = r.role, "deleted a role");
         cx.writes.push(AuthWrite::DeleteRole(r.role.clone()));
-        for user in self.users.values_mut().filter(|user| user.has_role(&r.role)) {
-            user.stored.roles.retain(|role| *role != r.role);
-            cx.writes.push(AuthWrite::PutUser(user.stored.clone()));
+        for (name, mut user) in self.users_with_role(&r.role) {
+            user.roles.retain(|role| *role != r.role);
+            cx.writes.push(AuthWrite::PutUser(user.clone()));
+            self.set_user(&name, Some(user));
         }
-        self.forget_permissions();
+        self.set_role(&r.role, None);
         self.increment_revision(cx);
         Ok(())
     }

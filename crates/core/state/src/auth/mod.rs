@@ -9,9 +9,9 @@ pub(crate) mod commands;
 pub mod password;
 mod permissions;
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use imbl::{OrdMap, OrdSet};
 use prost::Message;
 use proto::authpb;
 
@@ -64,6 +64,8 @@ impl PartialEq for User {
     }
 }
 
+type Name = Arc<str>;
+
 /// The state of users and roles.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AuthStore {
@@ -71,8 +73,12 @@ pub struct AuthStore {
     /// Increases with every change of users, roles and permissions, and when authentication is disabled. 1 in a fresh
     /// store.
     revision: u64,
-    users: BTreeMap<String, User>,
-    roles: BTreeMap<String, authpb::Role>,
+    users: OrdMap<Name, Arc<User>>,
+    roles: OrdMap<Name, Arc<authpb::Role>>,
+    /// A role and a user that has it. Like `sum`, it is kept current by `set_user` and `set_role`.
+    grants: OrdSet<(Name, Name)>,
+    /// Over the hashes of all users and roles.
+    sum: u32,
 }
 
 impl AuthStore {
@@ -88,29 +94,19 @@ impl AuthStore {
 
     /// A user by name.
     pub fn user(&self, name: &str) -> Option<&User> {
-        self.users.get(name)
+        self.users.get(name).map(Arc::as_ref)
     }
 
     /// A role by name.
     pub fn role(&self, name: &str) -> Option<&authpb::Role> {
-        self.roles.get(name)
+        self.roles.get(name).map(Arc::as_ref)
     }
 
     /// Of everything but the hashes of passwords, which each member of etcd 3.4 salts on its own. The order of roles and
     /// permissions does not count, since releases sort them differently.
     pub(crate) fn digest(&self) -> u32 {
-        let item = |owner: &str, what: &[u8]| crc32c::crc32c_append(crc32c::crc32c(owner.as_bytes()), what);
         // A fresh store gets the revision 1 from its first entry here, and from its start in etcd.
-        let mut sum = item(if self.enabled { "on" } else { "off" }, &self.revision.max(1).to_le_bytes());
-        for (name, user) in &self.users {
-            let roles = user.stored.roles.iter().map(|role| item(name, role.as_bytes()));
-            sum = roles.fold(sum.wrapping_add(item(name, b"\0user")), u32::wrapping_add);
-        }
-        for (name, role) in &self.roles {
-            let permissions = role.key_permission.iter().map(|permission| item(name, &permission.encode_to_vec()));
-            sum = permissions.fold(sum.wrapping_add(item(name, b"\0role")), u32::wrapping_add);
-        }
-        sum
+        hash(if self.enabled { "on" } else { "off" }, &self.revision.max(1).to_le_bytes()).wrapping_add(self.sum)
     }
 
     /// Sets the first revision of a fresh store. Returns whether it was fresh.
@@ -128,25 +124,101 @@ impl AuthStore {
         roles: impl IntoIterator<Item = authpb::Role>,
     ) -> AuthStore {
         let name = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        AuthStore {
-            enabled,
-            revision,
-            users: users.into_iter().map(|u| (name(&u.name), User::new(u))).collect(),
-            roles: roles.into_iter().map(|r| (name(&r.name), r)).collect(),
-        }
+        let mut store = AuthStore { enabled, revision, ..AuthStore::default() };
+        roles.into_iter().for_each(|role| store.set_role(&name(&role.name), Some(role)));
+        users.into_iter().for_each(|user| store.set_user(&name(&user.name), Some(user)));
+        store
     }
 
     fn permissions<'a>(&self, user: &'a User) -> &'a Permissions {
         user.permissions.get_or_init(|| {
-            let roles = user.stored.roles.iter().filter_map(|name| self.roles.get(name));
+            let roles = user.stored.roles.iter().filter_map(|name| self.role(name));
             Permissions::merge(roles.flat_map(|role| &role.key_permission))
         })
     }
 
-    /// Drops all merged permissions after a change of roles.
-    fn forget_permissions(&mut self) {
-        for user in self.users.values_mut() {
-            user.permissions = Arc::default();
+    /// Adds, replaces or deletes a user.
+    fn set_user(&mut self, name: &str, user: Option<authpb::User>) {
+        let name = Name::from(name);
+        let grant = |role: &String| (Name::from(role.as_str()), name.clone());
+        if let Some(old) = self.users.remove(&name) {
+            self.sum = self.sum.wrapping_sub(user_hash(&name, &old.stored));
+            for role in &old.stored.roles {
+                self.grants.remove(&grant(role));
+            }
         }
+        if let Some(user) = user {
+            self.sum = self.sum.wrapping_add(user_hash(&name, &user));
+            self.grants.extend(user.roles.iter().map(grant));
+            self.users.insert(name, Arc::new(User::new(user)));
+        }
+    }
+
+    /// Adds, replaces or deletes a role, and drops the merged permissions of its users.
+    fn set_role(&mut self, name: &str, role: Option<authpb::Role>) {
+        if let Some(old) = self.roles.remove(name) {
+            self.sum = self.sum.wrapping_sub(role_hash(name, &old));
+        }
+        if let Some(role) = role {
+            self.sum = self.sum.wrapping_add(role_hash(name, &role));
+            self.roles.insert(name.into(), Arc::new(role));
+        }
+        for (user_name, user) in self.users_with_role(name) {
+            self.users.insert(user_name, Arc::new(User::new(user)));
+        }
+    }
+
+    /// In the order of their names.
+    fn users_with_role(&self, role: &str) -> Vec<(Name, authpb::User)> {
+        let grants =
+            self.grants.range((Name::from(role), Name::from(""))..).take_while(|(granted, _)| &**granted == role);
+        grants.filter_map(|(_, name)| Some((name.clone(), self.user(name)?.stored.clone()))).collect()
+    }
+}
+
+fn hash(owner: &str, what: &[u8]) -> u32 {
+    crc32c::crc32c_append(crc32c::crc32c(owner.as_bytes()), what)
+}
+
+fn user_hash(name: &str, user: &authpb::User) -> u32 {
+    user.roles.iter().map(|role| hash(name, role.as_bytes())).fold(hash(name, b"\0user"), u32::wrapping_add)
+}
+
+fn role_hash(name: &str, role: &authpb::Role) -> u32 {
+    let permissions = role.key_permission.iter().map(|permission| hash(name, &permission.encode_to_vec()));
+    permissions.fold(hash(name, b"\0role"), u32::wrapping_add)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn user(name: &'static str, roles: &[&str]) -> authpb::User {
+        authpb::User { name: name.into(), roles: roles.iter().map(ToString::to_string).collect(), ..Default::default() }
+    }
+
+    fn reader_of(name: &'static str, key: &'static str) -> authpb::Role {
+        authpb::Role {
+            name: name.into(),
+            key_permission: vec![authpb::Permission { key: key.into(), ..Default::default() }],
+        }
+    }
+
+    #[test]
+    fn a_change_copies_only_the_users_that_it_concerns() {
+        let may_read =
+            |store: &AuthStore, key| store.permissions(store.user("a").unwrap()).allow(Access::Read, key, b"");
+        let users = [user("a", &["r"]), user("b", &["r2"]), user("c", &["r", "r2"])];
+        let before = AuthStore::load(true, 1, users.clone(), [reader_of("r", "old"), reader_of("r2", "other")]);
+        assert!(may_read(&before, b"old"));
+        let mut after = before.clone();
+        after.set_role("r", Some(reader_of("r", "new")));
+        after.set_user("c", None);
+        assert!(may_read(&after, b"new") && !may_read(&after, b"old") && may_read(&before, b"old"));
+        assert!(std::ptr::eq(before.user("b").unwrap(), after.user("b").unwrap()));
+        assert_eq!(
+            after,
+            AuthStore::load(true, 1, users[..2].to_vec(), [reader_of("r", "new"), reader_of("r2", "other")])
+        );
     }
 }
