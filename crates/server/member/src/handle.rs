@@ -123,6 +123,11 @@ impl MemberHandle {
         self.outbox.next_ticket()
     }
 
+    /// Whether a stream may send further events before its earlier ones have their replies.
+    pub fn has_spare_room(&self) -> bool {
+        self.outbox.has_spare_room()
+    }
+
     /// Sends an event and waits for the reply to `ticket`.
     pub fn ask(&self, ticket: Ticket, event: Event) -> impl Future<Output = Result<Reply, ClientError>> {
         self.outbox.ask(ticket, event)

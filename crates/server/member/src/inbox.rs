@@ -158,6 +158,11 @@ impl Inbox {
         if is_full { Err(ClientError::RequestTooManyRequests) } else { Ok(()) }
     }
 
+    /// Whether so few requests wait that a stream may add several, without taking the room of other callers.
+    pub fn has_spare_room(&self, unsubmitted: usize) -> bool {
+        self.queued.requests.load(Ordering::Relaxed) + unsubmitted < REQUESTS_MAX / 64
+    }
+
     /// Sends requests for which there was room; false if the driver has ended.
     ///
     /// If there is a single proposal, and `is_alone` says that the thread has no other call to serve, this thread also

@@ -44,6 +44,10 @@ impl Outbox {
         unused.start - 1
     }
 
+    pub fn has_spare_room(&self) -> bool {
+        self.shared.queues.inbox.has_spare_room(self.lock().events.len())
+    }
+
     /// Sends an event and waits for the reply to `ticket`.
     pub async fn ask(self: &Arc<Self>, ticket: Ticket, event: Event) -> Result<Reply, ClientError> {
         let waiting = self.shared.queues.pending_replies.wait(self.thread, ticket);

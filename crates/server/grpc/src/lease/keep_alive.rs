@@ -21,8 +21,8 @@ use std::time::{Duration, Instant};
 use telemetry::metrics::{ClientEpisodes, StreamApi};
 use tonic::{Code, Request, Status};
 
-/// The renewals of one stream that are on their way to the leader at a time.
-const FORWARDED_MAX: usize = 256;
+/// The renewals of one stream that wait for their response at a time.
+const PENDING_MAX: usize = 256;
 /// A client may end its stream at any time. If a renewal has waited this long by then, it counts as failed.
 const ABANDONED_AFTER: Duration = Duration::from_secs(1);
 
@@ -42,7 +42,7 @@ fn open(
     let termination = Termination::of(&handle, request.metadata());
     let requests = request.into_inner();
     let caller = Arc::new(Renewer { handle, credentials, tap: requests.tap.clone() });
-    let renewals = Renewals { caller, termination, requests, end: None, forwarded: FuturesOrdered::new() };
+    let renewals = Renewals { caller, termination, requests, end: None, pending: FuturesOrdered::new() };
     Ok(Box::pin(futures_util::stream::unfold(Some(Box::new(renewals)), |renewals| async move {
         let mut renewals = renewals?;
         let response = renewals.next().await?;
@@ -60,8 +60,8 @@ struct Renewals {
     requests: Requests<LeaseKeepAliveRequest>,
     /// How the requests have ended. The responses that are still due come first.
     end: Option<Result<(), Status>>,
-    /// On a follower each renewal takes a round trip, so they overlap. Their responses keep the order.
-    forwarded: FuturesOrdered<BoxFuture<'static, Renewed>>,
+    /// Renewals overlap, so that they share round trips to the leader, and system calls. Their responses keep the order.
+    pending: FuturesOrdered<BoxFuture<'static, Renewed>>,
 }
 
 struct Renewer {
@@ -71,35 +71,31 @@ struct Renewer {
 }
 
 impl Renewals {
+    fn may_overlap(&self) -> bool {
+        self.pending.len() < PENDING_MAX && self.caller.handle.has_spare_room()
+    }
+
     /// The next response; `None` after the client has sent its last request.
     async fn next(&mut self) -> Option<Renewed> {
         loop {
-            if self.forwarded.is_empty()
+            if self.pending.is_empty()
                 && let Some(end) = self.end.take()
             {
                 return end.err().map(Err);
             }
-            let may_read = self.end.is_none() && self.forwarded.len() < FORWARDED_MAX;
+            let may_read = self.end.is_none() && (self.pending.is_empty() || self.may_overlap());
             let request = tokio::select! {
                 biased;
                 request = self.requests.next(), if may_read => request,
-                response = self.forwarded.next(), if !self.forwarded.is_empty() => return response,
+                response = self.pending.next(), if !self.pending.is_empty() => return response,
                 reason = self.termination.reason() => return Some(Err(status(reason))),
             };
             let Ok(Some(LeaseKeepAliveRequest { id })) = request else {
                 self.end = Some(request.map(drop));
                 continue;
             };
-            let shared = &self.caller.handle.shared;
-            if self.forwarded.is_empty() && *shared.published.leader.borrow() == shared.identity.member_id {
-                return Some(tokio::select! {
-                    biased;
-                    response = self.caller.renew(id) => response,
-                    reason = self.termination.reason() => Err(status(reason)),
-                });
-            }
             let caller = self.caller.clone();
-            self.forwarded.push_back(Box::pin(async move { caller.renew(id).await }));
+            self.pending.push_back(Box::pin(async move { caller.renew(id).await }));
         }
     }
 }
