@@ -1,7 +1,7 @@
-//! The names of all failpoints, which are etcd's.
+//! The names of all failpoints, which are etcd's except for `betweenScrubs`.
 
 /// Sorted.
-pub const NAMES: [&str; 30] = [
+pub const NAMES: [&str; 31] = [
     "afterCommit",
     "afterStartDBTxn",
     "afterWritebackBuf",
@@ -13,6 +13,7 @@ pub const NAMES: [&str; 30] = [
     "beforeSendWatchResponse",
     "beforeStartDBTxn",
     "beforeWritebackBuf",
+    "betweenScrubs",
     "commitAfterPreCommitHook",
     "commitBeforePreCommitHook",
     "compactAfterCommitBatch",

@@ -1,4 +1,4 @@
-//! The thread that reads all files of the member from the device, again and again, to find damage before a request or a
+//! The thread that reads all files of the member from the device, twice a day, to find damage before a request or a
 //! start does. Between its steps it looks whether the files are still there.
 
 use std::path::PathBuf;
@@ -22,12 +22,12 @@ const STEP_BYTES: u64 = 128 << 10;
 const STEP_PAUSE_FACTOR: u32 = 19;
 /// A member that has just started needs its disk to catch up.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
-/// The pause between two scrubs is this long for each step of one, within bounds. So they read 256 KiB/s on average.
-const SCRUB_PAUSE_PER_STEP: Duration = Duration::from_millis(500);
-const SCRUB_PAUSE_MIN: Duration = Duration::from_secs(15);
-const SCRUB_PAUSE_MAX: Duration = Duration::from_secs(6 * 3600);
-/// The pause before the scrub that checks a renewal. It doubles while renewals don't help.
-const RENEWAL_PAUSE: Duration = Duration::from_secs(2);
+/// The pause between two scrubs, unless the first one has left something to check.
+const SCRUB_PAUSE: Duration = Duration::from_secs(12 * 3600);
+/// The pause before the scrub that checks a renewal, or a log that was not found sound. It doubles while that goes on.
+const FOLLOW_UP_PAUSE: Duration = Duration::from_secs(2);
+/// So often, a pause looks for a reason to end.
+const PAUSE_SLICE: Duration = Duration::from_secs(15);
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The member stops.
@@ -37,41 +37,59 @@ struct Scrub<'a> {
     driver: &'a IntegrityDriver,
     renewals: &'a mpsc::Sender<Renewal>,
     looked_at: Instant,
-    /// Of this scrub.
-    steps: u32,
+    /// Whether the last scrub has read the log, and has found no damage.
+    is_log_sound: bool,
 }
 
 /// Ends when the receiver of `renewals` is dropped.
 pub(crate) fn run(driver: &IntegrityDriver, renewals: &mpsc::Sender<Renewal>) {
     runtime::priority::background();
-    let mut scrub = Scrub { driver, renewals, looked_at: Instant::now(), steps: 0 };
+    let mut scrub = Scrub { driver, renewals, looked_at: Instant::now(), is_log_sound: false };
     let mut pause = FIRST_PAUSE;
-    let mut renewal_pause = RENEWAL_PAUSE;
-    while let Ok(renewal) = scrub.pause(pause).and_then(|()| scrub.read_all()) {
-        pause = (SCRUB_PAUSE_PER_STEP * scrub.steps).clamp(SCRUB_PAUSE_MIN, SCRUB_PAUSE_MAX);
-        let Some(renewal) = renewal else {
-            renewal_pause = RENEWAL_PAUSE;
-            continue;
-        };
-        scrub.request(renewal);
-        pause = pause.min(renewal_pause);
-        renewal_pause = SCRUB_PAUSE_MAX.min(renewal_pause * 2);
+    let mut follow_up_pause = FOLLOW_UP_PAUSE;
+    while let Ok(renewal) = scrub.rest(pause).and_then(|()| scrub.read_all()) {
+        renewal.inspect(|renewal| scrub.request(*renewal));
+        if renewal.is_none() && scrub.is_log_sound {
+            pause = SCRUB_PAUSE;
+            follow_up_pause = FOLLOW_UP_PAUSE;
+        } else {
+            pause = follow_up_pause;
+            follow_up_pause = SCRUB_PAUSE.min(follow_up_pause * 2);
+        }
     }
 }
 
+/// Tests that damage the files of a running member can't wait for hours.
+fn may_rest() -> Result<(), String> {
+    failpoint::fail!("betweenScrubs", std::convert::identity);
+    Ok(())
+}
+
 impl Scrub<'_> {
+    /// The pause between two scrubs. A repair ends it, since the new database is on a disk that has just failed.
+    fn rest(&mut self, length: Duration) -> Result<(), Ended> {
+        let end = Instant::now() + length;
+        let repairs = self.driver.repairs();
+        loop {
+            self.pause(end.saturating_duration_since(Instant::now()).min(PAUSE_SLICE))?;
+            let repairs_in_last_day = crate::fetch::repairs_in_last_day(&self.driver.dir);
+            lock(&self.driver.facts).repairs_in_last_day = repairs_in_last_day;
+            if may_rest().is_err() || Instant::now() >= end || repairs != self.driver.repairs() {
+                return Ok(());
+            }
+        }
+    }
+
     /// Returns what must be renewed.
     fn read_all(&mut self) -> Result<Option<Renewal>, Ended> {
         let began = Instant::now();
-        self.steps = 0;
+        self.is_log_sound = false;
         // The log comes first: only a member that still runs can make up for damage there.
         let for_log = self.read_log()?;
         for_log.inspect(|renewal| self.request(*renewal));
         self.read_database()?;
         self.driver.note_damage_of_reads();
         let for_other_files = self.step(Scrub::read_other_files)?;
-        let repairs_in_last_day = crate::fetch::repairs_in_last_day(&self.driver.dir);
-        lock(&self.driver.facts).repairs_in_last_day = repairs_in_last_day;
         lock(&self.driver.facts).scrub_percent = 100;
         if lock(&self.driver.scrubbed_at).replace(Instant::now()).is_none() {
             logging::info("scrubbed the data directory", &[("took", format!("{:.1?}", began.elapsed()).into())]);
@@ -116,6 +134,7 @@ impl Scrub<'_> {
         let snapshot_index = member.published.status.get().snapshot_index;
         let needed = log.damage().iter().rfind(|damage| damage.is_needed(snapshot_index));
         let text = needed.or(log.damage().last()).map(|damage| damage.text.clone()).unwrap_or_default();
+        self.is_log_sound = text.is_empty();
         let before = {
             let mut facts = lock(facts);
             facts.log_damage_needed = needed.is_some();
@@ -156,7 +175,6 @@ impl Scrub<'_> {
         let began = Instant::now();
         let result = work(self);
         let took = began.elapsed();
-        self.steps += 1;
         self.pause(took * STEP_PAUSE_FACTOR).map(|()| result)
     }
 

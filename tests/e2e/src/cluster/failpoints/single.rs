@@ -82,18 +82,18 @@ pub async fn run(options: &Options, folder: &Path) -> Result<Vec<&'static str>, 
     Ok(passed)
 }
 
-/// A failpoint in the environment is reached during the first start. The next start must recover.
+/// A failpoint in the environment is reached during a start, or just after it. The next start must recover.
 async fn from_the_start(options: &Options, member: &mut FailpointMember) -> Result<Vec<&'static str>, BoxError> {
-    let name = "beforeApplyOneConfChange";
-    if !options.wants(name) {
-        return Ok(Vec::new());
+    let names =
+        Vec::from_iter(["beforeApplyOneConfChange", "betweenScrubs"].into_iter().filter(|name| options.wants(name)));
+    for name in &names {
+        member.start_with(&format!("{name}=panic"))?;
+        member.crashed(name).await?;
+        member.member.start()?;
+        member.ready().await?;
+        member.member.kill()?;
     }
-    member.start_with(&format!("{name}=panic"))?;
-    member.crashed(name).await?;
-    member.member.start()?;
-    member.ready().await?;
-    member.member.kill()?;
-    Ok(vec![name])
+    Ok(names)
 }
 
 async fn panic_at(
