@@ -3,6 +3,7 @@
 use crate::BoxError;
 use crate::grpc::{self, Connection};
 use crate::link::Link;
+use crate::system::Device;
 use crate::usage::Usage;
 use prost::Message;
 use proto::etcdserverpb::{
@@ -24,7 +25,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(1800);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Larger than the databases of all sweeps.
 const QUOTA: &str = "--quota-backend-bytes=68719476736";
-const PORTS_PER_MEMBER: u16 = 2;
+/// For clients, for peers, and with TLS for HTTP clients.
+const PORTS_PER_MEMBER: u16 = 3;
 
 /// A program to measure.
 #[derive(Clone, Debug)]
@@ -52,6 +54,10 @@ impl Transport {
         let scheme = if self == Transport::Tls { "https" } else { "http" };
         format!("{scheme}://127.0.0.1:{port}")
     }
+
+    fn http_url(self, client_port: u16) -> String {
+        self.url(if self == Transport::Tls { client_port + 2 } else { client_port })
+    }
 }
 
 /// The shape of a cluster.
@@ -61,11 +67,13 @@ pub struct Setup {
     pub transport: Transport,
     /// If set, the members are this far apart, and their syncs take 2 ms.
     pub round_trip: Option<Duration>,
+    /// Whether the first member has a [`Device`] of its own.
+    pub has_device: bool,
 }
 
 impl Setup {
     pub const fn plain(members: u16) -> Setup {
-        Setup { members, transport: Transport::Plain, round_trip: None }
+        Setup { members, transport: Transport::Plain, round_trip: None, has_device: false }
     }
 
     pub const fn tls(members: u16) -> Setup {
@@ -90,6 +98,7 @@ pub struct Cluster {
     /// The time from the start of the processes to the first response.
     pub ready_after: Duration,
     links: Vec<Link>,
+    pub(crate) device: Option<Device>,
     _scratch: TempDir,
 }
 
@@ -101,7 +110,7 @@ impl Cluster {
 
     /// Like [`Cluster::start`], in any shape.
     pub async fn start_with(target: &Target, setup: Setup, port: u16) -> Result<Cluster, BoxError> {
-        let Setup { members, transport, round_trip } = setup;
+        let Setup { members, transport, round_trip, has_device } = setup;
         let scratch = TempDir::new(&format!("bench-{port}"));
         let began = Instant::now();
         let mut cluster = Cluster {
@@ -111,6 +120,7 @@ impl Cluster {
             transport,
             ready_after: Duration::ZERO,
             links: Vec::new(),
+            device: has_device.then(|| Device::mount(&scratch.path().join("m0"))).transpose()?,
             _scratch: scratch,
         };
         if target.is_echo() {
@@ -262,6 +272,11 @@ impl Cluster {
         self.configs.iter().map(|config| self.transport.url(config.port)).collect()
     }
 
+    /// The ports at which the members listen for each other.
+    pub fn peer_ports(&self) -> Vec<u16> {
+        self.configs.iter().map(|config| config.port + 1).collect()
+    }
+
     /// The certificate that the first member has generated for its clients.
     pub fn certificate(&self) -> Result<PathBuf, BoxError> {
         Ok(self.configs.first().ok_or("no member")?.data.join("fixtures/client/cert.pem"))
@@ -321,7 +336,9 @@ impl Cluster {
     }
 
     async fn metric(&self, name: &str) -> Result<f64, BoxError> {
-        let mut socket = grpc::dial(&self.url, b"http/1.1").await?;
+        let asked =
+            self.configs.iter().find(|config| self.transport.url(config.port) == self.url).ok_or("no member")?;
+        let mut socket = grpc::dial(&self.transport.http_url(asked.port), b"http/1.1").await?;
         // With 1.1 the page may come in chunks, which split lines.
         socket.write_all(b"GET /metrics HTTP/1.0\r\nHost: bench\r\n\r\n").await?;
         let mut page = String::new();
@@ -362,7 +379,9 @@ fn configs(binary: &Path, advertised: &[u16], port: u16, transport: Transport, s
             QUOTA.to_owned(),
         ];
         let config = ServerConfig::new(binary, scratch.path().join(format!("m{number}")), port).with(flags);
-        config.with(["--auto-tls", "--peer-auto-tls"].into_iter().filter(|_| transport == Transport::Tls))
+        // If they share a TLS port, etcd serves gRPC through Go's HTTP server, which costs it up to twice the CPU time.
+        let http_apart = format!("--listen-client-http-urls={}", transport.http_url(port));
+        config.with(["--auto-tls", "--peer-auto-tls", &http_apart].into_iter().filter(|_| transport == Transport::Tls))
     };
     (0..).zip(advertised).map(config).collect()
 }

@@ -29,6 +29,7 @@ mod quiet_disk;
 pub mod rows;
 pub mod slow_syncs;
 pub mod sweep;
+mod system;
 pub mod table;
 pub mod usage;
 

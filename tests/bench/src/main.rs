@@ -268,11 +268,7 @@ fn targets(matches: &ArgMatches) -> Result<Vec<Target>, BoxError> {
 }
 
 async fn compare_all(matches: &ArgMatches) -> Result<(), BoxError> {
-    let (rounds, port) = (number(matches, "rounds")?, number(matches, "port")?);
-    for (title, measurement) in measurements(matches)? {
-        compare(&title, measurement, &targets(matches)?, rounds, port).await?;
-    }
-    Ok(())
+    compare(&measurements(matches)?, &targets(matches)?, number(matches, "rounds")?, number(matches, "port")?).await
 }
 
 /// The description of the machine in plots.
@@ -309,8 +305,7 @@ async fn kubernetes(matches: &ArgMatches) -> Result<(), BoxError> {
     let setup = if matches.get_flag("cluster") { Setup::tls(3) } else { Setup::plain(1) };
     let measurement = Measurement::Kubernetes(Kubernetes { setup, nodes, pods, time });
     let title = format!("Kubernetes with {nodes} nodes and {pods} pods");
-    compare(&title, measurement, &targets(matches)?, number(matches, "rounds")?, number(matches, "port")?).await?;
-    Ok(())
+    compare(&[(title, measurement)], &targets(matches)?, number(matches, "rounds")?, number(matches, "port")?).await
 }
 
 async fn database(matches: &ArgMatches) -> Result<(), BoxError> {

@@ -5,7 +5,7 @@ use crate::client::{Dataset, Operation};
 use crate::cluster::{Setup, Target, Transport};
 use crate::load::{Load, Pace, Until};
 use crate::measurement::benchmark::{Call, Endpoints};
-use crate::measurement::{Benchmark, Kubernetes, Large, Measurement, Preloaded, Watch};
+use crate::measurement::{Benchmark, Bulk, Kubernetes, Large, Measurement, Preloaded, Steady, Watch};
 use crate::table::{self, Figures};
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ pub struct Sizes {
 type Row = fn(Sizes) -> Measurement;
 
 /// The rows with the clients of this crate.
-const ROWS: [(&str, Row); 29] = [
+const ROWS: [(&str, Row); 37] = [
     ("put-1", |s| requests(s, Operation::Put, 1, 1)),
     ("put-100", |s| requests(s, Operation::Put, 100, 10)),
     ("put-1000", |s| requests(s, Operation::Put, 1000, 100)),
@@ -55,6 +55,23 @@ const ROWS: [(&str, Row); 29] = [
     ("preloaded", |s| Measurement::Preloaded(Preloaded { dataset: dataset(s, s.keys_preloaded), time: s.time })),
     ("memory", |s| loaded(s)),
     ("idle", |_| Measurement::Idle),
+    ("small-0", |s| small(s, 0)),
+    ("small-5", |s| small(s, 5)),
+    ("small-50", |s| small(s, 50)),
+    ("small-200", |s| small(s, 200)),
+    ("paced", |s| {
+        let pods = Dataset { keys: 20_000, value_bytes: 4096 };
+        Measurement::Steady(Steady {
+            stored: pods,
+            written: pods,
+            writes_per_sec: 300,
+            time: s.time,
+            counts_bytes: false,
+        })
+    }),
+    ("bulk-renewals", |_| Measurement::Bulk(Bulk::Renewals)),
+    ("bulk-thinning", |s| Measurement::Bulk(Bulk::Thinning { value_bytes: s.value_bytes })),
+    ("bulk-large-values", |_| Measurement::Bulk(Bulk::LargeValues)),
 ];
 
 /// The rows with etcd's `benchmark` on loopback: the cluster, the call, the clients, and the number of calls.
@@ -135,26 +152,39 @@ fn large(sizes: Sizes, keys: u64, streamed: bool) -> Measurement {
     Measurement::Large(Large { dataset: dataset(sizes, keys), streamed, time: sizes.time })
 }
 
-/// Runs a measurement on all targets in turn, round by round, and prints the medians.
+/// A small Kubernetes, in which only the leases of some controllers change.
+fn small(sizes: Sizes, writes_per_sec: u64) -> Measurement {
+    let stored = Dataset { keys: 1500, value_bytes: 3000 };
+    let written = Dataset { keys: 15, value_bytes: 650 };
+    Measurement::Steady(Steady { stored, written, writes_per_sec, time: sizes.time, counts_bytes: true })
+}
+
+/// Runs the measurements on all targets, and prints the medians. Each round has every row on every target, so that a machine
+/// whose speed varies treats them alike.
 pub async fn compare(
-    title: &str,
-    measurement: Measurement,
+    rows: &[(String, Measurement)],
     targets: &[Target],
     rounds: usize,
     port: u16,
-) -> Result<Vec<Figures>, BoxError> {
-    let targets: Vec<&Target> =
-        targets.iter().filter(|target| !target.is_echo() || measurement.supports_echo()).collect();
-    let mut figures: Vec<Vec<Figures>> = targets.iter().map(|_| Vec::new()).collect();
-    for round in 0..rounds {
-        for (target, figures) in targets.iter().zip(&mut figures) {
-            let one = measurement.run(target, port).await.map_err(|failure| format!("{}: {failure}", target.name))?;
-            let shown: Vec<String> = one.iter().map(|(name, value)| format!("{name} {value:.1}")).collect();
-            eprintln!("{title} round {}/{rounds} {}: {}", round + 1, target.name, shown.join(", "));
-            figures.push(one);
+) -> Result<(), BoxError> {
+    let mut figures: Vec<Vec<Vec<Figures>>> = vec![vec![Vec::new(); targets.len()]; rows.len()];
+    for round in 1..=rounds {
+        for ((title, measurement), figures) in rows.iter().zip(&mut figures) {
+            let targets =
+                Vec::from_iter(targets.iter().filter(|target| !target.is_echo() || measurement.supports_echo()));
+            figures.truncate(targets.len());
+            for (target, figures) in targets.iter().zip(&mut *figures) {
+                let one =
+                    measurement.run(target, port).await.map_err(|why| format!("{title}, {}: {why}", target.name))?;
+                let shown: Vec<String> = one.iter().map(|(name, value)| format!("{name} {value:.1}")).collect();
+                eprintln!("{title} round {round}/{rounds} {}: {}", target.name, shown.join(", "));
+                figures.push(one);
+            }
+            if round == rounds {
+                let medians = Vec::from_iter(figures.iter().map(|rounds| table::medians(rounds)));
+                table::print(&format!("{title}; medians of {rounds} rounds"), &targets, &medians);
+            }
         }
     }
-    let medians: Vec<Figures> = figures.iter().map(|rounds| table::medians(rounds)).collect();
-    table::print(&format!("{title}; medians of {rounds} rounds"), &targets, &medians);
-    Ok(medians)
+    Ok(())
 }

@@ -646,7 +646,7 @@ fn figures() -> Vec<Suite> {
                  --server 3.7={cache}/references/3.7/etcd",
             ),
         suite("bench", "figures: throughput, latency and memory, compared with etcd")
-            .needs(&[Disk, Installed("references"), Installed("benchmark")])
+            .needs(&[Root, Disk, Program("nft"), Program("mkfs.ext4"), Installed("references"), Installed("benchmark")])
             .full(
                 1800,
                 Alone,

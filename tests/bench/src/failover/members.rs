@@ -153,21 +153,7 @@ pub async fn drop_packets(losses: &[Loss]) -> Result<(), BoxError> {
          chain marks {{ type filter hook output priority 0; {marks} }}; \
          chain drops {{ type filter hook input priority 0; {drops} }}; }}"
     );
-    let output = tokio::task::spawn_blocking(|| Command::new("nft").arg(script).output()).await?;
-    match output.map_err(|error| format!("nft: {error}"))? {
-        output if output.status.success() => Ok(()),
-        output => Err(format!("nft: {}", String::from_utf8_lossy(&output.stderr)).into()),
-    }
-}
-
-/// The rules of the packet filter and the fixed ports must not meet anybody else's traffic.
-pub fn check_own_network() -> Result<(), BoxError> {
-    let devices = std::fs::read_to_string("/proc/net/dev")?;
-    let mut names = devices.lines().filter_map(|line| Some(line.split_once(':')?.0.trim()));
-    match names.find(|name| *name != "lo") {
-        Some(name) => Err(format!("this network has the device {name}; run the command under `unshare -n`").into()),
-        None => Ok(()),
-    }
+    tokio::task::spawn_blocking(|| crate::system::output(Command::new("nft").arg(script))).await?.map(drop)
 }
 
 /// Makes one call on a new connection. `method` lacks the package.

@@ -68,7 +68,7 @@ pub async fn mix(targets: &[Target], events: &[(&str, Event)], rounds: usize) ->
 
 /// Prints a table for each event. Returns the number of failed requests of each mix, over all events.
 async fn measure(mixes: &[Mix], events: &[(&str, Event)], rounds: usize) -> Result<Vec<usize>, BoxError> {
-    members::check_own_network()?;
+    crate::system::check_own_network()?;
     let columns = Vec::from_iter(mixes.iter().map(|mix| Target { name: mix.name.clone(), binary: PathBuf::new() }));
     let mut failed = vec![0; mixes.len()];
     for (title, event) in events {

@@ -1,6 +1,7 @@
 //! The measurements: each puts some load on a cluster and returns figures.
 
 pub mod benchmark;
+mod bulk;
 mod ceiling;
 mod ending_leases;
 mod filled;
@@ -10,14 +11,17 @@ mod maintenance;
 mod preloaded;
 mod requests;
 mod shared_database;
+mod steady;
 mod watch;
 
 pub use self::benchmark::Benchmark;
+pub use self::bulk::Bulk;
 pub use self::filled::Filled;
 pub use self::kubernetes::Kubernetes;
 pub use self::large::Large;
 pub use self::preloaded::Preloaded;
 pub use self::shared_database::SharedDatabase;
+pub use self::steady::Steady;
 pub use self::watch::Watch;
 
 use crate::BoxError;
@@ -46,6 +50,8 @@ pub enum Measurement {
     /// Puts to the leader of three members.
     Ceiling(Load),
     EndingLeases,
+    Steady(Steady),
+    Bulk(Bulk),
     Filled(Filled),
     Watch(Watch),
     Large(Large),
@@ -75,6 +81,8 @@ impl Measurement {
             Measurement::Benchmark(benchmark) => benchmark.run(target, port).await,
             Measurement::Ceiling(load) => ceiling::run(Cluster::start(target, 3, port).await?, load).await,
             Measurement::EndingLeases => ending_leases::run(Cluster::start(target, 3, port).await?).await,
+            Measurement::Steady(steady) => steady.run(target, port).await,
+            Measurement::Bulk(bulk) => bulk.run(&Cluster::start(target, 1, port).await?).await,
             Measurement::Filled(filled) => filled.run(Cluster::start(target, 1, port).await?).await,
             Measurement::Watch(watch) => watch.run(&Cluster::start(target, 1, port).await?).await,
             Measurement::Large(large) => large.run(Cluster::start(target, 1, port).await?).await,
