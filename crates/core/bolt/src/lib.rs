@@ -34,7 +34,9 @@ pub use ids::IdHasher;
 pub use open::{FreePages, LockedFile};
 pub use read::{Bucket, Cursor, LiveCopy, ReadTx, SequentialLookup, SnapshotStream, UnreadablePage};
 pub use stats::Stats;
-pub use write::{Commit, CommitPhase, Journal, OnPhase, PlannedCommit, ShrinkResult, WriteTx};
+pub use write::{
+    Commit, CommitPhase, Journal, OnPhase, PlannedCommit, ShrinkGoal, ShrinkProgress, ShrinkResult, Shrinker, WriteTx,
+};
 
 /// The longest key that the format supports.
 pub const KEY_BYTES_MAX: usize = 32_768;

@@ -4,6 +4,7 @@
 //! start and can be truncated.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// The free pages between two commits.
 #[derive(Clone, Debug, Default)]
@@ -74,6 +75,13 @@ impl FreeList {
             self.words[(page / 64) as usize] &= !(1 << (page % 64));
         }
         self.free -= count;
+    }
+
+    /// Removes the free pages among `ids`, and returns them.
+    pub(crate) fn take_all(&mut self, ids: Range<u64>) -> Vec<u64> {
+        let taken: Vec<u64> = ids.filter(|id| self.is_free(*id)).collect();
+        taken.iter().for_each(|id| self.take(*id, 1));
+        taken
     }
 
     /// Allocates the lowest run of `count` pages.

@@ -28,7 +28,7 @@ pub(crate) use node::Node;
 #[cfg(test)]
 pub(crate) use node::{BranchElement, LeafElement};
 use plan::CommitOptions;
-pub use shrink::ShrinkResult;
+pub use shrink::{ShrinkGoal, ShrinkProgress, ShrinkResult, Shrinker};
 use tree_editor::{BucketChange, Change};
 
 /// bbolt's default, for keys in random order.
@@ -181,7 +181,7 @@ impl WriteTx {
         let note = self.note.take();
         let checksums = self.shared().store.checksums.as_ref();
         let force = checksums.zip(note.as_ref()).is_some_and(|(checksums, note)| checksums.file().note != note);
-        commit::commit(self, CommitOptions { changes, trim: false, force, ids_below: None, note }, on_phase)
+        commit::commit(self, CommitOptions { changes, force, note, ..CommitOptions::default() }, on_phase)
     }
 
     /// The changes in the form of changes to the tree of buckets.

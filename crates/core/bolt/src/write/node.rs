@@ -6,6 +6,8 @@ use crate::page::{BRANCH, ELEMENT, HEADER, Header, LEAF, Page};
 
 /// The fewest elements that a split leaves on a page.
 const SPLIT_MIN: usize = 2;
+/// A value of so many pages gets a leaf of its own, so that a read of another value need not read and check it too.
+const OWN_LEAF_PAGES_MIN: usize = 32;
 /// The most elements on a page; 0xFFFF has a special meaning in free lists.
 const ELEMENTS_MAX: usize = 0xFFFE;
 /// The most bytes on a page, so that all offsets fit into 32 bits.
@@ -107,7 +109,9 @@ impl Node {
         let threshold = page_size * usize::from(fill_percent.clamp(10, 100)) / 100;
         match self {
             Node::Leaf(items) => {
-                split_elements(items, LeafElement::size, page_size, threshold).into_iter().map(Node::Leaf).collect()
+                let groups = separate_large(items, OWN_LEAF_PAGES_MIN * page_size).into_iter();
+                let split = |group| split_elements(group, LeafElement::size, page_size, threshold);
+                groups.flat_map(split).map(Node::Leaf).collect()
             }
             Node::Branch(entries) => split_elements(entries, BranchElement::size, page_size, threshold)
                 .into_iter()
@@ -166,6 +170,15 @@ impl Node {
             }
         }
     }
+}
+
+/// Divides the elements into groups, in which each one of at least `large_bytes` is alone.
+fn separate_large(items: Vec<LeafElement>, large_bytes: usize) -> Vec<Vec<LeafElement>> {
+    let is_small = |item: &LeafElement| item.size() < large_bytes;
+    if items.iter().all(is_small) {
+        return vec![items];
+    }
+    items.chunk_by(|first, second| is_small(first) && is_small(second)).map(<[_]>::to_vec).collect()
 }
 
 fn split_elements<T>(elements: Vec<T>, size: fn(&T) -> usize, page_size: usize, threshold: usize) -> Vec<Vec<T>> {
@@ -239,6 +252,11 @@ mod tests {
         assert_eq!(split(&[900; 7], 50), [2, 2, 3]);
         assert_eq!(split(&[30, 30, 30, 30, 30, 5000], 90), [4, 2]);
         assert_eq!(split(&[5000, 30, 30, 30, 30, 30], 90), [2, 4]);
+    }
+
+    #[test]
+    fn a_large_value_has_a_leaf_of_its_own() {
+        assert_eq!(split(&[30, 30, 40_000, 40_000, 30], 90), [2, 1, 1, 1]);
     }
 
     #[test]

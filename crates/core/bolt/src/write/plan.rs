@@ -12,6 +12,7 @@ use crate::page::{FREE_LIST, HEADER, Header, Meta, NO_FREE_LIST};
 use crate::page_store::PageStore;
 
 /// The options of a commit.
+#[derive(Default)]
 pub(crate) struct CommitOptions {
     /// Sorted changes to the tree of buckets.
     pub(crate) changes: Vec<(Bytes, Change)>,
@@ -21,6 +22,8 @@ pub(crate) struct CommitOptions {
     pub(crate) force: bool,
     /// Cancels the commit if a tree page would have to be allocated at or above this id.
     pub(crate) ids_below: Option<u64>,
+    /// Pages that the commit must not use, even if they are free.
+    pub(crate) avoided: Range<u64>,
     /// See [`WriteTx::set_note`]. `None` keeps the last one.
     pub(crate) note: Option<Bytes>,
 }
@@ -61,11 +64,13 @@ impl Plan {
     ) -> Result<Option<Plan>> {
         let base = tx.base.meta();
         let start = if options.trim { free.trim(base.high_water) } else { base.high_water };
+        let avoided = free.take_all(options.avoided.clone());
         let mut editor = TreeEditor::new(tx, start, free, on_phase);
         let outcome = edit(tx, &mut editor, options, start < base.high_water);
         let (images, mut freed) = (std::mem::take(&mut editor.images), std::mem::take(&mut editor.freed));
         let high_water = editor.high_water;
         let undo = Undo { allocated: editor.allocated, trimmed: start..base.high_water };
+        avoided.into_iter().for_each(|id| free.add(id, 1));
         freed.sort_unstable();
         let checked = match outcome {
             Ok(Some(outcome)) => check_freed(&freed, free, base.high_water).map(|()| Some(outcome)),
@@ -109,14 +114,16 @@ fn edit(
 ) -> Result<Option<EditResult>> {
     let base = tx.base.meta();
     let root = editor.edit_top(base.root, &options.changes)?;
-    let fits = options.ids_below.is_none_or(|ids_below| editor.images.iter().all(|(id, _)| *id < ids_below));
+    let mut ends = editor.images.iter().map(|(id, image)| id + image.len() as u64 / u64::from(base.page_size));
+    let fits = options.ids_below.is_none_or(|ids_below| ends.all(|end| end <= ids_below));
     let changed = root != base.root || trimmed || options.force;
     if !changed || !fits {
         return Ok(None);
     }
     editor.freed.extend(stored_free_list(&tx.shared().store, base)?);
     let free_list_pages = tx.shared().options.freelist_sync.then(|| {
-        let ids = editor.free_and_pending() + editor.freed.len() as u64 + 1;
+        let avoided = options.avoided.end - options.avoided.start;
+        let ids = editor.free_and_pending() + avoided + editor.freed.len() as u64 + 1;
         let pages = (HEADER as u64 + 8 * ids).div_ceil(u64::from(base.page_size));
         let id = editor.allocate(pages);
         id..id + pages

@@ -1,6 +1,6 @@
 //! Applies sorted changes to a tree by copy-on-write: changed pages and their ancestors get new ids.
 //!
-//! A single pass from the root passes each child its part of the changes, merges sparse children with a neighbour,
+//! A single pass from the root passes each child its part of the changes, merges shrunk children with their neighbours,
 //! splits those that are too large, assigns page ids, and returns the new elements for the level above. Pages of the
 //! old tree are never modified; their ids are collected in [`TreeEditor::freed`].
 
@@ -13,6 +13,9 @@ use crate::error::{Error, Result};
 use crate::page::{BUCKET_VALUE, BucketValue, DEPTH_MAX, Page};
 use crate::page_store::PageStore;
 
+/// How full the pages get that are rewritten because elements were removed. etcd's defragmentation fills them as much.
+pub(crate) const PACKED_FILL_PERCENT: u8 = 90;
+
 /// The change of one key. The changes of a tree are sorted by key. Only `Move` may have the same key as another
 /// change.
 #[derive(Clone, Debug)]
@@ -23,6 +26,8 @@ pub(crate) enum Change {
     Bucket(BucketChange),
     /// Rewrites the page with this id, which is on the path to the key.
     Move(u64),
+    /// Rewrites the leaf of the key as if it had lost elements, so that it is merged with such neighbours.
+    Repack,
 }
 
 /// The change of a bucket.
@@ -62,11 +67,20 @@ pub(crate) struct TreeEditor<'a> {
 /// A child of a branch that is being edited.
 enum EditedChild {
     Unchanged(BranchElement),
-    /// `has_shrunk` is set if elements were removed. Only then may a sparse child be merged with a neighbour.
+    /// `has_shrunk` is set if elements were removed. Only then may a child be merged with a neighbour.
     Changed {
         node: Node,
         has_shrunk: bool,
     },
+}
+
+impl EditedChild {
+    fn shrunk(&self) -> Option<&Node> {
+        match self {
+            EditedChild::Changed { node, has_shrunk: true } => Some(node),
+            _ => None,
+        }
+    }
 }
 
 /// A tree after its changes.
@@ -177,6 +191,10 @@ impl<'a> TreeEditor<'a> {
             }
             let new = match change {
                 Change::Move(_) => continue,
+                Change::Repack => {
+                    changed = true;
+                    continue;
+                }
                 Change::Put(_) | Change::Delete if is_bucket => return Err(Error::IncompatibleValue),
                 Change::Put(value) => Some(LeafElement { flags: 0, key: key.clone(), value: value.clone() }),
                 Change::Delete => None,
@@ -294,7 +312,10 @@ impl<'a> TreeEditor<'a> {
             changed |= edited.is_some();
             let child = match edited {
                 None => EditedChild::Unchanged(BranchElement::of(page, i)),
-                Some((old_len, node)) => EditedChild::Changed { has_shrunk: node.len() < old_len, node },
+                Some((old_len, node)) => {
+                    let is_repacked = matches!(own.first(), Some((_, Change::Repack)));
+                    EditedChild::Changed { has_shrunk: is_repacked || node.len() < old_len, node }
+                }
             };
             self.push_child(&mut children, child)?;
         }
@@ -312,17 +333,12 @@ impl<'a> TreeEditor<'a> {
             && (0..i).rev().any(is_leaf)
     }
 
-    /// Appends a child. Merges it with the previous one if either is sparse, and neither is damaged.
+    /// Appends a child. Merges it with the previous one if that saves space.
     fn push_child(&mut self, children: &mut Vec<EditedChild>, child: EditedChild) -> Result<()> {
         if matches!(&child, EditedChild::Changed { node, .. } if node.is_empty()) {
             return Ok(());
         }
-        // a sparse first child is merged with its right neighbour
-        let join = children.last().is_some_and(|before| {
-            (self.should_merge(before) || self.should_merge(&child))
-                && !self.is_damaged(before)
-                && !self.is_damaged(&child)
-        });
+        let join = children.last().is_some_and(|before| self.should_merge(before, &child));
         let Some(before) = (if join { children.pop() } else { None }) else {
             children.push(child);
             return Ok(());
@@ -338,12 +354,29 @@ impl<'a> TreeEditor<'a> {
         Ok(())
     }
 
-    fn should_merge(&self, child: &EditedChild) -> bool {
-        matches!(child, EditedChild::Changed { node, has_shrunk: true } if node.is_sparse(self.store.page_size))
-    }
-
-    fn is_damaged(&self, child: &EditedChild) -> bool {
-        matches!(child, EditedChild::Unchanged(entry) if self.load(entry.child).is_err_and(|error| error.is_corruption()))
+    /// Neighbours that have both shrunk are written anyway, so deletions leave full pages at no cost. Any other neighbour is
+    /// only rewritten for a sparse child, or to save a page, and never if it is unreadable.
+    fn should_merge(&self, before: &EditedChild, after: &EditedChild) -> bool {
+        let (shrunk, other) = match (before.shrunk(), after.shrunk()) {
+            (Some(_), Some(_)) => return true,
+            (None, None) => return false,
+            (Some(node), None) => (node, after),
+            (None, Some(node)) => (node, before),
+        };
+        let page_size = self.store.page_size;
+        let is_sparse = shrunk.is_sparse(page_size);
+        if !is_sparse && shrunk.size() > page_size / 2 {
+            return false;
+        }
+        let is_worth = |other: &Node| is_sparse || shrunk.size() + other.size() <= page_size;
+        match other {
+            EditedChild::Changed { node, .. } => is_worth(node),
+            EditedChild::Unchanged(entry) => match self.load(entry.child) {
+                Ok(page) => is_worth(&Node::of(&page)),
+                // The merge reports a failure of the disk.
+                Err(error) => !error.is_corruption(),
+            },
+        }
     }
 
     fn load_child(&mut self, child: EditedChild) -> Result<Node> {
@@ -367,7 +400,8 @@ impl<'a> TreeEditor<'a> {
         for child in children {
             match child {
                 EditedChild::Unchanged(entry) => entries.push(entry),
-                EditedChild::Changed { node, .. } => {
+                EditedChild::Changed { node, has_shrunk } => {
+                    let fill = if has_shrunk { fill.max(PACKED_FILL_PERCENT) } else { fill };
                     entries.extend(self.spill_all(node.split(self.store.page_size, fill))?)
                 }
             }

@@ -117,6 +117,20 @@ fn real(path: &Path) -> Db {
 }
 
 #[test]
+fn after_a_defragmentation() {
+    let Some(checker) = BboltChecker::new() else { return };
+    for seed in 0..seeds(6) {
+        let path = checker.dir.path().join(format!("thinned-{seed}"));
+        let db = Db::open(Arc::new(RealDisk), &path, options(1024)).unwrap();
+        crate::space::thin(&db, seed, 1000, 20);
+        let expected = content(&db.read()).unwrap();
+        crate::space::shrink(&db, bolt::ShrinkGoal::Smallest, 64, |_| None).unwrap();
+        checker.compare(&std::fs::read(&path).unwrap(), &expected, &format!("seed {seed}"));
+        checker.write_alternately(&std::fs::read(&path).unwrap(), &expected, &format!("seed {seed}"));
+    }
+}
+
+#[test]
 fn after_random_runs() {
     let Some(checker) = BboltChecker::new() else { return };
     for seed in 0..seeds(6) {

@@ -9,5 +9,6 @@ mod faults;
 mod fixtures;
 mod model;
 mod power;
+mod space;
 mod transactions;
 mod waiting;
