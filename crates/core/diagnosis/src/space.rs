@@ -11,6 +11,8 @@ use crate::finding::{Parts, count, critical, shown, size, span, warning};
 const QUOTA_WARNING_PERCENT: i64 = 80;
 /// What counts as the quota of a store that has none.
 const QUOTA_BYTES_ASSUMED: i64 = 2 << 30;
+/// What the database needs for a key, beyond the bytes of the key and its value.
+const RECORD_OVERHEAD_BYTES: i64 = 56;
 /// Less is not worth a defragmentation.
 const UNUSED_BYTES_MIN: i64 = 100 << 20;
 /// The log takes its space in files of 64 MB, one of them in advance.
@@ -110,8 +112,14 @@ impl Space<'_> {
 
     /// Whether the database would be small enough after a compaction and a defragmentation, or nobody can tell.
     fn can_shrink(&self) -> bool {
-        let left = |history| StoreFacts { file_bytes: self.store.used_bytes - history, ..self.store.clone() };
-        self.history_bytes().is_none_or(|history| percent(&left(history)) <= QUOTA_WARNING_PERCENT)
+        let Some(total) = self.store.history.first() else { return true };
+        // Pages in use may be mostly empty. After a defragmentation, they are at least half full.
+        let packed_bytes_max =
+            total.keys.saturating_mul(RECORD_OVERHEAD_BYTES).saturating_add(total.bytes).saturating_mul(2);
+        let unpacked_bytes = self.store.used_bytes - total.history_bytes;
+        // Quorate 0.2.0 neither counts the keys nor repacks.
+        let file_bytes = if total.keys > 0 { packed_bytes_max.min(unpacked_bytes) } else { unpacked_bytes };
+        percent(&StoreFacts { file_bytes, ..self.store.clone() }) <= QUOTA_WARNING_PERCENT
     }
 
     fn is_whole(&self) -> bool {

@@ -159,6 +159,16 @@ fn the_remedy_for_space_depends_on_what_fills_it() {
         cluster.facts.iter_mut().flat_map(|facts| &mut facts.store).for_each(|store| store.used_bytes = 900);
     });
     assert_eq!(mostly_used[1..], ["etcdctl usage --depth 2"]);
+    let thinned = after(|cluster| {
+        fill(cluster, 990, 0);
+        let total = PrefixUsage { keys: 1, bytes: 300, ..PrefixUsage::default() };
+        cluster
+            .facts
+            .iter_mut()
+            .flat_map(|facts| &mut facts.store)
+            .for_each(|store| store.history = vec![total.clone()]);
+    });
+    assert_eq!(thinned[1..], ["etcdctl defrag --cluster"]);
     assert_eq!(full(300, 10), ["etcdctl alarm disarm"]);
     assert_eq!(after(|cluster| fill(cluster, 810, 10))[0], "The database takes 81 % of its quota");
     assert_eq!(after(|cluster| fill(cluster, 400, 250))[0], "Nothing compacts the history");

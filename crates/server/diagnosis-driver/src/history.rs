@@ -42,7 +42,8 @@ fn count(keys: &Image) -> Counted {
     let largest = found.rows.first().and_then(|(outer, all)| {
         found.rows.iter().rfind(|(inner, part)| inner.starts_with(outer) && 2 * part.bytes > all.bytes)
     });
-    let rows = [row(&Bytes::new(), found.total.bytes)]
+    let present = keys.usage(b"");
+    let rows = [PrefixUsage { keys: present.keys, bytes: present.bytes, ..row(&Bytes::new(), found.total.bytes) }]
         .into_iter()
         .chain(largest.map(|(prefix, usage)| row(prefix, usage.bytes)));
     Counted {
