@@ -121,3 +121,30 @@ async fn a_backup_that_stalls_does_not_fill_the_quota() {
     rewrite().await;
     server.stop();
 }
+
+#[tokio::test]
+async fn keys_that_are_deleted_between_others_free_their_space() {
+    let scratch = TempDir::new("quota-thinned");
+    let data = scratch.path().join("m1.etcd");
+    let server = Server::start(&data, &[]).await;
+    let (mut kv, mut maintenance) = (server.kv().await, server.maintenance().await);
+    for batch in 0..60 {
+        let put = |number: u32| {
+            let key = format!("{}/{batch}-{number}", if number.is_multiple_of(3) { "pods" } else { "events" });
+            let put = PutRequest { key: key.into(), value: vec![b'v'; 1100].into(), ..Default::default() };
+            RequestOp { request: Some(request_op::Request::RequestPut(put)) }
+        };
+        kv.txn(TxnRequest { success: (0..99).map(put).collect(), ..Default::default() }).await.expect("written");
+    }
+    maintenance.defragment(DefragmentRequest {}).await.expect("committed");
+    let full = maintenance.status(StatusRequest {}).await.expect("a status").into_inner().db_size as u64;
+    let events = DeleteRangeRequest { key: "events/".into(), range_end: "events0".into(), ..Default::default() };
+    kv.delete_range(events).await.expect("deleted");
+    let revision = put(&mut kv, "last", vec![]).await.expect("written").header.expect("a header").revision;
+    kv.compact(CompactionRequest { revision, physical: true }).await.expect("compacted");
+    crate::common::until("the file shrinks by itself", async || (db_bytes(&data) < full / 2).then_some(())).await;
+    maintenance.defragment(DefragmentRequest {}).await.expect("defragmented");
+    assert!(db_bytes(&data) * 3 < full * 11 / 10, "the file has {} bytes after {full}", db_bytes(&data));
+    assert_eq!(get(&mut kv, "pods/30-33").await.kvs[0].value, vec![b'v'; 1100]);
+    server.stop();
+}

@@ -128,6 +128,14 @@ pub trait File: Send + Sync {
         self.read_at(offset, buf)
     }
 
+    /// Asks the operating system to send the written bytes to the device now. It neither waits nor makes them durable.
+    fn start_write_back(&self) {}
+
+    /// Like [`File::write_all_at`], for zeros that are no content and only prepare the space for later writes.
+    fn write_padding_at(&self, offset: u64, zeros: &[u8]) -> io::Result<()> {
+        self.write_all_at(offset, zeros)
+    }
+
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
     }

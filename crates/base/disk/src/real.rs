@@ -147,6 +147,12 @@ impl File for RealFile {
         self.0.write_all_at(buf, offset)
     }
 
+    #[expect(unsafe_code, reason = "no safe wrapper offers sync_file_range")]
+    fn start_write_back(&self) {
+        // SAFETY: the descriptor is open, and the call takes no pointer. If it fails, the bytes are only written later.
+        unsafe { libc::sync_file_range(std::os::fd::AsRawFd::as_raw_fd(&self.0), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
+    }
+
     fn sync_data(&self) -> io::Result<()> {
         self.0.sync_data()
     }

@@ -65,6 +65,8 @@ pub enum Event {
     Applied(AppliedBatch),
     /// The applier waits for a durable hard state with this commit index before it commits the backend.
     DurableCommitNeeded { index: u64 },
+    /// Applied entries reach the backend only later, so the log must show that they are committed.
+    CommitPostponed,
     /// The applier has saved a snapshot file, which has to be recorded in the log.
     SnapshotSaved(crate::SnapshotRecord),
     /// Renews a lease: [`crate::NodeResponse::LeaseRenewed`].

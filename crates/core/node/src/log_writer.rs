@@ -41,6 +41,7 @@ pub struct LogWriter {
     appended_seq: u64,
     acknowledged_seq: u64,
     must_sync: bool,
+    must_record_commit: bool,
     durable_commit: u64,
     /// Segments before this index can be removed after its record is durable.
     release: Option<u64>,
@@ -70,6 +71,7 @@ impl LogWriter {
             appended_seq: 0,
             acknowledged_seq: 0,
             must_sync: false,
+            must_record_commit: false,
             durable_commit,
             release: None,
             release_dbs: None,
@@ -116,6 +118,7 @@ impl LogWriter {
             self.wal.begin_segment()?;
         }
         self.must_sync |= batch.sync || batch.snapshot.is_some();
+        self.must_record_commit |= batch.records_commit;
         self.appended_seq = batch.seq;
         Ok(())
     }
@@ -144,6 +147,9 @@ impl LogWriter {
         if std::mem::replace(&mut self.marked_segment, self.wal.sequence()) != self.marked_segment {
             self.mark.list_segments();
         }
+        if std::mem::take(&mut self.must_record_commit) {
+            self.record_commit()?;
+        }
         failpoint::hit!("raftAfterSave");
         if let Some(index) = self.release.take() {
             self.wal.release_to(index);
@@ -156,6 +162,16 @@ impl LogWriter {
         }
         self.acknowledged_seq = self.appended_seq;
         Ok(Some(Persisted { seq: self.acknowledged_seq, commit: self.durable_commit }))
+    }
+
+    /// All entries are synced here, so the mark may name a commit index whose hard state is not.
+    fn record_commit(&mut self) -> Result<(), LogError> {
+        self.wal.flush()?;
+        if !self.skip_sync {
+            self.mark.record(self.wal.hard_state().commit);
+            self.mark.write_back();
+        }
+        Ok(())
     }
 
     /// Appended bytes that are not synced yet.

@@ -134,7 +134,7 @@ impl State {
         response_mode: ResponseMode,
     ) -> Result<(EntryResult, Vec<Effect>)> {
         let image = self.store.image();
-        let backend_bytes = if self.counts_spare_pages { image.size() } else { image.needed_size() };
+        let backend_bytes = if self.counts_spare_pages { image.lasting_size() } else { image.needed_size() };
         let before = self.store.image().revision();
         let entry_id = EntryId { term: entry.term, index: entry.index };
         let may_change_keys = !matches!(decoded.command, Command::Empty | Command::ConfChange(_) | Command::V2(_));
@@ -321,13 +321,11 @@ impl State {
         self.store.shrink_step(pages_max as u64)
     }
 
-    /// See [`Store::shrunk`]. Readers see the same state on the smaller file. Returns whether another step may free
-    /// more space.
-    pub fn shrunk(&mut self, shrunk: Shrunk) -> bool {
-        let more = !shrunk.is_done();
-        self.store.shrunk(shrunk);
+    /// See [`Store::shrunk`]. Readers see the same state on the smaller file.
+    pub fn shrunk(&mut self, shrunk: Shrunk) -> mvcc::ShrinkProgress {
+        let progress = self.store.shrunk(shrunk);
         self.republish();
-        more
+        progress
     }
 
     /// The newest keys, including unpublished ones.

@@ -65,6 +65,11 @@ impl CommitMark {
         let _stays_behind = self.file.as_ref().map(|file| file.write_all_at(0, &encode(self.identity, index)));
     }
 
+    /// Sends the mark to the device, without the cost of a sync.
+    pub fn write_back(&self) {
+        self.file.iter().for_each(|file| file.start_write_back());
+    }
+
     /// Must follow the beginning of a segment. Until then, the mark does not count.
     pub fn list_segments(&self) {
         let list = segment_list(self.disk.as_ref(), &self.dir);

@@ -19,7 +19,6 @@ const DEFAULT_TOKEN: &str = "etcd-cluster";
 /// Size of the backend's page cache.
 const CACHE_BYTES: usize = 32 << 20;
 /// The defaults of settings whose value 0 means the default.
-const BATCH_INTERVAL: Duration = Duration::from_millis(100);
 const BATCH_LIMIT: u64 = 10_000;
 pub const SNAPSHOT_COUNT: u64 = 10_000;
 pub const CATCH_UP_ENTRIES: u64 = 5000;
@@ -37,7 +36,7 @@ pub fn boot_options(config: &Config, disk: Arc<dyn Disk>, seed: u64) -> Result<B
         join: None,
         force_new_cluster: config.force_new_cluster,
         quota_backend_bytes: config.quota_backend_bytes,
-        backend_batch_interval: or_default(config.backend_batch_interval, BATCH_INTERVAL),
+        backend_batch_interval: config.backend_batch_interval,
         backend_batch_limit: to_usize(or_default(config.backend_batch_limit, BATCH_LIMIT)),
         backend_cache_bytes: CACHE_BYTES,
         index_changes_min: mvcc::INDEX_CHANGES_MIN_DEFAULT,

@@ -57,6 +57,7 @@ impl Store {
             compact_revision: scheduled.max(finished),
             applied,
             compaction_hashes: Arc::new([]),
+            borrowed_bytes: 0,
         };
         let reader = Reader::new(View::new(image.clone()));
         Ok(Store {
@@ -74,8 +75,7 @@ impl Store {
             sweeper: Sweeper::new(scheduled, finished),
             undo: Vec::new(),
             lease_attachments,
-            shrinking: false,
-            shrink_progress: None,
+            shrinker: Some(Box::default()),
         })
     }
 }

@@ -13,10 +13,10 @@ mod txn;
 
 use std::sync::Arc;
 
+use bolt::{ShrinkGoal, ShrinkProgress, Shrinker};
 use bytes::Bytes;
 
 use crate::backend::file_view::FileView;
-use crate::backend::shrink::ShrinkProgress;
 use crate::backend::{Bucket, CommitJob, Committed, MetaKey, ShrinkJob, Shrunk, SnapshotSource};
 use crate::error::Result;
 use crate::event::{Event, EventBatch};
@@ -56,10 +56,8 @@ pub struct Store {
     /// Undo steps of the current transaction. A field only to reuse its allocation.
     undo: Vec<txn::Undo>,
     lease_attachments: Vec<(Bytes, i64)>,
-    /// Whether a shrink job is running.
-    shrinking: bool,
-    /// Progress since shrinking last started.
-    shrink_progress: Option<ShrinkProgress>,
+    /// `None` while a shrink job has it.
+    shrinker: Option<Box<Shrinker>>,
 }
 
 impl Store {
@@ -127,6 +125,12 @@ impl Store {
             jobs: self.image.layers.frozen.len(),
             full: bytes > self.options.overlay_bytes_max,
         }
+    }
+
+    /// Whether the unsealed changes concern only keys and leases, and not members, users, alarms, versions or compactions.
+    pub fn has_only_data_changes(&self) -> bool {
+        let is_unchanged = |bucket| self.image.layers.live.table(bucket).is_empty();
+        Bucket::ALL.into_iter().all(|bucket| bucket == Bucket::Lease || is_unchanged(bucket))
     }
 
     /// Freezes the live overlay and returns the job that commits it. Returns `None` if there are no changes, if
@@ -222,29 +226,33 @@ impl Store {
         self.image.layers.live.set(Bucket::Meta, key, value);
     }
 
+    /// Lets the next steps of shrinking return what the commits so far have freed. No step may be running.
+    pub fn request_shrinking(&mut self, goal: ShrinkGoal) {
+        assert!(self.shrinker.is_some(), "the request would be lost with the result of the running step");
+        self.shrinker.iter_mut().for_each(|shrinker| shrinker.request(&self.db, goal));
+    }
+
     /// One step of shrinking the file. Run the job like a commit job, and pass its result to [`Store::shrunk`], both
     /// in order with the commits. `None` while another step is running.
     pub fn shrink_step(&mut self, pages_max: u64) -> Option<ShrinkJob> {
-        if self.shrinking || self.options.read_only {
-            return None;
-        }
-        self.shrinking = true;
-        let series = *self.shrink_progress.get_or_insert_with(|| ShrinkProgress::new(self.db.stats().size));
-        Some(ShrinkJob::new(self.db.clone(), pages_max, series))
+        let shrinker = self.shrinker.take_if(|_| !self.options.read_only)?;
+        Some(ShrinkJob::new(self.db.clone(), pages_max, shrinker))
     }
 
     /// Takes the result of a shrink job.
-    pub fn shrunk(&mut self, shrunk: Shrunk) {
-        assert!(self.shrinking, "a result has arrived, but no shrink job is running");
-        self.shrinking = false;
-        self.shrink_progress = (!shrunk.is_done()).then_some(shrunk.progress);
+    pub fn shrunk(&mut self, shrunk: Shrunk) -> ShrinkProgress {
+        assert!(self.shrinker.is_none(), "a result has arrived, but no shrink job is running");
+        let shrinker = if shrunk.progress == ShrinkProgress::Done { Box::default() } else { shrunk.shrinker };
+        self.image.borrowed_bytes = shrinker.borrowed_bytes();
+        self.shrinker = Some(shrinker);
         self.rebase(shrunk.file);
+        shrunk.progress
     }
 
     /// Ends shrinking after its job has failed.
     pub fn shrink_failed(&mut self) {
-        self.shrinking = false;
-        self.shrink_progress = None;
+        self.shrinker = Some(Box::default());
+        self.image.borrowed_bytes = 0;
     }
 
     /// Edits for the offline tools. Not for a store that serves requests.

@@ -27,6 +27,8 @@ pub struct Image {
     pub(crate) applied: EntryId,
     /// Hashes of swept compactions, oldest first.
     pub(crate) compaction_hashes: Arc<[HashKv]>,
+    /// See [`bolt::Shrinker::borrowed_bytes`].
+    pub(crate) borrowed_bytes: u64,
 }
 
 impl Image {
@@ -159,9 +161,14 @@ impl Image {
         self.layers.file.size()
     }
 
-    /// An estimate of [`Image::size`] once all changes are committed. They fill free pages first.
+    /// Like [`Image::size`], without the room that shrinking takes for a while. That must not cause an alarm.
+    pub fn lasting_size(&self) -> u64 {
+        self.size().saturating_sub(self.borrowed_bytes)
+    }
+
+    /// An estimate of [`Image::lasting_size`] once all changes are committed. They fill free pages first.
     pub fn expected_size(&self) -> u64 {
-        self.size().max(self.size_in_use() + self.unwritten_data_bytes())
+        self.lasting_size().max(self.size_in_use().min(self.lasting_size()) + self.unwritten_data_bytes())
     }
 
     /// Like [`Image::size`], without most of the pages that are free or that only older views need. A transfer, a backup or
@@ -169,7 +176,7 @@ impl Image {
     pub fn needed_size(&self) -> u64 {
         /// Every commit leaves some such pages.
         const SPARE_BYTES_COUNTED: u64 = 1 << 20;
-        self.size().min(self.size_in_use().saturating_sub(self.layers.file.held_bytes()) + SPARE_BYTES_COUNTED)
+        self.lasting_size().min(self.size_in_use().saturating_sub(self.layers.file.held_bytes()) + SPARE_BYTES_COUNTED)
     }
 
     /// The keys and values that are not in the file yet.

@@ -62,7 +62,7 @@ fn work(store: &mut Store, model: &mut Model, past: &mut BTreeMap<u64, Model>) -
             reported = last;
         }
         if index % 40 == 0 {
-            let Ok(shrunk) = store.shrink_step(100).unwrap().run() else { return reported };
+            let Ok(shrunk) = store.shrink_step(100).unwrap().run(None) else { return reported };
             store.shrunk(shrunk);
         }
     }

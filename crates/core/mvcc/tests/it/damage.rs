@@ -186,10 +186,8 @@ fn damage_in_an_obsolete_value_stops_nothing() {
         history.assert_values(&store);
         assert_can_be_copied(&store);
         let size = store.stats().size;
-        while let Some(shrunk) = store.shrink_step(64).map(|job| job.run().unwrap()) {
-            let is_done = shrunk.is_done();
-            store.shrunk(shrunk);
-            if is_done {
+        while let Some(shrunk) = store.shrink_step(64).map(|job| job.run(None).unwrap()) {
+            if store.shrunk(shrunk) == mvcc::ShrinkProgress::Done {
                 break;
             }
         }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use disk::{Disk, MemDisk};
-use mvcc::{EntryId, HashRule, Options, RangeQuery, Store, SweepProgress};
+use mvcc::{EntryId, HashRule, Options, RangeQuery, ShrinkGoal, ShrinkProgress, Store, SweepProgress};
 
 const KEYS: u64 = 300;
 const PATH: &str = "/db";
@@ -37,6 +37,12 @@ fn compact(store: &mut Store) {
         commit(store);
     }
     commit(store);
+    store.request_shrinking(ShrinkGoal::FreePages);
+}
+
+fn shrink(store: &mut Store, pages: u64) -> ShrinkProgress {
+    let shrunk = store.shrink_step(pages).unwrap().run(None).unwrap();
+    store.shrunk(shrunk)
 }
 
 #[test]
@@ -61,18 +67,15 @@ fn the_file_shrinks_while_the_store_works() {
     let mut steps = 0;
     let mut held = Some(held);
     loop {
-        let shrunk = store.shrink_step(50).unwrap().run().unwrap();
-        let (is_done, is_held) = (shrunk.is_done(), shrunk.is_held());
-        store.shrunk(shrunk);
+        let progress = shrink(&mut store, 50);
         // writes continue between the steps
         put(&mut store, steps % KEYS, 10);
         commit(&mut store);
         steps += 1;
         assert!(steps < 100);
-        match (is_done, held.take()) {
+        match (progress, held.take()) {
             // the view must not change until it is dropped
-            (true, Some(view)) => {
-                assert!(is_held);
+            (ShrinkProgress::Held, Some(view)) => {
                 assert_eq!(
                     view.range(&RangeQuery { range_end: vec![0].into(), ..Default::default() }).unwrap().count(),
                     KEYS as i64
@@ -80,8 +83,9 @@ fn the_file_shrinks_while_the_store_works() {
                 assert!(view.get_kv(b"key0007", 5).unwrap().is_none());
                 view.events(2).unwrap().for_each(|event| assert!(event.is_ok()));
             }
-            (true, None) => break,
-            (false, view) => held = view,
+            (ShrinkProgress::Done, None) => break,
+            (ShrinkProgress::More, view) => held = view,
+            (progress, _) => panic!("{progress:?} after {steps} steps"),
         }
     }
     let small = store.image().size();
@@ -125,11 +129,10 @@ fn a_large_free_end_is_returned_in_small_parts_and_completely() {
     let len = || disk.metadata(Path::new(PATH)).unwrap().len;
     let mut cuts = Vec::new();
     loop {
-        let (before, shrunk) = (len(), store.shrink_step(16).unwrap().run().unwrap());
+        let before = len();
+        let progress = shrink(&mut store, 16);
         cuts.extend(before.checked_sub(len()).filter(|cut| *cut > 0));
-        let is_done = shrunk.is_done();
-        store.shrunk(shrunk);
-        if is_done {
+        if progress == ShrinkProgress::Done {
             break;
         }
     }
@@ -148,10 +151,7 @@ fn a_view_that_is_open_briefly_does_not_end_a_series_of_small_steps() {
     let (full, mut view) = (store.image().size(), Some(store.reader().view()));
     for step in 0.. {
         view.take_if(|_| step == 6);
-        let shrunk = store.shrink_step(32).unwrap().run().unwrap();
-        let is_done = shrunk.is_done();
-        store.shrunk(shrunk);
-        if is_done {
+        if shrink(&mut store, 32) == ShrinkProgress::Done {
             break;
         }
     }

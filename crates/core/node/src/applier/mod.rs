@@ -30,7 +30,7 @@ use state::{ApplyError, ApplyResponse, Effect, ResponseMode, State, StateOptions
 use wal::{MemberDir, SnapFiles};
 
 use self::commit::CommitScheduler;
-pub use self::commit::{CommitJob, CommitResult};
+pub use self::commit::{BatchIntervals, CommitJob, CommitResult};
 use self::effects::DelayedReplies;
 use self::entry_summary::summarize;
 pub(crate) use self::install::lease_changes;
@@ -110,7 +110,7 @@ pub(crate) struct ApplierOptions {
     pub dir: MemberDir,
     pub claims: Arc<ReceivedDbs>,
     pub snap_files: Arc<SnapFiles>,
-    pub batch_interval: Duration,
+    pub batch_intervals: BatchIntervals,
     pub batch_limit: usize,
     pub compaction_batch_limit: usize,
     pub compaction_sleep: Duration,
@@ -180,7 +180,7 @@ impl Applier {
         // The start may have replayed entries without their data, and these may require any release.
         let log_needs = if state.applied().index > snapshot_index { options.release } else { Version::V3_0 };
         Self {
-            commits: CommitScheduler::new(snapshot_index, durable_commit),
+            commits: CommitScheduler::new(snapshot_index, durable_commit, options.batch_intervals),
             state,
             options,
             queue: VecDeque::new(),
@@ -262,7 +262,7 @@ impl Applier {
 
     /// The latest time for the next call of [`Self::wake`].
     pub fn next_wakeup(&self) -> Duration {
-        let commit = self.commits.next_due(&self.options, self.state.pending()).filter(|_| !self.is_stalled());
+        let commit = self.commits.next_due(self.state.pending()).filter(|_| !self.is_stalled());
         [self.sweep_at, commit, self.delayed_replies.next_deadline()]
             .into_iter()
             .flatten()
@@ -416,10 +416,11 @@ impl Applier {
         applied.term = self.state.applied().term;
         fill_applied(&mut applied, &self.state, &view, batch.members_changed);
         applied.log_outdated = self.compact_v2_requests();
-        out.driver.push(Event::Applied(applied));
-        if self.state.pending().changes > 0 {
-            self.commits.mark_dirty(now.monotonic);
+        if out.events.is_some() || !applied.leases.is_empty() {
+            self.commits.timer.note_write(now.monotonic);
         }
+        out.driver.push(Event::Applied(applied));
+        self.note_change(now.monotonic);
     }
 
     fn sweep(&mut self, now: Duration) -> Result<(), ApplierError> {
@@ -436,7 +437,7 @@ impl Applier {
                 self.sweep_at = Some(now + pause);
             }
         }
-        self.commits.mark_dirty(now);
+        self.note_change(now);
         Ok(())
     }
 }

@@ -29,11 +29,16 @@ impl StepSize {
         self.written = self.written.saturating_add(bytes);
     }
 
+    /// Whether no entry is expected soon.
+    pub fn is_idle(&self, now: Duration) -> bool {
+        now >= self.busy_until
+    }
+
     /// The bytes that a step may read or move now.
     pub fn next(&mut self, now: Duration) -> usize {
         let elapsed = now.saturating_sub(std::mem::replace(&mut self.last_step, now));
         let for_writes = std::mem::take(&mut self.written).saturating_mul(BYTES_PER_WRITTEN);
-        if now >= self.busy_until {
+        if self.is_idle(now) {
             return STEP_BYTES_MAX;
         }
         let for_time = usize::try_from(elapsed.as_millis() * BYTES_PER_MILLISECOND).unwrap_or(usize::MAX);

@@ -77,7 +77,7 @@ impl Applier {
         let Some(target) = self.state.versions().cluster.filter(|version| *version > Version::V3_0) else { return };
         match self.state.migrate_storage(target, self.log_needs()) {
             Migration::Done { from } => {
-                self.commits.mark_dirty(now);
+                self.note_change(now);
                 self.commits.commit_soon_if(target < from);
                 if target > from {
                     self.report_migration(from, target);

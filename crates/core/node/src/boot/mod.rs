@@ -74,6 +74,7 @@ pub struct BootOptions {
     pub force_new_cluster: bool,
     /// `--quota-backend-bytes`: 0 is the default, a negative number disables the quota.
     pub quota_backend_bytes: i64,
+    /// `--backend-batch-interval`: 0 is the default.
     pub backend_batch_interval: Duration,
     pub backend_batch_limit: usize,
     pub backend_cache_bytes: usize,
@@ -117,7 +118,7 @@ impl BootOptions {
             join: None,
             force_new_cluster: false,
             quota_backend_bytes: 0,
-            backend_batch_interval: Duration::from_millis(100),
+            backend_batch_interval: Duration::ZERO,
             backend_batch_limit: 10_000,
             backend_cache_bytes: 64 << 20,
             index_changes_min: mvcc::INDEX_CHANGES_MIN_DEFAULT,
@@ -286,7 +287,7 @@ fn assemble(
         dir: dir.clone(),
         claims: snapshot_receiver.claims().clone(),
         snap_files: Arc::new(SnapFiles::new(options.disk.clone(), &dir.snap())),
-        batch_interval: options.backend_batch_interval,
+        batch_intervals: crate::applier::BatchIntervals::from_flag(options.backend_batch_interval),
         batch_limit: options.backend_batch_limit,
         compaction_batch_limit: options.compaction_batch_limit,
         compaction_sleep: options.compaction_sleep,

@@ -310,6 +310,7 @@ impl Node {
             Event::Persisted(persisted) => self.persisted(persisted),
             Event::Applied(applied) => self.applied(applied, at),
             Event::DurableCommitNeeded { index } => self.require_durable(index),
+            Event::CommitPostponed => self.record_commit_index(),
             Event::SnapshotSaved(record) => self.snapshot_saved(record),
             Event::LeaseKeepAlive { ticket, lease } => self.lease_call(ticket, lease, leases::LeaseRequest::Renew, at),
             Event::LeaseTimeToLive { ticket, lease } => {

@@ -255,6 +255,12 @@ impl Node {
         }
     }
 
+    /// A forced cluster keeps only the entries that its files show as committed, and a start only misses those.
+    pub(super) fn record_commit_index(&mut self) {
+        let hard_state = self.deferred_hard_state.take();
+        self.submit(LogBatch { hard_state, records_commit: true, ..LogBatch::default() }, Vec::new());
+    }
+
     pub(super) fn snapshot_saved(&mut self, record: SnapshotRecord) {
         self.snapshot_index = self.snapshot_index.max(record.index);
         self.submit(LogBatch { snapshot_record: Some(record), sync: true, ..LogBatch::default() }, Vec::new());

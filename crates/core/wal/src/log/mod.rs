@@ -200,7 +200,7 @@ impl Wal {
         let tail = self.locked.back_mut().ok_or(WalError::Stopped)?;
         if self.offset > tail.zeroed_end && self.unsynced_bytes <= SMALL_SYNC_BYTES_MAX {
             let len = self.options.segment_bytes.saturating_sub(self.offset).min(ZEROS.len() as u64);
-            tail.file.write_all_at(self.offset, &ZEROS[..len as usize]).context("write", &tail.path)?;
+            tail.file.write_padding_at(self.offset, &ZEROS[..len as usize]).context("write", &tail.path)?;
             tail.zeroed_end = self.offset + len;
         }
         Ok(())

@@ -40,7 +40,7 @@ flags! {
     BACKEND_BBOLT_FREELIST_TYPE: Text { name: "backend-bbolt-freelist-type", default: "", since: "3.5", key: Key::Same, status: Accepted("the freelist type does not affect the file, and this build has only one"), section: Section::Member,
         help: "Type of the database's freelist, 'array' or 'map'." },
     BACKEND_BATCH_INTERVAL: Duration { name: "backend-batch-interval", default: "0", since: "3.4", key: Key::Same, status: Supported, section: Section::Member,
-        help: "Maximum time before the backend transaction is committed; 0 means 100ms." },
+        help: "Maximum time before the backend transaction is committed; 0 means 100ms, and up to 5s under steady small writes." },
     BACKEND_BATCH_LIMIT: Int { name: "backend-batch-limit", default: "0", since: "3.4", key: Key::Same, status: Supported, section: Section::Member,
         help: "Maximum number of operations before the backend transaction is committed; 0 means 10000." },
     MAX_TXN_OPS: Uint { name: "max-txn-ops", default: "128", since: "3.3", key: Key::Same, status: Supported, section: Section::Member,

@@ -180,6 +180,10 @@ impl File for LogFile {
         Ok(())
     }
 
+    fn write_padding_at(&self, offset: u64, zeros: &[u8]) -> io::Result<()> {
+        self.inner.write_padding_at(offset, zeros)
+    }
+
     fn sync_data(&self) -> io::Result<()> {
         let began = Instant::now();
         self.inner.sync_data()?;

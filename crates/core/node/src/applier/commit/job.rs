@@ -1,7 +1,9 @@
 //! Jobs on the backend file, which can run on any thread.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
+use disk::Disk;
 use mvcc::OnPhase;
 use proto::raftpb::Snapshot;
 use wal::SnapFiles;
@@ -17,7 +19,11 @@ pub(super) enum JobKind {
         commit: Option<mvcc::CommitJob>,
         snap: Option<(Arc<SnapFiles>, Snapshot)>,
     },
-    Shrink(mvcc::ShrinkJob),
+    Shrink {
+        job: mvcc::ShrinkJob,
+        disk: Arc<dyn Disk>,
+        path: PathBuf,
+    },
 }
 
 /// The result of a [`CommitJob`].
@@ -64,7 +70,9 @@ impl CommitJob {
                 };
                 Ok(CommitResult(ResultKind::Committed { committed, lacks_snapshot_file }))
             }
-            JobKind::Shrink(job) => Ok(CommitResult(ResultKind::Shrunk(job.run()?))),
+            JobKind::Shrink { job, disk, path } => {
+                Ok(CommitResult(ResultKind::Shrunk(job.run(disk.free_bytes(&path))?)))
+            }
         }
     }
 }

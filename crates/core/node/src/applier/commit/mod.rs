@@ -5,10 +5,11 @@
 mod job;
 mod scheduler;
 mod sealed;
+mod shrinking;
+mod timer;
 
 use std::time::Duration;
 
-use proto::errors::ClientError;
 use state::{ApplyError, ApplyResponse};
 
 use super::{Applier, ApplierError, ApplierOutput, Json, ReadySnapshot, SnapshotTo};
@@ -19,9 +20,10 @@ use sealed::SealedCommit;
 
 pub use job::{CommitJob, CommitResult};
 pub(super) use scheduler::CommitScheduler;
+pub use timer::BatchIntervals;
 
-/// The usual size of a page, to express a step of shrinking in pages.
-const PAGE_BYTES: usize = 4096;
+/// Changes of this size are worth a commit. Larger commits would take memory, and delay the syncs of the log.
+const POSTPONED_BYTES_MAX: usize = 512 << 10;
 
 type Reply = (Ticket, Result<ApplyResponse, ApplyError>);
 
@@ -45,11 +47,7 @@ impl Applier {
         let sealed = self.commits.running.take().flatten();
         match done.0 {
             ResultKind::Shrunk(shrunk) => {
-                self.commits.shrink = self.state.shrunk(shrunk);
-                if !self.commits.shrink {
-                    let waiters = self.commits.shrink_waiters.drain(..);
-                    out.replies.extend(waiters.map(|ticket| (ticket, Ok(ApplyResponse::Done))));
-                }
+                self.commits.shrinking.advance(self.state.shrunk(shrunk), now.monotonic, &mut out)
             }
             ResultKind::Damaged(error) => match sealed {
                 Some(sealed) => {
@@ -98,14 +96,26 @@ impl Applier {
         if self.release_sealed(out) || self.commits.waiting.is_some() {
             return Ok(());
         }
+        if self.commits.timer.take_record(now.monotonic) {
+            out.driver.push(Event::CommitPostponed);
+        }
         self.shrink(now.monotonic, out);
         Ok(())
+    }
+
+    /// Must follow each change of the state.
+    pub(super) fn note_change(&mut self, now: Duration) {
+        let pending = self.state.pending();
+        if pending.changes > 0 {
+            let may_wait = pending.bytes < POSTPONED_BYTES_MAX && self.state.store().has_only_data_changes();
+            self.commits.timer.note_change(now, may_wait);
+        }
     }
 
     fn is_commit_due(&self, now: Duration) -> bool {
         let pending = self.state.pending();
         let options = &self.options;
-        let is_interval_over = self.commits.dirty_since.is_some_and(|since| now >= since + options.batch_interval);
+        let is_interval_over = self.commits.timer.commit_due().is_some_and(|due| now >= due);
         let needs_snapshot_commit = !self.commits.snapshots.is_empty() && !self.is_replaying();
         let requested = self.commits.commit_soon || needs_snapshot_commit || self.delayed_replies.needs_commit();
         requested
@@ -165,7 +175,7 @@ impl Applier {
         // kept in `waiting` until a hard state with commit >= index is durable
         let job = self.state.seal(index);
         self.state.seal_downgrade();
-        self.commits.dirty_since = None;
+        self.commits.timer.clear();
         self.commits.commit_soon = false;
         self.commits.waiting = Some((job, sealed));
     }
@@ -192,35 +202,11 @@ impl Applier {
         true
     }
 
-    fn shrink(&mut self, now: Duration, out: &mut ApplierOutput) {
-        if !self.commits.shrink || self.commits.stopping {
-            return;
-        }
-        if self.avoids_maintenance() {
-            self.commits.shrink = false;
-            let waiters = self.commits.shrink_waiters.drain(..);
-            return out.replies.extend(waiters.map(|ticket| (ticket, Err(ClientError::Damaged.into()))));
-        }
-        match self.state.shrink_step(self.step_size.next(now) / PAGE_BYTES) {
-            Some(job) => {
-                self.commits.running = Some(None);
-                out.job = Some(CommitJob(JobKind::Shrink(job)));
-            }
-            None => {
-                self.commits.shrink = false;
-                let waiters = self.commits.shrink_waiters.drain(..);
-                out.replies.extend(waiters.map(|ticket| (ticket, Ok(ApplyResponse::Done))));
-            }
-        }
-    }
-
     /// Carries out the actions that follow a commit.
     fn finish(&mut self, sealed: SealedCommit, source: Option<mvcc::SnapshotSource>, out: &mut ApplierOutput) {
         self.confirm_downgrade();
-        self.commits.shrink |= sealed.swept;
-        if !sealed.defragment.is_empty() {
-            self.commits.shrink = true;
-            self.commits.shrink_waiters.extend(&sealed.defragment);
+        if sealed.swept || !sealed.defragment.is_empty() {
+            self.request_shrinking(&sealed.defragment);
         }
         if sealed.snapshot_file {
             let before = self.commits.snapshot_index;

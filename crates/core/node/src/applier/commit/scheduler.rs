@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use super::Reply;
 use super::sealed::SealedCommit;
-use crate::applier::{ApplierOptions, SnapshotTo};
+use super::shrinking::Shrinking;
+use super::timer::{BatchIntervals, CommitTimer};
+use crate::applier::SnapshotTo;
 use crate::event::Ticket;
 
 /// The state of all work on the backend file.
@@ -20,8 +22,7 @@ pub(in crate::applier) struct CommitScheduler {
     pub are_snapshot_files_held: bool,
     /// The applied index when a snapshot file could last not be written.
     pub(super) failed_snapshot_index: u64,
-    /// The time of the first change that is not sealed yet.
-    pub(super) dirty_since: Option<Duration>,
+    pub timer: CommitTimer,
     pub(super) commit_soon: bool,
     pub(super) waiting: Option<(Option<mvcc::CommitJob>, SealedCommit)>,
     pub(super) asked_durable: bool,
@@ -30,15 +31,14 @@ pub(in crate::applier) struct CommitScheduler {
     pub(super) defragment: Vec<Ticket>,
     /// Whether a sweep has finished since the last seal.
     pub(super) swept: bool,
-    pub(super) shrink: bool,
-    pub(super) shrink_waiters: Vec<Ticket>,
+    pub(super) shrinking: Shrinking,
     /// The member is stopping; the file is no longer shrunk.
     pub(super) stopping: bool,
     pub(super) hashed: BTreeSet<u64>,
 }
 
 impl CommitScheduler {
-    pub fn new(snapshot_index: u64, durable_commit: u64) -> Self {
+    pub fn new(snapshot_index: u64, durable_commit: u64, intervals: BatchIntervals) -> Self {
         Self {
             durable_commit,
             snapshot_index,
@@ -46,7 +46,7 @@ impl CommitScheduler {
             force_snapshot_file: false,
             are_snapshot_files_held: false,
             failed_snapshot_index: 0,
-            dirty_since: None,
+            timer: CommitTimer::new(intervals),
             commit_soon: false,
             waiting: None,
             asked_durable: false,
@@ -54,8 +54,7 @@ impl CommitScheduler {
             snapshots: Vec::new(),
             defragment: Vec::new(),
             swept: false,
-            shrink: false,
-            shrink_waiters: Vec::new(),
+            shrinking: Shrinking::default(),
             stopping: false,
             hashed: BTreeSet::new(),
         }
@@ -82,11 +81,6 @@ impl CommitScheduler {
 
     pub fn note_entry(&mut self, bytes: usize) {
         self.bytes_since_snapshot += bytes;
-    }
-
-    /// Records that the state has changed.
-    pub fn mark_dirty(&mut self, now: Duration) {
-        self.dirty_since.get_or_insert(now);
     }
 
     /// Requests a last commit.
@@ -133,10 +127,14 @@ impl CommitScheduler {
         self.hashed.contains(&index)
     }
 
-    /// When the next regular commit is due.
-    pub fn next_due(&self, options: &ApplierOptions, pending: mvcc::PendingWrites) -> Option<Duration> {
-        let idle = self.running.is_none() && self.waiting.is_none() && pending.changes > 0;
-        self.dirty_since.filter(|_| idle).map(|since| since + options.batch_interval)
+    /// When the next timed work is due.
+    pub fn next_due(&self, pending: mvcc::PendingWrites) -> Option<Duration> {
+        if self.running.is_some() || self.waiting.is_some() {
+            return None;
+        }
+        let commit = self.timer.commit_due().filter(|_| pending.changes > 0);
+        let shrink = self.shrinking.due.filter(|_| !self.stopping);
+        [commit, self.timer.record_due(), shrink].into_iter().flatten().min()
     }
 
     /// Removes the requests for snapshots, and those for defragmentation, except the ones of a running job.
@@ -144,7 +142,7 @@ impl CommitScheduler {
         if let Some((_, sealed)) = self.waiting.take() {
             self.put_back(sealed);
         }
-        self.defragment.append(&mut self.shrink_waiters);
+        self.defragment.append(&mut self.shrinking.waiters);
         (std::mem::take(&mut self.snapshots), std::mem::take(&mut self.defragment))
     }
 
@@ -163,7 +161,7 @@ impl CommitScheduler {
         }
         self.asked_durable = false;
         self.force_snapshot_file = false;
-        self.dirty_since = None;
+        self.timer.clear();
         self.snapshot_index = snapshot_index;
         self.bytes_since_snapshot = 0;
         self.durable_commit = self.durable_commit.max(snapshot_index);
