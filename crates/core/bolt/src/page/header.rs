@@ -1,6 +1,6 @@
 //! The header of a page, the constants of the format, and access to numbers.
 
-use bytes::{BufMut, BytesMut};
+use bytes::BufMut;
 
 pub(crate) const HEADER: usize = 16;
 pub(crate) const ELEMENT: usize = 16;
@@ -48,7 +48,7 @@ impl Header {
         Header { id: u64_at(bytes, 0), flags: u16_at(bytes, 8), count: u16_at(bytes, 10), overflow: u32_at(bytes, 12) }
     }
 
-    pub(crate) fn encode(&self, to: &mut BytesMut) {
+    pub(crate) fn encode(&self, to: &mut impl BufMut) {
         to.put_u64_le(self.id);
         to.put_u16_le(self.flags);
         to.put_u16_le(self.count);

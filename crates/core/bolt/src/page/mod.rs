@@ -64,6 +64,7 @@ impl Page {
         key_range(&self.bytes, self.position_offset(), i)
     }
 
+    #[inline]
     pub(crate) fn key(&self, i: usize) -> &[u8] {
         let (start, len) = self.key_range(i);
         &self.bytes[start..start + len]
@@ -123,6 +124,14 @@ impl Page {
             }
         }
         (low, false)
+    }
+
+    /// Like [`Page::search`] for a key that is greater than those before `first`, and often the next one.
+    pub(crate) fn search_from(&self, first: usize, key: &[u8]) -> (usize, bool) {
+        match (first < self.count()).then(|| self.key(first).cmp(key)) {
+            Some(std::cmp::Ordering::Less) => self.search(key),
+            order => (first, order.is_some_and(|order| order.is_eq())),
+        }
     }
 
     /// Whether the key is between the first and the last key of this page, inclusive.

@@ -64,8 +64,8 @@ struct BucketEdits {
     /// Whether the bucket exists now.
     exists: bool,
     fill_percent: Option<u8>,
-    /// `None` deletes the key.
-    changes: BTreeMap<Bytes, Option<Bytes>>,
+    /// Puts and deletions, in the order in which they were made.
+    changes: Vec<(Bytes, Change)>,
 }
 
 impl WriteTx {
@@ -123,13 +123,13 @@ impl WriteTx {
     /// Sets the value of a key. The commit fails with `IncompatibleValue` if the key is the name of a nested bucket.
     pub fn put(&mut self, bucket: &[u8], key: Bytes, value: Bytes) -> Result<()> {
         check_put(&key, &value)?;
-        self.require(bucket)?.changes.insert(key, Some(value));
+        self.require(bucket)?.changes.push((key, Change::Put(value)));
         Ok(())
     }
 
     /// Deletes a key if it exists.
     pub fn delete(&mut self, bucket: &[u8], key: Bytes) -> Result<()> {
-        self.require(bucket)?.changes.insert(key, None);
+        self.require(bucket)?.changes.push((key, Change::Delete));
         Ok(())
     }
 
@@ -140,17 +140,17 @@ impl WriteTx {
         bucket: &[u8],
         changes: impl IntoIterator<Item = (Bytes, Option<Bytes>)>,
     ) -> Result<()> {
-        let mut checked = Vec::new();
+        let changes = changes.into_iter();
+        let mut checked = Vec::with_capacity(changes.size_hint().0);
         for (key, value) in changes {
             if let Some(value) = &value {
                 check_put(&key, value)?;
             }
-            checked.push((key, value));
+            checked.push((key, value.map_or(Change::Delete, Change::Put)));
         }
         let changes = &mut self.require(bucket)?.changes;
         if changes.is_empty() {
-            // bulk-loads the map, without a search for each key
-            *changes = checked.into_iter().collect();
+            *changes = checked;
         } else {
             changes.extend(checked);
         }
@@ -190,11 +190,7 @@ impl WriteTx {
             delete_original: edits.delete_original,
             exists: edits.exists,
             fill_percent: edits.fill_percent.unwrap_or(FILL_PERCENT),
-            changes: edits
-                .changes
-                .into_iter()
-                .map(|(key, change)| (key, change.map_or(Change::Delete, Change::Put)))
-                .collect(),
+            changes: sorted(edits.changes),
         };
         let buckets = std::mem::take(&mut self.buckets);
         buckets.into_iter().map(|(name, edits)| (name, Change::Bucket(bucket_change(edits)))).collect()
@@ -223,6 +219,16 @@ impl Drop for WriteTx {
             self.shared().return_writer(writer);
         }
     }
+}
+
+/// Sorts changes by key, and keeps the last one of each.
+fn sorted(mut changes: Vec<(Bytes, Change)>) -> Vec<(Bytes, Change)> {
+    if !changes.is_sorted_by(|first, second| first.0 < second.0) {
+        changes.reverse();
+        changes.sort_by(|first, second| first.0.cmp(&second.0));
+        changes.dedup_by(|second, first| second.0 == first.0);
+    }
+    changes
 }
 
 fn check_put(key: &[u8], value: &[u8]) -> Result<()> {

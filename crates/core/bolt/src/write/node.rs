@@ -1,6 +1,6 @@
 //! A page in decoded form while it is being changed. It has no page id yet.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes};
 
 use crate::page::{BRANCH, ELEMENT, HEADER, Header, LEAF, Page};
 
@@ -130,14 +130,14 @@ impl Node {
 
     /// The encoded page with this id, zero-padded to `len` bytes.
     pub(crate) fn encode(&self, id: u64, overflow: u32, len: usize) -> Bytes {
-        let mut page = BytesMut::with_capacity(len);
+        let mut page = Vec::with_capacity(len);
         self.encode_into(&mut page, id, overflow);
         assert!(page.len() <= len, "page {id} would be cut from {} bytes to {len}", page.len());
         page.resize(len, 0);
-        page.freeze()
+        page.into()
     }
 
-    pub(crate) fn encode_into(&self, page: &mut BytesMut, id: u64, overflow: u32) {
+    pub(crate) fn encode_into(&self, page: &mut Vec<u8>, id: u64, overflow: u32) {
         assert!(self.len() <= ELEMENTS_MAX, "{} elements on a page", self.len());
         let flags = if matches!(self, Node::Leaf(_)) { LEAF } else { BRANCH };
         Header { id, flags, count: self.len() as u16, overflow }.encode(page);
@@ -262,7 +262,7 @@ mod tests {
     #[test]
     fn size_is_the_encoded_length() {
         for node in [leaf(&[50, 30, 100]), Node::Branch(vec![BranchElement { key: Bytes::from("abc"), child: 3 }])] {
-            let mut image = BytesMut::new();
+            let mut image = Vec::new();
             node.encode_into(&mut image, 5, 0);
             assert_eq!(image.len(), node.size());
         }

@@ -4,7 +4,7 @@
 //! splits those that are too large, assigns page ids, and returns the new elements for the level above. Pages of the
 //! old tree are never modified; their ids are collected in [`TreeEditor::freed`].
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 
 use super::commit::{CommitPhase, OnPhase};
 use super::node::{BranchElement, LeafElement, Node};
@@ -181,11 +181,10 @@ impl<'a> TreeEditor<'a> {
         let mut changed = false;
         let mut i = 0;
         for (key, change) in changes {
-            let (at, found) = page.search(key);
+            let (at, found) = page.search_from(i, key);
             items.extend((i..at).map(|i| LeafElement::of(page, i)));
             i = at;
-            let old = found.then(|| LeafElement::of(page, i));
-            let is_bucket = old.as_ref().is_some_and(|item| item.flags & BUCKET_VALUE != 0);
+            let is_bucket = found && page.is_bucket(i);
             if matches!(change, Change::Bucket(_)) {
                 self.is_ascending = self.ascending_bucket == Some(&key[..]);
             }
@@ -199,11 +198,15 @@ impl<'a> TreeEditor<'a> {
                 Change::Put(value) => Some(LeafElement { flags: 0, key: key.clone(), value: value.clone() }),
                 Change::Delete => None,
                 Change::Bucket(_) if found && !is_bucket => return Err(Error::IncompatibleValue),
-                Change::Bucket(bucket) => match self.edit_bucket(page.id(), old.as_ref(), bucket)? {
-                    BucketOutcome::Unchanged => continue,
-                    BucketOutcome::Deleted => None,
-                    BucketOutcome::Value(value) => Some(LeafElement { flags: BUCKET_VALUE, key: key.clone(), value }),
-                },
+                Change::Bucket(bucket) => {
+                    match self.edit_bucket(page.id(), found.then(|| page.value_bytes(i)), bucket)? {
+                        BucketOutcome::Unchanged => continue,
+                        BucketOutcome::Deleted => None,
+                        BucketOutcome::Value(value) => {
+                            Some(LeafElement { flags: BUCKET_VALUE, key: key.clone(), value })
+                        }
+                    }
+                }
             };
             changed |= found || new.is_some();
             items.extend(new);
@@ -216,8 +219,8 @@ impl<'a> TreeEditor<'a> {
         Ok(Some(Node::Leaf(items)))
     }
 
-    fn edit_bucket(&mut self, page_id: u64, old: Option<&LeafElement>, change: &BucketChange) -> Result<BucketOutcome> {
-        let mut old = old.map(|item| BucketValue::decode(page_id, &item.value)).transpose()?;
+    fn edit_bucket(&mut self, page_id: u64, old: Option<Bytes>, change: &BucketChange) -> Result<BucketOutcome> {
+        let mut old = old.map(|value| BucketValue::decode(page_id, &value)).transpose()?;
         let dropped = change.delete_original && old.is_some();
         if change.delete_original
             && let Some(value) = old.take()
@@ -289,11 +292,14 @@ impl<'a> TreeEditor<'a> {
         let mut children: Vec<EditedChild> = Vec::with_capacity(page.count() + 1);
         let mut changed = false;
         let mut rest = changes;
-        for i in 0..page.count() {
+        let first = changes.first().map_or(0, |(key, _)| page.child_for(key));
+        children.extend((0..first).map(|i| EditedChild::Unchanged(BranchElement::of(page, i))));
+        for i in first..page.count() {
             let own = if rest.is_empty() || i + 1 == page.count() {
                 std::mem::take(&mut rest)
             } else {
-                let (own, others) = rest.split_at(rest.partition_point(|(key, _)| **key < *page.key(i + 1)));
+                let end = page.key(i + 1);
+                let (own, others) = rest.split_at(rest.partition_point(|(key, _)| **key < *end));
                 rest = others;
                 own
             };
@@ -453,10 +459,9 @@ enum BucketOutcome {
 }
 
 fn inline_value(node: &Node, sequence: u64) -> Bytes {
-    let mut value = BytesMut::new();
-    value.extend_from_slice(&BucketValue::encode_root(0, sequence));
+    let mut value = BucketValue::encode_root(0, sequence).to_vec();
     node.encode_into(&mut value, 0, 0);
-    value.freeze()
+    value.into()
 }
 
 /// The root of a bucket that does not exist yet.
