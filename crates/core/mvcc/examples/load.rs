@@ -97,13 +97,11 @@ fn read(store: &mut Store, keys: u64) {
     let view = reader.view();
     let all = RangeQuery { key: vec![0].into(), range_end: vec![0].into(), ..RangeQuery::default() };
     let start = Cpu::now();
-    let mut encoded = view.range(&all).expect("the range opens").encode().expect("the first batch");
-    let (mut out, mut bytes) = (bytes::BytesMut::new(), 0);
-    while encoded.fill(&mut out, 1 << 20).expect("the rest") {
-        bytes += out.len();
-        out.clear();
+    let mut range = view.range(&all).expect("the range opens");
+    let mut bytes = 0;
+    while bytes < range.encoded_len() {
+        bytes += range.next_fields(16 << 20).expect("a batch").bytes().len();
     }
-    assert_eq!(bytes + out.len(), encoded.len());
     rate("keys of a whole range", keys, start.elapsed());
 
     let start = Cpu::now();

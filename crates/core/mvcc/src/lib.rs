@@ -30,6 +30,6 @@ pub use store::{
     PutResult, RecordDigest, Salvaged, Store, SweepProgress, SweepStage, Txn,
 };
 pub use view::{
-    EncodedRange, EventScan, HashKv, HashRule, Image, KeyChange, KeysOnly, KvFields, Range, RangeItem, RangeQuery,
-    Reader, SortOrder, SortTarget, UsageQuery, UsageRows, View,
+    EventScan, HashKv, HashRule, Image, KeyChange, KeysOnly, KvFields, Range, RangeItem, RangeQuery, Reader, SortOrder,
+    SortTarget, UsageQuery, UsageRows, View,
 };

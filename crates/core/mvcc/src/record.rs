@@ -2,7 +2,10 @@
 
 use bytes::Bytes;
 use prost::Message;
-use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, int64};
+use prost::encoding::{
+    DecodeContext, WireType, decode_key, decode_varint, encode_key, encode_varint, encoded_len_varint, int64,
+    skip_field,
+};
 use proto::mvccpb::KeyValue;
 
 use crate::error::{Error, Result};
@@ -106,6 +109,44 @@ pub fn decode(record: Bytes) -> Result<KeyValue> {
     KeyValue::decode(record).map_err(|e| Error::Corrupt { bucket: "key", what: format!("no key-value pair: {e}") })
 }
 
+/// What the key index takes from a record.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Outline<'a> {
+    pub key: &'a [u8],
+    pub create_revision: i64,
+    pub version: i64,
+    pub value_len: usize,
+    pub lease: i64,
+}
+
+impl<'a> Outline<'a> {
+    pub fn of(kv: &'a KeyValue) -> Outline<'a> {
+        let KeyValue { create_revision, version, lease, .. } = *kv;
+        Outline { key: &kv.key, create_revision, version, value_len: kv.value.len(), lease }
+    }
+
+    /// `None` where [`decode`] fails. It takes less than half the time, since it counts no references.
+    pub fn decode(mut record: &'a [u8]) -> Option<Outline<'a>> {
+        let number = |rest: &mut &[u8]| decode_varint(rest).ok().map(|number| number as i64);
+        let bytes = |rest: &mut &'a [u8]| number(rest).and_then(|len| rest.split_off(..usize::try_from(len).ok()?));
+        let mut outline = Outline::default();
+        while !record.is_empty() {
+            match decode_key(&mut record).ok()? {
+                (1, WireType::LengthDelimited) => outline.key = bytes(&mut record)?,
+                (2, WireType::Varint) => outline.create_revision = number(&mut record)?,
+                (4, WireType::Varint) => outline.version = number(&mut record)?,
+                (5, WireType::LengthDelimited) => outline.value_len = bytes(&mut record)?.len(),
+                (6, WireType::Varint) => outline.lease = number(&mut record)?,
+                (tag @ 3, wire @ WireType::Varint) | (tag @ 7.., wire) => {
+                    skip_field(wire, tag, &mut record, DecodeContext::default()).ok()?
+                }
+                _ => return None,
+            }
+        }
+        Some(outline)
+    }
+}
+
 /// The key of a record. Does not decode the rest if the record has the form that etcd writes.
 pub fn key_of(record: &Bytes) -> Result<Bytes> {
     if let [KEY_TAG, length @ 0..0x80, rest @ ..] = &record[..]
@@ -119,6 +160,17 @@ pub fn key_of(record: &Bytes) -> Result<Bytes> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_outline_agrees_with_the_decoded_record_whichever_byte_is_wrong() {
+        let (record, _) = encode(b"key", b"value", -7, 300, 301, 2);
+        for (position, byte) in (0..record.len()).flat_map(|position| (0..=255).map(move |byte| (position, byte))) {
+            let mut changed = record.to_vec();
+            changed[position] = byte;
+            let decoded = decode(changed.clone().into()).ok();
+            assert_eq!(Outline::decode(&changed), decoded.as_ref().map(Outline::of), "{changed:?}");
+        }
+    }
 
     #[test]
     fn records_are_what_prost_encodes() {

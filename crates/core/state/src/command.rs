@@ -110,11 +110,12 @@ fn decode_normal(entry: &raftpb::Entry) -> Result<DecodedEntry> {
         && let Ok(request) = KeyRequest::decode(entry.data.clone())
     {
         let KeyRequest { id, put, delete_range, txn, header } = request;
-        let command = None
-            .or(put.map(Command::Put))
-            .or(delete_range.map(Command::DeleteRange))
-            .or(txn.map(Command::Txn))
-            .unwrap_or(Command::Unknown);
+        let command = match (put, delete_range, txn) {
+            (Some(put), ..) => Command::Put(put),
+            (_, Some(delete), _) => Command::DeleteRange(delete),
+            (.., Some(txn)) => Command::Txn(txn),
+            _ => Command::Unknown,
+        };
         return Ok(decoded(id, header, command));
     }
     let read = pb::InternalRaftRequest::decode(entry.data.clone()).ok().or_else(|| nested_txn::decode(&entry.data));

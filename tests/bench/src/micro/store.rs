@@ -70,10 +70,9 @@ pub fn range() -> Result<Round, BoxError> {
         let start = Bytes::from(key(scattered(next, KEYS - RANGE as u64)));
         let query =
             RangeQuery { key: start, range_end: "c".into(), limit: RANGE, uncounted: true, ..Default::default() };
-        let mut encoded = view.range(&query)?.encode()?;
-        let mut out = BytesMut::with_capacity(encoded.len());
-        encoded.fill(&mut out, usize::MAX)?;
-        if encoded.range().len() as i64 == RANGE { Ok(()) } else { Err("keys are missing".into()) }
+        let mut range = view.range(&query)?;
+        range.append_fields(&mut Vec::with_capacity(range.encoded_len()))?;
+        if range.len() as i64 == RANGE { Ok(()) } else { Err("keys are missing".into()) }
     }))
 }
 

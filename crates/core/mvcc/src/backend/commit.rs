@@ -10,7 +10,6 @@ use crate::backend::overlay::Overlay;
 use crate::backend::schema::Bucket;
 use crate::backend::source::SnapshotSource;
 use crate::error::Result;
-use crate::revision::RecordKey;
 use crate::store::EntryId;
 use crate::store::index_file::{IndexFile, SealedIndex};
 
@@ -108,25 +107,17 @@ impl CommitJob {
     }
 }
 
-/// New and swept records in key order. A record that is both was swept before it reached the file, so it is never
-/// written.
+/// Swept and new records. A record that is both was swept before it reached the file, so it is never written.
 fn key_changes(overlay: &Overlay) -> impl Iterator<Item = (Bytes, Option<Bytes>)> {
-    let bytes = |key: &RecordKey| Bytes::copy_from_slice(key.to_bytes().as_slice());
-    let mut swept = overlay.swept().iter().peekable();
-    let mut records = overlay.records().iter().peekable();
-    std::iter::from_fn(move || {
-        match (swept.peek(), records.peek()) {
-            (Some(deleted), Some((key, _))) if **deleted > *key => {}
-            (Some(deleted), head) => {
-                if head.is_some_and(|(key, _)| key == *deleted) {
-                    records.next();
-                }
-                return swept.next().map(|deleted| (bytes(deleted), None));
-            }
-            (None, _) => {}
-        }
-        records.next().map(|(key, value)| (bytes(key), Some(value.clone())))
-    })
+    let new = overlay.records().iter().filter(|(key, _)| !overlay.swept().contains(*key));
+    let changes = Vec::from_iter(
+        overlay.swept().iter().map(|key| (key, None)).chain(new.map(|(key, value)| (*key, Some(value)))),
+    );
+    // All keys share one allocation.
+    let mut keys = Vec::new();
+    changes.iter().for_each(|(key, _)| keys.extend_from_slice(key.to_bytes().as_slice()));
+    let mut keys = Bytes::from(keys);
+    changes.into_iter().map(move |(key, value)| (keys.split_to(key.to_bytes().as_slice().len()), value.cloned()))
 }
 
 /// The result of a [`CommitJob`]. Pins the new commit.

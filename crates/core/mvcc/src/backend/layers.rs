@@ -45,7 +45,7 @@ impl Layers {
 
     /// Whether a sweep has deleted the record since the commit of the file.
     pub fn is_swept(&self, key: RecordKey) -> bool {
-        self.overlays().any(|overlay| !overlay.swept().is_empty() && overlay.swept().contains(&key))
+        self.overlays().any(|overlay| overlay.swept().contains(key))
     }
 
     /// The first record of the overlays. The file has only older ones.

@@ -14,6 +14,7 @@ pub(crate) mod scan;
 mod schema;
 pub(crate) mod shrink;
 mod source;
+mod swept;
 
 pub use commit::{CommitJob, Committed, LeasedKeys};
 pub use scan::RawScan;

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use bolt::UnreadablePage;
 use bytes::Bytes;
-use imbl::{OrdMap, OrdSet};
+use imbl::OrdMap;
 
 use crate::backend::record_log::RecordLog;
 use crate::backend::schema::Bucket;
+use crate::backend::swept::Swept;
 use crate::revision::RecordKey;
 
 /// Approximate memory of one change, without the bytes of its key and value.
@@ -25,7 +26,9 @@ pub struct Overlay {
     /// New records of the `key` bucket.
     records: RecordLog,
     /// Records deleted by a sweep, in this overlay or a layer below.
-    swept: OrdSet<RecordKey>,
+    swept: Arc<Swept>,
+    /// The number of records that the sweeps which have ended here have deleted, also in earlier overlays.
+    pub compacted_records: u64,
     stand_in: Option<Arc<StandIn>>,
     tables: [Table; Bucket::ALL.len()],
     changes: usize,
@@ -60,7 +63,7 @@ impl Overlay {
         &self.records
     }
 
-    pub fn swept(&self) -> &OrdSet<RecordKey> {
+    pub fn swept(&self) -> &Swept {
         &self.swept
     }
 
@@ -74,7 +77,7 @@ impl Overlay {
     }
 
     pub fn record(&self, key: RecordKey) -> Lookup<Bytes> {
-        if !self.swept.is_empty() && self.swept.contains(&key) {
+        if self.swept.contains(key) {
             return Lookup::Deleted;
         }
         match self.records.find(key) {
@@ -83,10 +86,12 @@ impl Overlay {
         }
     }
 
-    /// Deletes a record permanently.
-    pub fn sweep(&mut self, key: RecordKey) {
-        self.count(0);
-        self.swept.insert(key);
+    /// Deletes records permanently.
+    pub fn sweep(&mut self, keys: &[RecordKey]) {
+        let swept = Arc::make_mut(&mut self.swept);
+        keys.iter().for_each(|key| swept.insert(*key));
+        self.changes += keys.len();
+        self.bytes += keys.len() * CHANGE_BYTES;
     }
 
     pub fn stand_in(&self) -> Option<&StandIn> {

@@ -52,6 +52,11 @@ impl Change {
         self.put_lengths().map(FieldLengths::value)
     }
 
+    /// Whether compaction at `at` keeps it, if it is the newest change by then.
+    fn is_kept_at(&self, at: i64) -> bool {
+        !self.is_tombstone() || self.revision.main == at
+    }
+
     fn meta(self) -> Option<KeyMeta> {
         let Change { revision, created, version, lengths } = self;
         (!self.is_tombstone()).then_some(KeyMeta { create_revision: created, revision, version, lengths })
@@ -235,20 +240,31 @@ impl<'a> KeyHistory<'a> {
     /// The change that compaction at `at` keeps: the newest at or before `at`, unless it is a tombstone older than
     /// `at`.
     pub fn kept_at(&self, at: i64) -> Option<Change> {
-        self.change_at(at).filter(|change| !change.is_tombstone() || change.revision.main == at)
+        self.change_at(at).filter(|change| change.is_kept_at(at))
+    }
+
+    /// The numbers of changes that compaction at `at` drops and leaves.
+    pub fn count_compacted(&self, at: i64) -> (usize, usize) {
+        let (older, len, newest_older) = match self {
+            KeyHistory::Packed(bytes) => {
+                PackedChanges::new(bytes).fold((0, 0, None), |(older, len, newest), change| {
+                    if change.revision.main <= at {
+                        (older + 1, len + 1, Some(change))
+                    } else {
+                        (older, len + 1, newest)
+                    }
+                })
+            }
+            KeyHistory::Unpacked(long) => (long.position_after(at), long.changes.len(), self.change_at(at)),
+        };
+        let dropped = older - usize::from(newest_older.is_some_and(|change| change.is_kept_at(at)));
+        (dropped, len - dropped)
     }
 
     /// What compaction at `at` leaves: [`KeyHistory::kept_at`] and everything newer.
     pub fn compacted(&self, at: i64) -> CompactOutcome {
-        let (older, len) = match self {
-            KeyHistory::Packed(bytes) => {
-                let older = |change: &Change| change.revision.main <= at;
-                (PackedChanges::new(bytes).take_while(older).count(), PackedChanges::new(bytes).count())
-            }
-            KeyHistory::Unpacked(long) => (long.position_after(at), long.changes.len()),
-        };
-        let drop = older - usize::from(self.kept_at(at).is_some());
-        match (self, len - drop) {
+        let (drop, left) = self.count_compacted(at);
+        match (self, left) {
             _ if drop == 0 => CompactOutcome::Unchanged,
             (_, 0) => CompactOutcome::Removed,
             (KeyHistory::Unpacked(long), rest) if rest > PACKED_CHANGES_MAX => {

@@ -13,7 +13,7 @@ use crate::record::FieldLengths;
 use crate::revision::Revision;
 use tree::{Edit, Tree};
 
-pub use key_history::{Change, CompactOutcome, KeyHistory, OwnedHistory};
+pub use key_history::{Change, KeyHistory, OwnedHistory};
 pub use tree::{Bounds, Direction, NO_WRITES, TreeBuilder, Usage};
 
 /// The state of a key at a revision, as far as the index knows it.
@@ -169,7 +169,7 @@ impl Index {
         self.update(key, |entry| append(key, entry, &mut change, next));
     }
 
-    /// Replaces the entry of a key with an earlier or a compacted one.
+    /// Replaces the entry of a key with an earlier one.
     pub fn restore(&mut self, key: &[u8], history: Option<OwnedHistory>) {
         let last = history.as_ref().map(|history| history.borrowed().last());
         self.update(key, |entry| Edit {
@@ -180,25 +180,22 @@ impl Index {
         });
     }
 
-    /// Compacts up to `keys_max` entries from `from` on. Returns the first key not visited, or `None` at the end.
+    /// Compacts about `keys_max` entries from `from` on. Returns the key with which to go on, or `None` at the end.
     pub fn compact_slice(&mut self, at: i64, from: &[u8], keys_max: usize) -> Option<Vec<u8>> {
-        let mut results = Vec::new();
-        let mut next = None;
-        for (position, entry) in self.from(from).enumerate() {
-            if position == keys_max {
-                next = Some(entry.key().to_vec());
-                break;
-            }
-            match entry.compacted(at) {
-                CompactOutcome::Unchanged => {}
-                CompactOutcome::Shortened(left) => results.push((entry.key().to_vec(), Some(left))),
-                CompactOutcome::Removed => results.push((entry.key().to_vec(), None)),
+        let mut next = from.to_vec();
+        let mut keys_left = keys_max;
+        while keys_left > 0 {
+            let ends_scan =
+                |(seen, entry): &(usize, KeyHistory<'_>)| *seen == keys_left || entry.count_compacted(at).0 > 0;
+            let (seen, key) =
+                self.from(&next).enumerate().find(ends_scan).map(|(seen, entry)| (seen, entry.key().to_vec()))?;
+            next = key;
+            keys_left -= seen;
+            if keys_left > 0 {
+                keys_left = keys_left.saturating_sub(self.entries.compact_leaf(&next, at, &mut self.memory_bytes));
             }
         }
-        for (key, history) in results {
-            self.restore(&key, history);
-        }
-        next
+        Some(next)
     }
 
     /// The number of keys, including deleted ones that are not compacted yet.

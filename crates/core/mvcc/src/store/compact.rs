@@ -24,6 +24,8 @@ use crate::view::{CompactionHash, HashKv, KeptRevisions};
 const HASHES_MAX: usize = 10;
 /// Index keys visited in the time of one record.
 const KEYS_PER_RECORD: usize = 10;
+/// The same for keys that are compacted.
+const COMPACTED_KEYS_PER_RECORD: usize = 4;
 /// A damaged file can hold a put and a tombstone with the same revision, which slices of one record would never pass.
 const SLICE_RECORDS_MIN: usize = 2;
 /// Compactions waiting to be swept. Above this number, adjacent ones are merged and leave no hash.
@@ -57,6 +59,8 @@ pub(super) struct Sweeper {
     current: Option<Sweep>,
     /// Records deleted since the store was opened.
     pub(super) records: u64,
+    /// The same when the last sweep ended.
+    records_before: u64,
     /// The sum over the hashes of the records that the unfinished sweep has deleted.
     pub(super) swept_sum: u64,
     /// See [`crate::RecordDigest::swept_revision`].
@@ -159,13 +163,16 @@ impl Store {
                 }
             }
             Stage::Records(from, survivors, hash) => self.sweep_records(revision, from, survivors, hash, is_full)?,
-            Stage::Index(from, hash) => match self.image.index.compact_slice(revision, &from, budget) {
-                Some(next) => Stage::Index(next.into(), hash),
-                None => {
-                    self.finish_sweep(sweep.compaction, hash);
-                    return Ok(SweepProgress::Finished { revision });
+            Stage::Index(from, hash) => {
+                match self.image.index.compact_slice(revision, &from, budget.saturating_mul(COMPACTED_KEYS_PER_RECORD))
+                {
+                    Some(next) => Stage::Index(next.into(), hash),
+                    None => {
+                        self.finish_sweep(sweep.compaction, hash);
+                        return Ok(SweepProgress::Finished { revision });
+                    }
                 }
-            },
+            }
         };
         self.sweeper.current = Some(Sweep { stage, ..sweep });
         Ok(SweepProgress::More)
@@ -227,9 +234,7 @@ impl Store {
         self.sweeper.swept_sum = self.sweeper.swept_sum.wrapping_add(removed_sums.sum);
         self.note.sum = self.note.sum.wrapping_sub(removed_sums.sum);
         self.note.index_sum = self.note.index_sum.wrapping_sub(removed_sums.index_sum);
-        for key in removed {
-            self.image.layers.live.sweep(key);
-        }
+        self.image.layers.live.sweep(&removed);
         Ok(match next {
             Some(next) => Stage::Records(next, survivors, hash),
             None => Stage::Index(Bytes::new(), hash),
@@ -242,6 +247,8 @@ impl Store {
         failpoint::hit!("compactBeforeSetFinishedCompact");
         self.image.layers.live.set(Bucket::Meta, key, Some(mark));
         failpoint::hit!("compactAfterSetFinishedCompact");
+        self.image.layers.live.compacted_records += self.sweeper.records - self.sweeper.records_before;
+        self.sweeper.records_before = self.sweeper.records;
         self.sweeper.swept_sum = 0;
         self.sweeper.finished = Some(compaction.revision);
         if !std::mem::take(&mut self.sweeper.has_partial_hash) && compaction.remember {

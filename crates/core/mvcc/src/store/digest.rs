@@ -7,7 +7,7 @@ use bytes::{Buf, BufMut, Bytes};
 use proto::mvccpb::KeyValue;
 
 use crate::error::Result;
-use crate::record;
+use crate::record::Outline;
 use crate::revision::RecordKey;
 use crate::store::{EntryId, Store};
 
@@ -63,6 +63,12 @@ impl Note {
         self.index_sum = self.index_sum.wrapping_add(index_hash(key, record));
     }
 
+    /// Like [`Note::add`] for a record that is decoded already.
+    pub fn add_decoded(&mut self, key: RecordKey, record: &[u8], kv: &KeyValue) {
+        self.sum = self.sum.wrapping_add(record_hash(key, record));
+        self.index_sum = self.index_sum.wrapping_add(outline_hash(key, Outline::of(kv)));
+    }
+
     pub fn subtract(&mut self, key: RecordKey, record: &Bytes) {
         self.sum = self.sum.wrapping_sub(record_hash(key, record));
         self.index_sum = self.index_sum.wrapping_sub(index_hash(key, record));
@@ -76,11 +82,13 @@ pub(super) fn record_hash(key: RecordKey, record: &[u8]) -> u64 {
 /// Of a put or a deletion, without the bytes of its value.
 pub(super) fn index_hash(key: RecordKey, record: &Bytes) -> u64 {
     // Such a record is damaged, and any hash shows that.
-    let Ok(KeyValue { key: name, create_revision, version, value, lease, .. }) = record::decode(record.clone()) else {
-        return 0;
-    };
-    let numbers = [create_revision, version, value.len() as i64, lease, i64::from(key.tombstone)].map(i64::to_le_bytes);
-    hash_of_crc(key, crc32c::crc32c_append(crc32c::crc32c(&name), numbers.as_flattened()))
+    Outline::decode(record).map_or(0, |outline| outline_hash(key, outline))
+}
+
+fn outline_hash(key: RecordKey, outline: Outline<'_>) -> u64 {
+    let Outline { key: name, create_revision, version, value_len, lease } = outline;
+    let numbers = [create_revision, version, value_len as i64, lease, i64::from(key.tombstone)].map(i64::to_le_bytes);
+    hash_of_crc(key, crc32c::crc32c_append(crc32c::crc32c(name), numbers.as_flattened()))
 }
 
 pub(super) fn hash_of_crc(key: RecordKey, crc: u32) -> u64 {

@@ -10,7 +10,7 @@ use proto::mvccpb::KeyValue;
 use crate::backend::Bucket;
 use crate::error::Result;
 use crate::index::{Change, Index};
-use crate::record::{self, FieldLengths};
+use crate::record::{self, FieldLengths, Outline};
 use crate::revision::RecordKey;
 use crate::store::digest::Note;
 
@@ -66,13 +66,13 @@ fn decode_sparse(pair: &ScannedPair<'_>) -> Result<KeyValue> {
     }
 }
 
-pub(crate) fn change_of(RecordKey { revision, tombstone }: RecordKey, kv: &KeyValue) -> Change {
+pub(crate) fn change_of(RecordKey { revision, tombstone }: RecordKey, kv: Outline<'_>) -> Change {
     // A tombstone does not record the creation revision. A record written by a revision bump has neither creation
     // revision nor version.
     if tombstone {
         return Change { revision, created: revision.main, version: 0, lengths: FieldLengths::default() };
     }
-    let lengths = FieldLengths::new(kv.value.len(), kv.lease);
+    let lengths = FieldLengths::new(kv.value_len, kv.lease);
     Change { revision, created: kv.create_revision, version: kv.version.max(1), lengths }
 }
 
@@ -88,7 +88,7 @@ impl IndexBuilder {
     }
 
     fn add_record(&mut self, record_key: &[u8], kv: &KeyValue) -> Result<()> {
-        self.add(&kv.key, change_of(RecordKey::from_bytes(record_key)?, kv), kv.lease);
+        self.add(&kv.key, change_of(RecordKey::from_bytes(record_key)?, Outline::of(kv)), kv.lease);
         Ok(())
     }
 

@@ -91,7 +91,7 @@ impl<'a> Txn<'a> {
         let (record, kv) = record::encode(key, value, lease, created, revision.main, version);
         self.store.undo.push(Undo::Index { key: kv.key.clone(), entry });
         let record_key = RecordKey { revision, tombstone: false };
-        self.store.note.add(record_key, &record);
+        self.store.note.add_decoded(record_key, &record, &kv);
         self.store.image.layers.live.append(record_key, record.clone());
         self.store.events.push(Event { kind: EventKind::Put, revision, kv, record });
         PutResult { revision, create_revision: created, version }
@@ -137,7 +137,7 @@ impl<'a> Txn<'a> {
         let key = kv.key.clone();
         self.store.undo.push(Undo::Index { key: key.clone(), entry: Some(entry) });
         let record_key = RecordKey { revision, tombstone: true };
-        self.store.note.add(record_key, &record);
+        self.store.note.add_decoded(record_key, &record, &kv);
         self.store.image.layers.live.append(record_key, record.clone());
         self.store.events.push(Event { kind: EventKind::Delete, revision, kv, record });
         key

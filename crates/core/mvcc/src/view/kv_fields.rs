@@ -88,10 +88,17 @@ impl<I: Borrow<Image>> Range<I> {
         }
         let left = found.len();
         found.sort_unstable_by_key(|(_, found): &(usize, FoundKey)| found.revision);
-        let mut bytes = vec![0; end];
+        let mut bytes = Vec::with_capacity(end);
         self.lookup = bolt::SequentialLookup::with_readahead();
         for (start, found) in found {
-            put_field(&mut &mut bytes[start..], self.tag, &self.read_found(&found)?);
+            let record = self.read_found(&found)?;
+            if start < bytes.len() {
+                put_field(&mut &mut bytes[start..], self.tag, &record);
+            } else {
+                // Only the room for fields that are read later is cleared.
+                bytes.resize(start, 0);
+                put_field(&mut bytes, self.tag, &record);
+            }
         }
         self.lookup = bolt::SequentialLookup::default();
         Ok(KvFields { bytes: bytes.into(), last: 0..0, left })

@@ -1,6 +1,5 @@
 //! The read half of the store: snapshots in O(1), read on any thread.
 
-mod encoding;
 mod events;
 mod hash;
 mod image;
@@ -19,7 +18,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use crate::error::{Error, Result};
 use crate::revision::Revision;
 
-pub use encoding::EncodedRange;
 pub use events::EventScan;
 pub use hash::{HashKv, HashRule};
 pub use image::Image;

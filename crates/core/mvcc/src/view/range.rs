@@ -15,7 +15,7 @@ use crate::index::{Direction, KeyMeta, KeyRange};
 use crate::record::{self, FieldLengths};
 use crate::revision::Revision;
 use crate::view::image::Image;
-use crate::view::kv_fields::{KVS_TAG, field_len};
+use crate::view::kv_fields::{KVS_TAG, field_len, put_field};
 use crate::view::query::{Filter, KeysOnly, RangeQuery, SortOrder, SortTarget};
 use crate::view::selected::SelectedKeys;
 use crate::view::{View, sort};
@@ -35,7 +35,7 @@ pub struct Range<I: Borrow<Image>> {
     /// Total length of all keys as fields of the response.
     encoded_len: usize,
     /// `None` if `slice` holds all keys.
-    walk: Option<KeyWalk>,
+    walk: Option<Box<KeyWalk>>,
     /// Copied index entries; those from `position` on are not yielded yet.
     slice: SelectedKeys,
     position: usize,
@@ -51,8 +51,6 @@ struct KeyWalk {
     range_end: Bytes,
     filter: Filter,
     direction: Direction,
-    /// Whether the current slice is the first one.
-    at_first: bool,
 }
 
 /// A selected key whose record is not read yet. Small, because there can be many.
@@ -139,8 +137,10 @@ impl<I: Borrow<Image>> Range<I> {
             self.count = index.count(query.key_range(), self.at) as i64;
         }
         self.cut(matched, limit);
-        let (key, range_end) = (query.key.clone(), query.range_end.clone());
-        self.walk = Some(KeyWalk { key, range_end, filter, direction, at_first: true });
+        if self.slice.len() < self.len {
+            let (key, range_end) = (query.key.clone(), query.range_end.clone());
+            self.walk = Some(Box::new(KeyWalk { key, range_end, filter, direction }));
+        }
     }
 
     /// In another order than by key: keeps the sorted entries, up to the limit.
@@ -284,30 +284,25 @@ impl<I: Borrow<Image>> Range<I> {
         Ok(record::encode(&kv.key, b"", kv.lease, kv.create_revision, kv.mod_revision, kv.version).0)
     }
 
+    /// Appends the remaining keys as fields of a response. For small ranges, since it reads them in their own order.
+    pub fn append_fields(&mut self, out: &mut Vec<u8>) -> Result<()> {
+        while let Some(item) = self.next_item()? {
+            put_field(out, self.tag, &item.record);
+        }
+        Ok(())
+    }
+
     /// The next key, decoded; `None` at the end.
     pub fn next_kv(&mut self) -> Result<Option<KeyValue>> {
         self.next_item()?.map(|item| item.kv()).transpose()
     }
 
-    /// Returns to the first key.
-    pub fn rewind(&mut self) {
-        self.yielded = 0;
-        self.position = 0;
-        if let Some(span) = &self.walk
-            && !span.at_first
-        {
-            self.slice.clear();
-            self.next_slice();
-        }
-    }
-
     /// Copies the entries after the current slice; the first ones if it is empty.
     fn next_slice(&mut self) {
-        let Some(span) = &mut self.walk else { return };
+        let Some(span) = &self.walk else { return };
         let last = self.slice.len().checked_sub(1).map(|last| self.slice.get(last).0.to_vec());
         self.slice.clear();
         self.position = 0;
-        span.at_first = last.is_none();
         let mut bounds = KeyRange::new(&span.key, &span.range_end).bounds();
         if let Some(last) = &last {
             let from = if span.direction == Direction::Forward { &mut bounds.0 } else { &mut bounds.1 };

@@ -7,7 +7,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::model::{Model, RangeResult, Refusal};
-use bytes::BytesMut;
 use disk::{Disk, MemDisk};
 use mvcc::{
     Bucket, CommitJob, EntryId, Error, EventKind, HashRule, Image, KeysOnly, Options, RangeQuery, Revision, SortOrder,
@@ -420,14 +419,11 @@ fn check_range(rng: &mut SmallRng, image: &Image, model: &Model) {
                 answer.count = whole.count;
             }
             // the encoded range must be identical and have the announced length
-            let mut encoded = range.encode().unwrap();
-            let mut bytes = BytesMut::new();
-            while encoded.fill(&mut bytes, 0).unwrap() && bytes.len() < encoded.len() {
-                let step = bytes.len() + rng.random_range(1..200);
-                encoded.fill(&mut bytes, step).unwrap();
-            }
-            assert_eq!(bytes.len(), encoded.len());
-            assert_eq!(RangeResponse::decode(bytes).unwrap().kvs, answer.kvs, "{query:?}");
+            let mut range = image.range(&query).unwrap();
+            let mut bytes = range.next_fields(rng.random_range(0..200)).unwrap().bytes().to_vec();
+            range.append_fields(&mut bytes).unwrap();
+            assert_eq!(bytes.len(), range.encoded_len());
+            assert_eq!(RangeResponse::decode(&bytes[..]).unwrap().kvs, answer.kvs, "{query:?}");
             Ok(answer)
         }
         Err(Error::Compacted) => Err(Refusal::Compacted),

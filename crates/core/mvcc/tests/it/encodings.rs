@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use bytes::BytesMut;
 use disk::MemDisk;
 use mvcc::{Bucket, EntryId, KeysOnly, Options, RangeQuery, Revision, Store};
 use prost::Message as _;
@@ -50,13 +49,11 @@ fn a_range_is_encoded_alike_whatever_its_size() {
             assert!(all.len() > bytes_max || all == whole);
         }
         for step in [10_000, 300_000, usize::MAX].into_iter().take(if is_large { 1 } else { 3 }) {
-            let mut encoded = view.range(&query).unwrap().encode().unwrap();
-            assert_eq!(encoded.len(), whole.len());
-            let (mut all, mut more) = (Vec::new(), true);
-            while more {
-                let mut part = BytesMut::new();
-                more = encoded.fill(&mut part, step).unwrap();
-                all.extend_from_slice(&part);
+            let mut range = view.range(&query).unwrap();
+            assert_eq!(range.encoded_len(), whole.len());
+            let mut all = Vec::new();
+            while all.len() < whole.len() {
+                all.extend_from_slice(range.next_fields(step).unwrap().bytes());
             }
             assert!(all == whole, "{keys} records in steps of {step}");
         }
@@ -66,13 +63,7 @@ fn a_range_is_encoded_alike_whatever_its_size() {
 /// Unknown fields, explicit zero values, missing versions: the announced length must be correct for such records too.
 #[test]
 fn records_that_no_etcd_writes_are_as_long_as_announced() {
-    // few enough for the small-range path, and more
-    for keys in [400, 1000] {
-        odd_records_are_as_long_as_announced(keys);
-    }
-}
-
-fn odd_records_are_as_long_as_announced(keys: i64) {
+    let keys = 1000;
     let disk = Arc::new(MemDisk::new(1));
     let db = bolt::Db::open(disk.clone(), Path::new("/db"), bolt::Options::default()).unwrap();
     let mut tx = db.write().unwrap();
@@ -103,11 +94,11 @@ fn odd_records_are_as_long_as_announced(keys: i64) {
             keys_only,
             ..Default::default()
         };
-        let mut encoded = store.image().range(&query).unwrap().encode().unwrap();
-        let mut bytes = BytesMut::new();
-        assert!(!encoded.fill(&mut bytes, usize::MAX).unwrap());
-        assert_eq!(bytes.len(), encoded.len());
-        let mut kvs = RangeResponse::decode(bytes).unwrap().kvs;
+        let mut range = store.image().range(&query).unwrap();
+        let mut bytes = range.next_fields(1000).unwrap().bytes().to_vec();
+        range.append_fields(&mut bytes).unwrap();
+        assert_eq!(bytes.len(), range.encoded_len());
+        let mut kvs = RangeResponse::decode(&bytes[..]).unwrap().kvs;
         // a record that happens to have the announced length is returned unchanged
         kvs.iter_mut().for_each(|kv| kv.version = kv.version.max(1));
         assert!(kvs == expected, "{keys_only:?}");

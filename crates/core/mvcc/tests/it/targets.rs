@@ -95,7 +95,7 @@ fn read_all(store: &Store) -> Result<()> {
             let range_end = vec![0].into();
             let sort_order = SortOrder::Descend;
             let query = RangeQuery { range_end, sort_order, sort_target, keys_only, limit, ..RangeQuery::default() };
-            image.range(&query)?.encode()?;
+            image.range(&query)?.next_fields(usize::MAX)?;
             caller(image.range(&RangeQuery { revision: image.compact_revision().max(1), ..query }))?;
         }
     }

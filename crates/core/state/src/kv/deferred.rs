@@ -220,12 +220,7 @@ impl Segment {
     pub fn append_to(&self, out: &mut Vec<u8>) -> mvcc::Result<()> {
         match self {
             Segment::Encoded(bytes) => out.extend_from_slice(bytes),
-            Segment::Keys(list) => {
-                let (mut range, end) = (list.open()?, out.len() + list.encoded_len);
-                while out.len() < end {
-                    out.extend_from_slice(range.next_fields(list.encoded_len)?.bytes());
-                }
-            }
+            Segment::Keys(list) => list.open()?.append_fields(out)?,
         }
         Ok(())
     }

@@ -82,7 +82,7 @@ impl Watchers {
 
     /// Watchers that have received something since the last call.
     pub(super) fn take_ready(&mut self) -> Vec<WatchId> {
-        std::mem::take(&mut self.ready).into_iter().collect()
+        if self.ready.is_empty() { Vec::new() } else { std::mem::take(&mut self.ready).into_iter().collect() }
     }
 
     pub(super) fn poll(&mut self, id: WatchId) -> WatchPoll {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::strings::{Strings, partition_point};
-use crate::index::key_history::{KeyHistory, UnpackedHistory};
+use crate::index::key_history::{CompactOutcome, KeyHistory, UnpackedHistory};
 
 #[derive(Clone, Debug, Default)]
 pub struct Leaf {
@@ -64,6 +64,21 @@ impl Leaf {
                 self.insert(i, history);
             }
         }
+    }
+
+    /// Leaves what a compaction at main revision `at` keeps. Begins at the end, so that removals move few bytes.
+    pub fn compact(&mut self, at: i64) {
+        for i in (0..self.len()).rev() {
+            match self.get(i).compacted(at) {
+                CompactOutcome::Unchanged => {}
+                CompactOutcome::Shortened(rest) => self.replace(i, rest.borrowed()),
+                CompactOutcome::Removed => self.remove(i),
+            }
+        }
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        (0..self.len()).map(|i| self.get(i).memory_bytes()).sum()
     }
 
     pub fn append(&mut self, other: &Leaf) {

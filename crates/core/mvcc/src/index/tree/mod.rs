@@ -125,6 +125,25 @@ impl Tree {
 
     /// Inserts, replaces or removes a key. `edit` gets its present history.
     pub fn update(&mut self, key: &[u8], edit: impl FnOnce(Option<KeyHistory<'_>>) -> Edit) {
+        self.edit_leaf(key, |leaf| update_leaf(leaf, key, edit));
+    }
+
+    /// Compacts all histories in the leaf of this key. Returns the number of its keys, and keeps `memory_bytes` current.
+    pub fn compact_leaf(&mut self, key: &[u8], at: i64, memory_bytes: &mut usize) -> usize {
+        let mut keys = 0;
+        self.edit_leaf(key, |leaf| {
+            keys = leaf.len();
+            *memory_bytes -= leaf.memory_bytes();
+            leaf.compact(at);
+            *memory_bytes += leaf.memory_bytes();
+            // A compaction keeps the newest change of each key that exists, so the other counts stay.
+            KeyCounts { all: leaf.len() as isize - keys as isize, ..KeyCounts::default() }
+        });
+        keys
+    }
+
+    /// `edit` may add one key, or remove any number, and returns the difference.
+    fn edit_leaf(&mut self, key: &[u8], edit: impl FnOnce(&mut Leaf) -> KeyCounts) {
         self.update_subtree(key, edit);
         if let Some((separator, right)) = self.split_if_overfull() {
             let mut separators = Strings::default();
@@ -139,9 +158,9 @@ impl Tree {
     }
 
     /// May leave this node empty or overfull, which its parent corrects.
-    fn update_subtree(&mut self, key: &[u8], edit: impl FnOnce(Option<KeyHistory<'_>>) -> Edit) -> KeyCounts {
+    fn update_subtree(&mut self, key: &[u8], edit: impl FnOnce(&mut Leaf) -> KeyCounts) -> KeyCounts {
         let difference = match &mut self.node {
-            Node::Leaf(leaf) => update_leaf(Arc::make_mut(leaf), key, edit),
+            Node::Leaf(leaf) => edit(Arc::make_mut(leaf)),
             Node::Branch(branch) => {
                 let branch = Arc::make_mut(branch);
                 let i = branch.child_for(key);

@@ -273,8 +273,8 @@ impl DamagedFile {
         copy.commit()?;
         let index = rebuild::from_db(&copy.db)?.index;
         match record::decode(record) {
-            Ok(kv) if fit(&index, &kv.key, change_of(key, &kv), self.finished) != Fit::None => {
-                copy.put_lost(&kv.key, change_of(key, &kv), kv.lease, salvaged)
+            Ok(kv) if fit(&index, &kv.key, change_of(key, record::Outline::of(&kv)), self.finished) != Fit::None => {
+                copy.put_lost(&kv.key, change_of(key, record::Outline::of(&kv)), kv.lease, salvaged)
             }
             Ok(_) | Err(_) => {
                 salvaged.lost_revisions.push(key.revision.main..=key.revision.main);

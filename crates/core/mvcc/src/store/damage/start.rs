@@ -23,7 +23,7 @@ pub fn open_around_damage(file: LockedFile, note: Note) -> Result<Option<(Db, Lo
     let (mut builder, mut index_sum) = (IndexBuilder::default(), 0_u64);
     let mut add = |key, record| {
         index_sum = index_sum.wrapping_add(index_hash(key, &record));
-        record::decode(record).map(|kv| builder.add(&kv.key, change_of(key, &kv), kv.lease))
+        record::decode(record).map(|kv| builder.add(&kv.key, change_of(key, record::Outline::of(&kv)), kv.lease))
     };
     let mut hidden = holes.iter().flat_map(Hole::unchecked_records).peekable();
     read_around_holes(&tx, |key, record| {

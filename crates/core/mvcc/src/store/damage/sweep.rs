@@ -91,7 +91,7 @@ impl Store {
         self.forget_hole(&hole, hidden_sum.or(whole_sum), &remaining);
         self.sweeper.records += dropped.len() as u64;
         for (_, change) in dropped {
-            self.image.layers.live.sweep(RecordKey { revision: change.revision, tombstone: change.is_tombstone() });
+            self.image.layers.live.sweep(&[RecordKey { revision: change.revision, tombstone: change.is_tombstone() }]);
         }
         self.image.layers.live.set_stand_in(hole.page, as_pairs(&remaining));
         Ok(hole.revisions.end)

@@ -10,9 +10,8 @@ use roaring::RoaringTreemap;
 use super::PAGES_PER_CHANGE;
 use super::blocks::damaged;
 use crate::backend::overlay::Overlay;
-use crate::error::Result;
 use crate::index::Change;
-use crate::record::{self, FieldLengths};
+use crate::record::{FieldLengths, Outline};
 use crate::revision::Revision;
 use crate::store::rebuild::{IndexBuilder, change_of};
 
@@ -31,10 +30,11 @@ pub(super) fn read_change(mut number: impl FnMut() -> io::Result<u64>) -> io::Re
 }
 
 /// Returns the entry and its weight. A commit that only moves pages has no overlay.
-pub(super) fn encode(commit: &PlannedCommit<'_>, overlay: Option<&Overlay>) -> Result<(Vec<u8>, u64)> {
-    let (records, swept) = overlay.map_or((0, 0), |overlay| (overlay.records().len(), overlay.swept().len()));
+pub(super) fn encode(commit: &PlannedCommit<'_>, overlay: Option<&Overlay>) -> io::Result<(Vec<u8>, u64)> {
+    // Swept records count at the end of their sweep. A base that is written earlier would still have them.
+    let records = overlay.map_or(0, |overlay| overlay.records().len() as u64 + overlay.compacted_records);
     let (written, freed) = (commit.written(), commit.freed());
-    let weight = WEIGHT_MIN + (records + swept) as u64 + (written.len() + freed.len()) as u64 / PAGES_PER_CHANGE;
+    let weight = WEIGHT_MIN + records + (written.len() + freed.len()) as u64 / PAGES_PER_CHANGE;
     let mut out = Vec::new();
     let head = [weight, commit.high_water(), written.len() as u64].into_iter();
     let runs = written.flat_map(|run| [run.start, run.end - run.start]);
@@ -42,10 +42,10 @@ pub(super) fn encode(commit: &PlannedCommit<'_>, overlay: Option<&Overlay>) -> R
         encode_varint(number, &mut out);
     }
     for (record_key, value) in overlay.iter().flat_map(|overlay| overlay.records().iter()) {
-        let kv = record::decode(value.clone())?;
+        let kv = Outline::decode(value).ok_or_else(damaged)?;
         encode_varint(kv.key.len() as u64, &mut out);
-        out.extend_from_slice(&kv.key);
-        for number in numbers_of(change_of(*record_key, &kv)).into_iter().chain([kv.lease as u64]) {
+        out.extend_from_slice(kv.key);
+        for number in numbers_of(change_of(*record_key, kv)).into_iter().chain([kv.lease as u64]) {
             encode_varint(number, &mut out);
         }
     }

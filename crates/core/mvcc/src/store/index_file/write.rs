@@ -23,6 +23,8 @@ use crate::index::{Index, common_prefix_len};
 const BASE_PER_ENTRIES: u64 = 4;
 /// A commit is followed by a part of the new base with this many times its weight.
 const BASE_PER_COMMIT: u64 = 16;
+/// The commit that ends a large sweep weighs more, but must not delay the next one for long.
+const COMMIT_WEIGHT_MAX: u64 = 1 << 15;
 
 /// The index of a commit.
 pub struct SealedIndex {
@@ -94,7 +96,8 @@ impl IndexFile {
         let mut files = self.files();
         files.overlay = None;
         if let Some(sealed) = sealed.filter(|_| self.needs_base(&files)) {
-            let changes_max = if is_start { u64::MAX } else { files.weight.max(1) * BASE_PER_COMMIT };
+            let changes_max =
+                if is_start { u64::MAX } else { files.weight.clamp(1, COMMIT_WEIGHT_MAX) * BASE_PER_COMMIT };
             if let Err(error) = self.write_base(&mut files, db, sealed, changes_max) {
                 self.give_up(&mut files, &error);
             }
@@ -175,7 +178,7 @@ impl Files {
             self.pause = self.pause.saturating_sub(overlay.map_or(0, |overlay| overlay.changes() as u64));
             return Ok(0);
         };
-        let (entry, weight) = entry::encode(commit, overlay.as_deref()).map_err(io::Error::other)?;
+        let (entry, weight) = entry::encode(commit, overlay.as_deref())?;
         let stamp = crc32c::crc32c_append(checksum, &entry).max(1);
         (self.fingerprint, self.weight) = (commit.fingerprint(stamp), weight);
         for OpenFile { out, weights } in &mut open {

@@ -4,7 +4,7 @@
 
 mod open;
 
-use self::open::{Found, Keys, Opened};
+use self::open::{Found, HEAD_BYTES_MAX, Keys, Opened};
 use super::abandoned::{RangeInProgress, Waits};
 use super::range_stream::RESPONSE_TAG;
 use super::throttle::{Admitted, Origin};
@@ -20,13 +20,13 @@ use crate::framing::{self, PREFIX_BYTES, Reading};
 use crate::large::Encoded;
 use access::Credentials;
 use admission::request::KvRequest;
-use bytes::BytesMut;
+use bytes::{Buf, Bytes};
 use member::failure::{Failure, status};
 use member::handle::MemberHandle;
 use member::monitor::request_text;
 use prost::Message;
 use prost::encoding::{encode_varint, encoded_len_varint};
-use proto::etcdserverpb::{RangeRequest, RangeResponse};
+use proto::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
 use state::checks;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -62,18 +62,18 @@ fn respond(
     mut call: Call,
 ) -> ResponseFuture {
     call.hold_request(request.key.len() + request.range_end.len());
+    let admitted = admit_range(&handle, request.serializable).and(admitted);
+    if let Err(refusal) = admitted.and_then(|()| checks::range(&request).map_err(status)) {
+        return Box::pin(std::future::ready(Ok(refused(refusal, call))));
+    }
+    // Futures above 1 KiB cost more to allocate.
+    let request = Box::new(request);
     Box::pin(async move {
-        let admitted = admit_range(&handle, request.serializable).and(admitted);
-        let outcome = match admitted.and_then(|()| checks::range(&request).map_err(status)) {
-            Ok(()) => prepare(&handle, &credentials, &request, &call).await,
-            Err(refusal) => Err(refusal),
-        };
-        let encoded = outcome.and_then(|(ready, admitted)| {
-            call.log_unary(ready.details.as_ref());
-            Ok(ready.encode(&handle, admitted)?)
-        });
-        Ok(match encoded {
-            Ok(encoded) => encoded.respond(call),
+        Ok(match prepare(&handle, &credentials, &request, &call).await {
+            Ok((ready, admitted)) => {
+                call.log_unary(ready.details.as_deref());
+                ready.encode(&handle, admitted).respond(call)
+            }
             Err(refusal) => refused(refusal, call),
         })
     })
@@ -91,7 +91,7 @@ pub async fn as_one_part(
     let outcome = async {
         let admitted = origin.pass_limits(Some(KvRequest::Range(request))).await?;
         let ready = EncodedResponse::of(open::open(origin, request, &mut Waits::default()).await?)?;
-        EncodedResponse { is_part: true, ..ready }.encode(&handle, admitted)
+        Ok::<_, Failure>(EncodedResponse { is_part: true, ..ready }.encode(&handle, admitted))
     };
     match outcome.await {
         Ok(encoded) => encoded.respond(call),
@@ -103,12 +103,12 @@ pub async fn as_one_part(
 struct EncodedResponse {
     /// The response is the field `range_response` of a `RangeStreamResponse`.
     is_part: bool,
-    /// The fields before and after the keys.
-    head: RangeResponse,
-    tail: RangeResponse,
+    header: ResponseHeader,
+    /// Of the `RangeResponse`.
+    len: usize,
     keys: Keys,
     found: Found,
-    details: Option<Details>,
+    details: Option<Box<Details>>,
     /// When the read began, after the read index and the permission check.
     began: Instant,
 }
@@ -131,7 +131,7 @@ async fn prepare(
     }
     let mut ready = outcome?;
     if handle.shared.settings.limits.is_logged(took) {
-        ready.details = Some(ready.details_of(request));
+        ready.details = Some(Box::new(ready.details_of(request)));
     }
     Ok((ready, admitted))
 }
@@ -146,7 +146,7 @@ fn log_slow(
 ) {
     handle.shared.metrics.slow_apply.inc();
     let error = outcome.as_ref().err().map(ToString::to_string);
-    let response = outcome.as_ref().map(|ready| request_text::of_range(ready.found.size.keys, ready.message_len()));
+    let response = outcome.as_ref().map(|ready| request_text::of_range(ready.found.size.keys, ready.len));
     lines::apply_took_too_long(&SlowApply {
         took,
         expected: handle.shared.settings.limits.slow_apply,
@@ -165,22 +165,21 @@ fn log_slow(
     }
 }
 
+/// The fields after the keys.
+fn tail_of(found: Found) -> RangeResponse {
+    RangeResponse { more: found.more, count: found.count, ..Default::default() }
+}
+
 impl EncodedResponse {
     fn of(opened: Opened) -> Result<EncodedResponse, Failure> {
         let Opened { header, keys, found, began } = opened;
-        let head = RangeResponse { header: Some(header), ..Default::default() };
-        let tail = RangeResponse { more: found.more, count: found.count, ..Default::default() };
-        let ready = EncodedResponse { is_part: false, head, tail, keys, found, details: None, began };
-        check_length(ready.message_len())?;
-        Ok(ready)
+        let len = RangeResponse { header: Some(header), ..tail_of(found) }.encoded_len() + found.size.bytes;
+        check_length(len)?;
+        Ok(EncodedResponse { is_part: false, header, len, keys, found, details: None, began })
     }
 
-    fn message_len(&self) -> usize {
-        self.head.encoded_len() + self.found.size.bytes + self.tail.encoded_len()
-    }
-
-    fn encode(self, handle: &MemberHandle, admitted: Admitted) -> Result<Encoded, Failure> {
-        let range_len = self.message_len();
+    fn encode(self, handle: &MemberHandle, admitted: Admitted) -> Encoded {
+        let range_len = self.len;
         admitted.count_read(|| range_len);
         let len = range_len + if self.is_part { 1 + encoded_len_varint(range_len as u64) } else { 0 };
         let mut head = Vec::with_capacity(PREFIX_BYTES + len - self.found.size.bytes);
@@ -189,18 +188,20 @@ impl EncodedResponse {
             head.push(RESPONSE_TAG);
             encode_varint(range_len as u64, &mut head);
         }
-        self.head.encode_raw(&mut head);
+        RangeResponse { header: Some(self.header), ..Default::default() }.encode_raw(&mut head);
+        let tail = tail_of(self.found);
         match self.keys {
-            Keys::Small(mut range, memory) => {
-                let mut message = BytesMut::with_capacity(PREFIX_BYTES + len);
-                message.extend_from_slice(&head);
-                range.fill(&mut message, usize::MAX)?;
-                self.tail.encode_raw(&mut message);
-                Ok(Encoded::whole(message.freeze(), memory.map(|memory| *memory)))
+            Keys::Small(mut message, memory) => {
+                let start = HEAD_BYTES_MAX - head.len();
+                message[start..HEAD_BYTES_MAX].copy_from_slice(&head);
+                tail.encode_raw(&mut message);
+                let mut message = Bytes::from(message);
+                message.advance(start);
+                Encoded::whole(message, memory.map(|memory| *memory))
             }
             Keys::Large(mut batches) => {
-                batches.push(self.tail.encode_to_vec());
-                Ok(Encoded::in_pieces(handle, head, batches, len, admitted))
+                batches.push(tail.encode_to_vec());
+                Encoded::in_pieces(handle, head, batches, len, admitted)
             }
         }
     }
@@ -210,7 +211,7 @@ impl EncodedResponse {
             request_count: 0,
             request_size: request.encoded_len() as i64,
             response_count: self.found.count,
-            response_size: self.message_len() as i64,
+            response_size: self.len as i64,
             content: request_text::range(request),
             key: Some(audit::KeyAccess::new("get", request.key.clone(), request.range_end.clone())),
         }

@@ -8,7 +8,7 @@ use crate::large::{Batches, Part, Size};
 use member::failure::Failure;
 use member::handle::MemberHandle;
 use memory_budget::{Charge, SMALL_BYTES};
-use mvcc::{EncodedRange, Image, Range, RangeQuery, View};
+use mvcc::{Image, Range, RangeQuery, View};
 use proto::etcdserverpb::{RangeRequest, ResponseHeader};
 use state::{StateView, kv};
 use std::time::Instant;
@@ -16,11 +16,15 @@ use telemetry::metrics::Op;
 
 /// Ranges with at most this many keys are always opened on the client thread.
 const FEW_KEYS: usize = 16;
+/// The most bytes of a response before its keys: the prefix, the length of a part, and the header.
+pub const HEAD_BYTES_MAX: usize = 64;
+/// The same after them: `more` and `count`.
+const TAIL_BYTES_MAX: usize = 13;
 
 /// The keys of a response.
 pub enum Keys {
-    /// Read already. The charge is for their memory, unless they are very few. The box costs less than the many moves.
-    Small(Box<EncodedRange<View>>, Option<Box<Charge>>),
+    /// Encoded already, after [`HEAD_BYTES_MAX`] of room. The charge is for their memory, unless they are very few.
+    Small(Vec<u8>, Option<Box<Charge>>),
     Large(Box<Batches>),
 }
 
@@ -94,7 +98,7 @@ fn estimate(keys: &Image, query: &RangeQuery) -> Size {
 }
 
 fn open_small(origin: Origin<'_>, keys: &View, query: &RangeQuery) -> mvcc::Result<Attempt> {
-    let range = keys.range(query)?;
+    let mut range = keys.range(query)?;
     let found = Found::of(&range);
     let memory = match found.size.bytes {
         0..=SMALL_BYTES => None,
@@ -103,7 +107,10 @@ fn open_small(origin: Origin<'_>, keys: &View, query: &RangeQuery) -> mvcc::Resu
             None => return Ok(Attempt::Needs(found.size)),
         },
     };
-    Ok(Attempt::Opened(Keys::Small(Box::new(range.encode()?), memory), found))
+    let mut fields = Vec::with_capacity(HEAD_BYTES_MAX + found.size.bytes + TAIL_BYTES_MAX);
+    fields.resize(HEAD_BYTES_MAX, 0);
+    range.append_fields(&mut fields)?;
+    Ok(Attempt::Opened(Keys::Small(fields, memory), found))
 }
 
 /// Waits for the memory first, so that the range is opened and sorted once. Only if it turns out much larger than

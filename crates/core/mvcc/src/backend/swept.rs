@@ -1,0 +1,40 @@
+//! The records that sweeps have deleted since the last commit.
+
+use imbl::{OrdSet, Vector};
+
+use crate::revision::RecordKey;
+
+/// Persistent: a clone is a snapshot in O(1).
+#[derive(Clone, Default)]
+pub struct Swept {
+    /// A sweep deletes in ascending order, so nearly all keys are appended here.
+    ascending: Vector<RecordKey>,
+    /// The last of those, which is the greatest of all.
+    last: Option<RecordKey>,
+    /// Those of a second sweep before the same commit.
+    others: OrdSet<RecordKey>,
+}
+
+impl Swept {
+    pub fn insert(&mut self, key: RecordKey) {
+        if self.last < Some(key) {
+            self.last = Some(key);
+            self.ascending.push_back(key);
+        } else if !self.contains(key) {
+            self.others.insert(key);
+        }
+    }
+
+    pub fn contains(&self, key: RecordKey) -> bool {
+        Some(key) <= self.last && (self.ascending.binary_search(&key).is_ok() || self.others.contains(&key))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.last.is_none()
+    }
+
+    /// In no particular order.
+    pub fn iter(&self) -> impl Iterator<Item = RecordKey> {
+        self.ascending.iter().chain(&self.others).copied()
+    }
+}
