@@ -26,6 +26,8 @@ pub fn generate(folder: &Path, sources: &[PathBuf], parsed: &[FileDescriptorProt
 
     let mut config = prost_build::Config::new();
     config.bytes(["."]).out_dir(messages.path()).format(false).skip_debug(SECRET);
+    // This rare field would be half of each message, and messages are moved many times.
+    config.boxed(".raftpb.Message.snapshot");
     config.compile_fds(compile(|file| !file.message_type.is_empty())?)?;
 
     let mut builder = tonic_prost_build::configure().build_server(false).out_dir(clients.path());

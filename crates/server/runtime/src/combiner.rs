@@ -17,6 +17,8 @@ use std::time::Duration;
 
 /// Turns after which a submitter leaves the rest to the owner.
 const SUBMITTER_TURNS: usize = 2;
+/// An idle queue keeps room for so many items, so that the next one needs no allocation.
+const KEPT_ITEMS_MAX: usize = 64;
 
 /// Processes the items of a queue.
 pub trait Worker<T>: Send {
@@ -207,6 +209,9 @@ impl<T> Combiner<T> {
                 std::mem::swap(&mut items, &mut state.items);
                 state.urgent = false;
                 continue;
+            }
+            if state.items.is_empty() && items.capacity() <= KEPT_ITEMS_MAX {
+                state.items = items;
             }
             state.busy = false;
             state.due = next.at;

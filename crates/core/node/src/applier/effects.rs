@@ -145,7 +145,7 @@ impl Applier {
             self.delayed_replies.no_space.push((now.monotonic + self.options.request_timeout, reply));
         } else if let Ok(ApplyResponse::Compaction { revision, physical: true, .. }) = reply.1 {
             self.delayed_replies.physical.push((revision, reply));
-        } else {
+        } else if self.options.ids.is_own(entry.id) {
             batch.replies.push(reply);
         }
     }

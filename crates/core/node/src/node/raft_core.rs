@@ -322,18 +322,20 @@ impl RaftCore {
                 work.reads.push((u64::from_be_bytes(id), read.index));
             }
         }
-        for message in ready.messages {
+        work.messages = ready.messages;
+        let is_local = |message: &mut Message| matches!(message.to, LOCAL_APPEND_THREAD | LOCAL_APPLY_THREAD);
+        for message in work.messages.extract_if(.., is_local) {
             match message.to {
                 LOCAL_APPEND_THREAD => {
                     assert!(work.persist.is_none(), "a second batch for the log would replace the first");
                     work.persist = Some(self.persist(message));
                 }
-                LOCAL_APPLY_THREAD => {
+                _ => {
                     let last = message.entries.last().map_or(0, |entry| entry.index);
                     self.applying.push_back((last, message.responses));
-                    work.apply.extend(message.entries);
+                    assert!(work.apply.is_empty(), "a second batch for the applier would replace the first");
+                    work.apply = message.entries;
                 }
-                _ => work.messages.push(message),
             }
         }
         Some(work)
@@ -365,7 +367,10 @@ impl RaftCore {
             hard_state.is_some_and(|new| (new.term, new.vote) != (self.hard_state.term, self.hard_state.vote));
         self.hard_state = hard_state.unwrap_or(self.hard_state);
         PersistRequest {
-            snapshot: message.snapshot.filter(|snapshot| snapshot.metadata.as_ref().is_some_and(|m| m.index > 0)),
+            snapshot: message
+                .snapshot
+                .map(|snapshot| *snapshot)
+                .filter(|snapshot| snapshot.metadata.as_ref().is_some_and(|m| m.index > 0)),
             entries: message.entries,
             hard_state,
             term_or_vote_changed,

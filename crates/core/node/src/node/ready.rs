@@ -126,11 +126,11 @@ impl Node {
         }
     }
 
-    fn send(&mut self, messages: Vec<Message>) {
-        let (snapshots, others): (Vec<_>, Vec<_>) =
-            messages.into_iter().partition(|message| message.msg_type == MessageType::MsgSnap as i32);
-        if !others.is_empty() {
-            self.actions.push_back(Action::Send(others));
+    fn send(&mut self, mut messages: Vec<Message>) {
+        let snapshots =
+            Vec::from_iter(messages.extract_if(.., |message| message.msg_type == MessageType::MsgSnap as i32));
+        if !messages.is_empty() {
+            self.actions.push_back(Action::Send(messages));
         }
         snapshots.into_iter().for_each(|snapshot| self.send_snapshot(snapshot));
     }
@@ -232,10 +232,10 @@ impl Node {
     }
 
     /// Sends the messages of a durable batch to peers and to raft itself.
-    fn deliver(&mut self, responses: Vec<Message>) {
-        let (own, others): (Vec<_>, Vec<_>) = responses.into_iter().partition(|message| message.to == self.id);
+    fn deliver(&mut self, mut responses: Vec<Message>) {
+        let others = responses.extract_if(.., |message| message.to != self.id).collect();
         self.send(others);
-        own.into_iter().for_each(|message| self.core.step_own(message));
+        responses.into_iter().for_each(|message| self.core.step_own(message));
     }
 
     /// Makes a hard state with a commit index of at least `index` durable, because the applier waits for it.

@@ -50,7 +50,7 @@ impl LaggingMember {
         before(&mut ahead);
         let (message, bytes) = sent(&mut ahead);
         let mut booted = boot(options(Arc::new(early.clone()), config()), NOW).unwrap();
-        let snapshot = message.snapshot.unwrap();
+        let snapshot = *message.snapshot.unwrap();
         let index = snapshot.metadata.as_ref().unwrap().index;
         let mut receiving = booted.snapshot_receiver.begin(index).unwrap();
         receiving.write(&bytes).unwrap();
@@ -291,7 +291,7 @@ fn databases_that_raft_passes_over_make_room() {
             from: 9,
             to,
             term: 1,
-            snapshot,
+            snapshot: snapshot.map(Box::new),
             ..Default::default()
         })));
         assert_eq!(waiting(&member), 1, "the next database replaces it");
@@ -313,7 +313,7 @@ fn install_at_3_6(before: impl FnOnce(&mut Member)) -> Result<BootedMember, node
     assert_eq!(ahead.booted.reader.view().versions().storage, Some(Version::V3_7));
     before(&mut ahead);
     let (message, bytes) = sent(&mut ahead);
-    let snapshot = Arc::new(message.snapshot.unwrap());
+    let snapshot = Arc::new(*message.snapshot.unwrap());
     let mut older = boot(at(Version::V3_6), NOW).unwrap();
     let mut receiving = older.snapshot_receiver.begin(snapshot.metadata.as_ref().unwrap().index).unwrap();
     receiving.write(&bytes).unwrap();

@@ -166,7 +166,7 @@ fn a_received_snapshot_is_installed_at_the_start() {
     ahead.snapshot_for(Message { to: 9, ..Message::default() });
     let ready = ahead.snapshots.pop().unwrap();
     let SnapshotTo::Peer(message) = ready.to else { panic!("not for a peer") };
-    let snapshot = message.snapshot.unwrap();
+    let snapshot = *message.snapshot.unwrap();
     let metadata = snapshot.metadata.clone().unwrap();
 
     let now = Now { monotonic: Duration::from_secs(1), unix_millis: 1_700_000_000_000 };

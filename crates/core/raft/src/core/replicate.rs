@@ -118,7 +118,7 @@ impl<S: Storage> Raft<S> {
         );
         progress.become_snapshot(id.index);
         let mut send = message(MessageType::MsgSnap, to);
-        send.snapshot = Some(snapshot);
+        send.snapshot = Some(Box::new(snapshot));
         self.send(send);
         true
     }

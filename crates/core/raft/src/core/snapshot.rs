@@ -11,7 +11,7 @@ use crate::storage::Storage;
 impl<S: Storage> Raft<S> {
     pub(super) fn handle_snapshot(&mut self, received: Message) -> Result<(), Error> {
         let mut response = message(MessageType::MsgAppResp, received.from);
-        let snapshot = received.snapshot.ok_or(Error::MalformedMessage("a MsgSnap without a snapshot"))?;
+        let snapshot = *received.snapshot.ok_or(Error::MalformedMessage("a MsgSnap without a snapshot"))?;
         let id = snapshot_id(&snapshot);
         let restored = self.restore(snapshot)?;
         tracing::info!(

@@ -38,7 +38,7 @@ impl<S: Storage> RawNode<S> {
             vote: hard_state.vote,
             commit: hard_state.commit,
             entries: ready.entries.clone(),
-            snapshot: ready.snapshot.clone(),
+            snapshot: ready.snapshot.clone().map(Box::new),
             responses,
             ..Default::default()
         })
@@ -59,7 +59,7 @@ impl<S: Storage> RawNode<S> {
             term: self.raft.term(),
             index: last.index,
             log_term: last.term,
-            snapshot: ready.snapshot.clone(),
+            snapshot: ready.snapshot.clone().map(Box::new),
             ..Default::default()
         })
     }

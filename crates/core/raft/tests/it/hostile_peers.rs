@@ -68,7 +68,7 @@ fn message(rng: &mut Rng, raw: &RawNode<MemoryStorage>) -> Message {
         index,
         entries,
         commit: number(rng, near_index),
-        snapshot,
+        snapshot: snapshot.map(Box::new),
         reject: rng.percent(30),
         reject_hint: number(rng, near_index),
         context: if rng.percent(20) { Bytes::from_static(b"CampaignTransfer") } else { bytes(rng) },

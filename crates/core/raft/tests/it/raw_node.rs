@@ -154,7 +154,7 @@ fn a_conf_change_from_before_a_snapshot_changes_nothing() {
         from: 1,
         to: 2,
         term: 1,
-        snapshot: Some(snapshot(10, voters(&[1, 2, 3]))),
+        snapshot: Some(snapshot(10, voters(&[1, 2, 3])).into()),
         ..Default::default()
     };
     raw.step_peer(message).unwrap();

@@ -15,6 +15,8 @@ const BUFFER_BYTES: usize = 32 << 10;
 const ENTRIES_FIELD: u32 = 7;
 /// The field number of `Entry.data`.
 const DATA_FIELD: u32 = 4;
+/// Four keys, each with a number.
+const ENTRY_HEAD_BYTES_MAX: usize = 4 * 11;
 
 /// Encoded bytes. Large values are shared with the entries instead of copied, and form parts of their own.
 #[derive(Debug, Default)]
@@ -66,11 +68,12 @@ impl OutputBuffer {
         let entries = std::mem::take(&mut message.entries);
         let lens = entries.iter().map(|entry| entry.encoded_len());
         let framed = |len: usize| 1 + encoded_len_varint(len as u64) + len;
-        let len = message.encoded_len() + lens.map(framed).sum::<usize>();
+        let head_len = message.encoded_len();
+        let len = head_len + lens.map(framed).sum::<usize>();
         let buffer = self.buffer();
         buffer.put_u64(len as u64);
         // Protobuf allows any order of fields. The entries come last because their data may be shared.
-        message.encode_raw(buffer);
+        proto::encode(&message, head_len, buffer);
         for entry in &entries {
             let buffer = self.buffer();
             encode_key(ENTRIES_FIELD, WireType::LengthDelimited, buffer);
@@ -81,7 +84,9 @@ impl OutputBuffer {
     }
 
     fn put_entry(&mut self, entry: &Entry) {
-        let buffer = self.buffer();
+        // On the stack, since the buffer would check its capacity at each byte.
+        let mut head = [0; ENTRY_HEAD_BYTES_MAX];
+        let buffer = &mut &mut head[..];
         if entry.entry_type != 0 {
             int32::encode(1, &entry.entry_type, buffer);
         }
@@ -94,7 +99,9 @@ impl OutputBuffer {
         if !entry.data.is_empty() {
             encode_key(DATA_FIELD, WireType::LengthDelimited, buffer);
             encode_varint(entry.data.len() as u64, buffer);
-            self.put_shared(&entry.data);
         }
+        let head_len = ENTRY_HEAD_BYTES_MAX - buffer.len();
+        self.buffer().put_slice(&head[..head_len]);
+        self.put_shared(&entry.data);
     }
 }

@@ -27,7 +27,14 @@ pub fn snapshot(from: u64, to: u64) -> Message {
     let conf_state = Some(ConfState { voters: vec![1, 2], ..ConfState::default() });
     let metadata = Some(SnapshotMetadata { conf_state, index: 163, term: 4 });
     let snapshot = Some(Snapshot { data: Bytes::from_static(b"{}"), metadata });
-    Message { msg_type: MessageType::MsgSnap.into(), from, to, term: 4, snapshot, ..Message::default() }
+    Message {
+        msg_type: MessageType::MsgSnap.into(),
+        from,
+        to,
+        term: 4,
+        snapshot: snapshot.map(Box::new),
+        ..Message::default()
+    }
 }
 
 #[test]

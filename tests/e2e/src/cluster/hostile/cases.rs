@@ -220,7 +220,7 @@ impl Cases<'_> {
         let conf_state = ConfState { voters: self.state.voters.clone(), ..Default::default() };
         let metadata = SnapshotMetadata { conf_state: Some(conf_state), index, term };
         let snapshot = Snapshot { data: Bytes::from_static(b"{}"), metadata: Some(metadata) };
-        Message { term, snapshot: Some(snapshot), ..self.message(MessageType::MsgSnap as i32) }
+        Message { term, snapshot: Some(snapshot.into()), ..self.message(MessageType::MsgSnap as i32) }
     }
 
     fn envelope(message: &Message, database: &[u8]) -> Vec<u8> {

@@ -35,7 +35,7 @@ impl SealedCommit {
             SnapshotTo::Repair(ticket, _) => SnapshotTo::Repair(*ticket, Box::new(self.snapshot())),
             SnapshotTo::Peer(message) => {
                 let mut message = message.clone();
-                message.snapshot = Some(self.snapshot());
+                message.snapshot = Some(Box::new(self.snapshot()));
                 SnapshotTo::Peer(message)
             }
         }

@@ -358,7 +358,7 @@ impl ScriptRunner {
             from: number("from"),
             to: self.node.id,
             term: number("term"),
-            snapshot: Some(Snapshot { metadata: Some(metadata), ..Snapshot::default() }),
+            snapshot: Some(Box::new(Snapshot { metadata: Some(metadata), ..Snapshot::default() })),
             ..Message::default()
         })));
     }

@@ -242,7 +242,7 @@ impl Cluster {
             term: raw.basic_status().hard_state.term,
             from,
             to,
-            snapshot: raw.storage().snapshot().ok(),
+            snapshot: raw.storage().snapshot().ok().map(Box::new),
             ..Default::default()
         };
         self.print(describe::message(&message));
@@ -266,7 +266,7 @@ impl Cluster {
             msg_type,
             to: case.parsed("to").unwrap_or(id),
             entries: entries.iter().map(|id| parse::entry(id)).collect(),
-            snapshot,
+            snapshot: snapshot.map(Box::new),
             from: number("from"),
             term: number("term"),
             log_term: number("log-term"),

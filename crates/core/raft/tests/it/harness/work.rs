@@ -59,7 +59,8 @@ impl Cluster {
         self.print(describe::message(&work));
         let hard_state = HardState { term: work.term, vote: work.vote, commit: work.commit };
         let hard_state = (hard_state != HardState::default()).then_some(hard_state);
-        let appended = self.node(id).raw.storage_mut().append(hard_state, work.snapshot, &work.entries);
+        let appended =
+            self.node(id).raw.storage_mut().append(hard_state, work.snapshot.map(|snapshot| *snapshot), &work.entries);
         appended.map_err(|error| error.to_string())?;
         self.respond(responses);
         Ok(())

@@ -134,7 +134,7 @@ impl Member {
         let Some(work) = self.append_work.pop_front() else { return };
         let hard_state = HardState { term: work.term, vote: work.vote, commit: work.commit };
         let hard_state = (hard_state != HardState::default()).then_some(hard_state);
-        self.write(hard_state, work.snapshot.as_ref(), &work.entries, oracle);
+        self.write(hard_state, work.snapshot.as_deref(), &work.entries, oracle);
         let id = self.config.id;
         let (own, others): (Vec<_>, Vec<_>) = work.responses.into_iter().partition(|message| message.to == id);
         self.local.extend(own);
