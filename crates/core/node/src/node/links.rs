@@ -30,6 +30,8 @@ pub(super) struct Links {
     streams: BTreeMap<u64, Stream>,
     /// Whether all other members were last seen to run [`Program::Current`].
     pub are_all_current: bool,
+    /// When the last heartbeat of a leader arrived.
+    pub heartbeat_at: Duration,
     /// When the check in progress began.
     checking: Option<Duration>,
     /// What was committed then.
@@ -73,13 +75,19 @@ impl Node {
         self.core.is_leader() || self.binding_stream().is_some_and(|stream| stream.is_open)
     }
 
-    /// Whether that stream has just ended. It will probably be opened again, or another leader be elected.
+    /// Whether that stream has ended, and will probably be opened again, or another leader be elected. Only a late heartbeat
+    /// shows that the leader goes on without it. Time alone does not, since the election may come later.
     pub(super) fn awaits_stream(&self) -> bool {
-        self.binding_stream().is_some_and(|stream| !stream.is_open && !self.is_settled(stream.since))
+        self.binding_stream()
+            .is_some_and(|stream| !stream.is_open && self.links.heartbeat_at < self.settled_at(stream.since))
+    }
+
+    fn settled_at(&self, since: Duration) -> Duration {
+        since + self.config.election * SETTLED_TIMEOUTS
     }
 
     fn is_settled(&self, since: Duration) -> bool {
-        self.now >= since + self.config.election * SETTLED_TIMEOUTS
+        self.now >= self.settled_at(since)
     }
 
     /// For [`proto::quoratepb::MemberReport::doubtful_links`].

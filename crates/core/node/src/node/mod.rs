@@ -439,6 +439,9 @@ impl Node {
         {
             *heard_at = Some(self.now);
         }
+        if kind == MessageType::MsgHeartbeat {
+            self.links.heartbeat_at = self.now;
+        }
         let dropped = match kind {
             MessageType::MsgApp => self.must_drop_appends(),
             MessageType::MsgProp => self.is_overloaded(ProposalKind::Client),

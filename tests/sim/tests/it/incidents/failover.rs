@@ -15,6 +15,13 @@ fn requests_at_the_other_members_succeed_in_time() {
     }
 }
 
+/// In this seed, a follower still follows the dead leader two election timeouts after their stream has ended.
+#[test]
+fn writes_wait_for_a_late_election() {
+    let summary = sim::check_progress(913);
+    assert!(summary.starts_with("PowerCut among 3"), "{summary}");
+}
+
 #[test]
 fn handovers_pass_on_the_time_of_leases() {
     let mut scenario = Scenario::new(3, |_| {});
