@@ -93,6 +93,11 @@ impl Node {
         self.size() <= page_size / 4 || matches!(self, Node::Branch(entries) if entries.len() < 2)
     }
 
+    /// Whether it is a leaf of large values, which [`Node::split`] would separate from any neighbour again.
+    pub(crate) fn stays_apart(&self, page_size: usize) -> bool {
+        matches!(self, Node::Leaf(items) if items.iter().all(|item| item.size() >= OWN_LEAF_PAGES_MIN * page_size))
+    }
+
     /// Appends the elements of the next node. Returns false without a change if one is a branch and the other a leaf.
     pub(crate) fn append(&mut self, next: Node) -> bool {
         match (self, next) {

@@ -153,3 +153,12 @@ fn a_power_failure_during_a_defragmentation_loses_nothing() {
         }
     }
 }
+
+#[test]
+fn a_deletion_does_not_rewrite_the_large_values_beside_it() {
+    let db = open(&MemDisk::new(1), &with_checksums()).unwrap();
+    write(&db, (0..).zip([100_000, 10, 10, 100_000].map(Some)));
+    let before = db.stats().pages_written;
+    write(&db, [(1, None)]);
+    assert_eq!(db.stats().pages_written - before, 3, "the leaf, its branch and the tree of buckets");
+}

@@ -41,7 +41,7 @@ pub fn content(tx: &ReadTx) -> bolt::Result<Model> {
             pairs.insert(key.to_vec(), value.to_vec());
             at = cursor.next()?;
         }
-        model.insert(String::from_utf8(name.to_vec()).expect("test names are valid UTF-8"), pairs);
+        model.insert(name.escape_ascii().to_string(), pairs);
     }
     Ok(model)
 }
