@@ -48,9 +48,10 @@ fn compaction_keeps_the_newest_and_a_tombstone_at_its_revision() {
     assert_eq!(left[..2], [put(3, 2, 2), put(4, 2, 3)]);
 
     let mut at_five = index.clone();
-    assert_eq!(at_five.compact_slice(5, b"", 1), Some(b"b".to_vec()));
+    assert_eq!(at_five.compact_slice(5, b"", 1), Some(b"a".to_vec()));
+    assert_eq!(at_five.compact_slice(5, b"a", 1), Some(b"b".to_vec()));
     assert_eq!(changes(&at_five, b"a").unwrap(), [Change { lengths: FieldLengths::default(), ..put(5, 5, 0) }]);
-    assert_eq!(at_five.compact_slice(6, b"", 1), Some(b"b".to_vec()));
+    assert_eq!(at_five.compact_slice(6, b"", 1), Some(b"a".to_vec()));
     assert_eq!(changes(&at_five, b"a"), None);
     // the older snapshot is unchanged
     assert_eq!(changes(&index, b"a").unwrap().len(), 4);

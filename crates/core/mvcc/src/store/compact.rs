@@ -31,6 +31,11 @@ const SLICE_RECORDS_MIN: usize = 2;
 /// Compactions waiting to be swept. Above this number, adjacent ones are merged and leave no hash.
 const PENDING_COMPACTIONS_MAX: usize = 64;
 
+/// The usual size of a page.
+const LEAF_BYTES_MIN: usize = 4096;
+/// About so much may the file grow by one commit of a sweep. People compact when the disk is nearly full.
+const GROWTH_BYTES_MAX: usize = 512 << 10;
+
 /// The result of one slice of a sweep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SweepProgress {
@@ -143,6 +148,14 @@ impl Store {
         self.sweep_slice(budget, bytes_max).inspect_err(|_| self.sweeper.has_partial_hash = true)
     }
 
+    /// Whether the sweep should pause until its deletions are sealed, so that its later commits can reuse the pages that this one
+    /// frees. It may go further if the file has room, and to keep up with heavy writes.
+    pub fn has_swept_enough(&self) -> bool {
+        let live = &self.image.layers.live;
+        let free_bytes = (self.image.size() - self.image.size_in_use()) as usize;
+        live.copied_bytes >= GROWTH_BYTES_MAX.max(free_bytes / 2).max(4 * live.data_bytes())
+    }
+
     fn sweep_slice(&mut self, budget: usize, bytes_max: usize) -> Result<SweepProgress> {
         let Some(sweep) = self.next_sweep() else { return Ok(SweepProgress::Idle) };
         let Compaction { revision, previous, .. } = sweep.compaction;
@@ -205,6 +218,8 @@ impl Store {
         let keep = KeptRevisions::new(&self.image.index, revision);
         let hash_before = hash;
         let mut removed = Vec::new();
+        let mut kept_bytes = 0;
+        let mut leaf_bytes = LEAF_BYTES_MIN;
         let mut removed_sums = Note::default();
         let (mut next, mut bytes) = ((readable_end < end).then_some(readable_end), 0);
         for (seen, record) in self.image.layers.records(from, readable_end).enumerate() {
@@ -228,8 +243,12 @@ impl Store {
             if !kept {
                 removed.push(key);
                 removed_sums.add(key, &value);
+            } else {
+                kept_bytes += value.len();
+                leaf_bytes = leaf_bytes.max(value.len());
             }
         }
+        self.image.layers.live.copied_bytes += kept_bytes.min(removed.len() * leaf_bytes);
         self.sweeper.records += removed.len() as u64;
         self.sweeper.swept_sum = self.sweeper.swept_sum.wrapping_add(removed_sums.sum);
         self.note.sum = self.note.sum.wrapping_sub(removed_sums.sum);

@@ -82,6 +82,7 @@ impl Run {
     fn run(mut self, steps: usize) {
         for _ in 0..steps {
             match self.rng.random_range(0..100) {
+                0..15 if self.disk.exists(Path::new("/index.tmp")).unwrap() => self.kill_and_reopen(),
                 0..55 => self.entry(),
                 55..65 => self.publish(),
                 65..72 => self.seal(),
