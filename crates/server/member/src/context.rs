@@ -62,7 +62,12 @@ impl MemberContext {
         loop {
             tokio::time::sleep(crate::pins::REFRESH_INTERVAL).await;
             let view = self.published.reader.view();
-            self.gauges.pins.refresh(std::time::Instant::now(), view.kv(), view.kv().size());
+            self.gauges.pins.refresh(
+                std::time::Instant::now(),
+                view.kv(),
+                view.kv().size(),
+                self.gauges.is_defragmenting(),
+            );
             self.hubs.move_views(view.kv());
             // The writes of other members' clients meet the quota only in the applier.
             let lacks_room =

@@ -1,6 +1,7 @@
 //! Responses that hold a view of the store, or data read from it, while a slow client receives them. A view keeps old
 //! pages of the database from being used again, so each moves on to the newest view that has the same keys. Only a
 //! compaction prevents that. A response is cut if the file has grown meanwhile, and it stalls or has held its view for long.
+//! One that stalls is also cut if a defragmentation waits for it.
 
 use mvcc::View;
 use std::collections::BTreeMap;
@@ -30,7 +31,7 @@ struct Registry {
 trait Refresh: Send + Sync {
     /// Since when it has held its present view; `None` if it holds none.
     fn held_since(&self) -> Option<Instant>;
-    fn refresh(&self, now: Instant, newest: &View, file_bytes: u64);
+    fn refresh(&self, now: Instant, newest: &View, file_bytes: u64, is_defragmenting: bool);
 }
 
 /// The source of a response. A thread takes it out to read from it, and puts it back while the client receives the
@@ -109,8 +110,8 @@ impl Pins {
     }
 
     /// Moves responses to the newest view, and cuts those that do harm. `file_bytes` is the size of the database.
-    pub fn refresh(&self, now: Instant, newest: &View, file_bytes: u64) {
-        self.all().iter().for_each(|response| response.refresh(now, newest, file_bytes));
+    pub fn refresh(&self, now: Instant, newest: &View, file_bytes: u64, is_defragmenting: bool) {
+        self.all().iter().for_each(|response| response.refresh(now, newest, file_bytes, is_defragmenting));
     }
 }
 
@@ -139,7 +140,7 @@ impl<T: Send> Refresh for Mutex<Cell<T>> {
         (cell.move_to.is_some() && !cell.is_cut).then_some(cell.since)
     }
 
-    fn refresh(&self, now: Instant, newest: &View, file_bytes: u64) {
+    fn refresh(&self, now: Instant, newest: &View, file_bytes: u64, is_defragmenting: bool) {
         let cell = &mut *lock(self);
         let Some(source) = &mut cell.source else { return };
         let is_old = now.saturating_duration_since(cell.since) > cell.age_max;
@@ -147,7 +148,8 @@ impl<T: Send> Refresh for Mutex<Cell<T>> {
         cell.is_cut = match cell.move_to.map(|move_to| move_to(source, newest)) {
             None => stalls,
             Some(false) => {
-                file_bytes > *cell.file_bytes.get_or_insert(file_bytes) + GROWTH_BYTES_MAX && (stalls || is_old)
+                let has_grown = file_bytes > *cell.file_bytes.get_or_insert(file_bytes) + GROWTH_BYTES_MAX;
+                (has_grown && is_old) || (stalls && (has_grown || is_defragmenting))
             }
             Some(true) => {
                 (cell.since, cell.file_bytes) = (now, None);
@@ -166,8 +168,9 @@ mod tests {
     #[test]
     fn a_paused_response_is_cut_only_if_its_view_stays_and_the_file_grows() {
         let (pins, start, view) = (Arc::new(Pins::default()), Instant::now(), Machine::empty().state.reader().view());
-        let refresh =
-            |ages: u32, growths: u64| pins.refresh(start + AGE_MAX * ages, view.kv(), growths * GROWTH_BYTES_MAX);
+        let refresh = |ages: u32, growths: u64| {
+            pins.refresh(start + AGE_MAX * ages, view.kv(), growths * GROWTH_BYTES_MAX, false)
+        };
         let (source, moving) = (Arc::new(()), pins.hold((), |(), _| true));
         let staying = pins.hold(source.clone(), |_, _| false);
         for (ages, growths) in [(0, 0), (0, 9), (9, 1)] {
@@ -190,9 +193,9 @@ mod tests {
         let [stalled, progressing] = [(); 2].map(|()| pins.hold_backup(()));
         let later = Instant::now() + 2 * AGE_MAX;
         lock(&progressing.cell).used_at = later;
-        pins.refresh(later, view.kv(), 0);
+        pins.refresh(later, view.kv(), 0, false);
         assert!(!lock(&stalled.cell).is_cut);
-        pins.refresh(later, view.kv(), 2 * GROWTH_BYTES_MAX);
+        pins.refresh(later, view.kv(), 2 * GROWTH_BYTES_MAX, false);
         assert_eq!((stalled.take(), progressing.take()), (None, Some(())));
     }
 
@@ -202,9 +205,20 @@ mod tests {
         let (read, mark) = (pins.hold_buffer(()), pins.mark());
         let views = || pins.all().iter().filter_map(|response| response.held_since()).count();
         assert_eq!(views(), 1);
-        pins.refresh(Instant::now() + AGE_MAX * 2, Machine::empty().state.reader().view().kv(), u64::MAX / 2);
+        pins.refresh(Instant::now() + AGE_MAX * 2, Machine::empty().state.reader().view().kv(), u64::MAX / 2, false);
         assert!(read.take().is_none() && views() == 1);
         drop(mark);
         assert_eq!(views(), 0);
+    }
+
+    #[test]
+    fn a_defragmentation_cuts_only_a_backup_that_stalls() {
+        let pins = Arc::new(Pins::default());
+        let view = Machine::empty().state.reader().view();
+        for (idle, is_cut) in [(Duration::ZERO, false), (IDLE_MAX * 2, true)] {
+            let backup = pins.hold_backup(());
+            pins.refresh(Instant::now() + idle, view.kv(), 0, true);
+            assert_eq!(backup.take().is_none(), is_cut);
+        }
     }
 }

@@ -244,8 +244,8 @@ impl Applier {
     pub fn wake(&mut self, now: Now) -> Result<ApplierOutput, ApplierError> {
         let mut out = ApplierOutput::default();
         if self.sweep_at.is_some_and(|at| now.monotonic >= at) {
-            if self.state.pending().full {
-                // swept records also stay in memory until the next commit
+            // swept records also stay in memory until the next commit
+            if !self.is_stalled() && (self.state.pending().full || self.state.store().has_swept_enough()) {
                 self.commits.commit_soon_if(true);
                 self.sweep_at = Some(now.monotonic + self.options.compaction_sleep);
             } else {

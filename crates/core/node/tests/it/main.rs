@@ -13,5 +13,6 @@ mod mixtures;
 mod own_files;
 mod reference;
 mod skipping;
+mod space;
 mod starts;
 mod tools;

@@ -302,6 +302,7 @@ mod tests {
         let log = disk.open(&dir.join("wal.tmp").join("0.wal"), create).expect("segment");
         log.write_all_at(0, b"12345").expect("write");
         log.sync_data().expect("sync");
+        log.write_padding_at(5, &[0; 64]).expect("zeros");
         let snap = disk.open(&dir.join("tmp-1.snap"), create).expect("snapshot");
         snap.set_len(0).and_then(|()| snap.write_all_at(0, b"1")).and_then(|()| snap.sync_all()).expect("snapshot");
         drop(snap);

@@ -17,8 +17,6 @@ const IDLE_DEFRAGMENTATION_FACTOR: usize = 8;
 /// While a reader holds the pages, each pause is as long as the wait so far, within these bounds.
 const PAUSE_MIN: Duration = Duration::from_millis(2);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
-/// A defragmentation waits this long for one reader. A client that has stopped reading must not make it time out.
-const READER_WAIT_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub(super) struct Shrinking {
@@ -40,20 +38,12 @@ impl Shrinking {
                 let waited = now.saturating_sub(held_since);
                 self.held_since = Some(held_since);
                 self.due = Some(now + waited.clamp(PAUSE_MIN, PAUSE_MAX));
-                if waited >= READER_WAIT_MAX && !self.waiters.is_empty() {
-                    tracing::warn!("a snapshot or a slow reader needs old pages; the defragmentation goes on after it");
-                    self.respond(&Ok(ApplyResponse::Done), out);
-                }
             }
         }
     }
 
     fn end(&mut self, outcome: &Result<ApplyResponse, ApplyError>, out: &mut ApplierOutput) {
         self.due = None;
-        self.respond(outcome, out);
-    }
-
-    fn respond(&mut self, outcome: &Result<ApplyResponse, ApplyError>, out: &mut ApplierOutput) {
         out.replies.extend(self.waiters.drain(..).map(|ticket| (ticket, outcome.clone())));
     }
 }

@@ -50,7 +50,11 @@ impl CommitTimer {
 
     pub fn note_change(&mut self, now: Duration, may_wait: bool) {
         self.dirty_since.get_or_insert(now);
-        self.is_prompt |= !may_wait;
+        if !may_wait {
+            self.is_prompt = true;
+            // A start ends with such a change, and the writes that it has replayed are not recent.
+            self.last_write = None;
+        }
     }
 
     /// All changes so far are sealed or void.

@@ -1,0 +1,59 @@
+//! Compaction and defragmentation of a member that is short of space, or has a slow reader.
+
+use std::time::Duration;
+
+use disk::MemDisk;
+
+use crate::common::{Member, start};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// A member with so many values of 1000 bytes in its file, of which every third is deleted.
+fn thinned(disk: &MemDisk, keys: usize) -> Member {
+    let mut member = start(disk);
+    for key in 0..keys {
+        member.put(&key.to_string(), &"v".repeat(1000), 0).unwrap();
+    }
+    for key in (0..keys).step_by(3) {
+        member.delete(&key.to_string()).unwrap();
+    }
+    member.wait(5 * SECOND);
+    member
+}
+
+fn size(member: &Member) -> u64 {
+    member.booted.reader.view().kv().size()
+}
+
+#[test]
+fn a_compaction_that_rewrites_every_leaf_needs_little_room() {
+    struct Peak(u64);
+    impl node::Observer for Peak {
+        fn swept(&mut self, _: mvcc::SweepProgress, _: u64, image: &mvcc::Image) {
+            assert!(image.size() <= self.0, "the file has grown to {} bytes, beyond {}", image.size(), self.0);
+        }
+    }
+    let mut member = thinned(&MemDisk::new(1), 4000);
+    let before = size(&member);
+    member.booted.applier.observe(Box::new(Peak(before + (1 << 20))));
+    member.compact(member.revision(), true);
+    member.wait(SECOND);
+    assert!(size(&member) < before * 3 / 4, "{} of {before} bytes are left", size(&member));
+}
+
+#[test]
+fn a_defragmentation_is_answered_only_when_the_space_is_free() {
+    const TICKET: u64 = 7;
+    let mut member = thinned(&MemDisk::new(1), 600);
+    let before = size(&member);
+    let reader = member.booted.reader.view();
+    member.compact(member.revision(), true);
+    member.wait(SECOND);
+    member.defragment(TICKET);
+    member.wait(20 * SECOND);
+    assert!(!member.replies.contains_key(&TICKET));
+    drop(reader);
+    member.wait(SECOND);
+    assert!(member.replies[&TICKET].is_ok());
+    assert!(size(&member) < before * 3 / 4, "{} of {before} bytes are left", size(&member));
+}
