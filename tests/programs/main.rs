@@ -19,6 +19,7 @@ mod overload;
 mod proxies;
 mod queues;
 mod quota;
+mod renewals;
 mod search;
 mod serve;
 mod snapshot_backlog;
