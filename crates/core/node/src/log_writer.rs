@@ -147,8 +147,9 @@ impl LogWriter {
         if std::mem::replace(&mut self.marked_segment, self.wal.sequence()) != self.marked_segment {
             self.mark.list_segments();
         }
-        if std::mem::take(&mut self.must_record_commit) {
+        if self.must_record_commit {
             self.record_commit()?;
+            self.must_record_commit = false;
         }
         failpoint::hit!("raftAfterSave");
         if let Some(index) = self.release.take() {
