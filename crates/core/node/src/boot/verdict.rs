@@ -44,9 +44,12 @@ pub fn read(disk: &dyn Disk, dir: &MemberDir) -> Verdict {
 
 /// Like [`read`], for the member's files in `dir` and a database at any path.
 pub(crate) fn read_in(disk: &dyn Disk, dir: &Path, db: &Path) -> Verdict {
-    match read_file(disk, &dir.join(layout::VERDICT.text)) {
+    let path = dir.join(layout::VERDICT.text);
+    match read_file(disk, &path) {
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Verdict::None,
         _ if Origin::of(disk, db, &dir.join(layout::CHECKSUMS.text)).is_foreign() => Verdict::None,
+        // Opening can fail without a file, for example if the process has no descriptor left.
+        Err(_) if disk.exists(&path).is_ok_and(|exists| !exists) => Verdict::None,
         content => content.ok().and_then(|content| decode(&content)).map_or(Verdict::Unreadable, Verdict::Differs),
     }
 }
@@ -146,4 +149,19 @@ fn decode(content: &[u8]) -> Option<Box<IntegrityFacts>> {
     let (message, crc) = content.split_last_chunk()?;
     let facts = IntegrityFacts::decode(message).ok()?;
     (crc32c::crc32c(message) == u32::from_le_bytes(*crc) && !message.is_empty()).then(|| Box::new(facts))
+}
+
+#[cfg(test)]
+mod tests {
+    use disk::{Fault, MemDisk, Operation};
+
+    use super::*;
+
+    #[test]
+    fn a_failure_to_open_an_absent_file_is_no_verdict() {
+        let (disk, dir) = (MemDisk::new(1), MemberDir::new(Path::new("/data"), None));
+        disk.create_dir_all(&dir.member(), 0o700).unwrap();
+        disk.inject(Fault { operation: Operation::Read, after: 0, times: 1, error: ErrorKind::Other });
+        assert_eq!(read(&disk, &dir), Verdict::None);
+    }
 }
