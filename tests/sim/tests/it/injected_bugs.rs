@@ -66,6 +66,7 @@ fn the_page_cache_after_a_failed_sync_is_not_durable() {
         InjectedBug::TrustsPageCache,
         &[
             "does not start again: database",
+            "does not start again: wal",
             "does not start again: failed to recover v3 backend",
             "it differs from its checksum",
             "ahead of what is committed",
