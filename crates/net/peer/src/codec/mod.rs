@@ -49,7 +49,6 @@ pub(crate) enum CodecError {
 
 /// The content of a stream.
 #[derive(Clone, Debug, PartialEq)]
-#[expect(clippy::large_enum_variant, reason = "link heartbeats are rare and short-lived")]
 pub(crate) enum Decoded {
     /// A heartbeat of the stream itself, not of raft.
     LinkHeartbeat {
