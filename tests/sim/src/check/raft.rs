@@ -32,6 +32,8 @@ pub struct Consensus {
     /// Entries by index and term.
     written: BTreeMap<(u64, u64), WrittenEntry>,
     committed: Vec<CommittedEntry>,
+    /// For each of them, the newest term in which it can have been committed. It may be later than the entry's own.
+    commit_terms: Vec<u64>,
     /// The writes of clients, each with the index at which it was committed. Their tickets make them unique.
     writes: BTreeMap<Bytes, Option<u64>>,
     /// Applies the committed entries.
@@ -51,6 +53,7 @@ impl Consensus {
             leaders: BTreeMap::new(),
             written: BTreeMap::new(),
             committed: Vec::new(),
+            commit_terms: Vec::new(),
             writes: BTreeMap::new(),
             model,
             hashes: BTreeMap::new(),
@@ -82,10 +85,9 @@ impl Consensus {
     pub fn record_leader(&mut self, member: u64, term: u64, now: Duration, term_at: impl Fn(u64) -> Option<u64>) {
         let (leader, _) = *self.leaders.entry(term).or_insert((member, now));
         assert_eq!(leader, member, "election safety: two leaders in term {term}");
-        for (index, committed) in (1..).zip(&self.committed) {
-            if committed.term >= term {
-                continue;
-            }
+        // Late votes can elect a leader after that of a later term. It need not have what that one has committed.
+        let last = self.commit_terms.partition_point(|committed_in| *committed_in < term) as u64;
+        for (index, committed) in (1..=last).zip(&self.committed) {
             if let Some(found) = term_at(index) {
                 assert_eq!(
                     found, committed.term,
@@ -94,7 +96,6 @@ impl Consensus {
             }
         }
         // Entries before the first one in memory are in a snapshot; entries after the last one are missing.
-        let last = self.committed.iter().rposition(|c| c.term < term).map_or(0, |at| at as u64 + 1);
         let missing = last > 0 && term_at(last).is_none() && term_at(last.saturating_sub(1)).is_some();
         assert!(!missing, "leader completeness: leader {member} of term {term} lacks committed entry {last}");
     }
@@ -127,6 +128,7 @@ impl Consensus {
                 let earlier = self.writes.get_mut(&entry.data).and_then(|index| index.replace(entry.index));
                 assert_eq!(earlier, None, "a write is applied twice, the second time as entry {}", entry.index);
                 self.committed.push(seen);
+                self.commit_terms.push(self.leaders.last_key_value().map_or(0, |(term, _)| *term).max(entry.term));
                 self.model.apply(entry);
                 true
             }
