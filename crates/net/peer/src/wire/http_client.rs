@@ -133,7 +133,8 @@ impl HttpClient {
                 outcome => return outcome,
             }
         }
-        let sender = self.connect(url, self.dialing.write_timeout).await?;
+        // Boxed, so that the state of a TLS handshake is not a part of every request.
+        let sender = Box::pin(self.connect(url, self.dialing.write_timeout)).await?;
         self.request_on(url, sender, request, max).await
     }
 

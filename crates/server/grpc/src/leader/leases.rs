@@ -25,11 +25,14 @@ pub async fn renew(handle: &MemberHandle, id: i64) -> Result<Option<i64>, Failur
             _ => return Err(Failure::wrong_reply()),
         }
         let term = *first_term.get_or_insert_with(|| handle.shared.published.status.get().term);
+        // These futures are large. Boxed, they are not copied with each renewal at the leader.
+        let forwarded = Box::pin(forward_renewal(handle, id, deadline));
+        let cut_off = Box::pin(leader::cut_off(handle, began, term));
         // The error is not "no leader", at which the Go client gives up leases that require one.
         tokio::select! {
             biased;
-            forwarded = forward_renewal(handle, id, deadline) => if let Some(ttl) = forwarded? { return Ok(ttl) },
-            () = leader::cut_off(handle, began, term) => return Err(ClientError::Timeout.into()),
+            forwarded = forwarded => if let Some(ttl) = forwarded? { return Ok(ttl) },
+            () = cut_off => return Err(ClientError::Timeout.into()),
         }
     }
 }
@@ -97,5 +100,18 @@ pub async fn ask_node(handle: &MemberHandle, event: impl FnOnce(Ticket) -> Event
     match handle.ask(ticket, event(ticket)).await? {
         Reply::Node(outcome) => Ok(outcome),
         _ => Err(Failure::wrong_reply()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_waiting_renewal_is_small() {
+        fn future_bytes<F>(_: impl Fn(&'static MemberHandle, i64) -> F) -> usize {
+            size_of::<F>()
+        }
+        assert!(future_bytes(renew) <= 1024, "{} bytes", future_bytes(renew));
     }
 }
