@@ -139,6 +139,9 @@ impl<B: ResponseBody> Sending<B> {
                 Unread::add(unread, 0, true);
                 break;
             }
+            if let Some(trailers) = self.body.take_constant_trailers() {
+                return Poll::Ready(Progress::Complete { is_sent: connection.send_end(stream, Some(trailers)) });
+            }
             let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
             let is_sent = match frame.map(|frame| frame.map(Frame::into_data)) {
                 Some(Ok(Ok(data))) => {
@@ -146,7 +149,7 @@ impl<B: ResponseBody> Sending<B> {
                     continue;
                 }
                 Some(Ok(Err(frame))) => match frame.into_trailers() {
-                    Ok(trailers) => connection.send_end(stream, Some(trailers)),
+                    Ok(trailers) => connection.send_end(stream, Some(&trailers)),
                     Err(_unknown) => continue,
                 },
                 // A reset is the only way to tell the client that the response is incomplete.

@@ -49,7 +49,7 @@ impl DecodeError {
 /// Returns whether the request declares gzip, and if so removes the header, because the service receives decompressed
 /// messages. Fails for any other compression.
 pub fn strip_gzip_encoding(headers: &mut HeaderMap) -> Result<bool, DecodeError> {
-    let Some(encoding) = headers.get(&ENCODING) else { return Ok(false) };
+    let Some(encoding) = crate::find_header(headers, &ENCODING) else { return Ok(false) };
     let is_gzip = encoding.as_bytes() == GZIP.as_bytes();
     if !is_gzip && !matches!(encoding.as_bytes(), b"" | b"identity") {
         let name = String::from_utf8_lossy(encoding.as_bytes());

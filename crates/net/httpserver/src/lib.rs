@@ -12,6 +12,7 @@ mod connection_state;
 mod control;
 mod driver;
 pub mod framing;
+mod headers;
 mod held;
 mod limiter;
 mod memory;
@@ -24,6 +25,7 @@ mod wakeups;
 
 pub use compression::{DecodeError, GzipBody, MessageDecoder, set_gzip_encoding, strip_gzip_encoding};
 pub use connection_state::{ActiveCall, ConnectionState};
+pub use headers::find_header;
 pub use limiter::{ConnectionLimiter, CountFiles, Excess, Slot};
 pub use monitored_stream::MonitoredStream;
 pub use paced_body::PacedBody;

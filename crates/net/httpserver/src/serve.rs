@@ -47,6 +47,11 @@ pub enum ResponseKind {
 
 pub trait ResponseBody: Body<Data = bytes::Bytes> + Send + Unpin {
     fn kind(&self) -> ResponseKind;
+
+    /// Ends the body if only constant trailers are left of it. As a frame, they would have to be built for each call.
+    fn take_constant_trailers(&mut self) -> Option<&'static http::HeaderMap> {
+        None
+    }
 }
 
 /// Handles the calls of a connection.

@@ -49,7 +49,7 @@ pub fn http2() -> Result<Round, BoxError> {
             connection.release(request.stream, request.body.len());
             connection.send_head(request.stream, StatusCode::OK, &head, false);
             connection.send_data(request.stream, Bytes::from_static(RESPONSE));
-            responses += usize::from(connection.send_end(request.stream, Some(header("grpc-status", "0"))));
+            responses += usize::from(connection.send_end(request.stream, Some(&header("grpc-status", "0"))));
         }
         while !connection.output().is_empty() {
             let bytes = connection.output().first().len();

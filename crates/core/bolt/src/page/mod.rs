@@ -117,7 +117,7 @@ impl Page {
         while low < high {
             let middle = (low + high) / 2;
             let (start, len) = key_range(bytes, offset, middle);
-            match bytes[start..start + len].cmp(key) {
+            match compare_keys(&bytes[start..start + len], key) {
                 std::cmp::Ordering::Less => low = middle + 1,
                 std::cmp::Ordering::Greater => high = middle,
                 std::cmp::Ordering::Equal => return (middle, true),
@@ -151,6 +151,15 @@ impl Page {
             (i, true) => i,
             (i, false) => i.saturating_sub(1),
         }
+    }
+}
+
+/// The order of the bytes. Revisions and lease IDs begin with a big-endian number, which mostly decides it without a call.
+#[inline]
+fn compare_keys(a: &[u8], b: &[u8]) -> std::cmp::Ordering {
+    match (a.first_chunk(), b.first_chunk()) {
+        (Some(a), Some(b)) if a != b => u64::from_be_bytes(*a).cmp(&u64::from_be_bytes(*b)),
+        _ => a.cmp(b),
     }
 }
 

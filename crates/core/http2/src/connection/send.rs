@@ -76,20 +76,20 @@ impl Connection {
 
     /// Completes a response. Returns whether all of it is in the output; otherwise [`Event::Drained`] says when. The client
     /// may still send a short rest of its request, which is ignored.
-    pub fn send_end(&mut self, stream: u32, trailers: Option<HeaderMap>) -> bool {
+    pub fn send_end(&mut self, stream: u32, trailers: Option<&HeaderMap>) -> bool {
         let Some(entry) = self.streams.get_mut(&stream) else { return true };
         if entry.queue.is_empty() {
             self.put_end(stream, trailers);
             return true;
         }
         entry.response = ResponseState::Queued;
-        self.enqueue(stream, Part::End(trailers));
+        self.enqueue(stream, Part::End(trailers.cloned()));
         false
     }
 
-    fn put_end(&mut self, stream: u32, trailers: Option<HeaderMap>) {
+    fn put_end(&mut self, stream: u32, trailers: Option<&HeaderMap>) {
         match trailers {
-            Some(trailers) => self.put_headers(stream, None, &trailers, true),
+            Some(trailers) => self.put_headers(stream, None, trailers, true),
             None => self.put_data(stream, Bytes::new(), flag::END_STREAM),
         }
         self.finish(stream);
@@ -208,7 +208,7 @@ impl Connection {
                 if window <= 0 { Sent::StreamBlocked } else { Sent::ConnectionBlocked }
             }
             Some(Part::End(trailers)) => {
-                self.put_end(stream, trailers);
+                self.put_end(stream, trailers.as_ref());
                 Sent::All
             }
             Some(Part::Data(mut data)) => {

@@ -57,7 +57,7 @@ async fn echo(mut stream: DuplexStream, seed: u64) {
             if parts.is_empty()
                 && let Some(trailers) = ending.take()
             {
-                connection.send_end(stream, trailers);
+                connection.send_end(stream, trailers.as_ref());
                 waiting.remove(&stream);
             }
         }

@@ -82,7 +82,7 @@ fn respond(bytes: &[u8]) {
                 finish(&mut connection, stream, data, is_complete);
             }
             Event::Trailers { stream, trailers } => {
-                connection.send_end(stream, Some(trailers));
+                connection.send_end(stream, Some(&trailers));
             }
             Event::OversizedRequest { stream } => {
                 connection.send_head(stream, StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, &HeaderMap::new(), true);

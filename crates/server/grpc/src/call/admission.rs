@@ -2,6 +2,7 @@
 
 use access::Credentials;
 use http::{HeaderMap, HeaderName, HeaderValue};
+use httpserver::find_header;
 use member::failure::status;
 use member::handle::MemberHandle;
 use proto::calls::Method;
@@ -22,7 +23,8 @@ pub fn admit<T>(handle: &MemberHandle, request: &tonic::Request<T>) -> Result<Cr
 
 /// Like [`admit`], for calls whose headers are read without tonic.
 pub fn admit_headers(handle: &MemberHandle, headers: &HeaderMap) -> Result<(), tonic::Status> {
-    if headers.get(&CLIENT_API_VERSION).is_some_and(|version| std::str::from_utf8(version.as_bytes()).is_err()) {
+    if find_header(headers, &CLIENT_API_VERSION).is_some_and(|version| std::str::from_utf8(version.as_bytes()).is_err())
+    {
         return Err(status(ClientError::InvalidClientAPIVersion));
     }
     if lacks_leader(handle, headers) {
@@ -64,7 +66,7 @@ fn not_for_learners(handle: &MemberHandle) -> tonic::Status {
 
 /// The version that the client names, if it is valid UTF-8.
 pub fn client_version(headers: &HeaderMap) -> Option<&str> {
-    headers.get(&CLIENT_API_VERSION).and_then(|version| std::str::from_utf8(version.as_bytes()).ok())
+    find_header(headers, &CLIENT_API_VERSION).and_then(|version| std::str::from_utf8(version.as_bytes()).ok())
 }
 
 /// Reports whether the call must fail without a leader: the first value must be exactly `true`, as in etcd.

@@ -19,7 +19,7 @@ pub type Deadline = Result<Option<Instant>, Status>;
 
 /// Reads the deadline from the headers. Errs if the value is malformed or the deadline has passed.
 pub fn of(headers: &HeaderMap) -> Deadline {
-    let Some(value) = headers.get(&GRPC_TIMEOUT) else { return Ok(None) };
+    let Some(value) = httpserver::find_header(headers, &GRPC_TIMEOUT) else { return Ok(None) };
     let text = String::from_utf8_lossy(value.as_bytes());
     let timeout = parse_timeout(&text).map_err(|why| Status::internal(format!("malformed grpc-timeout: {why}")))?;
     if timeout.is_zero() {

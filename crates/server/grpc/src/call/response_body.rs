@@ -79,6 +79,10 @@ impl httpserver::ResponseBody for ResponseBody {
     fn kind(&self) -> ResponseKind {
         self.response_kind()
     }
+
+    fn take_constant_trailers(&mut self) -> Option<&'static http::HeaderMap> {
+        if let ResponseBody::Message(body) = self { body.take_trailers() } else { None }
+    }
 }
 
 impl Body for ResponseBody {

@@ -12,11 +12,13 @@ use crate::framing::{self, PREFIX_BYTES, Reading};
 use crate::large::Encoded;
 use bytes::Bytes;
 use futures_util::FutureExt;
+use http::HeaderMap;
 use http_body::{Body, Frame};
 use httpserver::ResponseKind;
 use prost::Message;
 use std::convert::Infallible;
 use std::pin::Pin;
+use std::sync::LazyLock;
 use std::task::{Context, Poll};
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Response, Status};
@@ -116,6 +118,15 @@ impl MessageBody {
     pub fn respond(message: Bytes, kind: ResponseKind, call: Call) -> http::Response<ResponseBody> {
         framing::response(ResponseBody::Message(MessageBody { stage: UnaryStage::Message(message), kind, call }))
     }
+
+    /// Ends the call if its message has been taken.
+    pub fn take_trailers(&mut self) -> Option<&'static HeaderMap> {
+        static SUCCESS: LazyLock<HeaderMap> = LazyLock::new(framing::success);
+        let UnaryStage::Trailers = self.stage else { return None };
+        self.stage = UnaryStage::Ended;
+        self.call.end(Code::Ok as i32);
+        Some(&SUCCESS)
+    }
 }
 
 impl Body for MessageBody {
@@ -124,18 +135,13 @@ impl Body for MessageBody {
 
     fn poll_frame(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         let this = self.get_mut();
-        match std::mem::replace(&mut this.stage, UnaryStage::Ended) {
-            UnaryStage::Message(message) => {
-                this.stage = UnaryStage::Trailers;
-                this.call.sent(1, (message.len() - PREFIX_BYTES) as u64);
-                Poll::Ready(Some(Ok(Frame::data(message))))
-            }
-            UnaryStage::Trailers => {
-                this.call.end(Code::Ok as i32);
-                Poll::Ready(Some(Ok(Frame::trailers(framing::success()))))
-            }
-            UnaryStage::Ended => Poll::Ready(None),
-        }
+        let UnaryStage::Message(message) = &mut this.stage else {
+            return Poll::Ready(this.take_trailers().map(|trailers| Ok(Frame::trailers(trailers.clone()))));
+        };
+        let message = std::mem::take(message);
+        this.stage = UnaryStage::Trailers;
+        this.call.sent(1, (message.len() - PREFIX_BYTES) as u64);
+        Poll::Ready(Some(Ok(Frame::data(message))))
     }
 
     fn is_end_stream(&self) -> bool {
