@@ -57,3 +57,31 @@ fn a_defragmentation_is_answered_only_when_the_space_is_free() {
     assert!(member.replies[&TICKET].is_ok());
     assert!(size(&member) < before * 3 / 4, "{} of {before} bytes are left", size(&member));
 }
+
+#[test]
+fn a_defragmentation_that_overlaps_another_includes_what_was_deleted_meanwhile() {
+    let mut member = start(&MemDisk::new(1));
+    for key in 0..3000 {
+        member.put(&key.to_string(), &"v".repeat(100), 0).unwrap();
+    }
+    member.wait(5 * SECOND);
+    // It holds the first defragmentation up after that has gone through the leaves.
+    let reader = member.booted.reader.view();
+    member.put("0", "", 0).unwrap();
+    member.defragment(7);
+    member.wait(SECOND);
+    for key in (0..3000).step_by(5) {
+        member.delete(&key.to_string()).unwrap();
+    }
+    member.compact(member.revision(), true);
+    member.wait(SECOND);
+    assert!(!member.replies.contains_key(&7));
+    member.defragment(8);
+    drop(reader);
+    member.wait(SECOND);
+    let after_both = size(&member);
+    member.defragment(9);
+    member.wait(SECOND);
+    assert!([7, 8, 9].iter().all(|ticket| member.replies[ticket].is_ok()));
+    assert!(after_both <= size(&member) * 21 / 20, "{after_both} bytes, and then {}", size(&member));
+}

@@ -98,9 +98,10 @@ struct Tail {
 }
 
 impl Shrinker {
-    /// Makes the series include what the commits so far have freed. It keeps the higher goal.
+    /// Makes the series include what the commits so far have freed. It keeps the higher goal, and each request for that one
+    /// goes through all leaves anew.
     pub fn request(&mut self, db: &Db, goal: ShrinkGoal) {
-        if goal > self.goal {
+        if goal == ShrinkGoal::Smallest {
             self.goal = goal;
             self.repack_at = Some(repack::Position::default());
             self.unjoined = None;

@@ -142,7 +142,7 @@ impl CommitScheduler {
         if let Some((_, sealed)) = self.waiting.take() {
             self.put_back(sealed);
         }
-        self.defragment.append(&mut self.shrinking.waiters);
+        self.defragment.extend(self.shrinking.take_waiters());
         (std::mem::take(&mut self.snapshots), std::mem::take(&mut self.defragment))
     }
 

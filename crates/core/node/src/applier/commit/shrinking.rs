@@ -23,8 +23,10 @@ pub(super) struct Shrinking {
     /// When the next step is due; `None` if there is nothing to do.
     pub due: Option<Duration>,
     held_since: Option<Duration>,
-    /// Requests for a defragmentation.
-    pub waiters: Vec<Ticket>,
+    /// The requests for the running defragmentation.
+    waiters: Vec<Ticket>,
+    /// Those for the next one. The running one may have passed the leaves that they are about.
+    next_waiters: Vec<Ticket>,
 }
 
 impl Shrinking {
@@ -42,8 +44,12 @@ impl Shrinking {
         }
     }
 
+    pub fn take_waiters(&mut self) -> impl Iterator<Item = Ticket> {
+        self.waiters.drain(..).chain(self.next_waiters.drain(..))
+    }
+
     fn end(&mut self, outcome: &Result<ApplyResponse, ApplyError>, out: &mut ApplierOutput) {
-        self.due = None;
+        self.due = (!self.next_waiters.is_empty()).then_some(Duration::ZERO);
         out.replies.extend(self.waiters.drain(..).map(|ticket| (ticket, outcome.clone())));
     }
 }
@@ -51,16 +57,20 @@ impl Shrinking {
 impl Applier {
     /// Begins to return what the last commit has freed. With `waiters`, it is a defragmentation.
     pub(super) fn request_shrinking(&mut self, waiters: &[Ticket]) {
-        let goal = if waiters.is_empty() { ShrinkGoal::FreePages } else { ShrinkGoal::Smallest };
-        self.state.store_mut().request_shrinking(goal);
+        self.state.store_mut().request_shrinking(ShrinkGoal::FreePages);
         self.commits.shrinking.due = Some(Duration::ZERO);
-        self.commits.shrinking.waiters.extend(waiters);
+        self.commits.shrinking.next_waiters.extend(waiters);
     }
 
     /// Starts the next step if it is due. No job may be running.
     pub(super) fn shrink(&mut self, now: Duration, out: &mut ApplierOutput) {
         if self.commits.shrinking.due.is_none_or(|due| now < due) || self.commits.stopping {
             return;
+        }
+        let Shrinking { waiters, next_waiters, .. } = &mut self.commits.shrinking;
+        if waiters.is_empty() && !next_waiters.is_empty() {
+            *waiters = std::mem::take(next_waiters);
+            self.state.store_mut().request_shrinking(ShrinkGoal::Smallest);
         }
         if self.avoids_maintenance() {
             return self.commits.shrinking.end(&Err(ClientError::Damaged.into()), out);

@@ -74,7 +74,7 @@ impl CommitTimer {
 
     /// Whether [`CommitTimer::record_due`] has come. Returns true once for each such time.
     pub fn take_record(&mut self, now: Duration) -> bool {
-        self.unrecorded_since.take_if(|since| now >= *since + self.intervals.prompt).is_some()
+        self.record_due().is_some_and(|due| now >= due) && self.unrecorded_since.take().is_some()
     }
 }
 
