@@ -42,10 +42,16 @@ impl CommitMark {
         (is_same_log && head == encode(identity, index)).then_some(index)
     }
 
+    /// Like [`CommitMark::read`], but also if the log's files are copies. These may be older than the mark.
+    pub fn read_for_any_files(disk: &dyn Disk, dir: &MemberDir, identity: Metadata) -> Option<u64> {
+        let bytes = read_small(disk, &dir.path(layout::COMMIT_MARK)).ok()?;
+        let index = u64::from_le_bytes(*bytes.first_chunk()?);
+        bytes.starts_with(&encode(identity, index)).then_some(index)
+    }
+
     /// Whether this member has written the file, for whichever log.
     pub fn is_of(disk: &dyn Disk, dir: &MemberDir, identity: Metadata) -> bool {
-        let bytes = read_small(disk, &dir.path(layout::COMMIT_MARK)).unwrap_or_default();
-        bytes.first_chunk().is_some_and(|index| bytes.starts_with(&encode(identity, u64::from_le_bytes(*index))))
+        CommitMark::read_for_any_files(disk, dir, identity).is_some()
     }
 
     /// Begins with `index`. A higher mark is left by a log that is gone, so it must not come back.

@@ -195,6 +195,9 @@ pub enum BootNote {
     Stale { path: PathBuf },
     /// The member goes on from its database, although the log ends before the database's last entry.
     SkippedEntries { last_index: u64, consistent_index: u64 },
+    /// The log ends before an entry that this member has committed. It is a copy, which may be older on purpose, or the
+    /// start is forced.
+    OlderLog { last_index: u64, commit: u64 },
     /// Uncommitted entries were dropped to form a new cluster.
     Discarded { entries: u64 },
 }

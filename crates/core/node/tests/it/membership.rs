@@ -8,8 +8,10 @@ use crate::common::*;
 use bytes::Bytes;
 use disk::MemDisk;
 use node::{BootOptions, Config, Event, InitialMember, NodeResponse, member_id};
+use prost::Message as _;
 use proto::errors::ClientError;
-use proto::raftpb::{ConfChange, ConfChangeType};
+use proto::etcdserverpb::{InternalRaftRequest, PutRequest};
+use proto::raftpb::{ConfChange, ConfChangeType, Entry, Message, MessageType};
 use state::members::{ChangeContext, Member as Description};
 use state::{ApplyResponse, Version};
 
@@ -108,4 +110,30 @@ fn the_v2_tree_is_the_source_up_to_3_5() {
 fn the_buckets_are_the_source_from_3_6_on() {
     goes_through(Version::V3_6);
     goes_through(Version::V3_7);
+}
+
+#[test]
+fn a_forced_follower_keeps_the_writes_that_only_its_mark_shows_as_committed() {
+    let disk = MemDisk::new(1);
+    let mut member = Member::start(three(&disk, Version::V3_7)).unwrap();
+    let write = |index, value: &'static str| {
+        let put = Some(PutRequest { key: "k".into(), value: value.into(), ..PutRequest::default() });
+        let data = InternalRaftRequest { put, ..Default::default() }.encode_to_vec().into();
+        Entry { index, term: 2, data, ..Entry::default() }
+    };
+    member.handle(Event::Step(Box::new(Message {
+        msg_type: MessageType::MsgApp as i32,
+        from: member_id(&["http://localhost:2480".into()], "etcd-cluster", None),
+        to: member.booted.member_id,
+        term: 2,
+        index: 3,
+        log_term: 1,
+        commit: 3,
+        entries: vec![write(4, "committed"), write(5, "uncommitted")],
+        ..Message::default()
+    })));
+    let (disk, dir) = (disk.power_loss(), member.booted.dir.clone());
+    let identity = wal::identity(&disk, dir.wal()).unwrap();
+    wal::CommitMark::open(Arc::new(disk.clone()), dir, identity, 4);
+    assert_eq!(Member::start(forced(&disk, Version::V3_7)).unwrap().get("k").as_deref(), Some("committed"));
 }

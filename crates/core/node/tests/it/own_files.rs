@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::common::*;
 use disk::{Disk, MemDisk, Open};
 use node::boot::verdict::{self, Verdict};
-use node::{BootError, BootOptions, Config, Event};
+use node::{BootError, BootNote, BootOptions, Config, Event};
 use proto::etcdserverpb::Metadata;
 use proto::quoratepb::IntegrityFacts;
 use proto::raftpb::{ConfChange, ConfChangeType};
@@ -107,6 +107,18 @@ fn an_older_copy_of_snap_and_wal_starts_beside_all_own_files() {
     assert_eq!(value_at_start(&untouched).unwrap().as_deref(), Some("new69"));
     for name in [layout::LOST_ENTRIES, layout::DISPUTED_REMOVAL] {
         assert!(!disk.exists(&dir().path(name)).unwrap() && untouched.exists(&dir().path(name)).unwrap(), "{name:?}");
+    }
+}
+
+#[test]
+fn a_copied_log_is_reported_if_it_lacks_committed_entries() {
+    let (newest, older) = used();
+    for (source, lacks_entries) in [(&older, true), (&newest, false)] {
+        let disk = newest.fork(3);
+        replace_dir(&disk, source, &dir().snap());
+        replace_dir(&disk, source, dir().wal());
+        let notes = Member::start(boot_options(&disk)).unwrap().booted.notes;
+        assert_eq!(notes.iter().any(|note| matches!(note, BootNote::OlderLog { .. })), lacks_entries, "{notes:?}");
     }
 }
 

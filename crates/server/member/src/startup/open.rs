@@ -141,6 +141,10 @@ fn log_note(note: &BootNote) {
             let fields = [("last-log-index", (*last_index).into()), ("consistent-index", (*consistent_index).into())];
             logging::warn("the log lacks the last entry of the database; going on from the database", &fields);
         }
+        BootNote::OlderLog { last_index, commit } => {
+            let fields = [("last-log-index", (*last_index).into()), ("commit-index", (*commit).into())];
+            logging::warn("the log lacks committed entries; it is an older copy, or has lost its end", &fields);
+        }
         BootNote::Discarded { entries } => {
             logging::warn("discarded uncommitted entries to force a new cluster", &[("entries", (*entries).into())]);
         }
