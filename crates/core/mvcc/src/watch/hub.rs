@@ -45,6 +45,9 @@ pub struct HubConfig {
     pub slice_bytes: usize,
     /// A revision with more events is part of no slice: its responses are planned without holding it.
     pub slice_events_max: usize,
+    /// So many parked watchers of a stream resume with one slice. Its queue may be full again after a few of them, and
+    /// the work for the others is then lost. Not zero.
+    pub resumed_watchers_max: usize,
 }
 
 impl Default for HubConfig {
@@ -60,6 +63,7 @@ impl Default for HubConfig {
             slice_revisions: 1000,
             slice_bytes: 2 << 20,
             slice_events_max: 10_000,
+            resumed_watchers_max: 1000,
         }
     }
 }
@@ -230,11 +234,10 @@ impl Hub {
             return stream.pop();
         }
         stream.full = false;
-        let output = stream.pop();
-        for number in std::mem::take(&mut stream.parked) {
-            self.unpark(number, id);
+        if !stream.parked.is_empty() {
+            self.sync_queue.resuming.insert(id);
         }
-        output
+        stream.pop()
     }
 
     /// Whether the stream's queue is so full that the caller should read no further requests from it.

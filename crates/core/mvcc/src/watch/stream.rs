@@ -46,7 +46,7 @@ pub(super) struct Stream {
     /// Set when the queue is full, until it is half empty, or empty if it lacks memory.
     pub(super) full: bool,
     /// Watchers that wait for space in the queue.
-    pub(super) parked: Vec<u32>,
+    pub(super) parked: VecDeque<u32>,
     /// Progress requests that arrived before the hub received all published batches: the revisions to wait for.
     pub(super) progress_at: Vec<i64>,
     pub(super) tick_at: Duration,
@@ -69,7 +69,7 @@ impl Stream {
             granted_bytes: 0,
             lacks_memory: false,
             full: false,
-            parked: Vec::new(),
+            parked: VecDeque::new(),
             progress_at: Vec::new(),
             tick_at,
             tick_every,

@@ -40,6 +40,8 @@ pub(super) struct SyncQueue {
     turns: VecDeque<CallerNumber>,
     /// The number of rounds that have begun, in all queues.
     round: u64,
+    /// The streams that have got space again, and still have parked watchers.
+    pub(super) resuming: BTreeSet<StreamId>,
 }
 
 /// The queue of one caller.
@@ -68,12 +70,13 @@ struct HistorySlice {
 impl Hub {
     /// Whether unsynced watchers can be served, so that [`Hub::sync`] should be called.
     pub fn needs_sync(&self) -> bool {
-        !self.sync_queue.by_next.is_empty()
+        !self.sync_queue.by_next.is_empty() || !self.sync_queue.resuming.is_empty()
     }
 
     /// Serves one slice of history to unsynced watchers. `view` should be the newest. Fails only if the database
     /// cannot be read. The error names the stream for which it was read.
     pub fn sync(&mut self, view: &View) -> Result<(), SyncError> {
+        self.resume_parked();
         self.end_compacted(view.compact_revision());
         let Some((from, stream)) = self.next_in_line() else {
             return Ok(());
@@ -158,8 +161,20 @@ impl Hub {
         }
     }
 
-    /// Returns a watcher to the queue after its stream has space again.
-    pub(super) fn unpark(&mut self, number: u32, stream: StreamId) {
+    /// Returns the watchers that have waited longest to the queue, after their streams have space again.
+    fn resume_parked(&mut self) {
+        for id in std::mem::take(&mut self.sync_queue.resuming) {
+            let Some(stream) = self.streams.get_mut(&id).filter(|stream| !stream.full) else { continue };
+            let count = stream.parked.len().min(self.config.resumed_watchers_max);
+            let resumed = Vec::from_iter(stream.parked.drain(..count));
+            if !stream.parked.is_empty() {
+                self.sync_queue.resuming.insert(id);
+            }
+            resumed.into_iter().for_each(|number| self.unpark(number, id));
+        }
+    }
+
+    fn unpark(&mut self, number: u32, stream: StreamId) {
         if self.watchers.get(number).is_some_and(|w| w.stream == stream && w.phase == Phase::Parked) {
             self.watchers.set_phase(number, Phase::Unsynced);
             self.enqueue(number);
@@ -175,7 +190,7 @@ impl Hub {
         self.sync_queue.leave(number, next);
         self.watchers.set_phase(number, Phase::Parked);
         if let Some(stream) = self.streams.get_mut(&stream) {
-            stream.parked.push(number);
+            stream.parked.push_back(number);
         }
     }
 

@@ -72,13 +72,14 @@ impl Watcher {
     }
 }
 
-/// All watchers, with one index of the synced and one of the other watchers.
+/// All watchers, with an index for each phase.
 #[derive(Debug, Default)]
 pub(super) struct Watchers {
     slots: Vec<Option<Watcher>>,
     free: Vec<u32>,
     pub(super) synced: WatcherIndex,
     pub(super) unsynced: WatcherIndex,
+    parked: WatcherIndex,
     synced_count: usize,
 }
 
@@ -102,7 +103,7 @@ impl Watchers {
     }
 
     pub(super) fn has_target(&self, target: &WatchTarget) -> bool {
-        [&self.synced, &self.unsynced].iter().any(|index| !index.members(target).is_empty())
+        [&self.synced, &self.unsynced, &self.parked].iter().any(|index| !index.members(target).is_empty())
     }
 
     pub(super) fn get(&self, number: u32) -> Option<&Watcher> {
@@ -123,7 +124,7 @@ impl Watchers {
         let Some(old) = self.get(number).map(|w| w.phase) else {
             return;
         };
-        let moves = (old == Phase::Synced) != (phase == Phase::Synced);
+        let moves = old != phase;
         if moves {
             self.leave(number);
         }
@@ -149,24 +150,28 @@ impl Watchers {
         numbered.filter(|(_, w)| w.as_ref().is_some_and(|w| w.phase == Phase::Synced)).map(|(n, _)| n).collect()
     }
 
-    fn enter(&mut self, number: u32) {
-        let Some(watcher) = self.slots.get_mut(number as usize).and_then(Option::as_mut) else {
-            return;
+    /// A watcher, and the index of its phase.
+    fn with_index(&mut self, number: u32) -> Option<(&mut Watcher, &mut WatcherIndex)> {
+        let watcher = self.slots.get_mut(number as usize)?.as_mut()?;
+        let index = match watcher.phase {
+            Phase::Synced => &mut self.synced,
+            Phase::Unsynced => &mut self.unsynced,
+            Phase::Parked => &mut self.parked,
         };
-        let synced = watcher.phase == Phase::Synced;
-        let index = if synced { &mut self.synced } else { &mut self.unsynced };
+        Some((watcher, index))
+    }
+
+    fn enter(&mut self, number: u32) {
+        let Some((watcher, index)) = self.with_index(number) else { return };
         watcher.index_slot = index.insert(&watcher.target, number);
-        self.synced_count += usize::from(synced);
+        self.synced_count += usize::from(watcher.phase == Phase::Synced);
     }
 
     fn leave(&mut self, number: u32) {
-        let Some(watcher) = self.slots.get(number as usize).and_then(Option::as_ref) else {
-            return;
-        };
-        let (synced, index_slot) = (watcher.phase == Phase::Synced, watcher.index_slot);
-        let index = if synced { &mut self.synced } else { &mut self.unsynced };
+        let Some((watcher, index)) = self.with_index(number) else { return };
+        let index_slot = watcher.index_slot;
         let moved = index.remove(&watcher.target, index_slot);
-        self.synced_count -= usize::from(synced);
+        self.synced_count -= usize::from(watcher.phase == Phase::Synced);
         if let Some(moved) = moved.and_then(|m| self.get_mut(m)) {
             moved.index_slot = index_slot;
         }

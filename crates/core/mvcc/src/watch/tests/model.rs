@@ -74,6 +74,7 @@ impl Run {
             held_bytes_max: rng.random_range(50..5000),
             small_bytes: rng.random_range(1..200),
             slice_events_max: rng.random_range(1..10),
+            resumed_watchers_max: 1 + seed as usize % 4,
             ..HubConfig::default()
         };
         let fragment_bytes = config.fragment_bytes;

@@ -311,3 +311,28 @@ fn a_hub_gets_only_the_batches_that_concern_it_and_still_knows_the_revision() {
     fixture.hub.close_stream(stream);
     assert_eq!(["k", "p/1", "r"].map(|key| write(&mut fixture, key)), [0; 3]);
 }
+
+#[test]
+fn a_slice_looks_at_few_of_the_watchers_that_wait_for_one_stream() {
+    let mut fixture =
+        Fixture::new(HubConfig { stream_bytes_max: 1000, resumed_watchers_max: 10, ..HubConfig::default() });
+    fixture.apply(&[put("a", "1")]);
+    fixture.publish();
+    fixture.feed();
+    let stream = fixture.open();
+    for _ in 0..300 {
+        fixture.hub.create(stream, &create("a", "", 2), 2);
+    }
+    let mut served = Vec::new();
+    while fixture.hub.needs_sync() {
+        fixture.sync();
+        let responses = fixture.drain(stream);
+        served
+            .extend(responses.iter().filter(|response| !response.events.is_empty()).map(|response| response.watch_id));
+        let mut candidates = Vec::new();
+        fixture.hub.watchers.unsynced.find_all(b"a", &mut candidates);
+        assert!(candidates.len() <= 10, "{} candidates", candidates.len());
+    }
+    served.sort_unstable();
+    assert_eq!(served, Vec::from_iter(0..300));
+}
