@@ -123,6 +123,8 @@ pub(crate) struct ApplierOptions {
 /// The most records in one slice of a sweep. Entries wait while a slice runs; a thousand records take milliseconds.
 /// [`StepSize`] ends a slice of large records earlier.
 const SLICE_RECORDS: usize = 100;
+/// How often a sweep looks whether its deletions are sealed. A long pause between its batches must not add to that wait.
+const SEAL_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl ApplierOptions {
     /// Records in a slice of a sweep, and the pause after it. Each configured batch and its pause are divided into
@@ -247,7 +249,7 @@ impl Applier {
             // swept records also stay in memory until the next commit
             if !self.is_stalled() && (self.state.pending().full || self.state.store().has_swept_enough()) {
                 self.commits.commit_soon_if(true);
-                self.sweep_at = Some(now.monotonic + self.options.compaction_sleep);
+                self.sweep_at = Some(now.monotonic + self.options.compaction_sleep.min(SEAL_POLL_INTERVAL));
             } else {
                 self.sweep_unless_damaged(now.monotonic)?;
             }

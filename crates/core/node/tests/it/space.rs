@@ -85,3 +85,24 @@ fn a_defragmentation_that_overlaps_another_includes_what_was_deleted_meanwhile()
     assert!([7, 8, 9].iter().all(|ticket| member.replies[ticket].is_ok()));
     assert!(after_both <= size(&member) * 21 / 20, "{after_both} bytes, and then {}", size(&member));
 }
+
+#[test]
+fn an_interrupted_defragmentation_leaves_the_file_little_larger() {
+    let disk = MemDisk::new(1);
+    let mut member = start(&disk);
+    for key in 0..6000 {
+        member.put(&key.to_string(), &"v".repeat(600), 0).unwrap();
+    }
+    for key in (0..6000).step_by(10) {
+        member.delete(&key.to_string()).unwrap();
+    }
+    member.wait(5 * SECOND);
+    member.compact(member.revision(), true);
+    member.wait(SECOND);
+    let before = size(&member);
+    let _reader = member.booted.reader.view();
+    member.defragment(7);
+    member.wait(SECOND);
+    let after = size(&start(&disk.kill()));
+    assert!((before + 1..before + (1 << 20)).contains(&after), "{before} bytes have become {after}");
+}

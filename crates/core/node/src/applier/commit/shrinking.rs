@@ -12,8 +12,11 @@ use crate::event::Ticket;
 
 /// The usual size of a page, to express a step in pages.
 const PAGE_BYTES: usize = 4096;
-/// The steps of a defragmentation are so many times larger while nobody writes, since each one costs several syncs.
+/// The steps of a defragmentation are up to so many times larger while nobody writes, since each one costs several syncs.
 const IDLE_DEFRAGMENTATION_FACTOR: usize = 8;
+/// The file may grow by one step, and stays so if the member stops then. So a step is at most this part of it, or so large.
+const FILE_PER_STEP: usize = 32;
+const SMALL_STEP_BYTES: usize = 512 << 10;
 /// While a reader holds the pages, each pause is as long as the wait so far, within these bounds.
 const PAUSE_MIN: Duration = Duration::from_millis(2);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
@@ -77,6 +80,7 @@ impl Applier {
         }
         let may_hurry = !self.commits.shrinking.waiters.is_empty() && self.step_size.is_idle(now);
         let bytes = self.step_size.next(now) * if may_hurry { IDLE_DEFRAGMENTATION_FACTOR } else { 1 };
+        let bytes = bytes.min(SMALL_STEP_BYTES.max(self.state.image().size() as usize / FILE_PER_STEP));
         let Some(job) = self.state.shrink_step(bytes / PAGE_BYTES) else {
             return self.commits.shrinking.end(&Ok(ApplyResponse::Done), out);
         };
