@@ -55,7 +55,7 @@ impl Encoder {
         }
         match status {
             None => {}
-            Some(StatusCode::OK) => out.put_u8(0x88),
+            Some(StatusCode::OK) => out.extend_from_slice(&[0x88]),
             Some(status) => put_literal(out, ":status", status.as_str().as_bytes()),
         }
         for (name, value) in headers {
@@ -101,7 +101,7 @@ fn put_name(out: &mut BytesMut, pattern: u8, prefix_bits: u32, name: &str) {
     match static_index(name, b"") {
         Some((index, _)) => put_integer(out, pattern, prefix_bits, index),
         None => {
-            out.put_u8(pattern);
+            out.extend_from_slice(&[pattern]);
             put_string(out, name.as_bytes());
         }
     }
@@ -116,15 +116,15 @@ fn put_string(out: &mut BytesMut, text: &[u8]) {
 fn put_integer(out: &mut BytesMut, pattern: u8, prefix_bits: u32, value: usize) {
     let mask = (1usize << prefix_bits) - 1;
     if value < mask {
-        return out.put_u8(pattern | value as u8);
+        return out.extend_from_slice(&[pattern | value as u8]);
     }
-    out.put_u8(pattern | mask as u8);
+    out.extend_from_slice(&[pattern | mask as u8]);
     let mut rest = value - mask;
     while rest >= 0x80 {
-        out.put_u8(rest as u8 | 0x80);
+        out.extend_from_slice(&[rest as u8 | 0x80]);
         rest >>= 7;
     }
-    out.put_u8(rest as u8);
+    out.extend_from_slice(&[rest as u8]);
 }
 
 #[cfg(test)]

@@ -395,6 +395,7 @@ impl<'a> PackedChanges<'a> {
 impl Iterator for PackedChanges<'_> {
     type Item = Change;
 
+    #[inline(always)]
     fn next(&mut self) -> Option<Change> {
         if self.bytes.is_empty() {
             return None;

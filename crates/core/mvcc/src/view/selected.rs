@@ -12,6 +12,11 @@ pub(super) struct SelectedKeys {
 
 impl SelectedKeys {
     pub fn push(&mut self, key: &[u8], meta: KeyMeta) {
+        // Most ranges have one key, and growing an empty vector costs more than making one.
+        if self.entries.capacity() == 0 {
+            *self = SelectedKeys { keys: key.to_vec(), entries: vec![(key.len(), meta)] };
+            return;
+        }
         self.keys.extend_from_slice(key);
         self.entries.push((self.keys.len(), meta));
     }

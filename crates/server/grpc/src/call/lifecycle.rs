@@ -185,7 +185,7 @@ impl Call {
     /// Counts the call with this code. Only the first code counts.
     pub fn end(&mut self, code: i32) {
         if !std::mem::replace(&mut self.ended, true) {
-            self.context.metrics.grpc.handled(self.method, code, self.began.elapsed());
+            self.context.metrics.grpc.handled(self.method, code, || self.began.elapsed());
             if let Some(traced) = self.traced.take() {
                 traced.end(code);
             }

@@ -78,12 +78,12 @@ impl Grpc {
     }
 
     /// Counts a finished call. Status codes above 16 count as `Unknown`.
-    pub fn handled(&self, method: Method, code: i32, took: Duration) {
+    pub fn handled(&self, method: Method, code: i32, took: impl FnOnce() -> Duration) {
         let calls = self.calls(method);
         let code = usize::try_from(code).ok().filter(|code| *code < CODES.len()).unwrap_or(2);
         calls.handled[code].inc();
         if let Some(handling) = &calls.handling {
-            handling.observe(took);
+            handling.observe(took());
         }
     }
 

@@ -86,7 +86,7 @@ fn histograms_are_cumulative() {
     metrics.ranges.observe(Op::Range, true, Duration::from_micros(90));
     let put = Method::of_path("/etcdserverpb.KV/Put").unwrap();
     metrics.grpc.started(put);
-    metrics.grpc.handled(put, 0, Duration::from_millis(7));
+    metrics.grpc.handled(put, 0, || Duration::from_millis(7));
     let page = metrics.render(&Scrape::default());
     let expected = "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"0.001\"} 0
 etcd_disk_wal_fsync_duration_seconds_bucket{le=\"0.002\"} 0
