@@ -28,6 +28,8 @@ pub struct CommitMark {
     /// `None` if it can't be written. That only costs the check.
     file: Option<Arc<dyn File>>,
     identity: Metadata,
+    /// What it said at the start. After a power failure, that may be more than the log's own commit index.
+    index_min: u64,
 }
 
 impl CommitMark {
@@ -54,20 +56,23 @@ impl CommitMark {
         CommitMark::read_for_any_files(disk, dir, identity).is_some()
     }
 
-    /// Begins with `index`. A higher mark is left by a log that is gone, so it must not come back.
-    pub fn open(disk: Arc<dyn Disk>, dir: MemberDir, identity: Metadata, index: u64) -> CommitMark {
+    /// Begins with at least `commit`. A mark beyond `last_index` is left by a log that is gone, so it must not come back.
+    pub fn open(disk: Arc<dyn Disk>, dir: MemberDir, identity: Metadata, commit: u64, last_index: u64) -> CommitMark {
         let path = dir.path(layout::COMMIT_MARK);
-        let is_lowered = CommitMark::read(disk.as_ref(), &dir, identity).is_some_and(|earlier| earlier > index);
+        let earlier = CommitMark::read(disk.as_ref(), &dir, identity).unwrap_or(0);
+        let is_lowered = earlier > last_index;
+        let index = if is_lowered { commit } else { commit.max(earlier) };
         let open = || -> io::Result<Arc<dyn File>> {
             let file = disk.open(&path, Open::Create { mode: 0o600 })?;
             // In one write, so that an old index never gets the new list.
             file.write_all_at(0, &[&encode(identity, index)[..], &segment_list(disk.as_ref(), &dir)].concat())?;
             if is_lowered { file.sync_data().map(|()| file) } else { Ok(file) }
         };
-        CommitMark { file: open().ok(), disk, dir, identity }
+        CommitMark { file: open().ok(), disk, dir, identity, index_min: index }
     }
 
     pub fn record(&self, index: u64) {
+        let index = index.max(self.index_min);
         let _stays_behind = self.file.as_ref().map(|file| file.write_all_at(0, &encode(self.identity, index)));
     }
 

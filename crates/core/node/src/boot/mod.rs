@@ -299,7 +299,7 @@ fn assemble(
         request_timeout,
     };
     let identity = proto::etcdserverpb::Metadata { node_id: member_id, cluster_id };
-    let mark = wal::CommitMark::open(options.disk.clone(), dir.clone(), identity, durable_commit);
+    let mark = wal::CommitMark::open(options.disk.clone(), dir.clone(), identity, durable_commit, wal.last_index());
     Ok(BootedMember {
         node,
         log_writer: LogWriter::new(

@@ -44,9 +44,8 @@ pub(super) fn restart(
     // A restore may have been copied over the old files, so that the mark takes its log for the old one.
     let is_restored = origin.is_foreign() && (base.record.term, base.record.index) == (RESTORED_TERM, db_index);
     let owner = wal::identity(disk, dir.wal()).filter(|_| !is_restored);
-    let marked_commit = owner.and_then(|owner| CommitMark::read(disk, dir, owner));
     // A forced member goes on with what it has.
-    let mark = marked_commit.filter(|_| !options.force_new_cluster);
+    let mark = owner.filter(|_| !options.force_new_cluster).and_then(|owner| CommitMark::read(disk, dir, owner));
     let (base, opened) = open_log(options, dir, base, &records, db_index, mark.unwrap_or(0))?;
     let Opened { wal, mut contents, repaired } = opened;
     notes.extend(repaired.map(|cut| BootNote::Repaired { file: cut.file, offset: cut.offset, broken: cut.broken }));
@@ -54,8 +53,8 @@ pub(super) fn restart(
 
     let identity = contents.identity;
     let last_index = base.record.index + contents.entries.len() as u64;
-    let lacking = owner.and_then(|owner| CommitMark::read_for_any_files(disk, dir, owner));
-    notes.extend(lacking.filter(|commit| *commit > last_index).map(|commit| BootNote::OlderLog { last_index, commit }));
+    let marked = owner.and_then(|owner| CommitMark::read_for_any_files(disk, dir, owner));
+    notes.extend(marked.filter(|commit| *commit > last_index).map(|commit| BootNote::OlderLog { last_index, commit }));
     stale::forget_other_logs(disk, dir, (identity, last_index), notes)?;
     if origin.is_foreign() {
         stale::forget_database(disk, dir, notes)?;
@@ -73,7 +72,10 @@ pub(super) fn restart(
     skipped::accept(&mut contents, &state, &snap_files)?;
     refuse_foreign(&state, dir, &base, &contents)?;
     log_backend(&state, base.record.index);
-    if let Some(commit) = marked_commit.filter(|commit| options.force_new_cluster && *commit <= last_index) {
+    if options.force_new_cluster
+        && !origin.is_foreign()
+        && let Some(commit) = marked.filter(|commit| *commit <= last_index)
+    {
         // After a power failure, only the mark may show that the last writes are committed. No leader will say so.
         contents.hard_state.commit = contents.hard_state.commit.max(commit);
     }

@@ -134,6 +134,8 @@ fn a_forced_follower_keeps_the_writes_that_only_its_mark_shows_as_committed() {
     })));
     let (disk, dir) = (disk.power_loss(), member.booted.dir.clone());
     let identity = wal::identity(&disk, dir.wal()).unwrap();
-    wal::CommitMark::open(Arc::new(disk.clone()), dir, identity, 4);
+    wal::CommitMark::open(Arc::new(disk.clone()), dir, identity, 4, 5);
+    // As a service manager does before anybody looks.
+    drop(Member::start(three(&disk, Version::V3_7)).unwrap());
     assert_eq!(Member::start(forced(&disk, Version::V3_7)).unwrap().get("k").as_deref(), Some("committed"));
 }
