@@ -15,7 +15,7 @@ use state::{ResponseMode, State, StateOptions, V2Snapshot};
 use wal::aside::Reason;
 use wal::{LogStart, MemberDir, Opened, SnapFiles, Tail, Thinning, Wal, WalError, layout};
 
-use crate::boot::verdict;
+use crate::boot::{consistent_index, verdict};
 use crate::replacement;
 
 /// One sync of gigabytes would stall every log on the same disk.
@@ -137,7 +137,7 @@ impl Staging {
         }
         store.save_as_verified()?;
         let start = LogStart::of_file(snapshot);
-        Ok(StagedDb { files, index: start.record.index, start })
+        Ok(StagedDb { files, index: start.record.index, stored_index: start.record.index, start })
     }
 }
 
@@ -147,6 +147,8 @@ pub struct StagedDb {
     /// The snapshot that was sent with it.
     start: LogStart,
     index: u64,
+    /// The consistent index of its last commit.
+    stored_index: u64,
 }
 
 impl StagedDb {
@@ -159,8 +161,16 @@ impl StagedDb {
         self.files.db()
     }
 
+    /// A file that has lost its newest meta page opens at the commit before. Unlike a start, a running member would not
+    /// apply the missing entries again.
+    pub(crate) fn check_last_commit(&self) -> Result<(), RepairError> {
+        let found = consistent_index(&self.files.disk, &self.files.db())?;
+        if found < self.stored_index { Err(RepairError::Differs) } else { Ok(()) }
+    }
+
     /// `options` are those of the member's own state.
     pub(crate) fn catch_up(self, options: StateOptions) -> Result<CatchUp, RepairError> {
+        self.check_last_commit()?;
         let (files, record) = (&self.files, &self.start.record);
         let state = State::open(StateOptions {
             disk: files.disk.clone(),
@@ -282,7 +292,7 @@ impl CatchUp {
             return Err(RepairError::Differs);
         }
         let index = self.index();
-        Ok(StagedDb { index, ..self.staged })
+        Ok(StagedDb { index, stored_index: self.state.committed_entry().index, ..self.staged })
     }
 
     /// No start reads this file, so its commits need not wait for the log.

@@ -102,7 +102,7 @@ impl Applier {
         let has_snapshot = self.queue.iter().any(|item| matches!(item, QueueItem::Install(_)));
         let (applied, consistent) = (self.state.applied().index, self.state.consistent().index);
         let fits = !has_snapshot && applied == consistent && staged.index() >= consistent;
-        fits.then_some(()).ok_or(RepairError::NotContinued)
+        if fits { staged.check_last_commit() } else { Err(RepairError::NotContinued) }
     }
 
     fn switch_to(

@@ -127,7 +127,7 @@ fn find_leftover(disk: &Arc<dyn Disk>, dir: &MemberDir) -> Result<Option<Leftove
     Ok(snapshot_file(disk.as_ref(), &dir.snap())?.map(|path| Leftover::Other { path }))
 }
 
-pub(super) fn consistent_index(disk: &Arc<dyn Disk>, path: &Path) -> mvcc::Result<u64> {
+pub(crate) fn consistent_index(disk: &Arc<dyn Disk>, path: &Path) -> mvcc::Result<u64> {
     let read_only = bolt::Options { read_only: true, ..bolt::Options::default() };
     let tx = bolt::Db::open(disk.clone(), path, read_only)?.read();
     let Some(meta) = tx.bucket(Bucket::Meta.name().as_bytes())? else { return Ok(0) };

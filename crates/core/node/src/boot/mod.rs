@@ -44,6 +44,7 @@ use crate::log_writer::LogWriter;
 use crate::node::{InitialLog, Node, NodeInit};
 use crate::purger::Purger;
 use crate::snapshot_receiver::SnapshotReceiver;
+pub(crate) use database::consistent_index;
 
 /// With less, each commit would hold up the applier.
 const UNWRITTEN_BYTES_MIN: usize = 4 << 20;
