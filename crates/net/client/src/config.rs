@@ -1,6 +1,7 @@
 //! The configuration of a client, and the parser of its endpoints.
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -86,6 +87,17 @@ impl Default for Config {
     }
 }
 
+impl Config {
+    /// Looks up the different addresses of an endpoint. A Unix socket has none.
+    pub async fn addresses_of(&self, endpoint: &str) -> std::io::Result<Vec<SocketAddr>> {
+        let target = target(endpoint, self.tls.is_some()).map_err(std::io::Error::other)?;
+        let mut addresses = if target.is_unix { Vec::new() } else { netio::resolve(&target.address).await? };
+        addresses.sort();
+        addresses.dedup();
+        Ok(addresses)
+    }
+}
+
 /// Creates the TLS configuration of a gRPC client.
 pub fn connector(settings: &tls::Settings) -> Result<tls::Connector, tls::SetupError> {
     tls::Connector::new(settings, &[b"h2"])
@@ -98,6 +110,8 @@ pub(crate) struct Target {
     pub uri: String,
     /// `host:port`, or the path of a Unix socket.
     pub address: String,
+    /// The one to use among the addresses of the host.
+    pub chosen: Option<SocketAddr>,
     pub is_unix: bool,
     pub is_tls: bool,
 }
@@ -107,8 +121,14 @@ pub(crate) fn target(endpoint: &str, by_default: bool) -> Result<Target, Error> 
     let url = Url::endpoint(endpoint, by_default).map_err(Error::BadEndpoint)?;
     let (is_tls, scheme) = (url.is_tls(), if url.is_tls() { "https" } else { "http" });
     Ok(match url.socket_path() {
-        Some(address) => Target { uri: format!("{scheme}://localhost"), address, is_unix: true, is_tls },
-        None => Target { uri: format!("{scheme}://{}", url.authority), address: url.authority, is_unix: false, is_tls },
+        Some(address) => Target { uri: format!("{scheme}://localhost"), address, chosen: None, is_unix: true, is_tls },
+        None => Target {
+            uri: format!("{scheme}://{}", url.authority),
+            address: url.authority,
+            chosen: None,
+            is_unix: false,
+            is_tls,
+        },
     })
 }
 

@@ -88,6 +88,9 @@ impl Dialer {
     }
 
     async fn socket(&self) -> Result<Box<dyn Duplex>, netio::DialError> {
+        if let Some(address) = self.target.chosen {
+            return Ok(Box::new(netio::connect_tcp(&address.to_string(), None).await?));
+        }
         if self.target.is_unix {
             return Ok(Box::new(netio::connect_unix(&self.target.address).await?));
         }

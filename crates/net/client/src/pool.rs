@@ -2,6 +2,7 @@
 //!
 //! A call waits only while no endpoint is connected.
 
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -67,6 +68,11 @@ impl Connection {
     pub fn endpoint_index(&self) -> usize {
         self.endpoint_index
     }
+
+    /// Its number among the connections that the client has had to that endpoint.
+    pub fn generation(&self) -> u64 {
+        self.generation
+    }
 }
 
 pub(crate) struct Pool {
@@ -84,13 +90,24 @@ impl Pool {
         }
         let dialers =
             config.endpoints.iter().map(|name| dialer(name, config, stream_window)).collect::<Result<_, _>>()?;
-        let endpoints = config.endpoints.iter().map(|name| EndpointState {
+        Ok(Pool::with_dialers(&config.endpoints, dialers))
+    }
+
+    /// Another pool for the same endpoints, which connects to `address` if there is one.
+    pub fn duplicate(&self, config: &Config, address: Option<SocketAddr>) -> Pool {
+        let mut dialers = self.dialers.clone();
+        dialers.iter_mut().for_each(|dialer| dialer.target.chosen = address);
+        Pool::with_dialers(&config.endpoints, dialers)
+    }
+
+    fn with_dialers(names: &[String], dialers: Vec<Dialer>) -> Pool {
+        let endpoints = names.iter().map(|name| EndpointState {
             name: name.clone(),
             state: Mutex::new(ConnectionState::Connecting),
             broken: Notify::new(),
         });
         let shared = Arc::new(PoolState { endpoints: endpoints.collect(), changed: Notify::new() });
-        Ok(Pool { shared, dialers, cursor: AtomicUsize::new(0), tasks: Mutex::default() })
+        Pool { shared, dialers, cursor: AtomicUsize::new(0), tasks: Mutex::default() }
     }
 
     pub fn len(&self) -> usize {

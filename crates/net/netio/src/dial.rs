@@ -76,6 +76,14 @@ pub async fn connect_tcp(authority: &str, local: Option<IpAddr>) -> Result<TcpSt
     })
 }
 
+/// Returns the addresses of `host:port`.
+pub async fn resolve(authority: &str) -> io::Result<Vec<SocketAddr>> {
+    match authority.parse() {
+        Ok(address) => Ok(vec![address]),
+        Err(_) => LOOKUPS.resolve(authority).await,
+    }
+}
+
 /// Connects to the first address that responds. Errs with all failures, the earliest first.
 pub async fn connect_first(
     addresses: Vec<SocketAddr>,

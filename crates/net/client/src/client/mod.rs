@@ -2,6 +2,7 @@
 
 mod login;
 
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,6 +58,12 @@ impl Client {
     pub fn with_stream_window(config: Config, bytes: u32) -> Result<Client, Error> {
         let (pool, auth) = (Arc::new(Pool::new(&config, bytes)?), Arc::new(Auth::new(&config)?));
         Ok(Client { config: Arc::new(config), pool, auth, deadline: None, metadata: Vec::new() })
+    }
+
+    /// Returns a clone with connections of its own. If there is an `address`, they go there, and the host name of the endpoint
+    /// is only used for TLS and in requests. See [`Config::addresses_of`].
+    pub fn with_new_connections(&self, address: Option<SocketAddr>) -> Client {
+        Client { pool: Arc::new(self.pool.duplicate(&self.config, address)), ..self.clone() }
     }
 
     /// Returns a clone whose unary calls fail at `deadline`. It doesn't apply to streams opened with [`Client::open`].
