@@ -10,6 +10,10 @@
 //!   one, or fails with it.
 //! * The stream never waits for a client. A watcher whose queue is full is paused, and catches up later in a new group.
 //! * No watch starts in the future, because the member would then answer no progress request on the stream.
+//!
+//! etcd keeps events and progress responses in order, but its answers to creations may overtake them or fall behind. It also
+//! drops progress requests. So a progress response counts for a watch that catches up only with a proof that the member had
+//! the watch by then: see [`Coalescer::advance_groups`].
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -45,15 +49,14 @@ struct MemberStream {
     requests: VecDeque<Request>,
     /// A member answers creations in their order, and a refusal has no ID.
     unanswered_ids: VecDeque<GroupId>,
-    last_created_id: GroupId,
     /// The member has at least this revision.
     revision: i64,
     hosts: HashMap<WatchTarget, GroupId>,
     is_progress_queued: bool,
-    /// The last group that was created before the oldest unanswered progress request.
-    progress_asked_after: Option<GroupId>,
-    /// The last progress response: the last group that it covers, and its revision.
-    progress: (GroupId, i64),
+    /// The number of progress requests.
+    progress_asked: u64,
+    /// At least so many of them have been answered or dropped.
+    progress_settled: u64,
 }
 
 #[derive(Default)]
@@ -157,13 +160,13 @@ impl Coalescer {
                 Request::Create(id) => {
                     let Some(group) = self.groups.get_mut(&id) else { continue };
                     stream.unanswered_ids.push_back(id);
-                    stream.last_created_id = id;
+                    group.progress_asked_before = stream.progress_asked;
                     return Some(RequestUnion::CreateRequest(group.create_request(id, stream.revision)));
                 }
                 Request::Cancel(watch_id) => return Some(RequestUnion::CancelRequest(WatchCancelRequest { watch_id })),
                 Request::Progress => {
                     stream.is_progress_queued = false;
-                    stream.progress_asked_after.get_or_insert(stream.last_created_id);
+                    stream.progress_asked += 1;
                     return Some(RequestUnion::ProgressRequest(WatchProgressRequest {}));
                 }
             }
@@ -188,6 +191,8 @@ impl Coalescer {
             group.notify_progress(&response);
             self.join_host(id);
         } else if let Some(response) = group.assembler.push(response) {
+            // No answer to an earlier progress request follows the events of a watch.
+            self.stream.progress_settled = self.stream.progress_settled.max(group.progress_asked_before);
             let delivery = group.deliver(&response);
             self.coalesced_events += response.events.len() * delivery.reached.saturating_sub(1);
             delivery.overflowed.into_iter().for_each(|(watcher_id, position)| self.pause(watcher_id, position));
@@ -202,15 +207,11 @@ impl Coalescer {
 
     /// Prepares for a new stream, on which each group continues at its position.
     pub fn disconnected(&mut self) {
-        let (covered_id, revision) = std::mem::take(&mut self.stream).progress;
+        self.stream = MemberStream::default();
         let mut ids: Vec<GroupId> = self.groups.keys().copied().collect();
         ids.sort_unstable();
         for id in ids {
             let Some(group) = self.groups.get_mut(&id).filter(|group| group.stage != Stage::Paused) else { continue };
-            // Otherwise a compaction would end the watches of quiet keys.
-            if group.stage == Stage::CaughtUp && id <= covered_id {
-                group.caught_up(revision);
-            }
             group.stage = Stage::Queued;
             self.reopen(id);
         }
@@ -346,15 +347,47 @@ impl Coalescer {
         }
     }
 
-    /// The member has sent all events up to the revision of the response, for the watches that it had when it was asked.
+    /// The member has sent all events up to this revision, for the watches that it had when it was asked. Groups of quiet keys
+    /// need that position to resume after a compaction.
+    fn advance_groups(&mut self, revision: i64) {
+        // The response is younger than every watch that was created at a lower revision.
+        let is_older = |it: &&WatchGroup| matches!(it.stage, Stage::CatchingUp { created_at } if created_at < revision);
+        let passed = self.groups.values().filter(is_older).map(|group| group.progress_asked_before);
+        self.stream.progress_settled = passed.fold(self.stream.progress_settled, u64::max) + 1;
+        let mut advanced_ids = Vec::new();
+        let mut lacks_proof = false;
+        for (id, group) in &mut self.groups {
+            match group.stage {
+                Stage::Paused | Stage::Queued | Stage::Requested { .. } => {}
+                Stage::CatchingUp { .. } if group.progress_asked_before >= self.stream.progress_settled => {
+                    lacks_proof = true;
+                }
+                // A response that is older than a watch that has caught up is not beyond its position.
+                Stage::CatchingUp { .. } | Stage::CaughtUp => {
+                    group.caught_up(revision);
+                    advanced_ids.push(*id);
+                }
+            }
+        }
+        if advanced_ids.len() > self.stream.hosts.len() {
+            advanced_ids.sort_unstable();
+            advanced_ids.into_iter().for_each(|id| self.join_host(id));
+        }
+        // If nobody writes, the proof is that there are more responses than earlier requests.
+        if lacks_proof {
+            self.poll_progress();
+        }
+    }
+
+    /// Passes a progress response on to the clients that wait for one, if it holds for all of their watches.
     fn stream_progressed(&mut self, response: &WatchResponse, newest: i64) {
         let revision = response.header.map_or(0, |header| header.revision);
-        let Some(covered_id) = self.stream.progress_asked_after.take() else { return };
-        self.stream.progress = (covered_id, revision);
+        self.advance_groups(revision);
         for (id, min_revision) in std::mem::take(&mut self.awaiting_progress) {
             let client = &self.clients[&id];
             let group_ids: Vec<GroupId> = client.group_ids.values().copied().collect();
-            let is_covered = |id: &GroupId| *id <= covered_id && self.groups[id].is_created();
+            let is_covered =
+                |id: &GroupId| self.groups[id].stage == Stage::CaughtUp && self.groups[id].position == Some(revision);
             let has_reached = revision >= min_revision.min(newest) && group_ids.iter().all(is_covered);
             let Some(place) = has_reached.then(|| client.responses.try_reserve()).flatten() else {
                 self.awaiting_progress.insert(id, min_revision);
@@ -366,10 +399,6 @@ impl Coalescer {
             };
             if !group_ids.is_empty() && client.group_ids.iter().all(has_begun) {
                 place.send(Ok(response.clone()));
-            }
-            for group_id in group_ids {
-                self.groups.entry(group_id).and_modify(|group| group.caught_up(revision));
-                self.join_host(group_id);
             }
         }
     }

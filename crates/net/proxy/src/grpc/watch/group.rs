@@ -69,7 +69,10 @@ pub enum Stage {
     Requested {
         is_from_now: bool,
     },
-    CatchingUp,
+    /// The member had this revision when it created the watch.
+    CatchingUp {
+        created_at: i64,
+    },
     /// It has reached the member's current revision once, so the member sends its events as they happen.
     CaughtUp,
 }
@@ -81,6 +84,8 @@ pub struct WatchGroup {
     /// `None` for the revision at which the member will create the watch.
     pub position: Option<i64>,
     pub stage: Stage,
+    /// The number of progress requests on the stream before the request for its watch.
+    pub progress_asked_before: u64,
     pub assembler: FragmentAssembler,
 }
 
@@ -99,11 +104,14 @@ fn revision_of(event: &Event) -> i64 {
 
 impl WatchGroup {
     pub fn new(target: WatchTarget, watchers: HashMap<WatcherId, Watcher>, position: Option<i64>) -> WatchGroup {
-        WatchGroup { target, watchers, position, stage: Stage::Queued, assembler: FragmentAssembler::default() }
-    }
-
-    pub fn is_created(&self) -> bool {
-        matches!(self.stage, Stage::CatchingUp | Stage::CaughtUp)
+        WatchGroup {
+            target,
+            watchers,
+            position,
+            stage: Stage::Queued,
+            progress_asked_before: 0,
+            assembler: FragmentAssembler::default(),
+        }
     }
 
     /// The member has at least `known_revision`. A group that may not be behind the member tries its current revision first.
@@ -132,7 +140,7 @@ impl WatchGroup {
         let position = *self.position.get_or_insert(revision);
         self.skip_delivered();
         if self.stage != (Stage::Requested { is_from_now: true }) {
-            self.stage = Stage::CatchingUp;
+            self.stage = Stage::CatchingUp { created_at: revision };
             return true;
         }
         if position >= revision {

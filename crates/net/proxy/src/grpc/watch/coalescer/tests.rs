@@ -140,7 +140,20 @@ impl Simulation {
     }
 
     fn step_proxy(&mut self) -> bool {
-        self.responses.pop_front().map(|response| self.coalescer.handle(response, 0)).is_some()
+        let index = self.next_response();
+        self.responses.remove(index).map(|response| self.coalescer.handle(response, 0)).is_some()
+    }
+
+    /// As in etcd, answers to creations have a queue of their own, and the events of a watch wait for its answer.
+    fn next_response(&mut self) -> usize {
+        let Some(created) = self.responses.iter().position(|response| response.created) else { return 0 };
+        let is_announced = |id: i64| !self.responses.iter().any(|it| it.created && it.watch_id == id);
+        let other = self.responses.iter().position(|response| is_announced(response.watch_id));
+        let index = other.filter(|_| self.rng.one_in(2)).unwrap_or(created);
+        if index == created && self.responses.iter().take(index).any(|response| response.watch_id == -1) {
+            happened("progress overtaken");
+        }
+        index
     }
 
     fn connect(&mut self, read_interval: u64) -> u64 {
@@ -316,7 +329,7 @@ fn every_watcher_receives_each_event_once() {
         let kept = [groups.len(), stream.hosts.len(), awaiting_progress.len(), *watchers, simulation.member.len()];
         assert_eq!(kept, [0; 5], "seed {seed}");
     }
-    events.require(&["progress", "compacted", "paused"]);
+    events.require(&["progress", "progress overtaken", "compacted", "paused"]);
 }
 
 #[test]
@@ -346,6 +359,32 @@ fn a_quiet_watch_moves_to_another_member_in_spite_of_a_compaction() {
     simulation.settle();
     let next: Vec<i64> = simulation.readers[&client].watches.values().map(|watch| watch.next).collect();
     assert_eq!(next, [simulation.revision() + 1]);
+}
+
+#[test]
+fn progress_from_before_a_watch_skips_none_of_its_events() {
+    let mut simulation = Simulation::new(1);
+    let client = simulation.connect(1);
+    simulation.watch(client, "quiet", 0);
+    simulation.settle();
+    simulation.write("quiet");
+    simulation.settle();
+    for _ in 0..2 {
+        simulation.coalescer.request_progress(client, 0);
+        simulation.step_member();
+    }
+    simulation.watch(client, "quiet", 2);
+    simulation.step_member();
+    // The answer to the creation overtakes both progress responses.
+    simulation.responses.rotate_right(1);
+    while let Some(response) = simulation.responses.pop_front() {
+        simulation.coalescer.handle(response, 0);
+        simulation.coalescer.request_progress(client, 0);
+        // The member drops this request, because the watch catches up.
+        simulation.coalescer.next_request();
+    }
+    simulation.settle();
+    assert!(simulation.readers[&client].watches.values().map(|watch| watch.next).eq([3, 3]));
 }
 
 #[test]
