@@ -68,11 +68,13 @@ impl HttpPages {
         }
     }
 
-    /// The metrics of the first member that returns them.
+    /// The metrics of the healthiest member that returns them.
     async fn member_metrics(&self) -> Response<Body> {
-        let client = self.upstream.client();
+        let mut members = self.upstream.members.all().to_vec();
+        members.sort_by_cached_key(|member| member.health());
         let mut last_error = "no endpoints".to_owned();
-        for endpoint in client.endpoints() {
+        for member in members {
+            let endpoint = member.endpoint();
             let request = http1::page(endpoint, "/metrics", self.http1_connector.as_ref());
             match tokio::time::timeout(METRICS_TIMEOUT, request).await {
                 Ok(Ok(response)) if response.status() == StatusCode::OK => {

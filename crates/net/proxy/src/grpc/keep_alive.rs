@@ -23,7 +23,7 @@ use proto::calls::Method;
 const IN_FLIGHT_MAX: usize = 64;
 /// How long a renewal is repeated if streams to members fail.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// A member that is cut off from its peers keeps renewals waiting, so they go to the next member after this time. It doubles
+/// A member that passes its probes may still fail to reach the leader, so renewals get a new stream after this time. It doubles
 /// while no member answers.
 const PATIENCE: Duration = Duration::from_secs(1);
 const PATIENCE_MAX: Duration = Duration::from_secs(16);

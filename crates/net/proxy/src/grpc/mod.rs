@@ -3,18 +3,22 @@
 //! Most calls and their responses are forwarded without decoding them. Serializable reads may be served from a cache
 //! (`range_cache`), and linearizable reads from keys that this proxy owns (`leasing`). Watches of the same keys share
 //! one watch in the cluster (`watch`), and lease renewals share a stream (`keep_alive`). Calls keep the credentials of
-//! their caller, and callers with different credentials never share a response.
+//! their caller, and callers with different credentials never share a response. `members` chooses the member for each call.
 
 mod call;
 mod compression;
+mod connections;
+mod endpoints;
 mod http_pages;
 mod keep_alive;
 mod latest_header;
 mod leasing;
 mod listener;
+mod members;
 mod messages;
 mod metrics;
 mod namespace;
+mod probe;
 mod range_cache;
 mod registration;
 mod relay;
@@ -29,13 +33,13 @@ mod whole_response;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{Client, methods as client_methods};
+use client::Client;
 use httpserver::{ConnectionLimiter, CountFiles, Excess};
-use proto::etcdserverpb::MemberListRequest;
 
 use self::http_pages::HttpPages;
 use self::keep_alive::KeepAliveStreams;
 use self::leasing::Leasing;
+use self::members::Members;
 use self::metrics::Metrics;
 use self::namespace::Namespace;
 use self::range_cache::RangeCache;
@@ -51,6 +55,8 @@ pub use registration::Registration;
 
 /// With more, the responses that clients leave unread could fill the window of the connection to a member.
 const BUDGET_BYTES_MAX: u64 = 512 << 20;
+/// How long the first calls wait until the proxy knows a member that serves.
+const SURVEY_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub struct Options {
     /// The client configuration for connections to the cluster.
@@ -91,7 +97,15 @@ pub async fn serve(
     stop: tokio::sync::watch::Receiver<bool>,
 ) -> Result<(), client::Error> {
     let (send_bytes_max, recv_bytes_max) = (options.cluster.max_send_bytes, options.cluster.max_recv_bytes);
-    let upstream = Arc::new(Upstream::new(upstream::new_client(options.cluster.clone())?, recv_bytes_max));
+    let members = Members::new(options.cluster.clone())?;
+    let survey = async {
+        members.set_endpoints(&options.cluster.endpoints).await?;
+        members.any_serves().await;
+        Ok::<(), client::Error>(())
+    };
+    // The proxy also starts while DNS or the cluster is down.
+    tokio::time::timeout(SURVEY_TIMEOUT, survey).await.unwrap_or(Ok(()))?;
+    let upstream = Arc::new(Upstream::new(members, recv_bytes_max));
     let self_config = client::Config {
         endpoints: vec![options.advertise_client_url.clone()],
         tls: options.self_connector,
@@ -143,12 +157,13 @@ pub async fn serve(
     let accepting = listeners
         .into_iter()
         .map(|listener| listener::accept(listener, &limiter, proxy.clone(), options.connections, stop.clone()));
-    let registering = proxy_members.run(|| upstream.client(), stop.clone());
+    let registering = proxy_members.run(&upstream, stop.clone());
     let leasing_session = async {
         if let Some(leasing) = leasing {
             leasing.run(stop.clone()).await;
         }
     };
+    let sync = options.endpoint_sync_interval.map(|time| (time, proxy.ledger.open(memory_budget::CallerId::Local)));
     let all = async { tokio::join!(futures_util::future::join_all(accepting), registering, leasing_session) };
     tokio::select! {
         _ = all => {}
@@ -156,40 +171,7 @@ pub async fn serve(
         () = proxy.ledger.release_free_memory() => {}
         () = memory_budget::empty_thread_cache() => {}
         () = upstream.close_idle_connections() => {}
-        () = sync_endpoints(&upstream, &options.cluster, options.endpoint_sync_interval) => {}
+        () = endpoints::follow(&upstream, options.cluster.endpoints, sync) => {}
     }
     Ok(())
-}
-
-/// Periodically updates the endpoints from the member list.
-async fn sync_endpoints(upstream: &Upstream, config: &client::Config, interval: Option<Duration>) {
-    let Some(interval) = interval else { return std::future::pending().await };
-    loop {
-        tokio::time::sleep(interval).await;
-        let client = upstream.client();
-        let list = match client.call(&client_methods::MEMBER_LIST, MemberListRequest { linearizable: false }).await {
-            Ok(list) => list,
-            Err(error) => {
-                tracing::warn!(%error, "failed to get the endpoints from the members");
-                continue;
-            }
-        };
-        let mut endpoints: Vec<String> = list
-            .members
-            .into_iter()
-            .filter(|member| !member.is_learner)
-            .flat_map(|member| member.client_urls)
-            .collect();
-        endpoints.sort();
-        if endpoints.is_empty() || endpoints == client.endpoints() {
-            continue;
-        }
-        match upstream::new_client(client::Config { endpoints: endpoints.clone(), ..config.clone() }) {
-            Ok(client) => {
-                tracing::info!(?endpoints, "synced endpoints with the members of the cluster");
-                upstream.replace(client);
-            }
-            Err(error) => tracing::warn!(%error, "ignored the member list, because an endpoint is invalid"),
-        }
-    }
 }

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::namespace::Namespace;
+use super::upstream::Upstream;
 
 /// The delay before a failed or lost registration is repeated.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -96,13 +97,13 @@ impl ProxyMembers {
     }
 
     /// Registers this proxy and watches the other registrations until `stop` is set. Then removes its own registration.
-    pub async fn run(&self, client: impl Fn() -> Client, mut stop: watch::Receiver<bool>) {
+    pub async fn run(&self, upstream: &Upstream, mut stop: watch::Receiver<bool>) {
         let Some(registration) = &self.registration else { return };
         let mut lease = None;
         let work = async {
             tokio::join!(
-                self.keep_registered(&client, registration, &mut lease),
-                self.watch_members(&client, registration)
+                self.keep_registered(upstream, registration, &mut lease),
+                self.watch_members(upstream, registration)
             );
         };
         tokio::select! {
@@ -111,30 +112,26 @@ impl ProxyMembers {
         }
         if let Some(id) = lease {
             // If this fails, the lease expires by itself.
-            let client = client().until(Some(Instant::now() + REVOKE_TIMEOUT));
+            let client = upstream.client().until(Some(Instant::now() + REVOKE_TIMEOUT));
             let _revoked = client.call(&methods::LEASE_REVOKE, LeaseRevokeRequest { id }).await;
         }
     }
 
-    async fn keep_registered(
-        &self,
-        client: &impl Fn() -> Client,
-        registration: &Registration,
-        lease: &mut Option<i64>,
-    ) {
-        let address = self.own.client_urls.first().cloned().unwrap_or_default();
+    async fn keep_registered(&self, upstream: &Upstream, registration: &Registration, lease: &mut Option<i64>) {
+        let address = self.own.client_urls.first().map_or("", String::as_str);
         loop {
-            match self.register(&client(), registration, &address).await {
-                Ok((id, mut renewals)) => {
-                    *lease = Some(id);
-                    tracing::info!(
-                        addr = address,
-                        "lease-ttl" = registration.ttl_secs,
-                        "registered session with lease"
-                    );
-                    while let Ok(Some(_)) = renewals.next().await {}
-                    *lease = None;
-                    tracing::warn!(addr = address, "session expired; possible network partition or server restart");
+            let lease = &mut *lease;
+            let session = |client: Client| async move {
+                let (id, mut renewals) = self.register(&client, registration, address).await?;
+                *lease = Some(id);
+                tracing::info!(addr = address, "lease-ttl" = registration.ttl_secs, "registered session with lease");
+                while let Ok(Some(_)) = renewals.next().await {}
+                *lease = None;
+                Ok(())
+            };
+            match upstream.run_own(session).await {
+                Ok(()) => {
+                    tracing::warn!(addr = address, "session expired; possible network partition or server restart")
                 }
                 Err(error) => tracing::warn!(addr = address, %error, "failed to register the proxy"),
             }
@@ -157,27 +154,28 @@ impl ProxyMembers {
     }
 
     /// Keeps the list of registered proxies up to date.
-    async fn watch_members(&self, client: &impl Fn() -> Client, registration: &Registration) {
-        let key = self.key(&format!("{}/", registration.prefix));
-        let range_end = prefix_end(&key);
+    async fn watch_members(&self, upstream: &Upstream, registration: &Registration) {
         loop {
-            let client = client();
-            let all = RangeRequest { key: key.clone(), range_end: range_end.clone(), ..RangeRequest::default() };
-            if let Ok(found) = client.call(&methods::RANGE, all).await {
-                let members = found.kvs.iter().filter_map(|kv| Some((kv.key.clone(), decode_entry(kv)?))).collect();
-                *self.registered.lock().unwrap_or_else(PoisonError::into_inner) = members;
-                let mut watch = client.watch(WatchCreateRequest {
-                    key: key.clone(),
-                    range_end: range_end.clone(),
-                    start_revision: found.header.map_or(0, |header| header.revision + 1),
-                    ..WatchCreateRequest::default()
-                });
-                while let Some(Ok(response)) = watch.next().await {
-                    response.events.iter().for_each(|event| self.apply_event(event.event_type(), event.kv.as_ref()));
-                }
+            if let Err(error) = upstream.run_own(|client| self.list_and_watch(client, registration)).await {
+                tracing::debug!(%error, "failed to watch the registered proxies");
             }
             tokio::time::sleep(RETRY_DELAY).await;
         }
+    }
+
+    async fn list_and_watch(&self, client: Client, registration: &Registration) -> Result<(), client::Error> {
+        let key = self.key(&format!("{}/", registration.prefix));
+        let range_end = prefix_end(&key);
+        let all = RangeRequest { key: key.clone(), range_end: range_end.clone(), ..RangeRequest::default() };
+        let found = client.call(&methods::RANGE, all).await?;
+        let members = found.kvs.iter().filter_map(|kv| Some((kv.key.clone(), decode_entry(kv)?))).collect();
+        *self.registered.lock().unwrap_or_else(PoisonError::into_inner) = members;
+        let start_revision = found.header.map_or(0, |header| header.revision + 1);
+        let mut watch = client.watch(WatchCreateRequest { key, range_end, start_revision, ..Default::default() });
+        while let Some(response) = watch.next().await {
+            response?.events.iter().for_each(|event| self.apply_event(event.event_type(), event.kv.as_ref()));
+        }
+        Ok(())
     }
 
     fn apply_event(&self, kind: EventType, kv: Option<&KeyValue>) {

@@ -1,77 +1,109 @@
-//! Finds a member that can serve a call.
+//! The attempts of one call, each at the [best member](super::members) that has not refused it.
 //!
-//! A learner refuses most calls before it begins them, and so does a member without a leader if the call requires one. So
-//! the proxy requires a leader on behalf of its caller, and passes a refused call on to the next member. Only if all refuse
-//! is the call made as the caller has made it.
+//! The health of a member is a moment old. So the proxy requires a leader on behalf of its caller, and passes a refused call
+//! on to the next member. Only if all refuse is the call made as the caller has made it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use client::{Client, Connection};
+use futures_util::future::select_all;
 use http::{HeaderMap, HeaderValue};
-use proto::errors::ClientError;
-use tokio::time::Instant;
 use tonic::Status;
 
-use super::upstream::CONNECT_TIMEOUT;
+use super::connections::{Owner, Span};
+use super::members::{Health, Member, Members};
 
-const HAS_LEADER: &str = "hasleader";
-/// The time between looks for a new connection while only learners are connected.
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+pub const HAS_LEADER: &str = "hasleader";
+/// How long a call waits until a member can be reached.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The attempts of one call.
-pub struct Route {
-    /// Whether the proxy requires a leader although the caller does not.
-    adds_requirement: bool,
-    refusing_endpoints: Vec<usize>,
-    began: Instant,
+pub struct Route<'a> {
+    members: &'a Members,
+    owner: Owner,
+    span: Span,
+    /// A member ends a stream that requires a leader when it has none, so that is only for streams that the proxy reopens.
+    pub may_require_leader: bool,
+    pub needs_quorate: bool,
+    /// Whether no member is left that may have a leader.
+    is_last_resort: bool,
+    refusals: Vec<(Arc<Member>, Health, Status)>,
 }
 
-impl Route {
-    /// A member ends a stream that requires a leader when it has none, so that is only for streams that the proxy reopens.
-    pub fn new(metadata: &HeaderMap, may_require_leader: bool) -> Route {
-        let adds_requirement = may_require_leader && !metadata.contains_key(HAS_LEADER);
-        Route { adds_requirement, refusing_endpoints: Vec::new(), began: Instant::now() }
+/// Where an attempt goes.
+pub struct Attempt {
+    pub member: Arc<Member>,
+    pub client: Arc<Client>,
+    pub connection: Connection,
+}
+
+impl Route<'_> {
+    pub fn new(members: &Members, owner: Owner, span: Span) -> Route<'_> {
+        let refusals = Vec::new();
+        Route { members, owner, span, may_require_leader: true, needs_quorate: false, is_last_resort: false, refusals }
     }
 
-    /// The connection and the metadata for the next attempt. `offered` is the connection whose turn it is.
-    pub fn next(&mut self, client: &Client, offered: Connection, mut metadata: HeaderMap) -> (Connection, HeaderMap) {
-        self.adds_requirement &= client.endpoints().len() > 1;
-        if self.adds_requirement {
-            metadata.insert(HAS_LEADER, HeaderValue::from_static("true"));
+    /// Waits for a connection to a member.
+    pub async fn next(&mut self) -> Result<Attempt, Status> {
+        let mut changes = self.members.changes();
+        let mut overdue = std::pin::pin!(tokio::time::sleep(CONNECT_TIMEOUT));
+        loop {
+            let candidates = self.candidates();
+            if candidates.is_empty() {
+                return Err(self.failure(&candidates));
+            }
+            // A member may just have stopped, so the first that is connected gets the call.
+            let connecting = select_all(candidates.iter().map(|member| Box::pin(self.connect(member))));
+            tokio::select! {
+                biased;
+                (attempt, ..) = connecting => return Ok(attempt),
+                () = &mut overdue => return Err(self.failure(&candidates)),
+                Ok(()) = changes.changed() => {}
+            }
         }
-        let other = self.refusing_endpoints.contains(&offered.endpoint_index()).then(|| self.untried(client));
-        (other.flatten().unwrap_or(offered), metadata)
+    }
+
+    /// The metadata for the current attempt.
+    pub fn metadata(&self, mut metadata: HeaderMap) -> HeaderMap {
+        if self.may_require_leader && !self.is_last_resort {
+            metadata.entry(HAS_LEADER).or_insert(HeaderValue::from_static("true"));
+        }
+        metadata
     }
 
     /// Whether a call that has failed at once with this status gets another attempt.
-    pub async fn goes_on(&mut self, client: &Client, connection: &Connection, status: &Status) -> bool {
-        let is_learner = status.message() == ClientError::NotSupportedForLearner.text();
-        if !is_learner && !lacks_leader(status) {
-            return false;
-        }
-        if !self.refusing_endpoints.contains(&connection.endpoint_index()) {
-            self.refusing_endpoints.push(connection.endpoint_index());
-        }
-        if self.untried(client).is_some() {
-            return true;
-        }
-        if std::mem::take(&mut self.adds_requirement) {
-            self.refusing_endpoints.clear();
-            return true;
-        }
-        let may_connect = self.refusing_endpoints.len() < client.endpoints().len();
-        let waits = is_learner && may_connect && self.began.elapsed() < CONNECT_TIMEOUT;
-        if waits {
-            tokio::time::sleep(LOOK_INTERVAL).await;
-        }
-        waits
+    pub fn goes_on(&mut self, member: &Arc<Member>, status: &Status) -> bool {
+        let Some(health) = Health::of_refusal(status.message()) else { return false };
+        // After a learner, the call waits for a voter that may be restarting.
+        let goes_on = health == Health::Learner || !self.is_last_resort;
+        self.members.report(member, health);
+        self.refusals.push((member.clone(), health, status.clone()));
+        goes_on
     }
 
-    fn untried(&self, client: &Client) -> Option<Connection> {
-        client.open_connections().into_iter().find(|open| !self.refusing_endpoints.contains(&open.endpoint_index()))
+    fn candidates(&mut self) -> Vec<Arc<Member>> {
+        let refusal_of = |member: &Arc<Member>| {
+            self.refusals.iter().rfind(|(refuser, ..)| Arc::ptr_eq(refuser, member)).map(|(_, health, _)| *health)
+        };
+        let fits = |member: &Member| !self.needs_quorate || member.is_quorate();
+        let untried = self.members.best(|it| fits(it) && it.health() <= Health::Leaderless && refusal_of(it).is_none());
+        self.is_last_resort = untried.is_empty() || self.members.all().len() == 1;
+        if untried.is_empty() {
+            return self.members.best(|it| fits(it) && refusal_of(it) != Some(Health::Learner));
+        }
+        untried
     }
-}
 
-pub fn lacks_leader(status: &Status) -> bool {
-    status.message() == ClientError::NoLeader.text()
+    async fn connect(&self, member: &Arc<Member>) -> Attempt {
+        let client = member.client_for(&self.owner, self.span);
+        Attempt { connection: client.connection().await, client, member: member.clone() }
+    }
+
+    fn failure(&self, candidates: &[Arc<Member>]) -> Status {
+        if let Some((.., refusal)) = self.refusals.last() {
+            return refusal.clone();
+        }
+        let why = candidates.iter().find_map(|member| member.client_for(&self.owner, self.span).last_failure());
+        Status::unavailable(why.unwrap_or_else(|| "no member responds".to_owned()))
+    }
 }

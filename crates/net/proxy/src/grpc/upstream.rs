@@ -1,7 +1,8 @@
-//! Connections to the members of the cluster, and calls over them.
+//! Calls and streams to the members of the cluster.
 //!
-//! If a request could not be sent, or a member [can't serve it](super::route), the call goes to the next member. Reads are also repeated if their result is
-//! unknown. If no member can be reached, calls wait for a few seconds, so that a restart causes no errors.
+//! If a request could not be sent, or a member [can't serve it](super::route), the call goes to the next member. Reads are also
+//! repeated if their result is unknown. If no member can be reached, calls wait for a few seconds, so that a restart causes no
+//! errors.
 
 use std::marker::PhantomData;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,15 +10,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::{Client, Connection, Error, Failure};
-use futures_util::StreamExt;
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
+use futures_util::{StreamExt, stream};
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderValue};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
 use httpserver::framing::length_prefixed;
 use prost::Message;
-use proto::calls::{Flow, Method};
+use proto::calls::{Changes, Flow, Method, Privilege};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
@@ -25,15 +26,16 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 use tower::Service;
 
-use super::call::{Call, Caller, WINDOW_BYTES, deadline_exceeded, malformed_response, with_deadline};
+use super::call::{Call, Caller, deadline_exceeded, malformed_response, with_deadline};
+use super::connections::{IDLE_TIME, Owner, Span};
+use super::endpoints::RecentCaller;
 use super::latest_header::LatestHeader;
+use super::members::{Health, Member, Members};
 use super::messages::{Messages, check_status};
-use super::route::{Route, lacks_leader};
-use super::users::{IDLE_TIME, Users};
+use super::route::{Attempt, Route};
+use super::users::Users;
 use super::whole_response::WholeResponse;
 
-/// How long a call waits until a member can be reached.
-pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a call to all members waits for one of them. It is below the timeout of `etcdctl`.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a read is repeated if its connection breaks.
@@ -43,8 +45,8 @@ const REQUEST_QUEUE_MAX: usize = 16;
 
 /// The connections to the cluster.
 pub struct Upstream {
-    /// For the proxy itself, and for callers without a token.
-    client: Mutex<Arc<Client>>,
+    pub members: Arc<Members>,
+    pub recent_caller: Arc<RecentCaller>,
     users: Mutex<Users>,
     pub latest_header: Arc<LatestHeader>,
     /// The largest accepted response.
@@ -56,17 +58,22 @@ pub struct BidiStream<Q, A> {
     pub requests: mpsc::Sender<Q>,
     responses: Messages,
     response_type: PhantomData<A>,
-    connection: Connection,
-    client: Arc<Client>,
+    source: Attempt,
+    leaving: BoxFuture<'static, Status>,
+    caller: Caller,
+    recent_caller: Arc<RecentCaller>,
 }
 
 impl<Q, A: Message + Default> BidiStream<Q, A> {
-    /// `None` at the end. A broken connection is not used again. Cancel-safe.
+    /// `None` at the end. Also errs if the stream should move to another member. An error is final. Cancel-safe.
     pub async fn next(&mut self) -> Result<Option<A>, StreamError> {
-        match self.responses.next().await {
-            Ok(message) => Ok(message.map(A::decode).transpose().map_err(malformed_response)?),
-            Err(status) => Err(client_status(&self.client.report_failure(&self.connection, &status).1, &status).into()),
-        }
+        let message = tokio::select! {
+            biased;
+            message = self.responses.next() => message.map_err(|status| report(&self.source, &status))?,
+            status = &mut self.leaving => return Err(status.into()),
+        };
+        self.recent_caller.note_stream(&self.caller);
+        Ok(message.map(A::decode).transpose().map_err(malformed_response)?)
     }
 }
 
@@ -87,41 +94,43 @@ impl From<Status> for StreamError {
     }
 }
 
-/// A client for [`Upstream`].
-pub fn new_client(config: client::Config) -> Result<Client, Error> {
-    Client::with_stream_window(config, WINDOW_BYTES)
-}
-
 impl Upstream {
-    pub fn new(client: Client, recv_bytes_max: usize) -> Upstream {
+    pub fn new(members: Arc<Members>, recv_bytes_max: usize) -> Upstream {
         Upstream {
-            client: Mutex::new(Arc::new(client)),
+            members,
+            recent_caller: Arc::default(),
             users: Mutex::default(),
             latest_header: Arc::default(),
             recv_bytes_max,
         }
     }
 
+    /// For a call of the proxy itself that has a deadline.
     pub fn client(&self) -> Client {
-        Client::clone(&self.common_client())
+        self.own_member().own_client.clone()
     }
 
-    fn common_client(&self) -> Arc<Client> {
-        self.client.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    fn client_for(&self, caller: &Caller) -> Arc<Client> {
-        let common = self.common_client();
-        let Some(token) = caller.token() else { return common };
-        self.users().client_for(token, common)
-    }
-
-    fn client_for_call(&self, call: &Call) -> Arc<Client> {
-        if matches!(call.method, Method::Lock | Method::Campaign | Method::Observe) {
-            let common = self.common_client();
-            return self.users().client_for_waiter(common);
+    /// Runs work of the proxy itself at one member. Errs if it should be done again at another one.
+    pub async fn run_own<T, F>(&self, work: impl FnOnce(Client) -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let member = self.own_member();
+        tokio::select! {
+            outcome = work(member.own_client.clone()) => outcome,
+            status = self.leaving(&member, Health::Serving) => {
+                Err(Error::Status { code: status.code(), text: status.message().to_owned() })
+            }
         }
-        self.client_for(&call.caller())
+    }
+
+    fn own_member(&self) -> Arc<Member> {
+        let best = self.members.best(|_| true).into_iter();
+        best.min_by_key(|member| member.own_client.open_connections().is_empty()).expect("invariant: there is a member")
+    }
+
+    fn owner_of(&self, caller: &Caller) -> Owner {
+        caller.token().map_or(Owner::Anonymous, |token| self.users().owner_of(token))
     }
 
     pub fn users(&self) -> MutexGuard<'_, Users> {
@@ -132,39 +141,79 @@ impl Upstream {
     pub async fn close_idle_connections(&self) {
         loop {
             tokio::time::sleep(IDLE_TIME / 2).await;
-            self.users().close_idle();
+            self.members.all().iter().for_each(|member| member.close_idle_connections());
         }
     }
 
-    /// Replaces the client for new calls. Calls in progress continue with the previous one.
-    pub fn replace(&self, client: Client) {
-        *self.client.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(client);
+    /// Resolves with the reason when a stream should leave its member.
+    fn leaving(&self, member: &Arc<Member>, tolerated: Health) -> BoxFuture<'static, Status> {
+        let (members, member) = (self.members.clone(), member.clone());
+        Box::pin(async move {
+            members.time_to_leave(&member, tolerated, |_| true).await;
+            Status::unavailable("the member is cut off or does not respond")
+        })
     }
 
-    /// Waits for a connection to a member.
-    async fn connection(client: Arc<Client>, deadline: Option<Instant>) -> Result<(Arc<Client>, Connection), Status> {
-        let connecting = tokio::time::timeout(CONNECT_TIMEOUT, client.connection());
-        match with_deadline(deadline, connecting).await? {
-            Ok(connection) => Ok((client, connection)),
-            Err(_elapsed) => {
-                let why = client.last_failure().unwrap_or_else(|| "no member responds".to_owned());
-                Err(Status::unavailable(why))
-            }
+    /// Resolves when a call that has no response yet should be made again at another member.
+    async fn time_to_move(&self, method: Method, member: &Member, attempts: usize) {
+        // etcd deletes the key of a canceled waiter when it can, even if the next attempt holds the lock by then. It also lets
+        // a candidate win whose key is gone. So waiters move only between members of Quorate. They may lose their place in the
+        // queue, which a slow answer is not worth.
+        if is_queued(method) {
+            let is_safe = |other: &Member| member.is_quorate() && other.is_quorate();
+            self.members.time_to_leave(member, Health::Doubtful, is_safe).await;
+        } else if method.row().changes == Changes::Nothing && attempts < READ_RETRIES_MAX {
+            self.members.time_to_leave(member, Health::Serving, |_| true).await;
+        } else {
+            std::future::pending().await
         }
+    }
+
+    fn route(&self, call: &Call) -> Route<'_> {
+        let mut route = if call.method.row().may_block {
+            Route::new(&self.members, Owner::Waiters, Span::Lasting)
+        } else {
+            Route::new(&self.members, self.owner_of(&call.caller()), Span::Short)
+        };
+        route.may_require_leader = call.method.flow() == Flow::Unary;
+        route
+    }
+
+    /// A member has accepted a call.
+    fn accepted(&self, call: &Call, member: &Arc<Member>, response: http::Response<Body>) -> http::Response<Body> {
+        // Only the proxy itself lists the members.
+        if call.method.privilege() != Privilege::Open && call.method != Method::MemberList {
+            self.recent_caller.note_call(call.caller());
+        }
+        if call.method == Method::Observe {
+            return response.map(|body| until(body, self.leaving(member, Health::Doubtful)));
+        }
+        response
     }
 
     /// Forwards a call, and returns when the response begins. Later errors must be reported to the returned client,
     /// together with the connection.
     pub async fn send(&self, call: &Call) -> Result<(http::Response<Body>, Arc<Client>, Connection), Status> {
         let mut attempts = 0;
-        let mut route = Route::new(&call.metadata, call.method.flow() == Flow::Unary);
+        let mut route = self.route(call);
         loop {
-            let (client, offered) = Self::connection(self.client_for_call(call), call.deadline).await?;
-            let (mut connection, metadata) = route.next(&client, offered, call.metadata.clone());
-            let error = match with_deadline(call.deadline, send_on(&mut connection, call, metadata)).await? {
+            let Attempt { member, client, mut connection } = with_deadline(call.deadline, route.next()).await??;
+            let sending = send_on(&mut connection, call, route.metadata(call.metadata.clone()));
+            let sent = tokio::select! {
+                biased;
+                sent = with_deadline(call.deadline, sending) => sent?,
+                () = self.time_to_move(call.method, &member, attempts) => {
+                    route = self.route(call);
+                    route.needs_quorate = is_queued(call.method);
+                    attempts += 1;
+                    continue;
+                }
+            };
+            let error = match sent {
                 Ok(response) => match check_status(response.headers()) {
-                    Err(status) if route.goes_on(&client, &connection, &status).await => continue,
-                    _ => return Ok((response, client, connection)),
+                    Ok(()) => return Ok((self.accepted(call, &member, response), client, connection)),
+                    Err(status) if route.goes_on(&member, &status) => continue,
+                    Err(_) => return Ok((response, client, connection)),
                 },
                 // tonic also applies the deadline, but reports a different error.
                 Err(_) if call.deadline.is_some_and(|deadline| deadline <= Instant::now()) => {
@@ -176,7 +225,7 @@ impl Upstream {
             attempts += 1;
             let should_retry = match failure {
                 // Each endpoint may fail twice: its old connection, and a new one while it restarts.
-                Failure::NotSent => attempts <= 2 * client.endpoints().len(),
+                Failure::NotSent => attempts <= 2 * self.members.all().len(),
                 Failure::Broken => call.method.row().may_repeat && attempts <= READ_RETRIES_MAX,
                 Failure::Refused => false,
             };
@@ -207,19 +256,23 @@ impl Upstream {
 
     /// Makes a call at each member that can be reached. Returns the encoded responses, of which there is at least one.
     pub async fn call_all(&self, call: &Call) -> Result<Vec<Bytes>, Status> {
-        // A user's own connections may be too new to be all open.
-        let (client, _) = Self::connection(self.common_client(), call.deadline).await?;
-        let ask = async |mut connection: Connection| {
+        // This waits if no member can be reached.
+        let first = with_deadline(call.deadline, self.route(call).next()).await??.member;
+        let ask = async |member: Arc<Member>| {
+            let client = member.client_for(&Owner::Anonymous, Span::Short);
+            let mut connection = with_deadline(call.deadline, client.connection()).await?;
             let response =
                 with_deadline(call.deadline, send_on(&mut connection, call, call.metadata.clone())).await??;
-            let source = (client.clone(), connection);
+            let source = (client, connection);
             self.finish(WholeResponse::begin(response, source, call.deadline, self.recv_bytes_max).await?).await
         };
-        let ask_in_time = async |connection| {
-            let answer = tokio::time::timeout(MEMBER_TIMEOUT, ask(connection)).await;
+        let ask_in_time = async |member| {
+            let answer = tokio::time::timeout(MEMBER_TIMEOUT, ask(member)).await;
             answer.unwrap_or_else(|_elapsed| Err(deadline_exceeded()))
         };
-        let outcomes = join_all(client.open_connections().into_iter().map(ask_in_time)).await;
+        let mut reachable = self.members.all().to_vec();
+        reachable.retain(|member| member.health() != Health::Silent || Arc::ptr_eq(member, &first));
+        let outcomes = join_all(reachable.into_iter().map(ask_in_time)).await;
         let responses: Vec<Bytes> = outcomes.iter().flatten().cloned().collect();
         if responses.is_empty() {
             let failure = outcomes.into_iter().find_map(Result::err);
@@ -246,12 +299,20 @@ impl Upstream {
         Q: Message + Clone + Send + Sync + 'static,
         A: Message + Default + Send + Sync + 'static,
     {
-        let mut route = Route::new(&caller.metadata(), true);
+        let new_route = || Route::new(&self.members, self.owner_of(caller), Span::Lasting);
+        let mut route = new_route();
         loop {
-            let (client, offered) = Self::connection(self.client_for(caller), None).await?;
-            let (mut connection, metadata) = route.next(&client, offered, caller.metadata());
+            let mut source = route.next().await?;
+            let mut leaving = self.leaving(&source.member, Health::Serving);
             let (requests, body) = request_stream(first.clone());
-            let opened = exchange(&mut connection, http_request(PathAndQuery::from_static(path), metadata, body)).await;
+            let request = http_request(PathAndQuery::from_static(path), route.metadata(caller.metadata()), body);
+            let opened = tokio::select! {
+                opened = exchange(&mut source.connection, request) => opened,
+                _ = &mut leaving => {
+                    route = new_route();
+                    continue;
+                }
+            };
             match opened.and_then(|response| check_status(response.headers()).map(|()| response.into_body())) {
                 Ok(body) => {
                     let count = move |frame: Frame<Bytes>| {
@@ -259,17 +320,47 @@ impl Upstream {
                         frame
                     };
                     let responses = Messages::new(Body::new(body.map_frame(count)), self.recv_bytes_max);
-                    return Ok(BidiStream { requests, responses, response_type: PhantomData, connection, client });
+                    return Ok(BidiStream {
+                        requests,
+                        responses,
+                        response_type: PhantomData,
+                        source,
+                        leaving,
+                        caller: caller.clone(),
+                        recent_caller: self.recent_caller.clone(),
+                    });
                 }
-                Err(status) if route.goes_on(&client, &connection, &status).await => {}
+                Err(status) if route.goes_on(&source.member, &status) => {}
                 // No member has a leader, and the caller wants to know that.
-                Err(status) if lacks_leader(&status) => return Err(StreamError { status, is_transient: false }),
-                Err(status) => {
-                    return Err(client_status(&client.report_failure(&connection, &status).1, &status).into());
+                Err(status) if Health::of_refusal(status.message()) == Some(Health::Leaderless) => {
+                    return Err(StreamError { status, is_transient: false });
                 }
+                Err(status) => return Err(report(&source, &status).into()),
             }
         }
     }
+}
+
+/// Whether the call puts a key into a queue, and waits for its turn.
+fn is_queued(method: Method) -> bool {
+    matches!(method, Method::Lock | Method::Campaign)
+}
+
+/// Returns the status for the client. A broken connection is not used again.
+fn report(source: &Attempt, status: &Status) -> Status {
+    client_status(&source.client.report_failure(&source.connection, status).1, status)
+}
+
+/// Lets a response fail when `end` resolves.
+fn until(body: Body, end: BoxFuture<'static, Status>) -> Body {
+    Body::new(StreamBody::new(stream::try_unfold((body, end), |(mut body, mut end)| async move {
+        let frame = tokio::select! {
+            biased;
+            frame = body.frame() => frame.transpose()?,
+            status = &mut end => return Err(status),
+        };
+        Ok(frame.map(|frame| (frame, (body, end))))
+    })))
 }
 
 /// The body of a stream of requests, and the queue for those after the first.

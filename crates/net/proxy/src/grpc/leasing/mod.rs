@@ -138,7 +138,7 @@ impl Leasing {
 
     /// Sends a transaction of the proxy itself.
     async fn own_txn(&self, txn: &TxnRequest) -> Result<TxnResponse, client::Error> {
-        self.upstream.client().call(&methods::TXN, txn.clone()).await
+        self.upstream.run_own(|client| async move { client.call(&methods::TXN, txn.clone()).await }).await
     }
 
     /// Serves a read from the cache, or acquires its key. `None` if the read must be forwarded. Calls with credentials
@@ -258,7 +258,7 @@ impl Leasing {
     pub async fn run(self: &Arc<Self>, mut stop: watch::Receiver<bool>) {
         loop {
             let ended = tokio::select! {
-                ended = self.session() => ended,
+                ended = self.upstream.run_own(|client| self.session(client)) => ended,
                 _ = stop.wait_for(|stop| *stop) => Ok(()),
             };
             let id = self.cache().lease();
@@ -277,8 +277,7 @@ impl Leasing {
         }
     }
 
-    async fn session(self: &Arc<Self>) -> Result<(), client::Error> {
-        let client = self.upstream.client();
+    async fn session(self: &Arc<Self>, client: Client) -> Result<(), client::Error> {
         let began = Instant::now();
         let granted = client.call(&methods::LEASE_GRANT, LeaseGrantRequest { ttl: LEASE_TTL_SECS, id: 0 }).await?;
         self.cache().set_session(granted.id, began + SESSION_TRUST);
