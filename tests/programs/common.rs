@@ -31,7 +31,12 @@ impl Server {
 
     /// Starts a member without waiting for it. The flags contain its name and the cluster.
     pub fn spawn_member(data: &Path, port: u16, flags: &[&str]) -> Server {
-        let config = ServerConfig::new(env!("CARGO_BIN_EXE_etcd"), data, port).with(flags.iter().copied());
+        Server::spawn_program(env!("CARGO_BIN_EXE_etcd"), data, port, flags)
+    }
+
+    /// The same with any server, such as that of etcd.
+    pub fn spawn_program(program: &str, data: &Path, port: u16, flags: &[&str]) -> Server {
+        let config = ServerConfig::new(program, data, port).with(flags.iter().copied());
         Server { port, process: config.spawn().expect("the program starts") }
     }
 

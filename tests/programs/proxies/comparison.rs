@@ -1,6 +1,8 @@
 //! The same random clients run through the gRPC proxy and directly at a member. Both must get the events of the history in its
 //! order, and a watch may end only if an event that it needs is compacted. The proxy's endpoints have a learner, a low limit
-//! of streams, and at times a member that is cut off. `QUORATE_SEEDS` sets the number of seeds.
+//! of streams, and at times slow links, and members that are cut off or hang.
+//!
+//! `QUORATE_SEEDS` sets the number of seeds, or a range such as `3..4`. `QUORATE_PROXY` names another program for the proxy.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -8,24 +10,29 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use client::rpc::etcdserverpb::kv_client::KvClient;
 use client::rpc::etcdserverpb::lease_client::LeaseClient;
+use client::rpc::v3lockpb::lock_client::LockClient;
 use futures_util::future::join_all;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::*;
+use proto::v3lockpb::LockRequest;
+use testkit::Rng;
 use testkit::events::{Events, happened};
-use testkit::ports::free_ports;
-use testkit::{Rng, TempDir};
+use tokio::task::JoinSet;
 use tonic::transport::Channel;
 
-use super::links::Links;
-use super::{Proxy, Stream};
-use crate::common::{Server, etcdctl, get, put, until};
+use super::links::Traffic;
+use super::world::{Fault, LEARNER, QUORATE, World};
+use super::{Renewals, Stream};
+use crate::auth::Caller;
+use crate::common::{get, put, until};
 
-const STREAMS_MAX: &str = "--max-concurrent-streams=16";
 /// Only the first few are written often.
 const KEYS: u64 = 40;
 const BUSY_KEYS: u64 = 3;
 /// More than the queue of a client and the windows before it take.
 const FLOOD_VALUES: usize = 22;
+/// A few such values fill the window of a stream.
+const BACKLOG_VALUE_BYTES: usize = 300 << 10;
 /// Ends a test that would hang.
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -57,17 +64,27 @@ struct Client {
     watches: BTreeMap<i64, Watch>,
     /// It reads only when it must.
     is_slow: bool,
+    /// etcd itself may send progress from before a watch after its creation.
+    checks_progress: bool,
     used_ids: Vec<i64>,
 }
 
 impl Client {
+    async fn connect(name: String, channel: Channel) -> Client {
+        let empty_range = WatchCreateRequest { key: "b".into(), range_end: "a".into(), ..Default::default() };
+        let (stream, refusal) = Stream::open_with(channel, &Caller::default(), empty_range).await;
+        assert!(refusal.canceled, "{name}: {refusal:?}");
+        Client { name, stream, watches: BTreeMap::new(), is_slow: false, checks_progress: true, used_ids: Vec::new() }
+    }
+
     async fn read(&mut self, history: &History) -> WatchResponse {
         let response = tokio::time::timeout(PATIENCE, self.stream.next()).await;
         let response = response.unwrap_or_else(|_| panic!("{} waits with {:?}", self.name, self.watches));
         let revision = response.header.expect("a header").revision;
         if response.watch_id == -1 {
             let is_passed = |watch: &Watch| watch.needed(history).is_some_and(|needed| needed <= revision);
-            assert!(!response.created && !self.watches.values().any(is_passed), "{}: {response:?}", self.name);
+            let skips_events = self.checks_progress && self.watches.values().any(is_passed);
+            assert!(!response.created && !skips_events, "{}: {response:?} with {:?}", self.name, self.watches);
         }
         let Some(watch) = self.watches.get_mut(&response.watch_id) else { return response };
         for pair in response.events.iter().flat_map(|event| &event.kv) {
@@ -126,71 +143,6 @@ impl Client {
     }
 }
 
-/// Three voters and a learner. The first member is never cut off.
-struct World {
-    servers: Vec<Server>,
-    links: Links,
-    proxy: Proxy,
-    _scratch: TempDir,
-}
-
-impl World {
-    async fn start() -> World {
-        let scratch = TempDir::new("proxy-comparison");
-        let links = Links::default();
-        let ports = [(); 4].map(|()| free_ports(2));
-        let urls = join_all(ports.map(|port| links.relay(port + 1))).await;
-        let spawn = |index: usize, count: usize, state: &str| {
-            let cluster: Vec<String> = (0..count).map(|index| format!("m{index}={}", urls[index])).collect();
-            let flags = [
-                format!("--name=m{index}"),
-                format!("--initial-cluster={}", cluster.join(",")),
-                format!("--initial-cluster-state={state}"),
-                format!("--initial-advertise-peer-urls={}", urls[index]),
-                "--heartbeat-interval=200".to_owned(),
-                "--election-timeout=2000".to_owned(),
-                STREAMS_MAX.to_owned(),
-            ];
-            Server::spawn_member(
-                &scratch.path().join(format!("m{index}")),
-                ports[index],
-                &flags.each_ref().map(String::as_str),
-            )
-        };
-        let mut servers: Vec<Server> = (0..3).map(|index| spawn(index, 3, "new")).collect();
-        join_all(servers.iter_mut().map(Server::ready)).await;
-        // The relays run on this thread's runtime, so a command must not block it.
-        let run = async |port: u16, words: Vec<String>| {
-            let command = move || etcdctl(port, &words.iter().map(String::as_str).collect::<Vec<_>>()).ok();
-            tokio::task::spawn_blocking(command).await.expect("no panic")
-        };
-        let add = ["member", "add", "m3", "--learner", "--peer-urls", &urls[3]].map(str::to_owned);
-        until("the addition", async || run(ports[0], add.to_vec()).await).await;
-        servers.push(spawn(3, 4, "existing"));
-        until("the learner", async || run(ports[3], vec!["endpoint".into(), "status".into()]).await).await;
-        let endpoints: Vec<String> = servers.iter().rev().map(Server::url).collect();
-        let proxy = Proxy::start("grpc-proxy", &["--endpoints", &endpoints.join(",")]).await;
-        World { servers, links, proxy, _scratch: scratch }
-    }
-
-    async fn status(&self, index: usize) -> StatusResponse {
-        self.servers[index].maintenance().await.status(StatusRequest {}).await.expect("a status").into_inner()
-    }
-
-    /// Returns when the members have settled.
-    async fn cut_off(&self, member: Option<usize>) {
-        let id = async |index: usize| self.status(index).await.header.expect("a header").member_id;
-        let cut = if let Some(index) = member { Some((self.servers[index].port + 1, id(index).await)) } else { None };
-        self.links.cut(cut);
-        until("the leaders", async || {
-            let leaders = join_all([0, 1, 2].map(async |index| self.status(index).await.leader)).await;
-            let is_right = |index: usize| leaders[index] == if member == Some(index) { 0 } else { leaders[0] };
-            (leaders[0] != 0 && cut.is_none_or(|(_, id)| id != leaders[0]) && (0..3).all(is_right)).then_some(())
-        })
-        .await;
-    }
-}
-
 /// One seed. Each client exists twice.
 struct Run<'a> {
     world: &'a World,
@@ -213,12 +165,15 @@ impl Run<'_> {
         self.history.last().map_or(self.first_revision, |(revision, _)| *revision)
     }
 
-    /// All writes go through the proxy.
     async fn write(&mut self, keys: Vec<String>, value_bytes: usize) {
+        self.write_at(self.proxied.clone(), keys, value_bytes).await;
+    }
+
+    async fn write_at(&mut self, channel: Channel, keys: Vec<String>, value_bytes: usize) {
         for keys in keys.chunks(8) {
             let write = async |key: &String| {
-                let response = put(&mut KvClient::new(self.proxied.clone()), key, vec![0; value_bytes]).await;
-                (response.expect("a put through the proxy").header.expect("a header").revision, key.clone())
+                let response = put(&mut KvClient::new(channel.clone()), key, vec![0; value_bytes]).await;
+                (response.expect("a put").header.expect("a header").revision, key.clone())
             };
             let written = join_all(keys.iter().map(write)).await;
             self.history.extend(written);
@@ -292,21 +247,98 @@ impl Run<'_> {
         self.catch_up(true).await;
     }
 
-    async fn partition(&mut self, member: usize) {
-        happened("partition");
+    /// A watch from the past is created while large events and answers to progress requests queue up at the member.
+    async fn backlog(&mut self) {
+        happened("backlog");
+        let [large, shared] = ["large", "shared"].map(|name| format!("{}{name}", self.prefix));
+        self.watch(1, large.clone(), 0).await;
+        self.watch(1, shared.clone(), 0).await;
+        let next = self.revision() + 1;
+        self.write(vec![shared.clone(); 3], 1).await;
+        self.catch_up(true).await;
+        let links = &self.world.client_links;
+        links.set(Traffic::ResponsesWait);
+        self.write_at(self.direct.clone(), vec![large.clone(); 5], BACKLOG_VALUE_BYTES).await;
+        for _ in 0..8 {
+            self.clients[1][1].stream.ask(RequestUnion::ProgressRequest(WatchProgressRequest {})).await;
+            self.write_at(self.direct.clone(), vec![large.clone()], BACKLOG_VALUE_BYTES).await;
+        }
+        links.set(Traffic::Slow);
+        let [[_, asker], [_, late]] = self.clients.get_disjoint_mut([1, 2]).expect("two clients");
+        let keep_asking = async {
+            while asker.watches.values().any(|watch| watch.needed(&self.history).is_some()) {
+                asker.stream.ask(RequestUnion::ProgressRequest(WatchProgressRequest {})).await;
+                asker.read(&self.history).await;
+            }
+        };
+        let watch = Watch { prefix: shared.clone(), next, starts_compacted: false };
+        tokio::join!(late.watch(watch, &self.history), keep_asking);
+        links.set(Traffic::Flows);
+        self.write(vec![shared], 1).await;
+        self.catch_up(true).await;
+    }
+
+    /// Lets calls wait for locks behind these keys: as many as there are voters, which take turns.
+    async fn wait_for_locks(&self, lease: i64) -> (Vec<String>, JoinSet<String>) {
+        let (mut holders, mut waiters) = (Vec::new(), JoinSet::new());
+        let mut kv = KvClient::new(self.direct.clone());
+        for number in 0..3 {
+            let name = format!("lock{}{number}", self.prefix);
+            holders.push(format!("{name}/holder"));
+            put(&mut kv, &holders[number], Vec::new()).await.expect("a holder");
+            let key = format!("{name}/{lease:x}");
+            let (mut locks, own_key) = (LockClient::new(self.proxied.clone()), key.clone());
+            waiters.spawn(async move {
+                let held = locks.lock(LockRequest { name: name.into(), lease }).await.expect("the lock");
+                assert_eq!(held.into_inner().key, own_key);
+                own_key
+            });
+            until("the waiter", async || get(&mut kv, &key).await.kvs.pop()).await;
+        }
+        (holders, waiters)
+    }
+
+    /// Watches, renewals and waiting locks are at their members when the faults begin.
+    async fn outage(&mut self, fault: Fault, overlaps: bool) {
         self.catch_up(true).await;
         let mut leases = LeaseClient::new(self.proxied.clone());
         let id = leases.lease_grant(LeaseGrantRequest { ttl: 600, id: 0 }).await.expect("a lease").into_inner().id;
-        self.world.cut_off(Some(member)).await;
+        let mut renewals = Renewals::open(self.proxied.clone(), &Caller::default(), id).await;
+        // Waiters stay at a member of etcd.
+        let (holders, waiters) = if self.world.is_quorate { self.wait_for_locks(id).await } else { Default::default() };
+        let member = 1 + self.rng.below_usize(2);
+        self.world.impose(&[(member, fault)]).await;
+        if overlaps {
+            happened("overlap");
+            let second =
+                if fault == Fault::Hangs { self.rng.pick(&[Fault::Hangs, Fault::CutOff]) } else { Fault::Hangs };
+            let both = [(member, fault), (3 - member, second)];
+            self.world.impose(&both).await;
+            // Some outages last until the members end the streams that require a leader.
+            tokio::time::sleep(Duration::from_secs(self.rng.below(9))).await;
+            self.world.impose(&[self.rng.pick(&both), (LEARNER, Fault::Hangs)]).await;
+        }
+        // A write that has reached a hung member can't move. After these reads, the proxy has noticed the fault.
+        for _ in 0..8 {
+            get(&mut KvClient::new(self.proxied.clone()), "none").await;
+        }
         for _ in 0..4 {
             let key = self.key(BUSY_KEYS);
             self.write(vec![key], 10).await;
-            let renewals = leases.lease_keep_alive(tokio_stream::once(LeaseKeepAliveRequest { id })).await;
-            let renewed = renewals.expect("a stream").into_inner().message().await.expect("a renewal");
-            assert_eq!(renewed.map(|renewed| renewed.ttl), Some(600));
+            assert_eq!(renewals.renew().await, 600);
         }
         self.catch_up(true).await;
-        self.world.cut_off(None).await;
+        let mut kv = KvClient::new(self.direct.clone());
+        for key in holders {
+            kv.delete_range(DeleteRangeRequest { key: key.into(), ..Default::default() }).await.expect("a release");
+        }
+        let held = waiters.join_all().await;
+        self.world.impose(&[]).await;
+        self.catch_up(true).await;
+        for key in held {
+            assert_eq!(get(&mut kv, &key).await.count, 1, "the member that is back has taken {key} from its holder");
+        }
+        leases.lease_revoke(LeaseRevokeRequest { id }).await.expect("the end of the lease");
     }
 }
 
@@ -316,14 +348,11 @@ async fn run(world: &World, seed: u64) {
     let mut clients = Vec::new();
     for number in 0..3 {
         let client = async |side: &str, channel: Channel| Client {
-            name: format!("seed {seed}, {side} client {number}"),
-            stream: Stream::open(channel).await,
-            watches: BTreeMap::new(),
             is_slow: number == 0,
-            used_ids: Vec::new(),
+            ..Client::connect(format!("seed {seed}, {side} client {number}"), channel).await
         };
         clients.push([
-            client("direct", world.servers[0].channel().await).await,
+            Client { checks_progress: world.is_quorate, ..client("direct", world.servers[0].channel().await).await },
             client("proxied", world.proxy.channel().await).await,
         ]);
     }
@@ -344,8 +373,10 @@ async fn run(world: &World, seed: u64) {
         run.step().await;
     }
     match seed % 8 {
+        0 | 2 => run.backlog().await,
         1 | 5 => run.flood().await,
-        3 => run.partition(1 + seed as usize / 8 % 2).await,
+        3 => run.outage(Fault::CutOff, seed % 16 > 8).await,
+        7 => run.outage(Fault::Hangs, seed % 16 > 8).await,
         _ => {}
     }
     run.write((0..=BUSY_KEYS).map(|key| format!("{}{key:02}", run.prefix)).collect(), 1).await;
@@ -355,12 +386,48 @@ async fn run(world: &World, seed: u64) {
     KvClient::new(run.proxied).delete_range(deletion).await.expect("a deletion");
 }
 
+async fn compare(program: &str, default_seeds: u64) {
+    let seeds = std::env::var("QUORATE_SEEDS").unwrap_or_else(|_| default_seeds.to_string());
+    let (first, end) = seeds.split_once("..").unwrap_or(("0", &seeds));
+    let seeds: std::ops::Range<u64> = first.parse().expect("a number")..end.parse().expect("a number");
+    let events = Events::count();
+    let world = World::start(program).await;
+    for seed in seeds.clone() {
+        println!("seed {seed}");
+        tokio::time::timeout(3 * PATIENCE, run(&world, seed)).await.expect("no call hangs");
+    }
+    // A run from the first seed has met each event by this seed.
+    let due = [
+        (0, "backlog"),
+        (1, "flood"),
+        (3, "partition"),
+        (7, "hang"),
+        (7, "compacted"),
+        (7, "many watches"),
+        (11, "overlap"),
+    ];
+    let due = due.into_iter().filter(|(seed, _)| seeds.start == 0 && seeds.contains(seed));
+    events.require(&due.map(|(_, event)| event).collect::<Vec<_>>());
+}
+
+async fn compare_with_etcd(variable: &str) {
+    match std::env::var(variable) {
+        Ok(program) => compare(&program, 1).await,
+        Err(_) => testkit::skip(&format!("a proxy in front of etcd needs {variable}")),
+    }
+}
+
 #[tokio::test]
 async fn what_works_at_a_member_works_through_the_proxy() {
-    let events = Events::count();
-    let world = World::start().await;
-    for seed in 0..std::env::var("QUORATE_SEEDS").map_or(8, |seeds| seeds.parse().expect("a number")) {
-        run(&world, seed).await;
-    }
-    events.require(&["compacted", "many watches", "flood", "partition"]);
+    compare(QUORATE, 8).await;
+}
+
+#[tokio::test]
+async fn what_works_at_etcd_3_5_works_through_the_proxy() {
+    compare_with_etcd("QUORATE_ETCD_3_5").await;
+}
+
+#[tokio::test]
+async fn what_works_at_etcd_3_7_works_through_the_proxy() {
+    compare_with_etcd("QUORATE_ETCD_3_7").await;
 }

@@ -1,5 +1,6 @@
 //! The proxies: `etcd grpc-proxy` and `etcd gateway`.
 
+mod choice;
 mod comparison;
 mod leasing;
 mod links;
@@ -9,21 +10,29 @@ mod sharing;
 mod users;
 mod views;
 mod waiters;
+mod world;
 
 use std::net::TcpStream;
 use std::process::{Child, Command, Output, Stdio};
 use testkit::ports::free_ports;
 
 use client::rpc::etcdserverpb::kv_client::KvClient;
+use client::rpc::etcdserverpb::lease_client::LeaseClient;
 use client::rpc::etcdserverpb::watch_client::WatchClient;
 use proto::etcdserverpb::watch_request::RequestUnion;
-use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
+use proto::etcdserverpb::{
+    LeaseKeepAliveRequest, LeaseKeepAliveResponse, WatchCreateRequest, WatchRequest, WatchResponse,
+};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Request, Streaming};
 
+use crate::auth::Caller;
 use crate::common::until;
+
+/// With this flag, the connection to a member that hangs stays open, so the proxy has to leave by itself.
+const NO_PING_TIMEOUT: &str = "--dial-keepalive-timeout=1h";
 
 /// A running proxy or gateway; killed when dropped.
 pub struct Proxy {
@@ -98,6 +107,17 @@ impl Stream {
         Stream { requests, answers: opening.expect("opened").into_inner() }
     }
 
+    /// Opens a stream with a request, since etcd answers nothing before that. Returns the first response too.
+    async fn open_with(channel: Channel, caller: &Caller, create: WatchCreateRequest) -> (Stream, WatchResponse) {
+        let (requests, outbound) = mpsc::channel(8);
+        requests.send(WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }).await.expect("sent");
+        let mut client = WatchClient::new(channel).max_decoding_message_size(usize::MAX);
+        let opening = client.watch(caller.ask(ReceiverStream::new(outbound))).await;
+        let mut stream = Stream { requests, answers: opening.expect("opened").into_inner() };
+        let created = stream.next().await;
+        (stream, created)
+    }
+
     pub async fn ask(&self, union: RequestUnion) {
         self.requests.send(WatchRequest { request_union: Some(union) }).await.expect("sent");
     }
@@ -123,5 +143,29 @@ impl Stream {
             values.extend(texts.map(|kv| String::from_utf8(kv.value.to_vec()).expect("a text")));
         }
         values
+    }
+}
+
+/// A stream that renews one lease through a proxy.
+struct Renewals {
+    id: i64,
+    requests: mpsc::Sender<LeaseKeepAliveRequest>,
+    answers: Streaming<LeaseKeepAliveResponse>,
+}
+
+impl Renewals {
+    /// Renews once, so that the proxy has a stream to a member.
+    async fn open(channel: Channel, caller: &Caller, id: i64) -> Renewals {
+        let (requests, outbound) = mpsc::channel(1);
+        let opening = LeaseClient::new(channel).lease_keep_alive(caller.ask(ReceiverStream::new(outbound))).await;
+        let mut renewals = Renewals { id, requests, answers: opening.expect("opened").into_inner() };
+        assert!(renewals.renew().await > 0);
+        renewals
+    }
+
+    /// Returns the TTL.
+    async fn renew(&mut self) -> i64 {
+        self.requests.send(LeaseKeepAliveRequest { id: self.id }).await.expect("sent");
+        self.answers.message().await.expect("a renewal").expect("an answer").ttl
     }
 }

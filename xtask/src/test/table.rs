@@ -313,11 +313,14 @@ fn faults() -> Vec<Suite> {
             "proxy-comparison",
             "what works at a member works through the gRPC proxy, with many more seeds than in `cargo test`",
         )
+        .needs(&[Built(Build::Debug), CargoLock, Installed("references")])
         .full(
-            600,
+            1800,
             Alone,
-            "QUORATE_SEEDS=300 cargo test --test programs proxies::comparison | tee $TMPDIR/out
-                 grep -q ' 1 passed' $TMPDIR/out",
+            "QUORATE_SEEDS=300 cargo test --test programs comparison::what_works_at_a_member | tee $TMPDIR/out
+                 grep -q 'ok. 1 passed' $TMPDIR/out
+                 QUORATE_SEEDS=100 cargo test --test programs comparison::what_works_at_etcd | tee $TMPDIR/out
+                 grep -q 'ok. 2 passed' $TMPDIR/out",
         ),
         suite("usage", "the counted usage equals a full count after many more writes than in `cargo test`")
             .needs(&[Built(Build::Debug), CargoLock])

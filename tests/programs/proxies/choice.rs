@@ -1,0 +1,92 @@
+//! Which members the gRPC proxy uses. Here, relays before one member play several members.
+
+use client::rpc::etcdserverpb::lease_client::LeaseClient;
+use client::rpc::v3electionpb::election_client::ElectionClient;
+use proto::etcdserverpb::{LeaseGrantRequest, RangeRequest, WatchCreateRequest};
+use proto::v3electionpb::{CampaignRequest, LeaderRequest, ResignRequest};
+use testkit::ports::free_ports;
+use testkit::{PATIENCE, TempDir};
+use tokio::time::timeout;
+use tonic::Code;
+
+use super::links::{Links, Traffic};
+use super::{NO_PING_TIMEOUT, Proxy, Renewals, Stream};
+use crate::auth;
+use crate::common::{Server, get, http, put, until};
+
+#[tokio::test]
+async fn calls_leave_a_silent_member_for_another_one_with_the_same_host_name() {
+    if !testkit::process::command("unshare").args(["--mount", "true"]).status().is_ok_and(|it| it.success()) {
+        return testkit::skip("no namespace for a host name of its own (root, unshare)");
+    }
+    let scratch = TempDir::new("proxy-host-name");
+    let server = Server::start(&scratch.path().join("m"), &[]).await;
+    let (first, second, port) = (Links::default(), Links::default(), free_ports(1));
+    first.relay_at(&format!("127.0.0.2:{port}"), server.port).await;
+    second.relay_at(&format!("127.0.0.3:{port}"), server.port).await;
+    second.set(Traffic::ResponsesWait);
+    let hosts = scratch.path().join("hosts");
+    std::fs::write(&hosts, "127.0.0.2 members.test\n127.0.0.3 members.test\n").expect("written");
+    let mut command = testkit::process::command("unshare");
+    command.args(["--mount", "sh", "-c", r#"mount --bind "$0" /etc/hosts && exec "$@""#]).arg(hosts);
+    command.arg(env!("CARGO_BIN_EXE_etcd")).env("RESOLV_MULTI", "on");
+    let endpoints = format!("--endpoints=members.test:{port}");
+    let proxy = Proxy::start_by(command, "grpc-proxy", &[&endpoints, NO_PING_TIMEOUT]).await;
+
+    let channel = proxy.channel().await;
+    for id in [1, 2] {
+        LeaseClient::new(channel.clone()).lease_grant(LeaseGrantRequest { ttl: 600, id }).await.expect("a lease");
+    }
+    let mut renewals = Renewals::open(channel.clone(), &auth::Caller::default(), 1).await;
+    let mut watches = Stream::open(channel.clone()).await;
+    watches.create(WatchCreateRequest { key: "k".into(), ..Default::default() }).await;
+    let campaign = |lease: i64| CampaignRequest { name: "e".into(), lease, ..Default::default() };
+    let (mut direct, mut proxied) = (ElectionClient::new(server.channel().await), ElectionClient::new(channel));
+    let leader = direct.campaign(campaign(1)).await.expect("a leader").into_inner().leader;
+    let mut leaders = proxied.observe(LeaderRequest { name: "e".into() }).await.expect("a stream").into_inner();
+    leaders.message().await.expect("the first leader");
+    let candidate = tokio::spawn(async move { proxied.campaign(campaign(2)).await });
+    until("the candidate", async || get(&mut server.kv().await, "e/2").await.kvs.pop()).await;
+
+    first.set(Traffic::ResponsesWait);
+    second.set(Traffic::Flows);
+    put(&mut server.kv().await, "k", b"v".to_vec()).await.expect("a put");
+    direct.resign(ResignRequest { leader }).await.expect("a resignation");
+    let all_move = async {
+        assert_eq!(get(&mut proxy.kv().await, "k").await.count, 1);
+        assert_eq!(renewals.renew().await, 600);
+        assert_eq!(watches.values(1).await, ["v"]);
+        let won = candidate.await.expect("no panic").expect("the leadership").into_inner();
+        assert_eq!(won.leader.expect("a key").key, "e/2");
+        assert_eq!(leaders.message().await.expect_err("an open end").code(), Code::Unavailable);
+        for _ in 0..4 {
+            put(&mut proxy.kv().await, "k", vec![]).await.expect("a put at the other member");
+        }
+    };
+    timeout(PATIENCE, all_move).await.expect("no call stays");
+}
+
+#[tokio::test]
+async fn endpoints_are_synchronized_with_authentication() {
+    let scratch = TempDir::new("proxy-sync");
+    let server = Server::start(&scratch.path().join("m"), &["--bcrypt-cost=4"]).await;
+    let root = auth::enable(&server).await;
+    let links = Links::default();
+    let relay = links.relay(server.port).await;
+    let flags = ["--endpoints", &relay, "--endpoints-auto-sync-interval=50ms", NO_PING_TIMEOUT];
+    let proxy = Proxy::start("grpc-proxy", &flags).await;
+    let read = async || {
+        let range = RangeRequest { key: "k".into(), ..Default::default() };
+        proxy.kv().await.range(root.ask(range)).await.expect("a range");
+    };
+    // When the proxy asks again, it has used the first list.
+    until("two member lists", async || {
+        read().await;
+        let page = http(server.port, "GET", "/metrics").1;
+        let line = page.lines().find(|line| line.contains(r#"{grpc_code="OK",grpc_method="MemberList""#))?;
+        line.rsplit(' ').next()?.parse::<u32>().ok().filter(|lists| *lists >= 2)
+    })
+    .await;
+    links.set(Traffic::ResponsesWait);
+    timeout(PATIENCE, read()).await.expect("the proxy knows the member's own URL");
+}
