@@ -52,12 +52,23 @@ def without_ttls(answer: Answer) -> Answer:
     return answer[0], sorted({re.sub(r" \d+ IN ", " 0 IN ", record, count=1) for record in answer[1]})
 
 
-def is_listed_difference(question: str, ours: Answer, theirs: Answer) -> bool:
+def aliases(asked: str, answer: Answer) -> set[str]:
+    return {words[4] for words in map(str.split, answer[1]) if (words[0], words[3]) == (f"{asked}.", "CNAME")}
+
+
+def is_listed_difference(question: str, ours: Answer, theirs: Answer, their_addresses: Answer) -> bool:
+    """`their_addresses` has CoreDNS's answers to queries for A and AAAA of the same name."""
     ours, theirs = without_ttls(ours), without_ttls(theirs)
     if ours == theirs:
         return True
     asked, kind = question.split()
-    has_alias = any(record.startswith(f"{asked}. 0 IN CNAME ") for record in theirs[1])
+    has_alias, targets = bool(aliases(asked, theirs)), aliases(asked, their_addresses)
+    if kind not in ["A", "AAAA"] and aliases(asked, ours):
+        hides_server = any(words[3] == "MX" or (words[3] == "SRV" and words[6] != "0") for words in map(str.split, theirs[1]))
+        return aliases(asked, ours) == targets and not hides_server
+    if kind == "CNAME" and has_alias:
+        has_address = any(record.startswith(f"{asked}. 0 IN A") for record in without_ttls(their_addresses)[1])
+        return ours == ("NOERROR", []) and (len(targets) != 1 or has_address)
     if kind in ["A", "AAAA", "TXT"] and has_alias:
         data = [{tuple(record.split()[3:]) for record in records if record.split()[3] != "CNAME"} for _, records in (ours, theirs)]
         return ours[0] == theirs[0] and data[0] == data[1]
@@ -96,9 +107,11 @@ def skydns_records_get_the_answers_of_coredns(w: World) -> None:
     for server in [port, w.dns_port()]:
         eventually("the last record is served", lambda: dig(server, "+short", "apex.dns.test") == "127.0.5.2\n")
     ours, theirs = answers(w, w.dns_port(), questions), answers(w, port, questions)
-    wrong = [each for each in zip(questions, ours, theirs, strict=True) if each[1] != each[2] and not is_listed_difference(*each)]
+    ipv4, ipv6 = (answers(w, port, [f"{question.split()[0]} {kind}" for question in questions]) for kind in ["A", "AAAA"])
+    addresses = [(one[0], one[1] + other[1]) for one, other in zip(ipv4, ipv6, strict=True)]
+    wrong = [each for each in zip(questions, ours, theirs, addresses, strict=True) if each[1] != each[2] and not is_listed_difference(*each)]
     if wrong:
-        lines = [f"\n{q}\n  ours    {a[0]} {set(a[1]) - set(b[1])}\n  CoreDNS {b[0]} {set(b[1]) - set(a[1])}" for q, a, b in wrong[:8]]
+        lines = [f"\n{q}\n  ours    {a[0]} {set(a[1]) - set(b[1])}\n  CoreDNS {b[0]} {set(b[1]) - set(a[1])}" for q, a, b, _ in wrong[:8]]
         raise Failed(f"{len(wrong)} answers differ:{''.join(lines)}")
     if sum(bool(found) for _, found in ours) < len(questions) / 8:
         raise Failed("hardly any question has an answer")

@@ -21,7 +21,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 /// That one question follows.
-const ALIASES_MAX: usize = 8;
+const ALIASES_MAX: usize = 10;
 /// The host names in our zones whose addresses one question looks up for its additional records.
 const TARGETS_MAX: usize = 32;
 /// Below each zone. CoreDNS has the same name.
@@ -133,7 +133,9 @@ impl Zones {
             RData::NS(server) => Some(&server.0),
             _ => None,
         });
-        let targets = targets.filter(|name| kinds.iter().all(|kind| !known.contains(&((*name).clone(), *kind))));
+        let has_address =
+            |known: &BTreeSet<_>, name: &Name| kinds.iter().any(|kind| known.contains(&(name.clone(), *kind)));
+        let targets = targets.filter(|name| !has_address(&known, name));
         let is_ours = |name: &&Name| [domain].into_iter().chain(skydns_zones).any(|zone| zone.zone_of(name));
         let targets: BTreeSet<&Name> = targets.filter(is_ours).take(TARGETS_MAX).collect();
         for (name, kind) in targets.into_iter().flat_map(|name| kinds.map(|kind| (name, kind))) {
@@ -143,6 +145,8 @@ impl Zones {
             }
             let mut records = self.follow(&Question { name, kind, records_max }, random).found.answers;
             records.retain(|record| !known.contains(&entry(record)));
+            // The address in a key is listed under the name of that key, even if the keys below it make that name an alias.
+            records.retain(|record| record.record_type() != RecordType::CNAME || !has_address(&known, &record.name));
             known.extend(records.iter().map(entry));
             found.additionals.extend(records);
         }
@@ -165,6 +169,7 @@ impl Zones {
                 let target = Question { name: &name, kind: question.kind, records_max };
                 let Resolution { code, found, authority } = self.resolve_name(&target, random);
                 answers.extend(found.answers);
+                resolution.found.additionals.extend(found.additionals);
                 // The last name of the chain decides (RFC 6604), unless it is in the zone of somebody else.
                 if code != ResponseCode::Refused {
                     (resolution.code, resolution.authority) = (code, authority);

@@ -85,6 +85,18 @@ impl Entry {
         if is_note { b"" } else { self.fields.text.as_bytes() }
     }
 
+    /// Whether its host was written as the target of such a record. The layout has no other way to write these records, so
+    /// an alias must not hide them.
+    fn is_meant_as(&self, kind: RecordType) -> bool {
+        match kind {
+            RecordType::SRV => self.fields.port > 0 && self.fields.text.is_empty(),
+            RecordType::MX => self.fields.mail && self.fields.text.is_empty(),
+            // Reverse zones, and the lists of DNS-SD.
+            RecordType::PTR => self.name.iter().any(|label| label == b"arpa" || label.starts_with(b"_")),
+            _ => false,
+        }
+    }
+
     /// The name in SRV, MX and NS records.
     fn server(&self) -> Name {
         let name = if let Target::Name(name) = &self.target { name } else { &self.name };
@@ -123,12 +135,19 @@ impl SkyDns {
         let mut entries = match kind {
             RecordType::NS if name == zone => own(&NAME_SERVER)?,
             RecordType::A | RecordType::AAAA if name == zone => own(&["apex", "dns"]).or_else(|| own(&[]))?,
-            RecordType::CNAME | RecordType::PTR => match self.entries.get(&labels(name)?.join("/")) {
-                Some(entry) => vec![entry],
-                None => self.entries_of(name, kind).map(|_| Vec::new())?,
-            },
             _ => self.entries_of(name, kind)?,
         };
+        let mut search =
+            Search { store: self, zones, lookups_left: LOOKUPS_MAX, records_max, chain: vec![name.clone()] };
+        if let Some((entry, target)) = search.alias(name, &entries)
+            && !entries.iter().any(|entry| entry.is_meant_as(kind))
+        {
+            let answers = vec![entry.record(name, RData::CNAME(CNAME(target.clone())))];
+            return Some(Found { answers, additionals: Vec::new() });
+        }
+        if kind == RecordType::PTR {
+            entries = self.entries.get(&labels(name)?.join("/")).into_iter().collect();
+        }
         let mut weights = BTreeMap::<u16, f64>::new();
         for entry in entries.iter().filter(|_| kind == RecordType::SRV) {
             *weights.entry(entry.fields.priority).or_default() += f64::from(entry.fields.weight);
@@ -137,10 +156,8 @@ impl SkyDns {
         if entries.len() > records_max {
             entries.shuffle(random);
         }
-        let mut search =
-            Search { store: self, zones, lookups_left: LOOKUPS_MAX, records_max, chain: vec![name.clone()] };
         let mut found = match kind {
-            RecordType::A | RecordType::AAAA | RecordType::TXT | RecordType::CNAME | RecordType::PTR => {
+            RecordType::A | RecordType::AAAA | RecordType::TXT | RecordType::PTR => {
                 Found { answers: search.records(name, kind, &entries), additionals: Vec::new() }
             }
             RecordType::SRV | RecordType::MX => search.servers(question, &entries, &weights),
@@ -151,10 +168,7 @@ impl SkyDns {
         for records in [&mut found.answers, &mut found.additionals] {
             make_sets(records, may_repeat);
         }
-        // An alias must stay before its target.
-        if found.answers.iter().all(|record| record.record_type() == kind) {
-            found.answers.shuffle(random);
-        }
+        found.answers.shuffle(random);
         Some(found)
     }
 
@@ -234,35 +248,23 @@ impl Search<'_> {
         self.zones.iter().any(|zone| zone.zone_of(name))
     }
 
-    /// The one alias of a name. There is none if other records stand beside it, as they do at the top of a zone
+    /// The one alias of a name, for all types. There is none beside an address, or at the top of a zone
     /// (RFC 2181, 10.1). Of several targets outside of the zones, the first counts.
-    fn alias<'e>(&self, name: &Name, kind: RecordType, entries: &[&'e Entry]) -> Option<(&'e Entry, &'e Name)> {
+    fn alias<'e>(&self, name: &Name, entries: &[&'e Entry]) -> Option<(&'e Entry, &'e Name)> {
         let mut aliases = Vec::new();
         for entry in entries {
             match &entry.target {
-                Target::Name(target) if kind == RecordType::CNAME || entry.text(kind).is_empty() => {
-                    aliases.push((*entry, target))
-                }
+                Target::Name(target) if entry.text(RecordType::CNAME).is_empty() => aliases.push((*entry, target)),
                 Target::Address(_) => return None,
-                _ if kind == RecordType::TXT => return None,
                 _ => {}
             }
         }
-        let first = *aliases.first().filter(|_| kind != RecordType::PTR && !self.zones.contains(name))?;
+        let first = *aliases.first().filter(|_| !self.zones.contains(name))?;
         let is_single = aliases.iter().all(|(_, target)| *target == first.1);
         (is_single || !aliases.iter().any(|(_, target)| self.is_served(target))).then_some(first)
     }
 
     fn records(&mut self, name: &Name, kind: RecordType, entries: &[&Entry]) -> Vec<Record> {
-        if let Some((entry, target)) = self.alias(name, kind, entries) {
-            let alias = entry.record(name, RData::CNAME(CNAME(target.clone())));
-            // The client's resolver follows an alias that leaves the zones.
-            if kind == RecordType::CNAME || !self.is_served(target) {
-                return vec![alias];
-            }
-            let followed = self.follow(target, kind);
-            return (!followed.is_empty()).then_some(alias).into_iter().chain(followed).collect();
-        }
         let (mut records, mut addresses) = (Vec::new(), BTreeSet::new());
         for entry in entries {
             match (&entry.target, kind, entry.text(kind)) {
@@ -277,7 +279,7 @@ impl Search<'_> {
                     records.push(entry.record(name, RData::TXT(TXT::from_bytes(text.chunks(255).collect()))));
                 }
                 // It can't be an alias, so the name gets the records of the target.
-                (Target::Name(target), _, []) if kind != RecordType::CNAME => {
+                (Target::Name(target), _, []) => {
                     let followed = self.follow(target, kind).into_iter().filter(|record| record.record_type() == kind);
                     let own = |record: Record| {
                         Record::from_rdata(name.clone(), record.ttl.min(entry.fields.ttl), record.data)
@@ -298,7 +300,16 @@ impl Search<'_> {
         self.lookups_left -= 1;
         self.chain.push(name.clone());
         let store = self.store;
-        let records = self.records(name, kind, &store.entries_of(name, kind).unwrap_or_default());
+        let entries = store.entries_of(name, kind).unwrap_or_default();
+        let records = match self.alias(name, &entries) {
+            Some((entry, target)) => {
+                let alias = entry.record(name, RData::CNAME(CNAME(target.clone())));
+                let followed = self.follow(target, kind);
+                // The client's resolver follows an alias that leaves the zones.
+                (!followed.is_empty() || !self.is_served(target)).then_some(alias).into_iter().chain(followed).collect()
+            }
+            None => self.records(name, kind, &entries),
+        };
         self.chain.pop();
         records
     }

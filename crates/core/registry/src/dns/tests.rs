@@ -41,7 +41,9 @@ fn zones() -> Zones {
         ("web/x", r#"{"Host":"10.2.0.1","port":80,"ttl":60,"owner":"other"}"#),
         ("web/bad", "{"),
         ("alias", r#"{"host":"web.sky"}"#),
-        ("nice", r#"{"host":"v2.web.service.q"}"#),
+        ("nice", r#"{"host":"v2.web.service.q","port":80}"#),
+        ("mail", r#"{"host":"mx.example","mail":true}"#),
+        ("_tcp/_http", r#"{"host":"web.sky"}"#),
         ("ingress/1", r#"{"host":"web.sky","text":"heritage=external-dns","targetstrip":1}"#),
         ("loop", r#"{"host":"loop.sky"}"#),
         ("out", r#"{"host":"example.org","text":null}"#),
@@ -89,7 +91,7 @@ fn names_have_their_answers() {
         ("to-web.service.q.", SRV, "NoError 1 1 1 web.service.q. + 10.0.0.1, 10.0.0.2"),
         ("to-sky.service.q.", SRV, "NoError 1 1 1 nice.sky. + 10.0.0.1, v2.web.service.q."),
         ("to-secret.service.q.", SRV, "NoError 1 1 1 secret.service.q."),
-        ("nice.sky.", SRV, "NoError 10 100 0 v2.web.service.q. + 10.0.0.1"),
+        ("nice.sky.", SRV, "NoError 10 100 80 v2.web.service.q. + 10.0.0.1"),
         ("_tcp.service.q.", A, "NoError SOA"),
         ("service.q.", A, "NoError SOA"),
         ("0a000001.addr.q.", A, "NoError 10.0.0.1"),
@@ -115,8 +117,14 @@ fn names_have_their_answers() {
         ("west.q.", A, "NoError SOA"),
         ("q.", ANY, "NoError ns.dns.q. hostmaster.q. 0 7200 1800 86400 0"),
         ("ingress.sky.", A, "NoError 10.2.0.1, web.sky."),
-        ("ingress.sky.", TXT, "NoError heritage=external-dns"),
-        ("loop.sky.", A, "NoError SOA"),
+        ("ingress.sky.", CNAME, "NoError web.sky."),
+        ("ingress.sky.", TXT, "NoError web.sky. SOA"),
+        ("alias.sky.", AAAA, "NoError web.sky. SOA"),
+        ("alias.sky.", SRV, "NoError 10 100 80 x.web.sky., web.sky. + 10.2.0.1"),
+        ("mail.sky.", MX, "NoError 10 mx.example."),
+        ("_http._tcp.sky.", PTR, "NoError web.sky."),
+        ("loop.sky.", A, "NoError loop.sky."),
+        ("out.sky.", HTTPS, "NoError example.org."),
         ("out.sky.", A, "NoError example.org."),
     ] {
         let (response, _) = ask(&zones, &request(name, kind, None), NEAR, 1);
@@ -259,9 +267,12 @@ fn random_keys_of_skydns_give_valid_sets_of_records() {
         }
         for (name, kind) in ["sky.", "a.sky.", "b.sky."]
             .into_iter()
-            .flat_map(|name| [A, AAAA, TXT, CNAME, SRV].map(|kind| (name, kind)))
+            .flat_map(|name| [A, AAAA, TXT, CNAME, SRV, MX, PTR].map(|kind| (name, kind)))
         {
             let (response, _) = ask(&zones, &request(name, kind, None), Transport::Tcp, 1);
+            let alias = |response: &Message| response.answers.first().filter(|it| it.record_type() == CNAME).cloned();
+            let (of_alias, _) = ask(&zones, &request(name, CNAME, None), Transport::Tcp, 1);
+            assert_eq!(alias(&response), alias(&of_alias), "{name} {kind}");
             for records in [&response.answers, &response.additionals] {
                 for (at, record) in records.iter().enumerate() {
                     let is_alias = record.record_type() == CNAME;
