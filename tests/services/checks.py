@@ -5,8 +5,8 @@ import socket
 import subprocess
 from functools import partial
 
-from harness import eventually
-from world import FAST, Mock, World, contains, metrics, same, scenario
+from harness import Failed, eventually
+from world import FAST, Mock, World, contains, dig, metrics, same, scenario
 
 
 def register(w: World, id: str, address: str, check: str, *flags: str) -> None:
@@ -65,6 +65,12 @@ def heartbeats_write_nothing(w: World) -> None:
     revision = w.revision()
     w.ctl("service", "heartbeat", "job", "a")
     same(w.revision(), revision)
+    # A heartbeat counts only for its own address and TTL.
+    for address, ttl, is_kept in [("127.0.0.1:1", "1h", True), ("127.0.0.1:2", "1h", False), ("127.0.0.1:2", "2h", False)]:
+        w.ctl("service", "heartbeat", "job", "a")
+        w.ctl("service", "register", "job", address, "--id=a", f"--check=ttl:{ttl}")
+        same(bool(w.ctl("get", "/quorate/services/job/a/heartbeat")), is_kept)
+        same(w.listed()["a"]["status"], "passing" if is_kept else "pending")
     w.ctl("service", "register", "job", "127.0.0.1:1", "--id=a", "--check=ttl:2s")
     w.ctl("service", "heartbeat", "job", "a")
     eventually("the TTL ends", lambda: [change["status"] for change in w.listed()["a"]["changes"]][:2] == ["critical", "passing"])
@@ -133,6 +139,17 @@ def checks_that_are_forbidden_remove_nothing_and_checks_that_are_off_are_reporte
     w.servers[0].stop()
     w.start()
     eventually("the finding", lambda: "No member runs the health checks" in w.attempt(*w.command("doctor")).stdout)
+
+
+@scenario
+def a_result_that_nobody_refreshes_is_unchecked_and_stays_in_dns(w: World) -> None:
+    w.start(size=3, own_flags={2: "--service-check-networks=127.0.0.0/8"})
+    w.ctl("service", "register", "web", w.mock().address, "--id=a", "--check=tcp", at=[2])
+    eventually("a member without checks shows the result", lambda: w.ctl("service", "list", at=[0]).split()[-1] == "passing")
+    w.servers[2].stop()
+    eventually("the doubt", lambda: " unchecked " in w.ctl("service", "list", at=[0]), 60, (Failed,))
+    contains(w.ctl("service", "list", at=[0]), "was passing; clients still get it")
+    eventually("the address", lambda: dig(w.dns_port(), "+short", "web.service.quorate") == "127.0.0.1\n")
 
 
 @scenario

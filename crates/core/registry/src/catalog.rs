@@ -48,6 +48,7 @@ impl Catalog {
         self.instances.remove(&id);
         let Some(pair) = pair else { return Ok(()) };
         let instance = Instance::read(&id, &pair.value, pair.mod_revision, pair.lease)?;
+        let instance = Instance { create_revision: pair.create_revision, ..instance };
         self.instances.insert(instance.id.clone(), Arc::new(instance));
         Ok(())
     }

@@ -80,6 +80,8 @@ pub struct Instance {
     pub check: Option<Check>,
     /// The `mod_revision` of its key; 0 before it is stored.
     pub revision: i64,
+    /// The `create_revision` of its key. Only the catalog sets it.
+    pub create_revision: i64,
     pub lease: i64,
 }
 
@@ -96,7 +98,7 @@ impl Instance {
         };
         let check = record.check.as_ref().map(|spec| Check::parse(spec, &host, port)).transpose()?;
         check_texts(&record)?;
-        Ok(Instance { id, record, host, port, weight, check, revision: 0, lease: 0 })
+        Ok(Instance { id, record, host, port, weight, check, revision: 0, create_revision: 0, lease: 0 })
     }
 
     pub fn read(id: &InstanceId, value: &[u8], revision: i64, lease: i64) -> Result<Instance, String> {
@@ -126,12 +128,17 @@ impl Instance {
         self.status() == Status::Passing
     }
 
+    /// Whether the results and the heartbeat of `old` say anything about this instance.
+    pub fn continues(&self, old: &Instance) -> bool {
+        let is_same_check =
+            self.check.as_ref().map(|check| &check.probe) == old.check.as_ref().map(|check| &check.probe);
+        is_same_check && (&self.host, self.port) == (&old.host, old.port)
+    }
+
     /// Takes the place of `old`. A program that registers itself again must neither end its maintenance, nor drop out
     /// until its next check.
     pub fn replacing(mut self, old: &Instance) -> Instance {
-        let is_same_check =
-            self.check.as_ref().map(|check| &check.probe) == old.check.as_ref().map(|check| &check.probe);
-        if is_same_check && (&self.host, self.port) == (&old.host, old.port) {
+        if self.continues(old) {
             self.record.changes.clone_from(&old.record.changes);
         }
         self.record.maintenance.clone_from(&old.record.maintenance);

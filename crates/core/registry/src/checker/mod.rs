@@ -13,7 +13,9 @@ mod tracked;
 mod waiting;
 
 pub use self::peers::{Outcome, Reply, Request, Response};
-pub use self::results::{results_request, with_last_results};
+pub use self::results::{
+    UNCHECKED, is_any_active, mark_unchecked, presence_request, results_request, with_last_results,
+};
 pub use self::tracked::Verdict;
 
 use self::peers::{Answer, Peer, PeerState, Question, rank};
@@ -39,7 +41,7 @@ const CLOCK_STEP_MS_MAX: u64 = 5000;
 pub struct Call {
     pub id: InstanceId,
     pub check: Check,
-    fingerprint: u64,
+    registration: i64,
     round: u64,
     /// The member that wants a second opinion, and its count of failures.
     asked_by: Option<(u64, u32)>,
@@ -111,7 +113,7 @@ impl Checker {
         let verdict = self.verdicts.remove(id);
         let Some(mut tracked) = new else { return self.forget(id, old.as_deref()) };
         match old {
-            Some(old) if old.fingerprint == tracked.fingerprint => {
+            Some(old) if tracked.continues(&old) => {
                 let is_same_state = old.instance.record.changes == tracked.instance.record.changes;
                 if let Some(verdict @ Verdict::Change(_)) = verdict.filter(|_| is_same_state) {
                     self.verdicts.insert(id.clone(), verdict);
@@ -204,8 +206,8 @@ impl Checker {
             self.count(id, round, Outcome { is_passing, output, ..Outcome::default() });
         } else if tracked.phase == Phase::Idle && tracked.begun_round != Some(round) {
             (tracked.phase, tracked.begun_round) = (Phase::Calling, Some(round));
-            let (check, fingerprint) = (tracked.check().clone(), tracked.fingerprint);
-            self.waiting.push(Call { id: id.clone(), check, fingerprint, round, asked_by: None });
+            let (check, registration) = (tracked.check().clone(), tracked.registration);
+            self.waiting.push(Call { id: id.clone(), check, registration, round, asked_by: None });
         }
         next_ms
     }
@@ -237,7 +239,8 @@ impl Checker {
     pub fn finish(&mut self, call: Call, outcome: Outcome) {
         self.waiting.finish(&call);
         let Call { id, round, .. } = call;
-        let Some(tracked) = self.tracked.get_mut(&id).filter(|tracked| tracked.fingerprint == call.fingerprint) else {
+        let Some(tracked) = self.tracked.get_mut(&id).filter(|tracked| tracked.registration == call.registration)
+        else {
             return;
         };
         if let Some((member, failures)) = call.asked_by {
@@ -256,8 +259,8 @@ impl Checker {
 
     fn confirm(&mut self, id: &InstanceId, round: u64, own: Outcome) {
         let Some(peer) = self.best_peer(id) else {
-            // If others run checks and none of them answers, it may well be this member that is cut off.
-            if self.peers.values().all(|peer| peer.state == PeerState::NoChecks) {
+            // If no other voter answers at all, it may well be this member that is cut off.
+            if self.peers.is_empty() || self.peers.values().any(|peer| peer.state == PeerState::NoChecks) {
                 self.count(id, round, own);
             }
             return;
@@ -310,8 +313,8 @@ impl Checker {
                 continue;
             };
             tracked.is_asked = true;
-            let check = tracked.check().clone();
-            self.waiting.push(Call { id, check, fingerprint, round, asked_by: Some((from, failures)) });
+            let (check, registration) = (tracked.check().clone(), tracked.registration);
+            self.waiting.push(Call { id, check, registration, round, asked_by: Some((from, failures)) });
         }
         let answers = self.peers.get_mut(&from).map(|peer| peers::take(&mut peer.answers));
         let last = |path: &str| self.tracked.get(&InstanceId::parse(path).ok()?)?.last.clone();
@@ -328,7 +331,6 @@ impl Checker {
                 if response.is_active { PeerState::Active } else { PeerState::Absent }
             }
             Reply::NoChecks => PeerState::NoChecks,
-            _ if before == PeerState::NoChecks => before,
             _ => PeerState::Absent,
         };
         self.peers.entry(member).or_default().state = state;

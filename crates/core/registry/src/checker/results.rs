@@ -1,8 +1,28 @@
 //! The last results of checks. They are not stored, so whoever wants to show them asks the members that have them.
 
 use super::{Request, Response};
-use crate::Instance;
+use crate::{Instance, Status};
 use proto::quoratepb::ServiceInstance;
+
+/// The status in a list for a result that nobody refreshes. It is never stored, so DNS and exports keep that result.
+pub const UNCHECKED: &str = "unchecked";
+
+/// Asks a voter only whether it runs checks.
+pub fn presence_request() -> Vec<u8> {
+    serde_json::to_vec(&Request::default()).expect("invariant: it has no map")
+}
+
+pub fn is_any_active(responses: &[impl AsRef<[u8]>]) -> bool {
+    responses.iter().any(|bytes| serde_json::from_slice::<Response>(bytes.as_ref()).is_ok_and(|it| it.is_active))
+}
+
+/// Changes the status only if it is the result of a check.
+pub fn mark_unchecked(instance: &mut ServiceInstance) {
+    let is_result = [Status::Passing, Status::Critical].iter().any(|status| instance.status == status.name());
+    if is_result && instance.check.is_some() {
+        UNCHECKED.clone_into(&mut instance.status);
+    }
+}
 
 /// What to send to each voter. `None` if no instance has a check.
 pub fn results_request(instances: &[Instance]) -> Option<Vec<u8>> {

@@ -86,7 +86,14 @@ impl World {
 
     fn set(&mut self, key: String, value: Option<Vec<u8>>) {
         let (mod_revision, lease) = (self.log.len() as i64 + 1, i64::from(key.ends_with("/heartbeat")));
-        let pair = value.map(|value| KeyValue { value: value.into(), mod_revision, lease, ..KeyValue::default() });
+        let create_revision = self.store.get(&key).map_or(mod_revision, |old| old.create_revision);
+        let pair = value.map(|value| KeyValue {
+            value: value.into(),
+            create_revision,
+            mod_revision,
+            lease,
+            ..KeyValue::default()
+        });
         match &pair {
             Some(pair) => self.store.insert(key.clone(), pair.clone()),
             None => self.store.remove(&key),
@@ -245,15 +252,59 @@ fn a_member_that_is_cut_off_takes_nothing_out_and_hides_no_change() {
 
 #[test]
 fn a_member_decides_alone_only_if_no_other_runs_checks() {
-    for (others_have_checks, status) in [(true, Status::Passing), (false, Status::Critical)] {
-        let mut world = World::new(1, 3, CHECK);
-        world.members[1..].iter_mut().for_each(|member| member.has_checks = others_have_checks);
-        world.run(INTERVAL_MS);
-        world.members[1..].iter_mut().for_each(|member| member.is_running = false);
-        world.members[0].reaches_services = false;
-        world.run(5 * INTERVAL_MS);
-        assert_eq!(world.count(status), INSTANCES);
+    for (have_checks, are_running, status) in [
+        ([true, true], [false, false], Status::Passing),
+        ([false, false], [false, false], Status::Passing),
+        ([true, false], [true, true], Status::Passing),
+        ([false, false], [true, true], Status::Critical),
+        ([false, false], [false, true], Status::Critical),
+        ([true, false], [false, true], Status::Critical),
+    ] {
+        for restarts in [false, true] {
+            let mut world = World::new(1, 3, CHECK);
+            [world.members[1].has_checks, world.members[2].has_checks] = have_checks;
+            world.run(INTERVAL_MS);
+            [world.members[1].is_running, world.members[2].is_running] = are_running;
+            if restarts {
+                world.restart();
+            }
+            world.members[0].reaches_services = false;
+            world.run(5 * INTERVAL_MS);
+            assert_eq!(world.count(status), INSTANCES, "{have_checks:?} {are_running:?} {restarts}");
+        }
     }
+}
+
+#[test]
+fn a_new_registration_starts_afresh_although_no_member_has_seen_the_deletion() {
+    for (check, status) in
+        [(r#"{"target":"tcp","interval":"1h"}"#, Status::Passing), (r#"{"target":"ttl:5s"}"#, Status::Pending)]
+    {
+        let mut world = World::new(1, 3, check);
+        world.run(3000);
+        for number in 0..INSTANCES {
+            world.store.remove(&id(number).key());
+            world.set(id(number).key(), Some(format!(r#"{{"address":"a","port":1,"check":{check}}}"#).into()));
+        }
+        world.run(3000);
+        assert_eq!(world.count(status), INSTANCES, "{check}");
+    }
+}
+
+#[test]
+fn a_late_result_does_not_count_for_the_next_registration() {
+    let mut world = World::new(1, 1, CHECK);
+    let record = r#"{"address":"a","port":1,"check":{"target":"tcp","interval":"1h"}}"#;
+    world.members[0].reaches_services = false;
+    world.set(id(0).key(), Some(record.into()));
+    world.run(500);
+    let (_, late) = world.members[0].calls.extract_if(.., |(_, call)| call.id == id(0)).last().unwrap();
+    world.set(id(0).key(), None);
+    world.set(id(0).key(), Some(record.into()));
+    world.run(500);
+    world.members[0].checker.finish(late, Outcome { is_passing: true, ..Outcome::default() });
+    world.run(500);
+    assert_eq!(world.status(0), Some(Status::Pending));
 }
 
 #[test]

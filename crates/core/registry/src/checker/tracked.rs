@@ -8,8 +8,10 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(super) struct Tracked {
     pub instance: Arc<Instance>,
-    /// Differs if the check calls something else. Results for another fingerprint are dropped.
+    /// Differs if the check calls something else. Members compare it before they give a second opinion.
     pub fingerprint: u64,
+    /// The revision at which this member has first seen the registration. Results for another one are dropped.
+    pub registration: i64,
     /// When this member has learned of the check.
     pub since_ms: u64,
     /// When this member has learned of the instance's state, or of the end of its maintenance. A stored time may be from
@@ -66,6 +68,7 @@ impl Tracked {
         let called = serde_json::json!([record.address, record.port, record.check]).to_string();
         Some(Tracked {
             fingerprint: crate::hash(&[called.as_bytes()]),
+            registration: instance.revision,
             offset_ms: crate::hash(&[id.path().as_bytes()]) % check.interval_ms,
             since_ms,
             state_since_ms: since_ms,
@@ -95,6 +98,13 @@ impl Tracked {
 
     pub fn is_new(&self) -> bool {
         self.instance.record.changes.is_empty()
+    }
+
+    /// Whether both are of one registration. A member may have missed a deletion or another address in between.
+    pub fn continues(&self, old: &Tracked) -> bool {
+        let has_lost_state = self.is_new() && !old.is_new();
+        let is_same_key = self.instance.create_revision == old.instance.create_revision;
+        self.fingerprint == old.fingerprint && is_same_key && !has_lost_state
     }
 
     /// Counts a result. The first one of a check applies at once.

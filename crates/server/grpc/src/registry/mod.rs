@@ -16,7 +16,7 @@ use httpserver::ConnectionState;
 use member::failure::Failure;
 use member::handle::MemberHandle;
 use proto::calls::Privilege;
-use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest};
+use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, TxnRequest};
 use proto::mvccpb::KeyValue;
 use proto::quoratepb::*;
 use registry::{Host, Instance, InstanceId, Probe, Write, checker};
@@ -93,11 +93,7 @@ impl RegistryService {
         let (caller, ServiceInstanceRequest { service, id }) = self.caller(request).await?;
         let checked = named(&service, &id)?;
         caller.current(&checked).await?.ok_or_else(|| not_found(&checked))?;
-        let deletion = |key| Write { unchanged: Vec::new(), key, value: None, lease: 0 }.into_txn();
-        let mut txn = deletion(checked.key());
-        if self.handle.view().kv().key_meta(checked.heartbeat_key().as_bytes()).is_some() {
-            txn.success.extend(deletion(checked.heartbeat_key()).success);
-        }
+        let txn = caller.without_heartbeat(&checked, deletion(checked.key()));
         queue::write(caller.origin(), txn).await?;
         let id = checked.id().to_owned();
         Ok(self.response(ServiceInstance { service, id, status: "removed".to_owned(), ..Default::default() }))
@@ -148,10 +144,25 @@ impl RegistryService {
         if let Some(request) = last_results.then(|| checker::results_request(&instances)).flatten() {
             responses = self.doctor.ask_checks(request.into(), RESULTS_TIMEOUT).await;
         }
-        let instances = checker::with_last_results(&instances, &responses);
+        let mut instances = checker::with_last_results(&instances, &responses);
+        if instances.iter().any(|instance| instance.check.is_some()) && !self.are_results_refreshed().await {
+            instances.iter_mut().for_each(checker::mark_unchecked);
+        }
         let response = ServiceResponse { header: Some(header), instances, invalid_keys, next };
         admitted.count_read(|| prost::Message::encoded_len(&response));
         Ok(Response::new(response))
+    }
+
+    /// One voter with checks is enough, since it takes those of all others. During an alarm, it can't store a result.
+    async fn are_results_refreshed(&self) -> bool {
+        if !self.handle.view().alarms().all().is_empty() {
+            return false;
+        }
+        let shared = &self.handle.shared;
+        if shared.settings.service_checks.is_some() && !shared.published.status.is_learner() {
+            return true;
+        }
+        checker::is_any_active(&self.doctor.ask_checks(checker::presence_request().into(), RESULTS_TIMEOUT).await)
     }
 
     fn response(&self, instance: ServiceInstance) -> Response<ServiceResponse> {
@@ -179,6 +190,14 @@ impl Caller<'_> {
         self.permit_put(&id.key()).await.map(|()| found.first)
     }
 
+    /// Lets the transaction also delete the heartbeat of an instance, if there is one.
+    fn without_heartbeat(&self, id: &InstanceId, mut txn: TxnRequest) -> TxnRequest {
+        if self.handle.view().kv().key_meta(id.heartbeat_key().as_bytes()).is_some() {
+            txn.success.extend(deletion(id.heartbeat_key()).success);
+        }
+        txn
+    }
+
     /// Stores what `change` makes of the current value. Writes nothing if that is the same.
     async fn change(
         &self,
@@ -189,13 +208,19 @@ impl Caller<'_> {
             let pair = self.current(id).await?;
             let instance = change(pair.as_ref())?;
             let put = instance.put();
+            let continues = read(id, pair.as_ref()).is_ok_and(|old| instance.continues(&old));
             let is_same = pair.is_some_and(|pair| put.value.as_deref() == Some(&pair.value) && put.lease == pair.lease);
-            if is_same || queue::write(self.origin(), put.into_txn()).await?.succeeded {
+            let txn = if continues { put.into_txn() } else { self.without_heartbeat(id, put.into_txn()) };
+            if is_same || queue::write(self.origin(), txn).await?.succeeded {
                 return Ok(instance);
             }
         }
         Err(Failure::Refused(Code::Aborted, format!("etcdserver: others keep changing the instance {id}")))
     }
+}
+
+fn deletion(key: String) -> TxnRequest {
+    Write { unchanged: Vec::new(), key, value: None, lease: 0 }.into_txn()
 }
 
 fn named(service: &str, id: &str) -> Result<InstanceId, Failure> {

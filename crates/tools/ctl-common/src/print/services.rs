@@ -4,6 +4,7 @@ use cli::exit::Exit;
 use cli::{print, write_stdout};
 use prost::Message;
 use proto::quoratepb::{ServiceChange, ServiceInstance, ServiceResponse};
+use registry::checker::UNCHECKED;
 use serde_json::{Map, Value, json};
 
 use super::usage::{columns, header_json};
@@ -56,10 +57,12 @@ fn address(instance: &ServiceInstance) -> String {
     }
 }
 
-/// Why it is not healthy.
+/// Why it is not known to be healthy.
 fn note(instance: &ServiceInstance) -> &str {
     match instance.changes.first() {
         Some(last) if instance.status == "critical" => &last.output,
+        Some(last) if instance.status == UNCHECKED && last.status == "passing" => "was passing; clients still get it",
+        Some(_) if instance.status == UNCHECKED => "was critical; clients don't get it",
         _ => &instance.maintenance_reason,
     }
 }

@@ -8,6 +8,7 @@ use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use proto::mvccpb::Event;
 use proto::mvccpb::event::EventType;
 use proto::quoratepb::{InvalidServiceKey, ServiceInstance, ServiceListRequest, ServiceResponse};
+use registry::checker::UNCHECKED;
 use registry::{Instance, Key, check_name};
 
 use crate::context::{self, Context};
@@ -105,7 +106,13 @@ fn watch(invocation: &Invocation) -> Result<(), Exit> {
                 _ => error.into(),
             })?;
         }
-        let first = read(ctx, of(&service)).await?;
+        let mut first = read(ctx, of(&service)).await?;
+        // A watch shows the stored states, because no event would tell that the checks run again.
+        for instance in first.instances.iter_mut().filter(|instance| instance.status == UNCHECKED) {
+            if let Some(last) = instance.changes.first() {
+                instance.status.clone_from(&last.status);
+            }
+        }
         ctx.printer.print_services(&first, ServiceView::Events)?;
         let start_revision = first.header.map_or(0, |header| header.revision) + 1;
         let create =
