@@ -21,6 +21,11 @@ pub struct Doubt {
     pub is_grave: bool,
 }
 
+/// Only characters of ASCII count as separators. In other scripts, a word may also end in a mark or a symbol.
+pub fn lacks_separator(prefix: &[u8]) -> bool {
+    prefix.last().is_some_and(|last| last.is_ascii_alphanumeric() || !last.is_ascii())
+}
+
 impl<'a> Guard<'a> {
     /// If the user has said which prefix the keys of the file have, `may_be_whole` is false.
     pub fn new(prefix: &'a [u8], prunes: bool, may_be_whole: bool) -> Guard<'a> {
@@ -31,7 +36,7 @@ impl<'a> Guard<'a> {
     pub fn prefix_doubt(&self) -> Option<String> {
         let shown = quote_bytes(self.prefix);
         let owners = match self.prefix {
-            [.., last] if last.is_ascii_alphanumeric() => {
+            prefix if lacks_separator(prefix) => {
                 let better = quote_bytes(&[self.prefix, b"/"].concat());
                 return Some(format!("the keys would follow {shown} without a separator, unlike with {better}"));
             }
@@ -57,7 +62,9 @@ impl<'a> Guard<'a> {
 
     /// After all keys.
     pub fn content_doubt(&self, gaps: &Gaps) -> Option<Doubt> {
-        let (text, is_grave) = if gaps.lacks_values {
+        let (text, is_grave) = if let Some(place) = &gaps.conflict {
+            return Some(Doubt { text: format!("{place} has a conflict mark of a merge"), is_grave: true });
+        } else if gaps.lacks_values {
             return Some(Doubt { text: "all values are empty, as after get --keys-only".into(), is_grave: true });
         } else if self.has_profile && gaps.documents > 1 {
             let text = "its documents are for different profiles of Spring, and would be mixed; split the file".into();

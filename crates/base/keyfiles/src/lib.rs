@@ -4,9 +4,11 @@
 //! What a writer writes is read back byte for byte. Values are never interpreted: `no`, `010` and `1e3` are text.
 //! Memory does not grow with the number of keys, except for TOML, properties and UTF-16, which are read whole.
 
+mod conflicts;
 mod folder;
 mod format;
 mod guard;
+mod lists;
 mod marks;
 mod read;
 mod sorted;
@@ -15,7 +17,8 @@ mod write;
 
 pub use folder::{FolderWriter, inherit_access};
 pub use format::Format;
-pub use guard::{Doubt, Guard};
+pub use guard::{Doubt, Guard, lacks_separator};
+pub use lists::Lists;
 pub use read::{Gaps, Source};
 pub use sorted::{Sorted, Sorter};
 pub use spool::{Spool, SpoolReader};

@@ -331,11 +331,16 @@ fn likely_slips_are_found() {
             "refused its documents",
         ),
         ("/w/", false, Format::Properties, "a=1\n#---\nspring.profiles=prod\na=2", "refused its documents"),
+        ("/配置", false, Format::Yaml, "a: 1", "refused the keys would follow"),
+        ("/cafe\u{301}", false, Format::Yaml, "a: 1", "refused the keys would follow"),
+        ("/w/", false, Format::Properties, "a=1\r\n>>>>>>> main\r\n", "refused line 2 has a conflict mark"),
+        ("/w/", false, Format::Env, "a='\n<<<<<<< HEAD\n'", "refused line 2 has a conflict mark"),
         ("", false, Format::Etcd, leased, "warned 1 of its keys had a lease"),
     ] {
         let found = doubt(prefix, prunes, format, text);
         assert!(found.starts_with(wanted), "{text}: {found}");
     }
+    assert_eq!(doubt("/配置/", true, Format::Yaml, "a: |\n  <<<<<<< a\n  >>>>>>> b\n"), "");
     assert_eq!(doubt("/", false, Format::Yaml, "spring.profiles: prod"), "");
     assert_eq!(doubt("/w/", true, Format::Yaml, "spring.profiles.active: prod\n---\na: 1"), "");
 }

@@ -131,6 +131,41 @@ fn a_refused_import_writes_nothing() {
 }
 
 #[test]
+fn error_pages_and_unfinished_merges_are_refused() {
+    let setup = Setup::new(&[]);
+    setup.ok("put p/a 1");
+    setup.write("page.yaml", "404: Not Found");
+    setup.fails("import p/ page.yaml --prune", 3, "--prune would delete them all; if that is meant, add --force");
+    std::fs::create_dir(setup.path("in")).unwrap();
+    for name in ["a.properties", "a.env", "a.toml", "a.yaml", "a.json", "in/a"] {
+        setup.write(name, "<<<<<<< HEAD\na=2\n=======\na=3\n>>>>>>> main\n");
+        setup.fails(&format!("import p/ {}", name.trim_end_matches("/a")), 3, "a conflict mark of a merge");
+    }
+    assert_eq!(setup.pairs("p/"), [("a".into(), "1".into())].into());
+    setup.ok("import p/ in --force");
+    setup.ok("import p/ page.yaml --prune --force");
+    assert_eq!(setup.value("p/a"), None);
+}
+
+#[test]
+fn a_list_that_became_shorter_is_a_difference() {
+    let setup = Setup::new(&[]);
+    setup.write("old.yaml", "a: [x, y]\nb: [{c: [x, y]}, {c: x}]\nd: [x]\nports: {0: x, 1: y}");
+    setup.ok("import p/ old.yaml");
+    setup.ok("put p/a/owner theirs");
+    assert!(setup.ok("import p/ old.yaml --dry-run").starts_with("No differences"));
+    setup.write("new.yaml", "a: [x]\nb: [{c: [x]}]\nd: []\nports: {0: x}");
+    setup.write("new.toml", "[q]\na = ['x']\nb = [{c = ['x']}]\nd = []\nports = {0 = 'x'}");
+    let warnings = ["a/1", "b/0/c/1", "b/1/c", "d/0"]
+        .map(|key| format!("Warning: \"p/{key}\" stays, although its list in the file is shorter.\n"));
+    let summary = "0 to add, 0 to change, 0 to delete, 3 unchanged at revision 3.\n\
+                   Lists are longer in the cluster, by 4 keys. To shorten them, use del or --prune.\n";
+    for (words, code) in [("new.yaml", 0), ("new.toml --from-prefix q/ --dry-run", 10)] {
+        assert_eq!(setup.run(&format!("import p/ {words}")), (code, format!("{summary}{}", warnings.concat())));
+    }
+}
+
+#[test]
 fn a_failed_export_leaves_the_old_files() {
     let setup = Setup::new(&[]);
     setup.ok("put p/a old");
@@ -193,8 +228,12 @@ fn an_import_gets_along_with_quotas_and_limits() {
     setup.write("new.yaml", "x: 1\ny: 1\nz: 1");
     setup.ok("limit set quota p/ --keys=4");
     setup.ok("import p/ old.yaml");
-    setup.fails("import p/ new.yaml --prune --max-txn-ops 2", 1, "Nothing was written. --delete-first makes room");
-    setup.ok("import p/ new.yaml --prune --max-txn-ops 2 --delete-first");
+    setup.fails(
+        "import p/ new.yaml --prune --force --max-txn-ops 2",
+        1,
+        "Nothing was written. --delete-first makes room",
+    );
+    setup.ok("import p/ new.yaml --prune --force --max-txn-ops 2 --delete-first");
     assert_eq!(setup.pairs("p/").into_keys().collect::<Vec<_>>(), [b"x", b"y", b"z"]);
     setup.ok(r#"put /quorate/limits/prefixes/slow/ {"writes_per_second":2,"when_exceeded":"refuse"}"#);
     setup.write("six.yaml", "a: [1, 2, 3, 4, 5, 6]");
@@ -245,7 +284,7 @@ fn a_transaction_whose_answer_is_late_counts_once() {
     let mut failpoints = Exchange::connect(&address).unwrap();
     failpoints.request("127.0.0.1", "PUT", "/raftAfterSave", &[], Some(b"1*sleep(4500)")).unwrap();
     assert_eq!(failpoints.head().unwrap(), 204);
-    let said = setup.ok("import p/ a.yaml --prune --command-timeout=4s");
+    let said = setup.ok("import p/ a.yaml --prune --force --command-timeout=4s");
     assert!(said.contains("Wrote 3 changes in 1 transaction; the revision is 3."), "{said}");
 }
 

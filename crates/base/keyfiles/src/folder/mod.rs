@@ -7,9 +7,10 @@ pub use write::{FolderWriter, inherit_access};
 
 use std::path::Path;
 
-use gotext::io_error_text;
+use gotext::{io_error_text, quote_bytes};
 use walkdir::{DirEntry, WalkDir};
 
+use crate::conflicts::ConflictMarks;
 use crate::{Entry, Error, Gaps, Result, Sink};
 
 /// The folder in which an export gathers its files. While it exists, the others may be incomplete.
@@ -60,7 +61,11 @@ fn read_files(root: &Path, sink: Sink<'_>) -> Result<Gaps> {
         if entry.path().metadata().map_err(failed)?.len() > FILE_BYTES_MAX {
             return Err(Error::of_path(path, "it is too large for a value"));
         }
-        sink(Entry { key: names::key_of(path), line: 0, value: std::fs::read(entry.path()).map_err(failed)? })?;
+        let value = std::fs::read(entry.path()).map_err(failed)?;
+        if let Some(line) = ConflictMarks::in_value(&value) {
+            gaps.conflict = Some(format!("line {line} of {}", quote_bytes(path.as_os_str().as_encoded_bytes())));
+        }
+        sink(Entry { key: names::key_of(path), line: 0, value })?;
     }
     Ok(gaps)
 }

@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{Cursor, Read};
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -21,8 +22,9 @@ use base64::engine::general_purpose::STANDARD;
 use self::json::JsonTokens;
 use self::text::Text;
 use self::tree::{Token, Tokens};
+use crate::conflicts::Scanned;
 use crate::marks::YAML_FIRST;
-use crate::{Error, Format, Result, Sink, folder};
+use crate::{Error, Format, Lists, Result, Sink, folder};
 
 /// So much of a file is enough to tell its format.
 const HEAD_BYTES: u64 = 4096;
@@ -52,6 +54,10 @@ pub struct Gaps {
     pub ignored: BTreeSet<Vec<u8>>,
     /// The same without those of git, editors and desktops.
     pub hidden: BTreeSet<Vec<u8>>,
+    /// Where a merge has not been finished, such as `line 3`.
+    pub conflict: Option<String>,
+    /// Where its lists end.
+    pub lists: Lists,
 }
 
 impl Gaps {
@@ -118,29 +124,38 @@ impl Source {
 
     /// After an error, the entries so far mean nothing. [`crate::Sorter`] finds the duplicate keys that this does not.
     pub fn read(self, sink: Sink<'_>) -> Result<Gaps> {
-        let mut stream = match self.content {
+        let stream = match self.content {
             Content::Folder(path) => return folder::read(&path, sink),
             Content::Stream(stream) => stream,
         };
-        let of_documents = |documents| Gaps { documents, ..Gaps::default() };
-        if self.format == Format::Properties {
-            let mut bytes = Vec::new();
-            stream.read_to_end(&mut bytes)?;
-            return properties::read(bytes, sink).map(of_documents);
+        let marks = Rc::default();
+        let stream = Box::new(Scanned { stream, marks: Rc::clone(&marks) });
+        match (read_stream(stream, self.format, self.is_stated, sink), marks.take().any()) {
+            // The parser's message would name only a symptom.
+            (Err(Error::Line { .. }), Some(line)) => Err(Error::at(line, "a conflict mark of a merge")),
+            (gaps, line) => Ok(Gaps { conflict: line.map(|line| format!("line {line}")), ..gaps? }),
         }
-        let text = Text::new(stream);
-        match self.format {
-            Format::Yaml => return tree::read(&mut yaml::tokens(text), sink).map(of_documents),
-            Format::Json => return tree::read(&mut JsonTokens::not_empty(text)?, sink).map(of_documents),
-            Format::Etcd => return records::read_etcd(&mut JsonTokens::not_empty(text)?, sink),
-            Format::JsonLines => records::read_lines(&mut JsonTokens::new(text), sink),
-            Format::Consul => records::read_consul(&mut JsonTokens::not_empty(text)?, !self.is_stated, sink),
-            Format::Toml => toml::read(&text.into_string()?, sink),
-            Format::Env => env::read(text, sink),
-            Format::Folder | Format::Properties => unreachable!("both have been read above"),
-        }?;
-        Ok(Gaps::default())
     }
+}
+
+fn read_stream(mut stream: Box<dyn Read>, format: Format, is_stated: bool, sink: Sink<'_>) -> Result<Gaps> {
+    if format == Format::Properties {
+        let mut bytes = Vec::new();
+        stream.read_to_end(&mut bytes)?;
+        return Ok(Gaps { documents: properties::read(bytes, sink)?, ..Gaps::default() });
+    }
+    let text = Text::new(stream);
+    match format {
+        Format::Yaml => return tree::read(&mut yaml::tokens(text), sink),
+        Format::Json => return tree::read(&mut JsonTokens::not_empty(text)?, sink),
+        Format::Toml => return toml::read(&text.into_string()?, sink),
+        Format::Etcd => return records::read_etcd(&mut JsonTokens::not_empty(text)?, sink),
+        Format::JsonLines => records::read_lines(&mut JsonTokens::new(text), sink),
+        Format::Consul => records::read_consul(&mut JsonTokens::not_empty(text)?, !is_stated, sink),
+        Format::Env => env::read(text, sink),
+        Format::Folder | Format::Properties => unreachable!("both have been read above"),
+    }?;
+    Ok(Gaps::default())
 }
 
 /// The format of a file that begins like JSON. An exported tree begins with a line `{`, and has no object but those of

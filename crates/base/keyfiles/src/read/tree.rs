@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::{Entry, Error, Result, Sink};
+use crate::{Entry, Error, Gaps, Lists, Result, Sink};
 
 const DEPTH_MAX: usize = 100;
 /// The names of one map are remembered up to this size. Beyond it, only the sorter finds duplicates: those of whole keys.
@@ -55,10 +55,10 @@ impl Token {
     }
 }
 
-/// Reads all documents of a file as one tree. Returns their number.
-pub fn read(source: &mut dyn Tokens, sink: Sink<'_>) -> Result<u64> {
+/// Reads all documents of a file as one tree.
+pub fn read(source: &mut dyn Tokens, sink: Sink<'_>) -> Result<Gaps> {
     let mut documents = 0;
-    let mut tree = Tree { source, again: Vec::new(), sink, depth: 0 };
+    let mut tree = Tree { source, again: Vec::new(), sink, depth: 0, lists: Lists::default() };
     while let Some((line, token)) = tree.next()? {
         documents += u64::from(token == Token::Map);
         match token {
@@ -72,7 +72,7 @@ pub fn read(source: &mut dyn Tokens, sink: Sink<'_>) -> Result<u64> {
             }
         }
     }
-    Ok(documents)
+    Ok(Gaps { documents, lists: tree.lists, ..Gaps::default() })
 }
 
 struct Tree<'a, 'b> {
@@ -81,6 +81,7 @@ struct Tree<'a, 'b> {
     again: Vec<(u64, Token)>,
     sink: Sink<'b>,
     depth: usize,
+    lists: Lists,
 }
 
 /// The names of a map so far, with their lines.
@@ -132,7 +133,10 @@ impl Tree<'_, '_> {
     fn items(&mut self, path: &[u8]) -> Result<()> {
         for index in 0u64.. {
             match self.inner()? {
-                (_, Token::End) => break,
+                (_, Token::End) => {
+                    self.lists.add(path, index);
+                    break;
+                }
                 (line, token) => self.value([path, index.to_string().as_bytes()].concat(), line, token)?,
             }
         }

@@ -8,7 +8,7 @@ use cli::{Command, Invocation, Values};
 use ctl_common::archive::progress::ProgressLine;
 use ctl_common::print;
 use gotext::quote_bytes;
-use keyfiles::{Doubt, Entry, Error, Format, Gaps, Guard, Sorted, Sorter, Source};
+use keyfiles::{Doubt, Entry, Error, Format, Gaps, Guard, Lists, Sorted, Sorter, Source, lacks_separator};
 
 use super::bystanders::Bystanders;
 use super::diff::{Detail, Diff};
@@ -28,7 +28,7 @@ cli::flags! {
     DIFF: String = "diff", "values", "how much of the differences to show: values, keys or none";
     REV: i64 = "rev", "0", "revision to compare with, such as that of an export; 0 for the newest";
     MAX_TXN_OPS: u64 = "max-txn-ops", "128", "maximum number of keys in a transaction, as set on the members";
-    FORCE: bool = "force", "false", "allow a likely mistake, such as a prefix without a separator, or --prune with an empty file";
+    FORCE: bool = "force", "false", "allow a likely mistake, such as a prefix without a separator, or --prune that keeps no key";
 }
 
 pub const COMMAND: Command = Command {
@@ -54,6 +54,7 @@ pub const COMMAND: Command = Command {
 /// The exit code of `--dry-run` if there are differences. No failure has it.
 const DIFFERS: u8 = 10;
 const HIDDEN_SHOWN_MAX: usize = 5;
+const SURPLUS_SHOWN_MAX: u64 = 20;
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     if invocation.args.len() != 2 {
@@ -73,7 +74,18 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let pages = Pages::open(ctx, &arguments.prefix, flags.get(REV)).await?;
         let newest = if flags.get(REV) > 0 { Some(Pages::open(ctx, &arguments.prefix, 0).await?) } else { None };
         let pruning = flags.get(PRUNE).then_some(&gaps);
+        let existing = pages.total;
         let mut plan = compare(entries, (pages, newest), &arguments, pruning, Diff::new(detail)).await?;
+        // An error page that was saved in place of the file is often valid YAML or JSON.
+        if existing > 0 && plan.deleted == existing && !flags.get(FORCE) {
+            let why =
+                "it has none of the existing keys, so --prune would delete them all; if that is meant, add --force";
+            return Err(arguments.invalid(Error::Whole(why.into())));
+        }
+        if pruning.is_none() && gaps.lists.iter().next().is_some() {
+            let pages = Pages::open(ctx, &arguments.prefix, plan.revision).await?;
+            plan.surplus = warn_of_surplus(pages, &gaps.lists).await?;
+        }
         let unchanged_keys = std::mem::take(&mut plan.unchanged_keys);
         // With --rev, the changes of others are to stay.
         let bystanders = Bystanders::new(&arguments.prefix, plan.revision, pruning, unchanged_keys);
@@ -83,8 +95,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 
 /// Refuses what is nearly always a slip: a missing slash, or a variable of the shell that is not set.
 fn check_prefix(prefix: &[u8], flags: &Values) -> Result<(), Exit> {
-    let lacks_slash =
-        prefix.ends_with(b"/") && flags.get(FROM_PREFIX).ends_with(|last: char| last.is_ascii_alphanumeric());
+    let lacks_slash = prefix.ends_with(b"/") && lacks_separator(flags.get(FROM_PREFIX).as_bytes());
     let reason = match Guard::new(prefix, flags.get(PRUNE), false).prefix_doubt() {
         _ if flags.get(FORCE) => return Ok(()),
         _ if lacks_slash => "the prefix ends with /, but --from-prefix does not; add the /, or --force".into(),
@@ -94,7 +105,7 @@ fn check_prefix(prefix: &[u8], flags: &Values) -> Result<(), Exit> {
     Err(Exit::bad_args(reason))
 }
 
-/// The entries of the file, without the prefix.
+/// The entries of the file, without the prefix. The paths of its lists have the prefix.
 fn read(arguments: &Arguments, flags: &Values) -> keyfiles::Result<(Sorted, Gaps)> {
     let source = match &arguments.path {
         Some(path) => Source::open(path, arguments.format)?,
@@ -130,7 +141,7 @@ fn read(arguments: &Arguments, flags: &Values) -> keyfiles::Result<(Sorted, Gaps
         cli::errln!("Warning: check the input: {text}.");
     }
     warn_of_hidden(&gaps);
-    Ok((sorter.finish()?, gaps))
+    Ok((sorter.finish()?, Gaps { lists: gaps.lists.with_prefix(from, &arguments.prefix), ..gaps }))
 }
 
 fn warn_of_hidden(Gaps { hidden, .. }: &Gaps) {
@@ -144,6 +155,26 @@ fn warn_of_hidden(Gaps { hidden, .. }: &Gaps) {
         "Warning: hidden files are ignored, and their keys stay as they are: {names}{others}.\n\
          To import one, write %2E for the first dot of its name."
     );
+}
+
+/// Names the keys by which the cluster's lists are longer than the file's, and returns their number.
+async fn warn_of_surplus(mut pages: Pages<'_>, lists: &Lists) -> Result<u64, Exit> {
+    let mut surplus = 0;
+    for (path, _) in lists.iter() {
+        pages.skip_to(path);
+        // The colon is the character after the digits.
+        let end = [path, b":"].concat();
+        while let Some(pair) = pages.next_up_to(&end).await? {
+            if !lists.is_surplus(&pair.key) {
+                continue;
+            }
+            surplus += 1;
+            if surplus <= SURPLUS_SHOWN_MAX {
+                cli::errln!("Warning: {} stays, although its list in the file is shorter.", quote_bytes(&pair.key));
+            }
+        }
+    }
+    Ok(surplus)
 }
 
 /// Walks file and cluster side by side, and shows each difference. `pruning` is set if other keys are to be deleted.
@@ -223,8 +254,8 @@ async fn unless_done(change: Change, newest: &mut Pages<'_>, revision: i64) -> R
 }
 
 async fn conclude(ctx: &Context, plan: Plan, bystanders: Option<Bystanders<'_>>, flags: &Values) -> Result<(), Exit> {
-    let Plan { added, replaced, deleted, unchanged, revision, .. } = plan;
-    if plan.changes() == 0 {
+    let Plan { added, replaced, deleted, unchanged, surplus, revision, .. } = plan;
+    if plan.changes() == 0 && surplus == 0 {
         return cli::print(&format!(
             "No differences: {} compared with revision {revision}.\n",
             counted(unchanged, "key")
@@ -233,6 +264,10 @@ async fn conclude(ctx: &Context, plan: Plan, bystanders: Option<Bystanders<'_>>,
     cli::print(&format!(
         "{added} to add, {replaced} to change, {deleted} to delete, {unchanged} unchanged at revision {revision}.\n"
     ))?;
+    if surplus > 0 {
+        let keys = counted(surplus, "key");
+        cli::print(&format!("Lists are longer in the cluster, by {keys}. To shorten them, use del or --prune.\n"))?;
+    }
     let ops_max = flags.get(MAX_TXN_OPS) as usize;
     if !apply::fits_one_transaction(&plan, ops_max) {
         let advice = if flags.get(DRY_RUN) { "" } else { "If the import is interrupted, run it again.\n" };
@@ -242,6 +277,9 @@ async fn conclude(ctx: &Context, plan: Plan, bystanders: Option<Bystanders<'_>>,
     }
     if flags.get(DRY_RUN) {
         return Err(Exit::silent(DIFFERS));
+    }
+    if plan.changes() == 0 {
+        return Ok(());
     }
     let order = if flags.get(DELETE_FIRST) { Order::DeletionsFirst } else { Order::PutsFirst };
     let done = apply::apply(ctx, plan, ops_max, order).await?;

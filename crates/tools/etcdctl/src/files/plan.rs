@@ -56,6 +56,8 @@ pub struct Plan {
     pub replaced: u64,
     pub deleted: u64,
     pub unchanged: u64,
+    /// Keys of items that the lists of the file no longer have, and that stay.
+    pub surplus: u64,
     pub unchanged_keys: Spool,
     /// The size of all changes as one transaction.
     pub bytes: usize,
