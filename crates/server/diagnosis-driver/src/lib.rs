@@ -14,6 +14,7 @@ mod readiness;
 mod settings;
 mod starts;
 mod trend;
+mod unchecked;
 
 use activity::Activity;
 use bytes::Bytes;
@@ -60,6 +61,7 @@ pub struct Doctor {
     trend: trend::Trend,
     files: files::Files,
     history: history::History,
+    unchecked: unchecked::Unchecked,
     links: Latest<Vec<LinkFacts>>,
     all: Latest<ClusterFacts>,
     readiness: Latest<(Vec<MemberReadiness>, Option<tokio::time::Instant>)>,
@@ -104,6 +106,7 @@ impl Doctor {
             trend: trend::Trend::default(),
             files: files::Files::new(config, certificates),
             history: history::History::default(),
+            unchecked: unchecked::Unchecked::default(),
             links: Latest::default(),
             all: Latest::default(),
             readiness: Latest::default(),
@@ -243,6 +246,13 @@ impl Doctor {
         for reply in replies.iter().flatten().filter(|reply| reply.is_of_other_member) {
             let to_it = own.links.iter_mut().filter(|link| link.to == reply.facts.id);
             to_it.for_each(|link| link.error.clone_from(&reply.facts.error));
+        }
+        let is_registry_known = own.services.is_some()
+            || self.member.settings.service_checks.is_some()
+            || replies.iter().flatten().any(|reply| reply.facts.services.is_some());
+        if !is_registry_known {
+            let keys = mvcc::Image::clone(self.member.published.reader.view().kv());
+            own.services = self.unchecked.facts(keys).await;
         }
         ClusterFacts {
             facts: [own].into_iter().chain(replies.into_iter().flatten().map(|reply| reply.facts)).collect(),
