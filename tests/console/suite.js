@@ -4,7 +4,7 @@ import { after, describe } from "node:test";
 import { browser } from "./support/browser.js";
 import { options } from "./support/options.js";
 
-for (const name of options.only ? [options.only] : ["pages", "keys", "editor", "prefixes", "members", "users", "proxy", "cost"]) {
+for (const name of options.only ? [options.only] : ["pages", "keys", "editor", "prefixes", "current", "members", "users", "proxy", "cost"]) {
   describe(name, (await import(`./scenarios/${name}.js`)).default);
 }
 after(() => browser.close());

@@ -125,6 +125,7 @@ export default function () {
     const loading = load(first, stop.signal);
     t.after(() => (stop.abort(), loading));
     await tab.visit("overview");
+    await tab.sees("The plots show only member etcd-1");
     await tab.sees(/Writes\s*[1-9]/);
     if (!options.picture) return;
     // The plots show two minutes.

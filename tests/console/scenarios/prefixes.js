@@ -141,7 +141,13 @@ export default function () {
 
     await member.putAll(under("app/in/", [["crlf", "a\nb\n"], ["empty", ""], ...numbered(11)]));
     await more({ prefix: "app/in/" }, "Import");
+    await tab.fill("Under the prefix", "app/");
+    await review("shorter.yaml", "in: []\nin/empty: ''");
+    await tab.sees("Lists are longer in the store, by 11 keys");
+    await tab.fill("Under the prefix", "app/in/");
     await tab.role("checkbox", /^Delete the keys/).check();
+    await review("page.yaml", "404: Not Found");
+    await tab.sees("none of the existing keys");
     await review("half.yaml", file.subarray(0, file.lastIndexOf("# End")));
     await tab.sees("the export is cut off");
     await review("consul.json", '[{"key": "other/a", "flags": 0, "value": "MQ=="}]');

@@ -166,3 +166,20 @@ async fn a_proxy_may_drop_the_port_replace_the_host_and_have_a_password() {
         assert!(!response.headers().contains_key("www-authenticate"));
     }
 }
+
+#[tokio::test]
+async fn a_change_for_another_cluster_is_refused() {
+    let console = start("identity", &["--console-write"]).await;
+    let session = console.browser.ok("/api/session", "").await;
+    let own: Vec<&str> = session["identity"].as_str().expect("a text").split(' ').collect();
+    for (identity, status) in [
+        (["1", own[1], own[2]], 400),
+        ([own[0], own[1], "elsewhere"], 400),
+        ([own[0], "1", "elsewhere"], 200),
+        ([own[0], own[1], own[2]], 200),
+    ] {
+        let headers = [MARK, ("x-quorate-cluster", &identity.join(" "))];
+        assert_eq!(console.browser.send("POST /v3/kv/put", &headers, PUT).await.status(), status, "{identity:?}");
+    }
+    assert_eq!(console.browser.ok("/api/children", "").await["revision"], 3);
+}

@@ -12,6 +12,8 @@ use sha2::{Digest, Sha256};
 async fn the_endpoints_require_what_the_calls_of_clients_require() {
     let console = start("users", &["--console-write"]).await;
     put(&mut console.server.kv().await, "app/a", Vec::new()).await.expect("a put");
+    console.browser.ok("/v3/lease/grant", json!({ "ID": 10, "TTL": 3600 })).await;
+    console.browser.ok("/v3/kv/put", json!({ "key": base64("private/a"), "lease": 10 })).await;
     let root = auth::enable(&console.server).await;
     auth::add(&mut AuthClient::new(console.server.channel().await), &root, "ann", Type::Read, ("app/", "app0")).await;
     let (nobody, root) = (&console.browser, console.browser.with_token(root.0));
@@ -28,6 +30,7 @@ async fn the_endpoints_require_what_the_calls_of_clients_require() {
         ("/api/history", json!({ "key": base64("b") }), false),
         ("/api/deleted", json!({ "key": base64("app/"), "range_end": base64("app0") }), true),
         ("/api/deleted", json!({ "key": base64("app/"), "range_end": base64("b") }), false),
+        ("/api/locks", json!({ "start": 0, "limit": 10 }), false),
         ("/api/check-yaml", json!({ "text": "a: 1" }), true),
         ("/api/indent-yaml", json!({ "text": "a: 1" }), true),
         ("/api/read-file", json!({ "name": "a.yaml", "content": base64("a: 1") }), true),

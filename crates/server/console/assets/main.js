@@ -1,7 +1,7 @@
 // Starts the console, shows the page that the address names, and keeps the frame around it up to date.
 
 import { Code, explain, hasCode, logOut, session, start } from "./lib/api.js";
-import { clock, plural } from "./lib/format.js";
+import { clock, hexId, plural } from "./lib/format.js";
 import { cluster, readEarly, startMonitor } from "./lib/monitor.js";
 import { currentRoute } from "./lib/route.js";
 import { find, h, replace, update } from "./ui/dom.js";
@@ -78,22 +78,31 @@ async function show(name, params) {
   await loading?.catch((error) => page.root.append(failure(error)));
 }
 
+/** @param {unknown} error */
+function connectionNotice(error) {
+  const age = cluster.overview ? ` What you see is from ${clock(cluster.overview.time_ms)} or before.` : "";
+  if (hasCode(error, Code.OTHER_CLUSTER))
+    return notice(
+      "bad",
+      h("strong", {}, "Another cluster answers at this address."),
+      ` This page still shows the cluster of ${session.member_name}, and can change nothing.${age} `,
+      button("Open the other cluster", logOut, { class: "small" }),
+    );
+  const cause = hasCode(error, Code.NO_ANSWER) ? `Member ${session.member_name} does not answer.` : explain(error);
+  return notice("bad", h("strong", {}, cause), `${age} The console keeps trying.`);
+}
+
 function showFrame() {
   const { overview, failure: error } = cluster;
   const problems = overview?.diagnosis.findings ?? [];
   const health = error
-    ? badge("bad", "No connection")
+    ? badge("bad", hasCode(error, Code.OTHER_CLUSTER) ? "Another cluster" : "No connection")
     : problems.length
       ? badge(problems[0].level === "critical" ? "bad" : "warn", plural(problems.length, "problem"))
       : badge("ok", "Healthy");
   update(find("#health"), h("a", { href: "#/overview" }, health));
-  const cause = hasCode(error, Code.NO_ANSWER) ? `Member ${session.member_name} does not answer.` : explain(error);
-  const age = overview ? ` What you see is from ${clock(overview.time_ms)} or before.` : "";
-  update(
-    find("#connection"),
-    Boolean(error) && notice("bad", h("strong", {}, cause), `${age} The console keeps trying.`),
-  );
-  update(find("#member"), muted("Member "), session.member_name, muted(" · Cluster"));
+  update(find("#connection"), Boolean(error) && connectionNotice(error));
+  update(find("#member"), muted("Cluster "), hexId(session.cluster_id), muted(" · Member "), session.member_name);
   update(
     find("#account"),
     !session.write &&

@@ -98,6 +98,7 @@ fn keys_of(name: &str, content: Bytes, import: Option<&Import>) -> keyfiles::Res
     })?;
     let warning = guard.map(|guard| warning_of(&guard, &gaps)).transpose()?.flatten();
     let mut answer = json!({ "whole_keys": has_whole_keys, "warning": warning });
+    answer["lists"] = gaps.lists.iter().map(|(path, length)| json!([base64(path), length])).collect();
     answer["pairs"] = pairs.into();
     Ok(answer)
 }

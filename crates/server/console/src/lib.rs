@@ -7,9 +7,11 @@
 
 mod files;
 mod guard;
+mod identity;
 mod indent;
 mod keyfile;
 mod keys;
+mod locks;
 mod maintenance;
 mod members;
 mod overview;
@@ -44,6 +46,7 @@ pub struct Shared {
     max_txn_ops: u64,
     max_request_bytes: u64,
     common_flags: Vec<String>,
+    installation: String,
     hosts: guard::Hosts,
     files: files::Files,
     members: members::Members,
@@ -57,6 +60,7 @@ impl Shared {
             max_txn_ops: config.max_txn_ops,
             max_request_bytes: config.max_request_bytes,
             common_flags: config.console.common_flags.clone(),
+            installation: identity::installation(config),
             hosts: guard::Hosts::new(&config.console),
             files: files::Files::default(),
             members: members::Members::new(tls.connector, config),
@@ -68,6 +72,7 @@ impl Shared {
 /// The console, as served by one client thread.
 struct Console {
     shared: Arc<Shared>,
+    identity: identity::Identity,
     handle: MemberHandle,
     gateway: Gateway,
     doctor: Arc<Doctor>,
@@ -90,7 +95,8 @@ pub fn router(
     let Some(shared) = shared.cloned() else { return Router::new() };
     let gateway = Gateway::new(services, handle);
     let gateway = if shared.write { gateway } else { gateway.read_only() };
-    let console = Console { shared, handle: handle.clone(), gateway, doctor: doctor.clone() };
+    let identity = identity::Identity::new(handle, shared.installation.clone());
+    let console = Console { shared, identity, handle: handle.clone(), gateway, doctor: doctor.clone() };
     Router::new().fallback(serve).with_state(Arc::new(console))
 }
 
@@ -134,6 +140,9 @@ impl Console {
         } else if let Some(refusal) = guard::refuse_call(&request, &self.shared.hosts) {
             self.log_refusal(&request, "the request does not come from the console's own page").await;
             Ok(refusal)
+        } else if !self.identity.is_meant(request.headers()) {
+            self.log_refusal(&request, "the request is meant for another cluster").await;
+            Err(Status::failed_precondition(identity::OTHER_CLUSTER))
         } else if is_api {
             self.api(request).await.map(|json| with_type(StatusCode::OK, "application/json", json.to_string()))
         } else {
@@ -146,6 +155,7 @@ impl Console {
         let method = match request.uri().path() {
             "/api/overview" => Some(GrpcMethod::Diagnose),
             "/api/children" | "/api/history" | "/api/deleted" => Some(GrpcMethod::Range),
+            "/api/locks" => Some(GrpcMethod::LeaseLeases),
             "/api/move-leader" => Some(GrpcMethod::MoveLeader),
             "/api/defragment" => Some(GrpcMethod::Defragment),
             snapshot::PATH => Some(GrpcMethod::Snapshot),
@@ -177,6 +187,7 @@ impl Console {
             "/api/children" => keys::children(self, &caller, self.parse(&caller, body).await?).await,
             "/api/history" => keys::history(self, &caller, self.parse(&caller, body).await?).await,
             "/api/deleted" => keys::deleted(self, &caller, self.parse(&caller, body).await?).await,
+            "/api/locks" => locks::names(self, &caller, self.parse(&caller, body).await?).await,
             "/api/check-yaml" => yaml::check(self, &caller, self.parse(&caller, body).await?).await,
             "/api/indent-yaml" => yaml::indent(self, &caller, self.parse(&caller, body).await?).await,
             "/api/read-file" => keyfile::read(self, &caller, self.parse(&caller, body).await?).await,

@@ -30,6 +30,7 @@ pub async fn serve(console: &Console, caller: &Caller) -> Result<Value, Status> 
         "member_id": shared.identity.member_id.to_string(),
         "member_name": member.map_or("", |member| &member.name),
         "cluster_id": shared.identity.cluster_id.to_string(),
+        "identity": console.identity.text(),
         "version": shared.identity.version.to_string(),
         "client_urls": member.map_or(&[][..], |member| &member.client_urls),
         "max_txn_ops": known.as_ref().map(|_| console.shared.max_txn_ops),

@@ -2,8 +2,9 @@
 
 /** @import { Responses, Session } from "./types.js" */
 
-/** gRPC status codes, and our own for a member that does not answer and for a proxy that wants a login. */
+/** gRPC status codes, and our own for a call that has not reached the cluster of this page. */
 export const Code = {
+  OTHER_CLUSTER: -3,
   PROXY_LOGIN: -2,
   NO_ANSWER: -1,
   INVALID: 3,
@@ -88,6 +89,7 @@ async function post(path, body, signal) {
     "X-Quorate-Console": "1",
     // `Authorization` is left to a proxy that asks for a password of its own.
     "X-Quorate-Token": token ?? "",
+    ...(session && { "X-Quorate-Cluster": session.identity }),
   };
   // A relative address would inherit a password in the page's, which `fetch` refuses.
   const url = new URL(path, location.origin + location.pathname);
@@ -103,6 +105,8 @@ async function post(path, body, signal) {
   const { code, message } = typeof failure.error === "object" ? failure.error : failure;
   if (code === undefined && (response.type === "opaqueredirect" || response.status === 401))
     throw new ApiError(Code.PROXY_LOGIN, "a proxy asks for its login; open the console in another tab to log in there");
+  if (message === "another cluster answers at this address")
+    throw new ApiError(Code.OTHER_CLUSTER, `${message}, and has refused the call; load the page again to open it`);
   throw new ApiError(code ?? Code.NO_ANSWER, message ?? `the answer has the HTTP status ${response.status}`);
 }
 

@@ -41,7 +41,7 @@ export async function writeYaml(pairs, signal) {
  * @param {string} name
  * @param {Uint8Array} file
  * @param {{prefix: Bytes, prunes: boolean, signal: AbortSignal}} options
- * @returns {Promise<{keys: Map<Bytes, Bytes>, warning: string | null}>}
+ * @returns {Promise<{keys: Map<Bytes, Bytes>, lists: [path: Bytes, length: number][], warning: string | null}>}
  */
 export async function readFile(name, file, { prefix, prunes, signal }) {
   const asked = { prefix: toBase64(prefix), prunes };
@@ -51,7 +51,7 @@ export async function readFile(name, file, { prefix, prunes, signal }) {
     const sample = pairs.filter((_, i) => i % step === 0);
     const names = sample.map(([key]) => toBase64(key.slice(0, prefix.length + SAMPLE_BYTES)));
     const { warning } = await call("api/check-import", { import: asked, names }, signal);
-    return { keys: new Map(pairs.map(([key, value]) => [prefix + key, value])), warning };
+    return { keys: new Map(pairs.map(([key, value]) => [prefix + key, value])), lists: [], warning };
   }
   const content = toBase64(Array.from(file, (byte) => String.fromCharCode(byte)).join(""));
   const found = await call("api/read-file", { name, content, import: asked }, signal);
@@ -60,5 +60,5 @@ export async function readFile(name, file, { prefix, prunes, signal }) {
   const outside = [...keys.keys()].find((key) => !key.startsWith(prefix));
   if (outside !== undefined)
     throw new Error(`This file has whole keys, and “${escaped(outside)}” does not begin with the prefix.`);
-  return { keys, warning: found.warning };
+  return { keys, lists: found.lists.map(([path, length]) => [start + fromBase64(path), length]), warning: found.warning };
 }

@@ -1,6 +1,6 @@
 // Reads the state of the cluster for all pages, and keeps the last two minutes for the plots.
 
-import { call, tryCall } from "./api.js";
+import { call, session, tryCall } from "./api.js";
 import { ascending } from "./format.js";
 import { repeat } from "./poll.js";
 import { sampleBetween } from "./samples.js";
@@ -35,7 +35,10 @@ export async function refresh() {
   early = undefined;
   try {
     const now = (await asked) ?? (await call("api/overview", {}, undefined, TIMEOUT_MS));
-    const before = cluster.overview;
+    // The address may lead to another member of the cluster by now, which has counters of its own.
+    const before = cluster.overview?.member_id === now.member_id ? cluster.overview : null;
+    if (!before) cluster.samples = [];
+    session.member_name = now.members.find((member) => member.is_self)?.name ?? session.member_name;
     // After a long pause, an average would be drawn as if it had been measured throughout.
     const sample = before && now.time_ms - before.time_ms < 5 * INTERVAL_MS ? sampleBetween(before, now) : null;
     cluster.samples = cluster.samples.concat(sample ?? []).filter(({ time }) => time > now.time_ms - WINDOW_MS);

@@ -11,6 +11,8 @@
  * @property {string[]} roles
  * @property {{key: string, range_end: string, read: boolean, write: boolean}[]} permissions
  * @property {string} member_name
+ * @property {string} cluster_id
+ * @property {string} identity Sent with each call, so that no other cluster accepts it.
  * @property {string[]} client_urls
  * @property {number} max_txn_ops
  * @property {number} max_request_bytes
@@ -46,6 +48,7 @@
  * @property {number} time_ms
  * @property {{version: string, commit: string}} build Which Quorate the member is that serves the console.
  * @property {string} cluster_id
+ * @property {string} member_id
  * @property {string | null} cluster_version
  * @property {string | null} leader
  * @property {number} term
@@ -120,9 +123,11 @@
  *   "api/history": History,
  *   "api/deleted": {compact_revision: number, next: string | null, keys: {key: string, revision: number,
  *     leased: boolean}[]},
+ *   "api/locks": {names: string[], count: number},
  *   "api/check-yaml": {problem: import("./json.js").Problem | null},
  *   "api/indent-yaml": {text: string | null},
- *   "api/read-file": {pairs: [string, string][], whole_keys: boolean, warning: string | null},
+ *   "api/read-file": {pairs: [string, string][], lists: [string, number][], whole_keys: boolean,
+ *     warning: string | null},
  *   "api/check-import": {warning: string | null},
  *   "api/has-password": {has_password: boolean},
  *   "api/write-yaml": {text: string},

@@ -15,6 +15,8 @@ import { rangeLink } from "../ui/ranges.js";
 /** @import { Child } from "../ui/dom.js" */
 /** @import { Column } from "../ui/parts.js" */
 
+const ROWS = 10;
+
 /** @param {string} path */
 const methodName = (path) => path.split("/").at(-1);
 
@@ -79,7 +81,7 @@ function view(top) {
     const list = table(title, columns, rows, (load) => load.name ?? "");
     list.className = "loads";
     const none = Number(total.calls) ? "No call named a key in this time" : "No calls in this time";
-    return card(title, null, rows.length ? list : empty(none));
+    return card(title, rows.length >= ROWS && `the first ${rows.length}`, rows.length ? list : empty(none));
   }
   return [
     !seconds && notice("info", "The member counts only while somebody looks. The first figures come in a moment."),
@@ -97,12 +99,12 @@ function view(top) {
     loads("Heaviest calls", "Call", methods, (name) => methodName(escaped(name))),
     card(
       "Held now",
-      "the most memory first",
+      holdings.length < ROWS ? "the most memory first" : `the ${holdings.length} with the most memory`,
       table("Held now", HOLDING_COLUMNS, holdings, (row) => row.caller ?? ""),
     ),
     card(
       "Slow requests",
-      "the newest first",
+      slow.length < ROWS ? "the newest first" : `the newest ${slow.length}`,
       slow.length ? table("Slow requests", SLOW_COLUMNS, slow) : empty("No request was slow"),
     ),
     command("etcdctl top"),
@@ -114,6 +116,6 @@ export function render(page) {
   page.root.append(
     heading("Activity", `Who keeps member ${session.member_name} busy now. Each member counts its own clients.`),
   );
-  return live(page, 2000, async (signal) => view(await call("v3/quorate/top", { limit: 10 }, signal)), "the role root")
+  return live(page, 2000, async (signal) => view(await call("v3/quorate/top", { limit: ROWS }, signal)), "the role root")
     .ready;
 }

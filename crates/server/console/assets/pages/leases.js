@@ -2,7 +2,7 @@
 
 import { Code, call, hasCode, mapCalls, session } from "../lib/api.js";
 import { fromBase64 } from "../lib/bytes.js";
-import { ascending, count, hexId, parseLeaseId, plural, span } from "../lib/format.js";
+import { ascending, clock, count, hexId, parseLeaseId, plural, span } from "../lib/format.js";
 import { repeat } from "../lib/poll.js";
 import { go, href } from "../lib/route.js";
 import { etcdctl } from "../lib/shell.js";
@@ -67,6 +67,9 @@ async function readLease(id, signal, last) {
   return { ...attached, id, ends: Date.now() + 1000 * Number(TTL ?? 0), granted: Number(grantedTTL ?? 0) };
 }
 
+/** Says how old a list is, unless each reading renews it. @param {number} keptUntil @param {number} keptMs */
+const asOf = (keptUntil, keptMs) => (keptMs > INTERVAL_MS ? ` at ${clock(keptUntil - keptMs)}` : "");
+
 /** @param {number} ends */
 const timeLeft = (ends) => span((ends - Date.now()) / 1000);
 
@@ -82,7 +85,11 @@ const COLUMNS = [
       h("span", { class: "metered" }, meter((lease.ends - Date.now()) / 1000 / lease.granted), countdown(lease)),
   ],
   ["Granted", ({ granted }) => span(granted), "number"],
-  ["Keys", ({ keys }) => (keys ? count(keys.length) : muted("hidden")), "number"],
+  [
+    "Keys",
+    ({ keys, keysUntil }) => (keys ? count(keys.length) + asOf(keysUntil, MS_PER_KEY * keys.length) : muted("hidden")),
+    "number",
+  ],
   [
     "Attached",
     ({ keys }) =>
@@ -126,7 +133,7 @@ function allLeases(page) {
       const turn = (/** @type {number} */ to) => ((start = to), void view.refresh());
       return card(
         "All leases",
-        plural(ids.length, "lease"),
+        plural(ids.length, "lease") + asOf(listedUntil, MS_PER_LEASE * ids.length),
         ids.length ? table("Leases", COLUMNS, leases, ({ id }) => id) : none,
         pager(start, PAGE, ids.length, turn),
       );

@@ -1,9 +1,8 @@
-// Locks and elections. The store has no list of them: each participant puts the key NAME/LEASE with its lease, and the
-// oldest key wins. The page finds the names by looking at the keys of leases.
+// Locks and elections. Each participant puts the key NAME/LEASE with its lease, and the oldest key wins.
 
 import { Code, call, hasCode, mapCalls } from "../lib/api.js";
 import { escaped, fromBase64, parseEscaped, prefixRange } from "../lib/bytes.js";
-import { count, hexId, plural } from "../lib/format.js";
+import { count, plural } from "../lib/format.js";
 import { go, href } from "../lib/route.js";
 import { onRange } from "../lib/shell.js";
 import { readRange } from "../lib/store.js";
@@ -11,7 +10,7 @@ import { preview } from "../lib/values.js";
 import { h } from "../ui/dom.js";
 import { field, input, toolbar } from "../ui/forms.js";
 import { live } from "../ui/live.js";
-import { badge, card, command, empty, heading, keyLink, leaseLink, muted, notice, pager, table } from "../ui/parts.js";
+import { badge, card, command, empty, heading, keyLink, leaseLink, muted, pager, table } from "../ui/parts.js";
 
 /** @import { Bytes } from "../lib/bytes.js" */
 /** @import { Page } from "../lib/route.js" */
@@ -23,47 +22,6 @@ const NAMES_PAGE = 10;
 const QUEUE_SHOWN = 50;
 /** The server sorts all keys under a name at each reading. */
 const QUEUE_MAX = 10_000;
-/** How many leases are looked at in the first round and in each later one. */
-const [FIRST_ROUND, LATER_ROUND] = [300, 20];
-
-/**
- * The name of the lock in which a key takes part, or `null`.
- * @param {Bytes} key
- * @param {string} lease
- */
-function lockName(key, lease) {
-  const suffix = `/${hexId(lease)}`;
-  return lease !== "0" && key.endsWith(suffix) ? key.slice(0, -suffix.length) : null;
-}
-
-/**
- * Returns a function that looks at some more leases: new ones first, then those that it has not looked at for longest.
- */
-function nameFinder() {
-  /** @type {Map<string, Bytes[]>} */
-  const namesByLease = new Map();
-  /** @type {Set<string>} */
-  let ids = new Set();
-  let listedUntil = 0;
-  return async (/** @type {AbortSignal} */ signal) => {
-    if (Date.now() >= listedUntil) {
-      ids = new Set((await call("v3/lease/leases", {}, signal)).leases?.map(({ ID }) => ID));
-      // A long list costs the server more, and is read less often.
-      listedUntil = Date.now() + ids.size;
-    }
-    for (const id of namesByLease.keys()) if (!ids.has(id)) namesByLease.delete(id);
-    const due = [...ids].filter((id) => !namesByLease.has(id)).concat([...namesByLease.keys()]);
-    await mapCalls(due.slice(0, namesByLease.size ? LATER_ROUND : FIRST_ROUND), async (id) => {
-      const { keys = [] } = await call("v3/lease/timetolive", { ID: id, keys: true }, signal);
-      namesByLease.delete(id);
-      namesByLease.set(
-        id,
-        keys.flatMap((key) => lockName(fromBase64(key), id) ?? []),
-      );
-    });
-    return { names: [...new Set([...namesByLease.values()].flat())].sort(), seen: namesByLease.size, total: ids.size };
-  };
-}
 
 /**
  * `null` if nobody takes part.
@@ -116,17 +74,22 @@ function oneQueue(page, name) {
 
 /** @param {Page} page */
 function allQueues(page) {
-  const findNames = nameFinder();
   let start = 0;
   const view = live(
     page,
     INTERVAL_MS,
     async (signal) => {
-      const { names, seen, total } = await findNames(signal);
-      if (start >= names.length) start = 0;
-      const hidden = (/** @type {unknown} */ error) => (hasCode(error, Code.DENIED) ? null : Promise.reject(error));
-      const cards = await mapCalls(names.slice(start, start + NAMES_PAGE), (name) =>
-        queueCard(name, signal).catch(hidden),
+      const readNames = () => call("api/locks", { start, limit: NAMES_PAGE }, signal);
+      let found = await readNames();
+      if (start > 0 && start >= found.count) {
+        start = 0;
+        found = await readNames();
+      }
+      const cards = await mapCalls(found.names.map(fromBase64), (name) =>
+        queueCard(name, signal).catch((error) => {
+          if (!hasCode(error, Code.DENIED)) throw error;
+          return card(escaped(name), null, empty("None of your roles may read this queue"));
+        }),
       );
       const none = empty(
         "No locks or elections",
@@ -134,13 +97,8 @@ function allQueues(page) {
         command("etcdctl lock example"),
       );
       return [
-        seen < total &&
-          notice(
-            "info",
-            `Looked at ${count(seen)} of ${plural(total, "lease")} so far. Enter a name to see it at once.`,
-          ),
         cards.some(Boolean) ? cards : h("div", { class: "card" }, none),
-        pager(start, NAMES_PAGE, names.length, (to) => ((start = to), void view.refresh())),
+        pager(start, NAMES_PAGE, found.count, (to) => ((start = to), void view.refresh())),
       ];
     },
     "permission to read the keys of all leases",
@@ -151,7 +109,7 @@ function allQueues(page) {
 /** @param {Page} page */
 export async function render(page) {
   const wanted = page.params.get("name");
-  const name = input(wanted ?? "", { placeholder: "all that are found" });
+  const name = input(wanted ?? "", { placeholder: "all locks and elections" });
   const lookUp = () => go(href("locks", { name: name.value.trim() || undefined }));
   page.root.append(
     heading("Locks and elections", "Who holds each, and who waits for it. Enter a name to see only that one."),

@@ -1,5 +1,6 @@
 // The first view: what is wrong, the members, and the load of this member.
 
+import { session } from "../lib/api.js";
 import { count, dateTime, figure, hexId, latency, plural, size, span } from "../lib/format.js";
 import { cluster, observe } from "../lib/monitor.js";
 import { CERTIFICATE_WARNING_MS } from "../lib/members.js";
@@ -81,6 +82,7 @@ export async function render({ root, signal }) {
         h("a", { href: "#/cluster" }, "Manage"),
         table("Members", [name, id, role, state, version, lag, database], overview.members, (member) => member.id),
       ),
+      h("p", { class: "muted" }, `The plots show only member ${session.member_name}, not the whole cluster.`),
       h(
         "div",
         { class: "plots", "data-key": "plots" },

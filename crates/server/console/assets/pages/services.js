@@ -5,23 +5,25 @@ import { escaped, fromBase64 } from "../lib/bytes.js";
 import { count, dateTime, plural } from "../lib/format.js";
 import { href } from "../lib/route.js";
 import { quoteText } from "../lib/shell.js";
-import { h } from "../ui/dom.js";
+import { h, update } from "../ui/dom.js";
+import { field, input } from "../ui/forms.js";
 import { live } from "../ui/live.js";
-import { badge, card, command, empty, heading, mono, muted, notice, table } from "../ui/parts.js";
+import { badge, card, command, empty, heading, mono, muted, notice, pager, table } from "../ui/parts.js";
 
 /** @import { Page } from "../lib/route.js" */
 /** @import { Responses, ServiceInstance } from "../lib/types.js" */
 /** @import { Column } from "../ui/parts.js" */
+/** @typedef {{start: number, turn: (start: number) => void}} Paging */
 
 /** No further page is read beyond so many instances. */
 const INSTANCES_MAX = 5000;
 const ROWS_MAX = 200;
 const CHANGES_MAX = 20;
-const STATUSES = ["critical", "pending", "maintenance", "passing"];
+const STATUSES = ["critical", "unchecked", "pending", "maintenance", "passing"];
 
 /** @param {string} status @param {string} [label] */
 const statusBadge = (status, label = status) =>
-  badge(status === "passing" ? "ok" : status === "critical" ? "bad" : "plain", label);
+  badge(status === "passing" ? "ok" : status === "critical" ? "bad" : status === "unchecked" ? "warn" : "plain", label);
 
 /** @param {string} service @param {AbortSignal} signal */
 async function read(service, signal) {
@@ -36,11 +38,39 @@ async function read(service, signal) {
   return all;
 }
 
-/** @param {number} total @param {string} noun */
-const amount = (total, noun) => plural(total, noun) + (total > ROWS_MAX ? `; ${ROWS_MAX} are shown, failures first` : "");
+/**
+ * @template Row
+ * @param {string} label
+ * @param {Column<Row>[]} columns
+ * @param {Row[]} rows
+ * @param {(row: Row) => string} key
+ * @param {Paging} paging
+ */
+function pagedTable(label, columns, rows, key, paging) {
+  const start = paging.start < rows.length ? paging.start : 0;
+  return [pager(start, ROWS_MAX, rows.length, paging.turn), table(label, columns, rows.slice(start, start + ROWS_MAX), key)];
+}
 
-/** @param {ServiceInstance[]} instances */
-function servicesCard(instances) {
+/** @param {ServiceInstance} instance */
+const addressOf = ({ address, port }) => (address.includes(":") ? `[${address}]:${port}` : `${address}:${port}`);
+
+/** @param {ServiceInstance[]} instances @param {string} filter Each of its words must occur. */
+function matching(instances, filter) {
+  const words = filter.toLowerCase().split(/\s+/);
+  return instances.filter((each) => {
+    const text = [each.service, each.id, addressOf(each), each.status, ...(each.tags ?? [])].join(" ").toLowerCase();
+    return words.every((word) => text.includes(word));
+  });
+}
+
+/** @param {ServiceInstance} instance */
+function statusCell({ status, maintenance_reason, changes }) {
+  const note = status === "unchecked" ? `was ${changes?.[0].status}` : maintenance_reason;
+  return [statusBadge(status), note && h("div", {}, note)];
+}
+
+/** @param {ServiceInstance[]} instances @param {Paging} paging */
+function servicesCard(instances, paging) {
   /** @type {Map<string, Map<string, number>>} */
   const services = new Map();
   for (const { service, status } of instances) {
@@ -55,8 +85,8 @@ function servicesCard(instances) {
     ["Instances", ([, counts]) => h("div", { class: "badges" }, badges(counts))],
   ];
   const rows = [...services].sort(([, a], [, b]) => Number(b.has("critical")) - Number(a.has("critical")));
-  const list = table("Services", columns, rows.slice(0, ROWS_MAX), ([name]) => name);
-  return card("Services", amount(rows.length, "service"), list);
+  const list = pagedTable("Services", columns, rows, ([name]) => name, paging);
+  return card("Services", plural(rows.length, "service"), list);
 }
 
 /**
@@ -68,20 +98,20 @@ function lastOutput({ last_result, changes }) {
   return result ? [h("div", {}, result.output), muted(dateTime(Number(result.time_ms ?? 0)))] : muted("None");
 }
 
-/** @param {string} name @param {ServiceInstance[]} instances */
-function instancesCard(name, instances) {
+/** @param {string} name @param {ServiceInstance[]} instances @param {Paging} paging */
+function instancesCard(name, instances, paging) {
   /** @type {Column<ServiceInstance>[]} */
   const columns = [
     ["ID", ({ id }) => h("span", { class: "key" }, id)],
-    ["Address", ({ address, port }) => mono(address.includes(":") ? `[${address}]:${port}` : `${address}:${port}`)],
-    ["Status", ({ status, maintenance_reason }) => [statusBadge(status), maintenance_reason && h("div", {}, maintenance_reason)]],
+    ["Address", (instance) => mono(addressOf(instance))],
+    ["Status", statusCell],
     ["Tags", ({ tags }) => tags?.join(", ") ?? muted("None"), "wide"],
     ["Check", ({ check }) => (check ? mono(check.target) : muted("None")), "wide"],
     ["Last output", lastOutput, "wide"],
   ];
   const rows = [...instances].sort((a, b) => STATUSES.indexOf(a.status) - STATUSES.indexOf(b.status));
-  const list = table("Instances", columns, rows.slice(0, ROWS_MAX), ({ id }) => id);
-  return card(name, amount(rows.length, "instance"), list);
+  const list = pagedTable("Instances", columns, rows, ({ id }) => id, paging);
+  return card(name, plural(rows.length, "instance"), list);
 }
 
 /** @param {ServiceInstance[]} instances */
@@ -96,11 +126,13 @@ function changesCard(instances) {
     ["Output", ({ output }) => output, "wide"],
   ];
   const list = table("Recent changes", columns, changes.slice(0, CHANGES_MAX));
-  return changes.length > 0 && card("Recent changes", "the newest first", list);
+  const extent = changes.length > CHANGES_MAX ? `the newest ${CHANGES_MAX}` : "the newest first";
+  return changes.length > 0 && card("Recent changes", extent, list);
 }
 
-/** @param {string} name @param {Awaited<ReturnType<typeof read>>} all */
-function view(name, { instances, invalid_keys, next }) {
+/** @param {string} name @param {Awaited<ReturnType<typeof read>>} all @param {string} filter @param {Paging} paging */
+function view(name, { instances, invalid_keys, next }, filter, paging) {
+  const shown = matching(instances, filter);
   const [invalid] = invalid_keys;
   const hint = [
     h("p", {}, "Instances that you may read appear here. To register one:"),
@@ -114,11 +146,18 @@ function view(name, { instances, invalid_keys, next }) {
         mono(escaped(fromBase64(invalid.key))),
         `: ${invalid.error}`,
       ),
-    next && notice("info", `This page covers only the first ${count(instances.length)} instances.`),
+    instances.some(({ status }) => status === "unchecked") &&
+      notice(
+        "warn",
+        h("strong", {}, "Nobody refreshes the results of checks. "),
+        "Clients still get the instances that were passing. The overview says why.",
+      ),
+    next && notice("info", `This page and its filter cover only the first ${count(instances.length)} instances.`),
+    shown.length < instances.length && muted(`The filter leaves ${count(shown.length)} of ${plural(instances.length, "instance")}.`),
     instances.length
-      ? [
-          name ? instancesCard(name, instances) : servicesCard(instances),
-          changesCard(instances),
+      ? shown.length > 0 && [
+          name ? instancesCard(name, shown, paging) : servicesCard(shown, paging),
+          changesCard(shown),
           command(name ? `etcdctl service get ${quoteText(name)}` : "etcdctl service list"),
         ]
       : h("div", { class: "card" }, empty("No instances", hint)),
@@ -129,7 +168,25 @@ function view(name, { instances, invalid_keys, next }) {
 export function render(page) {
   const name = page.params.get("name") ?? "";
   const back = name && h("a", { class: "button", href: href("services") }, "All services");
-  page.root.append(heading("Services", "Registered instances and their health.", back));
-  const refresh = async (/** @type {AbortSignal} */ signal) => view(name, await read(name, signal));
-  return live(page, 3000, refresh, "permission to read the keys of this service").ready;
+  const filter = input("", { placeholder: "name, address, tag or status", oninput: () => turn(0) });
+  page.root.append(
+    heading("Services", "Registered instances and their health.", back),
+    h("div", { class: "toolbar", role: "search" }, field("Filter", filter)),
+  );
+  /** @type {Awaited<ReturnType<typeof read>> | undefined} */
+  let all;
+  let start = 0;
+  const draw = () => all && view(name, all, filter.value, { start, turn });
+  /** @param {number} to @returns {void} */
+  function turn(to) {
+    start = to;
+    if (all) update(list.content, draw());
+  }
+  /** @param {AbortSignal} signal */
+  async function refresh(signal) {
+    all = await read(name, signal);
+    return draw();
+  }
+  const list = live(page, 3000, refresh, "permission to read the keys of this service");
+  return list.ready;
 }

@@ -99,7 +99,8 @@ async function follow(feed, range, signal) {
       await stream("v3/watch", request, signal, (/** @type {WatchResponse} */ response) => receive(feed, response));
     } catch (error) {
       if (signal.aborted) return;
-      if (![Code.NO_ANSWER, Code.PROXY_LOGIN, Code.UNAVAILABLE].some((code) => hasCode(error, code)))
+      const temporary = [Code.NO_ANSWER, Code.OTHER_CLUSTER, Code.PROXY_LOGIN, Code.UNAVAILABLE];
+      if (!temporary.some((code) => hasCode(error, code)))
         return void Object.assign(feed, { state: "Stopped", error });
     }
     if (!signal.aborted) feed.state = "Connecting";

@@ -36,7 +36,7 @@ export function live(page, ms, view, needs) {
   }
   page.root.append(errors, content);
   const ready = refresh().then(() => void repeat(ms, page.signal, () => refused || refresh()));
-  return { ready, refresh };
+  return { ready, refresh, content };
 }
 
 /** @param {unknown} error @param {string} needs */

@@ -3,11 +3,12 @@
 import { Code, call, hasCode } from "../../lib/api.js";
 import { escaped, prefixRange, singleKey, toArray } from "../../lib/bytes.js";
 import { count, parseRevision, plural, size, span } from "../../lib/format.js";
+import { repeat } from "../../lib/poll.js";
 import { href, prefixHref } from "../../lib/route.js";
 import { etcdctl, onRange } from "../../lib/shell.js";
 import { mayWrite, readKey, readRange } from "../../lib/store.js";
 import { preview } from "../../lib/values.js";
-import { h } from "../../ui/dom.js";
+import { h, update } from "../../ui/dom.js";
 import { download } from "../../ui/download.js";
 import { moreMenu } from "../../ui/menu.js";
 import { button, command, compact, empty, failure, leaseLink, muted, notice, table } from "../../ui/parts.js";
@@ -25,6 +26,8 @@ import { historyView } from "./history.js";
 
 /** Values can be large, so few are read for a glance. */
 const FIRST_KEYS = 10;
+/** The time of a lease is read again and again, because its client may renew or revoke it. */
+const LEASE_INTERVAL_MS = 4000;
 
 /** @param {Child} title @param {Child[]} actions */
 const head = (title, ...actions) =>
@@ -149,13 +152,27 @@ async function presentValue(entry, signal) {
       h("p", {}, "If it was deleted, its history shows what it held and can bring it back."),
     );
   const list = facts(entry);
-  // Only the leader knows the time. The value does not wait for it, and is shown without it if there is no leader.
-  if (entry.lease !== "0")
-    call("v3/lease/timetolive", { ID: entry.lease }, signal).then(
-      ({ TTL }) => list.append(fact("Expires in", span(Number(TTL ?? 0)))),
-      () => {},
-    );
-  return [list, await valueView(entry.value), command(etcdctl("get", entry.key))];
+  if (entry.lease !== "0") list.append(fact("Expires in", countdown(entry.lease, signal)));
+  return [await valueView(entry.value), list, command(etcdctl("get", entry.key))];
+}
+
+/** Only the leader knows the time, so the value does not wait for it. @param {string} lease @param {AbortSignal} signal */
+function countdown(lease, signal) {
+  const text = h("span", { role: "timer" }, "…");
+  let [ends, readUntil, hasEnded] = [0, 0, false];
+  async function step() {
+    if (hasEnded) return;
+    if (Date.now() >= Math.min(ends, readUntil)) {
+      const found = await call("v3/lease/timetolive", { ID: lease }, signal, LEASE_INTERVAL_MS).catch(() => null);
+      if (!found) return update(text, "Unknown");
+      hasEnded = !found.grantedTTL;
+      ends = Date.now() + 1000 * Number(found.TTL ?? 0);
+      readUntil = Date.now() + LEASE_INTERVAL_MS;
+    }
+    update(text, hasEnded ? "The lease has ended" : span((ends - Date.now()) / 1000));
+  }
+  void step().then(() => repeat(1000, signal, step));
+  return text;
 }
 
 /** @param {Bytes} key @param {string} text @param {AbortSignal} signal @returns {Promise<Child>} */
@@ -164,7 +181,7 @@ async function oldValue(key, text, signal) {
   const entry = await readKey(key, revision, signal);
   if (!entry) return empty(`This key did not exist at revision ${count(revision)}`);
   const past = notice("info", `This is the value at revision ${count(revision)}.`);
-  return [past, facts(entry), await valueView(entry.value), command(etcdctl(`get --rev=${revision}`, key))];
+  return [past, await valueView(entry.value), facts(entry), command(etcdctl(`get --rev=${revision}`, key))];
 }
 
 /** @param {string} label @param {Child} content */

@@ -1,11 +1,13 @@
 // Exports keys to a file, and imports one after showing what differs.
 
+import { Code, hasCode, mapCalls } from "../../lib/api.js";
 import { escaped, prefixRange } from "../../lib/bytes.js";
 import { readFile, writeYaml } from "../../lib/convert.js";
 import { count, plural } from "../../lib/format.js";
 import { writeKeys } from "../../lib/keyfile.js";
 import { BYTES_MAX, KEYS_MAX, isSetting, readAll, readEach, tooMuch } from "../../lib/plan.js";
 import { etcdctl } from "../../lib/shell.js";
+import { readRange } from "../../lib/store.js";
 import { h, update } from "../../ui/dom.js";
 import { download } from "../../ui/download.js";
 import { checkbox, choice, field, input, keyIn, openDialog } from "../../ui/forms.js";
@@ -59,7 +61,29 @@ async function plan(wanted, pruned, signal) {
     return stored?.value === value ? [] : [[{ key, value, lease: stored?.lease ?? "0", stored }]];
   });
   const deletions = entries.filter(({ key }) => !wanted.has(key)).map((stored) => [{ ...stored, value: null, stored }]);
+  if (deletions.length > 0 && deletions.length === entries.length)
+    throw new Error("The file has none of the existing keys, so all would be deleted. If it is meant, use etcdctl import --force.");
   return { changes: puts.concat(deletions), deleted: deletions.length, equal: wanted.size - puts.length };
+}
+
+/**
+ * A warning if stored lists are longer than those of the file.
+ * @param {[path: Bytes, length: number][]} lists
+ * @param {AbortSignal} signal
+ */
+async function surplusWarning(lists, signal) {
+  const found = await mapCalls(lists, async ([path, length]) => {
+    // The colon is the character after the digits.
+    const items = { key: `${path}0`, end: `${path}:` };
+    // An import needs no right to read other keys than those of the file.
+    const { entries } = await readRange(items, { keys_only: true, limit: KEYS_MAX }, signal).catch((error) =>
+      hasCode(error, Code.DENIED) ? { entries: [] } : Promise.reject(error),
+    );
+    return entries.filter(({ key }) => Number(/^\d+(?=\/|$)/.exec(key.slice(path.length))?.[0]) >= length);
+  });
+  const surplus = found.flat();
+  if (!surplus.length) return null;
+  return `Lists are longer in the store, by ${plural(surplus.length, "key")} such as “${escaped(surplus[0].key)}”. This import does not shorten them.`;
 }
 
 /** @param {Bytes} start The prefix to offer. @param {Context} context */
@@ -73,7 +97,7 @@ export function importKeys(start, context) {
     const content = await file.arrayBuffer().catch(() => {
       throw new Error("The file can't be read, or has changed. Choose it again.");
     });
-    const { keys: wanted, warning } = await readFile(file.name, new Uint8Array(content), {
+    const { keys: wanted, lists, warning } = await readFile(file.name, new Uint8Array(content), {
       prefix,
       prunes: prune.checked,
       signal: dialog.signal,
@@ -83,6 +107,8 @@ export function importKeys(start, context) {
     if (!wanted.size) throw new Error("The file has no keys.");
     if (wanted.has("")) throw new Error("The file has an empty name, which needs a prefix.");
     const { changes, deleted, equal } = await plan(wanted, prune.checked ? prefixRange(prefix) : null, dialog.signal);
+    const surplus = prune.checked ? null : await surplusWarning(lists, dialog.signal);
+    if (surplus && !changes.length) throw new Error(surplus);
     /** @param {boolean} isComplete */
     function finish(isComplete) {
       context.changed(isComplete ? prefix : undefined, true);
@@ -92,7 +118,8 @@ export function importKeys(start, context) {
       reviewStep(changes, { verb: "Change", equal, dialog, finish }),
       prefixConfirmation(prefix, deleted),
     ];
-    const body = [warning && notice("warn", `Check the file: ${warning}.`), step.body, confirmation.element];
+    const warnings = [warning && `Check the file: ${warning}.`, surplus].map((text) => text && notice("warn", text));
+    const body = [warnings, step.body, confirmation.element];
     return { ...step, body, run: async () => (confirmation.check(), step.run?.()) };
   }
   const body = [

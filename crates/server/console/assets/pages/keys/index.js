@@ -27,6 +27,8 @@ import { KeyTree } from "./tree.js";
  */
 
 const SCOPE_PARAMS = ["prefix", "from", "end", "sep"];
+/** The tree follows the fields after so long a pause in typing. */
+const TYPING_MS = 200;
 
 /** @param {URLSearchParams} params @param {string} name */
 const bytesParam = (params, name) => (params.has(name) ? parseEscaped(params.get(name) ?? "") : null);
@@ -61,25 +63,47 @@ function selectionOf(params) {
   return key ? { key, folder: false } : folder ? { key: folder, folder: true } : null;
 }
 
-function searchForm() {
+/** @param {AbortSignal} signal */
+function searchForm(signal) {
   const [prefix, from, separator] = [
-    input("", { placeholder: "all keys" }),
+    input("", { placeholder: "type to filter" }),
     input("", { placeholder: "the first" }),
     input("/", { placeholder: "none" }),
   ];
-  const search = () =>
-    go(href("keys", scopeParams({ prefix: keyIn(prefix), from: keyIn(from), end: null, separator: keyIn(separator) })));
+  let timer = 0;
+  const stopTimer = () => {
+    clearTimeout(timer);
+    timer = 0;
+  };
+  /** @param {(address: string) => void} open */
+  function search(open) {
+    stopTimer();
+    open(href("keys", scopeParams({ prefix: keyIn(prefix), from: keyIn(from), end: null, separator: keyIn(separator) })));
+  }
   const element = toolbar(
     "Show",
-    search,
+    () => search(go),
     field("Prefix", prefix),
     field("From key", from),
     field("Separator", separator, { style: "short" }),
   );
   element.role = "search";
+  element.oninput = () => {
+    stopTimer();
+    // The browser's history gets no entry for each letter.
+    timer = setTimeout(() => search((address) => location.replace(address)), TYPING_MS);
+  };
+  signal.addEventListener("abort", stopTimer);
+  /** Leaves alone what is being typed, such as half of an escape. @param {HTMLInputElement} control @param {Bytes} bytes */
+  function set(control, bytes) {
+    if (!timer && keyIn(control) !== bytes) control.value = escaped(bytes);
+  }
   /** @param {Scope} scope */
-  const show = (scope) =>
-    void ([prefix.value, from.value, separator.value] = [scope.prefix, scope.from, scope.separator].map(escaped));
+  function show(scope) {
+    set(prefix, scope.prefix);
+    set(from, scope.from);
+    set(separator, scope.separator);
+  }
   return { element, show };
 }
 
@@ -118,7 +142,7 @@ function folderOf(key, separator) {
 
 /** @param {Page} page */
 export async function render(page) {
-  const search = searchForm();
+  const search = searchForm(page.signal);
   const [total, rows, message] = [h("div", { class: "aside" }), h("div"), h("div")];
   const details = h("section", { class: "card details", "aria-label": "Details" });
   const [nextTreeSignal, nextDetailsSignal] = [latestOnly(page.signal), latestOnly(page.signal)];
@@ -185,16 +209,10 @@ export async function render(page) {
     rows,
     message,
   );
-  const description = session.write
-    ? "Browse, compare and change what is stored."
-    : "Browse and compare what is stored. Changes need etcd --console-write.";
-  replace(
-    page.root,
-    heading("Keys", description, actions),
-    search.element,
-    !session.admin && rights(),
-    h("div", { class: "browser" }, treeCard, details),
-  );
+  const description = !session.write && "Changes need etcd --console-write.";
+  const top = heading("Keys", description, actions);
+  const finder = h("div", { class: "finder" }, top, search.element, !session.admin && rights(), treeCard);
+  replace(page.root, h("div", { class: "browser" }, finder, details));
   page.onParams = show;
   await show(page.params);
 }

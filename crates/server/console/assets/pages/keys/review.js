@@ -37,9 +37,9 @@ function row(change, open) {
   return h("details", { open, ontoggle }, h("summary", {}, badge(tone, name), title), difference);
 }
 
-/** A prefix that ends in a letter or digit has usually lost its slash. @param {string} prefix */
+/** A prefix that ends in a letter or digit of any script has usually lost its slash. @param {string} prefix */
 export const separatorWarning = (prefix) =>
-  /[a-z\d]$/i.test(prefix) &&
+  /[a-z\d\x80-\xff]$/i.test(prefix) &&
   notice("warn", "The prefix ends without a separator such as /, so the names are joined to its last word.");
 
 /**

@@ -1,0 +1,53 @@
+//! Keeps a page with the cluster that it was opened for. Through a tunnel or a proxy, its address may later lead to another.
+
+use axum::http::HeaderMap;
+use config::Config;
+use member::handle::MemberHandle;
+use sha2::{Digest, Sha256};
+use std::os::unix::fs::MetadataExt;
+use std::time::UNIX_EPOCH;
+
+/// A page sends back the identity that its first session has named.
+const HEADER: &str = "x-quorate-cluster";
+/// The pages know the refusal by this text.
+pub const OTHER_CLUSTER: &str = "another cluster answers at this address";
+
+/// All clusters that were founded with the same peer URLs, such as the default ones, have the same IDs. Their members still
+/// differ in name or data directory, which both outlast a restart.
+pub fn installation(config: &Config) -> String {
+    let mut hash = Sha256::new_with_prefix(&config.name);
+    // Whatever the file system doesn't tell is left out.
+    if let Ok(directory) = config.data_dir.join("member").metadata() {
+        let created = directory.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+        hash.update(created.map_or(directory.ino().into(), |time| time.as_nanos()).to_be_bytes());
+    }
+    super::base64(&hash.finalize()[..9])
+}
+
+pub struct Identity {
+    cluster: String,
+    member: String,
+    installation: String,
+}
+
+impl Identity {
+    pub fn new(handle: &MemberHandle, installation: String) -> Identity {
+        let ids = &handle.shared.identity;
+        Identity { cluster: ids.cluster_id.to_string(), member: ids.member_id.to_string(), installation }
+    }
+
+    pub fn text(&self) -> String {
+        format!("{} {} {}", self.cluster, self.member, self.installation)
+    }
+
+    /// Any member of the cluster may answer, as behind a load balancer.
+    pub fn is_meant(&self, headers: &HeaderMap) -> bool {
+        let Some(wanted) = headers.get(HEADER) else { return true };
+        match String::from_utf8_lossy(wanted.as_bytes()).split(' ').collect::<Vec<_>>()[..] {
+            [cluster, member, installation] => {
+                cluster == self.cluster && (member != self.member || installation == self.installation)
+            }
+            _ => false,
+        }
+    }
+}
