@@ -14,6 +14,7 @@ use tls::{Connector, HandshakeError};
 use tonic::transport::{Channel, Endpoint};
 
 use crate::config::Target;
+use crate::https_proxy;
 use crate::monitored_stream::{ConnectionStatus, StreamMonitor};
 
 /// The timeout from the open socket to the server's preface, as in Go's gRPC library.
@@ -94,17 +95,15 @@ impl Dialer {
         if self.target.is_unix {
             return Ok(Box::new(netio::connect_unix(&self.target.address).await?));
         }
-        connect_tcp(&self.target.address, self.target.is_tls).await
+        https_proxy::connect(&with_port(&self.target.address, self.target.is_tls)).await
     }
 }
 
-/// Connects to the authority of a URL, which may lack the port.
-pub(crate) async fn connect_tcp(authority: &str, is_tls: bool) -> Result<Box<dyn Duplex>, netio::DialError> {
+/// Adds the default port to the authority of a URL that has none.
+pub(crate) fn with_port(authority: &str, is_tls: bool) -> String {
     let has_port = gotext::split_host_port(authority).is_some_and(|(_, port)| !port.is_empty());
     let default_port = if is_tls { 443 } else { 80 };
-    let address =
-        if has_port { authority.to_owned() } else { format!("{}:{default_port}", authority.trim_end_matches(':')) };
-    Ok(Box::new(netio::connect_tcp(&address, None).await?))
+    if has_port { authority.to_owned() } else { format!("{}:{default_port}", authority.trim_end_matches(':')) }
 }
 
 /// Returns the TLS error if the handshake failed.

@@ -99,7 +99,11 @@ async fn dial(url: &Url) -> Result<Box<dyn Duplex>, DialError> {
     if let Some(path) = url.socket_path() {
         return Ok(Box::new(netio::connect_unix(&path).await?));
     }
-    crate::dial::connect_tcp(&url.authority, url.is_tls()).await
+    let address = crate::dial::with_port(&url.authority, url.is_tls());
+    if url.is_tls() {
+        return crate::https_proxy::connect(&address).await;
+    }
+    Ok(Box::new(netio::connect_tcp(&address, None).await?))
 }
 
 fn broken(error: &hyper::Error) -> Fault {

@@ -44,6 +44,13 @@ pub struct DialError {
     pub cause: io::Error,
 }
 
+impl DialError {
+    /// A failure of a proxy. Its cause has the whole text, so that no caller blames the destination.
+    pub fn of_proxy(text: String) -> DialError {
+        DialError { cause: io::Error::other(text.as_str()), text }
+    }
+}
+
 /// Connects to a Unix socket.
 pub async fn connect_unix(path: &str) -> Result<UnixStream, DialError> {
     let failed = |cause| DialError { text: format!("dial unix {path}: connect: {}", io_error_text(&cause)), cause };

@@ -1,13 +1,18 @@
 //! Connections as streams of bytes: how they are opened and accepted, and when they time out.
 //!
-//! This crate reads and writes no protocol above TLS.
+//! Apart from the handshakes with proxies, this crate reads and writes no protocol above TLS.
 
 mod dial;
+mod no_proxy;
+mod outbound_proxy;
 mod stream;
 mod timeout_stream;
+mod tunnel;
 
 pub use dial::{
     DialError, KEEPALIVE_IDLE, KEEPALIVE_INTERVAL, connect_first, connect_tcp, connect_unix, keep_alive, resolve,
 };
+pub use outbound_proxy::{InvalidProxy, OutboundProxy, ProxyEnvironment, ProxyPolicy, ProxyProtocol};
 pub use stream::{Accepted, Duplex, Stream, canonical};
 pub use timeout_stream::TimeoutStream;
+pub use tunnel::join_host_port;

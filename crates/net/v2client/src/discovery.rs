@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use http::Uri;
+use netio::{InvalidProxy, OutboundProxy, ProxyEnvironment, ProxyPolicy};
 use tokio::time::sleep;
 
 use crate::http_client::{HttpClient, Timeouts};
 use crate::keys_client::{KEY_EXISTS, KeyResponse, KeysClient, KeysError, Node};
-use crate::outbound_proxy::{InvalidProxy, OutboundProxy, ProxyEnvironment, ProxyPolicy};
 
 /// The delay doubles at most this often.
 const BACKOFF_DOUBLINGS_MAX: u32 = 8;

@@ -11,9 +11,9 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
+use netio::{ProxyPolicy, ProxyProtocol};
 
 use crate::dial::{Destination, DialError, Dialer, HttpConnector};
-use crate::outbound_proxy::{ProxyPolicy, ProxyProtocol};
 
 /// The maximum number of idle connections to a host, as in etcd's proxy.
 const IDLE_MAX: usize = 128;

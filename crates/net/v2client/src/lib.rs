@@ -14,14 +14,12 @@ mod discovery_service;
 mod http_client;
 mod keys_client;
 mod members;
-mod no_proxy;
-mod outbound_proxy;
 mod reverse_proxy;
 
 pub use discovery_service::DiscoveryService;
 pub use http_client::{HttpClient, HttpError, Timeouts};
 pub use members::{Members, MembersError, fetch_members};
-pub use outbound_proxy::{InvalidProxy, OutboundProxy, ProxyEnvironment, ProxyPolicy};
+pub use netio::{InvalidProxy, OutboundProxy, ProxyEnvironment, ProxyPolicy};
 pub use reverse_proxy::{
     DropReason, LATENCY_BOUNDS, LatencyHistogram, ProxyMetrics, ResponseBody, ReverseProxy, response,
 };

@@ -9,6 +9,7 @@ use crate::ETCDCTL;
 
 /// Runs `etcdctl` with the arguments of the process. Commands that only the v2 API has work without the variable.
 pub fn run() -> ExitCode {
+    client::use_https_proxy();
     let args = cli::arguments();
     let chosen = std::env::var_os(API_VERSION).unwrap_or_default().to_string_lossy().into_owned();
     let outcome = match chosen.as_str() {

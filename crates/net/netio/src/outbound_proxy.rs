@@ -11,15 +11,15 @@ use crate::no_proxy::NoProxy;
 /// The address of a proxy, with optional credentials.
 #[derive(Clone, PartialEq, Eq)]
 pub struct OutboundProxy {
-    pub(crate) protocol: ProxyProtocol,
-    pub(crate) host: String,
-    pub(crate) port: u16,
+    pub protocol: ProxyProtocol,
+    pub host: String,
+    pub port: u16,
     pub(crate) user: Option<(String, String)>,
 }
 
 /// The protocol between this process and a proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ProxyProtocol {
+pub enum ProxyProtocol {
     Http,
     /// HTTP over TLS.
     Https,
@@ -105,7 +105,7 @@ impl OutboundProxy {
     }
 
     /// The value of the header `Proxy-Authorization`, if there are credentials.
-    pub(crate) fn authorization(&self) -> Option<String> {
+    pub fn authorization(&self) -> Option<String> {
         let (name, password) = self.user.as_ref()?;
         Some(format!("Basic {}", BASE64_STANDARD.encode(format!("{name}:{password}"))))
     }
@@ -119,7 +119,7 @@ fn credentials(text: &str) -> (String, String) {
 
 impl ProxyPolicy {
     /// The proxy for a request to a host; `None` for a direct connection.
-    pub(crate) fn proxy_for(&self, tls: bool, host: &str, port: u16) -> Result<Option<&OutboundProxy>, String> {
+    pub fn proxy_for(&self, tls: bool, host: &str, port: u16) -> Result<Option<&OutboundProxy>, String> {
         match self {
             ProxyPolicy::Direct => Ok(None),
             ProxyPolicy::Always(proxy) => Ok(Some(proxy)),
@@ -150,6 +150,11 @@ impl ProxyEnvironment {
             no_proxy: NoProxy::parse(&either("NO_PROXY").unwrap_or_default()),
             is_cgi: non_empty("REQUEST_METHOD").is_some(),
         }
+    }
+
+    /// The proxy that `HTTPS_PROXY` names, unless the host is reached directly.
+    pub fn https_proxy_for(&self, host: &str, port: u16) -> Option<&OutboundProxy> {
+        self.https.as_ref().filter(|_| !self.no_proxy.matches(host, port))
     }
 
     fn proxy_for(&self, tls: bool, host: &str, port: u16) -> Result<Option<&OutboundProxy>, String> {

@@ -1,0 +1,25 @@
+//! Connections through the proxy that `HTTPS_PROXY` names.
+
+use std::sync::OnceLock;
+
+use netio::{DialError, Duplex, ProxyEnvironment};
+
+static ENVIRONMENT: OnceLock<ProxyEnvironment> = OnceLock::new();
+
+/// Makes all clients of this process obey `HTTPS_PROXY` and `NO_PROXY`. As in Go, they apply to gRPC with and without
+/// TLS, and to HTTP/1 with TLS. Without this call, clients connect directly.
+pub fn use_https_proxy() {
+    ENVIRONMENT.get_or_init(ProxyEnvironment::from_process);
+}
+
+/// Connects to `host:port`, through the proxy if one applies.
+pub(crate) async fn connect(address: &str) -> Result<Box<dyn Duplex>, DialError> {
+    let route = gotext::split_host_port(address).and_then(|(host, port)| {
+        let port: u16 = port.parse().ok()?;
+        Some((ENVIRONMENT.get()?.https_proxy_for(host, port)?, host, port))
+    });
+    let Some((proxy, host, port)) = route else { return Ok(Box::new(netio::connect_tcp(address, None).await?)) };
+    // Go's gRPC library uses no TLS with the proxy itself, so people write `https://` for proxies that have none.
+    let tunnel = async { proxy.tunnel(proxy.connect().await?, host, port).await };
+    tunnel.await.map_err(|why| DialError::of_proxy(format!("proxyconnect tcp: {why}")))
+}
