@@ -161,7 +161,7 @@ async fn suffixes_are_tried_in_order() {
     let resolver = dns.resolver("search 8.8.8.8 one.example two.example\nnameserver 127.0.0.1\noptions attempts:1", "");
     assert_eq!(resolver.addresses("a").await.unwrap(), addresses(&["127.0.1.1"]));
     assert_eq!(resolver.addresses("a.b").await.unwrap(), addresses(&["127.0.1.9"]), "enough dots");
-    let record = SrvRecord { priority: 0, port: 2380, target: "a.two.example.".into() };
+    let record = SrvRecord { priority: 0, weight: 0, port: 2380, target: "a.two.example.".into() };
     assert_eq!(resolver.srv_records("_etcd-server._tcp.hi").await.unwrap(), [record]);
     let many_dots = dns.resolver("search two.example\nnameserver 127.0.0.1\noptions ndots:3 attempts:1", "");
     assert_eq!(many_dots.addresses("a").await.unwrap(), addresses(&["127.0.1.2"]));

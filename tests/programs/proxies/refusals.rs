@@ -32,7 +32,7 @@ fn proxies_that_cannot_start() {
     for (words, expected) in [
         (&["--resolver-prefix", "x"][..], "invalid resolver-ttl 0"),
         (&["--resolver-ttl", "5"], "invalid resolver-prefix \"\""),
-        (&["--advertise-client-url", ""], "invalid advertise-client-url \"\""),
+        (&["--advertise-client-url=", "--resolver-prefix=x", "--resolver-ttl=5"], "invalid advertise-client-url \"\""),
         (
             &["--auto-tls", "--self-signed-cert-validity", "0"],
             "selfSignedCertValidity is invalid,it should be greater than 0",

@@ -5,8 +5,8 @@
 //! cluster that comes back serves the first connection.
 
 use std::io;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::net::{TcpListener, TcpStream};
@@ -15,6 +15,8 @@ use tokio::net::{TcpListener, TcpStream};
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The delay after a failed accept, which is usually due to a lack of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
+/// The weight 0 counts as one share, because RFC 2782 gives it a very small chance beside other weights.
+const SHARES_PER_WEIGHT: i64 = 100;
 
 /// A destination of connections.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,6 +25,8 @@ pub struct Endpoint {
     pub address: String,
     /// Endpoints with a lower number are preferred.
     pub priority: u16,
+    /// Its share of the connections among the active endpoints of the same priority.
+    pub weight: u16,
 }
 
 #[derive(Clone, Debug)]
@@ -40,13 +44,13 @@ struct Backend {
 /// The endpoints and their state.
 struct LoadBalancer {
     backends: Vec<Backend>,
-    next: AtomicUsize,
+    /// For each backend, how far it is behind its share of the connections.
+    credits: Mutex<Vec<i64>>,
 }
 
 /// Accepts and forwards connections until the future is dropped.
 pub async fn serve(listener: TcpListener, options: Options) {
-    let backends = options.endpoints.into_iter().map(|endpoint| Backend { endpoint, inactive: AtomicBool::new(false) });
-    let balancer = Arc::new(LoadBalancer { backends: backends.collect(), next: AtomicUsize::new(0) });
+    let balancer = Arc::new(LoadBalancer::new(options.endpoints));
     let accept = async {
         loop {
             match listener.accept().await {
@@ -72,6 +76,12 @@ async fn forward(balancer: Arc<LoadBalancer>, mut incoming: TcpStream) {
 }
 
 impl LoadBalancer {
+    fn new(endpoints: Vec<Endpoint>) -> LoadBalancer {
+        let credits = Mutex::new(vec![0; endpoints.len()]);
+        let backends = endpoints.into_iter().map(|endpoint| Backend { endpoint, inactive: AtomicBool::new(false) });
+        LoadBalancer { backends: backends.collect(), credits }
+    }
+
     /// Connects to the first endpoint that accepts.
     async fn connect(&self) -> Option<TcpStream> {
         for at in self.order() {
@@ -87,13 +97,21 @@ impl LoadBalancer {
     }
 
     /// The indexes of the endpoints in the order of attempts: active ones first, then by priority. Equal ones take
-    /// turns.
+    /// turns by their weights (smooth weighted round robin).
     fn order(&self) -> Vec<usize> {
-        let first = self.next.fetch_add(1, Ordering::Relaxed) % self.backends.len().max(1);
-        let mut order: Vec<usize> = (first..self.backends.len()).chain(0..first).collect();
-        order.sort_by_key(|at| {
-            (self.backends[*at].inactive.load(Ordering::Relaxed), self.backends[*at].endpoint.priority)
-        });
+        let rank = |backend: &Backend| (backend.inactive.load(Ordering::Relaxed), backend.endpoint.priority);
+        let ranks: Vec<(bool, u16)> = self.backends.iter().map(rank).collect();
+        let Some(best) = ranks.iter().min() else { return Vec::new() };
+        let mut credits = self.credits.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all_shares = 0;
+        for at in (0..ranks.len()).filter(|at| ranks[*at] == *best) {
+            let shares = (i64::from(self.backends[at].endpoint.weight) * SHARES_PER_WEIGHT).max(1);
+            credits[at] += shares;
+            all_shares += shares;
+        }
+        let mut order: Vec<usize> = (0..ranks.len()).collect();
+        order.sort_by_key(|at| (ranks[*at], -credits[*at]));
+        credits[order[0]] -= all_shares;
         order
     }
 
@@ -158,7 +176,7 @@ mod tests {
     }
 
     fn endpoint(address: &str, priority: u16) -> Endpoint {
-        Endpoint { address: address.to_owned(), priority }
+        Endpoint { address: address.to_owned(), priority, weight: 0 }
     }
 
     #[tokio::test]
@@ -189,15 +207,27 @@ mod tests {
 
     #[tokio::test]
     async fn lower_priorities_come_first() {
-        let backends = ["x:1", "y:1", "z:1"].iter().zip([2, 1, 1]);
-        let backends = backends
-            .map(|(at, priority)| Backend { endpoint: endpoint(at, priority), inactive: AtomicBool::new(false) });
-        let balancer = LoadBalancer { backends: backends.collect(), next: AtomicUsize::new(0) };
+        let balancer = LoadBalancer::new(vec![endpoint("x:1", 2), endpoint("y:1", 1), endpoint("z:1", 1)]);
         assert_eq!(
             (balancer.order(), balancer.order(), balancer.order()),
-            (vec![1, 2, 0], vec![1, 2, 0], vec![2, 1, 0])
+            (vec![1, 2, 0], vec![2, 1, 0], vec![1, 2, 0])
         );
         balancer.backends[1].inactive.store(true, Ordering::Relaxed);
         assert_eq!(balancer.order(), [2, 0, 1]);
+    }
+
+    #[test]
+    fn weights_divide_the_connections_of_the_best_priority() {
+        let records = [(1, 3), (1, 1), (1, 0), (2, 50)];
+        let endpoints = records.map(|(priority, weight)| Endpoint { weight, ..endpoint("x:1", priority) });
+        let balancer = LoadBalancer::new(endpoints.to_vec());
+        let chosen = |connections: usize| {
+            let mut counts = [0; 4];
+            (0..connections).for_each(|_| counts[balancer.order()[0]] += 1);
+            counts
+        };
+        assert_eq!(chosen(401), [300, 100, 1, 0]);
+        balancer.backends[0].inactive.store(true, Ordering::Relaxed);
+        assert_eq!(chosen(101), [0, 100, 1, 0]);
     }
 }

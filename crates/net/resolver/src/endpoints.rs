@@ -10,6 +10,8 @@ pub struct Endpoint {
     pub url: String,
     /// Clients try lower values first.
     pub priority: u16,
+    /// Its share among the endpoints of the same priority.
+    pub weight: u16,
 }
 
 impl Endpoint {
@@ -29,6 +31,7 @@ impl StubResolver {
                 Ok(records) => found.extend(records.into_iter().map(|record| Endpoint {
                     url: format!("{scheme}://{}:{}", record.target.trim_end_matches('.'), record.port),
                     priority: record.priority,
+                    weight: record.weight,
                 })),
                 Err(error) => errors.push(error.to_string()),
             }
@@ -67,7 +70,7 @@ mod tests {
                     [&query[..2], &[0x81, code, 0, 1, 0, answers, 0, 0, 0, 0], &query[HEADER_BYTES..end]].concat();
                 if let Some((host, port)) = target {
                     answer.extend(SRV);
-                    answer.extend([0, 12, 0, 0, 0, 0, 0, port, 4]);
+                    answer.extend([0, 12, 0, 3, 0, 7, 0, port, 4]);
                     answer.extend([host.as_bytes(), &[0]].concat());
                 }
                 socket.send_to(&answer, from).expect("it is sent");
@@ -97,6 +100,8 @@ mod tests {
         };
         assert_eq!(found("example", ""), Ok(vec![(true, "https://safe:1".to_owned())]));
         assert_eq!(found("example", "x"), Ok(vec![(false, "http://open:2".to_owned())]));
+        let ranked = runtime.block_on(resolver.endpoints("example", "")).expect("a record");
+        assert_eq!((ranked[0].priority, ranked[0].weight), (3, 7));
         let [secured, plain] = ["-ssl", ""].map(|kind| format!("lookup _etcd-client{kind}._tcp.none: no such host"));
         assert_eq!(found("none", ""), Err(format!("dns lookup errors: {secured} and {plain}")));
     }

@@ -53,6 +53,7 @@ struct Server {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SrvRecord {
     pub priority: u16,
+    pub weight: u16,
     pub port: u16,
     /// The fully qualified name, with the trailing dot.
     pub target: String,
@@ -287,7 +288,12 @@ fn parse_hosts_line(line: &str) -> Vec<(IpAddr, String)> {
 
 fn srv_record(record: &Record) -> Option<SrvRecord> {
     match &record.data {
-        RData::SRV(srv) => Some(SrvRecord { priority: srv.priority, port: srv.port, target: srv.target.to_ascii() }),
+        RData::SRV(srv) => Some(SrvRecord {
+            priority: srv.priority,
+            weight: srv.weight,
+            port: srv.port,
+            target: srv.target.to_ascii(),
+        }),
         _ => None,
     }
 }

@@ -27,12 +27,13 @@ pub const INSECURE: TypedFlag<bool> = TypedFlag::new(
 );
 
 /// The endpoints from the flag `listed`, or from DNS. Endpoints from DNS must have a certificate for the domain, signed
-/// by an authority in the file `ca`, unless `--insecure-discovery` is set.
+/// by an authority in the file `ca`, unless `--insecure-discovery` is set. If none has, the listed ones are used.
 pub async fn endpoints(flags: &Values, listed: TypedFlag<Vec<String>>, ca: &str) -> Result<Vec<Endpoint>, Exit> {
     let domain = flags.get(DOMAIN);
+    let given = gotext::split_endpoints(flags.get(listed)).into_iter();
+    let given: Vec<Endpoint> = given.map(|url| Endpoint { url, priority: 0, weight: 0 }).collect();
     if domain.is_empty() {
-        let given = gotext::split_endpoints(flags.get(listed)).into_iter();
-        return Ok(given.map(|url| Endpoint { url, priority: 0 }).collect());
+        return Ok(given);
     }
     let resolver = StubResolver::system().map_err(refused)?;
     let found = resolver.endpoints(domain, flags.get(SERVICE)).await.map_err(refused)?;
@@ -53,6 +54,10 @@ pub async fn endpoints(flags: &Values, listed: TypedFlag<Vec<String>>, ca: &str)
                 logging::warn("ignored a discovered endpoint that is not secure", &fields);
             }
         }
+    }
+    if secure.is_empty() {
+        logging::warn("no discovered endpoint is secure; using --endpoints", &[("endpoints", shown(&given).into())]);
+        return Ok(given);
     }
     Ok(secure)
 }

@@ -72,10 +72,12 @@ async fn run(call: &Invocation) -> Result<Result<(), exit::Signal>, Exit> {
     let mut endpoints = Vec::new();
     for found in found {
         let parse_error = || exit_with(&format!("error parsing endpoint {}", gotext::quote(&found.url)));
-        let address = Url::endpoint(&found.url, false).map_err(|_| parse_error())?.authority;
+        // The gateway forwards bytes, so any scheme will do.
+        let without_scheme = found.url.split_once("://").map_or(found.url.as_str(), |(_, rest)| rest);
+        let address = Url::endpoint(without_scheme, false).map_err(|_| parse_error())?.authority;
         let (host, port) = host_and_port(&address).ok_or_else(parse_error)?;
         check_loop(&resolver, &address, host, port, &own).await?;
-        endpoints.push(Endpoint { address, priority: found.priority });
+        endpoints.push(Endpoint { address, priority: found.priority, weight: found.weight });
     }
     if endpoints.is_empty() {
         return Err(exit_with("no endpoints found\n"));

@@ -123,7 +123,7 @@ fn check(flags: &Values) -> Result<(), Exit> {
     if prefix.is_empty() && ttl > 0 {
         return Err(refused("invalid resolver-prefix \"\""));
     }
-    if address.is_empty() {
+    if !prefix.is_empty() && address.is_empty() {
         return Err(refused("invalid advertise-client-url \"\""));
     }
     if flags.get(AUTO_TLS) && flags.get(SELF_SIGNED_CERT_VALIDITY) == 0 {
@@ -187,7 +187,10 @@ async fn run(flags: &Values) -> Result<Result<(), exit::Signal>, Exit> {
         cluster,
         http1_connector,
         endpoint_sync_interval: time(ENDPOINTS_AUTO_SYNC_INTERVAL),
-        advertise_client_url: flags.get(ADVERTISE_CLIENT_URL).to_owned(),
+        advertise_client_url: match flags.get(ADVERTISE_CLIENT_URL) {
+            "" => flags.get(LISTEN_ADDR).to_owned(),
+            url => url.to_owned(),
+        },
         self_connector: optional_connector(&own, b"h2")?,
         registration: (!prefix.is_empty()).then(|| Registration { prefix, ttl_secs: flags.get(RESOLVER_TTL) }),
         namespace: flags.get(NAMESPACE).to_owned(),
@@ -272,14 +275,12 @@ fn check_common_name(cert: &Path) -> Result<(), Exit> {
     if cert.as_os_str().is_empty() {
         return Ok(());
     }
-    for certificate in tls::read_certificates(cert).map_err(refused)? {
-        if !certificate.common_name().is_empty() {
-            let name = certificate.common_name();
-            let cert = cert.display();
-            return Err(refused(format!("cert has non empty Common Name ({name}): {cert}")));
-        }
+    // The other certificates in the file are those of CAs, which do have names.
+    let chain = tls::read_certificates(cert).map_err(refused)?;
+    match chain.first().map(|own| own.common_name()).filter(|name| !name.is_empty()) {
+        Some(name) => Err(refused(format!("cert has non empty Common Name ({name}): {}", cert.display()))),
+        None => Ok(()),
     }
-    Ok(())
 }
 
 /// TLS settings for clients; `None` means plain connections.
