@@ -7,10 +7,12 @@
 mod connected_udp;
 mod endpoints;
 mod resolv_conf;
+mod spelling;
 mod stub_resolver;
 mod system_resolver;
 
 pub use endpoints::Endpoint;
 pub use resolv_conf::ResolvConf;
+pub use spelling::{canonical_url, find_url};
 pub use stub_resolver::{LookupError, SrvRecord, StubResolver};
 pub use system_resolver::SystemResolver;

@@ -13,6 +13,7 @@ mod urls;
 mod verify;
 
 pub use registry::{Registry, RegistryError};
+pub use resolver::find_url;
 pub use resolver::{LookupError, ResolvConf, SrvRecord, StubResolver};
 pub use srv::SrvError;
 pub use urls::{ResolveError, Resolved, UrlError, resolve_urls};

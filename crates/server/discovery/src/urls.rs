@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use resolver::{LookupError, StubResolver};
+use resolver::{LookupError, StubResolver, canonical_url};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use config::{Url, quote};
@@ -39,7 +39,7 @@ fn quote_all(texts: &[String]) -> String {
 /// The result of resolving URLs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Resolved {
-    /// Each URL with a host name, and the same URL with an address instead.
+    /// Each URL with a host name or an unusual spelling, and the same URL with an address in its usual form.
     pub urls: BTreeMap<String, String>,
     /// The error for the first name that could not be resolved.
     pub error: Option<UrlError>,
@@ -66,7 +66,7 @@ pub async fn resolve_urls<'a>(resolver: &StubResolver, urls: impl IntoIterator<I
 /// Checks that two lists of URLs have the same addresses.
 pub(super) async fn check_same(resolver: &StubResolver, left: &[Url], right: &[Url]) -> Result<(), UrlError> {
     let sorted = |urls: &[Url]| {
-        let mut texts: Vec<String> = urls.iter().map(ToString::to_string).collect();
+        let mut texts: Vec<String> = urls.iter().map(|url| canonical_url(&url.to_string())).collect();
         texts.sort();
         texts
     };
@@ -96,11 +96,12 @@ pub(super) async fn check_same(resolver: &StubResolver, left: &[Url], right: &[U
     }
 }
 
-/// Replaces the host name by an address. `None` if there is no name to resolve.
+/// Replaces the host by an address in its usual form. `None` if the URL stays as it is.
 async fn resolve(resolver: &StubResolver, url: &Url, deadline: Instant) -> Result<Option<String>, ResolveError> {
     let host = url.host();
     if url.socket_path().is_some() || host == "localhost" || host.parse::<std::net::IpAddr>().is_ok() {
-        return Ok(None);
+        let text = url.to_string();
+        return Ok(Some(canonical_url(&text)).filter(|canonical| *canonical != text));
     }
     let url_fields = || [("url", Value::from(url.to_string())), ("host", (&url.authority).into())];
     loop {

@@ -85,7 +85,7 @@ impl Join {
     }
 
     fn has_moved(&self, own: &Member) -> bool {
-        own.peer_urls.iter().all(|url| !self.joiner.peer_urls.contains(url))
+        own.peer_urls.iter().all(|url| discovery::find_url(&self.joiner.peer_urls, url).is_none())
     }
 }
 

@@ -13,6 +13,7 @@ use gotext::human_bytes;
 use node::InitialMember;
 use node::restore::{self, DbSize, MemberDir, RestoreOptions, Restored, ToolError};
 
+use crate::dns::have_same_addresses;
 use crate::log;
 use crate::print::{FileHash, Format, Output, Printer, SnapshotStatus, WRITE_OUT};
 
@@ -129,13 +130,20 @@ pub fn cluster_options(flags: &Values) -> Result<RestoreOptions, Exit> {
         "" => PathBuf::from(format!("{name}.etcd")),
         dir => PathBuf::from(dir),
     };
+    let initial_cluster = cluster(flags.get(INITIAL_CLUSTER))?;
+    let advertised = peer_urls(flags.get(INITIAL_ADVERTISE_PEER_URLS))?;
+    // All members must derive the IDs from the same text, which is that of the initial cluster.
+    let peer_urls = match initial_cluster.iter().find(|member| member.name == name) {
+        Some(own) if have_same_addresses(&own.peer_urls, &advertised) => own.peer_urls.clone(),
+        Some(_) | None => advertised,
+    };
     Ok(RestoreOptions {
         disk: disk(),
         snapshot: PathBuf::new(),
         wal_dir: Some(flags.get(WAL_DIR)).filter(|dir| !dir.is_empty()).map(PathBuf::from),
-        initial_cluster: cluster(flags.get(INITIAL_CLUSTER))?,
+        initial_cluster,
         initial_cluster_token: flags.get(INITIAL_CLUSTER_TOKEN).to_owned(),
-        peer_urls: peer_urls(flags.get(INITIAL_ADVERTISE_PEER_URLS))?,
+        peer_urls,
         skip_hash_check: false,
         bump_revision: 0,
         mark_compacted: false,

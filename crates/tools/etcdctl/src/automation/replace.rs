@@ -75,7 +75,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn has_any(member: &Member, urls: &[String]) -> bool {
-    member.peer_urls.iter().any(|url| urls.contains(url))
+    member.peer_urls.iter().any(|url| resolver::find_url(urls, url).is_some())
 }
 
 impl Plan {
