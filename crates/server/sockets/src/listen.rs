@@ -3,6 +3,7 @@
 use super::tcp;
 use config::{Url, go_io_text};
 use netio::Accepted;
+use socket2::{Domain, SockAddr, Socket, Type};
 use std::io;
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 use std::os::unix::fs::FileTypeExt;
@@ -79,13 +80,22 @@ fn bind_unix(path: &Path) -> Result<Bound, ListenError> {
         address: path.display().to_string(),
         what: format!("bind: {}", go_io_text(&failure)),
     };
-    // A killed process may leave its socket behind. Any other file stays and causes an error.
-    if path.symlink_metadata().is_ok_and(|found| found.file_type().is_socket()) {
+    // A killed process may leave its socket behind. A socket in use, and any other file, stays and causes an error.
+    if path.symlink_metadata().is_ok_and(|found| found.file_type().is_socket())
+        && !has_listener(path).map_err(failed)?
+    {
         std::fs::remove_file(path).map_err(failed)?;
     }
     let listener = UnixListener::bind(path).map_err(failed)?;
     listener.set_nonblocking(true).map_err(failed)?;
     Ok(Bound::Unix(listener, SocketFile(path.to_owned())))
+}
+
+/// Does not wait for a listener whose queue is full.
+fn has_listener(path: &Path) -> io::Result<bool> {
+    let probe = Socket::new(Domain::UNIX, Type::STREAM, None)?;
+    probe.set_nonblocking(true)?;
+    Ok(probe.connect(&SockAddr::unix(path)?).err().is_none_or(|error| error.kind() == io::ErrorKind::WouldBlock))
 }
 
 impl Drop for SocketFile {
@@ -221,11 +231,13 @@ mod tests {
     }
 
     #[test]
-    fn a_stale_unix_socket_is_replaced_and_removed_on_drop() {
+    fn only_a_stale_unix_socket_is_replaced_and_removed_on_drop() {
         let path = std::env::temp_dir().join(format!("quorate-socket-{}", std::process::id()));
         drop(UnixListener::bind(&path).expect("left behind"));
         let bound = bind_unix(&path).map_err(|e| e.to_string()).expect("replaced");
-        assert!(path.exists());
+        let second = bind_unix(&path).err().expect("in use");
+        assert_eq!(second.what, "bind: address already in use");
+        std::os::unix::net::UnixStream::connect(&path).expect("the first still listens");
         drop(bound);
         assert!(!path.exists());
         std::fs::write(&path, "a file").expect("written");
