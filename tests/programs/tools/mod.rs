@@ -6,6 +6,7 @@ mod auth;
 mod commands;
 mod directories;
 mod files;
+mod pipes;
 mod refusals;
 mod secrets;
 mod waiting;

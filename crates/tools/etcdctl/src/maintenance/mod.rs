@@ -7,3 +7,4 @@ pub mod endpoint;
 pub mod member;
 pub mod move_leader;
 pub mod snapshot;
+mod snapshot_target;

@@ -2,8 +2,7 @@
 
 use std::fs;
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use cli::exit::{Exit, INTERRUPTED};
@@ -14,6 +13,7 @@ use ctl_common::offline;
 use gotext::human_bytes;
 use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 
+use super::snapshot_target::SnapshotTarget;
 use crate::context;
 
 const CALLER: &str = "etcdctl/snapshot.rs";
@@ -73,15 +73,16 @@ fn save(invocation: &Invocation) -> Result<(), Exit> {
             let text = format!("snapshot must be requested to one selected node, not multiple [{endpoints}]");
             return Err(Exit::new(INTERRUPTED, text));
         };
-        let mut part = path.clone().into_os_string();
-        part.push(".part");
-        let part = PathBuf::from(part);
-        let saved = fetch(&ctx.client_with_explicit_timeout(invocation), endpoint, &part, &path).await;
-        if saved.is_err() && part.exists() {
+        let target = SnapshotTarget::of(&path);
+        let saved = fetch(&ctx.client_with_explicit_timeout(invocation), endpoint, &target, &path).await;
+        if let Some(part) = target.part().filter(|_| saved.is_err()) {
             // Errors are ignored, because the next attempt overwrites a leftover.
-            let _removed = fs::remove_file(&part);
+            let _removed = fs::remove_file(part);
         }
         let version = saved.map_err(|text| Exit::new(INTERRUPTED, text))?;
+        if target == SnapshotTarget::Stdout {
+            return Ok(());
+        }
         print(&format!("Snapshot saved at {}\n", path.display()))?;
         if version.is_empty() { Ok(()) } else { print(&format!("Server version {version}\n")) }
     })
@@ -95,46 +96,56 @@ fn stream_error(error: &client::Error) -> String {
     }
 }
 
-/// Downloads a snapshot to `part` and renames it to `path`. Returns the storage version of the server.
-async fn fetch(client: &Client, endpoint: &str, part: &Path, path: &Path) -> Result<String, String> {
-    let mut file = fs::OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(part)
-        .map_err(|error| format!("could not open {} ({})", part.display(), io_text("open", part, &error)))?;
-    log::json("info", "", CALLER, "created temporary db file", &[("path", part.display().to_string().into())]);
+/// Downloads a snapshot to `path`. Returns the storage version of the server.
+async fn fetch(client: &Client, endpoint: &str, target: &SnapshotTarget, path: &Path) -> Result<String, String> {
+    let info = |logger: &str, message: &str, fields: &[(&str, log::Field)]| {
+        // After `2>&1`, these lines would be part of the snapshot.
+        if *target != SnapshotTarget::Stdout {
+            log::json("info", logger, CALLER, message, fields);
+        }
+    };
+    let written = target.part().unwrap_or(path);
+    let mut file = target
+        .open(path)
+        .map_err(|error| format!("could not open {} ({})", written.display(), io_text("open", written, &error)))?;
+    if let Some(part) = target.part() {
+        info("", "created temporary db file", &[("path", part.display().to_string().into())]);
+    }
     let begun = Instant::now();
     client.login().await.map_err(|error| error.to_string())?;
     let opened = client.open_answers::<_, SnapshotResponse>(streams::SNAPSHOT, SnapshotRequest {}).await;
     let mut parts = opened.map_err(|error| stream_error(&error))?;
-    log::json("info", "client", CALLER, "opened snapshot stream; downloading", &[]);
-    log::json("info", "", CALLER, "fetching snapshot", &[("endpoint", endpoint.into())]);
+    info("client", "opened snapshot stream; downloading", &[]);
+    info("", "fetching snapshot", &[("endpoint", endpoint.into())]);
     let (mut size, mut version) = (0u64, String::new());
     while let Some(response) = client.within(parts.message()).await.map_err(|error| stream_error(&error))? {
         if !response.version.is_empty() {
             version = response.version;
         }
         size += response.blob.len() as u64;
-        file.write_all(&response.blob).map_err(|error| io_text("write", part, &error))?;
+        // A slow reader of a pipe must not keep this thread from the pings of the connection.
+        let writing = tokio::task::spawn_blocking(move || file.write_all(&response.blob).map(|()| file));
+        file = writing.await.map_err(|error| error.to_string())?.map_err(|error| io_text("write", written, &error))?;
     }
-    log::json("info", "client", CALLER, "completed snapshot read; closing", &[]);
+    info("client", "completed snapshot read; closing", &[]);
     if size % SECTOR_BYTES != CHECKSUM_BYTES {
         return Err(format!("sha256 checksum not found [bytes: {size}]"));
     }
-    file.sync_all().map_err(|error| format!("could not fsync snapshot ({})", io_text("sync", part, &error)))?;
+    let synced = file.metadata().and_then(|found| if found.is_file() { file.sync_all() } else { Ok(()) });
+    synced.map_err(|error| format!("could not fsync snapshot ({})", io_text("sync", written, &error)))?;
     let fields = [
         ("endpoint", endpoint.into()),
         ("size", human_bytes(size).into()),
         ("took", ago_text(begun.elapsed()).into()),
         ("etcd-version", version.clone().into()),
     ];
-    log::json("info", "", CALLER, "fetched snapshot", &fields);
-    fs::rename(part, path).map_err(|error| {
-        format!("could not rename {} to {} ({})", part.display(), path.display(), io_text("rename", part, &error))
-    })?;
-    log::json("info", "", CALLER, "saved", &[("path", path.display().to_string().into())]);
+    info("", "fetched snapshot", &fields);
+    if let Some(part) = target.part() {
+        fs::rename(part, path).map_err(|error| {
+            format!("could not rename {} to {} ({})", part.display(), path.display(), io_text("rename", part, &error))
+        })?;
+    }
+    info("", "saved", &[("path", path.display().to_string().into())]);
     Ok(version)
 }
 
