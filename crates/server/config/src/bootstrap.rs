@@ -97,7 +97,7 @@ fn http_urls(config: &Config) -> Result<(), StartError> {
 /// Parses the retention. A plain number means hours or revisions; anything else is a duration, which counts as
 /// nanoseconds in revision mode, as in etcd.
 pub fn auto_compaction(mode: &str, retention: &str) -> Result<AutoCompaction, ConfigError> {
-    let plain = retention.parse::<u64>().ok().filter(|_| !retention.starts_with('+'));
+    let plain = retention.parse::<u64>().ok();
     let plain = if retention.is_empty() { Some(0) } else { plain };
     let value = match (plain, mode) {
         (Some(hours), "periodic") => i64::try_from(hours).ok().and_then(|h| h.checked_mul(3_600_000_000_000)),

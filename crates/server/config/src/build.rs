@@ -282,7 +282,7 @@ fn log(s: &Settings) -> Result<LogConfig, Failure> {
     let rotation = s.get(flags::ENABLE_LOG_ROTATION).then(|| rotation(s, &outputs)).transpose()?;
     let format = match s.get(flags::LOG_FORMAT) {
         _ if is_capnslog => LogFormat::Capnslog,
-        "json" => LogFormat::Json,
+        "json" | "" => LogFormat::Json,
         "console" => LogFormat::Console,
         other => {
             return Err(Failure::verify(format!("unknown log format: {other}, supported values json, console")));

@@ -1,7 +1,8 @@
 //! Reads settings from a configuration file in YAML or JSON. Like etcd, it converts YAML to JSON and JSON to typed
-//! values, with the types and error texts of etcd's decoder.
+//! values, with the types and error texts of etcd's decoder. It also takes what has only one meaning, such as a
+//! duration with its unit, or a whole number where etcd wants it in quotes.
 
-use super::yaml::{self, Tree};
+use super::yaml::{self, Number, Tree};
 use crate::flags;
 use crate::flags::renamed_flags;
 use crate::flags::settings::{self, Settings, Value};
@@ -9,6 +10,17 @@ use crate::flags::table::{FLAGS, Row, SettingType, Status};
 use crate::gates::Gates;
 use crate::load::Failure;
 use crate::number;
+
+/// The durations that etcd takes as numbers of milliseconds.
+const IN_MILLISECONDS: [usize; 7] = [
+    flags::HEARTBEAT_INTERVAL.index,
+    flags::ELECTION_TIMEOUT.index,
+    flags::PROXY_FAILURE_WAIT.index,
+    flags::PROXY_REFRESH_INTERVAL.index,
+    flags::PROXY_DIAL_TIMEOUT.index,
+    flags::PROXY_WRITE_TIMEOUT.index,
+    flags::PROXY_READ_TIMEOUT.index,
+];
 
 /// Applies the values of a file. Returns the unknown keys, which have no effect, with their full paths.
 pub fn apply(text: &str, settings: &mut Settings) -> Result<Vec<String>, Failure> {
@@ -21,6 +33,7 @@ pub fn apply(text: &str, settings: &mut Settings) -> Result<Vec<String>, Failure
     let keys = sorted(keys);
     let compat = match keys.iter().find(|(key, _)| key.eq_ignore_ascii_case("compat-version")) {
         Some((_, Tree::Text(compat))) => compat.clone(),
+        Some((_, Tree::Number(compat))) => compat.to_string(),
         _ => settings.get(flags::COMPAT_VERSION).to_owned(),
     };
     let mut decoder = Decoder { settings, compat: &compat, texts: Vec::new(), unknown: Vec::new() };
@@ -131,14 +144,17 @@ fn decode(index: usize, tree: &Tree, path: &[String], decoder: &mut Decoder<'_>)
     let signed = || number().and_then(|n| n.as_i64().ok_or_else(|| wrong(&format!("number {n}"))));
     let value = match (flag.kind, tree) {
         (SettingType::Bool, tree) => Value::Bool(tree.as_bool().ok_or_else(|| wrong(tree.json_name()))?),
+        (SettingType::Uint, Tree::Text(text)) if IN_MILLISECONDS.contains(&index) && tree.as_number().is_none() => {
+            Value::Uint(whole_milliseconds(text).ok_or_else(|| wrong(tree.json_name()))?)
+        }
         (SettingType::Uint | SettingType::Uint64 | SettingType::Uint32, _) => {
             let max = if flag.kind == SettingType::Uint32 { u64::from(u32::MAX) } else { u64::MAX };
             let n = number()?;
             Value::Uint(n.as_u64().filter(|v| *v <= max).ok_or_else(|| wrong(&format!("number {n}")))?)
         }
         (SettingType::Int | SettingType::Int64, _) => Value::Int(signed()?),
-        // etcd's own durations are numbers of nanoseconds.
-        (SettingType::Duration, Tree::Text(text)) if flag.since == "own" => {
+        // In etcd's own durations, a number without a unit means nanoseconds.
+        (SettingType::Duration, Tree::Text(text)) if flag.since == "own" || tree.as_number().is_none() => {
             let invalid = |reason| Failure::verify(format!("{}: {reason}", flag.name));
             Value::Duration(gotext::parse_duration(text.trim()).map_err(invalid)?)
         }
@@ -156,8 +172,18 @@ fn decode(index: usize, tree: &Tree, path: &[String], decoder: &mut Decoder<'_>)
             Value::Words(text.split(',').map(str::trim).filter(|word| !word.is_empty()).map(str::to_owned).collect())
         }
         (SettingType::Text, Tree::Text(text)) => Value::Text(text.clone()),
+        (SettingType::Text, Tree::Number(whole @ (Number::Unsigned(_) | Number::Signed(_)))) => {
+            Value::Text(whole.to_string())
+        }
         // A size without a unit.
         (SettingType::Text, Tree::Number(_)) if flag.since == "own" => Value::Text(signed()?.to_string()),
+        (SettingType::Choice(words), Tree::Number(number)) if words.contains(&number.to_string().as_str()) => {
+            Value::Text(number.to_string())
+        }
+        // Tools that rewrite YAML turn `off` into `false`.
+        (SettingType::Choice(words), tree) if words.contains(&"off") && tree.as_bool() == Some(false) => {
+            Value::Text("off".to_owned())
+        }
         (_, Tree::Text(text)) if kind == "string" => {
             decoder.texts.push((index, text.clone()));
             return Ok(());
@@ -166,6 +192,11 @@ fn decode(index: usize, tree: &Tree, path: &[String], decoder: &mut Decoder<'_>)
     };
     decoder.settings.put(index, value);
     Ok(())
+}
+
+fn whole_milliseconds(duration: &str) -> Option<u64> {
+    let nanos = u64::try_from(gotext::parse_duration(duration.trim()).ok()?).ok()?;
+    (nanos % 1_000_000 == 0).then_some(nanos / 1_000_000)
 }
 
 /// The order in which strings are parsed after decoding.

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde::de::{Deserialize, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor};
 
 use crate::ConfigError;
 
@@ -151,6 +151,16 @@ impl<'de> Visitor<'de> for TreeVisitor {
 
     fn visit_u64<E>(self, value: u64) -> Result<Tree, E> {
         Ok(Tree::Number(Number::Unsigned(value)))
+    }
+
+    fn visit_u128<E>(self, value: u128) -> Result<Tree, E> {
+        Ok(Tree::Number(Number::Float(value as f64)))
+    }
+
+    /// Like etcd, ignores a tag such as Ansible's `!unsafe`.
+    fn visit_enum<A: EnumAccess<'de>>(self, access: A) -> Result<Tree, A::Error> {
+        let (_tag, value) = access.variant::<String>()?;
+        value.newtype_variant()
     }
 
     fn visit_f64<E>(self, value: f64) -> Result<Tree, E> {

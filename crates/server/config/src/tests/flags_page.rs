@@ -12,7 +12,8 @@ pub fn flags_page() -> String {
          says so; etcd since 3.4 refuses to start. Quotes around the value of a variable are removed, except from passwords. A member \
          whose data directory has such quotes in its name continues to use it.\n\nWith a configuration file, all other flags and \
          variables are ignored. The file may be UTF-8 or UTF-16, only the first of its YAML documents is read, and numbers may be in \
-         quotes. The words of a flag that only Quorate has may be a list, or one text with commas.\n\nThe command line also accepts the names that etcd 3.2 to 3.6 had for these flags, such as \
+         quotes. Durations may have a unit, such as `5s`. \
+         The words of a flag that only Quorate has may be a list, or one text with commas.\n\nThe command line also accepts the names that etcd 3.2 to 3.6 had for these flags, such as \
          `--experimental-initial-corrupt-check`, and warns with the current name. Variables and files accept them only if \
          `--compat-version` names a release that had them.\n\n\
          `GOMAXPROCS` sets the number of threads that serve clients; the default is one for each CPU.\n",

@@ -12,6 +12,7 @@ fn retention_is_hours_revisions_or_a_duration() {
     assert_eq!(read("periodic", "72h"), hours(72));
     assert_eq!(read("periodic", "30m"), Ok(AutoCompaction::Periodic(Duration::from_secs(1800))));
     assert_eq!(read("revision", "1000"), Ok(AutoCompaction::Revision(1000)));
+    assert_eq!(read("revision", "+5"), Ok(AutoCompaction::Revision(5)));
     assert_eq!(read("revision", "5us"), Ok(AutoCompaction::Revision(5000)), "nanoseconds");
     for off in ["0", "", "0s", "-1h"] {
         assert_eq!(read("periodic", off), Ok(AutoCompaction::Off), "{off:?}");
