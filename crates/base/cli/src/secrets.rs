@@ -32,7 +32,8 @@ pub fn check_process(prefix: &str) -> Result<(), String> {
     Ok(())
 }
 
-fn check_arguments(args: &[String]) -> Result<(), String> {
+/// Checks the arguments of a command line.
+pub fn check_arguments(args: &[String]) -> Result<(), String> {
     for (position, arg) in args.iter().enumerate().take_while(|(_, arg)| *arg != "--") {
         let next = args.get(position + 1).map_or("", String::as_str);
         let (name, value) = arg.split_once('=').unwrap_or((arg, next));

@@ -46,11 +46,12 @@ fn authentication_off(cluster: &Cluster<'_>) -> Option<Finding> {
     (!wanting.is_empty() && !newest?.has_users).then(|| {
         let names = cluster.names(wanting);
         critical("authentication-off", "Authentication is wanted, but off")
-            .because(format!("--enable-auth is set on {names}."))
+            .because(format!("--enable-auth or ETCD_ENABLE_AUTH is set on {names}."))
             .so("Whoever reaches a member can read and change all keys. Members with that flag are not ready.")
             .remedy(format!(
                 "A voter with that flag switches it on within seconds, if the cluster takes writes. Otherwise look for \
-                 `failed to switch authentication on` in the log of {names}, and check --root-password-file."
+                 `failed to switch authentication on` in the log of {names}, and check --root-password-file. \
+                 Without that file, the variable is ignored and the member stays ready."
             ))
     })
 }

@@ -25,11 +25,14 @@ pub fn main() -> ExitCode {
         to_stdout(&format!("{line}\n"));
         std::process::exit(exit::FAILURE);
     }
-    if let Err(refusal) = cli::secrets::check_process("ETCD_") {
-        fail(Failure::Plain(refusal), &[]);
-    }
     let args: Vec<String> = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
     let args = args.get(1..).unwrap_or_default();
+    let variables: Vec<(String, String)> = std::env::vars_os()
+        .map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned()))
+        .collect();
+    if let Err(refusal) = check_secrets(args, &variables) {
+        fail(Failure::Plain(refusal), &[]);
+    }
     if args.first().is_some_and(|arg| proxy::names().any(|name| name == arg)) {
         return proxy::main();
     }
@@ -37,9 +40,6 @@ pub fn main() -> ExitCode {
         to_stdout(&text);
         return ExitCode::SUCCESS;
     }
-    let variables: Vec<(String, String)> = std::env::vars_os()
-        .map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned()))
-        .collect();
     let mut environment = Environment::default();
     let (notices, loaded) = config::load(args, &variables, &mut environment);
     match loaded {
@@ -58,6 +58,18 @@ pub fn main() -> ExitCode {
         Err(failure) => fail(failure, &notices),
     }
     ExitCode::SUCCESS
+}
+
+/// Variables that belong to no flag are not checked: the script of an image may take a key from `ETCD_KEY`.
+fn check_secrets(args: &[String], variables: &[(String, String)]) -> Result<(), String> {
+    cli::secrets::check_arguments(args)?;
+    for flag in config::table::FLAGS {
+        let name = flag.variable();
+        if let Some((_, value)) = variables.iter().find(|(given, _)| *given == name) {
+            cli::secrets::check_setting(&name, flag.name, gotext::trim_env_value(value))?;
+        }
+    }
+    Ok(())
 }
 
 /// The file system and the log outputs, as `config` uses them.

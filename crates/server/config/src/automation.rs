@@ -23,6 +23,8 @@ pub struct AutomationConfig {
     pub join_trusted_ca: Option<PathBuf>,
     pub root_password_file: Option<PathBuf>,
     pub enables_auth: bool,
+    /// Also true if `ETCD_ENABLE_AUTH` is ignored. Then somebody else has to switch authentication on.
+    pub wants_auth: bool,
     pub repairs_itself: bool,
     pub autopilot: autopilot::Options,
 }
@@ -63,6 +65,7 @@ pub(super) fn config(s: &Settings) -> Result<AutomationConfig, ConfigError> {
         join_trusted_ca: path(flags::JOIN_TRUSTED_CA_FILE),
         root_password_file: path(flags::ROOT_PASSWORD_FILE),
         enables_auth: s.get(flags::ENABLE_AUTH),
+        wants_auth: s.get(flags::ENABLE_AUTH),
         repairs_itself: s.get(flags::AUTO_REPAIR),
         autopilot: autopilot::Options {
             is_enabled: s.get(flags::AUTOPILOT),

@@ -9,6 +9,7 @@ use super::flags;
 use super::flags::renamed_flags;
 use super::flags::settings::Settings;
 use super::sources::quoted::{self, Quoted};
+use super::sources::wrappers::WrapperVariables;
 use super::sources::{env, file, goflag, host};
 use super::{Config, ConfigError, LogConfig, build, number, validate};
 
@@ -144,15 +145,18 @@ fn read(
         path => path.to_owned(),
     };
     let mut quoted = Quoted::default();
+    let mut wrappers = WrapperVariables::default();
     if path.is_empty() {
         quoted = Quoted::new(variables, &settings);
-        env::apply(variables, &mut settings, notices)?;
+        wrappers = WrapperVariables::new(variables, &settings);
+        env::apply(variables, wrappers, &mut settings, notices)?;
     } else {
         settings = from_file(&path, source, notices)?;
     }
     renamed_flags::apply(&mut settings, notices)?;
-    let config =
+    let mut config =
         Config { file: (!path.is_empty()).then(|| path.clone().into()), ..build::config(&settings, path.is_empty())? };
+    config.automation.wants_auth |= wrappers.ask_for_auth;
     source.open_log(&config.log)?;
     validate::check(&settings, &config, notices)?;
     Ok(run(config, &quoted, source))

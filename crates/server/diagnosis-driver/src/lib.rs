@@ -52,7 +52,7 @@ pub struct Doctor {
     write: Latest<Attempt>,
     settings: Vec<Setting>,
     compacts_by_itself: bool,
-    enables_auth: bool,
+    wants_auth: bool,
     /// Those of the flags. Empty for the default, which says nothing about where the member is.
     peer_urls: Vec<String>,
     forces_new_cluster: bool,
@@ -98,7 +98,7 @@ impl Doctor {
             write: Latest::default(),
             settings: settings::of(config, member),
             compacts_by_itself: config.auto_compaction().is_ok_and(|mode| mode != config::AutoCompaction::Off),
-            enables_auth: config.automation.enables_auth,
+            wants_auth: config.automation.wants_auth,
             peer_urls: peer_urls.map(ToString::to_string).collect(),
             forces_new_cluster,
             join_password: join_password::JoinPassword::new(config),

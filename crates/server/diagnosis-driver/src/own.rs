@@ -92,7 +92,7 @@ impl Doctor {
             refused_certificate: member.metrics.peers.refusal_within(REFUSAL_AGE_MAX).unwrap_or_default(),
             has_users: view.auth().is_enabled(),
             stopping: self.running.get().is_some_and(|(_, handle)| handle.stopped().now_or_never().is_some()),
-            wants_users: self.enables_auth,
+            wants_users: self.wants_auth,
             moved_to,
             forces_new_cluster: files.forces_new_cluster.unwrap_or(self.forces_new_cluster),
             has_stale_password,

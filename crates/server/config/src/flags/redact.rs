@@ -34,8 +34,8 @@ pub fn redacted_value(flag: &Row, value: &str) -> String {
 /// Redacts a variable that belongs to no flag.
 pub fn redacted_variable(name: &str, value: &str) -> String {
     // For example, those that container images read before they start the server.
-    let is_secret =
-        (name.contains("PASSWORD") || name.contains("SECRET") || name.ends_with("_KEY")) && !value.is_empty();
+    let may_name_secret = ["PASSWORD", "SECRET", "_KEY", "CERT", "_FILE"].iter().any(|part| name.contains(part));
+    let is_secret = (may_name_secret && !value.is_empty()) || value.contains("-----BEGIN");
     format!("{name}={}", if is_secret { HIDDEN.to_owned() } else { without_users(value) })
 }
 

@@ -3,6 +3,7 @@
 //! If a flag and its variable are both set, the flag takes precedence, as in etcd 3.2 and 3.3. Later releases refuse to
 //! start, so every configuration that they accept has the same meaning here.
 
+use super::wrappers::WrapperVariables;
 use crate::flags;
 use crate::flags::redact::{redacted_value, redacted_variable};
 use crate::flags::renamed_flags;
@@ -18,6 +19,7 @@ const SPECIAL: [&str; 1] = ["ETCD_VERSION"];
 /// Applies the variables of all flags that the command line did not set, and reports the other ones.
 pub fn apply(
     variables: &[(String, String)],
+    wrappers: WrapperVariables,
     settings: &mut Settings,
     notices: &mut Vec<Notice>,
 ) -> Result<(), Failure> {
@@ -50,6 +52,9 @@ pub fn apply(
         notices.push(if SPECIAL.contains(&name.as_str()) {
             let special = Notice::new(Severity::Warn, "cannot set special environment variable");
             special.with("key", &name).with("value", value)
+        } else if let Some(need) = wrappers.unmet_need(index) {
+            let ignored = Notice::new(Severity::Warn, "ignored environment variable, which makes no complete setting");
+            ignored.with("environment-variable", &redacted_variable(&name, value)).with("needs", need)
         } else if settings.given_at(index).is_some() {
             shadowed(index, &name, value, settings)
         } else {

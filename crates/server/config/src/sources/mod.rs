@@ -5,4 +5,5 @@ pub mod file;
 pub mod goflag;
 pub mod host;
 pub mod quoted;
+pub mod wrappers;
 pub mod yaml;

@@ -193,6 +193,62 @@ fn numbers_and_booleans_have_many_spellings() {
     assert_eq!(merge, "error converting YAML to JSON: yaml: map merge requires map or sequence of maps as the value");
 }
 
+#[test]
+fn a_file_takes_numbers_and_durations_as_people_write_them() {
+    for (written, strict) in [
+        ("auto-compaction-retention: 8", "auto-compaction-retention: '8'"),
+        ("name: 1", "name: '1'"),
+        ("watch-progress-notify-interval: 5s", "watch-progress-notify-interval: 5000000000"),
+        ("grpc-keepalive-timeout: '7'", "grpc-keepalive-timeout: 7"),
+        ("heartbeat-interval: 250ms\nelection-timeout: 2.5s", "heartbeat-interval: 250\nelection-timeout: 2500"),
+        ("compat-version: 3.5\nexperimental-corrupt-check-time: 1s", "compat-version: '3.5'\ncorrupt-check-time: 1e9"),
+        ("name: !unsafe a\nunknown: 99999999999999999999999", "name: a"),
+        ("log-format: ''", "log-format: json"),
+        ("proxy: false", "proxy: 'off'"),
+    ] {
+        assert_eq!(config_of(from_file(written)), config_of(from_file(strict)), "{written}");
+    }
+}
+
+const SIZE: (&str, &str) = ("ETCD_CLUSTER_SIZE", "3");
+const AUTH: (&str, &str) = ("ETCD_ENABLE_AUTH", "true");
+const PASSWORD: (&str, &str) = ("ETCD_ROOT_PASSWORD_FILE", "/password");
+
+#[test]
+fn variables_of_wrappers_only_warn() {
+    for (variables, wants_auth) in [
+        (&[SIZE][..], false),
+        (&[(SIZE.0, "many"), PASSWORD], false),
+        (&[(AUTH.0, "no"), PASSWORD], false),
+        (&[AUTH, SIZE], true),
+        (&[(AUTH.0, "yes")], true),
+    ] {
+        let (notices, loaded) = load_args(&["--compat-version=3.5"], variables);
+        let warnings = notices.iter().filter(|notice| notice.message.starts_with("ignored environment variable"));
+        assert_eq!(warnings.count(), variables.len(), "{notices:?}");
+        assert_eq!(config_of((notices, loaded)).automation, AutomationConfig { wants_auth, ..config(&[]).automation });
+    }
+}
+
+#[test]
+fn the_same_variables_count_in_a_configuration_for_quorate() {
+    assert!(config_of(load_args(&[], &[AUTH, PASSWORD])).automation.enables_auth);
+    assert!(config_of(load_args(&["--enable-auth"], &[PASSWORD])).automation.enables_auth);
+    assert_eq!(config_of(load_args(&[], &[SIZE, ("ETCD_JOIN", "http://h:1")])).automation.size, Some(3));
+    for (outcome, error) in [
+        (load_args(&["--autopilot"], &[SIZE]), "--cluster-size needs --join"),
+        (load_args(&[], &[SIZE, AUTH, PASSWORD]), "--cluster-size needs --join"),
+        (load_args(&[], &[SIZE, ("ETCD_JOIN", "")]), "--cluster-size needs --join"),
+        (load_args(&[], &[AUTH, ("ETCD_AUTOPILOT", "true")]), "--enable-auth needs --root-password-file"),
+        (load_args(&[], &[AUTH, (PASSWORD.0, "")]), "--enable-auth needs --root-password-file"),
+        (load_args(&["--enable-auth"], &[]), "--enable-auth needs --root-password-file"),
+        (from_file("enable-auth: true"), "--enable-auth needs --root-password-file"),
+        (load_args(&[], &[(AUTH.0, "yes"), PASSWORD]), "invalid value \"yes\" for ETCD_ENABLE_AUTH: parse error"),
+    ] {
+        assert_eq!(verify_error(outcome), error);
+    }
+}
+
 /// etcd 3.7 starts with all of them.
 #[test]
 fn keys_without_effect_may_have_any_value() {
@@ -229,8 +285,12 @@ fn invalid_files_are_refused_with_etcds_errors() {
         ("log-outputs: stderr", decode("string into Go struct field configYAML.log-outputs of type []string")),
         ("cipher-suites: [1]", decode("number into Go struct field configYAML.cipher-suites of type string")),
         (
-            "watch-progress-notify-interval: 10m",
-            decode("string into Go struct field configYAML.watch-progress-notify-interval of type time.Duration"),
+            "watch-progress-notify-interval: soon",
+            "watch-progress-notify-interval: time: invalid duration \"soon\"".into(),
+        ),
+        (
+            "heartbeat-interval: 1500us",
+            decode("string into Go struct field configYAML.heartbeat-interval of type uint"),
         ),
         (
             "peer-transport-security: [1]",
