@@ -4,6 +4,7 @@
 //! Tests that need a missing program are skipped with a message on stderr.
 
 mod by_url;
+mod configurations;
 mod dns;
 mod process;
 mod programs;

@@ -12,7 +12,7 @@ use crate::discovery::process::{Etcd, TIMEOUT};
 const HOST: &str = "discovery.test";
 
 /// A proxy that connects to this machine for any host. Reports the first line and the authorization of each request.
-fn proxy() -> (String, Receiver<String>) {
+pub fn proxy() -> (String, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address").to_string();
     let (sender, requests) = channel();
