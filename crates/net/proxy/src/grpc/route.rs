@@ -81,6 +81,11 @@ impl Route<'_> {
         goes_on
     }
 
+    /// Forgets the refusals, which are out of date after a long attempt.
+    pub fn begin_again(&mut self) {
+        self.refusals.clear();
+    }
+
     fn candidates(&mut self) -> Vec<Arc<Member>> {
         let refusal_of = |member: &Arc<Member>| {
             self.refusals.iter().rfind(|(refuser, ..)| Arc::ptr_eq(refuser, member)).map(|(_, health, _)| *health)

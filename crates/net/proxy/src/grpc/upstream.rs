@@ -19,6 +19,7 @@ use http_body_util::{BodyExt, Full, StreamBody};
 use httpserver::framing::length_prefixed;
 use prost::Message;
 use proto::calls::{Changes, Flow, Method, Privilege};
+use proto::errors::ClientError;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
@@ -40,6 +41,8 @@ use super::whole_response::WholeResponse;
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a read is repeated if its connection breaks.
 const READ_RETRIES_MAX: usize = 3;
+/// The pause before a waiter that has moved tries again to get into its queue.
+const REQUEUE_DELAY: Duration = Duration::from_millis(500);
 /// The capacity of a stream's request queue.
 const REQUEST_QUEUE_MAX: usize = 16;
 
@@ -203,7 +206,7 @@ impl Upstream {
                 biased;
                 sent = with_deadline(call.deadline, sending) => sent?,
                 () = self.time_to_move(call.method, &member, attempts) => {
-                    route = self.route(call);
+                    route.begin_again();
                     route.needs_quorate = is_queued(call.method);
                     attempts += 1;
                     continue;
@@ -213,6 +216,12 @@ impl Upstream {
                 Ok(response) => match check_status(response.headers()) {
                     Ok(()) => return Ok((self.accepted(call, &member, response), client, connection)),
                     Err(status) if route.goes_on(&member, &status) => continue,
+                    // The waiter would have outlasted the outage if the proxy had not moved it.
+                    Err(status) if route.needs_quorate && is_outage(&status) => {
+                        with_deadline(call.deadline, tokio::time::sleep(REQUEUE_DELAY)).await?;
+                        route.begin_again();
+                        continue;
+                    }
                     Err(_) => return Ok((response, client, connection)),
                 },
                 // tonic also applies the deadline, but reports a different error.
@@ -299,8 +308,7 @@ impl Upstream {
         Q: Message + Clone + Send + Sync + 'static,
         A: Message + Default + Send + Sync + 'static,
     {
-        let new_route = || Route::new(&self.members, self.owner_of(caller), Span::Lasting);
-        let mut route = new_route();
+        let mut route = Route::new(&self.members, self.owner_of(caller), Span::Lasting);
         loop {
             let mut source = route.next().await?;
             let mut leaving = self.leaving(&source.member, Health::Serving);
@@ -309,7 +317,7 @@ impl Upstream {
             let opened = tokio::select! {
                 opened = exchange(&mut source.connection, request) => opened,
                 _ = &mut leaving => {
-                    route = new_route();
+                    route.begin_again();
                     continue;
                 }
             };
@@ -344,6 +352,14 @@ impl Upstream {
 /// Whether the call puts a key into a queue, and waits for its turn.
 fn is_queued(method: Method) -> bool {
     matches!(method, Method::Lock | Method::Campaign)
+}
+
+/// Whether a call has failed for lack of a quorum or a leader. The lock services have the same code for all errors.
+fn is_outage(status: &Status) -> bool {
+    // The texts of timeouts with a known cause begin with that of the plain one.
+    let errors = [ClientError::Timeout, ClientError::NoLeader, ClientError::LeaderChanged];
+    let text = status.message();
+    errors.iter().any(|error| text.starts_with(error.text())) || text == deadline_exceeded().message()
 }
 
 /// Returns the status for the client. A broken connection is not used again.
