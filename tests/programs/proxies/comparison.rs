@@ -118,6 +118,10 @@ impl Client {
         self.watches.insert(created.watch_id, Watch { next, ..watch });
     }
 
+    async fn ask_for_progress(&self) {
+        self.stream.ask(RequestUnion::ProgressRequest(WatchProgressRequest {})).await;
+    }
+
     async fn cancel_one(&mut self) {
         if let Some((watch_id, _)) = self.watches.pop_first() {
             self.stream.ask(RequestUnion::CancelRequest(WatchCancelRequest { watch_id })).await;
@@ -134,7 +138,7 @@ impl Client {
         while !self.watches.is_empty() {
             assert!(start.elapsed() < PATIENCE, "{} gets no progress to {revision}: {:?}", self.name, self.watches);
             // A member ignores the request while a watch catches up.
-            self.stream.ask(RequestUnion::ProgressRequest(WatchProgressRequest {})).await;
+            self.ask_for_progress().await;
             let answer = tokio::time::timeout(Duration::from_millis(100), self.read(history)).await;
             if answer.is_ok_and(|it| it.watch_id == -1 && it.header.is_some_and(|header| header.revision >= revision)) {
                 return;
@@ -260,19 +264,25 @@ impl Run<'_> {
         links.set(Traffic::ResponsesWait);
         self.write_at(self.direct.clone(), vec![large.clone(); 5], BACKLOG_VALUE_BYTES).await;
         for _ in 0..8 {
-            self.clients[1][1].stream.ask(RequestUnion::ProgressRequest(WatchProgressRequest {})).await;
+            self.clients[1][1].ask_for_progress().await;
             self.write_at(self.direct.clone(), vec![large.clone()], BACKLOG_VALUE_BYTES).await;
         }
         links.set(Traffic::Slow);
         let [[_, asker], [_, late]] = self.clients.get_disjoint_mut([1, 2]).expect("two clients");
         let keep_asking = async {
             while asker.watches.values().any(|watch| watch.needed(&self.history).is_some()) {
-                asker.stream.ask(RequestUnion::ProgressRequest(WatchProgressRequest {})).await;
+                asker.ask_for_progress().await;
                 asker.read(&self.history).await;
             }
         };
         let watch = Watch { prefix: shared.clone(), next, starts_compacted: false };
-        tokio::join!(late.watch(watch, &self.history), keep_asking);
+        // The answer to the first request has the newest revision, but doesn't hold for the watch.
+        let join_late = async {
+            late.ask_for_progress().await;
+            late.watch(watch, &self.history).await;
+            late.ask_for_progress().await;
+        };
+        tokio::join!(join_late, keep_asking);
         links.set(Traffic::Flows);
         self.write(vec![shared], 1).await;
         self.catch_up(true).await;
