@@ -135,6 +135,8 @@ def by_service(machines):
             expect(etcd1.sh("curl https://discovery.etcd.io/new?size=3", env={"https_proxy": f"http://{PROXY}:8888"}),
                    f"https://discovery.etcd.io/{TOKEN}", {TOKEN: "[0-9a-f]{32}"})
         retry(token)
+    # The machine's shell keeps the variable, and etcdctl would obey it, as etcd's does.
+    expect(etcd1.sh("unset https_proxy"), "")
     # So that the IDs are the document's.
     world.check(f"curl -X PUT http://127.0.0.1:2379/v2/keys/_etcd/registry/{TOKEN}/_config/size -d value=3")
     with row("004", 10):
