@@ -63,8 +63,7 @@ impl fmt::Display for OutboundProxy {
             ProxyProtocol::Https => "https",
             ProxyProtocol::Socks5 => "socks5",
         };
-        let (open, close) = if self.host.contains(':') { ("[", "]") } else { ("", "") };
-        write!(f, "{scheme}://{open}{}{close}:{}", self.host, self.port)
+        write!(f, "{scheme}://{}", crate::join_host_port(&self.host, self.port))
     }
 }
 

@@ -53,8 +53,11 @@ pub(super) fn restart(
 
     let identity = contents.identity;
     let last_index = base.record.index + contents.entries.len() as u64;
-    let marked = owner.and_then(|owner| CommitMark::read_for_any_files(disk, dir, owner));
-    notes.extend(marked.filter(|commit| *commit > last_index).map(|commit| BootNote::OlderLog { last_index, commit }));
+    // Unlike `mark`, this may be newer than a copied log, so it never refuses a start.
+    let known_commit = owner.and_then(|owner| CommitMark::read_for_any_files(disk, dir, owner));
+    notes.extend(
+        known_commit.filter(|commit| *commit > last_index).map(|commit| BootNote::OlderLog { last_index, commit }),
+    );
     stale::forget_other_logs(disk, dir, (identity, last_index), notes)?;
     if origin.is_foreign() {
         stale::forget_database(disk, dir, notes)?;
@@ -74,7 +77,7 @@ pub(super) fn restart(
     log_backend(&state, base.record.index);
     if options.force_new_cluster
         && !origin.is_foreign()
-        && let Some(commit) = marked.filter(|commit| *commit <= last_index)
+        && let Some(commit) = known_commit.filter(|commit| *commit <= last_index)
     {
         // After a power failure, only the mark may show that the last writes are committed. No leader will say so.
         contents.hard_state.commit = contents.hard_state.commit.max(commit);

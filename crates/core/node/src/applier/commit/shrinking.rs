@@ -14,8 +14,9 @@ use crate::event::Ticket;
 const PAGE_BYTES: usize = 4096;
 /// The steps of a defragmentation are up to so many times larger while nobody writes, since each one costs several syncs.
 const IDLE_DEFRAGMENTATION_FACTOR: usize = 8;
-/// The file may grow by one step, and stays so if the member stops then. So a step is at most this part of it, or so large.
+/// The file may grow by one step, and stays so if the member stops then. So a step is at most this part of the file.
 const FILE_PER_STEP: usize = 32;
+/// A step of this size is allowed however small the file is.
 const SMALL_STEP_BYTES: usize = 512 << 10;
 /// While a reader holds the pages, each pause is as long as the wait so far, within these bounds.
 const PAUSE_MIN: Duration = Duration::from_millis(2);
