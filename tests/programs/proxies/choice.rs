@@ -2,8 +2,10 @@
 
 use client::rpc::etcdserverpb::lease_client::LeaseClient;
 use client::rpc::v3electionpb::election_client::ElectionClient;
-use proto::etcdserverpb::{LeaseGrantRequest, RangeRequest, WatchCreateRequest};
+use client::rpc::v3lockpb::lock_client::LockClient;
+use proto::etcdserverpb::{DeleteRangeRequest, LeaseGrantRequest, RangeRequest, WatchCreateRequest};
 use proto::v3electionpb::{CampaignRequest, LeaderRequest, ResignRequest};
+use proto::v3lockpb::LockRequest;
 use testkit::ports::free_ports;
 use testkit::{PATIENCE, TempDir};
 use tokio::time::timeout;
@@ -89,4 +91,42 @@ async fn endpoints_are_synchronized_with_authentication() {
     .await;
     links.set(Traffic::ResponsesWait);
     timeout(PATIENCE, read()).await.expect("the proxy knows the member's own URL");
+}
+
+#[tokio::test]
+async fn a_lock_without_a_lease_stays_and_a_leasing_session_ends() {
+    let scratch = TempDir::new("proxy-stay");
+    let server = Server::start(&scratch.path().join("m"), &[]).await;
+    let (first, second) = (Links::default(), Links::default());
+    let endpoints = format!("--endpoints={},{}", first.relay(server.port).await, second.relay(server.port).await);
+    second.set(Traffic::ResponsesWait);
+    let proxy = Proxy::start("grpc-proxy", &[&endpoints, "--experimental-leasing-prefix=own/", NO_PING_TIMEOUT]).await;
+    let (mut direct, channel) = (server.kv().await, proxy.channel().await);
+    put(&mut direct, "lock/holder", vec![]).await.expect("a holder");
+    put(&mut direct, "k", vec![]).await.expect("a put");
+    until("the proxy to own the key", async || {
+        get(&mut proxy.kv().await, "k").await;
+        get(&mut direct, "own/k").await.kvs.pop()
+    })
+    .await;
+    let observe = LeaderRequest { name: "lock".into() };
+    let mut holders = ElectionClient::new(channel.clone()).observe(observe).await.expect("a stream").into_inner();
+    holders.message().await.expect("the holder");
+    let lock = LockRequest { name: "lock".into(), lease: 0 };
+    let waiter = tokio::spawn(async move { LockClient::new(channel).lock(lock).await });
+    let waiters = RangeRequest { key: "lock/".into(), range_end: "lock/holder".into(), ..Default::default() };
+    let queued = until("the waiter", async || direct.range(waiters.clone()).await.ok()?.into_inner().kvs.pop()).await;
+
+    first.set(Traffic::ResponsesWait);
+    second.set(Traffic::Flows);
+    // This stream ends at the time at which waiters move.
+    timeout(PATIENCE, holders.message()).await.expect("in time").expect_err("an open end");
+    until("the end of the session", async || get(&mut direct, "own/k").await.kvs.is_empty().then_some(())).await;
+    direct
+        .delete_range(DeleteRangeRequest { key: "lock/holder".into(), ..Default::default() })
+        .await
+        .expect("a release");
+    first.set(Traffic::Flows);
+    let held = timeout(PATIENCE, waiter).await.expect("in time").expect("no panic").expect("the lock");
+    assert_eq!(held.into_inner().key, queued.key);
 }

@@ -47,7 +47,7 @@ pub struct Member {
     address: Option<SocketAddr>,
     /// For the probes and the proxy's other calls, so that no caller holds them up.
     pub own_client: Client,
-    pub is_quorate: AtomicBool,
+    pub has_movable_waiters: AtomicBool,
     health: Mutex<Health>,
     connections: Mutex<Connections<Client>>,
 }
@@ -58,7 +58,7 @@ impl Member {
         Ok(Member {
             address,
             own_client: Client::with_stream_window(config, WINDOW_BYTES)?.with_new_connections(address),
-            is_quorate: AtomicBool::new(false),
+            has_movable_waiters: AtomicBool::new(false),
             health: Mutex::new(Health::Doubtful),
             connections: Mutex::default(),
         })
@@ -72,8 +72,8 @@ impl Member {
         *lock(&self.health)
     }
 
-    pub fn is_quorate(&self) -> bool {
-        self.is_quorate.load(Ordering::Relaxed)
+    pub fn has_movable_waiters(&self) -> bool {
+        self.has_movable_waiters.load(Ordering::Relaxed)
     }
 
     /// The call must keep the client until it ends.

@@ -9,11 +9,9 @@ use std::time::Duration;
 
 use client::Connection;
 use client::rpc::health::health_client::HealthClient;
-use client::rpc::quoratepb::activity_client::ActivityClient;
-use proto::errors::ClientError;
+use proto::calls::MOVABLE_WAITERS;
 use proto::health::HealthCheckRequest;
 use proto::health::health_check_response::ServingStatus;
-use proto::quoratepb::AuditStatusRequest;
 use tokio::time::{sleep, timeout};
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Request, Status};
@@ -47,7 +45,7 @@ async fn rate(members: &Members, member: &Member, identified: &mut Option<u64>) 
     timeout(SILENT_AFTER - DOUBTFUL_AFTER, answer).await.map_or(Health::Silent, |late| late.max(Health::Doubtful))
 }
 
-/// `identified` is the connection for which [`Member::is_quorate`] holds. Another program may answer on the next one.
+/// `identified` is the connection for which [`Member::has_movable_waiters`] holds. Another program may answer on the next one.
 async fn ask(member: &Member, identified: &mut Option<u64>) -> Health {
     let client = &member.own_client;
     let connection = loop {
@@ -58,9 +56,11 @@ async fn ask(member: &Member, identified: &mut Option<u64>) -> Health {
         }
     };
     if *identified != Some(connection.generation()) {
-        member.is_quorate.store(false, Ordering::Relaxed);
-        member.is_quorate.store(is_quorate(&connection).await, Ordering::Relaxed);
-        *identified = Some(connection.generation());
+        member.has_movable_waiters.store(false, Ordering::Relaxed);
+        if let Some(answer) = has_movable_waiters(&connection).await {
+            member.has_movable_waiters.store(answer, Ordering::Relaxed);
+            *identified = Some(connection.generation());
+        }
     }
     check(&connection).await.unwrap_or_else(|status| {
         // Any other answer shows that something serves there, such as a proxy without the health service.
@@ -76,9 +76,11 @@ async fn check(connection: &Connection) -> Result<Health, Status> {
     Ok(if response.status == ServingStatus::NotServing as i32 { Health::Doubtful } else { Health::Serving })
 }
 
-/// Makes the cheapest of the calls that etcd lacks.
-async fn is_quorate(connection: &Connection) -> bool {
-    let answer = ActivityClient::new(connection.channel.clone()).audit_status(AuditStatusRequest::default()).await;
-    let denials = [ClientError::UserEmpty, ClientError::PermissionDenied].map(ClientError::text);
-    answer.err().is_none_or(|status| denials.contains(&status.message()))
+/// `None` if the member refuses to say, as a learner does.
+async fn has_movable_waiters(connection: &Connection) -> Option<bool> {
+    let request = HealthCheckRequest { service: MOVABLE_WAITERS.into() };
+    match HealthClient::new(connection.channel.clone()).check(request).await {
+        Ok(_) => Some(true),
+        Err(status) => matches!(status.code(), Code::NotFound | Code::Unimplemented).then_some(false),
+    }
 }

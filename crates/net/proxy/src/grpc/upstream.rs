@@ -20,6 +20,8 @@ use httpserver::framing::length_prefixed;
 use prost::Message;
 use proto::calls::{Changes, Flow, Method, Privilege};
 use proto::errors::ClientError;
+use proto::v3electionpb::CampaignRequest;
+use proto::v3lockpb::LockRequest;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
@@ -158,14 +160,14 @@ impl Upstream {
     }
 
     /// Resolves when a call that has no response yet should be made again at another member.
-    async fn time_to_move(&self, method: Method, member: &Member, attempts: usize) {
+    async fn time_to_move(&self, call: &Call, member: &Member, attempts: usize) {
         // etcd deletes the key of a canceled waiter when it can, even if the next attempt holds the lock by then. It also lets
-        // a candidate win whose key is gone. So waiters move only between members of Quorate. They may lose their place in the
-        // queue, which a slow answer is not worth.
-        if is_queued(method) {
-            let is_safe = |other: &Member| member.is_quorate() && other.is_quorate();
+        // a candidate win whose key is gone. So waiters move only between members that do neither. They may lose their place in
+        // the queue, which a slow answer is not worth.
+        if is_repeatable_wait(call) {
+            let is_safe = |other: &Member| member.has_movable_waiters() && other.has_movable_waiters();
             self.members.time_to_leave(member, Health::Doubtful, is_safe).await;
-        } else if method.row().changes == Changes::Nothing && attempts < READ_RETRIES_MAX {
+        } else if call.method.row().changes == Changes::Nothing && attempts < READ_RETRIES_MAX {
             self.members.time_to_leave(member, Health::Serving, |_| true).await;
         } else {
             std::future::pending().await
@@ -205,9 +207,9 @@ impl Upstream {
             let sent = tokio::select! {
                 biased;
                 sent = with_deadline(call.deadline, sending) => sent?,
-                () = self.time_to_move(call.method, &member, attempts) => {
+                () = self.time_to_move(call, &member, attempts) => {
                     route.begin_again();
-                    route.needs_quorate = is_queued(call.method);
+                    route.is_moved_waiter = is_repeatable_wait(call);
                     attempts += 1;
                     continue;
                 }
@@ -217,7 +219,7 @@ impl Upstream {
                     Ok(()) => return Ok((self.accepted(call, &member, response), client, connection)),
                     Err(status) if route.goes_on(&member, &status) => continue,
                     // The waiter would have outlasted the outage if the proxy had not moved it.
-                    Err(status) if route.needs_quorate && is_outage(&status) => {
+                    Err(status) if route.is_moved_waiter && is_outage(&status) => {
                         with_deadline(call.deadline, tokio::time::sleep(REQUEUE_DELAY)).await?;
                         route.begin_again();
                         continue;
@@ -309,9 +311,12 @@ impl Upstream {
         A: Message + Default + Send + Sync + 'static,
     {
         let mut route = Route::new(&self.members, self.owner_of(caller), Span::Lasting);
+        // A watch outlives its token only where it is, so a slow answer is not worth a move.
+        let may_lose_watches = caller.token().is_some() && path == Method::Watch.path();
+        let tolerated = if may_lose_watches { Health::Doubtful } else { Health::Serving };
         loop {
             let mut source = route.next().await?;
-            let mut leaving = self.leaving(&source.member, Health::Serving);
+            let mut leaving = self.leaving(&source.member, tolerated);
             let (requests, body) = request_stream(first.clone());
             let request = http_request(PathAndQuery::from_static(path), route.metadata(caller.metadata()), body);
             let opened = tokio::select! {
@@ -349,9 +354,14 @@ impl Upstream {
     }
 }
 
-/// Whether the call puts a key into a queue, and waits for its turn.
-fn is_queued(method: Method) -> bool {
-    matches!(method, Method::Lock | Method::Campaign)
+/// Whether the call waits in a queue with a key that another attempt would find again. Without a lease, each attempt gets a
+/// new key, and would wait behind the one before.
+fn is_repeatable_wait(call: &Call) -> bool {
+    match call.method {
+        Method::Lock => LockRequest::decode(call.message.clone()).is_ok_and(|request| request.lease != 0),
+        Method::Campaign => CampaignRequest::decode(call.message.clone()).is_ok_and(|request| request.lease != 0),
+        _ => false,
+    }
 }
 
 /// Whether a call has failed for lack of a quorum or a leader. The lock services have the same code for all errors.

@@ -264,9 +264,7 @@ impl Leasing {
             let id = self.cache().lease();
             self.cache().end_session();
             if id != 0 {
-                // Otherwise other clients can't change the keys until the lease expires.
-                let client = self.upstream.client().until(Some(Instant::now() + REVOKE_TIMEOUT));
-                let _revoked = client.call(&methods::LEASE_REVOKE, LeaseRevokeRequest { id }).await;
+                self.revoke_session(id, &stop).await;
             }
             if *stop.borrow() {
                 return;
@@ -274,6 +272,20 @@ impl Leasing {
             let error = ended.err().map(|error| error.to_string()).unwrap_or_default();
             tracing::warn!(error, "the leasing session has ended; starting a new one");
             tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Nobody can change the keys of a session until its lease is gone. A session often ends with the leader, so one attempt is
+    /// not enough.
+    async fn revoke_session(&self, id: i64, stop: &watch::Receiver<bool>) {
+        for _ in 0..LEASE_TTL_SECS {
+            let deadline = Instant::now() + REVOKE_TIMEOUT;
+            let client = self.upstream.client().until(Some(deadline));
+            let error = client.call(&methods::LEASE_REVOKE, LeaseRevokeRequest { id }).await.err();
+            if error.is_none_or(|error| error.known() == Some(ClientError::LeaseNotFound)) || *stop.borrow() {
+                return;
+            }
+            tokio::time::sleep_until(deadline).await;
         }
     }
 
