@@ -85,10 +85,14 @@ impl Entry {
         if is_note { b"" } else { self.fields.text.as_bytes() }
     }
 
-    /// Whether its host was written as the target of such a record. The layout has no other way to write these records, so
-    /// an alias must not hide them.
-    fn is_meant_as(&self, kind: RecordType) -> bool {
+    /// Whether it was written as such a record. The layout has no other way to write these records, so the alias must not hide
+    /// them.
+    fn is_meant_as(&self, kind: RecordType, alias: &Entry) -> bool {
         match kind {
+            // The text of a domain, beside its mail server or above the alias of one of its hosts.
+            RecordType::TXT => {
+                !self.fields.text.is_empty() && (alias.fields.mail || self.name.iter().len() < alias.name.iter().len())
+            }
             RecordType::SRV => self.fields.port > 0 && self.fields.text.is_empty(),
             RecordType::MX => self.fields.mail && self.fields.text.is_empty(),
             // Reverse zones, and the lists of DNS-SD.
@@ -140,7 +144,7 @@ impl SkyDns {
         let mut search =
             Search { store: self, zones, lookups_left: LOOKUPS_MAX, records_max, chain: vec![name.clone()] };
         if let Some((entry, target)) = search.alias(name, &entries)
-            && !entries.iter().any(|entry| entry.is_meant_as(kind))
+            && !entries.iter().any(|other| other.is_meant_as(kind, entry))
         {
             let answers = vec![entry.record(name, RData::CNAME(CNAME(target.clone())))];
             return Some(Found { answers, additionals: Vec::new() });
