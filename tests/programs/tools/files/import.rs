@@ -136,6 +136,9 @@ fn error_pages_and_unfinished_merges_are_refused() {
     setup.ok("put p/a 1");
     setup.write("page.yaml", "404: Not Found");
     setup.fails("import p/ page.yaml --prune", 3, "--prune would delete them all; if that is meant, add --force");
+    setup.ok("put p/b 1");
+    setup.ok("del p/b");
+    setup.fails("import p/ page.yaml --prune --rev 3", 3, "--prune would delete them all");
     std::fs::create_dir(setup.path("in")).unwrap();
     for name in ["a.properties", "a.env", "a.toml", "a.yaml", "a.json", "in/a"] {
         setup.write(name, "<<<<<<< HEAD\na=2\n=======\na=3\n>>>>>>> main\n");
@@ -197,7 +200,9 @@ fn hidden_files_are_named_and_their_keys_not_pruned() {
     for name in [".env", ".env2", "sub/.ssh/key"] {
         setup.ok(&format!("put p/{name} old"));
     }
-    let said = setup.ok("import p/ in --prune --diff keys");
+    // The keys that hidden files shield don't show that this is the right folder.
+    setup.fails("import p/ in --prune", 3, "--prune would delete them all");
+    let said = setup.ok("import p/ in --prune --diff keys --force");
     assert!(said.starts_with("- p/.env2\n+ p/a\n1 to add, 0 to change, 1 to delete"), "{said}");
     assert!(
         said.contains("hidden files are ignored, and their keys stay as they are: \".env\", \"sub/.ssh\"."),

@@ -74,10 +74,9 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let pages = Pages::open(ctx, &arguments.prefix, flags.get(REV)).await?;
         let newest = if flags.get(REV) > 0 { Some(Pages::open(ctx, &arguments.prefix, 0).await?) } else { None };
         let pruning = flags.get(PRUNE).then_some(&gaps);
-        let existing = pages.total;
         let mut plan = compare(entries, (pages, newest), &arguments, pruning, Diff::new(detail)).await?;
         // An error page that was saved in place of the file is often valid YAML or JSON.
-        if existing > 0 && plan.deleted == existing && !flags.get(FORCE) {
+        if plan.deleted > 0 && !plan.keeps_any_key && !flags.get(FORCE) {
             let why =
                 "it has none of the existing keys, so --prune would delete them all; if that is meant, add --force";
             return Err(arguments.invalid(Error::Whole(why.into())));
@@ -187,6 +186,7 @@ async fn compare(
 ) -> Result<Plan, Exit> {
     let mut plan = Plan::new(pages.revision());
     let prunes = pruning.is_some();
+    let mut keeps_any_key = false;
     let mut note = async |mut change: Change| {
         if let (Change::Delete(old), Some(gaps)) = (&change, pruning)
             && (is_setting(&old.key) || old.key.strip_prefix(&arguments.prefix[..]).is_some_and(|key| gaps.hides(key)))
@@ -219,6 +219,7 @@ async fn compare(
             }
             note(Change::Delete(pair)).await?;
         }
+        keeps_any_key |= old.is_some();
         note(match old {
             None => Change::Add { key: key.into(), value: entry.value.into() },
             Some(old) if old.value == entry.value => Change::None(old.key),
@@ -230,6 +231,7 @@ async fn compare(
         note(Change::Delete(pair)).await?;
     }
     diff.flush()?;
+    plan.keeps_any_key = keeps_any_key;
     Ok(plan)
 }
 

@@ -56,6 +56,8 @@ pub struct Plan {
     pub replaced: u64,
     pub deleted: u64,
     pub unchanged: u64,
+    /// Whether the file has a key that exists at that revision.
+    pub keeps_any_key: bool,
     /// Keys of items that the lists of the file no longer have, and that stay.
     pub surplus: u64,
     pub unchanged_keys: Spool,
