@@ -71,12 +71,13 @@ export async function folderDetails(prefix, context, signal) {
     );
     const top = head(title, folderActions(prefix, total > 0, context));
     if (!prefix) return [top, empty("No key is selected", hint)];
+    // A prefix that somebody is typing may end within a name.
+    const start = /[a-z\d\x80-\xff]$/i.test(prefix) ? 0 : prefix.length;
     /** @type {Column<Entry>[]} */
     const columns = [
       [
         "Key",
-        ({ key }) =>
-          h("a", { class: "key", href: context.link({ key: escaped(key) }) }, escaped(key.slice(prefix.length) || key)),
+        ({ key }) => h("a", { class: "key", href: context.link({ key: escaped(key) }) }, escaped(key.slice(start) || key)),
         "wide",
       ],
       ["Value", ({ value }) => h("span", { class: "key muted" }, preview(value)), "brief"],
