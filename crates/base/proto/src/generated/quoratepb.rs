@@ -934,7 +934,7 @@ pub struct ServiceInstance {
     pub check: ::core::option::Option<ServiceCheck>,
     #[prost(int64, tag = "9")]
     pub lease: i64,
-    /// passing, pending, critical, maintenance or removed. A registration ignores this field and those after it.
+    /// passing, pending, unchecked, critical, maintenance or removed. A registration ignores this field and those after it.
     #[prost(string, tag = "10")]
     pub status: ::prost::alloc::string::String,
     #[prost(string, tag = "11")]
