@@ -58,6 +58,27 @@ fn peer_urls_may_have_another_spelling() {
 }
 
 #[test]
+fn a_restore_takes_a_host_name_for_any_of_its_addresses() {
+    if !testkit::process::command("unshare").args(["--mount", "true"]).status().is_ok_and(|it| it.success()) {
+        return testkit::skip("no namespace for a host name of its own (root, unshare)");
+    }
+    let dir = TempDir::new("restore-by-name");
+    let mut member = Etcd::new(dir.path(), "m1");
+    member.start_alone(&[]);
+    etcdctl(member.client, &["snapshot", "save", dir.path().join("s.db").to_str().unwrap()]).unwrap();
+    std::fs::write(dir.path().join("hosts"), "127.0.0.2 m1.test\n127.0.0.3 m1.test\n").unwrap();
+    for (address, is_same) in [("127.0.0.2", true), ("127.0.0.3", true), ("127.0.0.4", false)] {
+        let mut restore = testkit::process::command("unshare");
+        restore.args(["--mount", "sh", "-c", r#"mount --bind hosts /etc/hosts && exec "$0" "$@""#]);
+        restore.arg(programs().join("etcdutl")).args(["snapshot", "restore", "s.db", "--data-dir", address]);
+        restore.args(["--initial-cluster=default=http://m1.test:1", "--initial-advertise-peer-urls"]);
+        restore.arg(format!("http://{address}:1")).env("RESOLV_MULTI", "on").current_dir(dir.path());
+        let output = restore.output().unwrap();
+        assert_eq!(output.status.success(), is_same, "{address}: {}", errors(&output));
+    }
+}
+
+#[test]
 fn a_member_is_ready_beside_the_variables_of_a_wrapper() {
     let dir = TempDir::new("wrapper");
     let mut member = Etcd::new(dir.path(), "m1");
@@ -71,6 +92,20 @@ fn a_member_is_ready_beside_the_variables_of_a_wrapper() {
 }
 
 #[test]
+fn an_ignored_password_file_need_not_exist() {
+    let dir = TempDir::new("wrapper-password");
+    let mut member = Etcd::new(dir.path(), "m1");
+    member.variables = vec![("ETCD_ROOT_PASSWORD_FILE", "s3cret".to_owned())];
+    member.start_alone(&[]);
+    assert!(!member.log().contains("s3cret"));
+    let output = program("etcd", &dir, "--enable-auth").env("ETCD_ROOT_PASSWORD_FILE", "s3cret").output().unwrap();
+    assert!(
+        errors(&output).starts_with("ETCD_ROOT_PASSWORD_FILE") && !errors(&output).contains("s3cret"),
+        "{output:?}"
+    );
+}
+
+#[test]
 fn etcdctl_obeys_https_proxy() {
     let dir = TempDir::new("https-proxy");
     let mut member = Etcd::new(dir.path(), "m1");
@@ -81,8 +116,9 @@ fn etcdctl_obeys_https_proxy() {
         assert!(output.status.success(), "{}", errors(&output));
     };
     let (proxy, requests) = super::secured::proxy();
-    // Loopback addresses are reached directly, so the proxy sees only the second.
+    // Loopback addresses are reached directly, and so are the endpoints after them. The proxy sees only the last command.
     put("127.0.0.1", &proxy);
+    put(&format!("127.0.0.1:{},0.0.0.0", free_ports(1)), &proxy);
     put("member.test", &format!("http://me:x@{proxy}"));
     let request = requests.recv_timeout(TIMEOUT).unwrap();
     assert!(request.starts_with("CONNECT member.test:") && request.ends_with("Basic bWU6eA=="), "{request}");

@@ -23,7 +23,13 @@ fn no_flag_variable_or_setting_shows_it() {
     let mut texts = Vec::new();
     for flag in of_files {
         texts.push(refusal("etcd", &[&format!("--{flag}"), KEY], &[], ""));
-        texts.push(refusal("etcd", &[], &[(&format!("ETCD_{}", flag.to_uppercase().replace('-', "_")), KEY)], ""));
+        // Without a flag of Quorate's own, the variable of the root password would be ignored.
+        texts.push(refusal(
+            "etcd",
+            &["--autopilot"],
+            &[(&format!("ETCD_{}", flag.to_uppercase().replace('-', "_")), KEY)],
+            "",
+        ));
     }
     for config in [format!("client-transport-security:\n  key-file: {KEY}\n"), format!("archive-key-file: {KEY}\n")] {
         texts.push(refusal("etcd", &["--config-file=config.yml"], &[], &config));

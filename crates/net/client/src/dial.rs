@@ -28,6 +28,8 @@ pub(crate) struct Dialer {
     pub connector: Option<Connector>,
     /// The timeout for opening the socket.
     pub connect_timeout: Option<Duration>,
+    /// Whether to ignore `HTTPS_PROXY`.
+    pub is_direct: bool,
 }
 
 /// Why a connection attempt failed.
@@ -95,7 +97,11 @@ impl Dialer {
         if self.target.is_unix {
             return Ok(Box::new(netio::connect_unix(&self.target.address).await?));
         }
-        https_proxy::connect(&with_port(&self.target.address, self.target.is_tls)).await
+        let address = with_port(&self.target.address, self.target.is_tls);
+        if self.is_direct {
+            return Ok(Box::new(netio::connect_tcp(&address, None).await?));
+        }
+        https_proxy::connect(&address).await
     }
 }
 

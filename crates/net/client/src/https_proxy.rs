@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use netio::{DialError, Duplex, ProxyEnvironment};
+use netio::{DialError, Duplex, OutboundProxy, ProxyEnvironment};
 
 static ENVIRONMENT: OnceLock<ProxyEnvironment> = OnceLock::new();
 
@@ -14,12 +14,20 @@ pub fn use_https_proxy() {
 
 /// Connects to `host:port`, through the proxy if one applies.
 pub(crate) async fn connect(address: &str) -> Result<Box<dyn Duplex>, DialError> {
-    let route = gotext::split_host_port(address).and_then(|(host, port)| {
-        let port: u16 = port.parse().ok()?;
-        Some((ENVIRONMENT.get()?.https_proxy_for(host, port)?, host, port))
-    });
-    let Some((proxy, host, port)) = route else { return Ok(Box::new(netio::connect_tcp(address, None).await?)) };
+    let Some((proxy, host, port)) = route(address) else {
+        return Ok(Box::new(netio::connect_tcp(address, None).await?));
+    };
     // Go's gRPC library uses no TLS with the proxy itself, so people write `https://` for proxies that have none.
     let tunnel = async { proxy.tunnel(proxy.connect().await?, host, port).await };
     tunnel.await.map_err(|why| DialError::of_proxy(format!("proxyconnect tcp: {why}")))
+}
+
+pub(crate) fn applies_to(address: &str) -> bool {
+    route(address).is_some()
+}
+
+fn route(address: &str) -> Option<(&'static OutboundProxy, &str, u16)> {
+    let (host, port) = gotext::split_host_port(address)?;
+    let port: u16 = port.parse().ok()?;
+    Some((ENVIRONMENT.get()?.https_proxy_for(host, port)?, host, port))
 }

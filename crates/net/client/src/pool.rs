@@ -12,9 +12,10 @@ use tokio::task::AbortHandle;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::config::{Config, connector, target};
-use crate::dial::Dialer;
+use crate::dial::{Dialer, with_port};
 use crate::error::Error;
 use crate::failure::dial_text;
+use crate::https_proxy;
 
 /// The shortest interval of keep-alive pings. Servers close connections with more than one ping in five seconds; Go's
 /// gRPC library has the same minimum.
@@ -222,6 +223,9 @@ async fn keep_connected(shared: Arc<PoolState>, index: usize, dialer: Dialer) {
 
 fn dialer(name: &str, config: &Config, stream_window: u32) -> Result<Dialer, Error> {
     let bad = |error: &dyn std::fmt::Display| Error::BadEndpoint(format!("parse \"{name}\": {error}"));
+    // As in Go, all endpoints are reached directly if the first one is.
+    let first = target(&config.endpoints[0], config.tls.is_some())?;
+    let is_direct = first.is_unix || !https_proxy::applies_to(&with_port(&first.address, first.is_tls));
     let target = target(name, config.tls.is_some())?;
     let endpoint = Endpoint::from_shared(target.uri.clone()).map_err(|error| bad(&error))?;
     let mut endpoint =
@@ -236,7 +240,7 @@ fn dialer(name: &str, config: &Config, stream_window: u32) -> Result<Dialer, Err
         None if target.is_tls => Some(connector(&tls::Settings::default()).map_err(|error| bad(&error))?),
         configured => configured.clone(),
     };
-    Ok(Dialer { endpoint, target, connector, connect_timeout: nonzero(config.dial_timeout) })
+    Ok(Dialer { endpoint, target, connector, connect_timeout: nonzero(config.dial_timeout), is_direct })
 }
 
 /// Returns `None` for zero, which means that there is no value.

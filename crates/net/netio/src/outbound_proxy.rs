@@ -76,7 +76,9 @@ impl fmt::Debug for OutboundProxy {
 impl OutboundProxy {
     /// Parses `[scheme://][user[:password]@]host[:port]`. The default scheme is `http`.
     pub fn parse(address: &str) -> Result<OutboundProxy, InvalidProxy> {
-        let bad = |why: &str| InvalidProxy { address: address.to_owned(), why: why.to_owned() };
+        // The error is logged. All that precedes an `@` may be part of a password.
+        let shown = address.rsplit_once('@').map_or(address.to_owned(), |(_, host)| format!("...@{host}"));
+        let bad = |why: &str| InvalidProxy { address: shown.clone(), why: why.to_owned() };
         let (scheme, rest) = address.trim().split_once("://").unwrap_or(("http", address.trim()));
         let (protocol, port) = match scheme.to_ascii_lowercase().as_str() {
             "http" => (ProxyProtocol::Http, 80),
@@ -190,6 +192,14 @@ mod tests {
         assert!(!format!("{with_user:?}").contains("a@b"));
         for text in ["", "http://", "ftp://x", "http://bad url", "http://x:99999", "http://x:", ":80"] {
             assert!(OutboundProxy::parse(text).is_err(), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn an_error_does_not_show_the_password() {
+        for text in ["ftp://me:secret@proxy", "http://me:secret/1@proxy", "me:secret#@1@proxy"] {
+            let error = OutboundProxy::parse(text).unwrap_err().to_string();
+            assert!(error.starts_with(r#"invalid proxy address "...@proxy": "#), "{error}");
         }
     }
 

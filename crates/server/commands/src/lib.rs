@@ -30,7 +30,7 @@ pub fn main() -> ExitCode {
     let variables: Vec<(String, String)> = std::env::vars_os()
         .map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned()))
         .collect();
-    if let Err(refusal) = check_secrets(args, &variables) {
+    if let Err(refusal) = cli::secrets::check_arguments(args) {
         fail(Failure::Plain(refusal), &[]);
     }
     if args.first().is_some_and(|arg| proxy::names().any(|name| name == arg)) {
@@ -60,18 +60,6 @@ pub fn main() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Variables that belong to no flag are not checked: the script of an image may take a key from `ETCD_KEY`.
-fn check_secrets(args: &[String], variables: &[(String, String)]) -> Result<(), String> {
-    cli::secrets::check_arguments(args)?;
-    for flag in config::table::FLAGS {
-        let name = flag.variable();
-        if let Some((_, value)) = variables.iter().find(|(given, _)| *given == name) {
-            cli::secrets::check_setting(&name, flag.name, gotext::trim_env_value(value))?;
-        }
-    }
-    Ok(())
-}
-
 /// The file system and the log outputs, as `config` uses them.
 #[derive(Default)]
 struct Environment {
@@ -83,9 +71,8 @@ impl Source for Environment {
         gotext::decode_text(std::fs::read(path)?).map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))
     }
 
-    fn check_value(&mut self, flag: &str, value: &str) -> Result<(), ConfigError> {
-        cli::secrets::check_setting(&format!("{flag} in the configuration file"), flag, value)
-            .map_err(ConfigError::SecretAsPath)
+    fn check_value(&mut self, origin: &str, flag: &str, value: &str) -> Result<(), ConfigError> {
+        cli::secrets::check_setting(origin, flag, value).map_err(ConfigError::SecretAsPath)
     }
 
     fn open_log(&mut self, log: &LogConfig) -> Result<(), ConfigError> {

@@ -80,8 +80,8 @@ pub trait Source {
     fn read(&mut self, path: &str) -> io::Result<String>;
     /// Opens the log outputs. Later messages go there.
     fn open_log(&mut self, log: &LogConfig) -> Result<(), ConfigError>;
-    /// Errs if a value of the configuration file must not be used or logged. Arguments and variables were checked before.
-    fn check_value(&mut self, _flag: &str, _value: &str) -> Result<(), ConfigError> {
+    /// Errs if a value must not be used or logged. `origin` names its variable or key. Arguments were checked before.
+    fn check_value(&mut self, _origin: &str, _flag: &str, _value: &str) -> Result<(), ConfigError> {
         Ok(())
     }
     /// See [`host::default_host`].
@@ -137,6 +137,8 @@ fn read(
     if settings.get(flags::VERSION) {
         return Ok(Loaded::Version);
     }
+    let wrappers = WrapperVariables::new(variables, &settings);
+    check_variables(variables, wrappers, source)?;
     let path = match settings.get(flags::CONFIG_FILE) {
         "" => {
             let variable = variables.iter().find(|(name, _)| name == "ETCD_CONFIG_FILE");
@@ -145,10 +147,8 @@ fn read(
         path => path.to_owned(),
     };
     let mut quoted = Quoted::default();
-    let mut wrappers = WrapperVariables::default();
     if path.is_empty() {
         quoted = Quoted::new(variables, &settings);
-        wrappers = WrapperVariables::new(variables, &settings);
         env::apply(variables, wrappers, &mut settings, notices)?;
     } else {
         settings = from_file(&path, source, notices)?;
@@ -156,7 +156,7 @@ fn read(
     renamed_flags::apply(&mut settings, notices)?;
     let mut config =
         Config { file: (!path.is_empty()).then(|| path.clone().into()), ..build::config(&settings, path.is_empty())? };
-    config.automation.wants_auth |= wrappers.ask_for_auth;
+    config.automation.wants_auth |= path.is_empty() && wrappers.ask_for_auth;
     source.open_log(&config.log)?;
     validate::check(&settings, &config, notices)?;
     Ok(run(config, &quoted, source))
@@ -173,7 +173,8 @@ fn from_file(path: &str, source: &mut dyn Source, notices: &mut Vec<Notice>) -> 
     let unknown = file::apply(&text, &mut settings)?;
     for (index, row) in flags::table::FLAGS.iter().enumerate() {
         let value = settings.text_at(index).unwrap_or_default();
-        source.check_value(row.name, &value).map_err(|error| Failure::Plain(error.to_string()))?;
+        let origin = format!("{} in the configuration file", row.name);
+        source.check_value(&origin, row.name, &value).map_err(|error| Failure::Plain(error.to_string()))?;
     }
     let message = "loaded server configuration, other configuration command line flags and environment variables will be \
                    ignored if provided";
@@ -200,4 +201,20 @@ fn run(mut config: Config, quoted: &Quoted, source: &mut dyn Source) -> Loaded {
     }
     quoted.keep(&mut config, follows_name, source, &mut later);
     Loaded::Run(Box::new(config), later)
+}
+
+/// Variables without effect are not checked: the script of an image may take a key from `ETCD_KEY`.
+fn check_variables(
+    variables: &[(String, String)],
+    wrappers: WrapperVariables,
+    source: &mut dyn Source,
+) -> Result<(), Failure> {
+    for (_, flag) in flags::table::FLAGS.iter().enumerate().filter(|(index, _)| wrappers.unmet_need(*index).is_none()) {
+        let name = flag.variable();
+        if let Some((_, value)) = variables.iter().find(|(given, _)| *given == name) {
+            let checked = source.check_value(&name, flag.name, gotext::trim_env_value(value));
+            checked.map_err(|error| Failure::Plain(error.to_string()))?;
+        }
+    }
+    Ok(())
 }

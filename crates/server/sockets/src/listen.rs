@@ -4,12 +4,14 @@ use super::tcp;
 use config::{Url, go_io_text};
 use netio::Accepted;
 use socket2::{Domain, SockAddr, Socket, Type};
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 use std::os::unix::fs::FileTypeExt;
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use telemetry::logging;
 use tokio::sync::Semaphore;
@@ -80,14 +82,18 @@ fn bind_unix(path: &Path) -> Result<Bound, ListenError> {
         address: path.display().to_string(),
         what: format!("bind: {}", go_io_text(&failure)),
     };
-    // A killed process may leave its socket behind. A socket in use, and any other file, stays and causes an error.
+    static OWN_PATHS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+    let mut own_paths = OWN_PATHS.lock().unwrap_or_else(PoisonError::into_inner);
+    // A killed process may leave its socket behind. That of a running process, and any other file, stays and causes an error.
+    // If this process names a path twice, the later listener gets it, as in etcd.
     if path.symlink_metadata().is_ok_and(|found| found.file_type().is_socket())
-        && !has_listener(path).map_err(failed)?
+        && (own_paths.contains(path) || !has_listener(path).map_err(failed)?)
     {
         std::fs::remove_file(path).map_err(failed)?;
     }
     let listener = UnixListener::bind(path).map_err(failed)?;
     listener.set_nonblocking(true).map_err(failed)?;
+    own_paths.insert(path.to_owned());
     Ok(Bound::Unix(listener, SocketFile(path.to_owned())))
 }
 
@@ -233,12 +239,14 @@ mod tests {
     #[test]
     fn only_a_stale_unix_socket_is_replaced_and_removed_on_drop() {
         let path = std::env::temp_dir().join(format!("quorate-socket-{}", std::process::id()));
-        drop(UnixListener::bind(&path).expect("left behind"));
-        let bound = bind_unix(&path).map_err(|e| e.to_string()).expect("replaced");
+        let foreign = UnixListener::bind(&path).expect("bound");
         let second = bind_unix(&path).err().expect("in use");
         assert_eq!(second.what, "bind: address already in use");
         std::os::unix::net::UnixStream::connect(&path).expect("the first still listens");
-        drop(bound);
+        drop(foreign);
+        let bound = bind_unix(&path).expect("the stale one is replaced");
+        let again = bind_unix(&path).expect("our own is replaced");
+        drop((bound, again));
         assert!(!path.exists());
         std::fs::write(&path, "a file").expect("written");
         assert!(bind_unix(&path).is_err());

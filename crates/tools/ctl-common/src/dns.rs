@@ -2,7 +2,7 @@
 
 use std::net::ToSocketAddrs;
 
-use resolver::{StubResolver, canonical_url};
+use resolver::{StubResolver, canonical_url, find_url};
 
 /// The records to look up, and the endpoints to accept.
 #[derive(Clone, Copy, Debug)]
@@ -26,21 +26,29 @@ pub async fn discover_endpoints(resolver: &StubResolver, query: SrvQuery<'_>) ->
 
 /// Whether two lists of URLs lead to the same addresses. Host names are looked up only if the lists differ.
 pub(crate) fn have_same_addresses(left: &[String], right: &[String]) -> bool {
-    let are_equal_as = |form: fn(&str) -> String| {
-        let [left, right] = [left, right].map(|urls| {
-            let mut urls: Vec<String> = urls.iter().map(|url| form(url)).collect();
-            urls.sort();
-            urls
-        });
-        left == right
+    let covers = |urls: &[String], others: &[String]| {
+        others.iter().all(|other| {
+            find_url(urls, other).is_some() || {
+                let wanted = spellings(other);
+                urls.iter().flat_map(|url| spellings(url)).any(|spelling| wanted.contains(&spelling))
+            }
+        })
     };
-    are_equal_as(canonical_url) || are_equal_as(|url| canonical_url(resolve(url).as_deref().unwrap_or(url)))
+    left.len() == right.len() && covers(left, right) && covers(right, left)
 }
 
-/// Replaces the host by its lowest address, as the server does. As in etcd, `localhost` equals no address.
-fn resolve(url: &str) -> Option<String> {
-    let url = gotext::Url::parse(url).ok().filter(|url| url.socket_path().is_none() && url.host() != "localhost")?;
-    // An unknown name stays, and the caller reports the difference.
-    let address = url.authority.to_socket_addrs().ok()?.min()?;
-    Some(format!("{}://{address}", url.scheme))
+/// The URL as it is, and with each address of its host: resolvers disagree on which of them comes first. As in etcd,
+/// `localhost` equals no address.
+fn spellings(text: &str) -> Vec<String> {
+    let mut spellings = vec![canonical_url(text)];
+    if let Some(url) =
+        gotext::Url::parse(text).ok().filter(|url| url.socket_path().is_none() && url.host() != "localhost")
+    {
+        // The C library doesn't find a name with a final dot in the hosts file.
+        let found = url.authority.to_socket_addrs().or_else(|_| url.authority.replace(".:", ":").to_socket_addrs());
+        // An unknown name has no addresses, and the caller reports the difference.
+        spellings
+            .extend(found.unwrap_or_default().map(|address| canonical_url(&format!("{}://{address}", url.scheme))));
+    }
+    spellings
 }

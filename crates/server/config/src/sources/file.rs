@@ -144,8 +144,8 @@ fn decode(index: usize, tree: &Tree, path: &[String], decoder: &mut Decoder<'_>)
     let signed = || number().and_then(|n| n.as_i64().ok_or_else(|| wrong(&format!("number {n}"))));
     let value = match (flag.kind, tree) {
         (SettingType::Bool, tree) => Value::Bool(tree.as_bool().ok_or_else(|| wrong(tree.json_name()))?),
-        (SettingType::Uint, Tree::Text(text)) if IN_MILLISECONDS.contains(&index) && tree.as_number().is_none() => {
-            Value::Uint(whole_milliseconds(text).ok_or_else(|| wrong(tree.json_name()))?)
+        (SettingType::Uint, Tree::Text(text)) if tree.as_number().is_none() => {
+            Value::Uint(whole_units(index, text).ok_or_else(|| wrong(tree.json_name()))?)
         }
         (SettingType::Uint | SettingType::Uint64 | SettingType::Uint32, _) => {
             let max = if flag.kind == SettingType::Uint32 { u64::from(u32::MAX) } else { u64::MAX };
@@ -194,9 +194,15 @@ fn decode(index: usize, tree: &Tree, path: &[String], decoder: &mut Decoder<'_>)
     Ok(())
 }
 
-fn whole_milliseconds(duration: &str) -> Option<u64> {
+/// A duration in the unit of its flag. `None` also if the flag is no duration.
+fn whole_units(index: usize, duration: &str) -> Option<u64> {
+    let unit_nanos = if index == flags::AUTH_TOKEN_TTL.index {
+        1_000_000_000
+    } else {
+        IN_MILLISECONDS.contains(&index).then_some(1_000_000)?
+    };
     let nanos = u64::try_from(gotext::parse_duration(duration.trim()).ok()?).ok()?;
-    (nanos % 1_000_000 == 0).then_some(nanos / 1_000_000)
+    nanos.is_multiple_of(unit_nanos).then_some(nanos / unit_nanos)
 }
 
 /// The order in which strings are parsed after decoding.

@@ -13,7 +13,7 @@ const SHARED: [(usize, &str); 3] = [
 ];
 
 /// The decision about these variables.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub struct WrapperVariables {
     are_ignored: bool,
     /// Whether `ETCD_ENABLE_AUTH` asks for authentication, but is ignored.
@@ -36,7 +36,9 @@ impl WrapperVariables {
         let is_for_quorate = (0..FLAGS.len()).filter(is_own).any(is_set);
         let auth = value(flags::ENABLE_AUTH.index).unwrap_or_default().to_ascii_lowercase();
         let wants_auth = !["", "0", "f", "false", "n", "no", "off"].contains(&auth.as_str());
-        let is_auth_complete = wants_auth && value(flags::ROOT_PASSWORD_FILE.index).is_some();
+        // A word that the flag doesn't take, such as `yes`, is meant for a script.
+        let is_auth_complete =
+            ["1", "t", "true"].contains(&auth.as_str()) && value(flags::ROOT_PASSWORD_FILE.index).is_some();
         let are_ignored = !is_for_quorate && !is_auth_complete;
         WrapperVariables { are_ignored, ask_for_auth: are_ignored && wants_auth }
     }

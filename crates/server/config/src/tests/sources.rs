@@ -204,6 +204,7 @@ fn a_file_takes_numbers_and_durations_as_people_write_them() {
         ("compat-version: 3.5\nexperimental-corrupt-check-time: 1s", "compat-version: '3.5'\ncorrupt-check-time: 1e9"),
         ("name: !unsafe a\nunknown: 99999999999999999999999", "name: a"),
         ("log-format: ''", "log-format: json"),
+        ("auth-token-ttl: 10m", "auth-token-ttl: 600"),
         ("proxy: false", "proxy: 'off'"),
     ] {
         assert_eq!(config_of(from_file(written)), config_of(from_file(strict)), "{written}");
@@ -222,6 +223,7 @@ fn variables_of_wrappers_only_warn() {
         (&[(AUTH.0, "no"), PASSWORD], false),
         (&[AUTH, SIZE], true),
         (&[(AUTH.0, "yes")], true),
+        (&[(AUTH.0, "yes"), PASSWORD], true),
     ] {
         let (notices, loaded) = load_args(&["--compat-version=3.5"], variables);
         let warnings = notices.iter().filter(|notice| notice.message.starts_with("ignored environment variable"));
@@ -243,7 +245,10 @@ fn the_same_variables_count_in_a_configuration_for_quorate() {
         (load_args(&[], &[AUTH, (PASSWORD.0, "")]), "--enable-auth needs --root-password-file"),
         (load_args(&["--enable-auth"], &[]), "--enable-auth needs --root-password-file"),
         (from_file("enable-auth: true"), "--enable-auth needs --root-password-file"),
-        (load_args(&[], &[(AUTH.0, "yes"), PASSWORD]), "invalid value \"yes\" for ETCD_ENABLE_AUTH: parse error"),
+        (
+            load_args(&["--autopilot"], &[(AUTH.0, "yes"), PASSWORD]),
+            "invalid value \"yes\" for ETCD_ENABLE_AUTH: parse error",
+        ),
     ] {
         assert_eq!(verify_error(outcome), error);
     }
