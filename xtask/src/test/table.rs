@@ -81,7 +81,7 @@ fn source() -> Vec<Suite> {
             Background,
             "{xtask} codegen --check",
         ),
-        suite("features", "the tests of one crate reuse the build of all").needs(&[Registry]).short(
+        suite("cargo-features", "the tests of one crate reuse the build of all").needs(&[Registry]).short(
             20,
             Percent(70),
             "{xtask} features",
@@ -120,12 +120,12 @@ fn source() -> Vec<Suite> {
              types --ignore-missing-imports recipes/python
              types tests/harness.py tests/archive/{*.py,run,cost}
              MYPYPATH=tests types tests/released/{*.py,run}
-             MYPYPATH=tests types tests/clumsy/{*.py,run}
-             MYPYPATH=tests types tests/sharing/{*.py,run}
+             MYPYPATH=tests types tests/misbehaving-clients/{*.py,run}
+             MYPYPATH=tests types tests/contention/{*.py,run}
              MYPYPATH=tests types tests/million-keys/run
              MYPYPATH=tests types tests/key-index/run
              MYPYPATH=tests types tests/damage/{*.py,run}
-             MYPYPATH=tests types tests/drill/{*.py,run}
+             MYPYPATH=tests types tests/doctor/{*.py,run}
              MYPYPATH=tests types tests/autopilot/{*.py,run}
              MYPYPATH=tests types tests/services/{*.py,run,cost}
              MYPYPATH=tests:tests/kubernetes types tests/chart/{*.py,run,render}
@@ -134,7 +134,7 @@ fn source() -> Vec<Suite> {
              MYPYPATH=tests:tests/tutorials types --follow-imports=silent tests/kubernetes/{measure,programs.py,failover.py}
              ruff check --no-cache --ignore E402 tests/wakeups/run tests/kubernetes/{measure,programs.py,failover.py,upstream/{run,recorder/etcd}}
              ruff check --no-cache --ignore E402 tests/chart/{*.py,run,render} tests/{key-index,million-keys}/run
-             ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,clumsy,damage,drill,monitoring,released,sharing}/{*.py,run}
+             ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,contention,damage,doctor,misbehaving-clients,monitoring,released}/{*.py,run}
              ruff check --no-cache --ignore E402 tests/services/{*.py,run,cost}",
         ),
         suite("go-vet", "the Go code that starts servers has no warnings")
@@ -205,7 +205,7 @@ fn comparisons() -> Vec<Suite> {
                 430,
                 Percent(20),
                 "{debug}/e2e interchange --ours {debug} {3.4} {3.5} {3.6} {3.7} --bbolt {cache}/bin/bbolt
-                 tests/backup/run --ours {debug} {3.4}
+                 tests/v2-backup/run --ours {debug} {3.4}
                  tests/key-index/run --ours {debug} {3.7}",
             ),
         suite("released", "the data, flags, commands and metrics of earlier releases of Quorate still work").short(
@@ -358,10 +358,13 @@ fn faults() -> Vec<Suite> {
                 "phases=network5,network3,disks3,full3,stall3,sizes,split
                  {checked}/e2e cluster-faults --ours {checked} --phases $phases --rounds 2 --hold-ms 8000",
             ),
-        suite("drill", "`etcdctl doctor` and the console name each fault of a real cluster, and their advice mends it")
-            .needs(&[Root, Program("nft"), Program("cc"), Program("curl"), Program("openssl")])
-            .short(180, Percent(100), "tests/drill/run --ours {debug} {3.6}")
-            .full(950, Percent(120), "tests/drill/run --ours {checked} {3.6} --full"),
+        suite(
+            "doctor",
+            "`etcdctl doctor` and the console name each fault of a real cluster, and their advice mends it",
+        )
+        .needs(&[Root, Program("nft"), Program("cc"), Program("curl"), Program("openssl")])
+        .short(180, Percent(100), "tests/doctor/run --ours {debug} {3.6}")
+        .full(950, Percent(120), "tests/doctor/run --ours {checked} {3.6} --full"),
         suite("damage", "real members never serve damaged data, and repair themselves or say what to do")
             .short(170, Percent(120), "tests/damage/run --ours {debug} {3.7}")
             .full(900, Percent(120), "tests/damage/run --ours {checked} {3.7} --full"),
@@ -607,15 +610,15 @@ fn resources() -> Vec<Suite> {
             "{release}/bench overload --server ours={release}/etcd --server 3.7={cache}/references/3.7/etcd \\
                  --memory-mib 1024 --database-mib 2048 --seconds 60",
         ),
-        suite("clumsy", "clients that don't read, don't finish or leak harm nobody else, by any call and interface")
+        suite("misbehaving-clients", "clients that don't read, don't finish or leak harm nobody else, by any call")
             .needs(&[Root])
-            .full(1150, Percent(170), "tests/clumsy/run --ours {release} --full"),
+            .full(1150, Percent(170), "tests/misbehaving-clients/run --ours {release} --full"),
         suite("wakeups", "a write takes no more sleeps and system calls with 32 client threads than with 2")
             .needs(&[Root, Program("strace")])
             .short(30, Percent(120), "tests/wakeups/run --ours {debug}"),
-        suite("sharing", "32 client threads change each shared word at most once in two requests")
+        suite("contention", "32 client threads change each shared word at most once in two requests")
             .needs(&[Root, Program("objdump")])
-            .full(90, Percent(100), "tests/sharing/run --ours {release}"),
+            .full(90, Percent(100), "tests/contention/run --ours {release}"),
         suite("fairness", "a user gets its share beside one that writes without pause").needs(&[Disk]).full(
             70,
             Alone,

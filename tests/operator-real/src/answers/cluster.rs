@@ -17,7 +17,7 @@ use crate::server::Server;
 use crate::tools::{poll, succeed, wait_for};
 
 /// It delays each sync by the milliseconds in the file that `DRILL_SYNC` names.
-const SHIM_SOURCE: &str = include_str!("../../../drill/shim.c");
+const SHIM_SOURCE: &str = include_str!("../../../doctor/shim.c");
 /// `doctor` warns below 256 MiB of free space.
 const DISK_BYTES: u64 = 1 << 30;
 /// Longer than any `--wait` of the test.
