@@ -141,7 +141,7 @@ impl Policy {
     /// Parses YAML or JSON. Without `rules`, the default ones apply.
     pub fn parse(file: Vec<u8>) -> Result<Policy, String> {
         let text = gotext::decode_text(file)?;
-        let file: Option<File> = serde_yaml_ng::from_str(&text).map_err(|error| error.to_string())?;
+        let file: Option<File> = yaml_serde::from_str(&text).map_err(|error| error.to_string())?;
         let File { on_failure, max_wait, rules } = file.ok_or("the file is empty")?;
         let wait_max = max_wait.map_or(Ok(WAIT_DEFAULT), |text| {
             let nanos = gotext::parse_duration(text.trim()).map_err(|why| format!("maxWait: {why}"))?;

@@ -1,4 +1,4 @@
-//! Parses YAML into a tree with serde_yaml_ng. Unlike that library's own tree, this one allows duplicate keys, of which
+//! Parses YAML into a tree with yaml_serde. Unlike that library's own tree, this one allows duplicate keys, of which
 //! etcd uses the last.
 
 use std::fmt;
@@ -10,7 +10,7 @@ use crate::ConfigError;
 /// Parses the first document; etcd ignores the others. The error texts are those of etcd's YAML library, as far as the
 /// causes are the same.
 pub fn parse(text: &str) -> Result<Tree, ConfigError> {
-    let Some(first) = serde_yaml_ng::Deserializer::from_str(text).next() else { return Ok(Tree::Null) };
+    let Some(first) = yaml_serde::Deserializer::from_str(text).next() else { return Ok(Tree::Null) };
     Tree::deserialize(first).map_err(|error| ConfigError::Yaml(error_text(&error, text)))
 }
 
@@ -18,7 +18,7 @@ pub fn parse(text: &str) -> Result<Tree, ConfigError> {
 /// scanner.
 const PARSER_ERRORS: [&str; 4] = ["did not find expected", "found duplicate", "found incompatible", "found undefined"];
 
-fn error_text(error: &serde_yaml_ng::Error, document: &str) -> String {
+fn error_text(error: &yaml_serde::Error, document: &str) -> String {
     let text = error.to_string();
     let text = text.split(" at line ").next().unwrap_or(&text);
     let Some(at) = error.location().filter(|at| at.line() > 1 || text == "unknown anchor") else {
