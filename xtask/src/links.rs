@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
 const FILES: [&str; 5] = ["CONTRIBUTING.md", "README.md", "ARCHITECTURE.md", "CHANGELOG.md", "SECURITY.md"];
-const FOLDERS: [&str; 3] = ["docs", "tests", "recipes"];
+const FOLDERS: [&str; 4] = ["docs", "crates", "tests", "recipes"];
 
 /// Directories with pages of other projects: installed packages and build output.
 const SKIPPED: [&str; 2] = ["node_modules", "target"];

@@ -1,4 +1,4 @@
-//! The operator test on real processes. `--help` describes the options, and docs/testing.md the test.
+//! The operator test on real processes. `--help` describes the options, and tests/operator/README.md the test.
 //!
 //! The program starts itself once for each run, in new namespaces. So all runs have the same addresses and names, and
 //! no server outlives its run.

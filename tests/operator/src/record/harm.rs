@@ -1,4 +1,4 @@
-//! The actions that are destructive by definition, and the promises that they end. docs/testing.md has the same list.
+//! The actions that are destructive by definition, and the promises that they end. README.md has the same list.
 //!
 //! The loss of a majority's directories is not among them: it ends only the promise of recovery, and the record can
 //! tell it at any time.
