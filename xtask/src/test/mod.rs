@@ -16,15 +16,16 @@ use schedule::{Job, Schedule, Step};
 use std::fmt::Display;
 use std::io::Write;
 use std::time::Instant;
-use suite::{Form, Suite};
+use suite::{Form, Part, Suite};
 use verdict::{Counts, Outcome, Verdict};
 
-const USAGE: &str = "usage: cargo xtask test [NAME...] [--full] [--strict] [--list]";
+const USAGE: &str = "usage: cargo xtask test [NAME...] [--full] [--part=2/4] [--strict] [--list]";
 
 #[derive(Default)]
 struct Options<'a> {
     names: Vec<&'a str>,
     full: bool,
+    part: Option<Part>,
     /// A skip counts as a failure.
     strict: bool,
     list: bool,
@@ -50,7 +51,11 @@ pub fn run(words: &[&str]) -> Result<bool, BoxError> {
     let machine = Machine::examine()?;
     let mut report = Report { options: &options, machine: &machine, began, outcomes: Vec::new() };
     let mut runnable = Vec::new();
-    for (suite, form) in suite::select(&table, &options.names, options.full) {
+    let mut selected = suite::select(&table, &options.names, options.full);
+    if let Some(part) = options.part {
+        selected = part.of(selected);
+    }
+    for (suite, form) in selected {
         match suite.needs_of(form).into_iter().find_map(|need| machine.lacks(need)) {
             Some(reason) => report.add(Outcome::not_run(suite.name, reason)),
             None => runnable.push((suite, form)),
@@ -74,7 +79,9 @@ fn parse<'a>(words: &[&'a str]) -> Result<Options<'a>, BoxError> {
             "--full" => options.full = true,
             "--strict" => options.strict = true,
             "--list" => options.list = true,
-            _ if word.starts_with('-') => return Err(USAGE.into()),
+            _ if word.starts_with('-') => {
+                options.part = Some(word.strip_prefix("--part=").and_then(Part::parse).ok_or(USAGE)?);
+            }
             name => options.names.push(name),
         }
     }
@@ -126,13 +133,15 @@ impl Report<'_> {
     fn finish(self) -> bool {
         let full = if self.options.full { " --full" } else { "" };
         let strict = if self.options.strict { " --strict" } else { "" };
+        let round =
+            std::env::var("QUORATE_SEED_ROUND").map_or(String::new(), |round| format!("QUORATE_SEED_ROUND={round} "));
         let is_failure = |outcome: &&Outcome| matches!(outcome.verdict, Verdict::Failed(_));
         for outcome in self.outcomes.iter().filter(is_failure).filter(|outcome| !outcome.tail.is_empty()) {
             say(format!("\n=== the end of {}\n{}", self.machine.log(outcome.name).display(), outcome.tail));
         }
         say("");
         for outcome in self.outcomes.iter().filter(|outcome| outcome.verdict != Verdict::Passed) {
-            say(format!("{outcome}\n        repeat: cargo xtask test {}{full}{strict}", outcome.name));
+            say(format!("{outcome}\n        repeat: {round}cargo xtask test {}{full}{strict}", outcome.name));
         }
         let counts = Counts::of(&self.outcomes);
         say(&counts);

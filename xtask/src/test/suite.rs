@@ -10,6 +10,8 @@
 //! | `{previous}` | `--previous DIR` for the last release of Quorate |
 //! | `{cache}` | the folder that `tests/install` fills |
 //! | `{xtask}` | this program |
+//!
+//! A long form takes its seeds from the function `seeds` of `tests/environment`, so that each night tries others.
 
 use std::fmt;
 use std::time::Duration;
@@ -189,6 +191,29 @@ pub fn select<'a>(table: &'a [Suite], names: &[&str], full: bool) -> Vec<(&'a Su
     table.iter().filter_map(|suite| Some((suite, form(suite)?))).collect()
 }
 
+/// One of several runs that share the suites.
+#[derive(Clone, Copy)]
+pub struct Part {
+    /// From 1.
+    number: usize,
+    count: usize,
+}
+
+impl Part {
+    /// Reads `2/4`.
+    pub fn parse(text: &str) -> Option<Part> {
+        let (number, count) = text.split_once('/')?;
+        let part = Part { number: number.parse().ok()?, count: count.parse().ok()? };
+        (1..=part.count).contains(&part.number).then_some(part)
+    }
+
+    /// The parts take turns in the order of duration, so that they are about equally long.
+    pub fn of<'a>(self, mut suites: Vec<(&'a Suite, &'a Form)>) -> Vec<(&'a Suite, &'a Form)> {
+        suites.sort_by_key(|(_, form)| form.secs);
+        suites.into_iter().skip(self.number - 1).step_by(self.count).collect()
+    }
+}
+
 /// Adds the builds that the suites need.
 pub fn with_builds<'a>(
     table: &'a [Suite],
@@ -274,6 +299,16 @@ mod tests {
     fn a_named_suite_runs_even_without_a_short_form() {
         assert_eq!(commands(&["full", "named"], false), ["only full", "only named"]);
         assert_eq!(commands(&["both", "build-debug"], false), ["fill {debug}", "{debug} short"]);
+    }
+
+    #[test]
+    fn each_suite_is_in_one_part() {
+        let table = table();
+        let names = |text| -> Vec<&str> {
+            Part::parse(text).unwrap().of(select(&table, &[], true)).iter().map(|(suite, _)| suite.name).collect()
+        };
+        assert_eq!(["1/2", "2/2"].map(names), [vec!["both", "full"], vec!["short"]]);
+        assert!(["0/2", "3/2", "1/0", "1"].into_iter().all(|text| Part::parse(text).is_none()));
     }
 
     #[test]

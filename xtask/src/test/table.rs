@@ -107,6 +107,9 @@ fn source() -> Vec<Suite> {
                 2,
                 Percent(60),
                 "{cache}/release-tools/bin/actionlint .github/workflows/*.yml
+                 if grep 'uses: [^.]' .github/workflows/*.yml | grep -vE '@[0-9a-f]{40} '; then
+                   echo 'these actions are not pinned by commit' && exit 1
+                 fi
                  sed -n 's/^[ -]*run: *//p' .github/workflows/*.yml | while read -r script _; do
                    [ -x \"$script\" ] || { echo \"$script is not a script of this repository\" && exit 1; }
                  done",
@@ -161,17 +164,26 @@ fn comparisons() -> Vec<Suite> {
     vec![
         suite("differential", "random requests of the v3 API get etcd's responses")
             .short(40, Percent(70), "{debug}/e2e differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 2000")
-            .full(800, Percent(60), "{checked}/e2e differential --ours {checked} {3.4} {3.5} {3.6} {3.7} --seeds 1,2"),
+            .full(
+                800,
+                Percent(60),
+                "{checked}/e2e differential --ours {checked} {3.4} {3.5} {3.6} {3.7} --seeds $(seeds 1 2)",
+            ),
         suite("auth-differential", "random users, roles and permissions have the same effect as in etcd")
             .short(30, Percent(60), "{debug}/e2e auth-differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 2000")
             .full(
                 300,
                 Percent(70),
-                "{checked}/e2e auth-differential --ours {checked} {3.4} {3.5} {3.6} {3.7} --count 6000 --seeds 1,2,3",
+                "{checked}/e2e auth-differential --ours {checked} {3.4} {3.5} {3.6} {3.7} --count 6000 \\
+                 --seeds $(seeds 1 2 3)",
             ),
         suite("v2-differential", "random requests of the v2 API get etcd's responses")
             .short(15, Percent(30), "{debug}/e2e v2-differential --ours {debug} {3.4} --count 2000")
-            .full(200, Percent(50), "{checked}/e2e v2-differential --ours {checked} {3.4} --count 10000 --seeds 1,2"),
+            .full(
+                200,
+                Percent(50),
+                "{checked}/e2e v2-differential --ours {checked} {3.4} --count 10000 --seeds $(seeds 1 2)",
+            ),
         suite("gateway", "many more random calls of the JSON gateway than in `cargo test` get etcd's responses")
             .needs(&[Built(Build::Debug), CargoLock, Installed("references")])
             .full(
@@ -254,12 +266,23 @@ fn mixed_clusters() -> Vec<Suite> {
         suite("mixed-random", "random log entries lead to the same database in members of Quorate and etcd")
             .needs(&[Program("setpriv")])
             .short(60, Percent(20), "{debug}/e2e mixed-random --ours {debug} {3.5} {3.6} {3.7} --rounds 5")
-            .full(250, Percent(50), "{checked}/e2e mixed-random --ours {checked} {3.5} {3.6} {3.7} --rounds 40"),
+            .full(
+                250,
+                Percent(50),
+                "{checked}/e2e mixed-random --ours {checked} {3.5} {3.6} {3.7} --rounds 40 --seed $(seeds 1)",
+            ),
         suite(
             "mixed-failover",
             "beside etcd or earlier releases, no write is applied twice, and no more requests fail",
         )
-        .needs(&[Root, Program("nft"), Installed("references"), Installed("etcd-3.4"), Installed("releases")])
+        .needs(&[
+            Root,
+            Program("nft"),
+            Installed("references"),
+            Installed("etcd-3.4"),
+            Installed("releases"),
+            Installed("previous"),
+        ])
         .full(
             1500,
             Percent(60),
@@ -267,7 +290,7 @@ fn mixed_clusters() -> Vec<Suite> {
                  --events kill-leader,restart-leader,move-leader,remove-leader,pause-leader,deaf-leader \\
                  --server 3.4={cache}/etcd-3.4/etcd --server 3.5={cache}/references/3.5/etcd \\
                  --server 3.6={cache}/references/3.6/etcd --server 3.7={cache}/references/3.7/etcd \\
-                 --server 0.1={cache}/quorate-e471d76/etcd --server 0.2={cache}/quorate-f15c4bbf/etcd",
+                 --server 0.1={cache}/quorate-e471d76/etcd --server 0.2={cache}/previous/etcd",
         ),
     ]
 }
@@ -277,32 +300,32 @@ fn simulations() -> Vec<Suite> {
         // From 500 seeds on, the run fails if a kind of event has never occurred.
         suite("sim", "simulated clusters keep all promises while messages, disks and members fail")
             .short(160, Background, "{debug}/sim --seeds 80")
-            .full(1000, Background, "{checked}/sim --seeds 500"),
+            .full(1000, Background, "{checked}/sim --from $(seeds 1) --seeds 500"),
         // `cargo test` has the short form.
         suite("sim-progress", "with one faulty member or link, each request at another member succeeds in time").full(
             600,
             Background,
-            "{checked}/sim --progress --seeds 5000",
+            "{checked}/sim --progress --from $(seeds 1) --seeds 5000",
         ),
         suite("sim-archive", "an archive restores to what a simulated cluster had, while its store fails too")
             .short(70, Background, "{debug}/sim --archive --from 10001 --seeds 30")
-            .full(1200, Background, "{checked}/sim --archive --from 10001 --seeds 500"),
+            .full(1200, Background, "{checked}/sim --archive --from $(seeds 10001) --seeds 500"),
         suite("sim-tamper", "what an archive calls restorable restores, although its store loses and hides objects")
             .short(50, Background, "{debug}/sim --tamper --from 20001 --seeds 15")
-            .full(1500, Background, "{checked}/sim --tamper --from 20001 --seeds 500"),
+            .full(1500, Background, "{checked}/sim --tamper --from $(seeds 20001) --seeds 500"),
         suite("sim-damage", "simulated clusters with damaged files give no wrong value, and repair themselves")
             .short(80, Background, "{debug}/sim --damage --from 30001 --seeds 12")
-            .full(1200, Background, "{checked}/sim --damage --from 30001 --seeds 400"),
+            .full(1200, Background, "{checked}/sim --damage --from $(seeds 30001) --seeds 400"),
         suite("sim-differ", "simulated members whose data differs find that out, and keep the right data")
             .short(40, Background, "{debug}/sim --differ --from 40001 --seeds 12")
-            .full(600, Background, "{checked}/sim --differ --from 40001 --seeds 400"),
+            .full(600, Background, "{checked}/sim --differ --from $(seeds 40001) --seeds 400"),
         suite("sim-operator", "simulated clusters keep their promises under a careless operator")
             .short(40, Background, "{debug}/sim --operator --seeds 30")
-            .full(600, Background, "{checked}/sim --operator --seeds 2000"),
+            .full(600, Background, "{checked}/sim --operator --from $(seeds 1) --seeds 2000"),
         suite("sim-soak", "a simulated cluster keeps its promises for a long time").full(
             300,
             Background,
-            "{checked}/sim --soak --steps 300000",
+            "{checked}/sim --soak --steps 300000 --seed $(seeds 1)",
         ),
     ]
 }
@@ -317,9 +340,11 @@ fn faults() -> Vec<Suite> {
         .full(
             1800,
             Alone,
-            "QUORATE_SEEDS=300 cargo test --test programs comparison::what_works_at_a_member | tee $TMPDIR/out
+            "QUORATE_SEEDS=$(seeds 0)..$(seeds 300) \\
+                   cargo test --test programs comparison::what_works_at_a_member | tee $TMPDIR/out
                  grep -q 'ok. 1 passed' $TMPDIR/out
-                 QUORATE_SEEDS=100 cargo test --test programs comparison::what_works_at_etcd | tee $TMPDIR/out
+                 QUORATE_SEEDS=$(seeds 0)..$(seeds 100) \\
+                   cargo test --test programs comparison::what_works_at_etcd | tee $TMPDIR/out
                  grep -q 'ok. 2 passed' $TMPDIR/out",
         ),
         suite("usage", "the counted usage equals a full count after many more writes than in `cargo test`")
@@ -338,7 +363,7 @@ fn faults() -> Vec<Suite> {
         suite("crash", "no acknowledged write is lost when a server is killed")
             .needs(&[Disk])
             .short(5, Percent(100), "{debug}/e2e crash --ours {debug} --cycles 10")
-            .full(100, Percent(80), "{checked}/e2e crash --ours {checked} --cycles 60"),
+            .full(100, Percent(80), "{checked}/e2e crash --ours {checked} --cycles 60 --seed $(seeds 1)"),
         suite("failpoints", "no acknowledged write is lost when a member panics at any failpoint").short(
             75,
             Percent(20),
@@ -356,7 +381,8 @@ fn faults() -> Vec<Suite> {
                 800,
                 Percent(120),
                 "phases=network5,network3,disks3,full3,stall3,sizes,split
-                 {checked}/e2e cluster-faults --ours {checked} --phases $phases --rounds 2 --hold-ms 8000",
+                 {checked}/e2e cluster-faults --ours {checked} --phases $phases --rounds 2 --hold-ms 8000 \\
+                 --seed $(seeds 1)",
             ),
         suite(
             "doctor",
@@ -375,34 +401,45 @@ fn faults() -> Vec<Suite> {
         suite("operator", "real clusters keep their promises under a careless operator, also beside etcd")
             .needs(&[Root, Program("nft"), Program("setpriv")])
             .short(120, Percent(60), "{debug}/operator-real --ours {debug} {3.5} {3.7} --from 40 --seeds 6 --jobs 4")
-            .full(3700, Percent(100), "{checked}/operator-real --ours {checked} {3.5} {3.7} {previous} --minutes 60"),
+            .full(
+                3700,
+                Percent(100),
+                "{checked}/operator-real --ours {checked} {3.5} {3.7} {previous} --from $(seeds 1) --minutes 60",
+            ),
         suite("operator-procedures", "what people do to the files works wherever it works with etcd")
             .needs(&[Root, Program("nft"), Program("setpriv")])
             .short(45, Percent(120), "{debug}/operator-real --procedures --ours {debug} {3.7} --seeds 16 --jobs 6")
             .full(
                 1200,
                 Percent(160),
-                "{checked}/operator-real --procedures --ours {checked} {3.7} --seeds 500 --jobs 6",
+                "{checked}/operator-real --procedures --ours {checked} {3.7} --from $(seeds 1) --seeds 500 --jobs 6",
             ),
         suite("operator-answers", "what `can-stop` and `doctor` call safe is safe, beside broken links and disks")
             .needs(&[Root, Program("nft"), Program("setpriv"), Program("cc")])
             .short(50, Percent(40), "{debug}/operator-real --answers --ours {debug} {3.7} --from 9 --seeds 3")
-            .full(3700, Percent(80), "{checked}/operator-real --answers --ours {checked} {3.7} --minutes 60 --jobs 6"),
-        suite("operator-upgrade", "an upgrade keeps writes, members, size and pause; `doctor` judges the last release")
-            .needs(&[Root, Program("nft"), Program("setpriv")])
             .full(
-                200,
-                Percent(40),
-                "operator() { {checked}/operator-real --ours {checked} {3.7} {previous} \"$@\"; }
+                3700,
+                Percent(80),
+                "{checked}/operator-real --answers --ours {checked} {3.7} --from $(seeds 1) --minutes 60 --jobs 6",
+            ),
+        suite(
+            "operator-upgrade",
+            "an upgrade and the way back keep writes and settings; `doctor` judges the last release",
+        )
+        .needs(&[Root, Program("nft"), Program("setpriv")])
+        .full(
+            400,
+            Percent(40),
+            "operator() { {checked}/operator-real --ours {checked} {3.7} {previous} \"$@\"; }
                  operator --upgrade
                  actions='cluster-size 3; dns 1,2,3; bootstrap previous 1,2,3'
                  for machine in 1 2 3; do actions+=\"; settle; impair large $machine; wait 25000; partition none\"; done
                  operator --replay \"$actions\"",
-            ),
+        ),
         suite("archive", "archives in MinIO and Azurite restore after faults; a lost majority is recovered")
             .needs(&[Installed("stores"), Program("curl"), Program("openssl")])
             .short(150, Percent(60), "tests/archive/run --ours {debug} {3.7}")
-            .full(1100, Percent(60), "tests/archive/run --ours {checked} {3.7} --full"),
+            .full(1100, Percent(60), "tests/archive/run --ours {checked} {3.7} --full --seed $(seeds 1)"),
     ]
 }
 
