@@ -146,6 +146,24 @@ impl Acceptor {
         self.shared.identity.get().cert.iter().filter_map(|der| Certificate::parse(der).ok()).collect()
     }
 
+    /// Whether clients must present a certificate.
+    pub fn verifies_clients(&self) -> bool {
+        self.shared.verifier.is_some()
+    }
+
+    /// An authority of this listener's clients whose certificates `other` verifies and accepts too, whatever their
+    /// names. May block.
+    pub fn authority_accepted_by(&self, other: &Acceptor) -> Option<Certificate> {
+        let own_rules = &self.shared.verifier.as_ref()?.rules;
+        let other_rules = &other.shared.verifier.as_ref()?.rules;
+        if !other_rules.allows_any_name() {
+            return None;
+        }
+        self.shared.reloader.reload_if_changed();
+        other.shared.reloader.reload_if_changed();
+        own_rules.roots.get().first_trusted_by(&other_rules.roots.get(), UnixTime::now()).cloned()
+    }
+
     /// Disables HTTP/2, for listeners that support only HTTP/1.1.
     pub fn for_http1(self) -> Acceptor {
         Acceptor { http1_only: true, ..self }

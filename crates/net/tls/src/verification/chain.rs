@@ -50,6 +50,15 @@ impl Roots {
         self.all.iter().map(|root| root.subject.as_slice())
     }
 
+    /// One of these whose certificates `others` trust too, because they contain it or its issuer.
+    pub(crate) fn first_trusted_by(&self, others: &Roots, now: UnixTime) -> Option<&Certificate> {
+        self.all.iter().find(|root| {
+            // An authority that was renewed with the same key has another certificate.
+            let has_twin = others.of(&root.subject).any(|other| other.key == root.key);
+            has_twin || verify(root, &self.all, others, Purpose::Client, now).is_ok()
+        })
+    }
+
     fn of(&self, subject: &[u8]) -> impl Iterator<Item = &Certificate> {
         self.by_subject.get(subject).into_iter().flatten().map(|index| &self.all[*index])
     }

@@ -54,11 +54,14 @@ impl VerificationRules {
         self.check_revoked(chain)
     }
 
+    pub fn allows_any_name(&self) -> bool {
+        self.allowed_cns.is_empty() && self.allowed_hostnames.is_empty()
+    }
+
     fn check_allowed(&self, leaf: &Certificate) -> Result<(), CertError> {
         let cn = self.allowed_cns.iter().any(|cn| cn == leaf.common_name());
         let host = self.allowed_hostnames.iter().any(|host| host_names::check_host(leaf, host).is_ok());
-        let any = self.allowed_cns.is_empty() && self.allowed_hostnames.is_empty();
-        if any || cn || host { Ok(()) } else { Err(CertError::NotAllowed) }
+        if self.allows_any_name() || cn || host { Ok(()) } else { Err(CertError::NotAllowed) }
     }
 
     /// Like in etcd, all presented certificates are checked, even if they are not part of the chain to an authority.
