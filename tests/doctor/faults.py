@@ -71,10 +71,10 @@ def with_shim(c: Cluster, variable: str) -> Path:
     return c.folder / "millis"
 
 
-def certify(c: Cluster, name: str, days: int) -> Path:
+def certify(c: Cluster, name: str, days: int, *options: str) -> Path:
     key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", f"{c.folder}/{name}.key"]
     words = ["openssl", "req", "-x509", *key, "-out", f"{c.folder}/{name}.crt", "-subj", f"/CN={name}", "-days", str(days)]
-    subprocess.run(words, check=True, capture_output=True)
+    subprocess.run([*words, *options], cwd=c.folder, check=True, capture_output=True)
     return c.folder / f"{name}.crt"
 
 

@@ -431,3 +431,39 @@ def password_for_joining_is_stale(c: Cluster) -> None:
     c.ctl_flags = ["--user=root:new"]
     c.expect("join-password", "m1", in_metric=False)
     file.write_text("new\n")
+
+
+@fault
+def clients_get_into_the_peer_port(c: Cluster) -> None:
+    def issue(name: str, issuer: str) -> Path:
+        return certify(c, name, 400, "-CA", f"{issuer}.crt", "-CAkey", f"{issuer}.key", "-addext", "subjectAltName=IP:127.0.0.1")
+
+    def restart(*flags: str) -> None:
+        if c.servers:
+            c.servers[1].stop()
+        files = ["--cert-file=root.crt", "--key-file=root.key", "--trusted-ca-file=clients.crt", "--client-cert-auth"]
+        c.add(1, c.ours / "etcd", *files, "--peer-cert-file=peer.crt", "--peer-key-file=peer.key", *flags, among=[1]).ready()
+
+    company = certify(c, "company", 400).read_text()
+    clients, members = (issue(name, "company").read_text() for name in ("clients", "members"))
+    issue("peer", "members")
+    c.scheme, c.without_console = "https", {1}
+    c.ctl_flags = [f"--cacert={c.folder}/clients.crt", f"--cert={issue('root', 'clients')}", f"--key={c.folder}/root.key"]
+    trusted = c.folder / "trusted.crt"
+    trusted.write_text(members + clients)
+    restart(f"--peer-trusted-ca-file={trusted}")
+    c.expect_nothing()
+    for command in "user add root:secret", "auth enable":
+        c.ctl(*command.split())
+    c.expect("peer-port-open", "the CA 'clients'", in_metric=False)
+    trusted.write_text(members)
+    c.expect_nothing()
+    # A client can send the certificate of its CA along.
+    trusted.write_text(members + company)
+    c.expect("peer-port-open", "the CA 'clients'", in_metric=False)
+    for names in "--peer-cert-allowed-cn=peer", "--peer-cert-allowed-hostname=peer.example":
+        restart(f"--peer-trusted-ca-file={trusted}", names)
+        c.expect_nothing()
+    restart(f"--listen-peer-urls=https://0.0.0.0:{c.port(1, 1)}")
+    c.expect("peer-port-open", "asks for no certificate", in_metric=False)
+    restart()

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Adds the public items of the crate `client` to the module of its tests that names all released ones.
+"""Adds the public items of the crate `client`, or its messages in `proto`, to the module of its tests that names all released ones.
 
-  tests/released/client_api.py CLIENT.JSON      README.md has the command that makes the file with rustdoc
+  tests/released/client_api.py CRATE.JSON       README.md has the command that makes the file with rustdoc
 
 Each item becomes one line of Rust that compiles only while a program can use the item in the same way. Lines are
 never removed. A kind of item or type that this program does not know is an error.
@@ -37,6 +37,7 @@ PUBLIC_MODULES = {
     "http_body_util::full": "http_body_util",
     "hyper::body::incoming": "hyper::body",
     "prost::message": "prost",
+    "std::collections::hash::map": "std::collections",
     "tls::error": "tls",
     "tls::handshake::connector": "tls",
     "tls::settings": "tls",
@@ -52,6 +53,8 @@ PUBLIC_MODULES = {
 PRELUDE = {"Clone", "Copy", "Default", "Eq", "Fn", "Future", "Into", "Option", "PartialEq", "Result", "Send", "String", "Sync", "ToString", "TryInto", "Unpin", "Vec"}
 # Traits that a program can't name as a bound, or that follow from private fields and are no promise.
 IGNORED_TRAITS = {"Drop", "Freeze", "RefUnwindSafe", "StructuralPartialEq", "UnsafeUnpin", "UnwindSafe"}
+# The modules of `proto` with the messages of the client's calls. `reports` is meant to grow.
+MESSAGE_MODULES = {"authpb", "etcdserverpb", "health", "mvccpb", "quoratepb", "v3electionpb", "v3lockpb"}
 CHANNEL = "tonic::transport::Channel"
 
 
@@ -69,7 +72,8 @@ class Crate:
         if doc["format_version"] != FORMAT_VERSION:
             sys.exit(f"rustdoc's format is {doc['format_version']} now, not {FORMAT_VERSION}: adapt this program")
         self.doc = doc
-        self.exports = list(self._walk(doc["root"], "client"))
+        self.name: str = self.item(doc["root"])["name"]
+        self.exports = list(self._walk(doc["root"], self.name))
         self.public_paths = {id_: path for path, id_ in self.exports}
 
     def item(self, id_: int) -> Json:
@@ -270,12 +274,27 @@ def lines(crate: Crate, path: str, id_: int) -> Iterator[str]:
             raise NotImplementedError(f"{path} is a {kind}")
 
 
+def message_lines(crate: Crate, path: str, id_: int) -> Iterator[str]:
+    """A struct literal with all fields and their types, or a match with all variants."""
+    if path.split("::")[1] not in MESSAGE_MODULES:
+        return
+    kind, inner = variant(crate.item(id_)["inner"])
+    if kind == "enum":
+        yield next(data_type(crate, path, kind, inner))
+        return
+    fields = [crate.item(field) for field in inner["kind"]["plain"]["fields"]]
+    types = ", ".join(Writer(crate, {}).type(field["inner"]["struct_field"]) for field in fields)
+    names = ", ".join("r#type" if field["name"] == "type" else field["name"] for field in fields)
+    yield f"const _: fn({types}) -> {path} = |{names}| {path} {{ {names} }};"
+
+
 def main() -> None:
     if len(sys.argv) != 2:
         sys.exit(__doc__)
     crate = Crate(json.loads(Path(sys.argv[1]).read_text()))
     old = MODULE.read_text().removeprefix(HEAD).splitlines() if MODULE.exists() else []
-    new = [line for path, id_ in sorted(crate.exports) for line in lines(crate, path, id_)]
+    lines_of = message_lines if crate.name == "proto" else lines
+    new = [line for path, id_ in sorted(crate.exports) for line in lines_of(crate, path, id_)]
     merged = list(dict.fromkeys(old + new))
     MODULE.write_text(HEAD + "".join(f"{line}\n" for line in merged))
     print(f"{len(merged) - len(old)} lines added to {MODULE}")

@@ -12,7 +12,7 @@ use integrity::{Admission, Senders};
 use node::Event;
 use node::boot::verdict::{self, Keeper};
 use proto::etcdserverpb::Member;
-use proto::quoratepb::IntegrityFacts;
+use proto::reports::IntegrityFacts;
 
 use crate::event_counts::EventKind;
 use crate::faults::damage::member_dir;

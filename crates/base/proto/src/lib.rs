@@ -45,6 +45,9 @@ packages! {
     quoratepb, "quoratepb.rs";
     /// Raft messages, entries and configurations.
     raftpb, "raftpb.rs";
+    /// The messages of `doctor` and the autopilot with all their fields. Any release may add fields and enum values
+    /// here. Their namesakes in [`quoratepb`] keep those of 0.2.0, for programs that build them with struct literals.
+    reports, "reports.rs";
     /// The format of snapshot files.
     snappb, "snappb.rs";
     /// The election service.

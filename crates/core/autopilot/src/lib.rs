@@ -20,7 +20,7 @@ mod tests;
 use std::time::Duration;
 
 use proto::etcdserverpb::Member;
-use proto::quoratepb::{MemberReadiness, MemberReport};
+use proto::reports::{MemberReadiness, MemberReport};
 pub use round::{Autopilot, Contact, Inputs, RaftView, dead_members, heard_members};
 
 /// The time between two rounds.

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use proto::quoratepb::MemberReadiness;
+use proto::reports::MemberReadiness;
 
 use crate::{Decision, Options, Seen, Step, rank, readiness, seconds};
 

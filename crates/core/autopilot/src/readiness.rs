@@ -6,7 +6,7 @@
 //! Each verdict is a sentence with the reason.
 
 use proto::etcdserverpb::Member;
-use proto::quoratepb::MemberReadiness;
+use proto::reports::MemberReadiness;
 
 use crate::{majority, name_of};
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use proto::etcdserverpb::Member;
-use proto::quoratepb::{AutopilotStatusResponse, MemberHealth, MemberReport};
+use proto::reports::{AutopilotStatusResponse, MemberHealth, MemberReport};
 
 use crate::brake::{Brake, Held};
 use crate::leadership::Leadership;

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use proto::quoratepb::MemberReport;
+use proto::reports::MemberReport;
 
 const SAMPLES_MAX: usize = 15;
 const SAMPLES_MIN: usize = 8;

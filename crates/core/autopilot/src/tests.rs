@@ -2,7 +2,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use proto::etcdserverpb::Member;
-use proto::quoratepb::{MemberLinks, MemberReport};
+use proto::quoratepb::MemberLinks;
+use proto::reports::MemberReport;
 
 use crate::Step::{LiftNoSpace, MoveLeader, Promote, Remove};
 use crate::comparison::Standing::{Disputed, Outvoted, Trusted};

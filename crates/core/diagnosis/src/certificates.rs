@@ -1,9 +1,10 @@
-//! Certificates that end, that can't be used, or that other members refuse.
+//! Certificates that end, that can't be used, that other members refuse, or that open too much.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use proto::quoratepb::link_facts::Cause;
-use proto::quoratepb::{CertificateFacts, Finding, LinkFacts, MemberFacts};
+use proto::quoratepb::{CertificateFacts, Finding};
+use proto::reports::link_facts::Cause;
+use proto::reports::{LinkFacts, MemberFacts};
 
 use crate::cluster::Cluster;
 use crate::finding::{Parts, critical, shown, span, warning};
@@ -21,6 +22,26 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
         let of_file = |file| unusable(cluster, facts, file).or_else(|| outside_validity(cluster, facts, file));
         findings.extend(files.into_values().filter_map(of_file).map(|finding| finding.of(facts.id)));
     }
+    findings.extend(open_peer_port(cluster));
+}
+
+/// Without users every client may do everything anyway, as in the clusters of kubeadm, which have one CA.
+fn open_peer_port(cluster: &Cluster<'_>) -> Option<Finding> {
+    let open = || cluster.reporting().filter(|facts| facts.has_users && !facts.peer_port_opening.is_empty());
+    let ids = || open().map(|facts| facts.id);
+    open().next().map(|first| {
+        warning(
+            "peer-port-open",
+            format!("A client's certificate is accepted at the peer port of {}", cluster.names(ids())),
+        )
+        .because(format!("On {}, {}.", cluster.name(first.id), shown(first.peer_port_opening.as_bytes())))
+        .so("A client that reaches that port can read and change everything, whatever its roles.")
+        .remedy(
+            "Use https:// between members, with a CA of their own in --peer-trusted-ca-file, or with the names of \
+                 all their certificates in --peer-cert-allowed-cn (docs/tls.md).",
+        )
+        .of_all(ids())
+    })
 }
 
 fn unusable(cluster: &Cluster<'_>, facts: &MemberFacts, file: &CertificateFacts) -> Option<Finding> {

@@ -1,10 +1,9 @@
 //! What follows from the facts for all rules: who runs, who leads, and who is cut off.
 
 use proto::etcdserverpb::{AlarmMember, AlarmType, Member};
-use proto::quoratepb::member_facts::Detail;
-use proto::quoratepb::{
-    Attempt, ClusterFacts, FailedEndpoint, IntegrityFacts, LinkFacts, MemberFacts, SizeFacts, Trial,
-};
+use proto::quoratepb::{Attempt, FailedEndpoint, SizeFacts, Trial};
+use proto::reports::member_facts::Detail;
+use proto::reports::{ClusterFacts, IntegrityFacts, LinkFacts, MemberFacts};
 
 use crate::finding::shown;
 use crate::readiness;

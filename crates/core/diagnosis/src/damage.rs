@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use integrity::repair::can_donate;
-use proto::quoratepb::{Finding, IntegrityFacts};
+use proto::quoratepb::Finding;
+use proto::reports::IntegrityFacts;
 
 use crate::cluster::Cluster;
 use crate::finding::{Parts, count, critical, shown, span, warning};

@@ -1,8 +1,9 @@
 //! Facts from several sources, made into one set.
 
 use proto::etcdserverpb::{AlarmMember, AlarmType, StatusResponse};
-use proto::quoratepb::member_facts::Detail;
-use proto::quoratepb::{ClusterFacts, MemberFacts, StoreFacts};
+use proto::quoratepb::StoreFacts;
+use proto::reports::member_facts::Detail;
+use proto::reports::{ClusterFacts, MemberFacts};
 
 /// A status has no times. A member that is so many entries behind refuses requests.
 const OVERDUE_ENTRIES: u64 = 5000;

@@ -1,7 +1,8 @@
 //! Whether the cluster does its job: writes, linearizable reads, client URLs and tokens. These findings need no known
 //! cause, so an unknown one can't look healthy.
 
-use proto::quoratepb::{Attempt, ClusterFacts, Diagnosis, FailedEndpoint, Finding, Trial};
+use proto::quoratepb::{Attempt, Diagnosis, FailedEndpoint, Finding, Trial};
+use proto::reports::ClusterFacts;
 
 use crate::attempts::SLOW_MS;
 use crate::cluster::{Cluster, Request};

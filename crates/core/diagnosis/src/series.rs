@@ -1,7 +1,8 @@
 //! The members' episodes of one kind, as the rules about the past read them.
 
-use proto::quoratepb::episode::Kind;
-use proto::quoratepb::{Episode, Finding, MemberFacts};
+use proto::quoratepb::Finding;
+use proto::reports::episode::Kind;
+use proto::reports::{Episode, MemberFacts};
 
 use crate::cluster::Cluster;
 use crate::finding::{Parts, count, span};

@@ -1,8 +1,9 @@
 //! Alarms, the size of the database, and the disks.
 
 use proto::etcdserverpb::AlarmType;
-use proto::quoratepb::member_facts::Detail;
-use proto::quoratepb::{DiskFacts, Finding, MemberFacts, StoreFacts};
+use proto::quoratepb::{DiskFacts, Finding, StoreFacts};
+use proto::reports::MemberFacts;
+use proto::reports::member_facts::Detail;
 
 use crate::cluster::Cluster;
 use crate::damage;

@@ -1,6 +1,7 @@
 use proto::etcdserverpb::{AlarmMember, AlarmType, Member, ResponseHeader, StatusResponse};
-use proto::quoratepb::member_facts::Detail;
 use proto::quoratepb::*;
+use proto::reports::member_facts::Detail;
+use proto::reports::{ClusterFacts, Episode, IntegrityFacts, LinkFacts, MemberFacts, episode, link_facts};
 
 use super::{diagnose, facts, shell_word};
 

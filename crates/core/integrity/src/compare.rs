@@ -1,6 +1,7 @@
 //! Compares two members. `None` always means that they could not be compared.
 
-use proto::quoratepb::{CompactionHash, IntegrityFacts, StateDigest};
+use proto::quoratepb::{CompactionHash, StateDigest};
+use proto::reports::IntegrityFacts;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {

@@ -9,7 +9,7 @@ mod senders;
 #[cfg(test)]
 mod tests;
 
-use proto::quoratepb::IntegrityFacts;
+use proto::reports::IntegrityFacts;
 
 pub use judge::{Judge, Verdict};
 pub use requests::{RequestKind, check_request};

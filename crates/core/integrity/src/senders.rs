@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use proto::quoratepb::IntegrityFacts;
+use proto::reports::IntegrityFacts;
 
 use crate::repair::Situation;
 use crate::{Judge, is_fit, is_outvoted, may_differ};

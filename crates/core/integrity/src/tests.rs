@@ -1,7 +1,8 @@
 use std::time::Duration;
 
 use proto::etcdserverpb::Member;
-use proto::quoratepb::{CompactionHash, IntegrityFacts, StateDigest};
+use proto::quoratepb::{CompactionHash, StateDigest};
+use proto::reports::IntegrityFacts;
 
 use crate::repair::{Obstacle, Situation};
 use crate::{Judge, Senders, Verdict};

@@ -2,7 +2,8 @@
 //! the files that it needs.
 
 use crate::next_start::{Start, check_writable, unusable};
-use config::Config;
+use crate::peer_port;
+use config::{Config, Url};
 use proto::quoratepb::{CertificateFacts, UnusableFile};
 use runtime::latest::Background;
 use sockets::security::{CertificateFile, Listeners};
@@ -30,6 +31,7 @@ struct Inventory {
     /// Those of the database and of the log, with the setting that names them.
     folders: [(&'static str, PathBuf); 2],
     start: Start,
+    listen_peer_urls: Vec<Url>,
 }
 
 #[derive(Clone, Default)]
@@ -42,6 +44,7 @@ pub struct Found {
     pub is_in_memory: bool,
     /// What the configuration file says now, if there is one.
     pub forces_new_cluster: Option<bool>,
+    pub peer_port_opening: Option<String>,
 }
 
 impl Files {
@@ -49,7 +52,8 @@ impl Files {
         let log_flag = if config.wal_dir.is_some() { "--wal-dir" } else { "--data-dir" };
         let folders =
             [("--data-dir", member::startup::options::member_dir(config).snap()), (log_flag, config.wal_path())];
-        let inventory = Inventory { certificates, folders, start: Start::new(config) };
+        let listen_peer_urls = config.listen_peer_urls.clone();
+        let inventory = Inventory { certificates, folders, start: Start::new(config), listen_peer_urls };
         Files { inventory: Arc::new(inventory), found: Background::default() }
     }
 
@@ -80,6 +84,7 @@ impl Inventory {
             unusable: folders.chain(next.unusable).collect(),
             is_in_memory: self.folders.iter().any(|(_, path)| is_in_memory(path)),
             forces_new_cluster: next.forces_new_cluster,
+            peer_port_opening: peer_port::opening(&self.certificates, &self.listen_peer_urls),
         }
     }
 }

@@ -9,6 +9,7 @@ mod latencies;
 mod links;
 mod next_start;
 mod own;
+mod peer_port;
 mod probes;
 mod readiness;
 mod settings;
@@ -26,10 +27,8 @@ use integrity_driver::IntegrityDriver;
 use member::context::MemberContext;
 use member::handle::MemberHandle;
 use peer::WriteProof;
-use proto::quoratepb::{
-    Attempt, CertificateFacts, ClusterFacts, ConflictFacts, LinkFacts, MemberFacts, MemberReadiness, ServiceFacts,
-    Setting, SizeFacts,
-};
+use proto::quoratepb::{Attempt, CertificateFacts, ConflictFacts, ServiceFacts, Setting, SizeFacts};
+use proto::reports::{ClusterFacts, LinkFacts, MemberFacts, MemberReadiness};
 use runtime::latest::Latest;
 use starts::StartRecord;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};

@@ -6,8 +6,9 @@ use futures_util::future::{join_all, select_ok};
 use peer::{Dialing, PeerClient, ReportRequest, RequestError, WriteProof};
 use prost::Message;
 use proto::etcdserverpb::Member;
-use proto::quoratepb::member_facts::Detail;
-use proto::quoratepb::{Attempt, LinkFacts, MemberFacts};
+use proto::quoratepb::Attempt;
+use proto::reports::member_facts::Detail;
+use proto::reports::{LinkFacts, MemberFacts};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 

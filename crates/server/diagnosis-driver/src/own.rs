@@ -6,9 +6,10 @@ use diagnosis::timeline::millis;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use peer::WriteProof;
-use proto::quoratepb::episode::Kind;
-use proto::quoratepb::member_facts::Detail;
-use proto::quoratepb::{DiskFacts, IntegrityFacts, MemberFacts, StoreFacts};
+use proto::quoratepb::{DiskFacts, StoreFacts};
+use proto::reports::episode::Kind;
+use proto::reports::member_facts::Detail;
+use proto::reports::{IntegrityFacts, MemberFacts};
 use std::time::{Duration, UNIX_EPOCH};
 
 /// The history is counted in a store above a quarter of its quota, or above this.
@@ -100,6 +101,7 @@ impl Doctor {
             write_latency,
             read_latency,
             tells_next_start: true,
+            peer_port_opening: files.peer_port_opening.unwrap_or_default(),
             // Only members need the numbers that they compare.
             integrity: Some(IntegrityFacts {
                 digests: Vec::new(),

@@ -12,7 +12,7 @@ use node::boot::LastKnown;
 use node::repair::{StagedDb, reason_to_keep_offline};
 use peer::Dialing;
 use proto::etcdserverpb::Member;
-use proto::quoratepb::IntegrityFacts;
+use proto::reports::IntegrityFacts;
 use runtime::service_manager::LongStart;
 use telemetry::logging;
 use wal::aside::Reason;

@@ -7,7 +7,9 @@ use futures_util::future::join_all;
 use integrity::repair::Situation;
 use peer::{Dialing, PeerClient, RequestError};
 use proto::etcdserverpb::Member;
-use proto::quoratepb::{DatabaseRequest, IntegrityFacts, IntegrityRequest, IntegrityResponse};
+use proto::quoratepb::{DatabaseRequest, IntegrityRequest};
+use proto::reports::IntegrityFacts;
+use proto::reports::IntegrityResponse;
 
 pub(crate) struct Peers {
     pub client: PeerClient,

@@ -10,7 +10,7 @@ use autopilot::stored::Stored;
 use config::{Config, member_options};
 use node::{Event, LearnerQuestion, SettingsReader, Status};
 use proto::etcdserverpb::{InternalRaftRequest, Member, TxnRequest};
-use proto::quoratepb::{AutopilotStatusResponse, MemberReport};
+use proto::reports::{AutopilotStatusResponse, MemberReport};
 
 use super::member::ApplierTask;
 use super::requests::{ANSWER_TIMEOUT, NO_MEMBER, REQUEST_TIMEOUT, Response};

@@ -3485,6 +3485,14 @@ pub static MESSAGES: &[Message] = &[
                 repeated: false,
                 oneof: None,
             },
+            Field {
+                number: 43,
+                name: "peer_port_opening",
+                camel: "peerPortOpening",
+                kind: FieldType::String,
+                repeated: false,
+                oneof: None,
+            },
         ],
     },
     Message {

@@ -20,6 +20,18 @@ fn stale_passwords_are_one_finding() {
 }
 
 #[test]
+fn open_peer_ports_are_one_finding_once_there_are_users() {
+    let titles = |has_users| {
+        after(|cluster| {
+            cluster.facts.iter_mut().for_each(|facts| facts.has_users = has_users);
+            cluster.facts[1..].iter_mut().for_each(|facts| facts.peer_port_opening = "one CA".into());
+        })
+    };
+    assert_eq!(titles(false), [""; 0]);
+    assert_eq!(titles(true), ["A client's certificate is accepted at the peer port of m1, m2"]);
+}
+
+#[test]
 fn a_directory_that_takes_no_files_is_critical() {
     let is_critical = |setting: &str| {
         let mut cluster = healthy();

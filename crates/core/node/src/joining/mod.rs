@@ -21,7 +21,7 @@ use std::time::Duration;
 use autopilot::stored::Stored;
 use autopilot::{Options, name_of};
 use proto::etcdserverpb::Member;
-use proto::quoratepb::AutopilotStatusResponse;
+use proto::reports::AutopilotStatusResponse;
 use serde::{Deserialize, Serialize};
 
 pub use self::founding::{Founder, Founding};

@@ -6,8 +6,9 @@ use std::time::Duration;
 use autopilot::comparison::Standing;
 use autopilot::{Contact, Decision, Inputs, RaftView, Step};
 use bytes::Bytes;
-use proto::quoratepb::{MemberLinks, MemberReport};
+use proto::quoratepb::MemberLinks;
 use proto::raftpb::{ConfChange, ConfChangeType};
+use proto::reports::MemberReport;
 use state::members::{ChangeContext, Member};
 
 use super::Node;

@@ -90,7 +90,7 @@ impl Node {
         self.now >= self.settled_at(since)
     }
 
-    /// For [`proto::quoratepb::MemberReport::doubtful_links`].
+    /// For [`proto::reports::MemberReport::doubtful_links`].
     pub(super) fn doubtful_links(&self) -> Vec<u64> {
         let is_steady = |id: &u64| self.links.streams.get(id).is_some_and(|it| it.is_open && self.is_settled(it.since));
         let was_broken = |id: &u64| self.links.broken.contains(id) && !self.links.backoff.has_passed(self.now);

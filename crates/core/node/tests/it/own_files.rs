@@ -9,8 +9,8 @@ use disk::{Disk, MemDisk, Open};
 use node::boot::verdict::{self, Verdict};
 use node::{BootError, BootNote, BootOptions, Config, Event};
 use proto::etcdserverpb::Metadata;
-use proto::quoratepb::IntegrityFacts;
 use proto::raftpb::{ConfChange, ConfChangeType};
+use proto::reports::IntegrityFacts;
 use wal::aside::Reason;
 use wal::{LogSpan, MemberDir, layout};
 

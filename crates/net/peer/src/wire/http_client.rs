@@ -14,7 +14,7 @@ use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::HOST;
 use hyper::{HeaderMap, Method, Request, Response};
 use hyper_util::rt::TokioIo;
-use proto::quoratepb::link_facts::Cause;
+use proto::reports::link_facts::Cause;
 use tls::RefusedCertificate;
 use tokio::time::Instant;
 

@@ -1,6 +1,7 @@
 //! The metrics of the autopilot and of `--join`.
 
-use proto::quoratepb::{ConflictFacts, MemberHealth};
+use proto::quoratepb::ConflictFacts;
+use proto::reports::MemberHealth;
 
 use super::Page;
 use super::text::{self, MetricType, label};

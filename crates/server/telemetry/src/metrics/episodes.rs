@@ -1,6 +1,6 @@
 //! Samples of what has gone wrong for clients, on their way from the client threads to the diagnosis.
 
-use proto::quoratepb::Episode;
+use proto::reports::Episode;
 use std::sync::{Mutex, PoisonError};
 
 /// For each kind, between two calls of [`ClientEpisodes::take`].
@@ -11,7 +11,7 @@ pub struct ClientEpisodes(Mutex<Vec<Episode>>);
 
 impl ClientEpisodes {
     /// `describe` is called only if the sample is kept.
-    pub fn note(&self, kind: proto::quoratepb::episode::Kind, describe: impl FnOnce(&mut Episode)) {
+    pub fn note(&self, kind: proto::reports::episode::Kind, describe: impl FnOnce(&mut Episode)) {
         // A flood of refusals must not make threads wait for each other.
         let Ok(mut samples) = self.0.try_lock() else { return };
         if samples.iter().filter(|sample| sample.kind == kind as i32).count() < SAMPLES_MAX {

@@ -11,7 +11,8 @@ use proto::errors::ClientError;
 use proto::etcdserverpb::{
     AlarmRequest, Member, MemberListRequest, MemberRemoveRequest, MoveLeaderRequest, ResponseHeader, StatusRequest,
 };
-use proto::quoratepb::{MemberReadiness, ReadinessRequest, ReadinessResponse};
+use proto::quoratepb::ReadinessRequest;
+use proto::reports::{MemberReadiness, ReadinessResponse};
 
 use super::views;
 use crate::context::Context;
@@ -209,7 +210,7 @@ impl<'a> Cluster<'a> {
 
     async fn ask_readiness(&self, client: &Client) -> Result<ReadinessResponse, Error> {
         let deadline = self.ctx.deadline().max(tokio::time::Instant::now() + READINESS_TIMEOUT_MIN);
-        client.until(Some(deadline)).call(&methods::READINESS, ReadinessRequest {}).await
+        client.until(Some(deadline)).call(&methods::reports::READINESS, ReadinessRequest {}).await
     }
 
     /// Removes a member if the rest has a ready majority. A leader first hands over to a member that `stays`: if it

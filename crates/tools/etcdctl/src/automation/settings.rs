@@ -10,7 +10,8 @@ use cli::{Command, Invocation, print};
 use client::{Client, Code, methods};
 use proto::errors::ClientError;
 use proto::etcdserverpb::{DeleteRangeRequest, Member, RangeRequest};
-use proto::quoratepb::{AutopilotStatusRequest, AutopilotStatusResponse};
+use proto::quoratepb::AutopilotStatusRequest;
+use proto::reports::AutopilotStatusResponse;
 
 use super::members::{Cluster, Halt, WAIT, persist};
 use crate::context::{self, Context};
@@ -122,7 +123,7 @@ fn set_size(invocation: &Invocation) -> Result<(), Exit> {
 
 /// Members of etcd, and those under a leader that runs etcd, have none. Then nobody rewrites the keys.
 pub(super) async fn leader_status(client: &Client) -> AutopilotStatusResponse {
-    client.call(&methods::AUTOPILOT_STATUS, AutopilotStatusRequest {}).await.unwrap_or_default()
+    client.call(&methods::reports::AUTOPILOT_STATUS, AutopilotStatusRequest {}).await.unwrap_or_default()
 }
 
 /// The keys, and the settings that they show. It waits while the leader has to undo a copy or a deletion.

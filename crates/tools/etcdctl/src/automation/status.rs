@@ -7,7 +7,8 @@ use cli::{Command, Invocation, print};
 use client::{Code, Error, methods};
 use ctl_common::archive::wants_json;
 use ctl_common::print::draw_table;
-use proto::quoratepb::{AutopilotStatusRequest, AutopilotStatusResponse, MemberHealth};
+use proto::quoratepb::AutopilotStatusRequest;
+use proto::reports::{AutopilotStatusResponse, MemberHealth};
 use serde_json::{Value, json};
 
 use super::members::Cluster;
@@ -28,11 +29,12 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let (is_json, cluster) = (wants_json(ctx.printer.format)?, Cluster::new(ctx)?);
         // Calls go to the endpoints in turn, of which some may run etcd.
         for _ in 0..2 * ctx.endpoints().len() {
-            let mut status = match cluster.timed().call(&methods::AUTOPILOT_STATUS, AutopilotStatusRequest {}).await {
-                Err(Error::Status { code: Code::Unimplemented, .. }) => continue,
-                Err(Error::Status { code: Code::FailedPrecondition, text }) => return Err(Exit::error(text)),
-                status => status?,
-            };
+            let mut status =
+                match cluster.timed().call(&methods::reports::AUTOPILOT_STATUS, AutopilotStatusRequest {}).await {
+                    Err(Error::Status { code: Code::Unimplemented, .. }) => continue,
+                    Err(Error::Status { code: Code::FailedPrecondition, text }) => return Err(Exit::error(text)),
+                    status => status?,
+                };
             status.members.sort_by(|one, other| autopilot::rank(&one.name).cmp(&autopilot::rank(&other.name)));
             return print(&if is_json { format!("{}\n", as_json(&status)) } else { as_text(&status) });
         }

@@ -3,7 +3,7 @@
 //! A member counts those as failed that it can't ask, although it may be the broken one itself. And etcd and earlier releases
 //! don't learn all that members of this release can tell.
 
-use proto::quoratepb::{MemberReadiness, ReadinessResponse};
+use proto::reports::{MemberReadiness, ReadinessResponse};
 
 /// Whether no other member can know more.
 pub fn is_complete(view: &ReadinessResponse) -> bool {

@@ -6,8 +6,9 @@ use client::{Client, Code, Error, http1, methods};
 use diagnosis::facts::LOGIN_TIMEOUT;
 use proto::errors::ClientError;
 use proto::etcdserverpb::{MemberListRequest, StatusRequest};
-use proto::quoratepb::member_facts::Detail;
-use proto::quoratepb::{Attempt, ClusterFacts, DiagnoseRequest, MemberFacts};
+use proto::quoratepb::{Attempt, DiagnoseRequest};
+use proto::reports::member_facts::Detail;
+use proto::reports::{ClusterFacts, MemberFacts};
 
 use super::etcd_metrics::Metrics;
 use crate::context::Context;
@@ -142,8 +143,10 @@ async fn ask_with(ctx: &Context, endpoint: &str, client: Client) -> Result<Answe
 }
 
 async fn diagnose(ctx: &Context, client: Client) -> Result<Answer, Error> {
-    let response =
-        client.until(Some(ctx.deadline() + GATHERING_TIME)).call(&methods::DIAGNOSE, DiagnoseRequest {}).await?;
+    let response = client
+        .until(Some(ctx.deadline() + GATHERING_TIME))
+        .call(&methods::reports::DIAGNOSE, DiagnoseRequest {})
+        .await?;
     let (header, facts) = (response.header.unwrap_or_default(), response.facts.unwrap_or_default());
     Ok(Answer { cluster_id: header.cluster_id, member_id: header.member_id, facts, client })
 }

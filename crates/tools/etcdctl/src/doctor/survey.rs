@@ -3,8 +3,9 @@
 use cli::exit::Exit;
 use diagnosis::facts::{LOGIN_TIMEOUT, is_same};
 use futures_util::future::join_all;
-use proto::quoratepb::member_facts::Detail;
-use proto::quoratepb::{ClusterFacts, Diagnosis, FailedEndpoint, MemberFacts, Trial};
+use proto::quoratepb::{Diagnosis, FailedEndpoint, Trial};
+use proto::reports::member_facts::Detail;
+use proto::reports::{ClusterFacts, MemberFacts};
 
 use super::endpoint::{self, Answer};
 use crate::context::Context;

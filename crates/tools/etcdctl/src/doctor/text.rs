@@ -1,7 +1,8 @@
 //! The diagnosis for a terminal.
 
 use ctl_common::print::cell;
-use proto::quoratepb::{ClusterFacts, Diagnosis, Finding};
+use proto::quoratepb::{Diagnosis, Finding};
+use proto::reports::ClusterFacts;
 
 const COLUMNS: usize = 100;
 

@@ -12,8 +12,9 @@ use proto::etcdserverpb::{
     AuthenticateRequest, HashKvRequest, HashKvResponse, LeaseRevokeRequest, Member, MemberListRequest, RangeRequest,
     StatusRequest,
 };
-use proto::quoratepb::member_facts::Detail;
-use proto::quoratepb::{Attempt, ClusterFacts, Trial};
+use proto::quoratepb::{Attempt, Trial};
+use proto::reports::ClusterFacts;
+use proto::reports::member_facts::Detail;
 use tokio::time::Instant;
 
 use super::endpoint::{self, Answer};
