@@ -101,7 +101,12 @@ pub fn run_generated<A: Script>(
 
 pub fn replay_actions(options: &Options, actions: &[Action]) -> Result<bool, BoxError> {
     let lacks = |program: &Program| !options.programs.has(*program);
-    if actions.iter().any(|action| matches!(action, Action::Bootstrap(program, _) if lacks(program))) {
+    let lacks_program = |action: &Action| match action {
+        Action::Bootstrap(program, _) => lacks(program),
+        Action::Downgrade(_) => lacks(&Program::Previous),
+        _ => false,
+    };
+    if actions.iter().any(lacks_program) {
         return Err("the actions need a program that no option names".into());
     }
     replay(options, actions)

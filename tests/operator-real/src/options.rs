@@ -101,7 +101,7 @@ fn command() -> Command {
             option("replay", "ACTIONS", "Runs these actions, as a failure has printed them"),
             Arg::new("upgrade")
                 .long("upgrade")
-                .help("Runs rolling upgrades from the last release")
+                .help("Runs rolling upgrades from the last release, and the way back")
                 .action(ArgAction::SetTrue)
                 .requires("previous")
                 .conflicts_with("replay"),

@@ -1,5 +1,5 @@
 //! A rolling upgrade from the last release, under load and with the autopilot, loses no write, changes no membership,
-//! and keeps size and pause. The usual checks see to writes and settings.
+//! and keeps size and pause. So does the way back. The usual checks see to writes and settings.
 
 use operator::parse_actions;
 
@@ -13,19 +13,23 @@ const EVENTS_FORBIDDEN: [&str; 2] = ["voter added", "voter removed"];
 
 /// Returns whether all variants have passed.
 pub fn run(options: &Options) -> Result<bool, BoxError> {
+    let upgrade = |order| one_by_one("stop", "upgrade", order);
+    let there_and_back = |signal| format!("{}; {}", upgrade([1, 2, 3]), one_by_one(signal, "downgrade", [2, 3, 1]));
+    // Settings of the last release must survive a deletion too.
+    let with_deletion = |order| format!("{}; delete-all; settle", upgrade(order));
+    let variants: [(&str, &str, String, &[&str]); 4] = [
+        ("upgrade", "resume", with_deletion([1, 2, 3]), &["autopilot resumed", "keys deleted"]),
+        ("upgrade while paused", "pause", with_deletion([3, 2, 1]), &["autopilot paused", "keys deleted"]),
+        ("upgrade and back", "resume", there_and_back("stop"), &["autopilot resumed"]),
+        ("upgrade and back after crashes", "pause", there_and_back("kill"), &["autopilot paused"]),
+    ];
     let mut has_passed = true;
-    for (title, setting, order) in [("upgrade", "resume", [1, 2, 3]), ("upgrade while paused", "pause", [3, 2, 1])] {
+    for (title, setting, steps, own_events) in variants {
         // The new members have another --cluster-size, so that a forgotten size would show.
         let before = format!("dns 1,2,3; bootstrap previous 1,2,3; settle; wait 3000; {setting}; cluster-size 5");
-        let restarts =
-            order.map(|machine| format!("stop {machine}; upgrade {machine}; start {machine}; settle; wait 3000"));
-        // The autopilot gets the time for a removal. Settings of the last release must survive a deletion too.
-        let after = "wait 10000; settle; delete-all; settle";
-        let actions = parse_actions(&format!("{before}; {}; {after}", restarts.join("; ")))?;
-        let verdict = run_and_report(options, title, &actions)?;
+        let verdict = run_and_report(options, title, &parse_actions(&format!("{before}; {steps}"))?)?;
         let has_happened = |event: &&str| verdict.counts.contains_key(*event);
-        let setting_event = if setting == "pause" { "autopilot paused" } else { "autopilot resumed" };
-        let expected = EVENTS_EXPECTED.into_iter().chain([setting_event, "keys deleted"]);
+        let expected = EVENTS_EXPECTED.iter().chain(own_events).copied();
         let missing: Vec<&str> = expected.filter(|event| !has_happened(event)).collect();
         let unwanted: Vec<&str> = EVENTS_FORBIDDEN.into_iter().filter(has_happened).collect();
         let events_are_right = missing.is_empty() && unwanted.is_empty();
@@ -35,4 +39,11 @@ pub fn run(options: &Options) -> Result<bool, BoxError> {
         has_passed &= events_are_right && verdict.failure.is_none();
     }
     Ok(has_passed)
+}
+
+/// The actions that end each member with `signal`, change its release, and start it again.
+fn one_by_one(signal: &str, change: &str, order: [u8; 3]) -> String {
+    let restart = |machine| format!("{signal} {machine}; {change} {machine}; start {machine}; settle; wait 3000");
+    // The autopilot gets the time for a removal.
+    format!("{}; wait 10000; settle", order.map(restart).join("; "))
 }

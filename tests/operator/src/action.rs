@@ -29,6 +29,8 @@ pub enum Action {
     ClusterSize(usize),
     /// Installs the current release, from the next start on.
     Upgrade(Machine),
+    /// Installs the last release again, from the next start on.
+    Downgrade(Machine),
     /// Gives the first machine the host name of the second, from its next start on.
     Rename(Machine, Machine),
     /// Kills the servers whose directories it touches, and changes the directories. A machine that loses its own

@@ -46,6 +46,7 @@ impl fmt::Display for Action {
             }
             Action::ClusterSize(size) => write!(out, "cluster-size {size}"),
             Action::Upgrade(machine) => write!(out, "upgrade {machine}"),
+            Action::Downgrade(machine) => write!(out, "downgrade {machine}"),
             Action::Rename(machine, host) => write!(out, "rename {machine} {host}"),
             Action::Disk(DiskChange::Wipe(machine)) => write!(out, "wipe {machine}"),
             Action::Disk(DiskChange::Damage(machine, seed)) => write!(out, "damage {machine} {seed}"),
@@ -88,6 +89,7 @@ fn parse_action(text: &str) -> Result<Action, String> {
         ["flags", one, ref pairs @ ..] => Action::Flags(machine(one)?, flags(pairs)?),
         ["cluster-size", size] => Action::ClusterSize(number(size)?),
         ["upgrade", one] => Action::Upgrade(machine(one)?),
+        ["downgrade", one] => Action::Downgrade(machine(one)?),
         ["rename", one, host] => Action::Rename(machine(one)?, machine(host)?),
         ["wipe", one] => Action::Disk(DiskChange::Wipe(machine(one)?)),
         ["damage", one, seed] => Action::Disk(DiskChange::Damage(machine(one)?, number(seed)?)),

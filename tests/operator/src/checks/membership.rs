@@ -32,9 +32,7 @@ pub(super) fn healthy_voters_removed(evidence: &mut Evidence) -> Vec<Objection> 
         // A learner may have been promoted between the two looks.
         let voters_at_most = (&before | &state.voters()).len();
         let was_asked = cluster.size_asked_min.is_some_and(|size| size < voters_at_most);
-        // The last release removes any surplus.
-        let has_surplus = cluster.sizes.values().first().is_some_and(|size| *size < voters_at_most);
-        if was_asked || (has_surplus && evidence.record.programs.contains(&Program::Previous)) {
+        if was_asked {
             continue;
         }
         for id in before.iter().filter(|id| !state.members.contains_key(id) && !cluster.removals.contains(id)) {
@@ -70,10 +68,6 @@ pub(super) fn majorities_lost(evidence: &mut Evidence) -> Vec<Objection> {
 }
 
 pub(super) fn endless_joins(evidence: &mut Evidence) -> Vec<Objection> {
-    // The last release has no such limit.
-    if evidence.record.programs.contains(&Program::Previous) {
-        return Vec::new();
-    }
     let additions = evidence.record.clusters.values().flat_map(|cluster| &cluster.additions);
     let objection = |(host, count): (&Machine, &usize)| Objection {
         subject: host.to_string(),
@@ -94,9 +88,10 @@ fn changes<'a>(evidence: &Evidence<'a>) -> Vec<(&'a ClusterRecord, &'a MemberSta
 
 pub(super) fn foreign_settings(evidence: &mut Evidence) -> Vec<Objection> {
     let Evidence { record, look, events, .. } = evidence;
-    // Only a leader of the current release restores the keys.
-    let all_are_current = look.members().all(|(machine, _)| record.machines[&machine].runs(Program::Current));
-    if !all_are_current || record.has_faults() {
+    // Only a leader of Quorate restores the keys.
+    let runs_quorate = |home: &MachineRecord| home.runs(Program::Current) || home.runs(Program::Previous);
+    let all_run_quorate = look.members().all(|(machine, _)| runs_quorate(&record.machines[&machine]));
+    if !all_run_quorate || record.has_faults() {
         return Vec::new();
     }
     let mut objections = Vec::new();

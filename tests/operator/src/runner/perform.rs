@@ -31,6 +31,7 @@ impl Runner<'_> {
             Action::Flags(machine, flags) => self.record.machine(*machine).flags = flags.clone(),
             Action::ClusterSize(size) => self.record.cluster_size = *size,
             Action::Upgrade(machine) => self.record.machine(*machine).program = Program::Current,
+            Action::Downgrade(machine) => self.record.machine(*machine).program = Program::Previous,
             Action::Rename(machine, host) => self.record.machine(*machine).host = *host,
             Action::Disk(change) => self.change_disk(change)?,
             Action::Dns(machines) => self.list(machines),
