@@ -1,5 +1,5 @@
 //! Checks the relative links of the documentation: each target must exist, and the README must link to each page under
-//! `docs/`, directly or indirectly.
+//! `docs/`, directly or indirectly. Also fits the links to a package, which lacks most of the source.
 
 use crate::{BoxError, root};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ const SKIPPED: [&str; 2] = ["node_modules", "target"];
 pub fn check() -> Result<(), BoxError> {
     let mut paths: Vec<PathBuf> = FILES.iter().map(PathBuf::from).collect();
     for folder in FOLDERS {
-        find_pages(Path::new(folder), &mut paths)?;
+        find_pages(&root(), Path::new(folder), &mut paths)?;
     }
     let mut pages = BTreeMap::new();
     for path in paths {
@@ -34,14 +34,40 @@ pub fn check() -> Result<(), BoxError> {
     Ok(())
 }
 
-/// Adds all Markdown files in `folder`, which is relative to the root.
-fn find_pages(folder: &Path, pages: &mut Vec<PathBuf>) -> Result<(), BoxError> {
-    for entry in std::fs::read_dir(root().join(folder))? {
+/// Rewrites the pages in `package`, a copy of some files of the repository, so that no link leads to a missing file.
+pub fn fit(package: &Path) -> Result<(), BoxError> {
+    let mut paths = Vec::new();
+    find_pages(package, Path::new(""), &mut paths)?;
+    for path in paths {
+        let is_missing = |link: &String| !package.join(resolve(&path, link).0).exists();
+        let mut text = std::fs::read_to_string(package.join(&path))?;
+        for link in Page::parse(&text).links.into_iter().filter(is_missing) {
+            text = without_link(&text, &link, &resolve(&path, &link).0).ok_or_else(|| {
+                format!("{}: packages lack {link}, so write its link as [text](target)", path.display())
+            })?;
+        }
+        std::fs::write(package.join(&path), text)?;
+    }
+    Ok(())
+}
+
+/// Replaces the first `[words](link)` by its words, and says where the target is.
+fn without_link(text: &str, link: &str, target: &Path) -> Option<String> {
+    let (before, after) = text.split_once(&format!("]({link})"))?;
+    let (before, words) = before.rsplit_once('[')?;
+    let place = format!("`{}` in the source", target.display());
+    let is_file_name = target.ends_with(words.trim_matches('`'));
+    Some(if is_file_name { format!("{before}{place}{after}") } else { format!("{before}{words} ({place}){after}") })
+}
+
+/// Adds all Markdown files in `folder`, which is relative to `root`.
+fn find_pages(root: &Path, folder: &Path, pages: &mut Vec<PathBuf>) -> Result<(), BoxError> {
+    for entry in std::fs::read_dir(root.join(folder))? {
         let entry = entry?;
         let path = folder.join(entry.file_name());
         if entry.file_type()?.is_dir() {
             if !SKIPPED.iter().any(|name| entry.file_name() == *name) {
-                find_pages(&path, pages)?;
+                find_pages(root, &path, pages)?;
             }
         } else if path.extension().is_some_and(|extension| extension == "md") {
             pages.push(path);
@@ -193,6 +219,17 @@ mod tests {
     fn a_single_backtick_hides_no_link() {
         let page = Page::parse("`` ` `` [a](a.md) `[no](link)`\n\na ` alone\n\n[b](b.md) `code`\n");
         assert_eq!(page.links, ["a.md", "b.md"]);
+    }
+
+    #[test]
+    fn a_link_to_the_source_becomes_text() {
+        let fitted = |text| without_link(text, "../tests/run", Path::new("tests/run"));
+        assert_eq!(
+            fitted("[a](a.md), [a\ntest](../tests/run).").unwrap(),
+            "[a](a.md), a\ntest (`tests/run` in the source)."
+        );
+        assert_eq!(fitted("See [`run`](../tests/run).").unwrap(), "See `tests/run` in the source.");
+        assert_eq!(fitted("[name]: ../tests/run"), None);
     }
 
     #[test]

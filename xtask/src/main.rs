@@ -1,12 +1,14 @@
 //! Chores of the repository: `cargo xtask <chore>`.
 //!
-//! - `test [NAME...] [--full] [--strict] [--list]`: runs the suites that `cargo test` does not (docs/testing.md).
+//! - `test [NAME...] [--full] [--part=2/4] [--strict] [--list]`: runs the suites that `cargo test` does not
+//!   (docs/testing.md).
 //! - `codegen [--check]`: writes the Rust code of `proto/*.proto` into the crates that hold it, or checks that it is
 //!   fresh. No system protoc is used.
 //! - `features`: checks that the tests of one crate use the libraries that the tests of all have compiled.
 //! - `notices`: prints the licence texts of the packages that are linked into the programs.
 //! - `layers`: checks the direction of dependencies between the crates.
 //! - `links`: checks the relative links of the documentation.
+//! - `fit-links DIR`: in the documents of a package, turns links to files that it lacks into text.
 
 mod cargo;
 mod features;
@@ -20,7 +22,8 @@ use std::process::ExitCode;
 /// Any error that ends the program.
 type BoxError = Box<dyn std::error::Error>;
 
-const USAGE: &str = "usage: cargo xtask test [NAME...] | codegen [--check] | features | notices | links | layers";
+const USAGE: &str =
+    "usage: cargo xtask test [NAME...] | codegen [--check] | features | notices | links | fit-links DIR | layers";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -35,6 +38,7 @@ fn main() -> ExitCode {
         ["features"] => features::check(),
         ["notices"] => notices::write(),
         ["links"] => links::check(),
+        ["fit-links", package] => links::fit(package.as_ref()),
         ["layers"] => layers::check(),
         _ => Err(USAGE.into()),
     };
