@@ -191,6 +191,8 @@ async fn a_member_with_corrupt_data_is_detected_at_a_compaction() {
     // The hashes of this compaction still differ, so the alarm returns after it is cleared.
     let deactivate = alarm_request::AlarmAction::Deactivate as i32;
     let pardon = AlarmRequest { action: deactivate, member_id: id, alarm: AlarmType::Corrupt as i32 };
-    cluster.server(witness).maintenance().await.alarm(pardon).await.expect("disarmed");
+    let cleared =
+        cluster.server(witness).maintenance().await.alarm(pardon).await.expect("disarmed").into_inner().alarms;
+    assert_eq!(cleared.iter().map(|alarm| alarm.member_id).collect::<Vec<_>>(), [id]);
     expect_corrupt_alarm(&cluster, witness, id).await;
 }
