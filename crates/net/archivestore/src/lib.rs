@@ -41,6 +41,14 @@ pub fn open(url: &str) -> Result<Arc<dyn Store>, OpenError> {
     open_with(url, &environment())
 }
 
+/// Checks a URL for use on another machine. Returns its directory, or `None` for a bucket.
+pub fn directory_of(url: &str) -> Result<Option<PathBuf>, OpenError> {
+    match Location::parse(url).map_err(|reason| OpenError { url: display_url(url), reason })? {
+        Location::Folder(path) => Ok(Some(path)),
+        Location::Bucket(_) => Ok(None),
+    }
+}
+
 /// The files from which [`open`] or its store take credentials or authorities, each with the variable that names it.
 pub fn credential_files(url: &str) -> Vec<(&'static str, PathBuf)> {
     match Location::parse(url) {

@@ -4,6 +4,7 @@
 
 pub mod archive;
 pub mod completion;
+pub mod contexts;
 pub mod dns;
 pub mod key_range;
 pub mod log;

@@ -3,9 +3,10 @@
 use std::process::ExitCode;
 
 use cli::exit::{ERROR, Exit};
-use ctl_common::variables::API_VERSION;
+use ctl_common::variables::{API_VERSION, flag_variable};
 
 use crate::ETCDCTL;
+use crate::global_flags::CONTEXT;
 
 /// Runs `etcdctl` with the arguments of the process. Commands that only the v2 API has work without the variable.
 pub fn run() -> ExitCode {
@@ -13,14 +14,14 @@ pub fn run() -> ExitCode {
     let args = cli::arguments();
     let chosen = std::env::var_os(API_VERSION).unwrap_or_default().to_string_lossy().into_owned();
     let outcome = match chosen.as_str() {
-        "2" => etcdctl_v2::dispatch(args),
+        "2" => run_v2(args),
         "" | "3" => match etcdctl_v2::v2_only_command(&args, ETCDCTL.root) {
             Some(command) => {
                 cli::errln!(
                     "note: {command} is a command of the v2 API, which servers provide with --enable-v2; get and watch \
                      read v2 keys only with {API_VERSION}=2"
                 );
-                etcdctl_v2::dispatch(args)
+                run_v2(args)
             }
             None => cli::dispatch(&ETCDCTL, args),
         },
@@ -30,6 +31,15 @@ pub fn run() -> ExitCode {
         }
     };
     cli::report(outcome)
+}
+
+/// These commands would ignore a context, and so reach another cluster.
+fn run_v2(args: Vec<Vec<u8>>) -> Result<(), Exit> {
+    let variable = flag_variable(CONTEXT.flag.name);
+    if std::env::var_os(&variable).is_some_and(|name| !name.is_empty()) {
+        return Err(Exit::bad_args(format!("the commands of the v2 API take no context; unset {variable}")));
+    }
+    etcdctl_v2::dispatch(args)
 }
 
 #[cfg(test)]

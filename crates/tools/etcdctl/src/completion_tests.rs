@@ -32,8 +32,8 @@ fn commands() {
 
 #[test]
 fn flags_and_their_values() {
-    assert_eq!(words("get --co"), ["--command-timeout", "--consistency", "--count-only"]);
-    assert_eq!(words("get --count-only --co"), ["--command-timeout", "--consistency"]);
+    assert_eq!(words("get --co"), ["--command-timeout", "--consistency", "--context", "--count-only"]);
+    assert_eq!(words("get --count-only --co"), ["--command-timeout", "--consistency", "--context"]);
     assert_eq!(words("get --write-out=j"), ["json"]);
     assert_eq!(words("get -w t"), ["table"]);
     assert_eq!(words("get --write-out f"), ["fields"]);

@@ -17,11 +17,11 @@ use proto::etcdserverpb::MemberListRequest;
 use proto::quoratepb::UsageRequest;
 use tokio::time::Instant;
 
-use super::env;
 use super::global_flags::{
-    self, AUTH_JWT_TOKEN, COMMAND_TIMEOUT, DEBUG, DIAL_TIMEOUT, HEX, KEEPALIVE_TIME, KEEPALIVE_TIMEOUT, PASSWORD,
-    PASSWORD_FILE, USER,
+    self, AUTH_JWT_TOKEN, COMMAND_TIMEOUT, CONTEXT, DEBUG, DIAL_TIMEOUT, HEX, KEEPALIVE_TIME, KEEPALIVE_TIMEOUT,
+    PASSWORD, PASSWORD_FILE, USER,
 };
+use super::{context_file, env};
 
 /// For commands that call [`Context::selected_endpoints`].
 pub const CLUSTER: TypedFlag<bool> =
@@ -70,6 +70,7 @@ fn block_on(command: Step<'_, ()>) -> Result<(), Exit> {
 impl Context {
     async fn open(invocation: &Invocation) -> Result<Context, Exit> {
         let flags = env::apply(&invocation.flags, invocation.path[1].name == "watch")?;
+        let flags = context_file::apply(flags)?;
         if flags.get(DEBUG) {
             print_settings(&flags);
         }
@@ -111,6 +112,11 @@ impl Context {
     /// The configured endpoints.
     pub fn endpoints(&self) -> &[String] {
         &self.config.endpoints
+    }
+
+    /// Whether the endpoints come from `--context`.
+    pub fn has_context_file(&self) -> bool {
+        self.flags.is_given(CONTEXT)
     }
 
     /// The configured endpoints, or with `--cluster` the client URLs of all members.
@@ -283,8 +289,8 @@ fn bytes_or_default(flag: i64, default: usize) -> usize {
 
 fn print_settings(flags: &Values) {
     for (name, value) in flags.to_texts() {
-        // etcd's list lacks it.
-        let is_unused_extra = name == PASSWORD_FILE.flag.name && value.is_empty();
+        // etcd's list lacks them.
+        let is_unused_extra = [PASSWORD_FILE.flag.name, CONTEXT.flag.name].contains(&name) && value.is_empty();
         if !is_unused_extra && global_flags::FLAGS.iter().any(|flag| flag.name == name) {
             cli::errln!("{}={}", flag_variable(name), redact(name, value));
         }

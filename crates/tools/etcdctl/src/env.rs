@@ -5,7 +5,8 @@ use cli::{Flag, Values};
 use ctl_common::log;
 use ctl_common::variables::{API_VERSION, PREFIX, flag_variable};
 
-use crate::global_flags::{self, AUTH_JWT_TOKEN, PASSWORD, PASSWORD_FILE, USER};
+use crate::context_file;
+use crate::global_flags::{self, AUTH_JWT_TOKEN, CONTEXT, PASSWORD, PASSWORD_FILE, USER};
 
 /// Only `watch` uses these two.
 pub const WATCH_KEY: &str = "ETCDCTL_WATCH_KEY";
@@ -24,6 +25,9 @@ pub fn apply(flags: &Values, is_watch: bool) -> Result<Values, Exit> {
         .filter(|(name, _)| name.starts_with(PREFIX) && name != API_VERSION)
         .collect();
     left.sort();
+    if flags.is_given(CONTEXT) {
+        drop_cluster_variables(&mut left);
+    }
     if let Some(at) = left.iter().position(|(name, value)| name == PREFER_FLAGS && value == "true") {
         left.remove(at);
         let replaced = replaced_variables(flags, &left);
@@ -50,6 +54,17 @@ pub fn apply(flags: &Values, is_watch: bool) -> Result<Values, Exit> {
         }
     }
     Ok(values)
+}
+
+/// A context on the command line must not get the endpoints or the password that the shell has for another cluster.
+fn drop_cluster_variables(variables: &mut Vec<(String, String)>) {
+    variables.retain(|(name, _)| *name != flag_variable(CONTEXT.flag.name));
+    let of_cluster: Vec<String> = context_file::cluster_flags().map(|flag| flag_variable(flag.name)).collect();
+    let dropped: Vec<String> =
+        variables.extract_if(.., |(name, _)| of_cluster.contains(name)).map(|(name, _)| name).collect();
+    if !dropped.is_empty() {
+        cli::errln!("note: --context overrides {}", dropped.join(", "));
+    }
 }
 
 /// The names of the variables that the command line replaces. Another user gets none of the variables' credentials.

@@ -12,6 +12,7 @@ cli::flags! {
     /// Each can also be set by an environment variable, see [`crate::env`].
     pub FLAGS:
     ENDPOINTS: Vec<String> = "endpoints", "127.0.0.1:2379", "gRPC endpoints";
+    CONTEXT: String = "context", "", "take endpoints and certificates from this context of 'etcdutl init': a name or a path";
     WRITE_OUT;
     HEX: bool = "hex", "false", "print keys and values as hexadecimal escapes, and IDs in hexadecimal";
     DEBUG: bool = "debug", "false", "print all settings to stderr";

@@ -13,6 +13,7 @@ mod check;
 mod completion_tests;
 mod concurrency;
 mod context;
+mod context_file;
 mod disconnect;
 mod doctor;
 mod env;

@@ -99,5 +99,5 @@ fn new_commands_take_no_abbreviation_from_older_ones() {
 #[test]
 fn every_global_flag_has_a_variable() {
     assert_eq!(ctl_common::variables::flag_variable("insecure-skip-tls-verify"), "ETCDCTL_INSECURE_SKIP_TLS_VERIFY");
-    assert_eq!(global_flags::FLAGS.len(), 22);
+    assert_eq!(global_flags::FLAGS.len(), 23);
 }

@@ -6,6 +6,7 @@ mod archive;
 mod audit;
 mod migrate;
 mod recover;
+mod setup;
 mod verify;
 
 use cli::exit::Exit;
@@ -86,6 +87,8 @@ static ROOT: Command = Command {
         verify::COMMAND,
         crate::archive::COMMAND,
         audit::COMMAND,
+        setup::INIT,
+        setup::CLUSTER,
         COMPLETION,
         Command { name: "help", args_usage: "[command]", short: "Shows the help of a command", ..Command::DEFAULT },
     ],

@@ -25,7 +25,8 @@ const WARNING: u8 = 1;
 const CRITICAL: u8 = 2;
 const UNKNOWN: u8 = 3;
 /// The advised commands get these flags if this one has them.
-const REPEATED_FLAGS: [&str; 5] = ["cacert", "cert", "key", "insecure-transport", "insecure-skip-tls-verify"];
+const REPEATED_FLAGS: [&str; 6] =
+    ["context", "cacert", "cert", "key", "insecure-transport", "insecure-skip-tls-verify"];
 
 cli::flags! {
     FLAGS:
@@ -85,7 +86,10 @@ async fn examine(invocation: &Invocation, ctx: &Context) -> Result<Diagnosis, Ex
 }
 
 /// What another command needs to reach the cluster from the same shell. It asks for the password itself.
-fn connection_flags(invocation: &Invocation, ctx: &Context, endpoints: Vec<&str>) -> String {
+fn connection_flags(invocation: &Invocation, ctx: &Context, mut endpoints: Vec<&str>) -> String {
+    if ctx.has_context_file() {
+        endpoints.retain(|endpoint| ctx.endpoints().iter().any(|own| own == endpoint));
+    }
     let flags = &invocation.flags;
     // A flag beside its variable is an error.
     let is_in_variable = |name| std::env::var_os(flag_variable(name)).is_some_and(|value| !value.is_empty());

@@ -7,14 +7,16 @@ use std::time::{Duration, Instant};
 
 use cli::exit::{Exit, INTERRUPTED};
 use cli::{Command, Invocation, print};
-use client::{Client, streams};
+use client::{Client, Code, methods, streams};
 use ctl_common::log;
 use ctl_common::offline;
+use futures_util::future::select_ok;
 use gotext::human_bytes;
-use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
+use proto::etcdserverpb::{RangeRequest, SnapshotRequest, SnapshotResponse};
 
 use super::snapshot_target::SnapshotTarget;
-use crate::context;
+use crate::context::{self, Context};
+use crate::global_flags::COMMAND_TIMEOUT;
 
 const CALLER: &str = "etcdctl/snapshot.rs";
 /// The checksum after the pages of the database.
@@ -68,13 +70,20 @@ fn save(invocation: &Invocation) -> Result<(), Exit> {
     }
     let path = invocation.file(0);
     context::run(invocation, async |ctx| {
-        let [endpoint] = ctx.endpoints() else {
-            let endpoints = ctx.endpoints().join(" ");
-            let text = format!("snapshot must be requested to one selected node, not multiple [{endpoints}]");
-            return Err(Exit::new(INTERRUPTED, text));
+        let (endpoint, client) = match ctx.endpoints() {
+            [endpoint] => (endpoint, ctx.client_with_explicit_timeout(invocation)),
+            _ if ctx.has_context_file() => {
+                let (endpoint, client) = current_member(ctx).await?;
+                (endpoint, client.until(invocation.flags.is_given(COMMAND_TIMEOUT).then(|| ctx.deadline())))
+            }
+            several => {
+                let text =
+                    format!("snapshot must be requested to one selected node, not multiple [{}]", several.join(" "));
+                return Err(Exit::new(INTERRUPTED, text));
+            }
         };
         let target = SnapshotTarget::of(&path);
-        let saved = fetch(&ctx.client_with_explicit_timeout(invocation), endpoint, &target, &path).await;
+        let saved = fetch(&client, endpoint, &target, &path).await;
         if let Some(part) = target.part().filter(|_| saved.is_err()) {
             // Errors are ignored, because the next attempt overwrites a leftover.
             let _removed = fs::remove_file(part);
@@ -85,6 +94,24 @@ fn save(invocation: &Invocation) -> Result<(), Exit> {
         }
         print(&format!("Snapshot saved at {}\n", path.display()))?;
         if version.is_empty() { Ok(()) } else { print(&format!("Server version {version}\n")) }
+    })
+}
+
+/// The first endpoint that answers a linearizable read. Its snapshot has all acknowledged writes.
+async fn current_member(ctx: &Context) -> Result<(&String, Client), Exit> {
+    let reads = ctx.endpoints().iter().map(|endpoint| {
+        Box::pin(async move {
+            let client = ctx.quiet_client(endpoint, true)?;
+            let request = RangeRequest { key: "health".into(), count_only: true, ..RangeRequest::default() };
+            match client.until(Some(ctx.deadline())).call(&methods::RANGE, request).await {
+                // The snapshot itself reports a missing permission.
+                Err(error) if error.code() != Code::PermissionDenied => Err(error),
+                _ => Ok((endpoint, client)),
+            }
+        })
+    });
+    select_ok(reads).await.map(|(first, _)| first).map_err(|error| {
+        Exit::new(INTERRUPTED, format!("no member is known to be up to date ({error}); choose one with --endpoints"))
     })
 }
 

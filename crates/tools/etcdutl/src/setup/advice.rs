@@ -1,0 +1,226 @@
+//! What the commands print: what they have written, and what the operator does next.
+
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+
+use super::directory::{ARCHIVE_ENV, Archive, CAS, Directory};
+use super::member_config::Member;
+use super::rounds::{Obstacle, Problem, Round};
+
+pub fn created(directory: &Directory, archive: Option<&Archive>, context: &str) -> String {
+    let backup = match archive {
+        None => "The cluster has no backup, because --archive-to was not given.",
+        Some(Archive { is_directory: true, .. }) => {
+            "All machines must share the archive's directory, and the members' user must own it."
+        }
+        Some(Archive { variables: None, .. }) => {
+            "Without --archive-env-file, each machine needs its own access to the bucket."
+        }
+        Some(_) => "The members have the bucket's credentials.",
+    };
+    let size = match directory.members.len() {
+        1 | 2 => "With fewer than three members, the cluster survives no failure.\n",
+        count if count.is_multiple_of(2) => {
+            "An even number of members survives no more failures than one member fewer.\n"
+        }
+        _ => "",
+    };
+    format!(
+        "Wrote {root}. Keep it private, and back it up: it has the keys of the CAs{archive_key}.\n{backup}\n{size}\n{start}\n\
+         A few seconds after the last member has started:\n  {etcdctl} doctor\n\n\
+         The certificates expire on {end}. Before that:\n  etcdutl cluster renew {root}\n",
+        root = word(&directory.files.root),
+        archive_key = if archive.is_some() { " and of the archive" } else { "" },
+        start = first_start(&directory.members.iter().collect::<Vec<_>>()),
+        etcdctl = etcdctl(context),
+        end = end_date(directory),
+    )
+}
+
+pub fn member_added(directory: &Directory, name: &str, context: &str) -> String {
+    let new: Vec<&Member> = directory.members.iter().filter(|member| member.name == name).collect();
+    format!(
+        "{start}\n{name} joins as a spare, which replaces a dead voter. To have more voters instead:\n  {etcdctl} autopilot set-size NUMBER\n\n\
+         The other members need its address, in case they lose their disks. It applies from their next start.\n{others}{reissued}",
+        start = first_start(&new),
+        etcdctl = etcdctl(context),
+        others = install(directory, |member| member.name != name),
+        reissued = reissued(directory),
+    )
+}
+
+pub fn user_added(directory: &Directory, user: &str, path: &Path, context: &str) -> String {
+    format!(
+        "Give the application ca.pem, client.pem and client-key.pem from {path}.\n\n\
+         Create its user, and choose the keys that it may use:\n  \
+         {etcdctl} user add {user} --no-password\n  \
+         {etcdctl} role add {user}\n  \
+         {etcdctl} role grant-permission {user} readwrite {prefix} --prefix\n  \
+         {etcdctl} user grant-role {user} {user}\n\n\
+         To try it:\n  etcdctl --context {path} get {prefix} --prefix\n{reissued}",
+        path = word(path),
+        etcdctl = etcdctl(context),
+        prefix = word(format!("/{user}/")),
+        user = word(user),
+        reissued = reissued(directory),
+    )
+}
+
+pub fn renewed(directory: &Directory, context: &str) -> String {
+    format!(
+        "Renewed all certificates until {}. No member needs a restart.\n{}\n{}{}\nThen check:\n  {} doctor\n",
+        end_date(directory),
+        extended(directory),
+        install(directory, |_| true),
+        applications(directory, "Give each application its files, and restart those that read them only once"),
+        etcdctl(context),
+    )
+}
+
+/// For the round that the directory has just entered.
+pub fn round(directory: &Directory, skipped: &[String], context: &str) -> String {
+    let unchecked = match skipped {
+        [] => String::new(),
+        _ => format!("Not checked: {}. Install the newest files there before the next start.\n", skipped.join(", ")),
+    };
+    let (title, for_applications) = match directory.stage().round {
+        Round::TrustNew => (
+            "Round 1 of 3: everybody trusts the new CAs beside the old ones.",
+            "Give each application its ca.pem, and restart it, because Go clients read CAs only at their start",
+        ),
+        Round::PresentNew => (
+            "Round 2 of 3: everybody gets a new key, and a certificate of a new CA.\n\
+             Applications were not checked. Go on only if all have restarted with the ca.pem of round 1.",
+            "Give each application its files, and restart those that read them only once",
+        ),
+        Round::DropOld => (
+            "Round 3 of 3: nobody trusts the old CAs any more.\n\
+             Applications were not checked. Go on only if all use their certificates of round 2.",
+            "Give each application its ca.pem. It trusts the old CA until it reads that file",
+        ),
+        Round::None => {
+            return format!(
+                "The CAs are replaced.\n{unchecked}\nOpen connections outlive the old CAs. To end those of one user:\n  \
+                 {} disconnect --cluster USER\nTo end all, also at the peer port, restart one member after the other.\n",
+                etcdctl(context)
+            );
+        }
+    };
+    format!(
+        "{title}\n{unchecked}\n{}{}\nThen go on:\n  etcdutl cluster replace-ca {}\n",
+        install(directory, |_| true),
+        applications(directory, for_applications),
+        word(&directory.files.root),
+    )
+}
+
+pub fn blocked(directory: &Directory, obstacles: &[Obstacle], skipped: &[String]) -> String {
+    let age = |ca: &u32| if *ca == directory.stage().generation { "old" } else { "new" };
+    let mut text = "not all members are ready for the next step\n".to_owned();
+    for Obstacle { member, problem } in obstacles {
+        let what = match problem {
+            Problem::Unreachable(port, why) => format!("its {} port can't be checked: {why}", port.name()),
+            Problem::InvalidCertificate(port) => {
+                format!("its {} port presents a certificate that has expired or is not its own", port.name())
+            }
+            Problem::Presents(port, ca) => {
+                format!("its {} port presents a certificate of the {} CA", port.name(), age(ca))
+            }
+            Problem::Distrusts(port, ca) => format!("its {} port doesn't trust the {} CA", port.name(), age(ca)),
+            Problem::StillTrusts(port, ca) => format!("its {} port still trusts the {} CA", port.name(), age(ca)),
+            Problem::NoDirectory => {
+                "it has no directory; use 'etcdutl cluster add-member', or remove it from the cluster".to_owned()
+            }
+        };
+        text += &format!("  {member}: {what}\n");
+    }
+    let install = install(directory, |member| obstacles.iter().any(|obstacle| obstacle.member == member.name));
+    format!("{text}\n{install}{}\nThen run this command again.{}", reissued(directory), skipping(obstacles, skipped))
+}
+
+/// Never suggests a member that works with the files of an earlier round, because the next round would cut it off.
+fn skipping(obstacles: &[Obstacle], skipped: &[String]) -> String {
+    let may_be_down =
+        |obstacle: &&Obstacle| matches!(obstacle.problem, Problem::Unreachable(..) | Problem::InvalidCertificate(_));
+    let mut names: Vec<&str> = obstacles.iter().filter(may_be_down).map(|obstacle| obstacle.member.as_str()).collect();
+    if names.is_empty() {
+        return String::new();
+    }
+    names.dedup();
+    names.extend(skipped.iter().map(String::as_str));
+    format!(" To go on without members that are down, add --skip-members {}", word(names.join(",")))
+}
+
+fn first_start(members: &[&Member]) -> String {
+    let plain = |member: &Member| {
+        let variables = if member.path.join(ARCHIVE_ENV).exists() { "set -a && . ./archive.env && " } else { "" };
+        format!("(cd {} && {variables}exec etcd --config-file etcd.yml)", copy_name(member))
+    };
+    format!("{}Or, with a plain binary:\n{}", copy_and_install(members), on_machines(members, plain))
+}
+
+fn install(directory: &Directory, is_concerned: impl Fn(&&Member) -> bool) -> String {
+    let members: Vec<&Member> = directory.members.iter().filter(is_concerned).collect();
+    if members.is_empty() { String::new() } else { copy_and_install(&members) }
+}
+
+fn copy_and_install(members: &[&Member]) -> String {
+    let copy = |member: &&Member| {
+        let host = member.host();
+        let target = if host.contains(':') { format!("[{host}]:") } else { format!("{host}:") };
+        format!("  scp -r {} {}\n", word(&member.path), word(target))
+    };
+    format!(
+        "Copy each member's directory to its machine:\n{}If you use the packages, run there:\n{}",
+        members.iter().map(copy).collect::<String>(),
+        on_machines(members, |member| format!("sudo sh {}/install.sh", copy_name(member))),
+    )
+}
+
+fn on_machines(members: &[&Member], command: impl Fn(&Member) -> String) -> String {
+    members.iter().map(|member| format!("  {}    # on {}\n", command(member), member.host())).collect()
+}
+
+fn applications(directory: &Directory, task: &str) -> String {
+    let paths: String = directory.users.iter().map(|(_, path)| format!("  {}\n", word(path))).collect();
+    if paths.is_empty() { paths } else { format!("\n{task}:\n{paths}") }
+}
+
+/// For commands that replace certificates only if they must.
+fn reissued(directory: &Directory) -> String {
+    let members = directory.members.iter().map(|member| &member.path);
+    let all = members.chain(directory.users.iter().map(|(_, path)| path));
+    let changed = all.filter(|path| directory.files.has_replaced_certificates_in(path));
+    let paths: String = changed.map(|path| format!("  {}\n", word(path))).collect();
+    if paths.is_empty() {
+        return paths;
+    }
+    format!(
+        "\nExpired or outdated certificates were replaced. Hand these directories out again:\n{paths}{}",
+        extended(directory)
+    )
+}
+
+fn extended(directory: &Directory) -> &'static str {
+    match directory.files.has_replaced_certificates_in(&directory.files.root.join(CAS)) {
+        true => "The CAs were extended too. Restart each application with its new ca.pem.\n",
+        false => "",
+    }
+}
+
+/// The name of a member's directory on its machine.
+fn copy_name(member: &Member) -> String {
+    word(member.path.file_name().unwrap_or(member.name.as_ref()))
+}
+
+fn end_date(directory: &Directory) -> String {
+    gotext::format_unix_seconds(directory.validity().end().0).chars().take("2006-01-02".len()).collect()
+}
+
+fn etcdctl(context: &str) -> String {
+    format!("etcdctl --context {}", word(context))
+}
+
+fn word(text: impl AsRef<Path>) -> String {
+    diagnosis::shell_word(text.as_ref().as_os_str().as_bytes())
+}

@@ -1,0 +1,345 @@
+//! A cluster's directory on the operator's machine.
+//!
+//! ```text
+//! operator/       cluster.yml, root's certificate and context, and copies of the secrets
+//! operator/ca/    the CAs of all generations, with their keys
+//! members/NAME/   all that one machine needs
+//! users/NAME/     all that one application needs
+//! ```
+
+use std::fs::{self, File, Permissions, TryLockError};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use cli::exit::Exit;
+use ctl_common::contexts;
+use rcgen::KeyPair;
+use serde::{Deserialize, Serialize};
+use tls::UnixTime;
+
+use super::certificates::{CA_DAYS, Ca, Pair, Subject, Validity};
+use super::files::{self, Files, PUBLIC, SECRET, failed};
+use super::member_config::{self, Member};
+use super::names::{self, Machine, ROOT};
+use super::rounds::{Generation, Port, Stage};
+
+pub const CAS: &str = "operator/ca";
+pub const ARCHIVE_ENV: &str = "archive.env";
+const RECORD: &str = "operator/cluster.yml";
+const ROOT_PASSWORD: &str = "root-password";
+const ARCHIVE_KEY: &str = "archive.key";
+/// With more, nearly every command would have to extend the CAs.
+const CERTIFICATE_DAYS_MAX: u16 = CA_DAYS / 2;
+
+pub struct Archive {
+    pub url: String,
+    pub is_directory: bool,
+    pub variables: Option<String>,
+}
+
+/// Which certificates an update issues again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Reissue {
+    All,
+    /// Those that are missing, have expired, lack a name, or are not of the issuing CA.
+    Invalid,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+struct Record {
+    name: String,
+    certificate_days: u16,
+    ca: Stage,
+}
+
+pub struct Directory {
+    pub files: Files,
+    /// There is at least one.
+    pub members: Vec<Member>,
+    /// Their names and directories.
+    pub users: Vec<(String, PathBuf)>,
+    record: Record,
+    now: UnixTime,
+    _lock: File,
+}
+
+impl Directory {
+    /// The directory appears complete or not at all. Its last component is the cluster's name.
+    pub fn create(
+        path: &Path,
+        machines: &[Machine],
+        archive: Option<&Archive>,
+        now: UnixTime,
+    ) -> Result<Directory, Exit> {
+        let name = path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned();
+        names::check_cluster(&name)?;
+        if fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some()) {
+            return Err(Exit::error(format!(
+                "{} exists, and init overwrites nothing; 'etcdutl cluster' adds members and users, and renews certificates",
+                path.display()
+            )));
+        }
+        let parent = files::parent(path);
+        let not_created = |error| failed("create", path, &error);
+        files::create_directory(parent).map_err(not_created)?;
+        let scratch = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir_in(parent);
+        let mut scratch = scratch.map_err(not_created)?;
+        let record = Record { name, certificate_days: 365, ca: Stage::FIRST };
+        let mut draft = Directory::empty(scratch.path(), record, now, lock(scratch.path())?);
+        draft.fill(machines, archive)?;
+        // This fails if somebody has put a file there meanwhile.
+        fs::rename(scratch.path(), path).map_err(not_created)?;
+        scratch.disable_cleanup(true);
+        File::open(parent).and_then(|parent| parent.sync_all()).map_err(not_created)?;
+        drop(draft);
+        Directory::open(path, now)
+    }
+
+    pub fn open(path: &Path, now: UnixTime) -> Result<Directory, Exit> {
+        let lock = lock(path)?;
+        let mut directory = Directory::empty(path, read_record(path)?, now, lock);
+        let members = path.join("members");
+        for name in files::subdirectories(&members)? {
+            // An interrupted addition leaves a directory without this file.
+            if members.join(&name).join(member_config::FILE).try_exists()? {
+                directory.members.push(Member::read(&members.join(name))?);
+            }
+        }
+        if directory.members.is_empty() {
+            return Err(Exit::error(format!("{} has no member; copy their directories back", members.display())));
+        }
+        let users = path.join("users");
+        let found = files::subdirectories(&users)?;
+        directory.users = found.iter().filter_map(|name| Some((names::user_of(name)?, users.join(name)))).collect();
+        Ok(directory)
+    }
+
+    pub fn operator(&self) -> PathBuf {
+        self.files.root.join("operator")
+    }
+
+    pub fn stage(&self) -> Stage {
+        self.record.ca
+    }
+
+    /// That of a certificate that is issued now.
+    pub fn validity(&self) -> Validity {
+        Validity { now: self.now, days: self.record.certificate_days }
+    }
+
+    pub fn ca(&self, port: Port, generation: Generation) -> Result<Ca, Exit> {
+        Ca::load(&self.ca_pair(port, generation), self.now)
+    }
+
+    /// The new member gets the settings and secrets of the first one, with all that the operator has changed in them.
+    pub fn add_member(&mut self, machine: &Machine) -> Result<(), Exit> {
+        let path = self.member_path(machine);
+        let collides =
+            |member: &&Member| member.name == machine.name || member.host() == machine.host || member.path == path;
+        match self.members.iter().find(collides) {
+            Some(same) if same.name == machine.name && same.host() == machine.host => Ok(()),
+            Some(other) => Err(Exit::error(format!(
+                "there is a member {} at {}; if that machine is gone for good, delete {} first",
+                other.name,
+                other.host(),
+                other.path.display()
+            ))),
+            None => {
+                let member = self.write_member(machine, &self.members[0].config, &self.members[0].path)?;
+                self.members.push(member);
+                self.members.sort_by(|one, other| one.path.cmp(&other.path));
+                Ok(())
+            }
+        }
+    }
+
+    /// Returns the user's directory.
+    pub fn add_user(&mut self, user: &str) -> Result<PathBuf, Exit> {
+        let path = self.files.root.join("users").join(names::user_directory(user)?);
+        if self.users.iter().all(|(name, _)| name != user) {
+            self.users.push((user.to_owned(), path.clone()));
+        }
+        Ok(path)
+    }
+
+    /// Records a stage, after creating the CAs that are new in it.
+    pub fn enter(&mut self, stage: Stage) -> Result<(), Exit> {
+        let newest = *stage.involved().end();
+        for port in Port::BOTH {
+            let pair = self.ca_pair(port, newest);
+            if !pair.cert.try_exists()? {
+                Ca::create(&self.files, &pair, &format!("{} {} CA {newest}", self.record.name, port.name()), self.now)?;
+            }
+        }
+        self.record.ca = stage;
+        let text = format!(
+            "# For `etcdutl cluster`. You may change certificate-days.\n{}",
+            yaml_serde::to_string(&self.record)?
+        );
+        self.files.write(&self.files.root.join(RECORD), &text, PUBLIC)
+    }
+
+    /// Brings certificates, trusted CAs and lists of endpoints in line with the stage, the members and the users.
+    pub fn update(&self, reissue: Reissue) -> Result<(), Exit> {
+        let (client_ca, client_bundle) = self.issuer_and_bundle(Port::Client)?;
+        let (peer_ca, peer_bundle) = self.issuer_and_bundle(Port::Peer)?;
+        let endpoints: Vec<String> =
+            self.members.iter().map(|member| member.urls(Port::Client)[0].to_string()).collect();
+        for member in &self.members {
+            for (port, stem, ca, bundle) in
+                [(Port::Client, "server", &client_ca, &client_bundle), (Port::Peer, "peer", &peer_ca, &peer_bundle)]
+            {
+                let hosts = member.urls(port).iter().map(|url| url.host().to_owned()).collect();
+                self.files.write(&member.path.join(format!("{}-ca.pem", port.name())), bundle, PUBLIC)?;
+                self.certify(
+                    ca,
+                    &Pair::new(&member.path, stem),
+                    &Subject::Member { name: &member.name, hosts },
+                    reissue,
+                )?;
+            }
+            self.write_with(
+                &member.path.join(member_config::FILE),
+                &member.config,
+                "join",
+                endpoints.join(",").into(),
+            )?;
+        }
+        for (user, path) in [&(ROOT.to_owned(), self.operator())].into_iter().chain(&self.users) {
+            self.files.write(&path.join("ca.pem"), &client_bundle, PUBLIC)?;
+            self.certify(&client_ca, &Pair::new(path, "client"), &Subject::User(user), reissue)?;
+            let context = path.join(contexts::FILE);
+            let text =
+                if context.try_exists()? { files::read(&context)? } else { include_str!("context.yml").to_owned() };
+            self.write_with(&context, &text, "endpoints", endpoints.clone().into())?;
+        }
+        Ok(())
+    }
+
+    /// Gives root's context the cluster's name, unless that is taken. Returns what `--context` needs to find it.
+    pub fn register_context(&self) -> String {
+        match contexts::register(&self.record.name, &self.operator().join(contexts::FILE)) {
+            Ok(()) => self.record.name.clone(),
+            Err(why) => {
+                let path = self.operator().display().to_string();
+                cli::errln!(
+                    "warning: use --context {path} for this cluster, not --context {}: {why}",
+                    self.record.name
+                );
+                path
+            }
+        }
+    }
+
+    fn empty(path: &Path, record: Record, now: UnixTime, lock: File) -> Directory {
+        Directory { files: Files::new(path), members: Vec::new(), users: Vec::new(), record, now, _lock: lock }
+    }
+
+    fn fill(&mut self, machines: &[Machine], archive: Option<&Archive>) -> Result<(), Exit> {
+        self.enter(Stage::FIRST)?;
+        let operator = self.operator();
+        let password = format!("{:032x}\n", u128::from_le_bytes(files::random()?));
+        self.files.write(&operator.join(ROOT_PASSWORD), &password, SECRET)?;
+        if let Some(archive) = archive {
+            self.files.write(&operator.join(ARCHIVE_KEY), &::archive::Key::new(files::random()?).to_text(), SECRET)?;
+            if let Some(variables) = &archive.variables {
+                self.files.write(&operator.join(ARCHIVE_ENV), variables, SECRET)?;
+            }
+        }
+        // The number tells clusters of the same name apart.
+        let token = format!("{}-{:08x}", self.record.name, u32::from_le_bytes(files::random()?));
+        let model = member_config::shared(
+            &self.record.name,
+            &token,
+            machines.len(),
+            archive.map(|archive| archive.url.as_str()),
+        )?;
+        self.members =
+            machines.iter().map(|machine| self.write_member(machine, &model, &operator)).collect::<Result<_, _>>()?;
+        self.members.sort_by(|one, other| one.path.cmp(&other.path));
+        self.update(Reissue::Invalid)?;
+        // Nobody has seen the drafts of the configuration files.
+        Ok(fs::remove_dir_all(self.files.root.join(files::PREVIOUS))?)
+    }
+
+    fn write_member(&self, machine: &Machine, model: &str, secrets: &Path) -> Result<Member, Exit> {
+        let config = member_config::for_machine(model, machine)?;
+        let path = self.member_path(machine);
+        for name in [ROOT_PASSWORD, ARCHIVE_KEY, ARCHIVE_ENV] {
+            if secrets.join(name).try_exists()? {
+                self.files.write(&path.join(name), &files::read(&secrets.join(name))?, SECRET)?;
+            }
+        }
+        self.files.write(&path.join("install.sh"), include_str!("install.sh"), 0o755)?;
+        self.files.write(&path.join(member_config::FILE), &config, PUBLIC)?;
+        Member::read(&path)
+    }
+
+    /// Writes a YAML text with one value changed.
+    fn write_with(&self, path: &Path, text: &str, key: &str, value: serde_json::Value) -> Result<(), Exit> {
+        let in_file =
+            |exit: Exit| Exit { message: exit.message.map(|why| format!("{}: {why}", path.display())), ..exit };
+        self.files.write(path, &member_config::set(text, key, value).map_err(in_file)?, PUBLIC)
+    }
+
+    /// The CA that issues a port's certificates, and the PEM text of those that it trusts.
+    fn issuer_and_bundle(&self, port: Port) -> Result<(Ca, String), Exit> {
+        let stage = self.stage();
+        for generation in stage.involved() {
+            Ca::extend(&self.files, &self.ca_pair(port, generation), self.validity())?;
+        }
+        let bundle: Result<String, Exit> =
+            stage.trusted().map(|generation| Ok(self.ca(port, generation)?.pem)).collect();
+        Ok((self.ca(port, stage.issuer())?, bundle?))
+    }
+
+    /// A renewal keeps the key, so that nobody can read a certificate with the wrong one. A new CA brings new keys.
+    fn certify(&self, ca: &Ca, pair: &Pair, subject: &Subject, reissue: Reissue) -> Result<(), Exit> {
+        let key = match pair.load() {
+            Ok((certificate, key))
+                if ca.verify(&certificate, self.now).is_ok() && subject.is_named_in(&certificate) =>
+            {
+                match reissue {
+                    Reissue::All => key,
+                    Reissue::Invalid => return Ok(()),
+                }
+            }
+            _ => KeyPair::generate()?,
+        };
+        ca.issue(&self.files, pair, subject, &key, self.validity())
+    }
+
+    fn member_path(&self, machine: &Machine) -> PathBuf {
+        self.files.root.join("members").join(&machine.name)
+    }
+
+    fn ca_pair(&self, port: Port, generation: Generation) -> Pair {
+        Pair::new(&self.files.root.join(CAS), &format!("{}-{generation}", port.name()))
+    }
+}
+
+fn read_record(directory: &Path) -> Result<Record, Exit> {
+    let file = directory.join(RECORD);
+    if !file.try_exists()? {
+        return Err(Exit::error(format!(
+            "{} is no directory of 'etcdutl init': it lacks {RECORD}",
+            directory.display()
+        )));
+    }
+    let invalid = |why: String| Exit::error(format!("{}: {why}", file.display()));
+    let record: Record = yaml_serde::from_str(&files::read(&file)?).map_err(|error| invalid(error.to_string()))?;
+    if !(1..=CERTIFICATE_DAYS_MAX).contains(&record.certificate_days) {
+        return Err(invalid(format!("certificate-days must be from 1 to {CERTIFICATE_DAYS_MAX}")));
+    }
+    Ok(record)
+}
+
+fn lock(path: &Path) -> Result<File, Exit> {
+    let directory = File::open(path).map_err(|error| failed("open the cluster's directory", path, &error))?;
+    match directory.try_lock() {
+        Err(TryLockError::WouldBlock) => Err(Exit::error(format!("another etcdutl is working on {}", path.display()))),
+        // Some network file systems can't lock a directory. Replaced files are kept there too.
+        Ok(()) | Err(TryLockError::Error(_)) => Ok(directory),
+    }
+}

@@ -1,0 +1,130 @@
+//! Finds out what the members trust and present, by a TLS handshake for each port and CA.
+
+use std::time::Duration;
+
+use cli::exit::Exit;
+use futures_util::future::join_all;
+use gotext::Url;
+use rcgen::KeyPair;
+use tls::{Certificate, Connector, RefusedCertificate, UnixTime};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use super::certificates::{Ca, Pair, Subject, Validity};
+use super::directory::Directory;
+use super::files::Files;
+use super::rounds::{Generation, Handshakes, Observation, Port, Survey};
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+const RESPONSE_BYTES_MAX: u64 = 1 << 20;
+
+/// A client with a certificate of one CA.
+struct Probe {
+    port: Port,
+    generation: Generation,
+    ca: Ca,
+    connector: Connector,
+}
+
+pub fn survey(directory: &Directory, skipped: &[String]) -> Result<Survey, Exit> {
+    // These keys open the peer port, so they stay beside those of the CAs.
+    let scratch = tempfile::tempdir_in(directory.operator())?;
+    let probes = probes(directory, &Files::new(scratch.path()))?;
+    let members = directory.members.iter().filter(|member| !skipped.contains(&member.name));
+    let ports: Vec<_> = members.flat_map(|member| Port::BOTH.map(|port| (member, port))).collect();
+    let now = directory.validity().now;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let outcomes = runtime.block_on(join_all(ports.iter().map(async |(member, port)| {
+        let url = &member.urls(*port)[0];
+        let outcome = tokio::time::timeout(TIMEOUT, observe(url, *port, &probes, now)).await;
+        outcome.unwrap_or_else(|_| Err(format!("no answer from {} within {TIMEOUT:?}", url.authority)))
+    })));
+    runtime.shutdown_background();
+    let mut survey = Survey::default();
+    for ((member, port), outcome) in ports.into_iter().zip(outcomes) {
+        survey.listed.extend(outcome.iter().flat_map(|(_, listed)| listed.clone()));
+        let outcome = outcome.map(|(handshakes, _)| handshakes);
+        survey.observations.push(Observation { member: member.name.clone(), port, outcome });
+    }
+    survey.listed.sort();
+    survey.listed.dedup();
+    Ok(survey)
+}
+
+fn probes(directory: &Directory, scratch: &Files) -> Result<Vec<Probe>, Exit> {
+    let mut probes = Vec::new();
+    for generation in directory.stage().involved() {
+        for port in Port::BOTH {
+            let ca = directory.ca(port, generation)?;
+            let pair = Pair::new(&scratch.root, &probes.len().to_string());
+            ca.issue(
+                scratch,
+                &pair,
+                &Subject::Probe,
+                &KeyPair::generate()?,
+                Validity { days: 1, ..directory.validity() },
+            )?;
+            // `observe` verifies the member's certificate, and the request has no secret.
+            let settings =
+                tls::Settings { cert: pair.cert, key: pair.key, skip_verify: true, ..tls::Settings::default() };
+            probes.push(Probe { port, generation, ca, connector: Connector::new(&settings, &[b"http/1.1"])? });
+        }
+    }
+    Ok(probes)
+}
+
+/// Also returns the names of the members that a peer port lists.
+async fn observe(url: &Url, port: Port, probes: &[Probe], now: UnixTime) -> Result<(Handshakes, Vec<String>), String> {
+    let path = match port {
+        Port::Client => "/version",
+        Port::Peer => "/members",
+    };
+    let probes = || probes.iter().filter(|probe| probe.port == port);
+    let mut handshakes = Handshakes { presents: None, trusts: Vec::new() };
+    let mut listed = Vec::new();
+    for probe in probes() {
+        let (certificate, response) = get(url, path, &probe.connector).await?;
+        if let Some(certificate) = certificate.filter(|certificate| tls::check_host(certificate, url.host()).is_ok()) {
+            let issuer = probes().find(|probe| probe.ca.verify(&certificate, now).is_ok());
+            handshakes.presents = issuer.map(|probe| probe.generation);
+        }
+        if let Some(response) = response {
+            handshakes.trusts.push(probe.generation);
+            listed = member_names(&response);
+        }
+    }
+    Ok((handshakes, listed))
+}
+
+/// Returns the member's certificate, and its response unless it refuses ours. With TLS 1.3, a client learns of a refusal
+/// only when it reads. With TLS 1.2, the handshake fails and yields no certificate.
+async fn get(url: &Url, path: &str, connector: &Connector) -> Result<(Option<Certificate>, Option<String>), String> {
+    let is_refusal = |error: &std::io::Error| RefusedCertificate::of(error) == Some(RefusedCertificate::Own);
+    let socket = netio::connect_tcp(&url.authority, None).await.map_err(|error| error.to_string())?;
+    let mut stream = match connector.connect(&url.authority, socket).await {
+        Err(error) if is_refusal(&error) => return Ok((None, None)),
+        connected => connected.map_err(|error| error.to_string())?,
+    };
+    let presented = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+    let certificate = presented.map(Certificate::parse).transpose().map_err(|error| error.to_string())?;
+    let sent = stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n", url.authority).as_bytes()).await;
+    let mut response = Vec::new();
+    let received = stream.take(RESPONSE_BYTES_MAX).read_to_end(&mut response).await;
+    match received.and(sent) {
+        _ if response.starts_with(b"HTTP/") => Ok((certificate, Some(String::from_utf8_lossy(&response).into_owned()))),
+        Err(error) if is_refusal(&error) => Ok((certificate, None)),
+        Err(error) => Err(tls::error_text(&error)),
+        Ok(()) => Err("it has closed the connection without a response".to_owned()),
+    }
+}
+
+fn member_names(response: &str) -> Vec<String> {
+    let body = response.split_once("\r\n\r\n").map_or("", |(_, body)| body);
+    // A client port sends no list, and neither does a member that waits to join.
+    let members: Vec<serde_json::Value> = serde_json::from_str(body).unwrap_or_default();
+    members
+        .iter()
+        .filter_map(|member| member["name"].as_str())
+        .filter(|name| !name.is_empty())
+        .map(str::to_owned)
+        .collect()
+}

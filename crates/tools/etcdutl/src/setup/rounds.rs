@@ -1,0 +1,213 @@
+//! When the replacement of the CAs may go on. This module has no files, clock or network.
+//!
+//! Members get their files one after the other. So in any two successive stages, each trusts what the other presents,
+//! and a stage begins only when all members are in the one before.
+
+use std::ops::RangeInclusive;
+
+use serde::{Deserialize, Serialize};
+
+/// Each port has its own CA, so that no client can act as a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Port {
+    Client,
+    Peer,
+}
+
+impl Port {
+    pub const BOTH: [Port; 2] = [Port::Client, Port::Peer];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Port::Client => "client",
+            Port::Peer => "peer",
+        }
+    }
+}
+
+/// Counts the pairs of CAs that a cluster has had, from 1.
+pub type Generation = u32;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Round {
+    None,
+    TrustNew,
+    PresentNew,
+    DropOld,
+}
+
+/// What the operator's directory has written last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stage {
+    /// During a replacement, that of the old CAs.
+    pub generation: Generation,
+    pub round: Round,
+}
+
+/// What one port does in TLS handshakes.
+#[derive(Clone, Debug)]
+pub struct Handshakes {
+    /// The CA of its certificate. `None` if that has expired, is for another host, or is of an unknown CA.
+    pub presents: Option<Generation>,
+    pub trusts: Vec<Generation>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Observation {
+    pub member: String,
+    pub port: Port,
+    pub outcome: Result<Handshakes, String>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Survey {
+    pub observations: Vec<Observation>,
+    /// The names in the cluster's own list of members.
+    pub listed: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Problem {
+    Unreachable(Port, String),
+    InvalidCertificate(Port),
+    Presents(Port, Generation),
+    Distrusts(Port, Generation),
+    StillTrusts(Port, Generation),
+    /// The cluster has this member, but nobody writes files for it.
+    NoDirectory,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Obstacle {
+    pub member: String,
+    pub problem: Problem,
+}
+
+impl Stage {
+    pub const FIRST: Stage = Stage { generation: 1, round: Round::None };
+
+    pub fn issuer(self) -> Generation {
+        match self.round {
+            Round::None | Round::TrustNew => self.generation,
+            Round::PresentNew | Round::DropOld => self.generation + 1,
+        }
+    }
+
+    pub fn trusted(self) -> RangeInclusive<Generation> {
+        match self.round {
+            Round::None | Round::DropOld => self.issuer()..=self.issuer(),
+            Round::TrustNew | Round::PresentNew => self.generation..=self.generation + 1,
+        }
+    }
+
+    /// The CAs that a survey must try.
+    pub fn involved(self) -> RangeInclusive<Generation> {
+        self.generation..=*self.trusted().end()
+    }
+
+    pub fn next(self) -> Stage {
+        match self.round {
+            Round::None => Stage { round: Round::TrustNew, ..self },
+            Round::TrustNew => Stage { round: Round::PresentNew, ..self },
+            Round::PresentNew => Stage { round: Round::DropOld, ..self },
+            Round::DropOld => Stage { generation: self.generation + 1, round: Round::None },
+        }
+    }
+
+    /// The next stage, if all members but the skipped ones are in this one.
+    pub fn decide(self, survey: &Survey, skipped: &[String]) -> Result<Stage, Vec<Obstacle>> {
+        let behind = survey.observations.iter().filter_map(|seen| Some((&seen.member, self.problem(seen)?)));
+        let unknown = survey.listed.iter().filter(|name| survey.observations.iter().all(|seen| seen.member != **name));
+        let problems = behind.chain(unknown.map(|name| (name, Problem::NoDirectory)));
+        let obstacles: Vec<Obstacle> = problems
+            .filter(|(member, _)| !skipped.contains(member))
+            .map(|(member, problem)| Obstacle { member: member.clone(), problem })
+            .collect();
+        if obstacles.is_empty() { Ok(self.next()) } else { Err(obstacles) }
+    }
+
+    fn problem(self, seen: &Observation) -> Option<Problem> {
+        let port = seen.port;
+        match &seen.outcome {
+            Err(why) => Some(Problem::Unreachable(port, why.clone())),
+            Ok(Handshakes { presents: None, .. }) => Some(Problem::InvalidCertificate(port)),
+            Ok(Handshakes { presents: Some(ca), .. }) if *ca != self.issuer() => Some(Problem::Presents(port, *ca)),
+            Ok(Handshakes { trusts, .. }) => {
+                self.involved().find_map(|ca| match (self.trusted().contains(&ca), trusts.contains(&ca)) {
+                    (true, false) => Some(Problem::Distrusts(port, ca)),
+                    (false, true) => Some(Problem::StillTrusts(port, ca)),
+                    _ => None,
+                })
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Two whole replacements.
+    fn stages() -> impl Iterator<Item = Stage> {
+        std::iter::successors(Some(Stage::FIRST), |stage| Some(stage.next())).take(9)
+    }
+
+    fn installed(stage: Stage) -> Handshakes {
+        Handshakes { presents: Some(stage.issuer()), trusts: stage.trusted().collect() }
+    }
+
+    /// All is in this stage, except for the peer port of m2.
+    fn survey(stage: Stage, exception: Result<Handshakes, String>) -> Survey {
+        let ports = |name: &str| {
+            Port::BOTH.map(|port| Observation { member: name.into(), port, outcome: Ok(installed(stage)) })
+        };
+        let mut observations = [ports("m1"), ports("m2")].concat();
+        observations[3].outcome = exception;
+        Survey { observations, listed: vec!["m1".into(), "m2".into()] }
+    }
+
+    fn blocked_by(member: &str, problem: Problem) -> Result<Stage, Vec<Obstacle>> {
+        Err(vec![Obstacle { member: member.into(), problem }])
+    }
+
+    #[test]
+    fn successive_stages_trust_each_other() {
+        for stage in stages() {
+            assert!(stage.trusted().contains(&stage.next().issuer()), "{stage:?}");
+            assert!(stage.next().trusted().contains(&stage.issuer()), "{stage:?}");
+            assert_eq!(stage.decide(&survey(stage, Ok(installed(stage))), &[]), Ok(stage.next()));
+        }
+        assert_eq!(stages().last().map(Stage::trusted), Some(3..=3));
+    }
+
+    #[test]
+    fn one_port_with_the_files_of_the_round_before_stops_the_next() {
+        let problems =
+            [Problem::Distrusts(Port::Peer, 2), Problem::Presents(Port::Peer, 1), Problem::StillTrusts(Port::Peer, 1)];
+        for (before, problem) in stages().zip(problems) {
+            let stage = before.next();
+            assert_eq!(stage.decide(&survey(stage, Ok(installed(before))), &[]), blocked_by("m2", problem));
+        }
+    }
+
+    #[test]
+    fn a_member_that_is_down_or_has_expired_must_be_skipped_by_its_name() {
+        let expired = (Ok(Handshakes { presents: None, trusts: Vec::new() }), Problem::InvalidCertificate(Port::Peer));
+        let down = (Err("refused".to_owned()), Problem::Unreachable(Port::Peer, "refused".into()));
+        for (outcome, problem) in [expired, down] {
+            for stage in stages() {
+                let survey = survey(stage, outcome.clone());
+                assert_eq!(stage.decide(&survey, &["m1".into()]), blocked_by("m2", problem.clone()));
+                assert_eq!(stage.decide(&survey, &["m2".into()]), Ok(stage.next()));
+            }
+        }
+    }
+
+    #[test]
+    fn a_member_without_a_directory_is_not_left_behind() {
+        let mut survey = survey(Stage::FIRST, Ok(installed(Stage::FIRST)));
+        survey.listed.push("m3".into());
+        assert_eq!(Stage::FIRST.decide(&survey, &[]), blocked_by("m3", Problem::NoDirectory));
+    }
+}

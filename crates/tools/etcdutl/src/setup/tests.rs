@@ -1,0 +1,163 @@
+//! The directory over the years, and after interruptions. tests/production runs clusters with its files.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use tempfile::TempDir;
+use tls::{Purpose, Roots, UnixTime};
+
+use super::certificates::{DAY_SECS, Pair};
+use super::directory::{Archive, Directory, Reissue};
+use super::member_config::{environment, set};
+use super::names::{self, Machine};
+
+const START: UnixTime = UnixTime(1_800_000_000);
+
+fn after(days: i64) -> UnixTime {
+    UnixTime(START.0 + days * DAY_SECS)
+}
+
+fn created() -> (TempDir, PathBuf) {
+    let scratch = tempfile::tempdir().unwrap();
+    let path = scratch.path().join("prod");
+    let machines = names::machines(&["m2=fd00::2,m1=a.example.org".into()]).unwrap();
+    let archive = Archive { url: "s3://b/p".into(), is_directory: false, variables: Some("A='b'\n".into()) };
+    let mut directory = Directory::create(&path, &machines, Some(&archive), START).unwrap();
+    directory.add_user("app").unwrap();
+    directory.update(Reissue::Invalid).unwrap();
+    (scratch, path)
+}
+
+fn contents(path: &Path) -> BTreeMap<PathBuf, String> {
+    if path.is_file() {
+        return BTreeMap::from([(path.to_owned(), fs::read_to_string(path).unwrap())]);
+    }
+    fs::read_dir(path).unwrap().flat_map(|entry| contents(&entry.unwrap().path())).collect()
+}
+
+fn accepts(path: &Path, cas: &str, stem: &str, purpose: Purpose, now: UnixTime) -> bool {
+    let roots = Roots::new(tls::read_certificates(&path.join(cas)).unwrap());
+    tls::verify(&Pair::new(path, stem).load().unwrap().0, &[], &roots, purpose, now).is_ok()
+}
+
+fn works(path: &Path, now: UnixTime) -> bool {
+    accepts(path, "members/m1/peer-ca.pem", "members/m2/peer", Purpose::Client, now)
+        && accepts(path, "members/m1/client-ca.pem", "operator/client", Purpose::Client, now)
+        && accepts(path, "members/m1/client-ca.pem", "users/app/client", Purpose::Client, now)
+        && accepts(path, "users/app/ca.pem", "members/m2/server", Purpose::Server, now)
+}
+
+#[test]
+fn nobody_gets_more_than_it_needs() {
+    let (_scratch, path) = created();
+    assert!(works(&path, START));
+    assert!(!accepts(&path, "members/m1/peer-ca.pem", "users/app/client", Purpose::Client, START));
+    assert!(!accepts(&path, "users/app/ca.pem", "users/app/client", Purpose::Server, START));
+    assert_eq!(Pair::new(&path, "members/m1/server").load().unwrap().0.common_name(), "");
+    let all = contents(&path);
+    for (file, text) in &all {
+        let is_key = text.contains("PRIVATE KEY");
+        if is_key || ["root-password", "archive.key", "archive.env"].iter().any(|name| file.ends_with(name)) {
+            assert_eq!(fs::metadata(file).unwrap().permissions().mode() & 0o077, 0, "{file:?}");
+        }
+        assert!(!is_key || all.values().filter(|other| other.contains(text)).count() == 1, "{file:?}");
+    }
+}
+
+#[test]
+fn second_runs_change_nothing_and_renewals_lose_nothing() {
+    let (_scratch, path) = created();
+    let before = contents(&path);
+    let machine = Machine::parse("m2=[fd00:0::2]").unwrap();
+    assert!(Directory::create(&path, std::slice::from_ref(&machine), None, START).is_err());
+    let mut directory = Directory::open(&path, after(1)).unwrap();
+    assert!(Directory::open(&path, after(1)).is_err(), "it is locked");
+    directory.add_member(&machine).unwrap();
+    assert!(directory.add_member(&Machine::parse("m2=10.0.0.2").unwrap()).is_err());
+    directory.add_user("app").unwrap();
+    directory.update(Reissue::Invalid).unwrap();
+    assert_eq!(contents(&path), before);
+    assert!(!works(&path, after(366)));
+    directory.update(Reissue::All).unwrap();
+    assert!(works(&path, after(366)));
+    let renewed = contents(&path);
+    assert!(before.values().all(|text| renewed.values().any(|kept| kept == text)));
+}
+
+#[test]
+fn an_extended_ca_needs_no_rounds_and_may_have_expired() {
+    let (_scratch, path) = created();
+    fs::copy(path.join("users/app/ca.pem"), path.join("first-ca.pem")).unwrap();
+    Directory::open(&path, after(3600)).unwrap().update(Reissue::All).unwrap();
+    assert!(accepts(&path, "first-ca.pem", "members/m1/server", Purpose::Server, after(3601)));
+    assert!(works(&path, after(3900)));
+    Directory::open(&path, after(9000)).unwrap().update(Reissue::Invalid).unwrap();
+    assert!(works(&path, after(9000)));
+}
+
+#[test]
+fn an_interrupted_round_is_completed() {
+    let (_scratch, path) = created();
+    let first_key = fs::read(path.join("users/app/client-key.pem")).unwrap();
+    for _round in 1..=3 {
+        let mut directory = Directory::open(&path, START).unwrap();
+        directory.enter(directory.stage().next()).unwrap();
+        drop(directory);
+        // A key was written, but not its certificate.
+        fs::write(path.join("members/m2/peer-key.pem"), rcgen::KeyPair::generate().unwrap().serialize_pem()).unwrap();
+        Directory::open(&path, START).unwrap().update(Reissue::Invalid).unwrap();
+        assert!(works(&path, START));
+    }
+    assert!(!accepts(&path, "operator/ca/client-1.pem", "users/app/client", Purpose::Client, START));
+    assert_ne!(fs::read(path.join("users/app/client-key.pem")).unwrap(), first_key);
+}
+
+#[test]
+fn a_lost_key_of_a_ca_is_an_error() {
+    let (_scratch, path) = created();
+    fs::remove_file(path.join("operator/ca/peer-1-key.pem")).unwrap();
+    let before = contents(&path);
+    assert!(Directory::open(&path, START).unwrap().update(Reissue::All).is_err());
+    assert_eq!(contents(&path), before);
+}
+
+#[test]
+fn changes_by_hand_stay_and_reach_a_new_member() {
+    let (_scratch, path) = created();
+    let config = |name: &str| fs::read_to_string(path.join("members").join(name).join("etcd.yml")).unwrap();
+    let addition = "# Ours.\nquota-backend-bytes: 5\n";
+    fs::write(path.join("members/m1/etcd.yml"), config("m1") + addition).unwrap();
+    let mut directory = Directory::open(&path, START).unwrap();
+    directory.add_member(&Machine::parse("no=10.0.0.3").unwrap()).unwrap();
+    directory.update(Reissue::Invalid).unwrap();
+    let join = "join: \"https://a.example.org:2379,https://[fd00::2]:2379,https://10.0.0.3:2379\"";
+    assert!([config("m1"), config("no")].iter().all(|text| text.ends_with(addition) && text.contains(join)));
+    assert!(set("join:\n  - a\n", "join", "b").is_err());
+}
+
+#[test]
+fn names_are_checked() {
+    for wrong in
+        ["", "m1=", "=a", "../x=a", "a:2379", "https://a", "0.0.0.0", "10.0.0.256", "10.0.1", "*.a", "a,A.", "x=a,x=b"]
+    {
+        assert!(names::machines(&[wrong.into()]).is_err(), "{wrong}");
+    }
+    assert_eq!(Machine::parse("[FD00::1]"), Ok(Machine { name: "fd00--1".into(), host: "fd00::1".into() }));
+    assert!(["10.0.0.1", "m1=a", "."].iter().all(|name| names::check_cluster(name).is_err()));
+    assert!(
+        ["root", "", "..", "a\nb", "root ", &"x".repeat(65)].iter().all(|user| names::user_directory(user).is_err())
+    );
+    for user in ["system:api", "a/../b", "Zoë O'Neil", "%72oot"] {
+        let directory = names::user_directory(user).unwrap();
+        assert!(!directory.contains('/'));
+        assert_eq!(names::user_of(&directory).as_deref(), Some(user));
+    }
+}
+
+#[test]
+fn variables_mean_the_same_to_systemd_and_a_shell() {
+    assert_eq!(environment("# c\nexport A=x&y=\r\n\nB=\"a b\"\nC='$d'").unwrap(), "A='x&y='\nB='a b'\nC='$d'\n");
+    assert!(["[default]", "a = b", "A=$B", "export A=1 B=2"].iter().all(|line| environment(line).is_err()));
+}
