@@ -132,12 +132,13 @@ fn source() -> Vec<Suite> {
              MYPYPATH=tests types tests/autopilot/{*.py,run}
              MYPYPATH=tests types tests/services/{*.py,run,cost}
              MYPYPATH=tests:tests/kubernetes types tests/chart/{*.py,run,render}
+             MYPYPATH=tests types tests/production/{*.py,run}
              MYPYPATH=tests types tests/wakeups/run
              MYPYPATH=tests types tests/kubernetes/upstream/{run,recorder/etcd}
              MYPYPATH=tests:tests/tutorials types --follow-imports=silent tests/kubernetes/{measure,programs.py,failover.py}
              ruff check --no-cache --ignore E402 tests/wakeups/run tests/kubernetes/{measure,programs.py,failover.py,upstream/{run,recorder/etcd}}
              ruff check --no-cache --ignore E402 tests/chart/{*.py,run,render} tests/{key-index,million-keys}/run
-             ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,contention,damage,doctor,misbehaving-clients,monitoring,released}/{*.py,run}
+             ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,contention,damage,doctor,misbehaving-clients,monitoring,production,released}/{*.py,run}
              ruff check --no-cache --ignore E402 tests/services/{*.py,run,cost}",
         ),
         suite("go-vet", "the Go code that starts servers has no warnings")
@@ -155,7 +156,7 @@ fn source() -> Vec<Suite> {
             Percent(90),
             "shellcheck .ci/run xtask/src/test/*.sh tests/{clippy,environment,install,harness.sh,console/install} \\
              tests/{arm64,fuzz,sanitizer}/run tests/packages/publish tests/kubernetes/upstream/build \\
-             packaging/{advisories,architecture,build,publish,release,sbom,version}",
+             packaging/{advisories,architecture,build,publish,release,sbom,version} crates/tools/etcdutl/src/setup/install.sh",
         ),
     ]
 }
@@ -585,6 +586,20 @@ fn packages() -> Vec<Suite> {
             ])
             .short(130, Percent(60), "XTASK={xtask} QUORATE_GZIP_LEVEL=1 tests/packages/run --ours {debug-static}")
             .full(95, Percent(80), "XTASK={xtask} tests/packages/run --ours {static} --full"),
+        suite("production", "docs/production.md leads to a secure cluster, whose CAs are replaced under load")
+            .needs(&[
+                Root,
+                Installed("packages"),
+                Installed("stores"),
+                Installed("monitoring"),
+                Installed("clients"),
+                Installed("python"),
+                Installed("kubernetes"),
+                Program("curl"),
+                Program("openssl"),
+            ])
+            .short(80, Percent(50), "XTASK={xtask} tests/production/run --ours {debug-static}")
+            .full(150, Percent(60), "XTASK={xtask} tests/production/run --ours {static} --full"),
         suite("publish", "a release is published only with the right tag and checksums, for both architectures")
             .needs(&[Root, Disk, Program("buildah")])
             .short(5, Percent(60), "tests/packages/publish"),

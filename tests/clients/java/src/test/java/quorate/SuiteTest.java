@@ -11,6 +11,7 @@ import io.etcd.jetcd.op.*;
 import io.etcd.jetcd.options.*;
 import io.etcd.jetcd.watch.*;
 import java.io.ByteArrayOutputStream;
+import java.io.File;
 import java.util.*;
 import java.util.concurrent.*;
 import org.junit.jupiter.api.*;
@@ -21,8 +22,14 @@ class SuiteTest {
   private final String prefix = "java/" + UUID.randomUUID() + "/";
 
   @BeforeAll
-  static void connect() {
-    client = Client.builder().endpoints("http://" + System.getenv("QUORATE_ENDPOINT")).build();
+  static void connect() throws Exception {
+    String tls = System.getenv("QUORATE_TLS");
+    var builder = Client.builder().endpoints((tls == null ? "http://" : "https://") + System.getenv("QUORATE_ENDPOINT"));
+    if (tls != null) {
+      builder.sslContext(context ->
+          context.trustManager(new File(tls, "ca.pem")).keyManager(new File(tls, "client.pem"), new File(tls, "client.key")));
+    }
+    client = builder.build();
   }
 
   @AfterAll
