@@ -67,7 +67,7 @@ class Namespace:
         return [HELM[self.major], verb, "etcd", *chart, f"--namespace={self.name}", "--no-hooks", *flags]
 
     def upgrade(self, setting: str) -> list[Word]:
-        return self.helm("upgrade", "--reuse-values", f"--set={setting}")
+        return self.helm("upgrade", "--reset-then-reuse-values", f"--set={setting}")
 
     def kubectl(self, *words: str, stdin: str = "") -> str:
         return run("kubectl", f"--namespace={self.name}", *words, stdin=stdin)
@@ -148,7 +148,7 @@ def claims_of_a_recovery(_programs: Path, folder: Path) -> None:
     refused("which does not exist", *space.helm("install", IMAGE_FLAG, "--set=restore.claims={data-etcd-0,typo}"))
     run(HELM[4], *installing)
     expect("the size during a recovery", space.get("configmaps")["etcd-size"].get("data"), None)
-    run(*space.helm("upgrade", "--reuse-values", "--set-json=restore.claims=[]"))
+    run(*space.helm("upgrade", "--reset-then-reuse-values", "--set-json=restore.claims=[]"))
     expect("the size afterwards", space.get("configmaps")["etcd-size"]["data"], {"ETCD_CLUSTER_SIZE": "3"})
 
 

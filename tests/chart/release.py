@@ -24,7 +24,7 @@ class Release:
         run(*self.command("install", "--values=-"), stdin=json.dumps(values))
 
     def upgrade(self, setting: str) -> None:
-        run(*self.command("upgrade", "--reuse-values", f"--set={setting}"))
+        run(*self.command("upgrade", "--reset-then-reuse-values", f"--set={setting}"))
 
     def etcdctl(self, *words: str, pod: int = 0) -> str:
         return run("kubectl", "exec", f"{self.fullname}-{pod}", "--", "etcdctl", "--dial-timeout=20s", "--command-timeout=20s", *words)

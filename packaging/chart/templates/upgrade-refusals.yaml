@@ -2,7 +2,7 @@
 {{- if .Release.IsUpgrade }}
 {{- $name := include "quorate.name" . }}
 {{- $selector := include "quorate.memberSelector" . | fromYaml }}
-{{- $hint := "(is --reuse-values or a file of values missing?)" }}
+{{- $hint := "(is --reset-then-reuse-values or a file of values missing?)" }}
 
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- if not (deepEqual .spec.selector.matchLabels $selector) }}
