@@ -4,7 +4,7 @@ use client::rpc::etcdserverpb::lease_client::LeaseClient;
 use client::rpc::v3electionpb::election_client::ElectionClient;
 use client::rpc::v3lockpb::lock_client::LockClient;
 use proto::etcdserverpb::{DeleteRangeRequest, LeaseGrantRequest, RangeRequest, WatchCreateRequest};
-use proto::v3electionpb::{CampaignRequest, LeaderRequest, ResignRequest};
+use proto::v3electionpb::{CampaignRequest, LeaderRequest};
 use proto::v3lockpb::LockRequest;
 use testkit::ports::free_ports;
 use testkit::{PATIENCE, TempDir};
@@ -36,30 +36,23 @@ async fn calls_leave_a_silent_member_for_another_one_with_the_same_host_name() {
     let proxy = Proxy::start_by(command, "grpc-proxy", &[&endpoints, NO_PING_TIMEOUT]).await;
 
     let channel = proxy.channel().await;
-    for id in [1, 2] {
-        LeaseClient::new(channel.clone()).lease_grant(LeaseGrantRequest { ttl: 600, id }).await.expect("a lease");
-    }
+    LeaseClient::new(channel.clone()).lease_grant(LeaseGrantRequest { ttl: 600, id: 1 }).await.expect("a lease");
     let mut renewals = Renewals::open(channel.clone(), &auth::Caller::default(), 1).await;
     let mut watches = Stream::open(channel.clone()).await;
     watches.create(WatchCreateRequest { key: "k".into(), ..Default::default() }).await;
-    let campaign = |lease: i64| CampaignRequest { name: "e".into(), lease, ..Default::default() };
+    let campaign = CampaignRequest { name: "e".into(), lease: 1, ..Default::default() };
     let (mut direct, mut proxied) = (ElectionClient::new(server.channel().await), ElectionClient::new(channel));
-    let leader = direct.campaign(campaign(1)).await.expect("a leader").into_inner().leader;
+    direct.campaign(campaign).await.expect("a leader");
     let mut leaders = proxied.observe(LeaderRequest { name: "e".into() }).await.expect("a stream").into_inner();
     leaders.message().await.expect("the first leader");
-    let candidate = tokio::spawn(async move { proxied.campaign(campaign(2)).await });
-    until("the candidate", async || get(&mut server.kv().await, "e/2").await.kvs.pop()).await;
 
     first.set(Traffic::ResponsesWait);
     second.set(Traffic::Flows);
     put(&mut server.kv().await, "k", b"v".to_vec()).await.expect("a put");
-    direct.resign(ResignRequest { leader }).await.expect("a resignation");
     let all_move = async {
         assert_eq!(get(&mut proxy.kv().await, "k").await.count, 1);
         assert_eq!(renewals.renew().await, 600);
         assert_eq!(watches.values(1).await, ["v"]);
-        let won = candidate.await.expect("no panic").expect("the leadership").into_inner();
-        assert_eq!(won.leader.expect("a key").key, "e/2");
         assert_eq!(leaders.message().await.expect_err("an open end").code(), Code::Unavailable);
         for _ in 0..4 {
             put(&mut proxy.kv().await, "k", vec![]).await.expect("a put at the other member");
@@ -94,7 +87,7 @@ async fn endpoints_are_synchronized_with_authentication() {
 }
 
 #[tokio::test]
-async fn a_lock_without_a_lease_stays_and_a_leasing_session_ends() {
+async fn a_waiting_lock_stays_and_a_leasing_session_ends() {
     let scratch = TempDir::new("proxy-stay");
     let server = Server::start(&scratch.path().join("m"), &[]).await;
     let (first, second) = (Links::default(), Links::default());
@@ -119,7 +112,7 @@ async fn a_lock_without_a_lease_stays_and_a_leasing_session_ends() {
 
     first.set(Traffic::ResponsesWait);
     second.set(Traffic::Flows);
-    // This stream ends at the time at which waiters move.
+    // This stream is the last to leave a member.
     timeout(PATIENCE, holders.message()).await.expect("in time").expect_err("an open end");
     until("the end of the session", async || get(&mut direct, "own/k").await.kvs.is_empty().then_some(())).await;
     direct

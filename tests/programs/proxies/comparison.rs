@@ -314,7 +314,7 @@ impl Run<'_> {
         let mut leases = LeaseClient::new(self.proxied.clone());
         let id = leases.lease_grant(LeaseGrantRequest { ttl: 600, id: 0 }).await.expect("a lease").into_inner().id;
         let mut renewals = Renewals::open(self.proxied.clone(), &Caller::default(), id).await;
-        // Waiters stay at a member of etcd.
+        // In etcd, a waiter fails if the leader changes while it checks its key.
         let (holders, waiters) = if self.world.is_quorate { self.wait_for_locks(id).await } else { Default::default() };
         let member = 1 + self.rng.below_usize(2);
         self.world.impose(&[(member, fault)]).await;
@@ -342,8 +342,9 @@ impl Run<'_> {
         for key in holders {
             kv.delete_range(DeleteRangeRequest { key: key.into(), ..Default::default() }).await.expect("a release");
         }
-        let held = waiters.join_all().await;
         self.world.impose(&[]).await;
+        // They have stayed at their members.
+        let held = waiters.join_all().await;
         self.catch_up(true).await;
         for key in held {
             assert_eq!(get(&mut kv, &key).await.count, 1, "the member that is back has taken {key} from its holder");

@@ -5,10 +5,6 @@ mod generated;
 
 pub use self::generated::Method;
 
-/// A name for the health service. A member that knows it never deletes the key of a canceled lock or campaign after a retry at
-/// another such member has been granted that key. etcd and Quorate up to 0.2.0 don't know it.
-pub const MOVABLE_WAITERS: &str = "quorate.MovableWaiters";
-
 /// One row of the table.
 #[derive(Debug)]
 pub struct Row {

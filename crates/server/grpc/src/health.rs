@@ -1,4 +1,4 @@
-//! The standard gRPC health service. The server itself has the empty name; the gRPC proxy also checks [`MOVABLE_WAITERS`].
+//! The standard gRPC health service. It knows one service, the server itself under the empty name.
 
 use super::call::admission::admit;
 use super::call::streams::Termination;
@@ -6,7 +6,6 @@ use crate::call::streams::ResponseStream;
 use config::Gate;
 use member::failure::status;
 use member::handle::MemberHandle;
-use proto::calls::MOVABLE_WAITERS;
 use proto::errors::ClientError;
 use proto::health::health_check_response::ServingStatus;
 use proto::health::{HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse};
@@ -45,7 +44,7 @@ impl HealthService {
 impl HealthService {
     pub async fn check(&self, request: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {
         admit(&self.handle, &request)?;
-        if !matches!(request.into_inner().service.as_str(), "" | MOVABLE_WAITERS) {
+        if !request.into_inner().service.is_empty() {
             return Err(Status::not_found("unknown service"));
         }
         Ok(Response::new(self.state()))

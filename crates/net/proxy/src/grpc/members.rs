@@ -1,10 +1,10 @@
 //! The members behind the endpoints, and the rule that chooses among them.
 //!
-//! Every call goes to a member with the best [`Health`]. A call that lasts leaves its member if that stops serving while
+//! Every call goes to a member with the best [`Health`]. A read or stream leaves its member if that stops serving while
 //! another one serves. `probe` keeps the health up to date.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -47,7 +47,6 @@ pub struct Member {
     address: Option<SocketAddr>,
     /// For the probes and the proxy's other calls, so that no caller holds them up.
     pub own_client: Client,
-    pub has_movable_waiters: AtomicBool,
     health: Mutex<Health>,
     connections: Mutex<Connections<Client>>,
 }
@@ -58,7 +57,6 @@ impl Member {
         Ok(Member {
             address,
             own_client: Client::with_stream_window(config, WINDOW_BYTES)?.with_new_connections(address),
-            has_movable_waiters: AtomicBool::new(false),
             health: Mutex::new(Health::Doubtful),
             connections: Mutex::default(),
         })
@@ -70,10 +68,6 @@ impl Member {
 
     pub fn health(&self) -> Health {
         *lock(&self.health)
-    }
-
-    pub fn has_movable_waiters(&self) -> bool {
-        self.has_movable_waiters.load(Ordering::Relaxed)
     }
 
     /// The call must keep the client until it ends.
@@ -122,11 +116,10 @@ impl Members {
         best
     }
 
-    /// Resolves when a call should leave `member`: its health is worse than `tolerated`, and an eligible member serves.
-    pub async fn time_to_leave(&self, member: &Member, tolerated: Health, is_eligible: impl Fn(&Member) -> bool) {
-        let has_better = |all: &[Arc<Member>]| {
-            member.health() > tolerated && all.iter().any(|it| it.health() == Health::Serving && is_eligible(it))
-        };
+    /// Resolves when a call should leave `member`: its health is worse than `tolerated`, and another member serves.
+    pub async fn time_to_leave(&self, member: &Member, tolerated: Health) {
+        let has_better =
+            |all: &[Arc<Member>]| member.health() > tolerated && all.iter().any(|it| it.health() == Health::Serving);
         let mut changes = self.changes();
         loop {
             // The sender is in `self`, so these waits can't fail.

@@ -4,12 +4,10 @@
 //! Learners and members without a leader refuse it.
 
 use std::sync::Weak;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use client::Connection;
 use client::rpc::health::health_client::HealthClient;
-use proto::calls::MOVABLE_WAITERS;
 use proto::health::HealthCheckRequest;
 use proto::health::health_check_response::ServingStatus;
 use tokio::time::{sleep, timeout};
@@ -27,17 +25,16 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Ends when the member is no longer among the endpoints, and no call uses it.
 pub async fn run(members: Weak<Members>, member: Weak<Member>) {
-    let mut identified = None;
     while let Some((members, member)) = members.upgrade().zip(member.upgrade()) {
         let has_no_alternative = members.all().iter().all(|other| std::ptr::eq(&**other, &*member));
-        let health = if has_no_alternative { Health::Serving } else { rate(&members, &member, &mut identified).await };
+        let health = if has_no_alternative { Health::Serving } else { rate(&members, &member).await };
         members.report(&member, health);
         sleep(INTERVAL).await;
     }
 }
 
-async fn rate(members: &Members, member: &Member, identified: &mut Option<u64>) -> Health {
-    let mut answer = std::pin::pin!(ask(member, identified));
+async fn rate(members: &Members, member: &Member) -> Health {
+    let mut answer = std::pin::pin!(ask(member));
     if let Ok(health) = timeout(DOUBTFUL_AFTER, &mut answer).await {
         return health;
     }
@@ -45,8 +42,7 @@ async fn rate(members: &Members, member: &Member, identified: &mut Option<u64>) 
     timeout(SILENT_AFTER - DOUBTFUL_AFTER, answer).await.map_or(Health::Silent, |late| late.max(Health::Doubtful))
 }
 
-/// `identified` is the connection for which [`Member::has_movable_waiters`] holds. Another program may answer on the next one.
-async fn ask(member: &Member, identified: &mut Option<u64>) -> Health {
+async fn ask(member: &Member) -> Health {
     let client = &member.own_client;
     let connection = loop {
         match timeout(LOOK_INTERVAL, client.connection()).await {
@@ -55,13 +51,6 @@ async fn ask(member: &Member, identified: &mut Option<u64>) -> Health {
             Err(_elapsed) => {}
         }
     };
-    if *identified != Some(connection.generation()) {
-        member.has_movable_waiters.store(false, Ordering::Relaxed);
-        if let Some(answer) = has_movable_waiters(&connection).await {
-            member.has_movable_waiters.store(answer, Ordering::Relaxed);
-            *identified = Some(connection.generation());
-        }
-    }
     check(&connection).await.unwrap_or_else(|status| {
         // Any other answer shows that something serves there, such as a proxy without the health service.
         let is_unavailable = client.report_failure(&connection, &status).1.code() == Code::Unavailable;
@@ -74,13 +63,4 @@ async fn check(connection: &Connection) -> Result<Health, Status> {
     request.metadata_mut().insert(HAS_LEADER, MetadataValue::from_static("true"));
     let response = HealthClient::new(connection.channel.clone()).check(request).await?.into_inner();
     Ok(if response.status == ServingStatus::NotServing as i32 { Health::Doubtful } else { Health::Serving })
-}
-
-/// `None` if the member refuses to say, as a learner does.
-async fn has_movable_waiters(connection: &Connection) -> Option<bool> {
-    let request = HealthCheckRequest { service: MOVABLE_WAITERS.into() };
-    match HealthClient::new(connection.channel.clone()).check(request).await {
-        Ok(_) => Some(true),
-        Err(status) => matches!(status.code(), Code::NotFound | Code::Unimplemented).then_some(false),
-    }
 }

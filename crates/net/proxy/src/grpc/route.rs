@@ -24,7 +24,6 @@ pub struct Route<'a> {
     span: Span,
     /// A member ends a stream that requires a leader when it has none, so that is only for streams that the proxy reopens.
     pub may_require_leader: bool,
-    pub is_moved_waiter: bool,
     /// Whether no member is left that may have a leader.
     is_last_resort: bool,
     refusals: Vec<(Arc<Member>, Health, Status)>,
@@ -40,15 +39,7 @@ pub struct Attempt {
 impl Route<'_> {
     pub fn new(members: &Members, owner: Owner, span: Span) -> Route<'_> {
         let refusals = Vec::new();
-        Route {
-            members,
-            owner,
-            span,
-            may_require_leader: true,
-            is_moved_waiter: false,
-            is_last_resort: false,
-            refusals,
-        }
+        Route { members, owner, span, may_require_leader: true, is_last_resort: false, refusals }
     }
 
     /// Waits for a connection to a member.
@@ -98,11 +89,10 @@ impl Route<'_> {
         let refusal_of = |member: &Arc<Member>| {
             self.refusals.iter().rfind(|(refuser, ..)| Arc::ptr_eq(refuser, member)).map(|(_, health, _)| *health)
         };
-        let fits = |member: &Member| !self.is_moved_waiter || member.has_movable_waiters();
-        let untried = self.members.best(|it| fits(it) && it.health() <= Health::Leaderless && refusal_of(it).is_none());
+        let untried = self.members.best(|it| it.health() <= Health::Leaderless && refusal_of(it).is_none());
         self.is_last_resort = untried.is_empty() || self.members.all().len() == 1;
         if untried.is_empty() {
-            return self.members.best(|it| fits(it) && refusal_of(it) != Some(Health::Learner));
+            return self.members.best(|it| refusal_of(it) != Some(Health::Learner));
         }
         untried
     }

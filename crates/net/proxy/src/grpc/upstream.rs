@@ -19,9 +19,6 @@ use http_body_util::{BodyExt, Full, StreamBody};
 use httpserver::framing::length_prefixed;
 use prost::Message;
 use proto::calls::{Changes, Flow, Method, Privilege};
-use proto::errors::ClientError;
-use proto::v3electionpb::CampaignRequest;
-use proto::v3lockpb::LockRequest;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
@@ -43,8 +40,6 @@ use super::whole_response::WholeResponse;
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a read is repeated if its connection breaks.
 const READ_RETRIES_MAX: usize = 3;
-/// The pause before a waiter that has moved tries again to get into its queue.
-const REQUEUE_DELAY: Duration = Duration::from_millis(500);
 /// The capacity of a stream's request queue.
 const REQUEST_QUEUE_MAX: usize = 16;
 
@@ -154,21 +149,17 @@ impl Upstream {
     fn leaving(&self, member: &Arc<Member>, tolerated: Health) -> BoxFuture<'static, Status> {
         let (members, member) = (self.members.clone(), member.clone());
         Box::pin(async move {
-            members.time_to_leave(&member, tolerated, |_| true).await;
+            members.time_to_leave(&member, tolerated).await;
             Status::unavailable("the member is cut off or does not respond")
         })
     }
 
     /// Resolves when a call that has no response yet should be made again at another member.
     async fn time_to_move(&self, call: &Call, member: &Member, attempts: usize) {
-        // etcd deletes the key of a canceled waiter when it can, even if the next attempt holds the lock by then. It also lets
-        // a candidate win whose key is gone. So waiters move only between members that do neither. They may lose their place in
-        // the queue, which a slow answer is not worth.
-        if is_repeatable_wait(call) {
-            let is_safe = |other: &Member| member.has_movable_waiters() && other.has_movable_waiters();
-            self.members.time_to_leave(member, Health::Doubtful, is_safe).await;
-        } else if call.method.row().changes == Changes::Nothing && attempts < READ_RETRIES_MAX {
-            self.members.time_to_leave(member, Health::Serving, |_| true).await;
+        // Waiting locks and campaigns stay, like all writes. The abandoned attempt could later delete the key of the holder, or
+        // take the lock for a caller that has released it.
+        if call.method.row().changes == Changes::Nothing && attempts < READ_RETRIES_MAX {
+            self.members.time_to_leave(member, Health::Serving).await;
         } else {
             std::future::pending().await
         }
@@ -209,7 +200,6 @@ impl Upstream {
                 sent = with_deadline(call.deadline, sending) => sent?,
                 () = self.time_to_move(call, &member, attempts) => {
                     route.begin_again();
-                    route.is_moved_waiter = is_repeatable_wait(call);
                     attempts += 1;
                     continue;
                 }
@@ -218,12 +208,6 @@ impl Upstream {
                 Ok(response) => match check_status(response.headers()) {
                     Ok(()) => return Ok((self.accepted(call, &member, response), client, connection)),
                     Err(status) if route.goes_on(&member, &status) => continue,
-                    // The waiter would have outlasted the outage if the proxy had not moved it.
-                    Err(status) if route.is_moved_waiter && is_outage(&status) => {
-                        with_deadline(call.deadline, tokio::time::sleep(REQUEUE_DELAY)).await?;
-                        route.begin_again();
-                        continue;
-                    }
                     Err(_) => return Ok((response, client, connection)),
                 },
                 // tonic also applies the deadline, but reports a different error.
@@ -352,24 +336,6 @@ impl Upstream {
             }
         }
     }
-}
-
-/// Whether the call waits in a queue with a key that another attempt would find again. Without a lease, each attempt gets a
-/// new key, and would wait behind the one before.
-fn is_repeatable_wait(call: &Call) -> bool {
-    match call.method {
-        Method::Lock => LockRequest::decode(call.message.clone()).is_ok_and(|request| request.lease != 0),
-        Method::Campaign => CampaignRequest::decode(call.message.clone()).is_ok_and(|request| request.lease != 0),
-        _ => false,
-    }
-}
-
-/// Whether a call has failed for lack of a quorum or a leader. The lock services have the same code for all errors.
-fn is_outage(status: &Status) -> bool {
-    // The texts of timeouts with a known cause begin with that of the plain one.
-    let errors = [ClientError::Timeout, ClientError::NoLeader, ClientError::LeaderChanged];
-    let text = status.message();
-    errors.iter().any(|error| text.starts_with(error.text())) || text == deadline_exceeded().message()
 }
 
 /// Returns the status for the client. A broken connection is not used again.
