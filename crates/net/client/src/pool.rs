@@ -69,11 +69,6 @@ impl Connection {
     pub fn endpoint_index(&self) -> usize {
         self.endpoint_index
     }
-
-    /// Its number among the connections that the client has had to that endpoint.
-    pub fn generation(&self) -> u64 {
-        self.generation
-    }
 }
 
 pub(crate) struct Pool {
