@@ -12,7 +12,6 @@ use serde_json::{Map, Value, json};
 
 use super::normalise::{NormaliseOptions, Normaliser, decode};
 use super::{Programs, isolated_command, logs, text, wire};
-use crate::ports::is_free;
 use crate::process::{End, Process, signal};
 use crate::server::{Scheme, Server, words};
 
@@ -40,11 +39,8 @@ pub struct Runner {
 }
 
 impl Runner {
-    /// Creates a runner that uses six ports, starting at `port`.
+    /// Creates a runner that uses six ports, starting at `port`. The caller has found them free.
     pub fn new(programs: &Programs, port: u16) -> Result<Runner, String> {
-        if let Some(taken) = (port..port + 4).find(|port| !is_free(*port)) {
-            return Err(format!("port {taken} is taken"));
-        }
         let number = SCRATCH.fetch_add(1, Ordering::Relaxed);
         let dir = std::env::temp_dir().join(format!("transcript-{}-{number}", std::process::id()));
         std::fs::create_dir_all(&dir).map_err(text)?;
