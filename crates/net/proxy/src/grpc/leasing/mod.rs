@@ -278,7 +278,8 @@ impl Leasing {
     /// Nobody can change the keys of a session until its lease is gone. A session often ends with the leader, so one attempt is
     /// not enough.
     async fn revoke_session(&self, id: i64, stop: &watch::Receiver<bool>) {
-        for _ in 0..LEASE_TTL_SECS {
+        let expiry = Instant::now() + Duration::from_secs(LEASE_TTL_SECS.unsigned_abs());
+        while Instant::now() < expiry {
             let deadline = Instant::now() + REVOKE_TIMEOUT;
             let client = self.upstream.client().until(Some(deadline));
             let error = client.call(&methods::LEASE_REVOKE, LeaseRevokeRequest { id }).await.err();
@@ -287,6 +288,7 @@ impl Leasing {
             }
             tokio::time::sleep_until(deadline).await;
         }
+        tracing::warn!(lease = id, "cannot revoke the leasing session; its keys stay locked until its lease expires");
     }
 
     async fn session(self: &Arc<Self>, client: Client) -> Result<(), client::Error> {
