@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-from harness import Failed, Server, Word
+from harness import Failed, Server, Word, eventually
 from programs import Programs, metrics
 
 ROOT = "--user=root:secret"
@@ -189,6 +189,7 @@ def _services(programs: Programs) -> Any:
 
 
 def _surface(programs: Programs, server: Server) -> set[str]:
+    eventually("the first scrub has ended", lambda: "metric quorate_scrub_age_seconds gauge" in metrics(server))
     return programs.command_lines | metrics(server)
 
 
