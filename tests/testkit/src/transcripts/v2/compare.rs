@@ -14,7 +14,15 @@ pub enum Comparison {
     Strict,
 }
 
-impl Comparison {
+/// What may differ in one step.
+#[derive(Clone, Copy)]
+pub(super) struct Tolerance {
+    pub comparison: Comparison,
+    /// How long the commands and requests up to this step have taken. A busy machine takes that much from a remaining TTL.
+    pub busy_secs: u64,
+}
+
+impl Tolerance {
     /// Describes the differences of the values at `path`. Empty if there are none.
     pub(super) fn differences(self, path: &str, want: &Json, got: &Json) -> Vec<String> {
         match (want, got) {
@@ -41,7 +49,7 @@ impl Comparison {
             out.push(format!("{path}.{name}: not expected, got {:.400}", got.spaced()));
         }
         let same_order = want.fields().iter().zip(got.fields()).all(|(want, got)| want.0 == got.0);
-        if self == Comparison::Strict && out.is_empty() && !same_order {
+        if self.comparison == Comparison::Strict && out.is_empty() && !same_order {
             out.push(format!("{path}: the order of the fields differs"));
         }
         out
@@ -56,17 +64,19 @@ impl Comparison {
                 && want.split('\n').zip(got.split('\n')).all(|(want, got)| self.same_text(want, got));
         }
         let object = |text: &str| Json::parse(text).filter(|_| text.starts_with('{'));
-        match (self, object(want), object(got)) {
+        match (self.comparison, object(want), object(got)) {
             (Comparison::Normal, Some(want), Some(got)) => self.differences("", &want, &got).is_empty(),
-            _ => same_except_ttls(want, got),
+            _ => same_except_ttls(want, got, self.busy_secs),
         }
     }
 }
 
-/// A remaining TTL may differ by one second or one percent, because the steps before it take varying times.
-fn same_except_ttls(want: &str, got: &str) -> bool {
+/// A remaining TTL may differ by one second or one percent, and be lower by the time that the steps have really taken.
+fn same_except_ttls(want: &str, got: &str, busy_secs: u64) -> bool {
     let close = |want: &str, got: &str| match (want.parse::<i64>(), got.parse::<i64>()) {
-        (Ok(want), Ok(got)) => want.abs_diff(got) <= (want.unsigned_abs() / 100).max(1),
+        (Ok(want), Ok(got)) => {
+            want.abs_diff(got) <= (want.unsigned_abs() / 100).max(1) + if got < want { busy_secs } else { 0 }
+        }
         _ => want == got,
     };
     TTL.split(want).eq(TTL.split(got))
@@ -76,6 +86,11 @@ fn same_except_ttls(want: &str, got: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn slow_steps_explain_only_a_lower_ttl() {
+        assert_eq!(["~45", "~46", "~50", "~51"].map(|got| same_except_ttls("~49", got, 2)), [false, true, true, false]);
+    }
 
     #[test]
     fn only_ttls_and_the_order_of_fields_may_differ() {
@@ -94,8 +109,9 @@ mod tests {
             ("1", "1.0", false, false),
         ] {
             let (want, got) = (Json::parse(want).unwrap(), Json::parse(got).unwrap());
-            assert_eq!(Comparison::Normal.differences("", &want, &got).is_empty(), normal, "{want} {got}");
-            assert_eq!(Comparison::Strict.differences("", &want, &got).is_empty(), strict, "{want} {got}");
+            let matches = |comparison| Tolerance { comparison, busy_secs: 0 }.differences("", &want, &got).is_empty();
+            assert_eq!(matches(Comparison::Normal), normal, "{want} {got}");
+            assert_eq!(matches(Comparison::Strict), strict, "{want} {got}");
         }
     }
 }

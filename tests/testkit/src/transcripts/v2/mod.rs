@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 
 use super::{Programs, StepDifferences, check_step_count, read, recording, text};
 pub use compare::Comparison;
+use compare::Tolerance;
 use json::{Json, object};
 use runner::Runner;
 use scenario::Scenario;
@@ -42,7 +43,11 @@ pub fn compare(
         let mut differences = match runner.steps.get(at) {
             None => vec![format!("not reached: {}", stopped_by.as_deref().unwrap_or("the scenario has ended"))],
             Some(_) if want["soft"] == true.into() && comparison == Comparison::Normal => continue,
-            Some(got) => comparison.differences("result", &want["result"], &got["result"]),
+            Some(got) => Tolerance { comparison, busy_secs: runner.busy[at].as_secs() }.differences(
+                "result",
+                &want["result"],
+                &got["result"],
+            ),
         };
         if !differences.is_empty() {
             differences.insert(0, want["do"].text());

@@ -37,6 +37,8 @@ pub struct Runner<'a> {
     pub members: BTreeMap<String, Member>,
     /// The results of the steps, in the transcript format.
     pub steps: Vec<Json>,
+    /// For each of them, the time that commands and requests have taken until its end, without the scenario's waits.
+    pub busy: Vec<Duration>,
     /// The last field, so that it is removed after the processes have ended.
     pub dir: TempDir,
 }
@@ -75,14 +77,21 @@ impl<'a> Runner<'a> {
             stubs: BTreeMap::new(),
             members: BTreeMap::new(),
             steps: Vec::new(),
+            busy: Vec::new(),
             dir,
         }
     }
 
     /// Runs all steps. After an error, `steps` has the results up to that point.
     pub fn run(&mut self) -> Result<(), String> {
+        let mut busy = Duration::ZERO;
         for step in &self.scenario.steps {
-            let Some((title, result)) = self.step(step)?.filter(|_| !step.unrecorded) else { continue };
+            let began = Instant::now();
+            let outcome = self.step(step)?;
+            if step.cli.is_some() || step.http.is_some() {
+                busy += began.elapsed();
+            }
+            let Some((title, result)) = outcome.filter(|_| !step.unrecorded) else { continue };
             let mut entry = object! {"n": self.steps.len() as i64 + 1, "do": title, "result": result};
             if let Some(note) = &step.note {
                 entry.set("note", note.as_str());
@@ -91,6 +100,7 @@ impl<'a> Runner<'a> {
                 entry.set("soft", true);
             }
             self.steps.push(entry);
+            self.busy.push(busy);
         }
         Ok(())
     }
