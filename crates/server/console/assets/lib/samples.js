@@ -7,6 +7,19 @@
  *   their 99th percentile.
  */
 
+/** Under steady writes, the database is synced every 5 seconds. */
+const RECENT_MS = 6000;
+
+/**
+ * The last value of a measure; `null` if it had none shortly before the last sample.
+ * @param {Sample[]} samples
+ * @param {Measure} measure
+ */
+export function recent(samples, measure) {
+  const measured = samples.findLast((sample) => sample[measure] !== null);
+  return measured && samples[samples.length - 1].time - measured.time <= RECENT_MS ? measured[measure] : null;
+}
+
 /**
  * A quantile of what was counted between two readings, interpolated within its bucket; `null` if nothing was counted.
  * @param {Histogram} before

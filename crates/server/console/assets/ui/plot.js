@@ -2,6 +2,7 @@
 
 import { span } from "../lib/format.js";
 import { WINDOW_MS } from "../lib/monitor.js";
+import { recent } from "../lib/samples.js";
 import { h, svg } from "./dom.js";
 
 /** @import { Measure, Sample } from "../lib/samples.js" */
@@ -29,7 +30,7 @@ const timeShown = (samples, now) =>
   [WINDOW_MS / 4, WINDOW_MS / 2].find((ms) => now - (samples[0]?.time ?? now) < ms) ?? WINDOW_MS;
 
 /**
- * The line breaks where nothing was measured.
+ * The line breaks where nothing was measured for a while.
  * @param {Sample[]} samples
  * @param {Measure} measure
  * @param {number} now
@@ -39,10 +40,10 @@ function line(samples, measure, now, top) {
   const width = timeShown(samples, now);
   const x = (/** @type {number} */ time) => Math.max(0, 100 - (100 * (now - time)) / width).toFixed(2);
   const steps = samples.map((sample, i) => {
-    const [value, before] = [sample[measure], samples[i - 1]];
+    const value = sample[measure];
     if (value === null) return "";
     const y = (100 - (100 * value) / top).toFixed(2);
-    const joined = before?.time === sample.since && before[measure] !== null;
+    const joined = samples[i - 1]?.time === sample.since && recent(samples.slice(0, i), measure) !== null;
     return `${joined ? "" : `M${x(sample.since)} ${y}`}L${x(sample.time)} ${y}`;
   });
   return steps.join("");
@@ -53,7 +54,7 @@ export function plot({ title, unit, series, format, least, base }, samples, now)
   const peak = Math.max(0, ...samples.flatMap((sample) => series.map(([measure]) => sample[measure] ?? 0)));
   const top = roundUp(Math.max(peak, least), base);
   const legend = series.map(([measure, label], i) => {
-    const value = samples.at(-1)?.[measure] ?? null;
+    const value = recent(samples, measure);
     return h("div", { class: `series-${i}` }, h("dt", {}, label), h("dd", {}, value === null ? "–" : format(value)));
   });
   const drawing = svg(
