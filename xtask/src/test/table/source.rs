@@ -1,0 +1,142 @@
+//! Builds, and checks of the source.
+
+use crate::test::suite::Load::{Background, Percent};
+use crate::test::suite::Need::{Built, CargoLock, Installed, Program, Registry};
+use crate::test::suite::{Build, Suite, suite};
+
+pub fn builds() -> Vec<Suite> {
+    vec![
+        // There are no examples. Asking for them makes Cargo resolve the features of `cargo test`, and reuse its build.
+        suite("build-debug", "the programs of the short forms compile").needs(&[Registry, CargoLock]).short(
+            700,
+            Percent(200),
+            "cargo build --locked --bins --examples -p quorate -p e2e -p sim -p operator-real -p bench
+             mkdir -p {debug}
+             ln -f ${CARGO_TARGET_DIR:-target}/debug/{etcd,etcdctl,etcdutl,e2e,sim,operator-real,bench} {debug}",
+        ),
+        suite("build-debug-static", "the programs link statically")
+            .needs(&[Registry, CargoLock, Built(Build::Debug), Program("readelf")])
+            .short(60, Percent(100), "packaging/binaries dev {debug-static}"),
+        // No short form may need this build: it would add a third to their time.
+        suite("build-release", "the optimised programs compile").needs(&[Registry]).full(
+            900,
+            Percent(120),
+            "cargo build --release -p quorate -p bench --locked
+             mkdir -p {release}
+             ln -f ${CARGO_TARGET_DIR:-target}/release/{etcd,etcdctl,etcdutl,bench,micro} {release}",
+        ),
+        suite("build-checked", "the programs of the long forms compile").needs(&[Registry]).full(
+            600,
+            Percent(120),
+            "cargo build --profile checked --locked -p quorate -p e2e -p sim -p operator-real",
+        ),
+        suite("build-static", "the optimised programs link statically")
+            .needs(&[Registry, Built(Build::Release), Program("readelf")])
+            .full(60, Percent(100), "packaging/binaries release {static}"),
+        // In a target folder of its own, so that it doesn't hold Cargo's lock on the debug build.
+        suite("build-arm64", "the programs compile and link for arm64").needs(&[Registry, Installed("arm64")]).full(
+            400,
+            Background,
+            "QUORATE_ARCH=arm64 CARGO_TARGET_DIR={arm64} packaging/binaries dev {arm64}",
+        ),
+        suite("dist", "the programs of a release build, and fit the profile that optimises them; only by name")
+            .needs(&[Registry, Installed("llvm"), Program("readelf")])
+            .full(2400, Background, "packaging/binaries dist")
+            .only_by_name(),
+    ]
+}
+
+pub fn source() -> Vec<Suite> {
+    vec![
+        suite("fmt", "the Rust code is formatted").short(
+            5,
+            Percent(90),
+            "for folder in . recipes/rust tests/clients/rust crates/core/*/fuzz; do
+               (cd $folder && cargo fmt --check $([ $folder != . ] || echo --all))
+             done",
+        ),
+        suite("clippy", "the Rust code has no warnings").needs(&[Registry]).short(480, Background, "tests/clippy"),
+        suite("codegen", "generated code is fresh").needs(&[Registry, CargoLock]).short(
+            90,
+            Background,
+            "{xtask} codegen --check",
+        ),
+        suite("cargo-features", "the tests of one crate reuse the build of all").needs(&[Registry]).short(
+            20,
+            Percent(70),
+            "{xtask} features",
+        ),
+        suite("layers", "crates depend on each other only in the permitted order").needs(&[Registry]).short(
+            25,
+            Percent(70),
+            "{xtask} layers",
+        ),
+        suite("dependencies", "the licences, sources and duplicates of all dependencies are those that deny.toml permits")
+            .needs(&[Registry, Installed("release-tools")])
+            .short(
+                5,
+                Percent(60),
+                "{cache}/release-tools/bin/cargo-deny --locked check --deny warnings licenses sources bans",
+            ),
+        suite("advisories", "no dependency has a known vulnerability, if the database of advisories can be downloaded")
+            .needs(&[Registry, Installed("release-tools")])
+            .short(5, Percent(60), "packaging/advisories"),
+        suite("workflows", "the GitHub workflows pass actionlint, and their commands are scripts of this repository")
+            .needs(&[Installed("release-tools"), Program("shellcheck")])
+            .short(
+                2,
+                Percent(60),
+                "{cache}/release-tools/bin/actionlint .github/workflows/*.yml
+                 if grep 'uses: [^.]' .github/workflows/*.yml | grep -vE '@[0-9a-f]{40} '; then
+                   echo 'these actions are not pinned by commit' && exit 1
+                 fi
+                 sed -n 's/^[ -]*run: *//p' .github/workflows/*.yml | while read -r script _; do
+                   [ -x \"$script\" ] || { echo \"$script is not a script of this repository\" && exit 1; }
+                 done",
+            ),
+        suite("links", "the links of the documentation lead somewhere").short(5, Percent(50), "{xtask} links"),
+        suite("python", "typed Python code has no errors").needs(&[Installed("python")]).short(
+            30,
+            Background,
+            "export PATH={cache}/venv/bin:$PATH MYPY_CACHE_DIR={cache}/mypy
+             types() { mypy --disallow-untyped-defs --scripts-are-modules \"$@\"; }
+             types --ignore-missing-imports recipes/python
+             types tests/harness.py tests/archive/{*.py,run,cost}
+             MYPYPATH=tests types tests/released/{*.py,run}
+             MYPYPATH=tests types tests/misbehaving-clients/{*.py,run}
+             MYPYPATH=tests types tests/contention/{*.py,run}
+             MYPYPATH=tests types tests/million-keys/run
+             MYPYPATH=tests types tests/key-index/run
+             MYPYPATH=tests types tests/damage/{*.py,run}
+             MYPYPATH=tests types tests/doctor/{*.py,run}
+             MYPYPATH=tests types tests/autopilot/{*.py,run}
+             MYPYPATH=tests types tests/services/{*.py,run,cost}
+             MYPYPATH=tests:tests/kubernetes types tests/chart/{*.py,run,render}
+             MYPYPATH=tests types tests/production/{*.py,run}
+             MYPYPATH=tests types tests/wakeups/run
+             MYPYPATH=tests types tests/kubernetes/upstream/{run,recorder/etcd}
+             MYPYPATH=tests:tests/tutorials types --follow-imports=silent tests/kubernetes/{measure,programs.py,failover.py}
+             ruff check --no-cache --ignore E402 tests/wakeups/run tests/kubernetes/{measure,programs.py,failover.py,upstream/{run,recorder/etcd}}
+             ruff check --no-cache --ignore E402 tests/chart/{*.py,run,render} tests/{key-index,million-keys}/run
+             ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,contention,damage,doctor,misbehaving-clients,monitoring,production,released}/{*.py,run}
+             ruff check --no-cache --ignore E402 tests/services/{*.py,run,cost}",
+        ),
+        suite("go-vet", "the Go code that starts servers has no warnings")
+            .needs(&[Installed("kubernetes-storage"), Installed("clients"), Program("go")])
+            .short(
+                20,
+                Percent(100),
+                "cd tests/kubernetes/upstream
+                 diff <(gofmt -l server envtest ../../clients/go/failover) /dev/null
+                 go vet -C ../../clients/go ./failover
+                 go vet go.etcd.io/etcd/server/v3/embed",
+            ),
+        suite("shellcheck", "the scripts that run the tests and make a release have no warnings").needs(&[Program("shellcheck")]).short(
+            5,
+            Percent(90),
+            "shellcheck .ci/run xtask/src/test/*.sh tests/{clippy,environment,install,harness.sh,console/install} \\
+             tests/{arm64,fuzz,sanitizer}/run tests/packages/publish tests/kubernetes/upstream/build \\
+             packaging/{advisories,architecture,build,publish,release,sbom,version} crates/tools/etcdutl/src/setup/install.sh",
+        ),
+    ]
+}
