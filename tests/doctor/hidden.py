@@ -466,4 +466,7 @@ def clients_get_into_the_peer_port(c: Cluster) -> None:
         c.expect_nothing()
     restart(f"--listen-peer-urls=https://0.0.0.0:{c.port(1, 1)}")
     c.expect("peer-port-open", "asks for no certificate", in_metric=False)
+    c.ctl_flags.append("--user=root:secret")
+    restart(f"--listen-peer-urls=https://0.0.0.0:{c.port(1, 1)}", "--trusted-ca-file=", "--client-cert-auth=false")
+    c.expect("peer-port-open", "asks for no certificate", in_metric=False)
     restart()

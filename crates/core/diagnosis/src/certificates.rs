@@ -30,17 +30,14 @@ fn open_peer_port(cluster: &Cluster<'_>) -> Option<Finding> {
     let open = || cluster.reporting().filter(|facts| facts.has_users && !facts.peer_port_opening.is_empty());
     let ids = || open().map(|facts| facts.id);
     open().next().map(|first| {
-        warning(
-            "peer-port-open",
-            format!("A client's certificate is accepted at the peer port of {}", cluster.names(ids())),
-        )
-        .because(format!("On {}, {}.", cluster.name(first.id), shown(first.peer_port_opening.as_bytes())))
-        .so("A client that reaches that port can read and change everything, whatever its roles.")
-        .remedy(
-            "Use https:// between members, with a CA of their own in --peer-trusted-ca-file, or with the names of \
+        warning("peer-port-open", format!("Clients are accepted at the peer port of {}", cluster.names(ids())))
+            .because(format!("On {}, {}.", cluster.name(first.id), shown(first.peer_port_opening.as_bytes())))
+            .so("A client that reaches that port can read and change everything, whatever its roles.")
+            .remedy(
+                "Use https:// between members, with a CA of their own in --peer-trusted-ca-file, or with the names of \
                  all their certificates in --peer-cert-allowed-cn (docs/tls.md).",
-        )
-        .of_all(ids())
+            )
+            .of_all(ids())
     })
 }
 
@@ -70,19 +67,25 @@ fn outside_validity(cluster: &Cluster<'_>, facts: &MemberFacts, file: &Certifica
     };
     let finding = warning("certificate", format!("The certificate {} {when}", shown(file.path.as_bytes())));
     let [start, end] = [file.not_before_ms, file.not_after_ms].map(|ms| gotext::format_unix_seconds(ms / 1000));
+    let subject = match file.subject.as_str() {
+        "" => "It".to_owned(),
+        subject => format!("Its subject is \"{}\", and it", shown(subject.as_bytes())),
+    };
     let evidence = format!(
-        "{} uses it for {}. Its subject is \"{}\", and it is valid from {start} to {end}.",
+        "{} uses it for {}. {subject} is valid from {start} to {end}.",
         cluster.name(facts.id),
         shown(file.flag.as_bytes()),
-        shown(file.subject.as_bytes())
     );
     let remedy = match file.flag.as_str() {
         _ if is_early => "Check the clocks of this machine and of the one that has issued it.",
         flag if flag.ends_with("auto-tls") => "Stop the member, move this file and its key away, and start it again.",
         flag if flag.ends_with("ca-file") => {
-            "Add a new CA to the file on all members, replace the certificates, and then remove the old one."
+            "Add a new CA to the file on all members, replace the certificates, and then remove the old one. For files \
+             of etcdutl init, etcdutl cluster renew is enough."
         }
-        _ => "Replace the file and its key. No restart is needed.",
+        _ => {
+            "Replace the file and its key. No restart is needed. For files of etcdutl init, run etcdutl cluster renew."
+        }
     };
     let is_critical = is_early || left_ms <= 0 || (is_late && left_ms < CRITICAL_MS);
     let finding = Finding { critical: is_critical, ..finding }.because(evidence);

@@ -2,6 +2,7 @@
 
 use proto::etcdserverpb::{AlarmMember, AlarmType, Member};
 use proto::quoratepb::{Attempt, FailedEndpoint, SizeFacts, Trial};
+use proto::reports::link_facts::Cause;
 use proto::reports::member_facts::Detail;
 use proto::reports::{ClusterFacts, IntegrityFacts, LinkFacts, MemberFacts};
 
@@ -40,7 +41,12 @@ impl<'a> Cluster<'a> {
         let newest = cluster.reporting().filter(|facts| facts.leader != 0).max_by_key(|facts| facts.term);
         // Followers name a leader for an election timeout after its end.
         let has_ended = |id: &u64| !cluster.is_running(*id) && cluster.links_to(*id).next().is_some();
-        cluster.leader = newest.map(|facts| facts.leader).filter(|id| !has_ended(id));
+        // A leader goes on over its open connections while new ones fail for a certificate.
+        let is_only_refused = |id: &u64| {
+            let mut open = cluster.links_to(*id).filter(|(_, link)| link.has_old_connection);
+            open.any(|(_, link)| matches!(link.cause(), Cause::OwnCertificate | Cause::OtherCertificate))
+        };
+        cluster.leader = newest.map(|facts| facts.leader).filter(|id| !has_ended(id) || is_only_refused(id));
         cluster
     }
 

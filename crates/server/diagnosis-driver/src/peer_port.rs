@@ -1,4 +1,4 @@
-//! Whether the certificate of a client would get into the peer port, where no permission is checked.
+//! Whether a client would get into the peer port, where no permission is checked.
 
 use crate::Certificates;
 use config::Url;
@@ -7,7 +7,8 @@ use tls::Acceptor;
 
 /// Why it would, for a member that listens for peers at `urls`. May block.
 pub fn opening(certificates: &Certificates, urls: &[Url]) -> Option<String> {
-    let clients = certificates.of_clients.as_ref().filter(|clients| clients.verifies_clients())?;
+    // Without TLS for clients, the operator trusts the network even with the passwords.
+    let clients = certificates.of_clients.as_ref()?;
     urls.iter().find_map(|url| {
         match certificates.of_peers.as_ref().filter(|peers| url.is_tls() && peers.verifies_clients()) {
             Some(peers) => shared_authority(clients, peers),

@@ -28,7 +28,7 @@ fn open_peer_ports_are_one_finding_once_there_are_users() {
         })
     };
     assert_eq!(titles(false), [""; 0]);
-    assert_eq!(titles(true), ["A client's certificate is accepted at the peer port of m1, m2"]);
+    assert_eq!(titles(true), ["Clients are accepted at the peer port of m1, m2"]);
 }
 
 #[test]
@@ -53,4 +53,20 @@ fn data_without_a_durable_copy_is_reported_but_is_not_critical() {
     cluster.facts.iter_mut().for_each(|facts| facts.settings.push(setting.clone()));
     let findings = diagnose(&cluster).findings;
     assert!(matches!(&findings[..], [one] if one.kind == "no-syncs" && !one.critical), "{findings:?}");
+}
+
+#[test]
+fn a_leader_whose_new_certificate_is_refused_still_leads() {
+    let lacks_leader = |cause: link_facts::Cause| {
+        let mut cluster = healthy();
+        cluster.facts.remove(0);
+        break_links(&mut cluster, |_, to| to == 10);
+        for link in cluster.facts.iter_mut().flat_map(|facts| &mut facts.links).filter(|link| link.to == 10) {
+            (link.has_old_connection, link.cause) = (true, cause as i32);
+        }
+        let findings = diagnose(&cluster).findings;
+        assert!(!findings.is_empty());
+        findings.iter().any(|finding| finding.kind == "no-leader")
+    };
+    assert_eq!([link_facts::Cause::OtherCertificate, link_facts::Cause::Unknown].map(lacks_leader), [false, true]);
 }
