@@ -23,6 +23,9 @@ pub fn register(name: &str, file: &Path) -> Result<(), String> {
     if fs::canonicalize(&link).is_ok_and(|target| target == file) {
         return Ok(());
     }
+    if let Ok(other) = fs::read_link(&link) {
+        return Err(format!("that name stands for {}; delete {} to free it", other.display(), link.display()));
+    }
     fs::create_dir_all(directory()?).map_err(failed)?;
     std::os::unix::fs::symlink(file, &link).map_err(failed)
 }

@@ -36,7 +36,7 @@ pub fn run() -> ExitCode {
 /// These commands would ignore a context, and so reach another cluster.
 fn run_v2(args: Vec<Vec<u8>>) -> Result<(), Exit> {
     let variable = flag_variable(CONTEXT.flag.name);
-    if std::env::var_os(&variable).is_some_and(|name| !name.is_empty()) {
+    if std::env::var_os(&variable).is_some() {
         return Err(Exit::bad_args(format!("the commands of the v2 API take no context; unset {variable}")));
     }
     etcdctl_v2::dispatch(args)

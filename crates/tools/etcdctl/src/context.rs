@@ -137,6 +137,28 @@ impl Context {
         Ok(endpoints)
     }
 
+    /// Like [`Context::selected_endpoints`], for calls that learners refuse. A context lists spares too, because they can become
+    /// voters at any time.
+    pub async fn endpoints_without_spares(&self, invocation: &Invocation) -> Result<Vec<String>, Exit> {
+        let selected = self.selected_endpoints(invocation).await?;
+        if !self.has_context_file() || selected.len() == 1 {
+            return Ok(selected);
+        }
+        // Without a list, the command itself says what is wrong at each endpoint.
+        let list =
+            self.timed_client().call(&methods::MEMBER_LIST, MemberListRequest::default()).await.unwrap_or_default();
+        let is_learner =
+            |url: &String| list.members.iter().any(|member| member.is_learner && member.client_urls.contains(url));
+        let (learners, voters): (Vec<String>, Vec<String>) = selected.into_iter().partition(is_learner);
+        if voters.is_empty() {
+            return Ok(learners);
+        }
+        for url in learners {
+            cli::errln!("note: skipping the learner at {url}");
+        }
+        Ok(voters)
+    }
+
     /// Errs if the endpoints are proxies with `--namespace`. For commands that need keys under their real names.
     pub async fn refuse_namespace(&self, prefix: &[u8]) -> Result<(), Exit> {
         let request = UsageRequest { prefix: prefix.to_vec().into(), depth: 0, limit: 1 };

@@ -28,6 +28,12 @@ pub fn apply(flags: &Values, is_watch: bool) -> Result<Values, Exit> {
     if flags.is_given(CONTEXT) {
         drop_cluster_variables(&mut left);
     }
+    // A script that has failed to compute the name must not reach the default endpoint.
+    if let Some((name, _)) =
+        left.iter().find(|(name, value)| *name == flag_variable(CONTEXT.flag.name) && value.is_empty())
+    {
+        return Err(Exit::bad_args(format!("{name} is empty; give it a context, or unset it")));
+    }
     if let Some(at) = left.iter().position(|(name, value)| name == PREFER_FLAGS && value == "true") {
         left.remove(at);
         let replaced = replaced_variables(flags, &left);

@@ -56,7 +56,7 @@ pub const COMMAND: Command = Command {
 fn health(invocation: &Invocation) -> Result<(), Exit> {
     context::run(invocation, async |ctx| {
         let mut checks = JoinSet::new();
-        for endpoint in ctx.selected_endpoints(invocation).await? {
+        for endpoint in ctx.endpoints_without_spares(invocation).await? {
             checks.spawn(check(ctx.endpoint_client(&endpoint, "client")?, endpoint));
         }
         // In the order in which the checks end.
@@ -124,7 +124,7 @@ fn hashkv(invocation: &Invocation) -> Result<(), Exit> {
     let revision = invocation.flags.get(REV);
     context::run(invocation, async |ctx| {
         let (mut hashes, mut failure) = (Vec::new(), None);
-        for endpoint in ctx.selected_endpoints(invocation).await? {
+        for endpoint in ctx.endpoints_without_spares(invocation).await? {
             match ctx.call_endpoint(&endpoint, &methods::HASH_KV, HashKvRequest { revision }).await? {
                 Ok(response) => hashes.push((endpoint, response)),
                 Err(error) => {
