@@ -34,6 +34,7 @@ class Machines(ExitStack):
         path = f"{folder}/bin:{ours}:{os.environ['PATH']}"
         self.variables = {"PATH": path, "HOME": str(folder), "MACHINES": f"{folder}/machines", "PYTHONDONTWRITEBYTECODE": "1"}
         sections = re.split(r"(?m)^## ", (CHECKOUT / "docs/production.md").read_text())[1:]
+        sections = [text for text in sections if "```sh" in text]
         self.unread = {text.split("\n")[0]: "".join(re.findall(r"(?ms)^```sh\n(.*?)^```", text)) for text in sections}
 
     def prepare(self) -> None:

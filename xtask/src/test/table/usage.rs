@@ -127,6 +127,7 @@ pub fn packages() -> Vec<Suite> {
             .needs(&[
                 Root,
                 Installed("packages"),
+                Installed("references"),
                 Installed("stores"),
                 Installed("monitoring"),
                 Installed("clients"),

@@ -11,7 +11,8 @@ pub fn created(directory: &Directory, archive: Option<&Archive>, context: &str) 
     let backup = match archive {
         None => "The cluster has no backup, because --archive-to was not given.",
         Some(Archive { is_directory: true, .. }) => {
-            "All machines must share the archive's directory, and the members' user must own it."
+            "All machines must share the directory above the archive. Give it to the members' user (etcd in the packages),\n\
+             which needs the same number on each machine."
         }
         Some(Archive { variables: None, .. }) => {
             "Without --archive-env-file, each machine needs its own access to the bucket."
@@ -100,14 +101,16 @@ pub fn round(directory: &Directory, skipped: &[String], context: &str) -> String
         ),
         Round::None => {
             return format!(
-                "The CAs are replaced.\n{unchecked}\nOpen connections outlive the old CAs. To end those of one user:\n  \
+                "The CAs are replaced. Back up the directory again. Another run would begin a new replacement.\n{unchecked}\nOpen connections outlive the old CAs. To end those of one user:\n  \
                  {} disconnect --cluster USER\nTo end all, also at the peer port, restart one member after the other.\n",
                 etcdctl(context)
             );
         }
     };
+    let skip_flag =
+        if skipped.is_empty() { String::new() } else { format!(" --skip-members {}", word(skipped.join(","))) };
     format!(
-        "{title}\n{unchecked}\n{}{}\nThen go on:\n  etcdutl cluster replace-ca {}\n",
+        "{title}\n{unchecked}\n{}{}\nThen go on:\n  etcdutl cluster replace-ca {}{skip_flag}\n",
         install(directory, |_| true),
         applications(directory, for_applications),
         word(&directory.files.root),
@@ -138,11 +141,12 @@ pub fn blocked(directory: &Directory, obstacles: &[Obstacle], skipped: &[String]
     format!("{text}\n{install}{}\nThen run this command again.{}", reissued(directory), skipping(obstacles, skipped))
 }
 
-/// Never suggests a member that works with the files of an earlier round, because the next round would cut it off.
 fn skipping(obstacles: &[Obstacle], skipped: &[String]) -> String {
-    let may_be_down =
-        |obstacle: &&Obstacle| matches!(obstacle.problem, Problem::Unreachable(..) | Problem::InvalidCertificate(_));
-    let mut names: Vec<&str> = obstacles.iter().filter(may_be_down).map(|obstacle| obstacle.member.as_str()).collect();
+    let mut names: Vec<&str> = obstacles
+        .iter()
+        .filter(|obstacle| obstacle.problem.is_outage())
+        .map(|obstacle| obstacle.member.as_str())
+        .collect();
     if names.is_empty() {
         return String::new();
     }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cli::exit::Exit;
+use pem::{EncodeConfig, LineEnding, Pem};
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::KeyUsagePurpose::{CrlSign, DigitalSignature, KeyCertSign};
 use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair};
@@ -36,6 +37,19 @@ impl Pair {
         Ok((first.ok_or_else(|| unusable("it is empty".to_owned()))?, key))
     }
 
+    /// The host names and addresses in the certificate. One that can't be read has none.
+    pub fn hosts(&self) -> Vec<String> {
+        let Some(certificate) = tls::read_certificates(&self.cert).unwrap_or_default().into_iter().next() else {
+            return Vec::new();
+        };
+        certificate
+            .dns_names()
+            .iter()
+            .cloned()
+            .chain(certificate.ip_addresses().iter().map(ToString::to_string))
+            .collect()
+    }
+
     fn store(&self, files: &Files, certificate: &rcgen::Certificate, key: &KeyPair) -> Result<(), Exit> {
         files.write(&self.key, &key.serialize_pem(), SECRET)?;
         files.write(&self.cert, &certificate.pem(), PUBLIC)
@@ -56,7 +70,9 @@ pub enum Subject<'a> {
 impl Subject<'_> {
     pub fn is_named_in(&self, certificate: &Certificate) -> bool {
         match self {
-            Subject::Member { hosts, .. } => hosts.iter().all(|host| tls::check_host(certificate, host).is_ok()),
+            Subject::Member { hosts, .. } => hosts
+                .iter()
+                .all(|host| certificate.dns_names().contains(host) || tls::check_host(certificate, host).is_ok()),
             Subject::User(user) => certificate.common_name() == *user,
             Subject::Probe => certificate.common_name().is_empty(),
         }
@@ -89,12 +105,20 @@ impl Ca {
 
     /// Extends a CA that would end before a certificate with this validity. It keeps its name and key, so its old and
     /// its new certificate verify the same certificates, and no rounds are needed.
-    pub fn extend(files: &Files, pair: &Pair, validity: Validity) -> Result<(), Exit> {
-        let (certificate, key) = pair.load()?;
+    pub fn extend(files: &Files, pair: &Pair, name: &str, validity: Validity) -> Result<(), Exit> {
+        let advice = "take this CA's files from your backup, or replace all certificates by hand (docs/tls.md)";
+        let with_advice = |exit: Exit| Exit { message: exit.message.map(|why| format!("{why}; {advice}")), ..exit };
+        let (certificate, key) = pair.load().map_err(with_advice)?;
         if certificate.not_before().0 <= validity.now.0 && validity.end().0 <= certificate.not_after().0 {
             return Ok(());
         }
-        pair.store(files, &ca_params(certificate.common_name(), validity.now)?.self_signed(&key)?, &key)
+        if certificate.common_name() != name {
+            return Err(Exit::error(format!(
+                "cannot extend {}, because etcdutl has not made that CA",
+                pair.cert.display()
+            )));
+        }
+        pair.store(files, &ca_params(name, validity.now)?.self_signed(&key)?, &key)
     }
 
     pub fn load(pair: &Pair, now: UnixTime) -> Result<Ca, Exit> {
@@ -134,6 +158,21 @@ impl Ca {
         })?;
         pair.store(files, &certificate, key)
     }
+}
+
+/// The PEM text of the CAs in a file that have none of these common names.
+pub fn added_cas(file: &Path, own: &[String]) -> Result<String, Exit> {
+    if !file.try_exists()? {
+        return Ok(String::new());
+    }
+    let is_added = |block: &Pem| {
+        let parsed = Certificate::parse(&block.contents().into());
+        parsed.is_ok_and(|certificate| own.iter().all(|name| name != certificate.common_name()))
+    };
+    let blocks = pem::parse_many(files::read(file)?)
+        .map_err(|error| Exit::error(format!("{}: {error}; correct or delete it", file.display())))?;
+    let format = EncodeConfig::new().set_line_ending(LineEnding::LF);
+    Ok(blocks.into_iter().filter(is_added).map(|block| pem::encode_config(&block, format)).collect())
 }
 
 fn ca_params(name: &str, now: UnixTime) -> Result<CertificateParams, Exit> {

@@ -7,6 +7,7 @@
 //! users/NAME/     all that one application needs
 //! ```
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions, TryLockError};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -17,7 +18,7 @@ use rcgen::KeyPair;
 use serde::{Deserialize, Serialize};
 use tls::UnixTime;
 
-use super::certificates::{CA_DAYS, Ca, Pair, Subject, Validity};
+use super::certificates::{CA_DAYS, Ca, Pair, Subject, Validity, added_cas};
 use super::files::{self, Files, PUBLIC, SECRET, failed};
 use super::member_config::{self, Member};
 use super::names::{self, Machine, ROOT};
@@ -26,6 +27,8 @@ use super::rounds::{Generation, Port, Stage};
 pub const CAS: &str = "operator/ca";
 pub const ARCHIVE_ENV: &str = "archive.env";
 const RECORD: &str = "operator/cluster.yml";
+/// Has [`Stage::rounds`]. By it, `install.sh` refuses files from an old copy of the directory.
+const CA_ROUNDS: &str = "ca-rounds";
 const ROOT_PASSWORD: &str = "root-password";
 const ARCHIVE_KEY: &str = "archive.key";
 /// With more, nearly every command would have to extend the CAs.
@@ -103,11 +106,21 @@ impl Directory {
         for name in files::subdirectories(&members)? {
             // An interrupted addition leaves a directory without this file.
             if members.join(&name).join(member_config::FILE).try_exists()? {
-                directory.members.push(Member::read(&members.join(name))?);
+                let member = Member::read(&members.join(name))?;
+                if let Some(twin) = directory.members.iter().find(|other| other.name == member.name) {
+                    let [one, other] = [&twin.path, &member.path].map(|path| path.display());
+                    return Err(Exit::error(format!("{one} and {other} are both for {}; move one away", member.name)));
+                }
+                directory.members.push(member);
             }
         }
         if directory.members.is_empty() {
             return Err(Exit::error(format!("{} has no member; copy their directories back", members.display())));
+        }
+        let key = directory.ca_pair(Port::Client, directory.stage().issuer()).key;
+        let is_shared = |path: &Path| fs::metadata(path).is_ok_and(|found| found.permissions().mode() & 0o077 != 0);
+        if is_shared(path) && is_shared(&key) {
+            cli::errln!("warning: other users may read the keys in {}; use chmod -R go= on it", path.display());
         }
         let users = path.join("users");
         let found = files::subdirectories(&users)?;
@@ -169,7 +182,7 @@ impl Directory {
         for port in Port::BOTH {
             let pair = self.ca_pair(port, newest);
             if !pair.cert.try_exists()? {
-                Ca::create(&self.files, &pair, &format!("{} {} CA {newest}", self.record.name, port.name()), self.now)?;
+                Ca::create(&self.files, &pair, &self.ca_name(port, newest), self.now)?;
             }
         }
         self.record.ca = stage;
@@ -190,15 +203,19 @@ impl Directory {
             for (port, stem, ca, bundle) in
                 [(Port::Client, "server", &client_ca, &client_bundle), (Port::Peer, "peer", &peer_ca, &peer_bundle)]
             {
-                let hosts = member.urls(port).iter().map(|url| url.host().to_owned()).collect();
-                self.files.write(&member.path.join(format!("{}-ca.pem", port.name())), bundle, PUBLIC)?;
+                let pair = Pair::new(&member.path, stem);
+                // Clients may use a name that somebody has added to the certificate.
+                let hosts: BTreeSet<String> =
+                    member.urls(port).iter().map(|url| url.host().to_owned()).chain(pair.hosts()).collect();
+                self.trust(&member.path.join(format!("{}-ca.pem", port.name())), port, bundle)?;
                 self.certify(
                     ca,
-                    &Pair::new(&member.path, stem),
-                    &Subject::Member { name: &member.name, hosts },
+                    &pair,
+                    &Subject::Member { name: &member.name, hosts: Vec::from_iter(hosts) },
                     reissue,
                 )?;
             }
+            self.files.write(&member.path.join(CA_ROUNDS), &format!("{}\n", self.stage().rounds()), PUBLIC)?;
             self.write_with(
                 &member.path.join(member_config::FILE),
                 &member.config,
@@ -207,7 +224,7 @@ impl Directory {
             )?;
         }
         for (user, path) in [&(ROOT.to_owned(), self.operator())].into_iter().chain(&self.users) {
-            self.files.write(&path.join("ca.pem"), &client_bundle, PUBLIC)?;
+            self.trust(&path.join("ca.pem"), Port::Client, &client_bundle)?;
             self.certify(&client_ca, &Pair::new(path, "client"), &Subject::User(user), reissue)?;
             let context = path.join(contexts::FILE);
             let text =
@@ -266,9 +283,14 @@ impl Directory {
     fn write_member(&self, machine: &Machine, model: &str, secrets: &Path) -> Result<Member, Exit> {
         let config = member_config::for_machine(model, machine)?;
         let path = self.member_path(machine);
-        for name in [ROOT_PASSWORD, ARCHIVE_KEY, ARCHIVE_ENV] {
-            if secrets.join(name).try_exists()? {
-                self.files.write(&path.join(name), &files::read(&secrets.join(name))?, SECRET)?;
+        for name in member_config::shared_files(&config).chain([ARCHIVE_ENV]) {
+            let source = secrets.join(name);
+            if source.is_file() {
+                self.files.write(
+                    &path.join(name),
+                    &fs::read(&source).map_err(|error| failed("read", &source, &error))?,
+                    SECRET,
+                )?;
             }
         }
         self.files.write(&path.join("install.sh"), include_str!("install.sh"), 0o755)?;
@@ -283,11 +305,28 @@ impl Directory {
         self.files.write(path, &member_config::set(text, key, value).map_err(in_file)?, PUBLIC)
     }
 
+    /// Replaces the cluster's own CAs in a file, and keeps all others.
+    fn trust(&self, file: &Path, port: Port, bundle: &str) -> Result<(), Exit> {
+        let mut own: Vec<String> = Vec::new();
+        for generation in 1..=*self.stage().involved().end() {
+            own.push(self.ca_name(port, generation));
+            // An operator may have put a CA of another name there, or deleted a retired one.
+            let stored = tls::read_certificates(&self.ca_pair(port, generation).cert).unwrap_or_default();
+            own.extend(stored.iter().map(|ca| ca.common_name().to_owned()));
+        }
+        let others = added_cas(file, &own)?;
+        self.files.write(file, &format!("{bundle}{others}"), PUBLIC)
+    }
+
+    fn ca_name(&self, port: Port, generation: Generation) -> String {
+        format!("{} {} CA {generation}", self.record.name, port.name())
+    }
+
     /// The CA that issues a port's certificates, and the PEM text of those that it trusts.
     fn issuer_and_bundle(&self, port: Port) -> Result<(Ca, String), Exit> {
         let stage = self.stage();
         for generation in stage.involved() {
-            Ca::extend(&self.files, &self.ca_pair(port, generation), self.validity())?;
+            Ca::extend(&self.files, &self.ca_pair(port, generation), &self.ca_name(port, generation), self.validity())?;
         }
         let bundle: Result<String, Exit> =
             stage.trusted().map(|generation| Ok(self.ca(port, generation)?.pem)).collect();

@@ -1,4 +1,5 @@
-# Paths are relative to this directory. `man etcd` lists all keys. A change needs a restart.
+# Start etcd in this directory, because the paths are relative. `man etcd` lists all keys.
+# Change the operator's copy of this file, deliver it, and restart the member.
 name:
 data-dir:
 
@@ -15,6 +16,8 @@ join:
 cluster-size:
 initial-cluster-token:
 autopilot: true
+# The original etcd ignores `join`. This line keeps it from founding a cluster of its own.
+initial-cluster: ""
 
 # The common name in a client's certificate is its user. Members join with root's password.
 enable-auth: true

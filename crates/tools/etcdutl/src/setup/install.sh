@@ -4,36 +4,54 @@ set -eu
 cd "$(dirname "$0")"
 target=/etc/etcd/member
 fail() { echo "install.sh: $*" >&2; exit 1; }
-identity() { grep -E '^(name|initial-cluster-token):' "$1" | tr -d "\"' " | sort; }
+identity() { grep -E '^(name|initial-cluster-token):' "$1" | tr -d "\"' \r" | sort; }
+ca_rounds() { tr -cd 0-9 <"$1/ca-rounds"; }
+# Prints the lines by which somebody has made more of the package's service than a local cluster of one.
+other_setup() {
+  variables='ETCD_(CONFIG_FILE|DATA_DIR|JOIN|INITIAL_CLUSTER|DISCOVERY[A-Z_]*|LISTEN_CLIENT_URLS)'
+  grep -sHoE --exclude=member.conf "^[^#;]*(($variables|ExecStart|EnvironmentFile) *=|DAEMON_ARGS=[\"' ]*-)" \
+    /etc/etcd/etcd.conf /etc/default/etcd /etc/systemd/system/etcd.service /etc/systemd/system/etcd.service.d/*.conf | grep .
+}
 
 [ "$(id -u)" = 0 ] || fail "run this as root"
-[ -x /usr/bin/etcd ] || fail "install the packages first"
+/usr/bin/etcd --version 2>/dev/null | grep -q ^Quorate || fail "install Quorate's packages first"
+for file in etcd.yml ca-rounds ./*.pem; do
+  [ -s "$file" ] || fail "$file is empty or missing; copy the directory again"
+done
 if [ -e $target/etcd.yml ]; then
   [ "$(identity etcd.yml)" = "$(identity $target/etcd.yml)" ] ||
     fail "this machine has another member, or one of another cluster. To replace it, stop etcd, and move $target and its data away"
-elif grep -sE '^ETCD_(CONFIG_FILE|JOIN|INITIAL_CLUSTER|DISCOVERY[A-Z_]*|LISTEN_CLIENT_URLS)=' /etc/etcd/etcd.conf /etc/default/etcd >&2; then
-  fail "etcd is already set up on this machine. To replace that member, remove the lines above"
+  [ ! -e $target/ca-rounds ] || [ "$(ca_rounds .)" -ge "$(ca_rounds $target)" ] ||
+    fail "these files are from before a change of the CAs, and would undo it. If you want that, delete $target/ca-rounds"
+elif other_setup >&2; then
+  fail "etcd is already set up on this machine. To replace it with an empty member, remove the settings above"
 fi
 
 # A running member reads its certificates again, so each file appears at once and with its owner.
 install -d -g etcd -m 750 $target
-needs_restart=false
+install -d -m 700 $target/previous
+settings=
 for file in *; do
   if [ ! -f "$file" ] || [ "$file" = install.sh ]; then continue; fi
   install -o etcd -g etcd -m 600 "$file" $target/.new
   [ "$file" != etcd.yml ] || sed -i -E "s|^(data-dir: +[\"']?)([^/\"' ])|\1/var/lib/etcd/\2|" $target/.new
-  if cmp -s $target/.new "$target/$file"; then continue; fi
+  if cmp -s $target/.new "$target/$file"; then
+    chown etcd:etcd "$target/$file"
+    continue
+  fi
+  [ ! -e "$target/$file" ] || cp --backup=numbered "$target/$file" $target/previous
   sync $target/.new
+  mv $target/.new "$target/$file"
   case $file in
-    *.pem) mv $target/.new "$target/$file" ;;
-    *) mv --backup=numbered $target/.new "$target/$file"; needs_restart=true ;;
+    *.pem | ca-rounds) ;;
+    *) settings="$settings $file" ;;
   esac
 done
 rm -f $target/.new
 
 if grep -qsF $target/etcd.yml "/proc/$(systemctl show --property MainPID --value etcd)/cmdline"; then
   echo "The running member uses the certificates in $target for new connections."
-  if $needs_restart; then echo "Its settings have changed too. They apply from its next start."; fi
+  [ -z "$settings" ] || echo "These files have changed too, and apply from its next start:$settings. The old ones are in $target/previous."
   exit
 fi
 install -D -m 644 /dev/stdin /etc/systemd/system/etcd.service.d/member.conf <<UNIT

@@ -43,7 +43,7 @@ pub const INIT: Command = Command {
 
 cli::flags! {
     REPLACE_FLAGS:
-    SKIP_MEMBERS: Vec<String> = "skip-members", "", "go on without checking these members, because they are down";
+    SKIP_MEMBERS: Vec<String> = "skip-members", "", "go on although these members are down";
 }
 
 pub const CLUSTER: Command = Command {
@@ -153,7 +153,7 @@ fn replace_ca(invocation: &Invocation) -> Result<(), Exit> {
     // Nobody can have the files of a round that was completed just now, whichever members are skipped.
     let repeats_round = stage.round != Round::None && directory.files.has_replaced_certificates();
     if !repeats_round {
-        let survey = probe::survey(&directory, skipped)?;
+        let survey = probe::survey(&directory)?;
         let next = stage.decide(&survey, skipped);
         let next = next.map_err(|obstacles| Exit::error(advice::blocked(&directory, &obstacles, skipped)))?;
         directory.enter(next)?;

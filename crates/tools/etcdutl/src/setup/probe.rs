@@ -25,12 +25,11 @@ struct Probe {
     connector: Connector,
 }
 
-pub fn survey(directory: &Directory, skipped: &[String]) -> Result<Survey, Exit> {
+pub fn survey(directory: &Directory) -> Result<Survey, Exit> {
     // These keys open the peer port, so they stay beside those of the CAs.
     let scratch = tempfile::tempdir_in(directory.operator())?;
     let probes = probes(directory, &Files::new(scratch.path()))?;
-    let members = directory.members.iter().filter(|member| !skipped.contains(&member.name));
-    let ports: Vec<_> = members.flat_map(|member| Port::BOTH.map(|port| (member, port))).collect();
+    let ports: Vec<_> = directory.members.iter().flat_map(|member| Port::BOTH.map(|port| (member, port))).collect();
     let now = directory.validity().now;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let outcomes = runtime.block_on(join_all(ports.iter().map(async |(member, port)| {

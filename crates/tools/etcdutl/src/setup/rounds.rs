@@ -78,6 +78,13 @@ pub enum Problem {
     NoDirectory,
 }
 
+impl Problem {
+    /// Whether nobody can connect to the port anyway.
+    pub fn is_outage(&self) -> bool {
+        matches!(self, Problem::Unreachable(..) | Problem::InvalidCertificate(_))
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Obstacle {
     pub member: String,
@@ -106,6 +113,11 @@ impl Stage {
         self.generation..=*self.trusted().end()
     }
 
+    /// The number of rounds in all replacements so far. It orders the deliveries to a machine.
+    pub fn rounds(self) -> u32 {
+        Round::DropOld as u32 * self.generation.saturating_sub(1) + self.round as u32
+    }
+
     pub fn next(self) -> Stage {
         match self.round {
             Round::None => Stage { round: Round::TrustNew, ..self },
@@ -115,13 +127,16 @@ impl Stage {
         }
     }
 
-    /// The next stage, if all members but the skipped ones are in this one.
+    /// The next stage, if all members are in this one. A member that still works with the files of an earlier round can't be
+    /// skipped, because the next round would cut it off.
     pub fn decide(self, survey: &Survey, skipped: &[String]) -> Result<Stage, Vec<Obstacle>> {
         let behind = survey.observations.iter().filter_map(|seen| Some((&seen.member, self.problem(seen)?)));
         let unknown = survey.listed.iter().filter(|name| survey.observations.iter().all(|seen| seen.member != **name));
         let problems = behind.chain(unknown.map(|name| (name, Problem::NoDirectory)));
         let obstacles: Vec<Obstacle> = problems
-            .filter(|(member, _)| !skipped.contains(member))
+            .filter(|(member, problem)| {
+                !(skipped.contains(member) && (problem.is_outage() || *problem == Problem::NoDirectory))
+            })
             .map(|(member, problem)| Obstacle { member: member.clone(), problem })
             .collect();
         if obstacles.is_empty() { Ok(self.next()) } else { Err(obstacles) }
@@ -179,6 +194,7 @@ mod tests {
             assert_eq!(stage.decide(&survey(stage, Ok(installed(stage))), &[]), Ok(stage.next()));
         }
         assert_eq!(stages().last().map(Stage::trusted), Some(3..=3));
+        assert_eq!(Vec::from_iter(stages().map(Stage::rounds)), [0, 1, 2, 3, 3, 4, 5, 6, 6]);
     }
 
     #[test]
@@ -187,7 +203,12 @@ mod tests {
             [Problem::Distrusts(Port::Peer, 2), Problem::Presents(Port::Peer, 1), Problem::StillTrusts(Port::Peer, 1)];
         for (before, problem) in stages().zip(problems) {
             let stage = before.next();
-            assert_eq!(stage.decide(&survey(stage, Ok(installed(before))), &[]), blocked_by("m2", problem));
+            for skipped in [Vec::new(), vec!["m2".to_owned()]] {
+                assert_eq!(
+                    stage.decide(&survey(stage, Ok(installed(before))), &skipped),
+                    blocked_by("m2", problem.clone())
+                );
+            }
         }
     }
 

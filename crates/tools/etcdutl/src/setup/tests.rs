@@ -8,8 +8,9 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 use tls::{Purpose, Roots, UnixTime};
 
-use super::certificates::{DAY_SECS, Pair};
+use super::certificates::{Ca, DAY_SECS, Pair};
 use super::directory::{Archive, Directory, Reissue};
+use super::files::Files;
 use super::member_config::{environment, set};
 use super::names::{self, Machine};
 
@@ -135,6 +136,57 @@ fn changes_by_hand_stay_and_reach_a_new_member() {
     let join = "join: \"https://a.example.org:2379,https://[fd00::2]:2379,https://10.0.0.3:2379\"";
     assert!([config("m1"), config("no")].iter().all(|text| text.ends_with(addition) && text.contains(join)));
     assert!(set("join:\n  - a\n", "join", "b").is_err());
+}
+
+#[test]
+fn added_cas_names_and_files_outlast_a_replacement() {
+    let (_scratch, path) = created();
+    let read = |file: &str| fs::read_to_string(path.join(file)).unwrap();
+    let write = |file: &str, text: &str| fs::write(path.join(file), text).unwrap();
+    Ca::create(&Files::new(&path), &Pair::new(&path, "company"), "company", START).unwrap();
+    write("members/m1/client-ca.pem", &(read("company.pem").replace('\n', "\r\n") + &read("members/m1/client-ca.pem")));
+    let by_hand = rcgen::generate_simple_self_signed(["*.balancer.example.org".to_owned()]).unwrap();
+    write("members/m1/server.pem", &by_hand.cert.pem());
+    write("members/m1/jwt.key", "secret");
+    write(
+        "members/m1/etcd.yml",
+        &(read("members/m1/etcd.yml") + "auth-token: jwt,priv-key=./jwt.key,sign-method=HS256\n"),
+    );
+    let mut directory = Directory::open(&path, START).unwrap();
+    directory.add_member(&Machine::parse("m3=10.0.0.3").unwrap()).unwrap();
+    for _round in 1..=3 {
+        directory.enter(directory.stage().next()).unwrap();
+        directory.update(Reissue::Invalid).unwrap();
+    }
+    for member in ["m1", "m3"] {
+        assert_eq!(
+            read(&format!("members/{member}/client-ca.pem")),
+            read("operator/ca/client-2.pem") + &read("company.pem")
+        );
+    }
+    assert_eq!(read("members/m3/jwt.key"), "secret");
+    assert_eq!(Pair::new(&path, "members/m1/server").hosts(), ["*.balancer.example.org", "a.example.org"]);
+    assert_eq!(Pair::new(&path, "members/m3/server").hosts(), ["10.0.0.3"]);
+    let before = contents(&path);
+    directory.update(Reissue::Invalid).unwrap();
+    assert_eq!(contents(&path), before);
+}
+
+#[test]
+fn a_foreign_ca_is_not_extended() {
+    let (_scratch, path) = created();
+    Ca::create(&Files::new(&path), &Pair::new(&path, "operator/ca/client-1"), "company", after(-3600)).unwrap();
+    let before = contents(&path);
+    assert!(Directory::open(&path, START).unwrap().update(Reissue::All).is_err());
+    assert_eq!(contents(&path), before);
+}
+
+#[test]
+fn a_copy_of_a_members_directory_is_no_member() {
+    let (_scratch, path) = created();
+    fs::create_dir(path.join("members/m1.bak")).unwrap();
+    fs::copy(path.join("members/m1/etcd.yml"), path.join("members/m1.bak/etcd.yml")).unwrap();
+    assert!(Directory::open(&path, START).err().unwrap().message.unwrap().contains("are both for m1"));
 }
 
 #[test]
