@@ -40,8 +40,12 @@ pub fn created(directory: &Directory, archive: Option<&Archive>, context: &str) 
 
 pub fn member_added(directory: &Directory, name: &str, context: &str) -> String {
     let new: Vec<&Member> = directory.members.iter().filter(|member| member.name == name).collect();
+    let missing =
+        new.iter().flat_map(|member| directory.missing_files(member).into_iter().map(|file| member.path.join(file)));
+    let missing: String =
+        missing.map(|path| format!("First provide {}, which its settings name.\n", word(path))).collect();
     format!(
-        "{start}\n{name} joins as a spare, which replaces a dead voter. To have more voters instead:\n  {etcdctl} autopilot set-size NUMBER\n\n\
+        "{missing}{start}\n{name} joins as a spare, which replaces a dead voter. To have more voters instead:\n  {etcdctl} autopilot set-size NUMBER\n\n\
          The other members need its address, in case they lose their disks. It applies from their next start.\n{others}{reissued}",
         start = first_start(&new),
         etcdctl = etcdctl(context),
@@ -125,6 +129,9 @@ pub fn blocked(directory: &Directory, obstacles: &[Obstacle], skipped: &[String]
             Problem::Unreachable(port, why) => format!("its {} port can't be checked: {why}", port.name()),
             Problem::InvalidCertificate(port) => {
                 format!("its {} port presents a certificate that has expired or is not its own", port.name())
+            }
+            Problem::UnknownCa(port) => {
+                format!("its {} port presents a certificate of another CA; is this directory an old copy?", port.name())
             }
             Problem::Presents(port, ca) => {
                 format!("its {} port presents a certificate of the {} CA", port.name(), age(ca))

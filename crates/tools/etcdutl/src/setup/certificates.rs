@@ -160,19 +160,19 @@ impl Ca {
     }
 }
 
-/// The PEM text of the CAs in a file that have none of these common names.
-pub fn added_cas(file: &Path, own: &[String]) -> Result<String, Exit> {
+/// The common name and PEM text of each CA in a file, except for those with these names.
+pub fn added_cas(file: &Path, own: &[String]) -> Result<Vec<(String, String)>, Exit> {
     if !file.try_exists()? {
-        return Ok(String::new());
+        return Ok(Vec::new());
     }
-    let is_added = |block: &Pem| {
-        let parsed = Certificate::parse(&block.contents().into());
-        parsed.is_ok_and(|certificate| own.iter().all(|name| name != certificate.common_name()))
-    };
     let blocks = pem::parse_many(files::read(file)?)
         .map_err(|error| Exit::error(format!("{}: {error}; correct or delete it", file.display())))?;
     let format = EncodeConfig::new().set_line_ending(LineEnding::LF);
-    Ok(blocks.into_iter().filter(is_added).map(|block| pem::encode_config(&block, format)).collect())
+    let added = |block: &Pem| {
+        let name = Certificate::parse(&block.contents().into()).ok()?.common_name().to_owned();
+        (!own.contains(&name)).then(|| (name, pem::encode_config(block, format)))
+    };
+    Ok(blocks.iter().filter_map(added).collect())
 }
 
 fn ca_params(name: &str, now: UnixTime) -> Result<CertificateParams, Exit> {

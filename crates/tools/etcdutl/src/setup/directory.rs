@@ -7,6 +7,7 @@
 //! users/NAME/     all that one application needs
 //! ```
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions, TryLockError};
 use std::os::unix::fs::PermissionsExt;
@@ -64,6 +65,7 @@ pub struct Directory {
     pub users: Vec<(String, PathBuf)>,
     record: Record,
     now: UnixTime,
+    notes: RefCell<BTreeSet<String>>,
     _lock: File,
 }
 
@@ -167,6 +169,16 @@ impl Directory {
         }
     }
 
+    /// The files of other members that this one lacks, although its settings name them. They may be private to a machine, so
+    /// only the operator copies them.
+    pub fn missing_files(&self, member: &Member) -> BTreeSet<String> {
+        let entries = self.members.iter().flat_map(|other| fs::read_dir(&other.path).into_iter().flatten().flatten());
+        let names = entries
+            .filter(|entry| entry.path().is_file())
+            .map(|entry| entry.file_name().to_string_lossy().into_owned());
+        names.filter(|name| member.config.contains(name) && !member.path.join(name).exists()).collect()
+    }
+
     /// Returns the user's directory.
     pub fn add_user(&mut self, user: &str) -> Result<PathBuf, Exit> {
         let path = self.files.root.join("users").join(names::user_directory(user)?);
@@ -205,9 +217,14 @@ impl Directory {
             {
                 let pair = Pair::new(&member.path, stem);
                 // Clients may use a name that somebody has added to the certificate.
-                let hosts: BTreeSet<String> =
-                    member.urls(port).iter().map(|url| url.host().to_owned()).chain(pair.hosts()).collect();
-                self.trust(&member.path.join(format!("{}-ca.pem", port.name())), port, bundle)?;
+                let mut hosts: BTreeSet<String> = member.urls(port).iter().map(|url| url.host().to_owned()).collect();
+                for host in pair.hosts().into_iter().filter(|host| hosts.insert(host.clone())) {
+                    self.note(format!(
+                        "{} keeps the name {host:?}; to drop it, delete that file and renew",
+                        pair.cert.display()
+                    ));
+                }
+                self.trust(&member.path.join(format!("{}-ca.pem", port.name())), bundle)?;
                 self.certify(
                     ca,
                     &pair,
@@ -224,7 +241,7 @@ impl Directory {
             )?;
         }
         for (user, path) in [&(ROOT.to_owned(), self.operator())].into_iter().chain(&self.users) {
-            self.trust(&path.join("ca.pem"), Port::Client, &client_bundle)?;
+            self.trust(&path.join("ca.pem"), &client_bundle)?;
             self.certify(&client_ca, &Pair::new(path, "client"), &Subject::User(user), reissue)?;
             let context = path.join(contexts::FILE);
             let text =
@@ -250,7 +267,15 @@ impl Directory {
     }
 
     fn empty(path: &Path, record: Record, now: UnixTime, lock: File) -> Directory {
-        Directory { files: Files::new(path), members: Vec::new(), users: Vec::new(), record, now, _lock: lock }
+        Directory {
+            files: Files::new(path),
+            members: Vec::new(),
+            users: Vec::new(),
+            record,
+            now,
+            notes: RefCell::default(),
+            _lock: lock,
+        }
     }
 
     fn fill(&mut self, machines: &[Machine], archive: Option<&Archive>) -> Result<(), Exit> {
@@ -283,14 +308,9 @@ impl Directory {
     fn write_member(&self, machine: &Machine, model: &str, secrets: &Path) -> Result<Member, Exit> {
         let config = member_config::for_machine(model, machine)?;
         let path = self.member_path(machine);
-        for name in member_config::shared_files(&config).chain([ARCHIVE_ENV]) {
-            let source = secrets.join(name);
-            if source.is_file() {
-                self.files.write(
-                    &path.join(name),
-                    &fs::read(&source).map_err(|error| failed("read", &source, &error))?,
-                    SECRET,
-                )?;
+        for name in [ROOT_PASSWORD, ARCHIVE_KEY, ARCHIVE_ENV, "client-ca.pem", "peer-ca.pem"] {
+            if secrets.join(name).try_exists()? {
+                self.files.write(&path.join(name), &files::read(&secrets.join(name))?, SECRET)?;
             }
         }
         self.files.write(&path.join("install.sh"), include_str!("install.sh"), 0o755)?;
@@ -306,16 +326,28 @@ impl Directory {
     }
 
     /// Replaces the cluster's own CAs in a file, and keeps all others.
-    fn trust(&self, file: &Path, port: Port, bundle: &str) -> Result<(), Exit> {
+    fn trust(&self, file: &Path, bundle: &str) -> Result<(), Exit> {
         let mut own: Vec<String> = Vec::new();
-        for generation in 1..=*self.stage().involved().end() {
+        let generations = 1..=*self.stage().involved().end();
+        for (port, generation) in generations.flat_map(|generation| Port::BOTH.map(|port| (port, generation))) {
             own.push(self.ca_name(port, generation));
             // An operator may have put a CA of another name there, or deleted a retired one.
             let stored = tls::read_certificates(&self.ca_pair(port, generation).cert).unwrap_or_default();
             own.extend(stored.iter().map(|ca| ca.common_name().to_owned()));
         }
-        let others = added_cas(file, &own)?;
-        self.files.write(file, &format!("{bundle}{others}"), PUBLIC)
+        let mut text = bundle.to_owned();
+        for (name, pem) in added_cas(file, &own)? {
+            self.note(format!("{} goes on trusting the CA {name:?} until you remove it there", file.display()));
+            text += &pem;
+        }
+        self.files.write(file, &text, PUBLIC)
+    }
+
+    /// Prints each note once, although a command may update the files twice.
+    fn note(&self, text: String) {
+        if self.notes.borrow_mut().insert(text.clone()) {
+            cli::errln!("note: {text}");
+        }
     }
 
     fn ca_name(&self, port: Port, generation: Generation) -> String {

@@ -23,15 +23,15 @@ impl Files {
         Files { root: root.to_owned(), replaced: RefCell::default() }
     }
 
-    /// Does nothing if the file has this content already. The path must begin with the root.
-    pub fn write(&self, path: &Path, content: &(impl AsRef<[u8]> + ?Sized), mode: u32) -> Result<(), Exit> {
+    /// Does nothing if the file has this text already. The path must begin with the root.
+    pub fn write(&self, path: &Path, text: &str, mode: u32) -> Result<(), Exit> {
         match fs::read(path) {
-            Ok(old) if old == content.as_ref() => return Ok(()),
+            Ok(old) if old == text.as_bytes() => return Ok(()),
             Ok(old) => self.keep(path, &old)?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(failed("read", path, &error)),
         }
-        write_atomically(path, content.as_ref(), mode).map_err(|error| failed("write", path, &error))
+        write_atomically(path, text.as_bytes(), mode).map_err(|error| failed("write", path, &error))
     }
 
     /// Whether this command has replaced a certificate, a key or a list of CAs.

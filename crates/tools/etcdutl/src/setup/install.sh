@@ -3,14 +3,20 @@
 set -eu
 cd "$(dirname "$0")"
 target=/etc/etcd/member
+drop_in=/etc/systemd/system/etcd.service.d/member.conf
 fail() { echo "install.sh: $*" >&2; exit 1; }
 identity() { grep -E '^(name|initial-cluster-token):' "$1" | tr -d "\"' \r" | sort; }
 ca_rounds() { tr -cd 0-9 <"$1/ca-rounds"; }
 # Prints the lines by which somebody has made more of the package's service than a local cluster of one.
 other_setup() {
   variables='ETCD_(CONFIG_FILE|DATA_DIR|JOIN|INITIAL_CLUSTER|DISCOVERY[A-Z_]*|LISTEN_CLIENT_URLS)'
-  grep -sHoE --exclude=member.conf "^[^#;]*(($variables|ExecStart|EnvironmentFile) *=|DAEMON_ARGS=[\"' ]*-)" \
+  grep -sHoE "^[^#;]*(($variables|ExecStart|EnvironmentFile) *=|DAEMON_ARGS=[\"' ]*-)" \
     /etc/etcd/etcd.conf /etc/default/etcd /etc/systemd/system/etcd.service /etc/systemd/system/etcd.service.d/*.conf | grep .
+}
+# An error counts too, because it may ask for a login.
+serves_keys() {
+  systemctl is-active --quiet etcd && [ -x /usr/bin/etcdctl ] &&
+    env -i /usr/bin/etcdctl --dial-timeout 30s --command-timeout 30s get '' --from-key --keys-only --limit 1 2>&1 | grep -q .
 }
 
 [ "$(id -u)" = 0 ] || fail "run this as root"
@@ -23,8 +29,10 @@ if [ -e $target/etcd.yml ]; then
     fail "this machine has another member, or one of another cluster. To replace it, stop etcd, and move $target and its data away"
   [ ! -e $target/ca-rounds ] || [ "$(ca_rounds .)" -ge "$(ca_rounds $target)" ] ||
     fail "these files are from before a change of the CAs, and would undo it. If you want that, delete $target/ca-rounds"
-elif other_setup >&2; then
-  fail "etcd is already set up on this machine. To replace it with an empty member, remove the settings above"
+fi
+if [ ! -e $drop_in ]; then
+  ! other_setup >&2 || fail "etcd is already set up on this machine. To replace it with an empty member, remove the settings above"
+  ! serves_keys || fail "the etcd on this machine is in use. To replace it with an empty member, first run: systemctl stop etcd"
 fi
 
 # A running member reads its certificates again, so each file appears at once and with its owner.
@@ -54,7 +62,7 @@ if grep -qsF $target/etcd.yml "/proc/$(systemctl show --property MainPID --value
   [ -z "$settings" ] || echo "These files have changed too, and apply from its next start:$settings. The old ones are in $target/previous."
   exit
 fi
-install -D -m 644 /dev/stdin /etc/systemd/system/etcd.service.d/member.conf <<UNIT
+install -D -m 644 /dev/stdin $drop_in <<UNIT
 [Service]
 WorkingDirectory=$target
 EnvironmentFile=-$target/archive.env

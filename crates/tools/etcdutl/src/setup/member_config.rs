@@ -86,14 +86,6 @@ pub fn for_machine(model: &str, machine: &Machine) -> Result<String, Exit> {
     settings.into_iter().try_fold(model.to_owned(), |config, (key, value)| set(&config, key, value))
 }
 
-/// The words of a configuration that may name a file beside it which all members need, such as the key for tokens.
-pub fn shared_files(config: &str) -> impl Iterator<Item = &str> {
-    const OWN: [&str; 5] = [FILE, "server.pem", "server-key.pem", "peer.pem", "peer-key.pem"];
-    let words =
-        config.split(|c: char| c.is_whitespace() || "\"',=".contains(c)).map(|word| word.trim_start_matches("./"));
-    words.filter(|word| !word.contains('/') && !OWN.contains(word))
-}
-
 /// Changes a top-level value of a YAML text, and keeps all other lines. A key that somebody has removed stays away.
 pub fn set(text: &str, key: &str, value: impl Into<serde_json::Value>) -> Result<String, Exit> {
     // JSON is YAML, and its quotes keep a name such as `no` a string.

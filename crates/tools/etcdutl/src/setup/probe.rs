@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::certificates::{Ca, Pair, Subject, Validity};
 use super::directory::Directory;
 use super::files::Files;
-use super::rounds::{Generation, Handshakes, Observation, Port, Survey};
+use super::rounds::{Generation, Handshakes, Observation, Port, Presented, Survey};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_BYTES_MAX: u64 = 1 << 20;
@@ -78,13 +78,17 @@ async fn observe(url: &Url, port: Port, probes: &[Probe], now: UnixTime) -> Resu
         Port::Peer => "/members",
     };
     let probes = || probes.iter().filter(|probe| probe.port == port);
-    let mut handshakes = Handshakes { presents: None, trusts: Vec::new() };
+    let mut handshakes = Handshakes { presents: Presented::Invalid, trusts: Vec::new() };
     let mut listed = Vec::new();
+    let is_valid = |certificate: &Certificate| {
+        (certificate.not_before().0..=certificate.not_after().0).contains(&now.0)
+            && tls::check_host(certificate, url.host()).is_ok()
+    };
     for probe in probes() {
         let (certificate, response) = get(url, path, &probe.connector).await?;
-        if let Some(certificate) = certificate.filter(|certificate| tls::check_host(certificate, url.host()).is_ok()) {
+        if let Some(certificate) = certificate.filter(is_valid) {
             let issuer = probes().find(|probe| probe.ca.verify(&certificate, now).is_ok());
-            handshakes.presents = issuer.map(|probe| probe.generation);
+            handshakes.presents = issuer.map_or(Presented::OfUnknownCa, |probe| Presented::Of(probe.generation));
         }
         if let Some(response) = response {
             handshakes.trusts.push(probe.generation);

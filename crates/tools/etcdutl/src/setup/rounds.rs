@@ -45,11 +45,19 @@ pub struct Stage {
     pub round: Round,
 }
 
+/// The certificate that a port presents.
+#[derive(Clone, Copy, Debug)]
+pub enum Presented {
+    Of(Generation),
+    /// It has expired, or is for another host.
+    Invalid,
+    OfUnknownCa,
+}
+
 /// What one port does in TLS handshakes.
 #[derive(Clone, Debug)]
 pub struct Handshakes {
-    /// The CA of its certificate. `None` if that has expired, is for another host, or is of an unknown CA.
-    pub presents: Option<Generation>,
+    pub presents: Presented,
     pub trusts: Vec<Generation>,
 }
 
@@ -71,6 +79,7 @@ pub struct Survey {
 pub enum Problem {
     Unreachable(Port, String),
     InvalidCertificate(Port),
+    UnknownCa(Port),
     Presents(Port, Generation),
     Distrusts(Port, Generation),
     StillTrusts(Port, Generation),
@@ -79,6 +88,10 @@ pub enum Problem {
 }
 
 impl Problem {
+    fn is_other_round(&self) -> bool {
+        matches!(self, Problem::Presents(..) | Problem::Distrusts(..) | Problem::StillTrusts(..))
+    }
+
     /// Whether nobody can connect to the port anyway.
     pub fn is_outage(&self) -> bool {
         matches!(self, Problem::Unreachable(..) | Problem::InvalidCertificate(_))
@@ -134,9 +147,7 @@ impl Stage {
         let unknown = survey.listed.iter().filter(|name| survey.observations.iter().all(|seen| seen.member != **name));
         let problems = behind.chain(unknown.map(|name| (name, Problem::NoDirectory)));
         let obstacles: Vec<Obstacle> = problems
-            .filter(|(member, problem)| {
-                !(skipped.contains(member) && (problem.is_outage() || *problem == Problem::NoDirectory))
-            })
+            .filter(|(member, problem)| problem.is_other_round() || !skipped.contains(member))
             .map(|(member, problem)| Obstacle { member: member.clone(), problem })
             .collect();
         if obstacles.is_empty() { Ok(self.next()) } else { Err(obstacles) }
@@ -146,8 +157,11 @@ impl Stage {
         let port = seen.port;
         match &seen.outcome {
             Err(why) => Some(Problem::Unreachable(port, why.clone())),
-            Ok(Handshakes { presents: None, .. }) => Some(Problem::InvalidCertificate(port)),
-            Ok(Handshakes { presents: Some(ca), .. }) if *ca != self.issuer() => Some(Problem::Presents(port, *ca)),
+            Ok(Handshakes { presents: Presented::Invalid, .. }) => Some(Problem::InvalidCertificate(port)),
+            Ok(Handshakes { presents: Presented::OfUnknownCa, .. }) => Some(Problem::UnknownCa(port)),
+            Ok(Handshakes { presents: Presented::Of(ca), .. }) if *ca != self.issuer() => {
+                Some(Problem::Presents(port, *ca))
+            }
             Ok(Handshakes { trusts, .. }) => {
                 self.involved().find_map(|ca| match (self.trusted().contains(&ca), trusts.contains(&ca)) {
                     (true, false) => Some(Problem::Distrusts(port, ca)),
@@ -169,7 +183,7 @@ mod tests {
     }
 
     fn installed(stage: Stage) -> Handshakes {
-        Handshakes { presents: Some(stage.issuer()), trusts: stage.trusted().collect() }
+        Handshakes { presents: Presented::Of(stage.issuer()), trusts: stage.trusted().collect() }
     }
 
     /// All is in this stage, except for the peer port of m2.
@@ -214,7 +228,10 @@ mod tests {
 
     #[test]
     fn a_member_that_is_down_or_has_expired_must_be_skipped_by_its_name() {
-        let expired = (Ok(Handshakes { presents: None, trusts: Vec::new() }), Problem::InvalidCertificate(Port::Peer));
+        let expired = (
+            Ok(Handshakes { presents: Presented::Invalid, trusts: Vec::new() }),
+            Problem::InvalidCertificate(Port::Peer),
+        );
         let down = (Err("refused".to_owned()), Problem::Unreachable(Port::Peer, "refused".into()));
         for (outcome, problem) in [expired, down] {
             for stage in stages() {

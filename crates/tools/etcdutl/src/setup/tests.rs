@@ -139,12 +139,17 @@ fn changes_by_hand_stay_and_reach_a_new_member() {
 }
 
 #[test]
-fn added_cas_names_and_files_outlast_a_replacement() {
+fn added_cas_and_names_outlast_a_replacement() {
     let (_scratch, path) = created();
     let read = |file: &str| fs::read_to_string(path.join(file)).unwrap();
     let write = |file: &str, text: &str| fs::write(path.join(file), text).unwrap();
     Ca::create(&Files::new(&path), &Pair::new(&path, "company"), "company", START).unwrap();
-    write("members/m1/client-ca.pem", &(read("company.pem").replace('\n', "\r\n") + &read("members/m1/client-ca.pem")));
+    write(
+        "members/m1/client-ca.pem",
+        &(read("company.pem").replace('\n', "\r\n")
+            + &read("members/m1/client-ca.pem")
+            + &read("operator/ca/peer-1.pem")),
+    );
     let by_hand = rcgen::generate_simple_self_signed(["*.balancer.example.org".to_owned()]).unwrap();
     write("members/m1/server.pem", &by_hand.cert.pem());
     write("members/m1/jwt.key", "secret");
@@ -164,7 +169,7 @@ fn added_cas_names_and_files_outlast_a_replacement() {
             read("operator/ca/client-2.pem") + &read("company.pem")
         );
     }
-    assert_eq!(read("members/m3/jwt.key"), "secret");
+    assert_eq!(Vec::from_iter(directory.missing_files(&directory.members[2])), ["jwt.key"]);
     assert_eq!(Pair::new(&path, "members/m1/server").hosts(), ["*.balancer.example.org", "a.example.org"]);
     assert_eq!(Pair::new(&path, "members/m3/server").hosts(), ["10.0.0.3"]);
     let before = contents(&path);
