@@ -126,13 +126,16 @@ def leader_lacks_cpu_time(c: Cluster) -> None:
         time.sleep(0.35)
         c.servers[1].process.send_signal(signal.SIGCONT)
 
-    c.start()
+    # m1 must stay the leader, also if a busy machine gives it no time between several pauses.
+    c.start("--election-timeout=5000")
+    c.ctl("autopilot", "pause")
     c.without_console = {1, 2, 3}
     with ExitStack() as stack:
         stack.enter_context(repeating(starve, 0.04))
         for _ in range(3):
             stack.enter_context(repeating(lambda: c.call("kv/put", 2, key=encoded("k")), 0.1))
         c.expect_symptom("Calls of clients take long at m2", asked=2)
+    c.ctl("autopilot", "resume")
 
 
 @fault
