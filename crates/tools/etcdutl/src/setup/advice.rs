@@ -12,7 +12,7 @@ pub fn created(directory: &Directory, archive: Option<&Archive>, context: &str) 
         None => "The cluster has no backup, because --archive-to was not given.",
         Some(Archive { is_directory: true, .. }) => {
             "All machines must share the directory above the archive. Give it to the members' user (etcd in the packages),\n\
-             which needs the same number on each machine."
+             which needs the same UID on each machine."
         }
         Some(Archive { variables: None, .. }) => {
             "Without --archive-env-file, each machine needs its own access to the bucket."

@@ -15,8 +15,9 @@ other_setup() {
 }
 # An error counts too, because it may ask for a login.
 serves_keys() {
-  systemctl is-active --quiet etcd && [ -x /usr/bin/etcdctl ] &&
-    env -i /usr/bin/etcdctl --dial-timeout 30s --command-timeout 30s get '' --from-key --keys-only --limit 1 2>&1 | grep -q .
+  systemctl is-active --quiet etcd || return 1
+  [ -x /usr/bin/etcdctl ] || fail "cannot tell whether the etcd on this machine is in use. Install etcdctl's package, or run: systemctl stop etcd"
+  env -i /usr/bin/etcdctl --dial-timeout 30s --command-timeout 30s get '' --from-key --keys-only --limit 1 2>&1 | grep -q .
 }
 
 [ "$(id -u)" = 0 ] || fail "run this as root"
