@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cli::exit::Exit;
-use pem::{EncodeConfig, LineEnding, Pem};
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::KeyUsagePurpose::{CrlSign, DigitalSignature, KeyCertSign};
 use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair};
@@ -158,21 +157,6 @@ impl Ca {
         })?;
         pair.store(files, &certificate, key)
     }
-}
-
-/// The common name and PEM text of each CA in a file, except for those with these names.
-pub fn added_cas(file: &Path, own: &[String]) -> Result<Vec<(String, String)>, Exit> {
-    if !file.try_exists()? {
-        return Ok(Vec::new());
-    }
-    let blocks = pem::parse_many(files::read(file)?)
-        .map_err(|error| Exit::error(format!("{}: {error}; correct or delete it", file.display())))?;
-    let format = EncodeConfig::new().set_line_ending(LineEnding::LF);
-    let added = |block: &Pem| {
-        let name = Certificate::parse(&block.contents().into()).ok()?.common_name().to_owned();
-        (!own.contains(&name)).then(|| (name, pem::encode_config(block, format)))
-    };
-    Ok(blocks.iter().filter_map(added).collect())
 }
 
 fn ca_params(name: &str, now: UnixTime) -> Result<CertificateParams, Exit> {

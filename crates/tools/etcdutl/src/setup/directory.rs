@@ -19,11 +19,12 @@ use rcgen::KeyPair;
 use serde::{Deserialize, Serialize};
 use tls::UnixTime;
 
-use super::certificates::{CA_DAYS, Ca, Pair, Subject, Validity, added_cas};
+use super::certificates::{CA_DAYS, Ca, Pair, Subject, Validity};
 use super::files::{self, Files, PUBLIC, SECRET, failed};
 use super::member_config::{self, Member};
 use super::names::{self, Machine, ROOT};
 use super::rounds::{Generation, Port, Stage};
+use super::trust::{OwnCas, TrustedCa};
 
 pub const CAS: &str = "operator/ca";
 pub const ARCHIVE_ENV: &str = "archive.env";
@@ -209,6 +210,7 @@ impl Directory {
     pub fn update(&self, reissue: Reissue) -> Result<(), Exit> {
         let (client_ca, client_bundle) = self.issuer_and_bundle(Port::Client)?;
         let (peer_ca, peer_bundle) = self.issuer_and_bundle(Port::Peer)?;
+        let own = self.own_cas();
         let endpoints: Vec<String> =
             self.members.iter().map(|member| member.urls(Port::Client)[0].to_string()).collect();
         for member in &self.members {
@@ -224,7 +226,7 @@ impl Directory {
                         pair.cert.display()
                     ));
                 }
-                self.trust(&member.path.join(format!("{}-ca.pem", port.name())), bundle)?;
+                self.trust(&member.path.join(format!("{}-ca.pem", port.name())), bundle, &own)?;
                 self.certify(
                     ca,
                     &pair,
@@ -241,7 +243,7 @@ impl Directory {
             )?;
         }
         for (user, path) in [&(ROOT.to_owned(), self.operator())].into_iter().chain(&self.users) {
-            self.trust(&path.join("ca.pem"), &client_bundle)?;
+            self.trust(&path.join("ca.pem"), &client_bundle, &own)?;
             self.certify(&client_ca, &Pair::new(path, "client"), &Subject::User(user), reissue)?;
             let context = path.join(contexts::FILE);
             let text =
@@ -325,18 +327,20 @@ impl Directory {
         self.files.write(path, &member_config::set(text, key, value).map_err(in_file)?, PUBLIC)
     }
 
-    /// Replaces the cluster's own CAs in a file, and keeps all others.
-    fn trust(&self, file: &Path, bundle: &str) -> Result<(), Exit> {
-        let mut own: Vec<String> = Vec::new();
-        let generations = 1..=*self.stage().involved().end();
-        for (port, generation) in generations.flat_map(|generation| Port::BOTH.map(|port| (port, generation))) {
-            own.push(self.ca_name(port, generation));
-            // An operator may have put a CA of another name there, or deleted a retired one.
-            let stored = tls::read_certificates(&self.ca_pair(port, generation).cert).unwrap_or_default();
-            own.extend(stored.iter().map(|ca| ca.common_name().to_owned()));
+    fn own_cas(&self) -> OwnCas {
+        let mut own = OwnCas::default();
+        for generation in 1..=*self.stage().involved().end() {
+            for port in Port::BOTH {
+                own.insert(self.ca_name(port, generation), &self.ca_pair(port, generation).cert);
+            }
         }
+        own
+    }
+
+    /// Replaces the cluster's own CAs in a file, and keeps all others.
+    fn trust(&self, file: &Path, bundle: &str, own: &OwnCas) -> Result<(), Exit> {
         let mut text = bundle.to_owned();
-        for (name, pem) in added_cas(file, &own)? {
+        for TrustedCa { name, pem, .. } in own.others_in(file)? {
             self.note(format!("{} goes on trusting the CA {name:?} until you remove it there", file.display()));
             text += &pem;
         }

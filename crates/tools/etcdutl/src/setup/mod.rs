@@ -13,6 +13,7 @@ mod probe;
 mod rounds;
 #[cfg(test)]
 mod tests;
+mod trust;
 
 use cli::exit::Exit;
 use cli::{Command, Invocation, PositionalArgs, print};

@@ -178,6 +178,34 @@ fn added_cas_and_names_outlast_a_replacement() {
 }
 
 #[test]
+fn the_ca_of_another_cluster_with_the_same_name_stays_trusted() {
+    let ((_scratch, path), (_other_scratch, other)) = (created(), created());
+    let read = |root: &Path, file: &str| fs::read_to_string(root.join(file)).unwrap();
+    let added = read(&other, "operator/ca.pem");
+    fs::write(path.join("users/app/ca.pem"), read(&path, "users/app/ca.pem") + &added).unwrap();
+    // By then the first CA must be extended, so it has two certificates.
+    let mut directory = Directory::open(&path, after(3600)).unwrap();
+    for _round in 1..=3 {
+        directory.enter(directory.stage().next()).unwrap();
+        directory.update(Reissue::Invalid).unwrap();
+    }
+    assert_eq!(read(&path, "users/app/ca.pem"), read(&path, "operator/ca/client-2.pem") + &added);
+}
+
+#[test]
+fn a_retired_ca_is_dropped_after_its_files_were_deleted() {
+    let (_scratch, path) = created();
+    let read = |file: &str| fs::read_to_string(path.join(file)).unwrap();
+    let mut directory = Directory::open(&path, START).unwrap();
+    while directory.stage().involved().contains(&1) {
+        directory.enter(directory.stage().next()).unwrap();
+    }
+    fs::remove_file(path.join("operator/ca/client-1.pem")).unwrap();
+    directory.update(Reissue::Invalid).unwrap();
+    assert_eq!(read("users/app/ca.pem"), read("operator/ca/client-2.pem"));
+}
+
+#[test]
 fn a_foreign_ca_is_not_extended() {
     let (_scratch, path) = created();
     Ca::create(&Files::new(&path), &Pair::new(&path, "operator/ca/client-1"), "company", after(-3600)).unwrap();
