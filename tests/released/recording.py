@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+import cluster_directory
 from harness import Failed, Server, Word, eventually
 from programs import Programs, metrics
 
@@ -30,6 +31,7 @@ def record(programs: Programs, folder: Path) -> None:
         server.freeze()
         shutil.copytree(folder / "stopped", folder / "killed")
         server.process.send_signal(signal.SIGCONT)
+    cluster_directory.record(programs, folder / "cluster")
     (folder / "facts.json").write_text(json.dumps(facts))
 
 
@@ -39,6 +41,8 @@ def check(programs: Programs, folder: Path) -> list[str]:
     steps: dict[str, Callable[[], Iterator[str]]] = {"killed": release.killed, "snapshot.db": release.snapshot}
     if release.has_archive:
         steps |= {"archive": release.archive, "audit.log": release.audit_log}
+    if "etcdutl init" in release.facts["surface"]:
+        steps["cluster"] = lambda: cluster_directory.check(programs, folder / "cluster")
     # Last, because it adds to the archive and to the audit log.
     steps["stopped"] = release.stopped
     faults: list[str] = []
