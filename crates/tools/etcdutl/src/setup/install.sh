@@ -5,24 +5,28 @@ cd "$(dirname "$0")"
 target=/etc/etcd/member
 drop_in=/etc/systemd/system/etcd.service.d/member.conf
 fail() { echo "install.sh: $*" >&2; exit 1; }
-identity() { grep -E '^(name|initial-cluster-token):' "$1" | tr -d "\"' \r" | sort; }
+identity() { grep -E '^(name|initial-cluster-token):' "$1" | sed 's/[[:space:]]\+#.*//' | tr -d "\"' \r" | sort; }
 ca_rounds() { tr -cd 0-9 <"$1/ca-rounds"; }
 # Prints the lines by which somebody has made more of the package's service than a local cluster of one.
 other_setup() {
-  variables='ETCD_(CONFIG_FILE|DATA_DIR|JOIN|INITIAL_CLUSTER|DISCOVERY[A-Z_]*|LISTEN_CLIENT_URLS)'
-  grep -sHoE "^[^#;]*(($variables|ExecStart|EnvironmentFile) *=|DAEMON_ARGS=[\"' ]*-)" \
-    /etc/etcd/etcd.conf /etc/default/etcd /etc/systemd/system/etcd.service /etc/systemd/system/etcd.service.d/*.conf | grep .
+  variables='ETCD_(CONFIG_FILE|DATA_DIR|JOIN|INITIAL_CLUSTER|DISCOVERY[A-Z_]*|LISTEN_CLIENT_URLS|ENABLE_V2)'
+  set -- /etc/systemd/system/etcd.service /etc/systemd/system/etcd.service.d/*.conf
+  named=$(sed -nE 's/^ *EnvironmentFile *= *-?//p' "$@" 2>/dev/null | tr -d '\r')
+  # shellcheck disable=SC2086 # systemd expands wildcards in these names too.
+  grep -sHoE "^[^#;]*(($variables|ExecStart) *=|DAEMON_ARGS=[\"' ]*-)" \
+    /etc/etcd/etcd.conf /etc/default/etcd "$@" $named | grep .
 }
 # An error counts too, because it may ask for a login.
 serves_keys() {
   systemctl is-active --quiet etcd || return 1
-  [ -x /usr/bin/etcdctl ] || fail "cannot tell whether the etcd on this machine is in use. Install etcdctl's package, or run: systemctl stop etcd"
+  [ -x /usr/bin/etcdctl ] ||
+    fail "cannot tell whether the etcd on this machine is in use. Install etcdctl's package, or run: systemctl stop etcd"
   env -i /usr/bin/etcdctl --dial-timeout 30s --command-timeout 30s get '' --from-key --keys-only --limit 1 2>&1 | grep -q .
 }
 
 [ "$(id -u)" = 0 ] || fail "run this as root"
 /usr/bin/etcd --version 2>/dev/null | grep -q ^Quorate || fail "install Quorate's packages first"
-for file in etcd.yml ca-rounds ./*.pem; do
+for file in etcd.yml ca-rounds ./*.pem $(find . -maxdepth 1 -name archive.key -o -name root-password); do
   [ -s "$file" ] || fail "$file is empty or missing; copy the directory again"
 done
 if [ -e $target/etcd.yml ]; then
