@@ -111,8 +111,11 @@ pub fn round(directory: &Directory, skipped: &[String], context: &str) -> String
             );
         }
     };
-    let skip_flag =
-        if skipped.is_empty() { String::new() } else { format!(" --skip-members {}", word(skipped.join(","))) };
+    let skip_flag = if skipped.is_empty() || directory.stage().round == Round::DropOld {
+        String::new()
+    } else {
+        format!(" --skip-members {}", word(skipped.join(",")))
+    };
     format!(
         "{title}\n{unchecked}\n{}{}\nThen go on:\n  etcdutl cluster replace-ca {}{skip_flag}\n",
         install(directory, |_| true),
@@ -144,11 +147,15 @@ pub fn blocked(directory: &Directory, obstacles: &[Obstacle], skipped: &[String]
         };
         text += &format!("  {member}: {what}\n");
     }
+    if obstacles.iter().any(|obstacle| matches!(obstacle.problem, Problem::UnknownCa(_))) {
+        text += "\nIf there is a newer copy of this directory, use that instead of the steps below.\n";
+    }
     let install = install(directory, |member| obstacles.iter().any(|obstacle| obstacle.member == member.name));
-    format!("{text}\n{install}{}\nThen run this command again.{}", reissued(directory), skipping(obstacles, skipped))
+    let skipping = skipping(directory.stage().round, obstacles, skipped);
+    format!("{text}\n{install}{}\nThen run this command again.{skipping}", reissued(directory))
 }
 
-fn skipping(obstacles: &[Obstacle], skipped: &[String]) -> String {
+fn skipping(round: Round, obstacles: &[Obstacle], skipped: &[String]) -> String {
     let mut names: Vec<&str> = obstacles
         .iter()
         .filter(|obstacle| obstacle.problem.is_outage())
@@ -156,6 +163,11 @@ fn skipping(obstacles: &[Obstacle], skipped: &[String]) -> String {
         .collect();
     if names.is_empty() {
         return String::new();
+    }
+    if round == Round::DropOld {
+        return " This last check skips no member that is down, because it may still trust the old CAs.\n\
+                If a machine is gone for good, remove its member from the cluster, and delete its directory."
+            .to_owned();
     }
     names.dedup();
     names.extend(skipped.iter().map(String::as_str));

@@ -62,8 +62,10 @@ pub enum Subject<'a> {
         hosts: Vec<String>,
     },
     User(&'a str),
-    /// Tries whether a port trusts a CA.
-    Probe,
+    /// Tries whether a port trusts a CA. It has the members' hosts, because a port may allow only those.
+    Probe {
+        hosts: Vec<String>,
+    },
 }
 
 impl Subject<'_> {
@@ -73,7 +75,7 @@ impl Subject<'_> {
                 .iter()
                 .all(|host| certificate.dns_names().contains(host) || tls::check_host(certificate, host).is_ok()),
             Subject::User(user) => certificate.common_name() == *user,
-            Subject::Probe => certificate.common_name().is_empty(),
+            Subject::Probe { .. } => certificate.common_name().is_empty(),
         }
     }
 }
@@ -144,7 +146,7 @@ impl Ca {
                 (DnType::OrganizationalUnitName, *name, hosts.clone(), vec![ServerAuth, ClientAuth])
             }
             Subject::User(user) => (DnType::CommonName, *user, Vec::new(), vec![ClientAuth]),
-            Subject::Probe => (DnType::OrganizationalUnitName, "etcdutl", Vec::new(), vec![ClientAuth]),
+            Subject::Probe { hosts } => (DnType::OrganizationalUnitName, "etcdutl", hosts.clone(), vec![ClientAuth]),
         };
         let mut params = params(attribute, name, hosts, validity)?;
         params.is_ca = IsCa::ExplicitNoCa;

@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::certificates::{Ca, Pair, Subject, Validity};
 use super::directory::Directory;
 use super::files::Files;
-use super::rounds::{Generation, Handshakes, Observation, Port, Presented, Survey};
+use super::rounds::{Generation, Handshakes, Observation, Port, Presented, Stage, Survey};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_BYTES_MAX: u64 = 1 << 20;
@@ -34,7 +34,7 @@ pub fn survey(directory: &Directory) -> Result<Survey, Exit> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let outcomes = runtime.block_on(join_all(ports.iter().map(async |(member, port)| {
         let url = &member.urls(*port)[0];
-        let outcome = tokio::time::timeout(TIMEOUT, observe(url, *port, &probes, now)).await;
+        let outcome = tokio::time::timeout(TIMEOUT, observe(url, *port, &probes, directory.stage(), now)).await;
         outcome.unwrap_or_else(|_| Err(format!("no answer from {} within {TIMEOUT:?}", url.authority)))
     })));
     runtime.shutdown_background();
@@ -55,30 +55,40 @@ fn probes(directory: &Directory, scratch: &Files) -> Result<Vec<Probe>, Exit> {
         for port in Port::BOTH {
             let ca = directory.ca(port, generation)?;
             let pair = Pair::new(&scratch.root, &probes.len().to_string());
+            let urls = directory.members.iter().flat_map(|member| member.urls(port));
             ca.issue(
                 scratch,
                 &pair,
-                &Subject::Probe,
+                &Subject::Probe { hosts: urls.map(|url| url.host().to_owned()).collect() },
                 &KeyPair::generate()?,
                 Validity { days: 1, ..directory.validity() },
             )?;
-            // `observe` verifies the member's certificate, and the request has no secret.
-            let settings =
-                tls::Settings { cert: pair.cert, key: pair.key, skip_verify: true, ..tls::Settings::default() };
-            probes.push(Probe { port, generation, ca, connector: Connector::new(&settings, &[b"http/1.1"])? });
+            let settings = tls::Settings { cert: pair.cert, key: pair.key, ..tls::Settings::default() };
+            probes.push(Probe { port, generation, ca, connector: connector(settings)? });
         }
     }
     Ok(probes)
 }
 
+fn connector(settings: tls::Settings) -> Result<Connector, tls::SetupError> {
+    // `observe` verifies the member's certificate, and the request has no secret.
+    Connector::new(&tls::Settings { skip_verify: true, ..settings }, &[b"http/1.1"])
+}
+
 /// Also returns the names of the members that a peer port lists.
-async fn observe(url: &Url, port: Port, probes: &[Probe], now: UnixTime) -> Result<(Handshakes, Vec<String>), String> {
+async fn observe(
+    url: &Url,
+    port: Port,
+    probes: &[Probe],
+    stage: Stage,
+    now: UnixTime,
+) -> Result<(Handshakes, Vec<String>), String> {
     let path = match port {
         Port::Client => "/version",
         Port::Peer => "/members",
     };
     let probes = || probes.iter().filter(|probe| probe.port == port);
-    let mut handshakes = Handshakes { presents: Presented::Invalid, trusts: Vec::new() };
+    let mut handshakes = Handshakes { presents: Presented::Invalid, trusts: Vec::new(), takes_anybody: false };
     let mut listed = Vec::new();
     let is_valid = |certificate: &Certificate| {
         (certificate.not_before().0..=certificate.not_after().0).contains(&now.0)
@@ -94,6 +104,11 @@ async fn observe(url: &Url, port: Port, probes: &[Probe], now: UnixTime) -> Resu
             handshakes.trusts.push(probe.generation);
             listed = member_names(&response);
         }
+    }
+    // A member logs each refusal, so this is tried only if it decides something.
+    if handshakes.trusts.iter().any(|ca| !stage.trusted().contains(ca)) {
+        let anonymous = connector(tls::Settings::default()).map_err(|error| error.to_string())?;
+        handshakes.takes_anybody = matches!(get(url, path, &anonymous).await, Ok((_, Some(_))));
     }
     Ok((handshakes, listed))
 }

@@ -59,6 +59,8 @@ pub enum Presented {
 pub struct Handshakes {
     pub presents: Presented,
     pub trusts: Vec<Generation>,
+    /// The port was seen to take a client without a certificate, so no CA matters to it.
+    pub takes_anybody: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -88,10 +90,6 @@ pub enum Problem {
 }
 
 impl Problem {
-    fn is_other_round(&self) -> bool {
-        matches!(self, Problem::Presents(..) | Problem::Distrusts(..) | Problem::StillTrusts(..))
-    }
-
     /// Whether nobody can connect to the port anyway.
     pub fn is_outage(&self) -> bool {
         matches!(self, Problem::Unreachable(..) | Problem::InvalidCertificate(_))
@@ -140,17 +138,28 @@ impl Stage {
         }
     }
 
-    /// The next stage, if all members are in this one. A member that still works with the files of an earlier round can't be
-    /// skipped, because the next round would cut it off.
+    /// The next stage, if all members are in this one.
     pub fn decide(self, survey: &Survey, skipped: &[String]) -> Result<Stage, Vec<Obstacle>> {
         let behind = survey.observations.iter().filter_map(|seen| Some((&seen.member, self.problem(seen)?)));
         let unknown = survey.listed.iter().filter(|name| survey.observations.iter().all(|seen| seen.member != **name));
         let problems = behind.chain(unknown.map(|name| (name, Problem::NoDirectory)));
         let obstacles: Vec<Obstacle> = problems
-            .filter(|(member, problem)| problem.is_other_round() || !skipped.contains(member))
+            .filter(|(member, problem)| !(skipped.contains(member) && self.may_skip(problem)))
             .map(|(member, problem)| Obstacle { member: member.clone(), problem })
             .collect();
         if obstacles.is_empty() { Ok(self.next()) } else { Err(obstacles) }
+    }
+
+    fn may_skip(self, problem: &Problem) -> bool {
+        match problem {
+            // The member works with the files of an earlier round, and the next round would cut it off.
+            Problem::Presents(..) | Problem::Distrusts(..) | Problem::StillTrusts(..) => false,
+            // After the last check, nothing would notice a member that comes back and trusts the old CAs.
+            Problem::Unreachable(..) | Problem::InvalidCertificate(_) | Problem::UnknownCa(_) => {
+                self.round != Round::DropOld
+            }
+            Problem::NoDirectory => true,
+        }
     }
 
     fn problem(self, seen: &Observation) -> Option<Problem> {
@@ -162,6 +171,7 @@ impl Stage {
             Ok(Handshakes { presents: Presented::Of(ca), .. }) if *ca != self.issuer() => {
                 Some(Problem::Presents(port, *ca))
             }
+            Ok(Handshakes { takes_anybody: true, .. }) => None,
             Ok(Handshakes { trusts, .. }) => {
                 self.involved().find_map(|ca| match (self.trusted().contains(&ca), trusts.contains(&ca)) {
                     (true, false) => Some(Problem::Distrusts(port, ca)),
@@ -183,7 +193,7 @@ mod tests {
     }
 
     fn installed(stage: Stage) -> Handshakes {
-        Handshakes { presents: Presented::Of(stage.issuer()), trusts: stage.trusted().collect() }
+        Handshakes { presents: Presented::Of(stage.issuer()), trusts: stage.trusted().collect(), takes_anybody: false }
     }
 
     /// All is in this stage, except for the peer port of m2.
@@ -227,9 +237,9 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_is_down_or_has_expired_must_be_skipped_by_its_name() {
+    fn a_member_that_is_down_or_has_expired_can_be_skipped_by_its_name_until_the_last_check() {
         let expired = (
-            Ok(Handshakes { presents: Presented::Invalid, trusts: Vec::new() }),
+            Ok(Handshakes { presents: Presented::Invalid, trusts: Vec::new(), takes_anybody: false }),
             Problem::InvalidCertificate(Port::Peer),
         );
         let down = (Err("refused".to_owned()), Problem::Unreachable(Port::Peer, "refused".into()));
@@ -237,7 +247,9 @@ mod tests {
             for stage in stages() {
                 let survey = survey(stage, outcome.clone());
                 assert_eq!(stage.decide(&survey, &["m1".into()]), blocked_by("m2", problem.clone()));
-                assert_eq!(stage.decide(&survey, &["m2".into()]), Ok(stage.next()));
+                let expected =
+                    if stage.round == Round::DropOld { blocked_by("m2", problem.clone()) } else { Ok(stage.next()) };
+                assert_eq!(stage.decide(&survey, &["m2".into()]), expected);
             }
         }
     }
