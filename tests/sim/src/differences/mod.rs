@@ -12,6 +12,7 @@ use std::time::Duration;
 use disk::{Disk, MemDisk};
 use mvcc::{Bucket, Image, Revision};
 use prost::Message as _;
+use proto::etcdserverpb::{InternalRaftRequest, PutRequest, RequestOp, request_op};
 use proto::mvccpb::KeyValue;
 use wal::layout;
 
@@ -22,6 +23,7 @@ use crate::faults::damage::member_dir;
 use crate::simulation::Simulation;
 
 const MARKER: &str = "marker";
+const MARKER_GUARD: &str = "marker-written";
 const RIGHT_VALUE: &str = "right";
 
 #[derive(Default)]
@@ -72,9 +74,19 @@ impl Differences {
     }
 }
 
+/// A deposed leader passes its proposal on, so several may be committed. Only the first must write the marker. A second key
+/// decides that, because faults delete the marker.
+fn marker_request() -> InternalRaftRequest {
+    let mut request = Op::Swap { key: MARKER_GUARD.into(), value: RIGHT_VALUE.into(), seen: 0 }.request();
+    let put = PutRequest { key: MARKER.into(), value: RIGHT_VALUE.into(), ..PutRequest::default() };
+    let writes = &mut request.txn.as_mut().expect("a swap is a transaction").success;
+    // `alter_database` expects the marker in the first record of its revision.
+    writes.insert(0, RequestOp { request: Some(request_op::Request::RequestPut(put)) });
+    request
+}
+
 impl Simulation {
-    /// Proposes the marker until a leader has it. It must be committed only once, so each leader proposes it at most once,
-    /// after it has applied the entries of earlier terms.
+    /// Each leader proposes the marker once, until one has it.
     pub fn write_marker(&mut self) {
         if self.options.differing_hosts == 0 || self.differences.marker.is_some() {
             return;
@@ -90,8 +102,7 @@ impl Simulation {
         self.differences.marker = marker;
         if is_due {
             self.differences.proposed_in_term = term;
-            let put = Op::Put { key: MARKER.into(), value: RIGHT_VALUE.into(), lease: 0 };
-            self.propose(leader, running.booted.ids.next(), put.request());
+            self.propose(leader, running.booted.ids.next(), marker_request());
         }
     }
 

@@ -58,3 +58,10 @@ fn a_repair_installs_no_database_that_has_lost_its_last_commit() {
     let report = try_run(Options::of_seed(30250).with_damage()).unwrap();
     assert!(report.counts.of(EventKind::RepairAbandoned) > 0, "no repair has failed: {}", report.summary);
 }
+
+/// In this seed, the proposals of two leaders for the marker are both committed.
+#[test]
+fn a_second_proposal_of_the_marker_is_no_difference() {
+    let report = try_run(Options::of_seed(40147).with_differences()).unwrap();
+    assert!(report.counts.of(EventKind::DigestsEqual) > 0, "no data was compared: {}", report.summary);
+}
