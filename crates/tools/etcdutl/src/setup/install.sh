@@ -8,14 +8,17 @@ fail() { echo "install.sh: $*" >&2; exit 1; }
 identity() { grep -E '^(name|initial-cluster-token):' "$1" | sed 's/[[:space:]]\+#.*//' | tr -d "\"' \r" | sort; }
 ca_rounds() { tr -cd 0-9 <"$1/ca-rounds"; }
 # Prints the lines by which somebody has made more of the package's service than a local cluster of one.
-other_setup() {
-  variables='ETCD_(CONFIG_FILE|DATA_DIR|JOIN|INITIAL_CLUSTER|DISCOVERY[A-Z_]*|LISTEN_CLIENT_URLS|ENABLE_V2)'
+# A file whose name has one of systemd's specifiers cannot be searched, so the line that names it counts.
+other_setup() (
+  variables='ETCD_(CONFIG_FILE|DATA_DIR|JOIN|INITIAL_CLUSTER|DISCOVERY[A-Z_]*|LISTEN_CLIENT_URLS)'
   set -- /etc/systemd/system/etcd.service /etc/systemd/system/etcd.service.d/*.conf
-  named=$(sed -nE 's/^ *EnvironmentFile *= *-?//p' "$@" 2>/dev/null | tr -d '\r')
+  named=$(sed -nE 's/^ *EnvironmentFile *= *-?//p' "$@" 2>/dev/null | sed 's/[[:space:]]*$//')
+  IFS='
+'
   # shellcheck disable=SC2086 # systemd expands wildcards in these names too.
-  grep -sHoE "^[^#;]*(($variables|ExecStart) *=|DAEMON_ARGS=[\"' ]*-)" \
+  grep -sHoE "^[^#;]*(($variables|ExecStart) *=|DAEMON_ARGS=[\"' ]*-|ETCD_ENABLE_V2 *=[\"' ]*[1tT]\w*|EnvironmentFile *=.*%.*)" \
     /etc/etcd/etcd.conf /etc/default/etcd "$@" $named | grep .
-}
+)
 # An error counts too, because it may ask for a login.
 serves_keys() {
   systemctl is-active --quiet etcd || return 1
