@@ -155,10 +155,7 @@ impl Stage {
             // The member works with the files of an earlier round, and the next round would cut it off.
             Problem::Presents(..) | Problem::Distrusts(..) | Problem::StillTrusts(..) => false,
             // After the last check, nothing would notice a member that comes back and trusts the old CAs.
-            Problem::Unreachable(..) | Problem::InvalidCertificate(_) | Problem::UnknownCa(_) => {
-                self.round != Round::DropOld
-            }
-            Problem::NoDirectory => true,
+            _ => self.round != Round::DropOld,
         }
     }
 
@@ -256,8 +253,11 @@ mod tests {
 
     #[test]
     fn a_member_without_a_directory_is_not_left_behind() {
-        let mut survey = survey(Stage::FIRST, Ok(installed(Stage::FIRST)));
-        survey.listed.push("m3".into());
-        assert_eq!(Stage::FIRST.decide(&survey, &[]), blocked_by("m3", Problem::NoDirectory));
+        for stage in stages() {
+            let mut survey = survey(stage, Ok(installed(stage)));
+            survey.listed.push("m3".into());
+            assert_eq!(stage.decide(&survey, &[]), blocked_by("m3", Problem::NoDirectory));
+            assert_eq!(stage.decide(&survey, &["m3".into()]).is_ok(), stage.round != Round::DropOld, "{stage:?}");
+        }
     }
 }
