@@ -80,8 +80,8 @@ fn outside_validity(cluster: &Cluster<'_>, facts: &MemberFacts, file: &Certifica
         _ if is_early => "Check the clocks of this machine and of the one that has issued it.",
         flag if flag.ends_with("auto-tls") => "Stop the member, move this file and its key away, and start it again.",
         flag if flag.ends_with("ca-file") => {
-            "Add a new CA to the file on all members, replace the certificates, and then remove the old one. For files \
-             of etcdutl init, etcdutl cluster renew is enough."
+            "Add a new CA to the file on all members, replace the certificates, and then remove the old one. For a CA \
+             that etcdutl has made, etcdutl cluster renew is enough."
         }
         _ => {
             "Replace the file and its key. No restart is needed. For files of etcdutl init, run etcdutl cluster renew."
