@@ -5,6 +5,7 @@ import http.client
 import json
 import pathlib
 import re
+import select
 import ssl
 import tempfile
 import threading
@@ -44,6 +45,9 @@ class Api:
         """Makes one call without retries. If the response is lost, the error is one of `BROKEN`, and the call may have taken effect."""
         if not hasattr(self.own, "connection"):
             self.own.connection = self.connect(40)
+        # The server closes idle connections, which makes them readable. The request then opens a new one.
+        if self.own.connection.sock and select.select([self.own.connection.sock], [], [], 0)[0]:
+            self.own.connection.close()
         try:
             self.own.connection.request(method, path, None if body is None else json.dumps(body), {"Content-Type": kind})
             answer = self.own.connection.getresponse()
