@@ -31,6 +31,7 @@ FORMAT_VERSION = 57
 PUBLIC_MODULES = {
     "bytes::bytes": "bytes",
     "core::future::future": "std::future",
+    "core::net::socket_addr": "std::net",
     "core::ops::function": "std::ops",
     "futures_core::stream": "tokio_stream",
     "gotext::url": "gotext",
@@ -38,6 +39,7 @@ PUBLIC_MODULES = {
     "hyper::body::incoming": "hyper::body",
     "prost::message": "prost",
     "std::collections::hash::map": "std::collections",
+    "std::io::error": "std::io",
     "tls::error": "tls",
     "tls::handshake::connector": "tls",
     "tls::settings": "tls",
