@@ -155,7 +155,10 @@ impl Stage {
             // The member works with the files of an earlier round, and the next round would cut it off.
             Problem::Presents(..) | Problem::Distrusts(..) | Problem::StillTrusts(..) => false,
             // After the last check, nothing would notice a member that comes back and trusts the old CAs.
-            _ => self.round != Round::DropOld,
+            Problem::Unreachable(..)
+            | Problem::InvalidCertificate(_)
+            | Problem::UnknownCa(_)
+            | Problem::NoDirectory => self.round != Round::DropOld,
         }
     }
 
