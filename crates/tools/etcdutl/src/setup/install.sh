@@ -38,7 +38,8 @@ if [ -e $target/etcd.yml ]; then
   [ ! -e $target/ca-rounds ] || [ "$(ca_rounds .)" -ge "$(ca_rounds $target)" ] ||
     fail "these files are from before a change of the CAs, and would undo it. If you want that, delete $target/ca-rounds"
 fi
-if [ ! -e $drop_in ]; then
+if ! grep -qsF $target/etcd.yml $drop_in; then
+  [ ! -s $drop_in ] || fail "$drop_in has settings of yours, and the member needs that name. Rename the file"
   ! other_setup >&2 || fail "etcd is already set up on this machine. To replace it with an empty member, remove the settings above"
   ! serves_keys || fail "the etcd on this machine is in use. To replace it with an empty member, first run: systemctl stop etcd"
 fi
