@@ -29,8 +29,9 @@ impl MixedCluster {
             m.peer_urls.iter().map(move |url| format!("{name}={url}"))
         });
         member.initial = (initial.collect::<Vec<_>>().join(","), "existing");
-        member.start()?;
         let id = added.member.map_or(0, |member| member.id);
+        self.wait_until_listed(id).await?;
+        member.start()?;
         let voters = self.members.keys().next_back().copied().unwrap_or_default();
         self.members.insert(index, member);
         self.ids.insert(index, id);
@@ -42,6 +43,19 @@ impl MixedCluster {
         promoted?;
         self.ready(index).await?;
         self.got_snapshot(index)
+    }
+
+    /// A new member of etcd exits if the first member that it asks has not applied its addition yet.
+    async fn wait_until_listed(&self, id: u64) -> Result<(), BoxError> {
+        for &index in self.members.keys() {
+            until(|| async {
+                let list = self.clients[index].members().await.map_err(|status| status.to_string())?;
+                let is_listed = list.members.iter().any(|member| member.id == id);
+                is_listed.then_some(()).ok_or_else(|| format!("member {index} does not list {id:x}"))
+            })
+            .await?;
+        }
+        Ok(())
     }
 
     /// Checks that the new member received a snapshot.
