@@ -55,7 +55,7 @@ PUBLIC_MODULES = {
 PRELUDE = {"Clone", "Copy", "Default", "Eq", "Fn", "Future", "Into", "Option", "PartialEq", "Result", "Send", "String", "Sync", "ToString", "TryInto", "Unpin", "Vec"}
 # Traits that a program can't name as a bound, or that follow from private fields and are no promise.
 IGNORED_TRAITS = {"Drop", "Freeze", "RefUnwindSafe", "StructuralPartialEq", "UnsafeUnpin", "UnwindSafe"}
-# The modules of `proto` with the messages of the client's calls. `reports` is meant to grow.
+# The modules of `proto` whose messages programs build with struct literals.
 MESSAGE_MODULES = {"authpb", "etcdserverpb", "health", "mvccpb", "quoratepb", "v3electionpb", "v3lockpb"}
 CHANNEL = "tonic::transport::Channel"
 
@@ -276,9 +276,22 @@ def lines(crate: Crate, path: str, id_: int) -> Iterator[str]:
             raise NotImplementedError(f"{path} is a {kind}")
 
 
+def report_line(crate: Crate, path: str, kind: str, inner: Json) -> str:
+    """Names all fields or variants in a way that allows for more, because the messages in `reports` grow."""
+    if kind == "enum":
+        variants = [f"{path}::{crate.item(id_)['name']}" for id_ in inner["variants"]]
+        return f"const _: &[{path}] = &[{', '.join(variants)}];"
+    fields = [crate.item(id_) for id_ in inner["kind"]["plain"]["fields"]]
+    checks = "".join(f"let _: {Writer(crate, {}).type(field['inner']['struct_field'])} = x.{field['name']}; " for field in fields)
+    return f"const _: fn({path}) = |x| {{ {checks}}};"
+
+
 def message_lines(crate: Crate, path: str, id_: int) -> Iterator[str]:
     """A struct literal with all fields and their types, or a match with all variants."""
-    if path.split("::")[1] not in MESSAGE_MODULES:
+    module = path.split("::")[1]
+    if module == "reports":
+        yield report_line(crate, path, *variant(crate.item(id_)["inner"]))
+    if module not in MESSAGE_MODULES:
         return
     kind, inner = variant(crate.item(id_)["inner"])
     if kind == "enum":
