@@ -1,4 +1,4 @@
-# Runs the short form of all tests. actionlint checks this file (`cargo xtask test workflows`), but it has not run on a hosted service.
+# Runs the tests of each change. actionlint checks this file (`cargo xtask test workflows`), but it has not run on a hosted service.
 name: CI
 
 on:

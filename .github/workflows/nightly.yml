@@ -12,11 +12,11 @@ permissions:
 
 jobs:
   test:
-    # In parts, because a hosted job ends after six hours.
+    # In parts, which run side by side.
     strategy:
       fail-fast: false
       matrix:
-        part: [1/4, 2/4, 3/4, 4/4]
+        part: [1/6, 2/6, 3/6, 4/6, 5/6, 6/6]
     uses: ./.github/workflows/ci.yml
     with:
       arguments: full ${{ matrix.part }}

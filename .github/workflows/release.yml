@@ -12,6 +12,8 @@ permissions:
 jobs:
   test:
     uses: ./.github/workflows/ci.yml
+    with:
+      arguments: all
 
   build:
     runs-on: ubuntu-24.04
@@ -32,7 +34,7 @@ jobs:
         with:
           init-shell: none
       - run: packaging/version "$GITHUB_REF_NAME"
-      - run: tests/install debian release-tools llvm arm64
+      - run: tests/install debian package-tools release-tools llvm arm64
       - run: packaging/advisories --required
       - run: packaging/binaries dist target/amd64
       - run: packaging/release target/amd64 target/packages

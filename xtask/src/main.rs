@@ -1,7 +1,6 @@
 //! Chores of the repository: `cargo xtask <chore>`.
 //!
-//! - `test [NAME...] [--full] [--part=2/4] [--strict] [--list]`: runs the suites that `cargo test` does not
-//!   (docs/testing.md).
+//! - `test [NAME...] [OPTION...]`: runs the suites (docs/testing.md).
 //! - `codegen [--check]`: writes the Rust code of `proto/*.proto` into the crates that hold it, or checks that it is
 //!   fresh. No system protoc is used.
 //! - `features`: checks that the tests of one crate use the libraries that the tests of all have compiled.

@@ -40,13 +40,14 @@ impl Machine {
         if unshare.is_none() {
             say("no network namespace can be made here (with unshare and ip), so suites run one at a time");
         }
-        let cache = ask_environment("echo \"$QUORATE_CACHE\"")?;
-        Ok(Machine { logs, unshare, target, cache, memory: ask_environment("memory_folder")?, _lock: lock })
+        Ok(Machine { logs, unshare, target, cache: cache()?, memory: ask_environment("memory_folder")?, _lock: lock })
     }
 
-    pub fn capacity(&self) -> Capacity {
+    /// `available_percent` is that of the whole machine, of which this process may be limited to a part.
+    pub fn capacity(&self, available_percent: Option<u64>) -> Capacity {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        if self.unshare.is_some() { Capacity::Cores(cores) } else { Capacity::OneAtATime }
+        let available_percent = available_percent.unwrap_or(u64::MAX).min(100 * cores as u64);
+        if self.unshare.is_some() { Capacity::Parallel { cores, available_percent } } else { Capacity::OneAtATime }
     }
 
     /// The reason for a skip, if the need is not met.
@@ -102,6 +103,11 @@ impl Machine {
             Build::Arm64 => "arm64",
         })
     }
+}
+
+/// The folder that `tests/install` fills.
+pub fn cache() -> Result<PathBuf, BoxError> {
+    ask_environment("echo \"$QUORATE_CACHE\"")
 }
 
 /// Waits for another run with the same folder of logs, since verdicts are read from them.

@@ -1,34 +1,66 @@
 //! `cargo xtask test`: runs the suites of [`table`] side by side, and reports all failures at the end.
 //!
-//! [`schedule`] and [`verdict`] decide and touch nothing. [`machine`] and [`process`] know the files and the processes.
+//! [`selection`], [`outer`], [`schedule`] and [`verdict`] decide and touch nothing. The other modules know the files and
+//! the processes.
 
+mod cost;
+mod cpu;
+mod history;
+mod journal;
 mod machine;
+mod outer;
 mod process;
 mod schedule;
+mod selection;
 mod suite;
 mod table;
 mod verdict;
 
-use crate::BoxError;
+use crate::{BoxError, root};
+use cost::Costs;
+use journal::Journal;
 use machine::Machine;
 use process::Processes;
 use schedule::{Job, Schedule, Step};
+use selection::{Selection, Shard};
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io::Write;
 use std::time::Instant;
-use suite::{Form, Part, Suite};
+use suite::{Suite, Tier};
 use verdict::{Counts, Outcome, Verdict};
 
-const USAGE: &str = "usage: cargo xtask test [NAME...] [--full] [--part=2/4] [--strict] [--list]";
+const USAGE: &str = "\
+usage: cargo xtask test [NAME...] [OPTION...]
+Runs the named suites, or all that don't run only by name.
+  --for-commit  of the outer suites, runs only those that are chosen for this commit
+  --full        runs the long forms
+  --part=2/4    runs the second of four shares of the suites
+  --resume      leaves out what has passed on this commit
+  --strict      counts a skip as a failure
+These options run nothing:
+  --plan        prints what would run, and what must be installed for it
+  --list        prints what each suite proves, needs and costs, and its commands
+  --record      writes the costs that runs on this machine have measured to tests/costs.txt";
 
 #[derive(Default)]
 struct Options<'a> {
     names: Vec<&'a str>,
+    for_commit: bool,
     full: bool,
-    part: Option<Part>,
-    /// A skip counts as a failure.
+    shard: Option<Shard>,
+    resume: bool,
     strict: bool,
-    list: bool,
+    action: Action,
+}
+
+#[derive(Default)]
+enum Action {
+    #[default]
+    Run,
+    Plan,
+    List,
+    Record,
 }
 
 /// Returns whether no suite has failed.
@@ -42,27 +74,111 @@ pub fn run(words: &[&str]) -> Result<bool, BoxError> {
     if let Some(name) = options.names.iter().find(|name| table.iter().all(|suite| suite.name != **name)) {
         return Err(format!("there is no suite {name}; `cargo xtask test --list` names them").into());
     }
-    if options.list {
-        let is_listed = |suite: &&Suite| options.names.is_empty() || options.names.contains(&suite.name);
-        table.iter().filter(is_listed).for_each(say);
-        return Ok(true);
+    let costs = std::fs::read_to_string(root().join(cost::FILE)).map_err(|error| format!("{}: {error}", cost::FILE))?;
+    let costs = Costs::parse(&costs)?;
+    match options.action {
+        Action::Run => return run_suites(&table, &options, &costs),
+        Action::Plan => print_plan(&table, &options, &costs)?,
+        Action::List => {
+            table.iter().filter(|suite| options.includes(suite.name)).for_each(|suite| say(suite.describe(&costs)))
+        }
+        Action::Record => record(&table, &options, costs)?,
     }
-    let began = Instant::now();
+    Ok(true)
+}
+
+impl Options<'_> {
+    fn includes(&self, name: &str) -> bool {
+        self.names.is_empty() || self.names.contains(&name)
+    }
+}
+
+/// The suites of a run, without the builds, and lines that say what it leaves out.
+fn plan<'a>(table: &'a [Suite], options: &Options, costs: &Costs, journal: &Journal) -> (Selection<'a>, Vec<String>) {
+    let mut suites = selection::select(table, &options.names, options.full);
+    let mut notes = if options.for_commit { choose_outer(&mut suites, costs) } else { Vec::new() };
+    if options.full && options.names.is_empty() {
+        let by_name = table.iter().filter(|suite| suite.tier == Tier::ByName);
+        notes.push(format!("left out because they run only by name: {}", spaced(by_name.map(|suite| suite.name))));
+    }
+    // Before anything is left out that has passed, so that a suite stays in its shard.
+    if let Some(shard) = options.shard {
+        suites = shard.of(suites, costs);
+    }
+    if options.resume {
+        let count = suites.len();
+        suites.retain(|(suite, form)| !journal.has_passed(form.kind, suite.name));
+        let passed = count - suites.len();
+        notes.push(format!(
+            "left out because they have passed on this commit: {passed} of {count} suites ({})",
+            journal.path.display()
+        ));
+    }
+    (suites, notes)
+}
+
+/// Removes the outer suites that are not chosen, and returns lines that explain the choice.
+fn choose_outer(suites: &mut Selection, costs: &Costs) -> Vec<String> {
+    let Some(history) = history::read() else {
+        return vec!["all outer suites run, because the whole git history is needed to choose among them".to_owned()];
+    };
+    let decisions = outer::choose(&selection::candidates(suites, costs), &history);
+    suites.retain(|(suite, _)| decisions.get(suite.name).is_none_or(|decision| decision.runs()));
+    let note = |decision| {
+        let names = decisions.keys().copied().filter(|name| decisions[name] == decision);
+        format!("outer suites {decision}: {}", spaced(names))
+    };
+    decisions.values().copied().collect::<BTreeSet<_>>().into_iter().map(note).collect()
+}
+
+/// `.ci/run` reads the lines `run:` and `install:`.
+fn print_plan(table: &[Suite], options: &Options, costs: &Costs) -> Result<(), BoxError> {
+    let journal = Journal::open()?;
+    let (suites, notes) = plan(table, options, costs, &journal);
+    let suites = selection::with_builds(table, suites, options.full);
+    say(format!("run: {}", spaced(suites.iter().map(|(suite, _)| suite.name))));
+    say(format!("install: {}", spaced(selection::parts(&suites))));
+    let secs: u64 = suites.iter().map(|(suite, form)| Job::of(suite, form, costs).machine_secs()).sum();
+    say(format!("work: {} min of two cores, by {}", secs.div_ceil(60), cost::FILE));
+    notes.iter().for_each(say);
+    warn_unless_resumable(options, &journal);
+    Ok(())
+}
+
+fn warn_unless_resumable(options: &Options, journal: &Journal) {
+    if options.resume && journal.subject.is_none() {
+        say("what passes is not remembered, because the files are not those of one commit; see `git status`");
+    }
+}
+
+fn record(table: &[Suite], options: &Options, costs: Costs) -> Result<(), BoxError> {
+    let journal = Journal::open()?;
+    let mut costs = costs;
+    journal.measurements().filter(|line| options.includes(line.name)).for_each(|line| costs.set(line));
+    let keys = table::cost_keys(table);
+    costs.retain(|key| keys.contains(key));
+    Ok(std::fs::write(root().join(cost::FILE), costs.to_string())?)
+}
+
+fn run_suites(table: &[Suite], options: &Options, costs: &Costs) -> Result<bool, BoxError> {
     let machine = Machine::examine()?;
-    let mut report = Report { options: &options, machine: &machine, began, outcomes: Vec::new() };
+    let mut journal = Journal::open()?;
+    let (suites, notes) = plan(table, options, costs, &journal);
+    let mut report = Report { options, machine: &machine, began: Instant::now(), outcomes: Vec::new() };
     let mut runnable = Vec::new();
-    let mut selected = suite::select(&table, &options.names, options.full);
-    if let Some(part) = options.part {
-        selected = part.of(selected);
-    }
-    for (suite, form) in selected {
+    for (suite, form) in suites {
         match suite.needs_of(form).into_iter().find_map(|need| machine.lacks(need)) {
             Some(reason) => report.add(Outcome::not_run(suite.name, reason)),
             None => runnable.push((suite, form)),
         }
     }
-    execute(&suite::with_builds(&table, runnable, options.full), &machine, &mut report)?;
-    Ok(report.finish())
+    execute(&selection::with_builds(table, runnable, options.full), costs, &mut journal, &mut report)?;
+    warn_unless_resumable(options, &journal);
+    Ok(report.finish(&notes))
+}
+
+fn spaced<'a>(words: impl IntoIterator<Item = &'a str>) -> String {
+    words.into_iter().collect::<Vec<_>>().join(" ")
 }
 
 /// Prints a line. If nobody reads it, as after `| head`, the run ends, and the suites with it.
@@ -78,33 +194,46 @@ fn parse<'a>(words: &[&'a str]) -> Result<Options<'a>, BoxError> {
         match word {
             "--full" => options.full = true,
             "--strict" => options.strict = true,
-            "--list" => options.list = true,
+            "--for-commit" => options.for_commit = true,
+            "--resume" => options.resume = true,
+            "--plan" => options.action = Action::Plan,
+            "--list" => options.action = Action::List,
+            "--record" => options.action = Action::Record,
             _ if word.starts_with('-') => {
-                options.part = Some(word.strip_prefix("--part=").and_then(Part::parse).ok_or(USAGE)?);
+                options.shard = Some(word.strip_prefix("--part=").and_then(Shard::parse).ok_or(USAGE)?);
             }
             name => options.names.push(name),
         }
     }
+    if options.for_commit && (options.full || !options.names.is_empty()) {
+        return Err("--for-commit chooses among all short forms, so it takes neither names nor --full".into());
+    }
     Ok(options)
 }
 
-fn execute(suites: &[(&Suite, &Form)], machine: &Machine, report: &mut Report) -> Result<(), BoxError> {
-    let jobs = suites.iter().map(|(suite, form)| Job::of(suite, form)).collect();
-    let mut schedule = Schedule::new(jobs, machine.capacity());
+fn execute(suites: &Selection, costs: &Costs, journal: &mut Journal, report: &mut Report) -> Result<(), BoxError> {
+    let machine = report.machine;
+    let named = |name| *suites.iter().find(|(suite, _)| suite.name == name).expect("a scheduled suite");
+    let mut schedule = Schedule::new(suites.iter().map(|(suite, form)| Job::of(suite, form, costs)).collect());
     let mut processes = Processes::new(machine);
     say(format!("running {} suites; their logs are in {}", suites.len(), machine.logs.display()));
     loop {
-        match schedule.next_step() {
+        match schedule.next_step(machine.capacity(processes.availability.percent())) {
             Step::Start(name) => {
-                let (suite, form) = suites.iter().find(|(suite, _)| suite.name == name).expect("a scheduled suite");
-                processes.start(suite, form)?;
+                let (suite, form) = named(name);
+                processes.start(suite, form, Job::of(suite, form, costs).timeout())?;
             }
             Step::GiveUp { name, build } => {
                 report.add(Outcome::not_run(name, format!("needs {build}, which is missing")))
             }
             Step::Wait => {
-                let outcome = processes.wait_for_one()?;
-                schedule.finish(outcome.name, outcome.verdict == Verdict::Passed);
+                let Some(outcome) = processes.poll()? else { continue };
+                let (suite, form) = named(outcome.name);
+                schedule.finish(suite.name, outcome.verdict == Verdict::Passed);
+                journal.add(form.kind, &outcome)?;
+                if suite.shows_log {
+                    say(String::from_utf8_lossy(&std::fs::read(machine.log(suite.name))?).trim_end());
+                }
                 report.add(outcome);
             }
             Step::Done => return Ok(()),
@@ -130,7 +259,7 @@ impl Report<'_> {
         self.outcomes.push(outcome);
     }
 
-    fn finish(self) -> bool {
+    fn finish(self, notes: &[String]) -> bool {
         let full = if self.options.full { " --full" } else { "" };
         let strict = if self.options.strict { " --strict" } else { "" };
         let round =
@@ -140,6 +269,7 @@ impl Report<'_> {
             say(format!("\n=== the end of {}\n{}", self.machine.log(outcome.name).display(), outcome.tail));
         }
         say("");
+        notes.iter().for_each(say);
         for outcome in self.outcomes.iter().filter(|outcome| outcome.verdict != Verdict::Passed) {
             say(format!("{outcome}\n        repeat: {round}cargo xtask test {}{full}{strict}", outcome.name));
         }

@@ -3,20 +3,32 @@
 //! Builds come first, then the longest suites, so that no long one is left to run alone at the end. Suites that need
 //! the machine for themselves come last.
 
+use super::cost::{Cost, Costs};
 use super::suite::{Form, Load, Need, Suite};
 use std::cmp::Reverse;
+use std::time::Duration;
+
+/// Suites with timeouts may use this much of the available CPU on average. The rest is for their bursts, and between
+/// those for the work in the background.
+const SHARED_PERCENT_MAX: u64 = 85;
+/// The costs are measured on this many cores.
+const MEASURED_CORES: u64 = 2;
 
 /// What the machine can run at a time.
 #[derive(Clone, Copy)]
 pub enum Capacity {
-    Cores(usize),
+    Parallel {
+        cores: usize,
+        /// What other programs leave, in percent of one core.
+        available_percent: u64,
+    },
     /// Without network namespaces, the ports of two suites would collide.
     OneAtATime,
 }
 
 pub struct Job {
     name: &'static str,
-    secs: u64,
+    cost: Cost,
     load: Load,
     is_build: bool,
     locks_cargo: bool,
@@ -25,17 +37,34 @@ pub struct Job {
 }
 
 impl Job {
-    pub fn of(suite: &Suite, form: &Form) -> Job {
+    pub fn of(suite: &Suite, form: &Form, costs: &Costs) -> Job {
         let needs = suite.needs_of(form);
         let build = |need: &Need| if let Need::Built(build) = need { Some(build.row()) } else { None };
         Job {
             name: suite.name,
-            secs: form.secs,
+            cost: costs.of(form.kind, suite.name),
             load: form.load,
             is_build: suite.is_build(),
             locks_cargo: needs.contains(&Need::CargoLock),
             after: needs.iter().filter_map(build).collect(),
         }
+    }
+
+    /// Its duration. The measured one of work in the background is mostly the wait for a gap.
+    pub fn secs(&self) -> u64 {
+        if self.load == Load::Background { self.cost.cpu_secs } else { self.cost.secs }
+    }
+
+    /// What it adds to the duration of a run that has enough other work.
+    pub fn machine_secs(&self) -> u64 {
+        if self.load == Load::Alone { self.cost.secs } else { self.cost.cpu_secs.div_ceil(MEASURED_CORES) }
+    }
+
+    /// Only a suite that hangs should meet it, also on a slow and busy machine.
+    pub fn timeout(&self) -> Duration {
+        // A build may have been measured with a warm cache.
+        let least_secs = if self.load == Load::Background { 7200 } else { 600 };
+        Duration::from_secs(least_secs + 4 * self.secs())
     }
 }
 
@@ -47,13 +76,12 @@ pub enum Step {
         name: &'static str,
         build: &'static str,
     },
-    /// Wait for a suite to end, and call [`Schedule::finish`].
+    /// Ask again after a while. If a suite has ended, call [`Schedule::finish`] first.
     Wait,
     Done,
 }
 
 pub struct Schedule {
-    capacity: Capacity,
     /// In the order of preference.
     waiting: Vec<Job>,
     running: Vec<Job>,
@@ -61,21 +89,19 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    pub fn new(mut jobs: Vec<Job>, capacity: Capacity) -> Schedule {
-        // Among the builds the debug build comes first, which is the one in the foreground.
-        let is_background_build = |job: &Job| job.is_build && job.load == Load::Background;
-        jobs.sort_by_key(|job| (job.load == Load::Alone, !job.is_build, is_background_build(job), Reverse(job.secs)));
-        Schedule { capacity, waiting: jobs, running: Vec::new(), passed: Vec::new() }
+    pub fn new(mut jobs: Vec<Job>) -> Schedule {
+        jobs.sort_by_key(|job| (job.load == Load::Alone, !job.is_build, Reverse(job.secs())));
+        Schedule { waiting: jobs, running: Vec::new(), passed: Vec::new() }
     }
 
-    pub fn next_step(&mut self) -> Step {
+    pub fn next_step(&mut self, capacity: Capacity) -> Step {
         let lost_build = |job: &Job| job.after.iter().copied().find(|build| self.is_lost(build));
         let hopeless = self.waiting.iter().enumerate().find_map(|(index, job)| Some((index, lost_build(job)?)));
         if let Some((index, build)) = hopeless {
             return Step::GiveUp { name: self.waiting.remove(index).name, build };
         }
         let is_ready = |job: &Job| job.after.iter().all(|build| self.passed.contains(build));
-        if let Some(index) = self.waiting.iter().position(|job| is_ready(job) && self.has_room_for(job)) {
+        if let Some(index) = self.waiting.iter().position(|job| is_ready(job) && self.has_room_for(job, capacity)) {
             let job = self.waiting.remove(index);
             let name = job.name;
             self.running.push(job);
@@ -99,8 +125,8 @@ impl Schedule {
         !self.passed.contains(&build) && self.waiting.iter().chain(&self.running).all(|job| job.name != build)
     }
 
-    fn has_room_for(&self, job: &Job) -> bool {
-        let Capacity::Cores(cores) = self.capacity else { return self.running.is_empty() };
+    fn has_room_for(&self, job: &Job, capacity: Capacity) -> bool {
+        let Capacity::Parallel { cores, available_percent } = capacity else { return self.running.is_empty() };
         if self.running.iter().any(|other| other.load == Load::Alone || (other.locks_cargo && job.locks_cargo)) {
             return false;
         }
@@ -113,11 +139,10 @@ impl Schedule {
             // Others wait for a build, so it never waits for a place.
             Load::Background if job.is_build => true,
             Load::Background => self.running.iter().filter(|other| other.load == Load::Background).count() < cores,
-            Load::Percent(percent) => {
-                let share = |other: &Job| if let Load::Percent(percent) = other.load { percent } else { 0 };
-                // A build shares only with builds: a long suite that uses little would keep it waiting, and all that need it.
-                let taken: usize = self.running.iter().filter(|other| other.is_build || !job.is_build).map(share).sum();
-                taken == 0 || taken + percent <= 100 * cores
+            Load::Shared => {
+                let is_shared = |other: &&Job| other.load == Load::Shared;
+                let taken: u64 = self.running.iter().filter(is_shared).map(|other| other.cost.percent().max(1)).sum();
+                taken == 0 || taken + job.cost.percent() <= available_percent * SHARED_PERCENT_MAX / 100
             }
         }
     }
@@ -125,63 +150,79 @@ impl Schedule {
 
 #[cfg(test)]
 mod tests {
-    use super::Load::{Alone, Background, Percent};
+    use super::Load::{Alone, Background};
     use super::*;
 
+    const TWO_CORES: Capacity = Capacity::Parallel { cores: 2, available_percent: 200 };
+
     fn job(name: &'static str, secs: u64, load: Load) -> Job {
-        Job { name, secs, load, is_build: false, locks_cargo: false, after: Vec::new() }
+        Job { name, cost: Cost { secs, cpu_secs: secs }, load, is_build: false, locks_cargo: false, after: Vec::new() }
     }
 
-    fn on_two_cores(jobs: Vec<Job>) -> Schedule {
-        Schedule::new(jobs, Capacity::Cores(2))
+    fn shared(name: &'static str, length: u64, percent: u64) -> Job {
+        Job { cost: Cost { secs: 100 * length, cpu_secs: percent * length }, ..job(name, 0, Load::Shared) }
+    }
+
+    fn starts(schedule: &mut Schedule, capacity: Capacity) -> Vec<&'static str> {
+        let next = || if let Step::Start(name) = schedule.next_step(capacity) { Some(name) } else { None };
+        std::iter::from_fn(next).collect()
     }
 
     /// Lets these suites pass, and returns those that start then.
     fn starts_after(schedule: &mut Schedule, ended: &[&'static str]) -> Vec<&'static str> {
         ended.iter().for_each(|name| schedule.finish(name, true));
-        std::iter::from_fn(|| if let Step::Start(name) = schedule.next_step() { Some(name) } else { None }).collect()
+        starts(schedule, TWO_CORES)
     }
 
     #[test]
     fn no_suite_takes_the_lock_from_a_build_that_waits() {
-        let release = Job { is_build: true, ..job("release", 9, Percent(120)) };
-        let debug = Job { is_build: true, locks_cargo: true, ..job("debug", 7, Percent(200)) };
+        let first = Job { is_build: true, ..job("first", 9, Background) };
+        let second = Job { is_build: true, locks_cargo: true, after: vec!["first"], ..job("second", 7, Background) };
         let mut schedule =
-            on_two_cores(vec![release, debug, Job { locks_cargo: true, ..job("clippy", 5, Background) }]);
-        assert_eq!(starts_after(&mut schedule, &[]), ["release"]);
-        assert_eq!(starts_after(&mut schedule, &["release"]), ["debug"]);
-        assert_eq!(starts_after(&mut schedule, &["debug"]), ["clippy"]);
+            Schedule::new(vec![first, second, Job { locks_cargo: true, ..job("clippy", 5, Background) }]);
+        assert_eq!(starts_after(&mut schedule, &[]), ["first"]);
+        assert_eq!(starts_after(&mut schedule, &["first"]), ["second"]);
+        assert_eq!(starts_after(&mut schedule, &["second"]), ["clippy"]);
+    }
+
+    #[test]
+    fn fewer_suites_start_beside_a_busy_neighbour_but_at_least_one() {
+        let mut schedule = Schedule::new(["a", "b", "c", "d", "e"].map(|name| shared(name, 1, 40)).into());
+        let leaving = |available_percent| Capacity::Parallel { cores: 2, available_percent };
+        assert_eq!(starts(&mut schedule, leaving(0)), ["a"]);
+        assert_eq!(starts(&mut schedule, leaving(100)), ["b"]);
+        assert_eq!(starts(&mut schedule, leaving(200)), ["c", "d"]);
     }
 
     #[test]
     fn the_longest_start_first_and_small_ones_fill_the_rest() {
-        let jobs = vec![job("small", 1, Percent(50)), job("middle", 5, Percent(100)), job("long", 9, Percent(150))];
-        let mut schedule = on_two_cores(jobs);
+        let jobs = vec![shared("small", 1, 50), shared("middle", 5, 100), shared("long", 9, 120)];
+        let mut schedule = Schedule::new(jobs);
         assert_eq!(starts_after(&mut schedule, &[]), ["long", "small"]);
         assert!(starts_after(&mut schedule, &["small"]).is_empty());
         assert_eq!(starts_after(&mut schedule, &["long"]), ["middle"]);
-        assert_eq!(schedule.next_step(), Step::Wait);
+        assert_eq!(schedule.next_step(TWO_CORES), Step::Wait);
         schedule.finish("middle", false);
-        assert_eq!(schedule.next_step(), Step::Done);
+        assert_eq!(schedule.next_step(TWO_CORES), Step::Done);
     }
 
     #[test]
     fn a_suite_larger_than_the_machine_still_runs() {
-        let mut schedule = on_two_cores(vec![job("large", 2, Percent(400)), job("small", 1, Percent(10))]);
+        let mut schedule = Schedule::new(vec![shared("large", 2, 400), shared("small", 1, 10)]);
         assert_eq!(starts_after(&mut schedule, &[]), ["large"]);
     }
 
     #[test]
     fn background_work_takes_no_share_and_one_place_for_each_core() {
         let background = [("a", 4), ("b", 3), ("c", 2)].map(|(name, secs)| job(name, secs, Background));
-        let mut schedule = on_two_cores(background.into_iter().chain([job("busy", 1, Percent(200))]).collect());
-        assert_eq!(starts_after(&mut schedule, &[]), ["a", "b", "busy"]);
+        let mut schedule = Schedule::new(background.into_iter().chain([shared("busy", 1, 200)]).collect());
+        assert_eq!(starts_after(&mut schedule, &[]), ["busy", "a", "b"]);
         assert_eq!(starts_after(&mut schedule, &["b"]), ["c"]);
     }
 
     #[test]
     fn measurements_run_last_and_alone() {
-        let mut schedule = on_two_cores(vec![job("a", 9, Alone), job("b", 8, Alone), job("other", 1, Background)]);
+        let mut schedule = Schedule::new(vec![job("a", 9, Alone), job("b", 8, Alone), job("other", 1, Background)]);
         assert_eq!(starts_after(&mut schedule, &[]), ["other"]);
         assert_eq!(starts_after(&mut schedule, &["other"]), ["a"]);
         assert_eq!(starts_after(&mut schedule, &["a"]), ["b"]);
@@ -191,40 +232,42 @@ mod tests {
     fn a_suite_waits_for_its_build_and_is_given_up_without_it() {
         let jobs = || {
             let build = Job { is_build: true, ..job("build", 1, Background) };
-            vec![Job { after: vec!["build"], ..job("suite", 9, Percent(10)) }, build]
+            vec![Job { after: vec!["build"], ..shared("suite", 9, 10) }, build]
         };
-        let mut schedule = on_two_cores(jobs());
+        let mut schedule = Schedule::new(jobs());
         assert_eq!(starts_after(&mut schedule, &[]), ["build"]);
         assert_eq!(starts_after(&mut schedule, &["build"]), ["suite"]);
 
-        let mut schedule = on_two_cores(jobs());
-        assert_eq!(schedule.next_step(), Step::Start("build"));
+        let mut schedule = Schedule::new(jobs());
+        assert_eq!(schedule.next_step(TWO_CORES), Step::Start("build"));
         schedule.finish("build", false);
-        assert_eq!(schedule.next_step(), Step::GiveUp { name: "suite", build: "build" });
-        assert_eq!(schedule.next_step(), Step::Done);
+        assert_eq!(schedule.next_step(TWO_CORES), Step::GiveUp { name: "suite", build: "build" });
+        assert_eq!(schedule.next_step(TWO_CORES), Step::Done);
     }
 
     #[test]
     fn a_build_does_not_wait_for_a_suite() {
-        let build = |name, secs, percent| Job { is_build: true, ..job(name, secs, Percent(percent)) };
-        let jobs = vec![build("release", 9, 120), build("debug", 7, 200), job("an hour", 3600, Percent(20))];
-        let mut schedule = on_two_cores(jobs);
-        assert_eq!(starts_after(&mut schedule, &[]), ["release", "an hour"]);
-        assert_eq!(starts_after(&mut schedule, &["release"]), ["debug"]);
+        let build = |name, after| Job { is_build: true, after, ..job(name, 1, Background) };
+        let builds = [build("release", vec![]), build("static", vec!["release"]), build("other", vec!["release"])];
+        let suites = [shared("an hour", 36, 200), job("sim", 9, Background)];
+        let mut schedule = Schedule::new(builds.into_iter().chain(suites).collect());
+        assert_eq!(starts_after(&mut schedule, &[]), ["release", "an hour", "sim"]);
+        assert_eq!(starts_after(&mut schedule, &["release"]), ["static", "other"]);
     }
 
     #[test]
     fn one_suite_at_a_time_holds_cargos_lock() {
-        let locking = |name, secs| Job { locks_cargo: true, ..job(name, secs, Percent(10)) };
-        let mut schedule = on_two_cores(vec![locking("a", 3), locking("b", 2), job("c", 1, Percent(10))]);
+        let locking = |name, secs| Job { locks_cargo: true, ..shared(name, secs, 10) };
+        let mut schedule = Schedule::new(vec![locking("a", 3), locking("b", 2), shared("c", 1, 10)]);
         assert_eq!(starts_after(&mut schedule, &[]), ["a", "c"]);
         assert_eq!(starts_after(&mut schedule, &["a"]), ["b"]);
     }
 
     #[test]
     fn without_namespaces_suites_take_turns() {
-        let mut schedule = Schedule::new(vec![job("a", 2, Percent(1)), job("b", 1, Percent(1))], Capacity::OneAtATime);
-        assert_eq!(starts_after(&mut schedule, &[]), ["a"]);
-        assert_eq!(starts_after(&mut schedule, &["a"]), ["b"]);
+        let mut schedule = Schedule::new(vec![shared("a", 2, 1), shared("b", 1, 1)]);
+        assert_eq!(starts(&mut schedule, Capacity::OneAtATime), ["a"]);
+        schedule.finish("a", true);
+        assert_eq!(starts(&mut schedule, Capacity::OneAtATime), ["b"]);
     }
 }

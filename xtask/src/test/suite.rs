@@ -13,8 +13,8 @@
 //!
 //! A long form takes its seeds from the function `seeds` of `tests/environment`, so that each night tries others.
 
+use super::cost::Costs;
 use std::fmt;
-use std::time::Duration;
 
 pub struct Suite {
     pub name: &'static str,
@@ -23,25 +23,35 @@ pub struct Suite {
     short: Option<Form>,
     /// If absent, a full run uses the short form.
     full: Option<Form>,
-    is_only_by_name: bool,
+    pub tier: Tier,
+    /// Its log is a summary, which is printed also if it passes.
+    pub shows_log: bool,
 }
 
-/// A command and what it may cost.
+/// When a suite runs without being named.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Tier {
+    Always,
+    /// For a commit, it runs only if [`super::outer`] chooses it. These files and directories are its sources.
+    Outer(&'static [&'static str]),
+    ByName,
+}
+
 pub struct Form {
-    /// The usual duration on two slow cores. It decides the order and the timeout.
-    pub secs: u64,
+    /// `short` or `full`.
+    pub kind: &'static str,
     pub load: Load,
     pub command: &'static str,
 }
 
-/// How a suite uses the processors.
+/// What may run beside a suite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Load {
-    /// This many percent of one core, on average.
-    Percent(usize),
+    /// Its servers have timeouts, so it starts only when there is room for its measured use of the CPU.
+    Shared,
     /// It only computes and has no deadlines, so it runs at low priority in the gaps that the others leave.
     Background,
-    /// It measures time, so nothing runs beside it.
+    /// It measures time, so no suite runs beside it, and it has priority over other programs.
     Alone,
 }
 
@@ -126,7 +136,7 @@ pub const REFERENCES: [Reference; 5] = [
 ];
 
 pub fn suite(name: &'static str, proves: &'static str) -> Suite {
-    Suite { name, proves, needs: &[], short: None, full: None, is_only_by_name: false }
+    Suite { name, proves, needs: &[], short: None, full: None, tier: Tier::Always, shows_log: false }
 }
 
 impl Suite {
@@ -134,17 +144,25 @@ impl Suite {
         Suite { needs, ..self }
     }
 
-    pub fn short(self, secs: u64, load: Load, command: &'static str) -> Suite {
-        Suite { short: Some(Form { secs, load, command }), ..self }
+    pub fn short(self, load: Load, command: &'static str) -> Suite {
+        Suite { short: Some(Form { kind: "short", load, command }), ..self }
     }
 
-    pub fn full(self, secs: u64, load: Load, command: &'static str) -> Suite {
-        Suite { full: Some(Form { secs, load, command }), ..self }
+    pub fn full(self, load: Load, command: &'static str) -> Suite {
+        Suite { full: Some(Form { kind: "full", load, command }), ..self }
+    }
+
+    pub fn outer(self, sources: &'static [&'static str]) -> Suite {
+        Suite { tier: Tier::Outer(sources), ..self }
+    }
+
+    pub fn shows_log(self) -> Suite {
+        Suite { shows_log: true, ..self }
     }
 
     /// Leaves it out of runs that don't name it.
     pub fn only_by_name(self) -> Suite {
-        Suite { is_only_by_name: true, ..self }
+        Suite { tier: Tier::ByName, ..self }
     }
 
     /// The needs that the row names, and those that the placeholders of this form imply.
@@ -167,86 +185,41 @@ impl Suite {
         Build::ALL.iter().any(|build| build.row() == self.name)
     }
 
-    fn form(&self, full: bool) -> Option<&Form> {
+    /// The parts of `tests/install` that this form needs.
+    pub fn parts_of(&self, form: &Form) -> Vec<&'static str> {
+        let part = |need| if let Need::Installed(part) = need { Some(part) } else { None };
+        self.needs_of(form).into_iter().filter_map(part).collect()
+    }
+
+    pub fn form(&self, full: bool) -> Option<&Form> {
         if full { self.full.as_ref().or(self.short.as_ref()) } else { self.short.as_ref() }
     }
-}
 
-impl Form {
-    /// Only a suite that hangs should meet it, also on a busy machine.
-    pub fn timeout(&self) -> Duration {
-        Duration::from_secs(match self.load {
-            Load::Percent(_) | Load::Alone => 300 + 4 * self.secs,
-            Load::Background => 3600 + 4 * self.secs,
-        })
-    }
-}
-
-/// The named suites, or all that have this form. A named suite without a short form runs its full one.
-pub fn select<'a>(table: &'a [Suite], names: &[&str], full: bool) -> Vec<(&'a Suite, &'a Form)> {
-    let form = |suite: &'a Suite| match names {
-        [] => suite.form(full).filter(|_| !suite.is_build() && !suite.is_only_by_name),
-        _ => suite.form(full).or(suite.full.as_ref()).filter(|_| names.contains(&suite.name)),
-    };
-    table.iter().filter_map(|suite| Some((suite, form(suite)?))).collect()
-}
-
-/// One of several runs that share the suites.
-#[derive(Clone, Copy)]
-pub struct Part {
-    /// From 1.
-    number: usize,
-    count: usize,
-}
-
-impl Part {
-    /// Reads `2/4`.
-    pub fn parse(text: &str) -> Option<Part> {
-        let (number, count) = text.split_once('/')?;
-        let part = Part { number: number.parse().ok()?, count: count.parse().ok()? };
-        (1..=part.count).contains(&part.number).then_some(part)
+    pub fn forms(&self) -> impl Iterator<Item = &Form> {
+        self.short.iter().chain(&self.full)
     }
 
-    /// The parts take turns in the order of duration, so that they are about equally long.
-    pub fn of<'a>(self, mut suites: Vec<(&'a Suite, &'a Form)>) -> Vec<(&'a Suite, &'a Form)> {
-        suites.sort_by_key(|(_, form)| form.secs);
-        suites.into_iter().skip(self.number - 1).step_by(self.count).collect()
-    }
-}
-
-/// Adds the builds that the suites need.
-pub fn with_builds<'a>(
-    table: &'a [Suite],
-    mut suites: Vec<(&'a Suite, &'a Form)>,
-    full: bool,
-) -> Vec<(&'a Suite, &'a Form)> {
-    // A build needs only those before it.
-    for build in Build::ALL.into_iter().rev() {
-        let is_needed = suites.iter().any(|(suite, form)| suite.needs_of(form).contains(&Need::Built(build)));
-        if is_needed && suites.iter().all(|(suite, _)| suite.name != build.row()) {
-            suites.extend(select(table, &[build.row()], full));
+    /// The entry of `--list`.
+    pub fn describe(&self, costs: &Costs) -> String {
+        let mut lines = vec![format!("{}: {}", self.name, self.proves)];
+        match self.tier {
+            Tier::Always => {}
+            Tier::Outer(sources) => lines.push(format!("    an outer suite, with the sources {}", sources.join(" "))),
+            Tier::ByName => lines.push("    runs only by name".to_owned()),
         }
-    }
-    suites
-}
-
-/// The entry of `--list`.
-impl fmt::Display for Suite {
-    fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
-        write!(out, "{}: {}", self.name, self.proves)?;
-        for (title, form) in [("short", &self.short), ("full", &self.full)] {
-            let Some(form) = form else { continue };
-            let load = match form.load {
-                Load::Percent(percent) => format!("{percent} % of a core"),
-                Load::Background => "in the background".to_owned(),
-                Load::Alone => "alone".to_owned(),
+        for form in self.forms() {
+            let cost = costs.of(form.kind, self.name);
+            let cost = match form.load {
+                Load::Shared => format!("{} s, {} % of a core", cost.secs, cost.percent()),
+                Load::Background => format!("{} s of CPU, in the background", cost.cpu_secs),
+                Load::Alone => format!("{} s, alone", cost.secs),
             };
             let needs: Vec<String> = self.needs_of(form).iter().map(Need::to_string).collect();
             let needs = if needs.is_empty() { "nothing".to_owned() } else { needs.join(", ") };
-            write!(out, "\n    {title}: {} s, {load}; needs {needs}", form.secs)?;
-            form.command.lines().try_for_each(|line| write!(out, "\n        {}", line.trim()))?;
+            lines.push(format!("    {}: {cost}; needs {needs}", form.kind));
+            lines.extend(form.command.lines().map(|line| format!("        {}", line.trim())));
         }
-        Ok(())
+        lines.join("\n")
     }
 }
 
@@ -268,52 +241,9 @@ impl fmt::Display for Need {
 mod tests {
     use super::*;
 
-    fn table() -> Vec<Suite> {
-        let load = Load::Background;
-        vec![
-            suite("build-debug", "").short(1, load, "fill {debug}"),
-            suite("build-release", "").short(1, load, "fill {release}"),
-            suite("build-static", "").needs(&[Need::Built(Build::Release)]).short(1, load, "fill {static}"),
-            suite("both", "").short(1, load, "{debug} short").full(1, load, "{static} full"),
-            suite("short", "").short(1, load, "only short"),
-            suite("full", "").full(1, load, "only full"),
-            suite("named", "").full(1, load, "only named").only_by_name(),
-        ]
-    }
-
-    fn commands(names: &[&str], full: bool) -> Vec<&'static str> {
-        let table = table();
-        with_builds(&table, select(&table, names, full), full).iter().map(|(_, form)| form.command).collect()
-    }
-
-    #[test]
-    fn a_run_has_its_forms_and_only_the_builds_that_they_need() {
-        assert_eq!(commands(&[], false), ["{debug} short", "only short", "fill {debug}"]);
-        assert_eq!(
-            commands(&[], true),
-            ["{static} full", "only short", "only full", "fill {static}", "fill {release}"]
-        );
-    }
-
-    #[test]
-    fn a_named_suite_runs_even_without_a_short_form() {
-        assert_eq!(commands(&["full", "named"], false), ["only full", "only named"]);
-        assert_eq!(commands(&["both", "build-debug"], false), ["fill {debug}", "{debug} short"]);
-    }
-
-    #[test]
-    fn each_suite_is_in_one_part() {
-        let table = table();
-        let names = |text| -> Vec<&str> {
-            Part::parse(text).unwrap().of(select(&table, &[], true)).iter().map(|(suite, _)| suite.name).collect()
-        };
-        assert_eq!(["1/2", "2/2"].map(names), [vec!["both", "full"], vec!["short"]]);
-        assert!(["0/2", "3/2", "1/0", "1"].into_iter().all(|text| Part::parse(text).is_none()));
-    }
-
     #[test]
     fn placeholders_imply_needs() {
-        let suite = suite("a", "").needs(&[Need::Root]).short(1, Load::Alone, "{debug}/a {3.5.1} {3.6} {3.7}");
+        let suite = suite("a", "").needs(&[Need::Root]).short(Load::Alone, "{debug}/a {3.5.1} {3.6} {3.7}");
         let needs = [Need::Root, Need::Built(Build::Debug), Need::Installed("python"), Need::Installed("references")];
         assert_eq!(suite.needs_of(suite.form(false).unwrap()), needs);
     }

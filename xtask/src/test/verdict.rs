@@ -1,7 +1,7 @@
 //! Judges a suite by how it ended and by what it printed.
 
+use super::cost::Cost;
 use std::fmt;
-use std::time::Duration;
 
 /// A suite that leaves out a part of its checks prints a line with this word.
 const SKIP_MARK: &str = "SKIPPED";
@@ -54,12 +54,7 @@ pub struct Outcome {
     pub verdict: Verdict,
     /// The last lines of the log.
     pub tail: String,
-    cost: Option<Cost>,
-}
-
-pub struct Cost {
-    pub elapsed: Duration,
-    pub processor: Duration,
+    pub cost: Option<Cost>,
 }
 
 impl Outcome {
@@ -82,10 +77,9 @@ impl fmt::Display for Outcome {
             Verdict::Skipped(reason) => ("skipped", Some(reason)),
             Verdict::Failed(reason) => ("FAILED", Some(reason)),
         };
-        write!(out, "{word:7} {:18}", self.name)?;
-        if let Some(Cost { elapsed, processor }) = self.cost {
-            let percent = 100 * processor.as_millis() / elapsed.as_millis().max(1);
-            write!(out, " {:4} s, {percent:3} % of a core", elapsed.as_secs())?;
+        write!(out, "{word:7} {:22}", self.name)?;
+        if let Some(cost) = self.cost {
+            write!(out, " {:4} s, {:3} % of a core", cost.secs, cost.percent())?;
         }
         reason.map_or(Ok(()), |reason| write!(out, "  {reason}"))
     }
@@ -129,7 +123,7 @@ mod tests {
     use super::*;
 
     fn ran(end: End, log: &str) -> Outcome {
-        let cost = Cost { elapsed: Duration::from_secs(10), processor: Duration::from_secs(4) };
+        let cost = Cost { secs: 10, cpu_secs: 4 };
         Outcome::of_run("a", end, log, cost)
     }
 

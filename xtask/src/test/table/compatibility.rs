@@ -1,52 +1,38 @@
 //! Suites that compare Quorate with etcd, or mix both.
 
-use crate::test::suite::Load::{Alone, Percent};
+use crate::test::suite::Load::{Alone, Shared};
 use crate::test::suite::Need::{Built, CargoLock, Installed, Program, Root};
 use crate::test::suite::{Build, Suite, suite};
 
 pub fn comparisons() -> Vec<Suite> {
     vec![
         suite("differential", "random requests of the v3 API get etcd's responses")
-            .short(40, Percent(70), "{debug}/e2e differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 2000")
-            .full(
-                800,
-                Percent(60),
-                "{checked}/e2e differential --ours {checked} {3.4} {3.5} {3.6} {3.7} --seeds $(seeds 1 2)",
-            ),
+            .short(Shared, "{debug}/e2e differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 2000")
+            .full(Shared, "{checked}/e2e differential --ours {checked} {3.4} {3.5} {3.6} {3.7} --seeds $(seeds 1 2)"),
         suite("auth-differential", "random users, roles and permissions have the same effect as in etcd")
-            .short(30, Percent(60), "{debug}/e2e auth-differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 2000")
+            .short(Shared, "{debug}/e2e auth-differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 2000")
             .full(
-                300,
-                Percent(70),
+                Shared,
                 "{checked}/e2e auth-differential --ours {checked} {3.4} {3.5} {3.6} {3.7} --count 6000 \\
                  --seeds $(seeds 1 2 3)",
             ),
         suite("v2-differential", "random requests of the v2 API get etcd's responses")
-            .short(15, Percent(30), "{debug}/e2e v2-differential --ours {debug} {3.4} --count 2000")
-            .full(
-                200,
-                Percent(50),
-                "{checked}/e2e v2-differential --ours {checked} {3.4} --count 10000 --seeds $(seeds 1 2)",
-            ),
+            .short(Shared, "{debug}/e2e v2-differential --ours {debug} {3.4} --count 2000")
+            .full(Shared, "{checked}/e2e v2-differential --ours {checked} {3.4} --count 10000 --seeds $(seeds 1 2)"),
         suite("gateway", "many more random calls of the JSON gateway than in `cargo test` get etcd's responses")
             .needs(&[Built(Build::Debug), CargoLock, Installed("references")])
             .full(
-                300,
-                Percent(100),
+                Shared,
                 "QUORATE_GATEWAY_CALLS=30000 cargo test --test programs gateway::differential | tee $TMPDIR/out
                  grep -q 'result: ok. [1-9]' $TMPDIR/out",
             ),
-        suite("transcripts", "the command-line programs print what etcd's print").short(
-            40,
-            Percent(60),
-            "{debug}/e2e transcripts --ours {debug}",
-        ),
+        suite("transcripts", "the command-line programs print what etcd's print")
+            .short(Shared, "{debug}/e2e transcripts --ours {debug}"),
         // The sessions that the short form omits measure times, so they need the optimised server.
         suite("v2-transcripts", "the v2 API and its command line answer as in recorded sessions of etcd")
             .needs(&[Program("curl"), Program("openssl")])
             .short(
-                20,
-                Percent(100),
+                Shared,
                 "keys=keys-basic,keys-conditions,keys-directories,keys-encoding,keys-in-order
                  keys+=,keys-no-value,keys-parameter-errors
                  api=watch-basic,watch-delete-and-refresh,watch-history
@@ -54,29 +40,23 @@ pub fn comparisons() -> Vec<Suite> {
                  cli=cli-keys,cli-directories,cli-formats,cli-requests,cli-flags-and-environment,auth-cli,tls,backup
                  {debug}/e2e transcripts --ours {debug} --suite v2 --only $keys,$api,$cli",
             )
-            .full(70, Alone, "{debug}/e2e transcripts --ours {release} --suite v2"),
+            .full(Alone, "{debug}/e2e transcripts --ours {release} --suite v2"),
         suite("interchange", "etcd and Quorate run on each other's data directories, snapshots and backups")
             .needs(&[Program("curl")])
             .short(
-                430,
-                Percent(20),
+                Shared,
                 "{debug}/e2e interchange --ours {debug} {3.4} {3.5} {3.6} {3.7} --bbolt {cache}/bin/bbolt
                  tests/v2-backup/run --ours {debug} {3.4}
                  tests/key-index/run --ours {debug} {3.7}",
             ),
-        suite("released", "the data, flags, commands and metrics of earlier releases of Quorate still work").short(
-            10,
-            Percent(40),
-            "tests/released/run --ours {debug}",
-        ),
-        suite("tls", "TLS works between Quorate, etcd and curl").needs(&[Program("curl"), Program("openssl")]).short(
-            50,
-            Percent(20),
-            "tests/tls/run --ours {debug} {3.5.1}",
-        ),
+        suite("released", "the data, flags, commands and metrics of earlier releases of Quorate still work")
+            .short(Shared, "tests/released/run --ours {debug}"),
+        suite("tls", "TLS works between Quorate, etcd and curl")
+            .needs(&[Program("curl"), Program("openssl")])
+            .short(Shared, "tests/tls/run --ours {debug} {3.5.1}"),
         suite("tls-table", "the same certificates are accepted as by Go's library")
             .needs(&[Program("go"), Program("openssl"), Program("cfssl")])
-            .short(10, Percent(70), "tests/tls/table/run --ours {debug}"),
+            .short(Shared, "tests/tls/table/run --ours {debug}"),
     ]
 }
 
@@ -85,34 +65,24 @@ pub fn mixed_clusters() -> Vec<Suite> {
         suite("mixed-old", "members of etcd 3.4 and 3.5.1 are replaced by Quorate and back, under v3 and v2 load")
             .needs(&[Program("curl"), Program("setpriv")])
             .short(
-                100,
-                Percent(80),
+                Shared,
                 "{debug}/e2e mixed --ours {debug} {3.4} {3.5.1} --pause-ms 100 \\
                  --scenarios return-3.5.1,in-place-3.4,found-3.4",
             )
-            .full(450, Percent(80), "{checked}/e2e mixed --ours {checked} {3.4} {3.5.1} --pause-ms 2000"),
+            .full(Shared, "{checked}/e2e mixed --ours {checked} {3.4} {3.5.1} --pause-ms 2000"),
         suite("mixed", "members of the newest etcd are replaced by Quorate and back, with logins, leases and learners")
             .needs(&[Program("curl"), Program("setpriv")])
-            .short(60, Percent(80), "{debug}/e2e mixed --ours {debug} {3.7} --pause-ms 0")
-            .full(300, Percent(80), "{checked}/e2e mixed --ours {checked} {3.5} {3.6} {3.7}"),
+            .short(Shared, "{debug}/e2e mixed --ours {debug} {3.7} --pause-ms 0")
+            .full(Shared, "{checked}/e2e mixed --ours {checked} {3.5} {3.6} {3.7}"),
         suite("mixed-auth", "users, roles and tokens work in clusters of Quorate and etcd")
             .needs(&[Program("curl"), Program("setpriv")])
-            .short(
-                35,
-                Percent(70),
-                "{debug}/e2e mixed-auth --ours {debug} {3.4} {3.5.1} {3.7} --clusters 3.4+3.5.1,3.7",
-            )
-            .full(
-                300,
-                Percent(40),
-                "{checked}/e2e mixed-auth --ours {checked} {3.4} {3.5.1} {3.5} {3.6} {3.7} --stopped 2,0",
-            ),
+            .short(Shared, "{debug}/e2e mixed-auth --ours {debug} {3.4} {3.5.1} {3.7} --clusters 3.4+3.5.1,3.7")
+            .full(Shared, "{checked}/e2e mixed-auth --ours {checked} {3.4} {3.5.1} {3.5} {3.6} {3.7} --stopped 2,0"),
         suite("mixed-random", "random log entries lead to the same database in members of Quorate and etcd")
             .needs(&[Program("setpriv")])
-            .short(60, Percent(20), "{debug}/e2e mixed-random --ours {debug} {3.5} {3.6} {3.7} --rounds 5")
+            .short(Shared, "{debug}/e2e mixed-random --ours {debug} {3.5} {3.6} {3.7} --rounds 5")
             .full(
-                250,
-                Percent(50),
+                Shared,
                 "{checked}/e2e mixed-random --ours {checked} {3.5} {3.6} {3.7} --rounds 40 --seed $(seeds 1)",
             ),
         suite(
@@ -128,8 +98,7 @@ pub fn mixed_clusters() -> Vec<Suite> {
             Installed("previous"),
         ])
         .full(
-            1500,
-            Percent(60),
+            Shared,
             "{release}/bench failover --mixed --rounds 1 --server ours={release}/etcd \\
                  --events kill-leader,restart-leader,move-leader,remove-leader,pause-leader,deaf-leader \\
                  --server 3.4={cache}/etcd-3.4/etcd --server 3.5={cache}/references/3.5/etcd \\

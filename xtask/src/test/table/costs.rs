@@ -1,6 +1,6 @@
 //! Suites about memory and speed.
 
-use crate::test::suite::Load::{Alone, Background, Percent};
+use crate::test::suite::Load::{Alone, Background, Shared};
 use crate::test::suite::Need::{Disk, Installed, Program, Root};
 use crate::test::suite::{Suite, suite};
 
@@ -8,60 +8,81 @@ use crate::test::suite::{Suite, suite};
 pub fn resources() -> Vec<Suite> {
     vec![
         suite("micro", "no microbenchmark takes 10 % more instructions than tests/bench/accepted.txt says")
-            .needs(&[Program("valgrind")])
-            .full(30, Background, "{release}/micro check"),
+            .needs(&[Installed("valgrind")])
+            .full(Background, "{release}/micro check"),
         suite("transfer", "a large database reaches a new member with bounded memory at both ends")
             .needs(&[Disk])
-            .short(20, Percent(50), "{debug}/e2e transfer --ours {debug} --mib 256")
-            .full(200, Percent(100), "{debug}/e2e transfer --ours {release} --mib 2048"),
+            .short(Shared, "{debug}/e2e transfer --ours {debug} --mib 256")
+            .full(Shared, "{debug}/e2e transfer --ours {release} --mib 2048"),
         suite("million-keys", "a million keys are imported, exported and searched quickly and in bounded memory")
             .needs(&[Disk])
-            .full(240, Alone, "tests/million-keys/run --ours {release}"),
+            .full(Alone, "tests/million-keys/run --ours {release}"),
         suite("archive-cost", "a large database is archived and restored in bounded memory")
+            .outer(&[
+                "tests/archive",
+                "crates/core/archive",
+                "crates/net/archivestore",
+                "crates/server/member/src/archiver",
+                "crates/tools/etcdutl/src/archive",
+            ])
             .needs(&[Disk])
-            .short(35, Percent(40), "tests/archive/cost --ours {debug} --rounds 0 --mib 512")
-            .full(150, Alone, "tests/archive/cost --ours {release} --rounds 3 --seconds 3 --mib 4096"),
+            .short(Shared, "tests/archive/cost --ours {debug} --rounds 0 --mib 512")
+            .full(Alone, "tests/archive/cost --ours {release} --rounds 3 --seconds 3 --mib 4096"),
         suite(
             "overload",
             "clients that list everything don't exhaust a member's memory; in full, nor delay small calls",
         )
+        .outer(&[
+            "tests/bench",
+            "crates/net/memory-budget",
+            "crates/net/httpserver",
+            "crates/server/admission",
+            "crates/server/grpc/src/kv",
+            "crates/server/grpc/src/large",
+        ])
         .needs(&[Root, Disk, Installed("references")])
         .short(
-            40,
-            Percent(80),
+            Shared,
             "{debug}/bench overload --server ours={debug}/etcd --server 3.7={cache}/references/3.7/etcd \\
                  --memory-mib 256 --database-mib 320 --seconds 4 --judge-latency false",
         )
         .full(
-            240,
             Alone,
             "{release}/bench overload --server ours={release}/etcd --server 3.7={cache}/references/3.7/etcd \\
                  --memory-mib 1024 --database-mib 2048 --seconds 60",
         ),
         suite("misbehaving-clients", "clients that don't read, don't finish or leak harm nobody else, by any call")
             .needs(&[Root])
-            .full(1150, Percent(170), "tests/misbehaving-clients/run --ours {release} --full"),
+            .full(Alone, "tests/misbehaving-clients/run --ours {release} --full"),
         suite("wakeups", "a write takes no more sleeps and system calls with 32 client threads than with 2")
+            .outer(&[
+                "tests/wakeups",
+                "crates/server/runtime",
+                "crates/server/member",
+                "crates/server/serve/src/clients",
+            ])
             .needs(&[Root, Program("strace")])
-            .short(30, Percent(120), "tests/wakeups/run --ours {debug}"),
+            .short(Shared, "tests/wakeups/run --ours {debug}"),
         suite("contention", "32 client threads change each shared word at most once in two requests")
             .needs(&[Root, Program("objdump")])
-            .full(90, Percent(100), "tests/contention/run --ours {release}"),
-        suite("fairness", "a user gets its share beside one that writes without pause").needs(&[Disk]).full(
-            70,
-            Alone,
-            "{release}/bench fairness --server ours={release}/etcd --seconds 5 --rounds 3",
-        ),
+            .full(Shared, "tests/contention/run --ours {release}"),
+        suite("fairness", "a user gets its share beside one that writes without pause")
+            .needs(&[Disk])
+            .full(Alone, "{release}/bench fairness --server ours={release}/etcd --seconds 5 --rounds 3"),
         suite("services-cost", "10,000 health checks are cheap; a DNS answer costs a fifth of CoreDNS's and Consul's")
             .needs(&[Installed("services"), Installed("services-full"), Installed("references"), Program("dig")])
-            .full(240, Alone, "tests/services/cost --ours {release}"),
+            .full(Alone, "tests/services/cost --ours {release}"),
+        // The hour passes by a clock that skips the pauses between polls. The second run is in real time.
         suite("console-hour", "pages of the console that stay open for an hour don't grow")
-            .needs(&[Installed("console"), Program("chromium")])
-            .full(4800, Percent(20), "tests/console/run --ours {release} --only cost --full --keys 20000"),
-        suite("console-cost", "the console is small and quick with a million keys")
-            .needs(&[Installed("console"), Program("chromium")])
+            .needs(&[Installed("console"), Installed("browser")])
             .full(
-                150,
+                Shared,
+                "tests/console/run --ours {release} --only cost --keys 20000 --minutes 60
+                 tests/console/run --ours {release} --only cost --keys 20000 --minutes 5 --full",
+            ),
+        suite("console-cost", "the console is small and quick with a million keys")
+            .needs(&[Installed("console"), Installed("browser")])
+            .full(
                 Alone,
                 "tests/console/run --ours {release} --only cost --keys 1000000 --rounds 9 --first-view-ms 300",
             ),
@@ -72,17 +93,17 @@ pub fn resources() -> Vec<Suite> {
 pub fn figures() -> Vec<Suite> {
     vec![
         suite("failover", "figures: no request fails at the other members when one member or link does")
+            .only_by_name()
             .needs(&[Root, Disk, Program("nft"), Program("strace"), Installed("references")])
             .full(
-                400,
                 Alone,
                 "{release}/bench failover --rounds 1 --server ours={release}/etcd \\
                  --server 3.7={cache}/references/3.7/etcd",
             ),
         suite("bench", "figures: throughput, latency and memory, compared with etcd")
+            .only_by_name()
             .needs(&[Root, Disk, Program("nft"), Program("mkfs.ext4"), Installed("references"), Installed("benchmark")])
             .full(
-                1800,
                 Alone,
                 "export PATH=$PATH:{cache}/bin
                  servers=(--server ours={static}/etcd --server 3.7={cache}/references/3.7/etcd)

@@ -1,6 +1,6 @@
 //! Suites with failing machines, careless operators and bad input.
 
-use crate::test::suite::Load::{Alone, Background, Percent};
+use crate::test::suite::Load::{Alone, Background, Shared};
 use crate::test::suite::Need::{Built, CargoLock, Disk, File, Installed, Program, Root};
 use crate::test::suite::{Build, Suite, suite};
 
@@ -8,34 +8,28 @@ pub fn simulations() -> Vec<Suite> {
     vec![
         // From 500 seeds on, the run fails if a kind of event has never occurred.
         suite("sim", "simulated clusters keep all promises while messages, disks and members fail")
-            .short(160, Background, "{debug}/sim --seeds 80")
-            .full(1000, Background, "{checked}/sim --from $(seeds 1) --seeds 500"),
+            .short(Background, "{debug}/sim --seeds 80")
+            .full(Background, "{checked}/sim --from $(seeds 1) --seeds 500"),
         // `cargo test` has the short form.
-        suite("sim-progress", "with one faulty member or link, each request at another member succeeds in time").full(
-            600,
-            Background,
-            "{checked}/sim --progress --from $(seeds 1) --seeds 5000",
-        ),
+        suite("sim-progress", "with one faulty member or link, each request at another member succeeds in time")
+            .full(Background, "{checked}/sim --progress --from $(seeds 1) --seeds 5000"),
         suite("sim-archive", "an archive restores to what a simulated cluster had, while its store fails too")
-            .short(70, Background, "{debug}/sim --archive --from 10001 --seeds 30")
-            .full(1200, Background, "{checked}/sim --archive --from $(seeds 10001) --seeds 500"),
+            .short(Background, "{debug}/sim --archive --from 10001 --seeds 30")
+            .full(Background, "{checked}/sim --archive --from $(seeds 10001) --seeds 500"),
         suite("sim-tamper", "what an archive calls restorable restores, although its store loses and hides objects")
-            .short(50, Background, "{debug}/sim --tamper --from 20001 --seeds 15")
-            .full(1500, Background, "{checked}/sim --tamper --from $(seeds 20001) --seeds 500"),
+            .short(Background, "{debug}/sim --tamper --from 20001 --seeds 15")
+            .full(Background, "{checked}/sim --tamper --from $(seeds 20001) --seeds 500"),
         suite("sim-damage", "simulated clusters with damaged files give no wrong value, and repair themselves")
-            .short(80, Background, "{debug}/sim --damage --from 30001 --seeds 12")
-            .full(1200, Background, "{checked}/sim --damage --from $(seeds 30001) --seeds 400"),
+            .short(Background, "{debug}/sim --damage --from 30001 --seeds 12")
+            .full(Background, "{checked}/sim --damage --from $(seeds 30001) --seeds 400"),
         suite("sim-differ", "simulated members whose data differs find that out, and keep the right data")
-            .short(40, Background, "{debug}/sim --differ --from 40001 --seeds 12")
-            .full(600, Background, "{checked}/sim --differ --from $(seeds 40001) --seeds 400"),
+            .short(Background, "{debug}/sim --differ --from 40001 --seeds 12")
+            .full(Background, "{checked}/sim --differ --from $(seeds 40001) --seeds 400"),
         suite("sim-operator", "simulated clusters keep their promises under a careless operator")
-            .short(40, Background, "{debug}/sim --operator --seeds 30")
-            .full(600, Background, "{checked}/sim --operator --from $(seeds 1) --seeds 2000"),
-        suite("sim-soak", "a simulated cluster keeps its promises for a long time").full(
-            300,
-            Background,
-            "{checked}/sim --soak --steps 300000 --seed $(seeds 1)",
-        ),
+            .short(Background, "{debug}/sim --operator --seeds 30")
+            .full(Background, "{checked}/sim --operator --from $(seeds 1) --seeds 2000"),
+        suite("sim-soak", "a simulated cluster keeps its promises for a long time")
+            .full(Background, "{checked}/sim --soak --steps 300000 --seed $(seeds 1)"),
     ]
 }
 
@@ -47,7 +41,6 @@ pub fn faults() -> Vec<Suite> {
         )
         .needs(&[Built(Build::Debug), CargoLock, Installed("references")])
         .full(
-            1800,
             Alone,
             "QUORATE_SEEDS=$(seeds 0)..$(seeds 300) \\
                    cargo test --test programs comparison::what_works_at_a_member | tee $TMPDIR/out
@@ -59,36 +52,26 @@ pub fn faults() -> Vec<Suite> {
         suite("usage", "the counted usage equals a full count after many more writes than in `cargo test`")
             .needs(&[Built(Build::Debug), CargoLock])
             .full(
-                200,
-                Percent(100),
+                Shared,
                 "QUORATE_OPERATIONS=100000 cargo test -p quorate -p mvcc usage_equals_a_full_count | tee $TMPDIR/out
                  grep -q 'result: ok. [1-9]' $TMPDIR/out",
             ),
-        suite("sanitizer", "the allocator's cache passes AddressSanitizer").short(
-            20,
-            Background,
-            "tests/sanitizer/run",
-        ),
+        suite("sanitizer", "the allocator's cache passes AddressSanitizer").short(Background, "tests/sanitizer/run"),
         suite("crash", "no acknowledged write is lost when a server is killed")
             .needs(&[Disk])
-            .short(5, Percent(100), "{debug}/e2e crash --ours {debug} --cycles 10")
-            .full(100, Percent(80), "{checked}/e2e crash --ours {checked} --cycles 60 --seed $(seeds 1)"),
-        suite("failpoints", "no acknowledged write is lost when a member panics at any failpoint").short(
-            75,
-            Percent(20),
-            "{debug}/e2e failpoints --ours {debug}",
-        ),
+            .short(Shared, "{debug}/e2e crash --ours {debug} --cycles 10")
+            .full(Shared, "{checked}/e2e crash --ours {checked} --cycles 60 --seed $(seeds 1)"),
+        suite("failpoints", "no acknowledged write is lost when a member panics at any failpoint")
+            .short(Shared, "{debug}/e2e failpoints --ours {debug}"),
         suite("cluster-faults", "real clusters keep all promises on bad networks and disks")
             .needs(&[Root, File("/dev/fuse"), Program("nft")])
             .short(
-                115,
-                Percent(70),
+                Shared,
                 "{debug}/e2e cluster-faults --ours {debug} --sizes 2,4 --hold-ms 2000 \\
                  --phases network3,disks3,full3,sizes,split",
             )
             .full(
-                800,
-                Percent(120),
+                Shared,
                 "phases=network5,network3,disks3,full3,stall3,sizes,split
                  {checked}/e2e cluster-faults --ours {checked} --phases $phases --rounds 2 --hold-ms 8000 \\
                  --seed $(seeds 1)",
@@ -98,37 +81,34 @@ pub fn faults() -> Vec<Suite> {
             "`etcdctl doctor` and the console name each fault of a real cluster, and their advice mends it",
         )
         .needs(&[Root, Program("nft"), Program("cc"), Program("curl"), Program("openssl")])
-        .short(180, Percent(100), "tests/doctor/run --ours {debug} {3.6}")
-        .full(950, Percent(120), "tests/doctor/run --ours {checked} {3.6} --full"),
+        .short(Shared, "tests/doctor/run --ours {debug} {3.6}")
+        .full(Shared, "tests/doctor/run --ours {checked} {3.6} --full"),
         suite("damage", "real members never serve damaged data, and repair themselves or say what to do")
-            .short(170, Percent(120), "tests/damage/run --ours {debug} {3.7}")
-            .full(900, Percent(120), "tests/damage/run --ours {checked} {3.7} --full"),
+            .short(Shared, "tests/damage/run --ours {debug} {3.7}")
+            .full(Shared, "tests/damage/run --ours {checked} {3.7} --full"),
         suite("autopilot", "real members found, join and repair their cluster, also beside etcd, and place its leader")
             .needs(&[Program("cc"), Program("openssl")])
-            .short(100, Percent(80), "tests/autopilot/run --ours {debug} {3.5} {3.7}")
-            .full(250, Alone, "tests/autopilot/run --ours {checked} {3.5} {3.7} --full"),
+            .short(Shared, "tests/autopilot/run --ours {debug} {3.5} {3.7}")
+            .full(Alone, "tests/autopilot/run --ours {checked} {3.5} {3.7} --full"),
         suite("operator", "real clusters keep their promises under a careless operator, also beside etcd")
             .needs(&[Root, Program("nft"), Program("setpriv")])
-            .short(120, Percent(60), "{debug}/operator-real --ours {debug} {3.5} {3.7} --from 40 --seeds 6 --jobs 4")
+            .short(Shared, "{debug}/operator-real --ours {debug} {3.5} {3.7} --from 40 --seeds 6 --jobs 4")
             .full(
-                3700,
-                Percent(100),
+                Shared,
                 "{checked}/operator-real --ours {checked} {3.5} {3.7} {previous} --from $(seeds 1) --minutes 60",
             ),
         suite("operator-procedures", "what people do to the files works wherever it works with etcd")
             .needs(&[Root, Program("nft"), Program("setpriv")])
-            .short(45, Percent(120), "{debug}/operator-real --procedures --ours {debug} {3.7} --seeds 16 --jobs 6")
+            .short(Shared, "{debug}/operator-real --procedures --ours {debug} {3.7} --seeds 16 --jobs 6")
             .full(
-                1200,
-                Percent(160),
+                Shared,
                 "{checked}/operator-real --procedures --ours {checked} {3.7} --from $(seeds 1) --seeds 500 --jobs 6",
             ),
         suite("operator-answers", "what `can-stop` and `doctor` call safe is safe, beside broken links and disks")
             .needs(&[Root, Program("nft"), Program("setpriv"), Program("cc")])
-            .short(50, Percent(40), "{debug}/operator-real --answers --ours {debug} {3.7} --from 9 --seeds 3")
+            .short(Shared, "{debug}/operator-real --answers --ours {debug} {3.7} --from 9 --seeds 3")
             .full(
-                3700,
-                Percent(80),
+                Shared,
                 "{checked}/operator-real --answers --ours {checked} {3.7} --from $(seeds 1) --minutes 60 --jobs 6",
             ),
         suite(
@@ -137,8 +117,7 @@ pub fn faults() -> Vec<Suite> {
         )
         .needs(&[Root, Program("nft"), Program("setpriv")])
         .full(
-            400,
-            Percent(40),
+            Shared,
             "operator() { {checked}/operator-real --ours {checked} {3.7} {previous} \"$@\"; }
                  operator --upgrade
                  actions='cluster-size 3; dns 1,2,3; bootstrap previous 1,2,3'
@@ -147,8 +126,8 @@ pub fn faults() -> Vec<Suite> {
         ),
         suite("archive", "archives in MinIO and Azurite restore after faults; a lost majority is recovered")
             .needs(&[Installed("stores"), Program("curl"), Program("openssl")])
-            .short(150, Percent(60), "tests/archive/run --ours {debug} {3.7}")
-            .full(1100, Percent(60), "tests/archive/run --ours {checked} {3.7} --full --seed $(seeds 1)"),
+            .short(Shared, "tests/archive/run --ours {debug} {3.7}")
+            .full(Shared, "tests/archive/run --ours {checked} {3.7} --full --seed $(seeds 1)"),
     ]
 }
 
@@ -156,21 +135,18 @@ pub fn bad_input() -> Vec<Suite> {
     vec![
         suite("hostile", "bad input from clients, damaged files and a full disk do no harm")
             .needs(&[Root])
-            .short(10, Percent(60), "{debug}/e2e hostile --ours {debug} --rounds 40")
-            .full(150, Percent(60), "{checked}/e2e hostile --ours {checked} --rounds 400"),
+            .short(Shared, "{debug}/e2e hostile --ours {debug} --rounds 40")
+            .full(Shared, "{checked}/e2e hostile --ours {checked} --rounds 400"),
         suite("v2-hostile", "bad requests of the v2 API do no harm")
-            .short(40, Percent(60), "{debug}/e2e v2-hostile --ours {debug} {3.4} --rounds 500")
-            .full(200, Percent(40), "{checked}/e2e v2-hostile --ours {checked} {3.4} --rounds 10000"),
+            .short(Shared, "{debug}/e2e v2-hostile --ours {debug} {3.4} --rounds 500")
+            .full(Shared, "{checked}/e2e v2-hostile --ours {checked} {3.4} --rounds 10000"),
         suite("hostile-peer", "bad input from peers does no harm, and gets etcd's responses")
-            .short(25, Percent(30), "{debug}/e2e hostile-peer --ours {debug} {3.7} --rounds 20")
-            .full(250, Percent(40), "{checked}/e2e hostile-peer --ours {checked} {3.5} {3.6} {3.7} --rounds 200"),
-        suite("attacks", "clients without permission can't read or change data").short(
-            85,
-            Percent(40),
-            "{debug}/e2e attacks --ours {debug} {3.5.1}",
-        ),
+            .short(Shared, "{debug}/e2e hostile-peer --ours {debug} {3.7} --rounds 20")
+            .full(Shared, "{checked}/e2e hostile-peer --ours {checked} {3.5} {3.6} {3.7} --rounds 200"),
+        suite("attacks", "clients without permission can't read or change data")
+            .short(Shared, "{debug}/e2e attacks --ours {debug} {3.5.1}"),
         suite("fuzz", "no decoder panics on inputs that are guided by coverage; `cargo test` gives them random ones")
             .needs(&[Installed("fuzz")])
-            .full(1200, Background, "tests/fuzz/run 60"),
+            .full(Background, "tests/fuzz/run 60"),
     ]
 }

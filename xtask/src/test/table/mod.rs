@@ -1,6 +1,4 @@
-//! All suites: what each proves, needs and may cost. [`super::suite`] explains the placeholders of the commands.
-//!
-//! The costs are those of two slow cores, beside other suites; a run prints the measured ones.
+//! All suites: what each proves and needs, and when it runs. [`super::suite`] explains the placeholders of the commands.
 
 mod compatibility;
 mod costs;
@@ -8,7 +6,9 @@ mod faults;
 mod source;
 mod usage;
 
+use super::cost::INSTALL;
 use super::suite::Suite;
+use std::collections::BTreeSet;
 
 pub fn suites() -> Vec<Suite> {
     let groups = [
@@ -28,11 +28,51 @@ pub fn suites() -> Vec<Suite> {
     groups.into_iter().flat_map(|group: fn() -> Vec<Suite>| group()).collect()
 }
 
+/// The kind and name of all that has a cost.
+pub fn cost_keys(table: &[Suite]) -> BTreeSet<(&str, &str)> {
+    let mut keys = BTreeSet::new();
+    for suite in table {
+        keys.extend(suite.forms().map(|form| (form.kind, suite.name)));
+        // An installation's cost matters only for the choice among short forms.
+        keys.extend(suite.form(false).into_iter().flat_map(|form| suite.parts_of(form)).map(|part| (INSTALL, part)));
+    }
+    keys
+}
+
 #[cfg(test)]
 mod tests {
-    use super::super::suite::{Need, select, with_builds};
-    use super::suites;
-    use std::collections::BTreeSet;
+    use super::super::cost::{self, Costs};
+    use super::super::selection::{select, with_builds};
+    use super::super::suite::Tier;
+    use super::*;
+
+    #[test]
+    fn each_form_has_a_cost() {
+        let text = std::fs::read_to_string(crate::root().join(cost::FILE)).unwrap();
+        let (table, recorded) = (suites(), Costs::parse(&text).unwrap().keys().collect());
+        let missing: Vec<_> = cost_keys(&table).difference(&recorded).copied().collect();
+        assert!(missing.is_empty(), "run {missing:?}, and then `cargo xtask test --record`");
+    }
+
+    #[test]
+    fn the_sources_of_outer_suites_exist() {
+        for suite in suites() {
+            let Tier::Outer(sources) = suite.tier else { continue };
+            for source in sources {
+                assert!(crate::root().join(source).exists(), "{} has the source {source}", suite.name);
+            }
+        }
+    }
+
+    #[test]
+    fn what_guards_data_and_compatibility_always_runs() {
+        use {compatibility::*, faults::*};
+        for suite in
+            [source::source(), comparisons(), mixed_clusters(), simulations(), faults(), bad_input()].iter().flatten()
+        {
+            assert!(suite.tier == Tier::Always, "{}", suite.name);
+        }
+    }
 
     #[test]
     fn each_suite_has_its_own_name_and_a_command() {
@@ -53,12 +93,9 @@ mod tests {
     #[test]
     fn the_installer_has_each_part_that_a_suite_needs() {
         let installer = std::fs::read_to_string(crate::root().join("tests/install")).unwrap();
-        let table = suites();
-        for (suite, form) in [false, true].into_iter().flat_map(|full| select(&table, &[], full)) {
-            for need in suite.needs_of(form) {
-                if let Need::Installed(part) = need {
-                    assert!(installer.contains(&format!("\npart_{part}() ")), "{} needs {part}", suite.name);
-                }
+        for suite in suites() {
+            for part in suite.forms().flat_map(|form| suite.parts_of(form)) {
+                assert!(installer.contains(&format!("\npart_{part}() ")), "{} needs {part}", suite.name);
             }
         }
     }

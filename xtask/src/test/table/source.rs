@@ -1,6 +1,6 @@
-//! Builds, and checks of the source.
+//! Builds, the tests of the crates, and checks of the source.
 
-use crate::test::suite::Load::{Background, Percent};
+use crate::test::suite::Load::{Background, Shared};
 use crate::test::suite::Need::{Built, CargoLock, Installed, Program, Registry};
 use crate::test::suite::{Build, Suite, suite};
 
@@ -8,84 +8,73 @@ pub fn builds() -> Vec<Suite> {
     vec![
         // There are no examples. Asking for them makes Cargo resolve the features of `cargo test`, and reuse its build.
         suite("build-debug", "the programs of the short forms compile").needs(&[Registry, CargoLock]).short(
-            700,
-            Percent(200),
+            Background,
             "cargo build --locked --bins --examples -p quorate -p e2e -p sim -p operator-real -p bench
              mkdir -p {debug}
              ln -f ${CARGO_TARGET_DIR:-target}/debug/{etcd,etcdctl,etcdutl,e2e,sim,operator-real,bench} {debug}",
         ),
         suite("build-debug-static", "the programs link statically")
             .needs(&[Registry, CargoLock, Built(Build::Debug), Program("readelf")])
-            .short(60, Percent(100), "packaging/binaries dev {debug-static}"),
+            .short(Background, "packaging/binaries dev {debug-static}"),
         // No short form may need this build: it would add a third to their time.
         suite("build-release", "the optimised programs compile").needs(&[Registry]).full(
-            900,
-            Percent(120),
+            Background,
             "cargo build --release -p quorate -p bench --locked
              mkdir -p {release}
              ln -f ${CARGO_TARGET_DIR:-target}/release/{etcd,etcdctl,etcdutl,bench,micro} {release}",
         ),
-        suite("build-checked", "the programs of the long forms compile").needs(&[Registry]).full(
-            600,
-            Percent(120),
-            "cargo build --profile checked --locked -p quorate -p e2e -p sim -p operator-real",
-        ),
+        suite("build-checked", "the programs of the long forms compile")
+            .needs(&[Registry])
+            .full(Background, "cargo build --profile checked --locked -p quorate -p e2e -p sim -p operator-real"),
         suite("build-static", "the optimised programs link statically")
             .needs(&[Registry, Built(Build::Release), Program("readelf")])
-            .full(60, Percent(100), "packaging/binaries release {static}"),
+            .full(Background, "packaging/binaries release {static}"),
         // In a target folder of its own, so that it doesn't hold Cargo's lock on the debug build.
-        suite("build-arm64", "the programs compile and link for arm64").needs(&[Registry, Installed("arm64")]).full(
-            400,
-            Background,
-            "QUORATE_ARCH=arm64 CARGO_TARGET_DIR={arm64} packaging/binaries dev {arm64}",
-        ),
-        suite("dist", "the programs of a release build, and fit the profile that optimises them; only by name")
+        suite("build-arm64", "the programs compile and link for arm64")
+            .needs(&[Registry, Installed("arm64")])
+            .full(Background, "QUORATE_ARCH=arm64 CARGO_TARGET_DIR={arm64} packaging/binaries dev {arm64}"),
+        suite("dist", "the programs of a release build, and fit the profile that optimises them")
             .needs(&[Registry, Installed("llvm"), Program("readelf")])
-            .full(2400, Background, "packaging/binaries dist")
+            .full(Background, "packaging/binaries dist")
             .only_by_name(),
     ]
 }
 
 pub fn source() -> Vec<Suite> {
     vec![
-        suite("fmt", "the Rust code is formatted").short(
-            5,
-            Percent(90),
+        suite("cargo-test", "`cargo test --workspace` passes, with its comparisons with etcd")
+            .needs(&[Registry, CargoLock, Built(Build::Debug), Installed("references"), Installed("etcd-3.4")])
+            .shows_log()
+            .short(Shared, "tests/cargo-test"),
+        suite("fmt", "the Rust code is formatted").short(Background,
             "for folder in . recipes/rust tests/clients/rust crates/core/*/fuzz; do
                (cd $folder && cargo fmt --check $([ $folder != . ] || echo --all))
              done",
         ),
-        suite("clippy", "the Rust code has no warnings").needs(&[Registry]).short(480, Background, "tests/clippy"),
-        suite("codegen", "generated code is fresh").needs(&[Registry, CargoLock]).short(
-            90,
-            Background,
+        suite("clippy", "the Rust code has no warnings").needs(&[Registry]).short(Background, "tests/clippy"),
+        suite("user-features", "the programs and the crate `client` compile with the features that users build")
+            .needs(&[Registry])
+            .short(Background, "tests/user-features"),
+        suite("codegen", "generated code is fresh").needs(&[Registry, CargoLock]).short(Background,
             "{xtask} codegen --check",
         ),
-        suite("cargo-features", "the tests of one crate reuse the build of all").needs(&[Registry]).short(
-            20,
-            Percent(70),
+        suite("cargo-features", "the tests of one crate reuse the build of all").needs(&[Registry]).short(Background,
             "{xtask} features",
         ),
-        suite("layers", "crates depend on each other only in the permitted order").needs(&[Registry]).short(
-            25,
-            Percent(70),
+        suite("layers", "crates depend on each other only in the permitted order").needs(&[Registry]).short(Background,
             "{xtask} layers",
         ),
         suite("dependencies", "the licences, sources and duplicates of all dependencies are those that deny.toml permits")
             .needs(&[Registry, Installed("release-tools")])
-            .short(
-                5,
-                Percent(60),
+            .short(Background,
                 "{cache}/release-tools/bin/cargo-deny --locked check --deny warnings licenses sources bans",
             ),
         suite("advisories", "no dependency has a known vulnerability, if the database of advisories can be downloaded")
             .needs(&[Registry, Installed("release-tools")])
-            .short(5, Percent(60), "packaging/advisories"),
+            .short(Background, "packaging/advisories"),
         suite("workflows", "the GitHub workflows pass actionlint, and their commands are scripts of this repository")
             .needs(&[Installed("release-tools"), Program("shellcheck")])
-            .short(
-                2,
-                Percent(60),
+            .short(Background,
                 "{cache}/release-tools/bin/actionlint .github/workflows/*.yml
                  if grep 'uses: [^.]' .github/workflows/*.yml | grep -vE '@[0-9a-f]{40} '; then
                    echo 'these actions are not pinned by commit' && exit 1
@@ -94,10 +83,8 @@ pub fn source() -> Vec<Suite> {
                    [ -x \"$script\" ] || { echo \"$script is not a script of this repository\" && exit 1; }
                  done",
             ),
-        suite("links", "the links of the documentation lead somewhere").short(5, Percent(50), "{xtask} links"),
-        suite("python", "typed Python code has no errors").needs(&[Installed("python")]).short(
-            30,
-            Background,
+        suite("links", "the links of the documentation lead somewhere").short(Background, "{xtask} links"),
+        suite("python", "typed Python code has no errors").needs(&[Installed("python")]).short(Background,
             "export PATH={cache}/venv/bin:$PATH MYPY_CACHE_DIR={cache}/mypy
              types() { mypy --disallow-untyped-defs --scripts-are-modules \"$@\"; }
              types --ignore-missing-imports recipes/python
@@ -121,20 +108,19 @@ pub fn source() -> Vec<Suite> {
              ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,contention,damage,doctor,misbehaving-clients,monitoring,production,released}/{*.py,run}
              ruff check --no-cache --ignore E402 tests/services/{*.py,run,cost}",
         ),
+        suite("console-types", "the console's modules have the right types")
+            .needs(&[Installed("console")])
+            .short(Background, "{cache}/console/node_modules/.bin/tsc -p tests/console"),
         suite("go-vet", "the Go code that starts servers has no warnings")
-            .needs(&[Installed("kubernetes-storage"), Installed("clients"), Program("go")])
-            .short(
-                20,
-                Percent(100),
+            .needs(&[Registry, Program("go")]).short(Background,
                 "cd tests/kubernetes/upstream
                  diff <(gofmt -l server envtest ../../clients/go/failover) /dev/null
                  go vet -C ../../clients/go ./failover
                  go vet go.etcd.io/etcd/server/v3/embed",
             ),
-        suite("shellcheck", "the scripts that run the tests and make a release have no warnings").needs(&[Program("shellcheck")]).short(
-            5,
-            Percent(90),
-            "shellcheck .ci/run xtask/src/test/*.sh tests/{clippy,environment,install,harness.sh,console/install} \\
+        suite("shellcheck", "the scripts that run the tests and make a release have no warnings").needs(&[Program("shellcheck")]).short(Background,
+            "shellcheck .ci/run xtask/src/test/*.sh tests/{cargo-test,clippy,environment,install,user-features} \\
+             tests/{harness.sh,console/install} \\
              tests/{arm64,fuzz,sanitizer}/run tests/packages/publish tests/kubernetes/upstream/build \\
              packaging/{advisories,architecture,build,publish,release,sbom,version} crates/tools/etcdutl/src/setup/install.sh",
         ),

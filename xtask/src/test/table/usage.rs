@@ -1,6 +1,6 @@
 //! Suites that use Quorate with real software, as the manual says.
 
-use crate::test::suite::Load::{Alone, Background, Percent};
+use crate::test::suite::Load::{Alone, Background, Shared};
 use crate::test::suite::Need::{Disk, Installed, Program, Registry, Root};
 use crate::test::suite::{Suite, suite};
 
@@ -8,19 +8,29 @@ use crate::test::suite::{Suite, suite};
 pub fn users() -> Vec<Suite> {
     vec![
         suite("clients", "libraries for Go, Python, Node, Java and Rust work, also through the proxies and over TLS")
+            .outer(&[
+                "tests/clients",
+                "tests/references/etcdctl-3.5.0",
+                "proto",
+                "crates/net/proxy",
+                "crates/net/httpserver",
+                "crates/server/grpc",
+            ])
             .needs(&[Installed("clients"), Installed("python"), Program("curl"), Program("openssl")])
-            .short(145, Percent(50), "tests/clients/run --ours {debug}"),
+            .short(Shared, "tests/clients/run --ours {debug}"),
         suite("recipes", "the recipes do what their page says")
+            .outer(&["recipes", "crates/net/client", "crates/server/grpc/src/concurrency"])
             .needs(&[Installed("clients"), Installed("python")])
-            .short(25, Percent(60), "{cache}/venv/bin/python recipes/run --ours {debug}"),
+            .short(Shared, "{cache}/venv/bin/python recipes/run --ours {debug}"),
         suite("http2", "the server conforms to HTTP/2, by the strict mode of h2spec")
+            .outer(&["tests/http2", "crates/core/http2", "crates/net/httpserver"])
             .needs(&[Installed("h2spec"), Program("curl")])
-            .short(5, Percent(60), "tests/http2/run --ours {debug}"),
+            .short(Shared, "tests/http2/run --ours {debug}"),
         suite("pages", "the commands of the documentation work as a reader copies them")
+            .outer(&["tests/pages", "README.md", "docs", "crates/tools"])
             .needs(&[Program("curl"), Program("openssl"), Program("cfssl"), Program("git")])
             .short(
-                75,
-                Percent(20),
+                Shared,
                 "tests/pages/run --ours {debug} README.md \\
                  docs/{cluster,operating,tls,backup,backup-recipes,recovery,console,configuration}.md",
             ),
@@ -28,6 +38,16 @@ pub fn users() -> Vec<Suite> {
             "services",
             "instances are registered and checked; dig, glibc, HAProxy, Prometheus, CoreDNS and gRPC find them",
         )
+        .outer(&[
+            "tests/services",
+            "tests/clients/go/backend",
+            "docs/services.md",
+            "crates/core/registry",
+            "crates/server/registry-driver",
+            "crates/server/grpc/src/registry",
+            "crates/server/web/src/http_sd.rs",
+            "crates/tools/etcdctl/src/service",
+        ])
         .needs(&[
             Root,
             Installed("services"),
@@ -37,8 +57,7 @@ pub fn users() -> Vec<Suite> {
             Program("openssl"),
         ])
         .short(
-            45,
-            Percent(60),
+            Shared,
             "tests/services/run --ours {debug}
                  PATH={cache}/haproxy/bin:$PATH tests/pages/run --ours {debug} docs/services.md",
         ),
@@ -47,52 +66,84 @@ pub fn users() -> Vec<Suite> {
             "failed instances are dropped in time; SkyDNS keys get the answers of a current CoreDNS",
         )
         .needs(&[Root, Installed("services"), Installed("services-full"), Installed("monitoring")])
-        .full(100, Alone, "tests/services/run --ours {checked} --full"),
+        .full(Alone, "tests/services/run --ours {checked} --full"),
         suite("tutorials", "public tutorials for etcd work, command by command")
+            .outer(&[
+                "tests/tutorials",
+                "packaging/systemd",
+                "crates/net/resolver",
+                "crates/server/discovery",
+                "crates/tools/etcdctl-v2",
+            ])
             .needs(&[Root, Program("curl"), Program("wget"), Program("dig"), Program("dnsmasq"), Program("cfssl")])
-            .short(50, Percent(100), "tests/tutorials/run --ours {debug}"),
+            .short(Shared, "tests/tutorials/run --ours {debug}"),
         suite("monitoring", "the metrics are etcd's, and Prometheus evaluates all alerts and dashboards")
+            .outer(&[
+                "tests/monitoring",
+                "contrib/monitoring",
+                "crates/base/profile",
+                "crates/server/telemetry",
+                "crates/server/web/src/debug",
+                "crates/server/serve/src/clients/status.rs",
+            ])
             .needs(&[Installed("monitoring"), Program("curl")])
-            .short(55, Percent(40), "tests/monitoring/run --ours {debug} {3.4} {3.5} {3.6} {3.7}"),
-        suite("console", "the console works in a browser and passes axe; its modules have the right types")
-            .needs(&[Installed("console"), Program("chromium")])
-            .short(265, Percent(60), "tests/console/run --ours {debug}"),
+            .short(Shared, "tests/monitoring/run --ours {debug} {3.4} {3.5} {3.6} {3.7}"),
+        suite("console", "the console works in a browser and passes axe")
+            .outer(&["tests/console", "crates/server/console"])
+            .needs(&[Installed("console"), Installed("browser")])
+            .short(Shared, "tests/console/run --ours {debug}"),
     ]
 }
 
 pub fn kubernetes() -> Vec<Suite> {
     vec![
         suite("kubernetes", "a control plane is switched from etcd to Quorate and back, as docs/kubernetes.md says")
+            .outer(&[
+                "tests/kubernetes",
+                "docs/kubernetes.md",
+                "crates/server/web/src/checks.rs",
+                "crates/server/web/src/health.rs",
+            ])
             .needs(&[Root, Installed("kubernetes")])
-            .short(210, Percent(90), "tests/kubernetes/run --ours {debug} {3.5}")
-            .full(500, Percent(100), "tests/kubernetes/run --ours {checked} {3.5} {3.6} {3.7} --full"),
+            .short(Shared, "tests/kubernetes/run --ours {debug} {3.5}")
+            .full(Shared, "tests/kubernetes/run --ours {checked} {3.5} {3.6} {3.7} --full"),
         suite(
             "kubernetes-1.37",
             "the API server of Kubernetes 1.37 survives a switch, a repair and a restore; envtest works",
         )
         .needs(&[Root, Installed("kubernetes"), Installed("kubernetes-apiserver"), Program("go")])
         .full(
-            200,
-            Percent(100),
+            Shared,
             "tests/kubernetes/run --ours {checked} {3.7} three-1.37
                  tests/kubernetes/upstream/run --ours {checked} {3.7} envtest
                  go vet -C tests/kubernetes/upstream ./envtest",
         ),
         suite("kubernetes-cost", "figures: the store under a real control plane, compared with etcd")
+            .only_by_name()
             .needs(&[Root, Installed("kubernetes"), Installed("kubernetes-apiserver"), Installed("kwok")])
-            .full(500, Alone, "tests/kubernetes/measure --ours {release} {3.7}"),
+            .full(Alone, "tests/kubernetes/measure --ours {release} {3.7}"),
         suite("kubernetes-storage", "the storage tests of Kubernetes' API server pass wherever they pass on etcd")
+            .outer(&[
+                "tests/kubernetes/upstream",
+                "crates/core/mvcc/src/watch",
+                "crates/server/member/src/watch",
+                "crates/server/grpc/src/kv",
+                "crates/server/grpc/src/watch.rs",
+            ])
             .needs(&[Root, Installed("kubernetes-storage")])
-            .short(90, Percent(40), "tests/kubernetes/upstream/run --ours {debug} {3.7} storage/etcd3")
-            .full(
-                900,
-                Percent(70),
-                "tests/kubernetes/upstream/run --ours {checked} {3.6} {3.7} --full 'pkg/storage/*'",
-            ),
+            .short(Shared, "tests/kubernetes/upstream/run --ours {debug} {3.7} storage/etcd3")
+            .full(Shared, "tests/kubernetes/upstream/run --ours {checked} {3.6} {3.7} 'pkg/storage/*'"),
         suite("kubernetes-integration", "Kubernetes' integration tests pass wherever they pass on etcd")
             .needs(&[Root, Installed("kubernetes-integration")])
-            .full(3600, Alone, "tests/kubernetes/upstream/run --ours {checked} {3.7} --full 'integration/*'"),
+            .full(Alone, "tests/kubernetes/upstream/run --ours {checked} {3.7} 'integration/*'"),
         suite("chart-render", "the Helm chart refuses wrong values; its commands and the Compose file's form clusters")
+            .outer(&[
+                "tests/chart",
+                "docs/helm.md",
+                "packaging/chart",
+                "packaging/compose.yaml",
+                "crates/server/serve/src/join",
+            ])
             .needs(&[
                 Root,
                 Installed("helm"),
@@ -101,29 +152,43 @@ pub fn kubernetes() -> Vec<Suite> {
                 Program("nft"),
                 Program("openssl"),
             ])
-            .short(70, Percent(60), "tests/chart/render --ours {debug}"),
+            .short(Shared, "tests/chart/render --ours {debug}"),
         suite("chart", "on a real node, the Helm chart scales, upgrades, repairs and restores without losing a write")
             .needs(&[Root, Installed("helm"), Installed("kubernetes"), Installed("containerd"), Installed("stores")])
-            .full(500, Percent(70), "tests/chart/run --ours {debug} {3.6}"),
+            .full(Shared, "tests/chart/run --ours {debug} {3.6}"),
     ]
 }
 
 pub fn packages() -> Vec<Suite> {
     vec![
         suite("packages", "the archive, the image and the packages install and run, also over etcd and earlier ones")
+            .outer(&[
+                "tests/packages",
+                "packaging",
+                "src/bin",
+                "crates/server/commands/src/packages",
+                "xtask/src/links.rs",
+                "xtask/src/notices.rs",
+            ])
             .needs(&[
                 Root,
                 Disk,
                 Installed("packages"),
                 Installed("release-tools"),
                 Installed("etcd-3.4"),
-                Program("rpmbuild"),
-                Program("buildah"),
-                Program("dpkg-scanpackages"),
+                Installed("package-tools"),
             ])
-            .short(130, Percent(60), "XTASK={xtask} QUORATE_GZIP_LEVEL=1 tests/packages/run --ours {debug-static}")
-            .full(95, Percent(80), "XTASK={xtask} tests/packages/run --ours {static} --full"),
+            .short(Shared, "XTASK={xtask} QUORATE_GZIP_LEVEL=1 tests/packages/run --ours {debug-static}")
+            .full(Shared, "XTASK={xtask} tests/packages/run --ours {static} --full"),
         suite("production", "docs/production.md leads to a secure cluster, whose CAs are replaced under load")
+            .outer(&[
+                "tests/production",
+                "docs/production.md",
+                "packaging/debian",
+                "packaging/systemd",
+                "crates/tools/etcdutl/src/setup",
+                "crates/tools/etcdctl/src/context_file.rs",
+            ])
             .needs(&[
                 Root,
                 Installed("packages"),
@@ -136,28 +201,20 @@ pub fn packages() -> Vec<Suite> {
                 Program("curl"),
                 Program("openssl"),
             ])
-            .short(80, Percent(50), "XTASK={xtask} tests/production/run --ours {debug-static}")
-            .full(150, Percent(60), "XTASK={xtask} tests/production/run --ours {static} --full"),
+            .short(Shared, "XTASK={xtask} tests/production/run --ours {debug-static}")
+            .full(Shared, "XTASK={xtask} tests/production/run --ours {static} --full"),
         suite("publish", "a release is published only with the right tag and checksums, for both architectures")
-            .needs(&[Root, Disk, Program("buildah")])
-            .short(5, Percent(60), "tests/packages/publish"),
+            .outer(&["tests/packages/publish", "packaging/publish", "packaging/version"])
+            .needs(&[Root, Disk, Installed("package-tools")])
+            .short(Shared, "tests/packages/publish"),
         suite("arm64", "packages and an image are made for arm64, whose server replaces members of etcd and back")
-            .needs(&[
-                Root,
-                Disk,
-                Installed("release-tools"),
-                Program("rpmbuild"),
-                Program("buildah"),
-                Program("setpriv"),
-            ])
+            .needs(&[Root, Disk, Installed("release-tools"), Installed("package-tools"), Program("setpriv")])
             .full(
-                400,
-                Percent(120),
+                Shared,
                 "XTASK={xtask} tests/arm64/run --ours {arm64} {3.7} {debug}/e2e
                  QUORATE_ARCH=arm64 packaging/sbom | grep -o 'pkg:deb/debian/libc6[^\"]*'",
             ),
         suite("arm64-core", "the tests of the crates in crates/core pass on arm64").needs(&[Registry]).full(
-            700,
             Background,
             "QUORATE_ARCH=arm64 . packaging/architecture
              cargo test --profile checked --locked --no-fail-fast --target-dir {arm64} \\
