@@ -4,6 +4,7 @@
 use super::outer::History;
 use crate::root;
 use std::process::{Command, Stdio};
+use std::time::SystemTime;
 
 /// A source has changed lately if one of this many commits has changed it. Several commits often land together.
 const RECENT_COMMITS: usize = 50;
@@ -25,6 +26,13 @@ pub fn read() -> Option<History> {
 pub fn clean_commit() -> Option<String> {
     let commit = git(&["rev-parse", "--short=12", "HEAD"])?;
     uncommitted()?.is_empty().then(|| commit.trim().to_owned())
+}
+
+/// When a tracked file was last written. This also reveals an edit that has been undone.
+pub fn last_write() -> Option<SystemTime> {
+    let files = paths(&["ls-files", "-z"])?;
+    let root = root();
+    files.iter().filter_map(|file| root.join(file).symlink_metadata().ok()?.modified().ok()).max()
 }
 
 fn uncommitted() -> Option<Vec<String>> {

@@ -6,63 +6,58 @@ use super::{history, machine};
 use crate::BoxError;
 use std::fs::File;
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
-
-/// The remark of a line that withdraws the earlier passes of a form.
-const FAILED: &str = "failed";
+use std::path::PathBuf;
+use std::time::SystemTime;
 
 pub struct Journal {
     pub path: PathBuf,
-    /// What is being tested: a commit and a round of seeds. `None` if the files differ from the commit.
+    /// What is being tested: a commit and a round of seeds. `None` if the run's results don't count for a commit.
     pub subject: Option<String>,
+    last_write: Option<SystemTime>,
     /// The lines of earlier runs.
     text: String,
 }
 
 impl Journal {
-    pub fn open() -> Result<Journal, BoxError> {
-        let cache = machine::cache()?;
-        let path = cache.join("journal.txt");
-        let text = std::fs::create_dir_all(cache).and_then(|()| io::read_to_string(open_file(&path)?));
-        let text = text.map_err(|error| format!("{}: {error}", path.display()))?;
-        Ok(Journal { path, subject: subject(), text })
+    /// Unless a run is resumable, only its costs are kept: a developer may have reduced it with variables.
+    pub fn open(is_resumable: bool) -> Result<Journal, BoxError> {
+        let path = machine::cache()?.join("journal.txt");
+        let text = match std::fs::read_to_string(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+            read => read.map_err(|error| format!("{}: {error}", path.display()))?,
+        };
+        Ok(Journal { path, last_write: history::last_write(), subject: subject().filter(|_| is_resumable), text })
     }
 
     /// A line that is not understood was cut off by a crash. Its suite just runs again.
-    fn lines(&self) -> impl DoubleEndedIterator<Item = Line<'_>> {
+    fn lines(&self) -> impl Iterator<Item = Line<'_>> {
         self.text.lines().filter_map(Line::parse)
     }
 
     /// The costs of all that has passed, oldest first.
     pub fn measurements(&self) -> impl Iterator<Item = Line<'_>> {
-        self.lines().filter(|line| line.remark != FAILED).map(|line| Line { remark: "", ..line })
+        self.lines().map(|line| Line { remark: "", ..line })
     }
 
-    /// Whether the form has passed on the present subject, and has not failed since.
     pub fn has_passed(&self, kind: &str, name: &str) -> bool {
-        let newest_first = self.lines().rev().filter(|line| (line.kind, line.name) == (kind, name));
-        newest_first.take_while(|line| line.remark != FAILED).any(|line| Some(line.remark) == self.subject.as_deref())
+        self.lines().any(|line| (line.kind, line.name, Some(line.remark)) == (kind, name, self.subject.as_deref()))
     }
 
     pub fn add(&mut self, kind: &str, outcome: &Outcome) -> io::Result<()> {
         let Some(cost) = outcome.cost else { return Ok(()) };
         // After an edit or a checkout during the run, nobody knows which files the builds and suites have read.
-        if self.subject != subject() {
+        if self.subject.is_some() && (self.subject != subject() || self.last_write != history::last_write()) {
             self.subject = None;
         }
         let remark = match outcome.verdict {
             Verdict::Passed => self.subject.as_deref().unwrap_or(""),
             Verdict::Unchecked(_) => "",
-            Verdict::Skipped(_) => return Ok(()),
-            Verdict::Failed(_) => FAILED,
+            Verdict::Skipped(_) | Verdict::Failed(_) => return Ok(()),
         };
         let line = format!("{}\n", Line { kind, name: outcome.name, cost, remark });
-        open_file(&self.path)?.write_all(line.as_bytes())
+        self.path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+        File::options().create(true).append(true).open(&self.path)?.write_all(line.as_bytes())
     }
-}
-
-fn open_file(path: &Path) -> io::Result<File> {
-    File::options().create(true).append(true).read(true).open(path)
 }
 
 fn subject() -> Option<String> {
@@ -75,7 +70,7 @@ mod tests {
     use super::*;
 
     fn journal(subject: Option<&str>, text: &str) -> Journal {
-        Journal { path: PathBuf::new(), subject: subject.map(str::to_owned), text: text.to_owned() }
+        Journal { path: PathBuf::new(), last_write: None, subject: subject.map(str::to_owned), text: text.to_owned() }
     }
 
     #[test]
@@ -85,12 +80,5 @@ mod tests {
         assert_eq!(passed(Some("c1/0")), [true, false, false, false, false]);
         assert_eq!(passed(Some("c3/0")), [false; 5]);
         assert_eq!(passed(None), [false; 5]);
-    }
-
-    #[test]
-    fn a_failure_withdraws_a_pass_and_is_no_measurement() {
-        let journal = journal(Some("c/0"), "full a 9 9 c/0\nfull a 1 1 failed\nfull b 1 1 failed\nfull b 8 8 c/0\n");
-        assert_eq!(["a", "b"].map(|name| journal.has_passed("full", name)), [false, true]);
-        assert_eq!(journal.measurements().map(|line| line.cost.secs).collect::<Vec<_>>(), [9, 8]);
     }
 }

@@ -36,7 +36,7 @@ Runs the named suites, or all that don't run only by name.
   --for-commit  of the outer suites, runs only those that are chosen for this commit
   --full        runs the long forms
   --part=2/4    runs the second of four shares of the suites
-  --resume      leaves out what has passed on this commit
+  --resume      remembers what passes, and leaves out what has passed on this commit
   --strict      counts a skip as a failure
 These options run nothing:
   --plan        prints what would run, and what must be installed for it
@@ -133,7 +133,7 @@ fn choose_outer(suites: &mut Selection, costs: &Costs) -> Vec<String> {
 
 /// `.ci/run` reads the lines `run:` and `install:`.
 fn print_plan(table: &[Suite], options: &Options, costs: &Costs) -> Result<(), BoxError> {
-    let journal = Journal::open()?;
+    let journal = Journal::open(options.resume)?;
     let (suites, notes) = plan(table, options, costs, &journal);
     let suites = selection::with_builds(table, suites, options.full);
     say(format!("run: {}", spaced(suites.iter().map(|(suite, _)| suite.name))));
@@ -147,12 +147,12 @@ fn print_plan(table: &[Suite], options: &Options, costs: &Costs) -> Result<(), B
 
 fn warn_unless_resumable(options: &Options, journal: &Journal) {
     if options.resume && journal.subject.is_none() {
-        say("what passes is not remembered, because the files are not those of one commit; see `git status`");
+        say("what passes is not remembered, because files differ from the commit or were written during the run");
     }
 }
 
 fn record(table: &[Suite], options: &Options, costs: Costs) -> Result<(), BoxError> {
-    let journal = Journal::open()?;
+    let journal = Journal::open(options.resume)?;
     let mut costs = costs;
     journal.measurements().filter(|line| options.includes(line.name)).for_each(|line| costs.set(line));
     let keys = table::cost_keys(table);
@@ -162,7 +162,7 @@ fn record(table: &[Suite], options: &Options, costs: Costs) -> Result<(), BoxErr
 
 fn run_suites(table: &[Suite], options: &Options, costs: &Costs) -> Result<bool, BoxError> {
     let machine = Machine::examine()?;
-    let mut journal = Journal::open()?;
+    let mut journal = Journal::open(options.resume)?;
     let (suites, notes) = plan(table, options, costs, &journal);
     let mut report = Report { options, machine: &machine, began: Instant::now(), outcomes: Vec::new() };
     let mut runnable = Vec::new();
@@ -196,6 +196,9 @@ fn parse<'a>(words: &[&'a str]) -> Result<Options<'a>, BoxError> {
             "--strict" => options.strict = true,
             "--for-commit" => options.for_commit = true,
             "--resume" => options.resume = true,
+            "--plan" | "--list" | "--record" if !matches!(options.action, Action::Run) => {
+                return Err("give only one of --plan, --list and --record".into());
+            }
             "--plan" => options.action = Action::Plan,
             "--list" => options.action = Action::List,
             "--record" => options.action = Action::Record,
@@ -207,6 +210,9 @@ fn parse<'a>(words: &[&'a str]) -> Result<Options<'a>, BoxError> {
     }
     if options.for_commit && (options.full || !options.names.is_empty()) {
         return Err("--for-commit chooses among all short forms, so it takes neither names nor --full".into());
+    }
+    if options.shard.is_some() && !options.names.is_empty() {
+        return Err("--part divides all suites, so it takes no names".into());
     }
     Ok(options)
 }
@@ -230,7 +236,9 @@ fn execute(suites: &Selection, costs: &Costs, journal: &mut Journal, report: &mu
                 let Some(outcome) = processes.poll()? else { continue };
                 let (suite, form) = named(outcome.name);
                 schedule.finish(suite.name, outcome.verdict == Verdict::Passed);
-                journal.add(form.kind, &outcome)?;
+                if let Err(error) = journal.add(form.kind, &outcome) {
+                    say(format!("cannot remember this result: {}: {error}", journal.path.display()));
+                }
                 if suite.shows_log {
                     say(String::from_utf8_lossy(&std::fs::read(machine.log(suite.name))?).trim_end());
                 }

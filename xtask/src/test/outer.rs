@@ -45,8 +45,8 @@ impl fmt::Display for Decision {
             Decision::Uncommitted => "added for uncommitted changes",
             Decision::Changed => "chosen because their sources have changed lately",
             Decision::InTurn => "chosen in turn",
-            Decision::ChangedButLeftOut => "left out although their sources have changed lately",
-            Decision::LeftOut => "left out",
+            Decision::ChangedButLeftOut => "left to `.ci/run all` although their sources have changed lately",
+            Decision::LeftOut => "left to `.ci/run all`",
         })
     }
 }

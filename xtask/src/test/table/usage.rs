@@ -80,6 +80,7 @@ pub fn users() -> Vec<Suite> {
         suite("monitoring", "the metrics are etcd's, and Prometheus evaluates all alerts and dashboards")
             .outer(&[
                 "tests/monitoring",
+                "tests/tls/lib.py",
                 "contrib/monitoring",
                 "crates/base/profile",
                 "crates/server/telemetry",
@@ -100,6 +101,7 @@ pub fn kubernetes() -> Vec<Suite> {
         suite("kubernetes", "a control plane is switched from etcd to Quorate and back, as docs/kubernetes.md says")
             .outer(&[
                 "tests/kubernetes",
+                "tests/tutorials",
                 "docs/kubernetes.md",
                 "crates/server/web/src/checks.rs",
                 "crates/server/web/src/health.rs",
@@ -183,6 +185,9 @@ pub fn packages() -> Vec<Suite> {
         suite("production", "docs/production.md leads to a secure cluster, whose CAs are replaced under load")
             .outer(&[
                 "tests/production",
+                "tests/packages/boot",
+                "tests/clients",
+                "packaging/build",
                 "docs/production.md",
                 "packaging/debian",
                 "packaging/systemd",
