@@ -10,6 +10,8 @@ use hyper_util::rt::TokioIo;
 use netio::{DialError, Duplex};
 use tls::Connector;
 
+use crate::client::BoxFuture;
+
 /// The largest response body that is accepted.
 const BODY_BYTES_MAX: usize = 1 << 30;
 
@@ -56,6 +58,23 @@ pub fn read_endpoint(text: &str, is_secured: bool) -> Result<Url, String> {
 /// Sends a request to the host of `url`, with TLS if the scheme requires it, and waits for the head of the response.
 /// The URI of the request must be a path without a host.
 pub async fn send(
+    url: &Url,
+    tls: Option<&Connector>,
+    request: Request<Full<Bytes>>,
+) -> Result<Response<Incoming>, Fault> {
+    boxed_exchange(url, tls, request).await
+}
+
+/// Boxed, so that TLS and HTTP are not compiled again in each crate that awaits a request.
+fn boxed_exchange<'a>(
+    url: &'a Url,
+    tls: Option<&'a Connector>,
+    request: Request<Full<Bytes>>,
+) -> BoxFuture<'a, Result<Response<Incoming>, Fault>> {
+    Box::pin(exchange(url, tls, request))
+}
+
+async fn exchange(
     url: &Url,
     tls: Option<&Connector>,
     request: Request<Full<Bytes>>,

@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use hickory_resolver::config::{NameServerConfig, ResolveHosts, ResolverConfig};
 use hickory_resolver::net::{DnsError, NetError};
@@ -210,7 +211,12 @@ impl StubResolver {
         Err(failed.unwrap_or_else(|| LookupError::NoSuchHost { name: name.to_owned() }))
     }
 
-    async fn query(&self, name: &Name, record_type: RecordType) -> Response {
+    /// Boxed, so that the DNS client is compiled once and not in each crate that awaits a lookup.
+    fn query<'a>(&'a self, name: &'a Name, record_type: RecordType) -> BoxFuture<'a, Response> {
+        Box::pin(self.ask_servers(name, record_type))
+    }
+
+    async fn ask_servers(&self, name: &Name, record_type: RecordType) -> Response {
         let mut failed = Response::NoRecords;
         for _round in 0..self.resolv_conf.attempts {
             let mut servers = self.order().into_iter();

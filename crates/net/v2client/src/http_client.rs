@@ -9,7 +9,7 @@ use http::header::{HeaderValue, PROXY_AUTHORIZATION};
 use http::{Request, Response, Uri};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
-use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::{Client, ResponseFuture};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use netio::{ProxyPolicy, ProxyProtocol};
 
@@ -65,10 +65,15 @@ impl HttpClient {
         if let Some(value) = self.proxy_authorization(request.uri()) {
             request.headers_mut().insert(PROXY_AUTHORIZATION, value);
         }
-        self.client.request(request).await.map_err(|error| {
+        self.start(request).await.map_err(|error| {
             let not_sent = error.is_connect();
             HttpError { text: innermost_text(&error), not_sent }
         })
+    }
+
+    /// Not a part of the future of [`Self::send`], with which each calling crate would compile the HTTP client again.
+    fn start(&self, request: Request<Full<Bytes>>) -> ResponseFuture {
+        self.client.request(request)
     }
 
     /// Sends a request and reads the whole response, with a body of at most `max` bytes, within `time`.

@@ -22,7 +22,7 @@ use bytes::Bytes;
 use config::Config;
 use diagnosis::timeline::{COMMIT_HANG_MIN, Moment, STALL_MIN, Timeline};
 pub use files::Certificates;
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use integrity_driver::IntegrityDriver;
 use member::context::MemberContext;
 use member::handle::MemberHandle;
@@ -193,15 +193,15 @@ impl Doctor {
     }
 
     /// What this member tells the others.
-    pub async fn own_facts(self: Arc<Self>, proof: WriteProof) -> Option<MemberFacts> {
+    pub fn own_facts(self: Arc<Self>, proof: WriteProof) -> BoxFuture<'static, Option<MemberFacts>> {
         let doctor = self.clone();
-        self.spawn(async move { doctor.gather_own(proof).await }).await
+        self.spawn(async move { doctor.gather_own(proof).await })
     }
 
     /// The facts of all members that this one can reach. `None` while the member starts or stops.
-    pub async fn facts(self: &Arc<Self>, age_max: Duration) -> Option<ClusterFacts> {
+    pub fn facts(self: &Arc<Self>, age_max: Duration) -> BoxFuture<'static, Option<ClusterFacts>> {
         let doctor = self.clone();
-        self.spawn(async move { doctor.all.get(age_max, doctor.gather_all(WriteProof::Recent)).await }).await
+        self.spawn(async move { doctor.all.get(age_max, doctor.gather_all(WriteProof::Recent)).await })
     }
 
     /// The result of the last [`Doctor::facts`], at once.
@@ -231,8 +231,14 @@ impl Doctor {
     }
 
     /// The work goes on if the caller gives up, so that the next one finds its result.
-    async fn spawn<T: Send + 'static>(&self, work: impl Future<Output = T> + Send + 'static) -> Option<T> {
-        self.running.get()?.0.spawn(work).await.ok()
+    ///
+    /// Boxed, so that the work is not compiled again in each crate that awaits it.
+    fn spawn<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> BoxFuture<'static, Option<T>> {
+        let doctor = self.clone();
+        Box::pin(async move { doctor.running.get()?.0.spawn(work).await.ok() })
     }
 
     async fn gather_all(&self, proof: WriteProof) -> ClusterFacts {

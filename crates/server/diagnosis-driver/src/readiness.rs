@@ -1,7 +1,7 @@
 //! Which members the cluster can count on now. All evidence is younger than the question.
 
 use crate::Doctor;
-use futures_util::future::{OptionFuture, join_all};
+use futures_util::future::{BoxFuture, OptionFuture, join_all};
 use peer::WriteProof;
 use proto::quoratepb::Trial;
 use proto::reports::MemberReadiness;
@@ -15,9 +15,9 @@ const INTERVAL_MIN: Duration = Duration::from_millis(250);
 
 impl Doctor {
     /// `None` while the member starts or stops.
-    pub async fn readiness(self: &Arc<Self>) -> Option<Vec<MemberReadiness>> {
+    pub fn readiness(self: &Arc<Self>) -> BoxFuture<'static, Option<Vec<MemberReadiness>>> {
         let doctor = self.clone();
-        self.spawn(async move { doctor.readiness.get(Duration::ZERO, doctor.check_readiness()).await.0 }).await
+        self.spawn(async move { doctor.readiness.get(Duration::ZERO, doctor.check_readiness()).await.0 })
     }
 
     /// Also returns when the next check may begin.

@@ -19,6 +19,7 @@ pub use srv::SrvError;
 pub use urls::{ResolveError, Resolved, UrlError, resolve_urls};
 
 use std::collections::BTreeSet;
+use std::pin::Pin;
 
 use config::{Config, Discovery, InitialCluster, Url, V3Discovery, quote};
 use node::boot::BootError;
@@ -81,20 +82,25 @@ impl DiscoveryError {
     }
 }
 
+/// Boxed, so that the clients of the discovery services are not compiled again in each crate that awaits them.
+type Search<'a, T> = Pin<Box<dyn Future<Output = Result<T, DiscoveryError>> + 'a>>;
+
 /// Finds and checks the members at the first start.
-pub async fn initial_cluster(config: &Config, resolver: &StubResolver) -> Result<Bootstrap, DiscoveryError> {
-    verify_and_join(config, resolver, configured(config, resolver).await?).await
+pub fn initial_cluster<'a>(config: &'a Config, resolver: &'a StubResolver) -> Search<'a, Bootstrap> {
+    Box::pin(async move { verify_and_join(config, resolver, configured(config, resolver).await?).await })
 }
 
 /// The peer URLs of a cluster that a proxy serves. The process need not be a member, and registers nowhere.
-pub async fn peer_urls(config: &Config, resolver: &StubResolver) -> Result<Vec<String>, DiscoveryError> {
-    let cluster = match &config.discovery {
-        Discovery::Url(service) => by_url::members(service).await?,
-        Discovery::Srv(srv) => parse(&srv::members(config, srv, resolver).await?.join(","))?,
-        Discovery::Static | Discovery::Registry(_) => parse(&config.initial_cluster)?,
-    };
-    let urls: BTreeSet<String> = cluster.values().flatten().map(ToString::to_string).collect();
-    Ok(urls.into_iter().collect())
+pub fn peer_urls<'a>(config: &'a Config, resolver: &'a StubResolver) -> Search<'a, Vec<String>> {
+    Box::pin(async move {
+        let cluster = match &config.discovery {
+            Discovery::Url(service) => by_url::members(service).await?,
+            Discovery::Srv(srv) => parse(&srv::members(config, srv, resolver).await?.join(","))?,
+            Discovery::Static | Discovery::Registry(_) => parse(&config.initial_cluster)?,
+        };
+        let urls: BTreeSet<String> = cluster.values().flatten().map(ToString::to_string).collect();
+        Ok(urls.into_iter().collect())
+    })
 }
 
 fn parse(text: &str) -> Result<InitialCluster, DiscoveryError> {

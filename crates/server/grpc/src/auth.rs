@@ -92,7 +92,10 @@ impl AuthService {
 macro_rules! proposed {
     ($self:ident, $credentials:ident, $name:ident, $field:ident, $message:expr) => {{
         let message = $message;
-        match $credentials.propose(&$self.handle, Op::$name, |entry| entry.$field = Some(message)).await? {
+        // One type for all calls, so that the path of a proposal is not compiled again for each.
+        let fill: Box<dyn FnOnce(&mut proto::etcdserverpb::InternalRaftRequest) + Send> =
+            Box::new(|entry| entry.$field = Some(message));
+        match $credentials.propose(&$self.handle, Op::$name, fill).await? {
             ApplyResponse::$name(mut response) => {
                 $self.handle.fill_header_ids(&mut response.header);
                 Ok(Response::new(response))

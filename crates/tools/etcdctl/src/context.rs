@@ -52,7 +52,7 @@ pub fn run(invocation: &Invocation, work: impl AsyncFnOnce(&Context) -> Result<(
     block_on(Box::pin(async { work(&open_boxed(invocation).await?).await }))
 }
 
-/// Futures are boxed so that the runtime and [`Context::open`] are compiled once, not for each command.
+/// Futures are boxed so that the runtime, the login and [`Context::open`] are compiled once, not for each command.
 type Step<'a, T> = Pin<Box<dyn Future<Output = Result<T, Exit>> + 'a>>;
 
 fn open_boxed(invocation: &Invocation) -> Step<'_, Context> {
@@ -283,8 +283,8 @@ impl Context {
 }
 
 /// A failed login has the exit code of a failed connection.
-async fn log_in(client: &Client) -> Result<(), Exit> {
-    client.login().await.map_err(|error| Exit::new(BAD_CONNECTION, error))
+fn log_in(client: &Client) -> Step<'_, ()> {
+    Box::pin(async { client.login().await.map_err(|error| Exit::new(BAD_CONNECTION, error)) })
 }
 
 /// The user from `--user`. The password comes from `--password`, from `--user` or from the terminal.

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http_body::Body;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
@@ -133,8 +134,7 @@ impl HttpClient {
                 outcome => return outcome,
             }
         }
-        // Boxed, so that the state of a TLS handshake is not a part of every request.
-        let sender = Box::pin(self.connect(url, self.dialing.write_timeout)).await?;
+        let sender = self.connect(url, self.dialing.write_timeout).await?;
         self.request_on(url, sender, request, max).await
     }
 
@@ -168,15 +168,24 @@ impl HttpClient {
     }
 
     /// Opens a connection. It is closed when the sender and the response were dropped.
-    async fn connect(&self, url: &PeerUrl, write_timeout: Duration) -> Result<SendRequest<RequestBody>, HttpError> {
-        let connection = connect(url, &self.dialing, write_timeout).await.map_err(HttpError::Connect)?;
-        let (sender, connection) =
-            http1::Builder::new().title_case_headers(true).handshake(TokioIo::new(connection)).await?;
-        tokio::spawn(async move {
-            // The request returns the error.
-            let _ended = connection.await;
-        });
-        Ok(sender)
+    ///
+    /// Boxed, so that the state of a TLS handshake is not a part of every request, and so that TLS and HTTP are not
+    /// compiled again in each crate that awaits a request.
+    fn connect<'a>(
+        &'a self,
+        url: &'a PeerUrl,
+        write_timeout: Duration,
+    ) -> BoxFuture<'a, Result<SendRequest<RequestBody>, HttpError>> {
+        Box::pin(async move {
+            let connection = connect(url, &self.dialing, write_timeout).await.map_err(HttpError::Connect)?;
+            let (sender, connection) =
+                http1::Builder::new().title_case_headers(true).handshake(TokioIo::new(connection)).await?;
+            tokio::spawn(async move {
+                // The request returns the error.
+                let _ended = connection.await;
+            });
+            Ok(sender)
+        })
     }
 
     fn take_idle(&self, url: &PeerUrl) -> Option<SendRequest<RequestBody>> {

@@ -34,6 +34,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::Client;
+use futures_util::future::BoxFuture;
 use httpserver::{ConnectionLimiter, CountFiles, Excess};
 
 use self::http_pages::HttpPages;
@@ -91,7 +92,17 @@ pub struct Options {
 }
 
 /// Serves on these listeners until `stop` is set. Errs if an endpoint is invalid.
-pub async fn serve(
+///
+/// Boxed, so that the proxy is not compiled again in the crate that awaits it.
+pub fn serve(
+    options: Options,
+    listeners: Vec<Listener>,
+    stop: tokio::sync::watch::Receiver<bool>,
+) -> BoxFuture<'static, Result<(), client::Error>> {
+    Box::pin(run(options, listeners, stop))
+}
+
+async fn run(
     options: Options,
     listeners: Vec<Listener>,
     stop: tokio::sync::watch::Receiver<bool>,
