@@ -4,7 +4,6 @@ use super::Method;
 use super::pem::{self, Block};
 use crate::TokenOptionsError;
 use p521::ecdsa::signature::{Signer as _, Verifier as _};
-use pkcs8::der::Decode;
 use pkcs8::{ObjectIdentifier, PrivateKeyInfo, SubjectPublicKeyInfoRef};
 use ring::hmac;
 use ring::rand::SystemRandom;
@@ -167,15 +166,12 @@ fn verifier(method: Method, public: Vec<u8>) -> Option<Verifier> {
 
 /// The public key in a block, which holds the key itself or a certificate.
 fn spki(block: &Block, kind: ObjectIdentifier) -> Option<(Vec<u8>, Option<ObjectIdentifier>)> {
-    let certificate;
-    let encoded;
     let key = match SubjectPublicKeyInfoRef::try_from(block.bytes.as_slice()) {
         Ok(key) => key,
         Err(_) => {
-            use x509_cert::der::Encode;
-            certificate = x509_cert::Certificate::from_der(&block.bytes).ok()?;
-            encoded = certificate.tbs_certificate.subject_public_key_info.to_der().ok()?;
-            SubjectPublicKeyInfoRef::try_from(encoded.as_slice()).ok()?
+            let (rest, certificate) = x509_parser::parse_x509_certificate(&block.bytes).ok()?;
+            let encoded = rest.is_empty().then_some(certificate.tbs_certificate.subject_pki.raw)?;
+            SubjectPublicKeyInfoRef::try_from(encoded).ok()?
         }
     };
     if key.algorithm.oid != kind {
