@@ -1,7 +1,7 @@
 //! Decides which suite starts next. It reads no clock and starts nothing itself.
 //!
-//! Builds come first, then the longest suites, so that no long one is left to run alone at the end. Suites that need
-//! the machine for themselves come last.
+//! Builds come first, then the suites with the most CPU time. Light suites fit beside those, while heavy ones that were left
+//! to the end would have to run one by one. Suites that need the machine for themselves come last.
 
 use super::cost::{Cost, Costs};
 use super::suite::{Form, Load, Need, Suite};
@@ -90,7 +90,7 @@ pub struct Schedule {
 
 impl Schedule {
     pub fn new(mut jobs: Vec<Job>) -> Schedule {
-        jobs.sort_by_key(|job| (job.load == Load::Alone, !job.is_build, Reverse(job.secs())));
+        jobs.sort_by_key(|job| (job.load == Load::Alone, !job.is_build, Reverse(job.cost.cpu_secs)));
         Schedule { waiting: jobs, running: Vec::new(), passed: Vec::new() }
     }
 
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_start_first_and_small_ones_fill_the_rest() {
+    fn the_heaviest_start_first_and_small_ones_fill_the_rest() {
         let jobs = vec![shared("small", 1, 50), shared("middle", 5, 100), shared("long", 9, 120)];
         let mut schedule = Schedule::new(jobs);
         assert_eq!(starts_after(&mut schedule, &[]), ["long", "small"]);
