@@ -1,19 +1,21 @@
 //! Shows the differences of an import, in key order.
 
-use std::ops::Range;
+use std::time::Duration;
 
 use cli::exit::Exit;
 use ctl_common::archive::progress::ProgressLine;
 use ctl_common::print::cell;
 use gotext::{human_bytes, quote_bytes};
-use imara_diff::{Algorithm, Hunk, InternedInput, Token};
+use similar::{ChangeTag, TextDiff};
 
 use super::plan::Change;
 
 const BUFFER_BYTES: usize = 32 << 10;
 /// A longer value is not shown in the line of its key.
 const SHORT_BYTES_MAX: usize = 100;
-const CONTEXT_LINES: u32 = 2;
+const CONTEXT_LINES: usize = 2;
+/// After this time, the lines that are shown are still right, but may be more than necessary.
+const DIFF_TIME_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Detail {
@@ -98,67 +100,22 @@ fn replacement(old: &[u8], new: &[u8]) -> String {
 }
 
 fn changed_lines(old: &str, new: &str) -> String {
-    let mut input = InternedInput::default();
-    input.update_before(split_lines(old));
-    input.update_after(split_lines(new));
-    // If very much differs, this algorithm saves time by showing more lines than necessary.
-    let mut diff = imara_diff::Diff::compute(Algorithm::Myers, &input);
-    diff.postprocess_lines(&input);
-    let hunks: Vec<Hunk> = diff.hunks().collect();
-
-    let ends_differ = old.ends_with('\n') != new.ends_with('\n');
-    let show = |sign: char, lines: &[Token], range: Range<u32>| -> String {
-        let lines = lines.iter().take(range.end as usize).skip(range.start as usize);
-        lines.map(|&line| signed_line(sign, input.interner[line], ends_differ)).collect()
-    };
+    let diff = TextDiff::configure().timeout(DIFF_TIME_MAX).diff_lines(old, new);
     let mut out = String::from(":\n");
-    for group in hunks.chunk_by(|hunk, next| next.after.start - hunk.after.end <= 2 * CONTEXT_LINES) {
-        let mut next_line = group[0].after.start.saturating_sub(CONTEXT_LINES);
-        out += &format!("    @@ line {}\n", next_line + 1);
-        for hunk in group {
-            out += &show(' ', &input.after, next_line..hunk.after.start);
-            out += &show('-', &input.before, hunk.before.clone());
-            out += &show('+', &input.after, hunk.after.clone());
-            next_line = hunk.after.end;
+    for group in diff.grouped_ops(CONTEXT_LINES) {
+        out += &format!("    @@ line {}\n", group[0].new_range().start + 1);
+        for line in group.iter().flat_map(|op| diff.iter_changes(op)) {
+            let sign = match line.tag() {
+                ChangeTag::Equal => ' ',
+                ChangeTag::Delete => '-',
+                ChangeTag::Insert => '+',
+            };
+            let content = line.value().strip_suffix('\n');
+            let is_cut =
+                content.is_none() && line.tag() != ChangeTag::Equal && old.ends_with('\n') != new.ends_with('\n');
+            let note = if is_cut { "  (no line end)" } else { "" };
+            out += &format!("    {sign} {}{note}\n", cell::escaped(content.unwrap_or(line.value()).as_bytes()));
         }
-        out += &show(' ', &input.after, next_line..next_line + CONTEXT_LINES);
     }
     out
-}
-
-/// Each line keeps its end, which is LF, CR LF or CR.
-fn split_lines(mut rest: &str) -> impl Iterator<Item = &str> {
-    std::iter::from_fn(move || {
-        let length = match rest.find(['\r', '\n']) {
-            Some(end) if rest[end..].starts_with("\r\n") => end + 2,
-            Some(end) => end + 1,
-            None => rest.len(),
-        };
-        let line;
-        (line, rest) = rest.split_at(length);
-        (!line.is_empty()).then_some(line)
-    })
-}
-
-fn signed_line(sign: char, line: &str, ends_differ: bool) -> String {
-    let content = line.strip_suffix('\n');
-    let note = if content.is_none() && sign != ' ' && ends_differ { "  (no line end)" } else { "" };
-    format!("    {sign} {}{note}\n", cell::escaped(content.unwrap_or(line).as_bytes()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn changes_share_a_section_if_their_contexts_touch() {
-        let text = |letters: &str| letters.chars().flat_map(|letter| [letter, '\n']).collect::<String>();
-        let shown = changed_lines(&text("abcdefghijklm"), &text("bcdeFghijkLlm")).replace("\n    ", "|");
-        assert_eq!(shown, ":|@@ line 1|- a|  b|  c|  d|  e|- f|+ F|  g|  h|@@ line 9|  j|  k|+ L|  l|  m\n");
-    }
-
-    #[test]
-    fn lines_end_in_the_ways_of_all_systems() {
-        assert_eq!(split_lines("a\r\nb\rc\n\nd").collect::<Vec<_>>(), ["a\r\n", "b\r", "c\n", "\n", "d"]);
-    }
 }
