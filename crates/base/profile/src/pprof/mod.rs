@@ -112,7 +112,8 @@ impl Encoder {
         let function_id = *self.functions.entry(key).or_insert(next);
         if function_id == next {
             let (name, filename) = (self.string(&symbol.name), self.string(&symbol.file));
-            self.message.function.push(Function { id: next, name, system_name: name, filename });
+            // If both names are equal, pprof takes `<Type as Trait>` for the arguments of a C++ template, and drops it.
+            self.message.function.push(Function { id: next, name, system_name: 0, filename });
         }
         Line { function_id, line: symbol.line }
     }
