@@ -46,7 +46,8 @@ pub fn source() -> Vec<Suite> {
             .needs(&[Registry, CargoLock, Built(Build::Debug), Installed("references"), Installed("etcd-3.4")])
             .shows_log()
             .short(Shared, "tests/cargo-test"),
-        suite("fmt", "the Rust code is formatted").short(Background,
+        suite("fmt", "the Rust code is formatted").short(
+            Background,
             "for folder in . recipes/rust tests/clients/rust crates/core/*/fuzz; do
                (cd $folder && cargo fmt --check $([ $folder != . ] || echo --all))
              done",
@@ -55,18 +56,19 @@ pub fn source() -> Vec<Suite> {
         suite("user-features", "the programs and the crate `client` compile with the features that users build")
             .needs(&[Registry])
             .short(Background, "tests/user-features"),
-        suite("codegen", "generated code is fresh").needs(&[Registry, CargoLock]).short(Background,
-            "{xtask} codegen --check",
-        ),
-        suite("cargo-features", "the tests of one crate reuse the build of all").needs(&[Registry]).short(Background,
-            "{xtask} features",
-        ),
-        suite("layers", "crates depend on each other only in the permitted order").needs(&[Registry]).short(Background,
-            "{xtask} layers",
-        ),
-        suite("dependencies", "the licences, sources and duplicates of all dependencies are those that deny.toml permits")
+        suite("codegen", "generated code is fresh")
+            .needs(&[Registry, CargoLock])
+            .short(Background, "{xtask} codegen --check"),
+        suite("cargo-features", "the tests of one crate reuse the build of all")
+            .needs(&[Registry])
+            .short(Background, "{xtask} features"),
+        suite("layers", "crates depend on each other only in the permitted order")
+            .needs(&[Registry])
+            .short(Background, "{xtask} layers"),
+        suite("dependencies", "deny.toml permits the licences, sources and duplicates of all dependencies")
             .needs(&[Registry, Installed("release-tools")])
-            .short(Background,
+            .short(
+                Background,
                 "{cache}/release-tools/bin/cargo-deny --locked check --deny warnings licenses sources bans",
             ),
         suite("advisories", "no dependency has a known vulnerability, if the database of advisories can be downloaded")
@@ -74,7 +76,8 @@ pub fn source() -> Vec<Suite> {
             .short(Background, "packaging/advisories"),
         suite("workflows", "the GitHub workflows pass actionlint, and their commands are scripts of this repository")
             .needs(&[Installed("release-tools"), Program("shellcheck")])
-            .short(Background,
+            .short(
+                Background,
                 "{cache}/release-tools/bin/actionlint .github/workflows/*.yml
                  if grep 'uses: [^.]' .github/workflows/*.yml | grep -vE '@[0-9a-f]{40} '; then
                    echo 'these actions are not pinned by commit' && exit 1
@@ -84,45 +87,27 @@ pub fn source() -> Vec<Suite> {
                  done",
             ),
         suite("links", "the links of the documentation lead somewhere").short(Background, "{xtask} links"),
-        suite("python", "typed Python code has no errors").needs(&[Installed("python")]).short(Background,
-            "export PATH={cache}/venv/bin:$PATH MYPY_CACHE_DIR={cache}/mypy
-             types() { mypy --disallow-untyped-defs --scripts-are-modules \"$@\"; }
-             types --ignore-missing-imports recipes/python
-             types tests/harness.py tests/archive/{*.py,run,cost}
-             MYPYPATH=tests types tests/released/{*.py,run}
-             MYPYPATH=tests types tests/misbehaving-clients/{*.py,run}
-             MYPYPATH=tests types tests/contention/{*.py,run}
-             MYPYPATH=tests types tests/million-keys/run
-             MYPYPATH=tests types tests/key-index/run
-             MYPYPATH=tests types tests/damage/{*.py,run}
-             MYPYPATH=tests types tests/doctor/{*.py,run}
-             MYPYPATH=tests types tests/autopilot/{*.py,run}
-             MYPYPATH=tests types tests/services/{*.py,run,cost}
-             MYPYPATH=tests:tests/kubernetes types tests/chart/{*.py,run,render}
-             MYPYPATH=tests types tests/production/{*.py,run}
-             MYPYPATH=tests types tests/wakeups/run
-             MYPYPATH=tests types tests/kubernetes/upstream/{run,recorder/etcd}
-             MYPYPATH=tests:tests/tutorials types --follow-imports=silent tests/kubernetes/{measure,programs.py,failover.py}
-             ruff check --no-cache --ignore E402 tests/wakeups/run tests/kubernetes/{measure,programs.py,failover.py,upstream/{run,recorder/etcd}}
-             ruff check --no-cache --ignore E402 tests/chart/{*.py,run,render} tests/{key-index,million-keys}/run
-             ruff check --no-cache --ignore E402 tests/harness.py tests/{autopilot,contention,damage,doctor,misbehaving-clients,monitoring,production,released}/{*.py,run}
-             ruff check --no-cache --ignore E402 tests/services/{*.py,run,cost}",
-        ),
+        suite("python", "typed Python code has no errors")
+            .needs(&[Installed("python")])
+            .short(Background, "tests/python-lint"),
         suite("console-types", "the console's modules have the right types")
             .needs(&[Installed("console")])
             .short(Background, "{cache}/console/node_modules/.bin/tsc -p tests/console"),
-        suite("go-vet", "the Go code that starts servers has no warnings")
-            .needs(&[Registry, Program("go")]).short(Background,
-                "cd tests/kubernetes/upstream
+        suite("go-vet", "the Go code that starts servers has no warnings").needs(&[Registry, Program("go")]).short(
+            Background,
+            "cd tests/kubernetes/upstream
                  diff <(gofmt -l server envtest ../../clients/go/failover) /dev/null
                  go vet -C ../../clients/go ./failover
                  go vet go.etcd.io/etcd/server/v3/embed",
-            ),
-        suite("shellcheck", "the scripts that run the tests and make a release have no warnings").needs(&[Program("shellcheck")]).short(Background,
-            "shellcheck .ci/run xtask/src/test/*.sh tests/{cargo-test,clippy,environment,install,user-features} \\
-             tests/{harness.sh,console/install} \\
-             tests/{arm64,fuzz,sanitizer}/run tests/packages/publish tests/kubernetes/upstream/build \\
-             packaging/{advisories,architecture,build,publish,release,sbom,version} crates/tools/etcdutl/src/setup/install.sh",
         ),
+        suite("shellcheck", "the scripts that run the tests and make a release have no warnings")
+            .needs(&[Program("shellcheck")])
+            .short(
+                Background,
+                "shellcheck .ci/run xtask/src/test/*.sh crates/tools/etcdutl/src/setup/install.sh \\
+                 tests/{cargo-test,clippy,environment,install,python-lint,user-features,harness.sh,console/install} \\
+                 tests/{arm64,fuzz,sanitizer}/run tests/packages/publish tests/kubernetes/upstream/build \\
+                 packaging/{advisories,architecture,build,publish,release,sbom,version}",
+            ),
     ]
 }
