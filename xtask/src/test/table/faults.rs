@@ -41,7 +41,7 @@ pub fn faults() -> Vec<Suite> {
         )
         .needs(&[Built(Build::Debug), CargoLock, Installed("references")])
         .full(
-            Alone,
+            Shared,
             "QUORATE_SEEDS=$(seeds 0)..$(seeds 300) \\
                    cargo test --test programs comparison::what_works_at_a_member | tee $TMPDIR/out
                  grep -q 'ok. 1 passed' $TMPDIR/out
@@ -95,7 +95,8 @@ pub fn faults() -> Vec<Suite> {
             .short(Shared, "{debug}/operator-real --ours {debug} {3.5} {3.7} --from 40 --seeds 6 --jobs 4")
             .full(
                 Shared,
-                "{checked}/operator-real --ours {checked} {3.5} {3.7} {previous} --from $(seeds 1) --minutes 60",
+                "{checked}/operator-real --ours {checked} {3.5} {3.7} {previous} --from $(seeds 1) \\
+                 --minutes 30 --jobs 6",
             ),
         suite("operator-procedures", "what people do to the files works wherever it works with etcd")
             .needs(&[Root, Program("nft"), Program("setpriv")])
@@ -109,7 +110,7 @@ pub fn faults() -> Vec<Suite> {
             .short(Shared, "{debug}/operator-real --answers --ours {debug} {3.7} --from 9 --seeds 3")
             .full(
                 Shared,
-                "{checked}/operator-real --answers --ours {checked} {3.7} --from $(seeds 1) --minutes 60 --jobs 6",
+                "{checked}/operator-real --answers --ours {checked} {3.7} --from $(seeds 1) --minutes 30 --jobs 12",
             ),
         suite(
             "operator-upgrade",
