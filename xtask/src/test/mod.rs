@@ -103,7 +103,7 @@ fn plan<'a>(table: &'a [Suite], options: &Options, costs: &Costs, journal: &Jour
     }
     // Before anything is left out that has passed, so that a suite stays in its shard.
     if let Some(shard) = options.shard {
-        suites = shard.of(suites, costs);
+        suites = shard.of(suites, |suites| selection::duration_secs(table, suites, options.full, costs));
     }
     if options.resume {
         let count = suites.len();
@@ -138,8 +138,8 @@ fn print_plan(table: &[Suite], options: &Options, costs: &Costs) -> Result<(), B
     let suites = selection::with_builds(table, suites, options.full);
     say(format!("run: {}", spaced(suites.iter().map(|(suite, _)| suite.name))));
     say(format!("install: {}", spaced(selection::parts(&suites))));
-    let secs: u64 = suites.iter().map(|(suite, form)| Job::of(suite, form, costs).machine_secs()).sum();
-    say(format!("work: {} min of two cores, by {}", secs.div_ceil(60), cost::FILE));
+    let minutes = selection::duration_secs(table, &suites, options.full, costs).div_ceil(60);
+    say(format!("time: about {minutes} min on two cores with all builds, by {}", cost::FILE));
     notes.iter().for_each(say);
     warn_unless_resumable(options, &journal);
     Ok(())

@@ -3,7 +3,7 @@
 use super::cost::{Costs, INSTALL};
 use super::outer::Candidate;
 use super::schedule::Job;
-use super::suite::{Build, Form, Need, Suite, Tier};
+use super::suite::{Build, Form, Load, Need, Suite, Tier};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
@@ -35,6 +35,21 @@ pub fn parts(suites: &Selection) -> BTreeSet<&'static str> {
     suites.iter().flat_map(|(suite, form)| suite.parts_of(form)).collect()
 }
 
+/// How long the suites and their builds take on two cores, if nothing is built yet.
+pub fn duration_secs(table: &[Suite], suites: &Selection, full: bool, costs: &Costs) -> u64 {
+    let (mut in_sequence, mut side_by_side, mut longest) = (0, 0, 0);
+    for (suite, form) in with_builds(table, suites.clone(), full) {
+        let job = Job::of(suite, form, costs);
+        if suite.is_build() || form.load == Load::Alone {
+            in_sequence += job.machine_secs();
+        } else {
+            side_by_side += job.machine_secs();
+            longest = longest.max(job.secs());
+        }
+    }
+    in_sequence + side_by_side.max(longest)
+}
+
 /// One of several runs that share the suites.
 #[derive(Clone, Copy)]
 pub struct Shard {
@@ -51,17 +66,15 @@ impl Shard {
         (1..=shard.count).contains(&shard.number).then_some(shard)
     }
 
-    /// From the most expensive suite down, each goes to the shard that has the least work so far.
-    pub fn of<'a>(self, mut suites: Selection<'a>, costs: &Costs) -> Selection<'a> {
-        let work = |&(suite, form): &(&Suite, &Form)| Job::of(suite, form, costs).machine_secs();
-        suites.sort_by_key(|suite| Reverse(work(suite)));
-        let mut totals = vec![0; self.count];
-        suites.retain(|suite| {
-            let least = (0..self.count).min_by_key(|&index| totals[index]).expect("there is a shard");
-            totals[least] += work(suite);
-            least + 1 == self.number
-        });
-        suites
+    /// From the longest suite down, each goes to the shard that is the shortest with it.
+    pub fn of<'a>(self, mut suites: Selection<'a>, duration_secs: impl Fn(&Selection) -> u64) -> Selection<'a> {
+        suites.sort_by_cached_key(|&suite| Reverse(duration_secs(&vec![suite])));
+        let mut shards = vec![Selection::new(); self.count];
+        for suite in suites {
+            let shortest = shards.iter_mut().min_by_key(|shard| duration_secs(&[shard, &[suite][..]].concat()));
+            shortest.expect("there is a shard").push(suite);
+        }
+        shards.swap_remove(self.number - 1)
     }
 }
 
@@ -79,7 +92,7 @@ pub fn with_builds<'a>(table: &'a [Suite], mut suites: Selection<'a>, full: bool
 
 #[cfg(test)]
 mod tests {
-    use super::super::suite::{Load, suite};
+    use super::super::suite::suite;
     use super::*;
 
     fn table() -> Vec<Suite> {
@@ -116,11 +129,22 @@ mod tests {
     }
 
     #[test]
-    fn each_suite_is_in_one_shard_and_the_shards_have_equal_work() {
+    fn a_suite_that_waits_hides_other_work_but_neither_builds_nor_measurements() {
+        let mut table = table();
+        table.push(suite("waits", "").full(Load::Shared, "{debug}"));
+        table.push(suite("measures", "").full(Load::Alone, "{debug}"));
+        let costs = "short build-debug 9 8\nfull waits 500 10\nfull measures 30 1\nfull full 40 40";
+        let suites = select(&table, &["waits", "measures", "full"], true);
+        assert_eq!(duration_secs(&table, &suites, true, &Costs::parse(costs).unwrap()), 4 + 500 + 30);
+    }
+
+    #[test]
+    fn each_suite_is_in_one_shard_and_the_shards_take_equally_long() {
         let table = table();
         let costs = Costs::parse("full both 60 60\nshort short 100 100\nfull full 40 40").unwrap();
+        let sum = |suites: &Selection| suites.iter().map(|(suite, form)| costs.of(form.kind, suite.name).secs).sum();
         let names = |text| -> Vec<&str> {
-            let shard = Shard::parse(text).unwrap().of(select(&table, &[], true), &costs);
+            let shard = Shard::parse(text).unwrap().of(select(&table, &[], true), sum);
             shard.iter().map(|(suite, _)| suite.name).collect()
         };
         assert_eq!(["1/2", "2/2"].map(names), [vec!["short"], vec!["both", "full"]]);
