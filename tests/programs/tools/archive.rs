@@ -418,7 +418,7 @@ fn a_snapshot_file_is_written_for_the_release_that_reads_it() {
     ] {
         site.succeeds(&format!("etcdutl archive restore archive --snapshot-file {release}.db --for-version {release}"));
         let Some(etcd) = std::env::var_os(variable).map(PathBuf::from) else {
-            eprintln!("SKIPPED: {variable} is not set");
+            testkit::skip(&format!("{variable} is not set"));
             continue;
         };
         let (port, tool) = (free_ports(2), etcd.with_file_name(tool));

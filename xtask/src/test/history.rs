@@ -3,8 +3,8 @@
 
 use super::outer::History;
 use crate::root;
+use std::os::unix::fs::MetadataExt;
 use std::process::{Command, Stdio};
-use std::time::SystemTime;
 
 /// A source has changed lately if one of this many commits has changed it. Several commits often land together.
 const RECENT_COMMITS: usize = 50;
@@ -28,11 +28,16 @@ pub fn clean_commit() -> Option<String> {
     uncommitted()?.is_empty().then(|| commit.trim().to_owned())
 }
 
-/// When a tracked file was last written. This also reveals an edit that has been undone.
-pub fn last_write() -> Option<SystemTime> {
+/// When a tracked file was last changed, in seconds and nanoseconds. This also reveals an edit that has been undone, even
+/// if its modification time was restored.
+pub fn last_write() -> Option<(i64, i64)> {
     let files = paths(&["ls-files", "-z"])?;
     let root = root();
-    files.iter().filter_map(|file| root.join(file).symlink_metadata().ok()?.modified().ok()).max()
+    files
+        .iter()
+        .filter_map(|file| root.join(file).symlink_metadata().ok())
+        .map(|file| (file.ctime(), file.ctime_nsec()))
+        .max()
 }
 
 fn uncommitted() -> Option<Vec<String>> {

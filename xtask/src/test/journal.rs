@@ -7,26 +7,29 @@ use crate::BoxError;
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::PathBuf;
-use std::time::SystemTime;
+
+/// Precedes the subject in the line of a suite that has failed.
+const FAILED: &str = "failed:";
 
 pub struct Journal {
     pub path: PathBuf,
     /// What is being tested: a commit and a round of seeds. `None` if the run's results don't count for a commit.
     pub subject: Option<String>,
-    last_write: Option<SystemTime>,
+    last_write: Option<(i64, i64)>,
+    is_resumable: bool,
     /// The lines of earlier runs.
     text: String,
 }
 
 impl Journal {
-    /// Unless a run is resumable, only its costs are kept: a developer may have reduced it with variables.
+    /// Unless a run is resumable, its passes don't count: a developer may have reduced it with variables.
     pub fn open(is_resumable: bool) -> Result<Journal, BoxError> {
         let path = machine::cache()?.join("journal.txt");
         let text = match std::fs::read_to_string(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
             read => read.map_err(|error| format!("{}: {error}", path.display()))?,
         };
-        Ok(Journal { path, last_write: history::last_write(), subject: subject().filter(|_| is_resumable), text })
+        Ok(Journal { path, last_write: history::last_write(), subject: subject(), is_resumable, text })
     }
 
     /// A line that is not understood was cut off by a crash. Its suite just runs again.
@@ -36,11 +39,18 @@ impl Journal {
 
     /// The costs of all that has passed, oldest first.
     pub fn measurements(&self) -> impl Iterator<Item = Line<'_>> {
-        self.lines().map(|line| Line { remark: "", ..line })
+        self.lines().filter(|line| !line.remark.starts_with(FAILED)).map(|line| Line { remark: "", ..line })
+    }
+
+    /// Whether each run of a suite on this subject has passed, oldest first.
+    pub fn results(&self, kind: &str, name: &str) -> Vec<bool> {
+        let is_of_subject = |line: &Line| Some(line.remark.trim_start_matches(FAILED)) == self.subject.as_deref();
+        let runs = self.lines().filter(|line| (line.kind, line.name) == (kind, name) && is_of_subject(line));
+        runs.map(|line| !line.remark.starts_with(FAILED)).collect()
     }
 
     pub fn has_passed(&self, kind: &str, name: &str) -> bool {
-        self.lines().any(|line| (line.kind, line.name, Some(line.remark)) == (kind, name, self.subject.as_deref()))
+        self.results(kind, name).last() == Some(&true)
     }
 
     pub fn add(&mut self, kind: &str, outcome: &Outcome) -> io::Result<()> {
@@ -49,10 +59,11 @@ impl Journal {
         if self.subject.is_some() && (self.subject != subject() || self.last_write != history::last_write()) {
             self.subject = None;
         }
-        let remark = match outcome.verdict {
-            Verdict::Passed => self.subject.as_deref().unwrap_or(""),
-            Verdict::Unchecked(_) => "",
-            Verdict::Skipped(_) | Verdict::Failed(_) => return Ok(()),
+        let remark = &match (&outcome.verdict, &self.subject) {
+            (Verdict::Passed, Some(subject)) if self.is_resumable => subject.clone(),
+            (Verdict::Passed | Verdict::Unchecked(_), _) => String::new(),
+            (Verdict::Failed(_), Some(subject)) => format!("{FAILED}{subject}"),
+            (Verdict::Skipped(_) | Verdict::Failed(_), _) => return Ok(()),
         };
         let line = format!("{}\n", Line { kind, name: outcome.name, cost, remark });
         self.path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
@@ -70,7 +81,21 @@ mod tests {
     use super::*;
 
     fn journal(subject: Option<&str>, text: &str) -> Journal {
-        Journal { path: PathBuf::new(), last_write: None, subject: subject.map(str::to_owned), text: text.to_owned() }
+        Journal {
+            path: PathBuf::new(),
+            last_write: None,
+            is_resumable: true,
+            subject: subject.map(str::to_owned),
+            text: text.to_owned(),
+        }
+    }
+
+    #[test]
+    fn a_later_failure_cancels_a_pass_and_is_no_measurement() {
+        let journal = journal(Some("c/0"), "full a 9 9 c/0\nfull a 1 1 failed:c/0\nfull a 1 1 failed:other/0");
+        assert_eq!(journal.results("full", "a"), [true, false]);
+        assert!(!journal.has_passed("full", "a"));
+        assert_eq!(Vec::from_iter(journal.measurements().map(|line| line.cost.secs)), [9]);
     }
 
     #[test]

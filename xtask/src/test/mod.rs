@@ -106,6 +106,8 @@ fn plan<'a>(table: &'a [Suite], options: &Options, costs: &Costs, journal: &Jour
         suites = shard.of(suites, |suites| selection::duration_secs(table, suites, options.full, costs));
     }
     if options.resume {
+        let failed = suites.iter().filter(|(suite, form)| journal.results(form.kind, suite.name).contains(&false));
+        notes.extend(failed.map(|(suite, _)| format!("{} has failed before on this commit", suite.name)));
         let count = suites.len();
         suites.retain(|(suite, form)| !journal.has_passed(form.kind, suite.name));
         let passed = count - suites.len();
