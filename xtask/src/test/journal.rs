@@ -13,10 +13,11 @@ const FAILED: &str = "failed:";
 
 pub struct Journal {
     pub path: PathBuf,
-    /// What is being tested: a commit and a round of seeds. `None` if the run's results don't count for a commit.
-    pub subject: Option<String>,
+    /// What is being tested: a commit and a round of seeds. `None` if files differed from the commit at the start.
+    subject: Option<String>,
     last_write: Option<(i64, i64)>,
-    is_resumable: bool,
+    /// Whether passes count for the subject. Failures always do.
+    pub is_resumable: bool,
     /// The lines of earlier runs.
     text: String,
 }
@@ -29,7 +30,9 @@ impl Journal {
             Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
             read => read.map_err(|error| format!("{}: {error}", path.display()))?,
         };
-        Ok(Journal { path, last_write: history::last_write(), subject: subject(), is_resumable, text })
+        let subject = subject();
+        let is_resumable = is_resumable && subject.is_some();
+        Ok(Journal { path, last_write: history::last_write(), subject, is_resumable, text })
     }
 
     /// A line that is not understood was cut off by a crash. Its suite just runs again.
@@ -56,8 +59,8 @@ impl Journal {
     pub fn add(&mut self, kind: &str, outcome: &Outcome) -> io::Result<()> {
         let Some(cost) = outcome.cost else { return Ok(()) };
         // After an edit or a checkout during the run, nobody knows which files the builds and suites have read.
-        if self.subject.is_some() && (self.subject != subject() || self.last_write != history::last_write()) {
-            self.subject = None;
+        if self.is_resumable && (self.subject != subject() || self.last_write != history::last_write()) {
+            self.is_resumable = false;
         }
         let remark = &match (&outcome.verdict, &self.subject) {
             (Verdict::Passed, Some(subject)) if self.is_resumable => subject.clone(),

@@ -148,7 +148,7 @@ fn print_plan(table: &[Suite], options: &Options, costs: &Costs) -> Result<(), B
 }
 
 fn warn_unless_resumable(options: &Options, journal: &Journal) {
-    if options.resume && journal.subject.is_none() {
+    if options.resume && !journal.is_resumable {
         say("what passes is not remembered, because files differ from the commit or were written during the run");
     }
 }
