@@ -57,7 +57,11 @@ fn why_failed(cluster: &Cluster<'_>, id: u64) -> Option<String> {
         (_, Some(error)) if !error.is_empty() => Some("it has no leader, or is behind".to_owned()),
         // A linearizable read proves a leader, also if the member that asks knows none.
         (_, Some(_)) => None,
-        (_, None) => (cluster.leader.is_none() || cluster.is_cut_off(id)).then(|| "it has no leader".to_owned()),
+        (_, None) if cluster.leader.is_none() || cluster.is_cut_off(id) => Some("it has no leader".to_owned()),
+        // Such a release tries a read whenever it has a leader. It has found one only while it gathered its facts.
+        (_, None) => {
+            (facts.tells_next_start && facts.read.is_none()).then(|| "it had no leader when it was checked".to_owned())
+        }
     }
 }
 

@@ -110,6 +110,14 @@ fn a_healthy_cluster_has_no_finding_and_a_margin() {
 }
 
 #[test]
+fn a_member_that_has_skipped_its_probes_is_no_part_of_the_margin() {
+    let mut cluster = healthy();
+    (cluster.facts[1].write, cluster.facts[1].read) = (None, None);
+    assert_eq!(diagnose(&cluster).failures_tolerated, 0);
+    assert!(autopilot::readiness::can_stop(&crate::readiness(&cluster), 12).is_err());
+}
+
+#[test]
 fn down_cut_off_one_way_and_behind_are_told_apart() {
     assert_eq!(
         after(|cluster| kill(cluster, 11)),
