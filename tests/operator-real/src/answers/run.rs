@@ -126,6 +126,8 @@ impl Run<'_> {
     fn mend(&mut self) -> Result<(), Problem> {
         self.cluster.set_broken_links(Vec::new())?;
         let running = self.cluster.running()?;
+        // Such a server may have met the full disk already, and end only later.
+        let mut may_end = &self.cluster.faults.full_disks & &running;
         for machine in self.cluster.machines.clone() {
             self.cluster.set_full(machine, false)?;
             self.cluster.set_hung(machine, false)?;
@@ -134,7 +136,15 @@ impl Run<'_> {
             }
         }
         let machines = self.cluster.machines.clone();
-        machines.into_iter().try_for_each(|machine| self.await_write_at(machine, check::WORKS))
+        machines.into_iter().try_for_each(|machine| {
+            self.eventually(check::WORKS, &format!("m{machine} takes no write"), |run| {
+                for ended in &may_end - &run.cluster.running()? {
+                    may_end.remove(&ended);
+                    run.cluster.start(ended)?;
+                }
+                run.takes_write(machine)
+            })
+        })
     }
 
     fn stop_if_safe(&mut self, machine: Machine) -> Result<(), Problem> {
