@@ -96,7 +96,7 @@ pub fn faults() -> Vec<Suite> {
             .full(
                 Shared,
                 "{checked}/operator-real --ours {checked} {3.5} {3.7} {previous} --from $(seeds 1) \\
-                 --minutes 30 --jobs 6",
+                 --minutes 45 --jobs 4",
             ),
         suite("operator-procedures", "what people do to the files works wherever it works with etcd")
             .needs(&[Root, Program("nft"), Program("setpriv")])
@@ -110,7 +110,7 @@ pub fn faults() -> Vec<Suite> {
             .short(Shared, "{debug}/operator-real --answers --ours {debug} {3.7} --from 9 --seeds 3")
             .full(
                 Shared,
-                "{checked}/operator-real --answers --ours {checked} {3.7} --from $(seeds 1) --minutes 30 --jobs 12",
+                "{checked}/operator-real --answers --ours {checked} {3.7} --from $(seeds 1) --minutes 45 --jobs 8",
             ),
         suite(
             "operator-upgrade",
