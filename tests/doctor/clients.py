@@ -1,6 +1,7 @@
 """Faults in which the cluster works, and its clients still don't get their work done."""
 
 import json
+import os
 import signal
 import socket
 import ssl
@@ -8,6 +9,7 @@ import subprocess
 import time
 from contextlib import ExitStack
 from functools import partial
+from pathlib import Path
 
 from cluster import Cluster
 from faults import certify, fault, put, repeating
@@ -118,20 +120,41 @@ def renewals_do_not_reach_the_leader(c: Cluster) -> None:
     check("renewals-fail" not in [each["kind"] for each in findings], findings)
 
 
+def stat_fields(task: Path) -> list[str]:
+    """The fields of proc_pid_stat(5), from the state on."""
+    return (task / "stat").read_text().rpartition(")")[2].split()
+
+
+def cpu_secs(process: Path) -> float:
+    return sum(map(int, stat_fields(process)[11:13])) / os.sysconf("SC_CLK_TCK")
+
+
+def wants_cpu(process: Path) -> bool:
+    return any(stat_fields(task)[0] == "R" for task in (process / "task").iterdir())
+
+
 @fault
 def leader_lacks_cpu_time(c: Cluster) -> None:
+    quota_secs = 0.04
+
     def starve() -> None:
+        process = Path(f"/proc/{c.servers[1].process.pid}")
         c.servers[1].freeze()
+        limit = cpu_secs(process) + quota_secs
         # This is the pause that a CPU limit imposes.
         time.sleep(0.35)
         c.servers[1].process.send_signal(signal.SIGCONT)
+        time.sleep(quota_secs)
+        # As with such a limit, the time in which the member waits for a busy machine does not use up its quota.
+        while wants_cpu(process) and cpu_secs(process) < limit:
+            time.sleep(0.005)
 
     # m1 must stay the leader, also if a busy machine gives it no time between several pauses.
     c.start("--election-timeout=5000")
     c.ctl("autopilot", "pause")
     c.without_console = {1, 2, 3}
     with ExitStack() as stack:
-        stack.enter_context(repeating(starve, 0.04))
+        stack.enter_context(repeating(starve, 0))
         for _ in range(3):
             stack.enter_context(repeating(lambda: c.call("kv/put", 2, key=encoded("k")), 0.1))
         c.expect_symptom("Calls of clients take long at m2", asked=2)
