@@ -185,6 +185,11 @@ impl Suite {
         Build::ALL.iter().any(|build| build.row() == self.name)
     }
 
+    /// Whether most of its time goes to a compiler with a cache.
+    pub fn compiles(&self) -> bool {
+        self.needs.contains(&Need::Registry) && self.forms().all(|form| form.load == Load::Background)
+    }
+
     /// The parts of `tests/install` that this form needs.
     pub fn parts_of(&self, form: &Form) -> Vec<&'static str> {
         let part = |need| if let Need::Installed(part) = need { Some(part) } else { None };
