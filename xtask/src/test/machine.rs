@@ -94,11 +94,11 @@ impl Machine {
 
     fn programs(&self, build: Build) -> PathBuf {
         self.target.join(match build {
-            // Not `debug` and `release`: the static builds replace the programs there while suites use them.
-            Build::Debug => "suites/debug",
+            Build::Debug => "debug",
+            // Not `checked` and `release`: the static builds replace the programs there while suites use them.
+            Build::Checked => "suites/checked",
             Build::Release => "suites/release",
-            Build::DebugStatic => "suites/debug-static",
-            Build::Checked => "checked",
+            Build::CheckedStatic => "suites/checked-static",
             Build::Static => "one-piece",
             Build::Arm64 => "arm64",
         })

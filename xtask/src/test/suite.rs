@@ -5,7 +5,7 @@
 //!
 //! | placeholder | stands for |
 //! |---|---|
-//! | `{debug}`, `{release}` and the like | the folder with the programs of that [`Build`] |
+//! | `{checked}`, `{release}` and the like | the folder with the programs of that [`Build`] |
 //! | `{3.4}`, `{3.5.1}`, `{3.5}`, `{3.6}`, `{3.7}` | `--reference VERSION=DIR` for that release of etcd |
 //! | `{previous}` | `--previous DIR` for the last release of Quorate |
 //! | `{cache}` | the folder that `tests/install` fills |
@@ -78,11 +78,12 @@ pub enum Need {
 /// Each build is a row of the table too, which runs if another one needs it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Build {
+    /// The build of `cargo test`.
     Debug,
-    /// Linked like the programs that are shipped, so that the short forms can test packages without an optimised build.
-    DebugStatic,
-    /// Optimised, with the assertions and overflow checks of the debug build. Only long forms repay its time.
+    /// Optimised, with the assertions, overflow checks and failpoints of the debug build.
     Checked,
+    /// Linked like the programs that are shipped, so that the short forms can test packages without a release build.
+    CheckedStatic,
     Release,
     /// The programs as they are shipped.
     Static,
@@ -92,13 +93,13 @@ pub enum Build {
 
 impl Build {
     pub const ALL: [Build; 6] =
-        [Build::Debug, Build::DebugStatic, Build::Checked, Build::Release, Build::Static, Build::Arm64];
+        [Build::Debug, Build::Checked, Build::CheckedStatic, Build::Release, Build::Static, Build::Arm64];
 
     pub fn row(self) -> &'static str {
         match self {
             Build::Debug => "build-debug",
-            Build::DebugStatic => "build-debug-static",
             Build::Checked => "build-checked",
+            Build::CheckedStatic => "build-checked-static",
             Build::Release => "build-release",
             Build::Static => "build-static",
             Build::Arm64 => "build-arm64",
@@ -108,8 +109,8 @@ impl Build {
     pub fn placeholder(self) -> &'static str {
         match self {
             Build::Debug => "{debug}",
-            Build::DebugStatic => "{debug-static}",
             Build::Checked => "{checked}",
+            Build::CheckedStatic => "{checked-static}",
             Build::Release => "{release}",
             Build::Static => "{static}",
             Build::Arm64 => "{arm64}",

@@ -7,17 +7,17 @@ use crate::test::suite::{Build, Suite, suite};
 pub fn comparisons() -> Vec<Suite> {
     vec![
         suite("differential", "random requests of the v3 API get etcd's responses")
-            .short(Shared, "{debug}/e2e differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 2000")
+            .short(Shared, "{checked}/e2e differential --ours {checked} {3.4} {3.5} {3.6} {3.7} --count 2000")
             .full(Shared, "{checked}/e2e differential --ours {checked} {3.4} {3.5} {3.6} {3.7} --seeds $(seeds 1 2)"),
         suite("auth-differential", "random users, roles and permissions have the same effect as in etcd")
-            .short(Shared, "{debug}/e2e auth-differential --ours {debug} {3.4} {3.5} {3.6} {3.7} --count 2000")
+            .short(Shared, "{checked}/e2e auth-differential --ours {checked} {3.4} {3.5} {3.6} {3.7} --count 2000")
             .full(
                 Shared,
                 "{checked}/e2e auth-differential --ours {checked} {3.4} {3.5} {3.6} {3.7} --count 6000 \\
                  --seeds $(seeds 1 2 3)",
             ),
         suite("v2-differential", "random requests of the v2 API get etcd's responses")
-            .short(Shared, "{debug}/e2e v2-differential --ours {debug} {3.4} --count 2000")
+            .short(Shared, "{checked}/e2e v2-differential --ours {checked} {3.4} --count 2000")
             .full(Shared, "{checked}/e2e v2-differential --ours {checked} {3.4} --count 10000 --seeds $(seeds 1 2)"),
         suite("gateway", "many more random calls of the JSON gateway than in `cargo test` get etcd's responses")
             .needs(&[Built(Build::Debug), CargoLock, Installed("references")])
@@ -27,7 +27,7 @@ pub fn comparisons() -> Vec<Suite> {
                  grep -q 'result: ok. [1-9]' $TMPDIR/out",
             ),
         suite("transcripts", "the command-line programs print what etcd's print")
-            .short(Shared, "{debug}/e2e transcripts --ours {debug}"),
+            .short(Shared, "{checked}/e2e transcripts --ours {checked}"),
         // The sessions that the short form omits measure times, so they need the optimised server.
         suite("v2-transcripts", "the v2 API and its command line answer as in recorded sessions of etcd")
             .needs(&[Program("curl"), Program("openssl")])
@@ -38,25 +38,25 @@ pub fn comparisons() -> Vec<Suite> {
                  api=watch-basic,watch-delete-and-refresh,watch-history
                  api+=,auth-api,members-api,discovery,discovery-yaml,proxy
                  cli=cli-keys,cli-directories,cli-formats,cli-requests,cli-flags-and-environment,auth-cli,tls,backup
-                 {debug}/e2e transcripts --ours {debug} --suite v2 --only $keys,$api,$cli",
+                 {checked}/e2e transcripts --ours {checked} --suite v2 --only $keys,$api,$cli",
             )
-            .full(Alone, "{debug}/e2e transcripts --ours {release} --suite v2"),
+            .full(Alone, "{checked}/e2e transcripts --ours {release} --suite v2"),
         suite("interchange", "etcd and Quorate run on each other's data directories, snapshots and backups")
             .needs(&[Program("curl")])
             .short(
                 Shared,
-                "{debug}/e2e interchange --ours {debug} {3.4} {3.5} {3.6} {3.7} --bbolt {cache}/bin/bbolt
-                 tests/v2-backup/run --ours {debug} {3.4}
-                 tests/key-index/run --ours {debug} {3.7}",
+                "{checked}/e2e interchange --ours {checked} {3.4} {3.5} {3.6} {3.7} --bbolt {cache}/bin/bbolt
+                 tests/v2-backup/run --ours {checked} {3.4}
+                 tests/key-index/run --ours {checked} {3.7}",
             ),
         suite("released", "the data, flags, commands and metrics of earlier releases of Quorate still work")
-            .short(Shared, "tests/released/run --ours {debug}"),
+            .short(Shared, "tests/released/run --ours {checked}"),
         suite("tls", "TLS works between Quorate, etcd and curl")
             .needs(&[Program("curl"), Program("openssl")])
-            .short(Shared, "tests/tls/run --ours {debug} {3.5.1}"),
+            .short(Shared, "tests/tls/run --ours {checked} {3.5.1}"),
         suite("tls-table", "the same certificates are accepted as by Go's library")
             .needs(&[Program("go"), Program("openssl"), Program("cfssl")])
-            .short(Shared, "tests/tls/table/run --ours {debug}"),
+            .short(Shared, "tests/tls/table/run --ours {checked}"),
     ]
 }
 
@@ -66,21 +66,21 @@ pub fn mixed_clusters() -> Vec<Suite> {
             .needs(&[Program("curl"), Program("setpriv")])
             .short(
                 Shared,
-                "{debug}/e2e mixed --ours {debug} {3.4} {3.5.1} --pause-ms 100 \\
+                "{checked}/e2e mixed --ours {checked} {3.4} {3.5.1} --pause-ms 100 \\
                  --scenarios return-3.5.1,in-place-3.4,found-3.4",
             )
             .full(Shared, "{checked}/e2e mixed --ours {checked} {3.4} {3.5.1} --pause-ms 2000"),
         suite("mixed", "members of the newest etcd are replaced by Quorate and back, with logins, leases and learners")
             .needs(&[Program("curl"), Program("setpriv")])
-            .short(Shared, "{debug}/e2e mixed --ours {debug} {3.7} --pause-ms 0")
+            .short(Shared, "{checked}/e2e mixed --ours {checked} {3.7} --pause-ms 0")
             .full(Shared, "{checked}/e2e mixed --ours {checked} {3.5} {3.6} {3.7}"),
         suite("mixed-auth", "users, roles and tokens work in clusters of Quorate and etcd")
             .needs(&[Program("curl"), Program("setpriv")])
-            .short(Shared, "{debug}/e2e mixed-auth --ours {debug} {3.4} {3.5.1} {3.7} --clusters 3.4+3.5.1,3.7")
+            .short(Shared, "{checked}/e2e mixed-auth --ours {checked} {3.4} {3.5.1} {3.7} --clusters 3.4+3.5.1,3.7")
             .full(Shared, "{checked}/e2e mixed-auth --ours {checked} {3.4} {3.5.1} {3.5} {3.6} {3.7} --stopped 2,0"),
         suite("mixed-random", "random log entries lead to the same database in members of Quorate and etcd")
             .needs(&[Program("setpriv")])
-            .short(Shared, "{debug}/e2e mixed-random --ours {debug} {3.5} {3.6} {3.7} --rounds 5")
+            .short(Shared, "{checked}/e2e mixed-random --ours {checked} {3.5} {3.6} {3.7} --rounds 5")
             .full(
                 Shared,
                 "{checked}/e2e mixed-random --ours {checked} {3.5} {3.6} {3.7} --rounds 40 --seed $(seeds 1)",

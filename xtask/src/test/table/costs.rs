@@ -12,8 +12,8 @@ pub fn resources() -> Vec<Suite> {
             .full(Background, "{release}/micro check"),
         suite("transfer", "a large database reaches a new member with bounded memory at both ends")
             .needs(&[Disk])
-            .short(Shared, "{debug}/e2e transfer --ours {debug} --mib 256")
-            .full(Shared, "{debug}/e2e transfer --ours {release} --mib 2048"),
+            .short(Shared, "{checked}/e2e transfer --ours {checked} --mib 256")
+            .full(Shared, "{checked}/e2e transfer --ours {release} --mib 2048"),
         suite("million-keys", "a million keys are imported, exported and searched quickly and in bounded memory")
             .needs(&[Disk])
             .full(Alone, "tests/million-keys/run --ours {release}"),
@@ -26,7 +26,7 @@ pub fn resources() -> Vec<Suite> {
                 "crates/tools/etcdutl/src/archive",
             ])
             .needs(&[Disk])
-            .short(Shared, "tests/archive/cost --ours {debug} --rounds 0 --mib 512")
+            .short(Shared, "tests/archive/cost --ours {checked} --bench {debug}/bench --rounds 0 --mib 512")
             .full(Alone, "tests/archive/cost --ours {release} --rounds 3 --seconds 3 --mib 4096"),
         suite(
             "overload",
@@ -43,7 +43,7 @@ pub fn resources() -> Vec<Suite> {
         .needs(&[Root, Disk, Installed("references")])
         .short(
             Shared,
-            "{debug}/bench overload --server ours={debug}/etcd --server 3.7={cache}/references/3.7/etcd \\
+            "{debug}/bench overload --server ours={checked}/etcd --server 3.7={cache}/references/3.7/etcd \\
                  --memory-mib 256 --database-mib 320 --seconds 4 --judge-latency false",
         )
         .full(
@@ -62,7 +62,7 @@ pub fn resources() -> Vec<Suite> {
                 "crates/server/serve/src/clients",
             ])
             .needs(&[Root, Program("strace")])
-            .short(Shared, "tests/wakeups/run --ours {debug}"),
+            .short(Shared, "tests/wakeups/run --ours {checked}"),
         suite("contention", "32 client threads change each shared word at most once in two requests")
             .needs(&[Root, Program("objdump")])
             .full(Shared, "tests/contention/run --ours {release}"),

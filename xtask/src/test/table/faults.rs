@@ -8,25 +8,25 @@ pub fn simulations() -> Vec<Suite> {
     vec![
         // From 500 seeds on, the run fails if a kind of event has never occurred.
         suite("sim", "simulated clusters keep all promises while messages, disks and members fail")
-            .short(Background, "{debug}/sim --seeds 80")
+            .short(Background, "{checked}/sim --seeds 80")
             .full(Background, "{checked}/sim --from $(seeds 1) --seeds 500"),
         // `cargo test` has the short form.
         suite("sim-progress", "with one faulty member or link, each request at another member succeeds in time")
             .full(Background, "{checked}/sim --progress --from $(seeds 1) --seeds 5000"),
         suite("sim-archive", "an archive restores to what a simulated cluster had, while its store fails too")
-            .short(Background, "{debug}/sim --archive --from 10001 --seeds 30")
+            .short(Background, "{checked}/sim --archive --from 10001 --seeds 30")
             .full(Background, "{checked}/sim --archive --from $(seeds 10001) --seeds 500"),
         suite("sim-tamper", "what an archive calls restorable restores, although its store loses and hides objects")
-            .short(Background, "{debug}/sim --tamper --from 20001 --seeds 15")
+            .short(Background, "{checked}/sim --tamper --from 20001 --seeds 15")
             .full(Background, "{checked}/sim --tamper --from $(seeds 20001) --seeds 500"),
         suite("sim-damage", "simulated clusters with damaged files give no wrong value, and repair themselves")
-            .short(Background, "{debug}/sim --damage --from 30001 --seeds 12")
+            .short(Background, "{checked}/sim --damage --from 30001 --seeds 12")
             .full(Background, "{checked}/sim --damage --from $(seeds 30001) --seeds 400"),
         suite("sim-differ", "simulated members whose data differs find that out, and keep the right data")
-            .short(Background, "{debug}/sim --differ --from 40001 --seeds 12")
+            .short(Background, "{checked}/sim --differ --from 40001 --seeds 12")
             .full(Background, "{checked}/sim --differ --from $(seeds 40001) --seeds 400"),
         suite("sim-operator", "simulated clusters keep their promises under a careless operator")
-            .short(Background, "{debug}/sim --operator --seeds 30")
+            .short(Background, "{checked}/sim --operator --seeds 30")
             .full(Background, "{checked}/sim --operator --from $(seeds 1) --seeds 2000"),
         suite("sim-soak", "a simulated cluster keeps its promises for a long time")
             .full(Background, "{checked}/sim --soak --steps 300000 --seed $(seeds 1)"),
@@ -59,15 +59,15 @@ pub fn faults() -> Vec<Suite> {
         suite("sanitizer", "the allocator's cache passes AddressSanitizer").short(Background, "tests/sanitizer/run"),
         suite("crash", "no acknowledged write is lost when a server is killed")
             .needs(&[Disk])
-            .short(Shared, "{debug}/e2e crash --ours {debug} --cycles 10")
+            .short(Shared, "{checked}/e2e crash --ours {checked} --cycles 10")
             .full(Shared, "{checked}/e2e crash --ours {checked} --cycles 60 --seed $(seeds 1)"),
         suite("failpoints", "no acknowledged write is lost when a member panics at any failpoint")
-            .short(Shared, "{debug}/e2e failpoints --ours {debug}"),
+            .short(Shared, "{checked}/e2e failpoints --ours {checked}"),
         suite("cluster-faults", "real clusters keep all promises on bad networks and disks")
             .needs(&[Root, File("/dev/fuse"), Program("nft")])
             .short(
                 Shared,
-                "{debug}/e2e cluster-faults --ours {debug} --sizes 2,4 --hold-ms 2000 \\
+                "{checked}/e2e cluster-faults --ours {checked} --sizes 2,4 --hold-ms 2000 \\
                  --phases network3,disks3,full3,sizes,split",
             )
             .full(
@@ -81,18 +81,18 @@ pub fn faults() -> Vec<Suite> {
             "`etcdctl doctor` and the console name each fault of a real cluster, and their advice mends it",
         )
         .needs(&[Root, Program("nft"), Program("cc"), Program("curl"), Program("openssl")])
-        .short(Shared, "tests/doctor/run --ours {debug} {3.6}")
+        .short(Shared, "tests/doctor/run --ours {checked} {3.6}")
         .full(Shared, "tests/doctor/run --ours {checked} {3.6} --full"),
         suite("damage", "real members never serve damaged data, and repair themselves or say what to do")
-            .short(Shared, "tests/damage/run --ours {debug} {3.7}")
+            .short(Shared, "tests/damage/run --ours {checked} {3.7}")
             .full(Shared, "tests/damage/run --ours {checked} {3.7} --full"),
         suite("autopilot", "real members found, join and repair their cluster, also beside etcd, and place its leader")
             .needs(&[Program("cc"), Program("openssl")])
-            .short(Shared, "tests/autopilot/run --ours {debug} {3.5} {3.7}")
+            .short(Shared, "tests/autopilot/run --ours {checked} {3.5} {3.7}")
             .full(Alone, "tests/autopilot/run --ours {checked} {3.5} {3.7} --full"),
         suite("operator", "real clusters keep their promises under a careless operator, also beside etcd")
             .needs(&[Root, Program("nft"), Program("setpriv")])
-            .short(Shared, "{debug}/operator-real --ours {debug} {3.5} {3.7} --from 40 --seeds 6 --jobs 4")
+            .short(Shared, "{checked}/operator-real --ours {checked} {3.5} {3.7} --from 40 --seeds 6 --jobs 4")
             .full(
                 Shared,
                 "{checked}/operator-real --ours {checked} {3.5} {3.7} {previous} --from $(seeds 1) \\
@@ -100,14 +100,14 @@ pub fn faults() -> Vec<Suite> {
             ),
         suite("operator-procedures", "what people do to the files works wherever it works with etcd")
             .needs(&[Root, Program("nft"), Program("setpriv")])
-            .short(Shared, "{debug}/operator-real --procedures --ours {debug} {3.7} --seeds 16 --jobs 6")
+            .short(Shared, "{checked}/operator-real --procedures --ours {checked} {3.7} --seeds 16 --jobs 6")
             .full(
                 Shared,
                 "{checked}/operator-real --procedures --ours {checked} {3.7} --from $(seeds 1) --seeds 500 --jobs 6",
             ),
         suite("operator-answers", "what `can-stop` and `doctor` call safe is safe, beside broken links and disks")
             .needs(&[Root, Program("nft"), Program("setpriv"), Program("cc")])
-            .short(Shared, "{debug}/operator-real --answers --ours {debug} {3.7} --from 9 --seeds 3")
+            .short(Shared, "{checked}/operator-real --answers --ours {checked} {3.7} --from 9 --seeds 3")
             .full(
                 Shared,
                 "{checked}/operator-real --answers --ours {checked} {3.7} --from $(seeds 1) --minutes 45 --jobs 8",
@@ -127,7 +127,7 @@ pub fn faults() -> Vec<Suite> {
         ),
         suite("archive", "archives in MinIO and Azurite restore after faults; a lost majority is recovered")
             .needs(&[Installed("stores"), Program("curl"), Program("openssl")])
-            .short(Shared, "tests/archive/run --ours {debug} {3.7}")
+            .short(Shared, "tests/archive/run --ours {checked} {3.7}")
             .full(Shared, "tests/archive/run --ours {checked} {3.7} --full --seed $(seeds 1)"),
     ]
 }
@@ -136,16 +136,16 @@ pub fn bad_input() -> Vec<Suite> {
     vec![
         suite("hostile", "bad input from clients, damaged files and a full disk do no harm")
             .needs(&[Root])
-            .short(Shared, "{debug}/e2e hostile --ours {debug} --rounds 40")
+            .short(Shared, "{checked}/e2e hostile --ours {checked} --rounds 40")
             .full(Shared, "{checked}/e2e hostile --ours {checked} --rounds 400"),
         suite("v2-hostile", "bad requests of the v2 API do no harm")
-            .short(Shared, "{debug}/e2e v2-hostile --ours {debug} {3.4} --rounds 500")
+            .short(Shared, "{checked}/e2e v2-hostile --ours {checked} {3.4} --rounds 500")
             .full(Shared, "{checked}/e2e v2-hostile --ours {checked} {3.4} --rounds 10000"),
         suite("hostile-peer", "bad input from peers does no harm, and gets etcd's responses")
-            .short(Shared, "{debug}/e2e hostile-peer --ours {debug} {3.7} --rounds 20")
+            .short(Shared, "{checked}/e2e hostile-peer --ours {checked} {3.7} --rounds 20")
             .full(Shared, "{checked}/e2e hostile-peer --ours {checked} {3.5} {3.6} {3.7} --rounds 200"),
         suite("attacks", "clients without permission can't read or change data")
-            .short(Shared, "{debug}/e2e attacks --ours {debug} {3.5.1}"),
+            .short(Shared, "{checked}/e2e attacks --ours {checked} {3.5.1}"),
         suite("fuzz", "no decoder panics on inputs that are guided by coverage; `cargo test` gives them random ones")
             .needs(&[Installed("fuzz")])
             .full(Background, "tests/fuzz/run 60"),

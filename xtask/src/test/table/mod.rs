@@ -83,11 +83,12 @@ mod tests {
     }
 
     #[test]
-    fn no_short_form_needs_an_optimised_build() {
+    fn no_short_form_needs_the_release_build() {
         let table = suites();
         let all = with_builds(&table, select(&table, &[], false), false);
         let builds = all.iter().filter(|(suite, _)| suite.is_build()).map(|(suite, _)| suite.name);
-        assert_eq!(builds.collect::<BTreeSet<_>>(), BTreeSet::from(["build-debug", "build-debug-static"]));
+        let expected = BTreeSet::from(["build-debug", "build-checked", "build-checked-static"]);
+        assert_eq!(builds.collect::<BTreeSet<_>>(), expected);
     }
 
     #[test]

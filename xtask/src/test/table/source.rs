@@ -7,15 +7,20 @@ use crate::test::suite::{Build, Suite, suite};
 pub fn builds() -> Vec<Suite> {
     vec![
         // There are no examples. Asking for them makes Cargo resolve the features of `cargo test`, and reuse its build.
-        suite("build-debug", "the programs of the short forms compile").needs(&[Registry, CargoLock]).short(
+        suite("build-debug", "the tests of all crates compile").needs(&[Registry, CargoLock]).short(
             Background,
-            "cargo build --locked --bins --examples -p quorate -p e2e -p sim -p operator-real -p bench
-             mkdir -p {debug}
-             ln -f ${CARGO_TARGET_DIR:-target}/debug/{etcd,etcdctl,etcdutl,e2e,sim,operator-real,bench} {debug}",
+            "cargo test --workspace --no-run --locked
+             cargo build --locked --bins --examples -p bench",
         ),
-        suite("build-debug-static", "the programs link statically")
-            .needs(&[Registry, CargoLock, Built(Build::Debug), Program("readelf")])
-            .short(Background, "packaging/binaries dev {debug-static}"),
+        suite("build-checked", "the programs of the suites compile").needs(&[Registry]).short(
+            Background,
+            "cargo build --profile checked --locked -p quorate -p e2e -p sim -p operator-real
+             mkdir -p {checked}
+             ln -f ${CARGO_TARGET_DIR:-target}/checked/{etcd,etcdctl,etcdutl,e2e,sim,operator-real} {checked}",
+        ),
+        suite("build-checked-static", "the programs link statically")
+            .needs(&[Registry, Built(Build::Checked), Program("readelf")])
+            .short(Background, "packaging/binaries checked {checked-static}"),
         // No short form may need this build: it would add a third to their time.
         suite("build-release", "the optimised programs compile").needs(&[Registry]).full(
             Background,
@@ -23,9 +28,6 @@ pub fn builds() -> Vec<Suite> {
              mkdir -p {release}
              ln -f ${CARGO_TARGET_DIR:-target}/release/{etcd,etcdctl,etcdutl,bench,micro} {release}",
         ),
-        suite("build-checked", "the programs of the long forms compile")
-            .needs(&[Registry])
-            .full(Background, "cargo build --profile checked --locked -p quorate -p e2e -p sim -p operator-real"),
         suite("build-static", "the optimised programs link statically")
             .needs(&[Registry, Built(Build::Release), Program("readelf")])
             .full(Background, "packaging/binaries release {static}"),

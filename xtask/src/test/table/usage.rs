@@ -17,21 +17,21 @@ pub fn users() -> Vec<Suite> {
                 "crates/server/grpc",
             ])
             .needs(&[Installed("clients"), Installed("python"), Program("curl"), Program("openssl")])
-            .short(Shared, "tests/clients/run --ours {debug}"),
+            .short(Shared, "tests/clients/run --ours {checked}"),
         suite("recipes", "the recipes do what their page says")
             .outer(&["recipes", "crates/net/client", "crates/server/grpc/src/concurrency"])
             .needs(&[Installed("clients"), Installed("python")])
-            .short(Shared, "{cache}/venv/bin/python recipes/run --ours {debug}"),
+            .short(Shared, "{cache}/venv/bin/python recipes/run --ours {checked}"),
         suite("http2", "the server conforms to HTTP/2, by the strict mode of h2spec")
             .outer(&["tests/http2", "crates/core/http2", "crates/net/httpserver"])
             .needs(&[Installed("h2spec"), Program("curl")])
-            .short(Shared, "tests/http2/run --ours {debug}"),
+            .short(Shared, "tests/http2/run --ours {checked}"),
         suite("pages", "the commands of the documentation work as a reader copies them")
             .outer(&["tests/pages", "README.md", "docs", "crates/tools"])
             .needs(&[Program("curl"), Program("openssl"), Program("cfssl"), Program("git")])
             .short(
                 Shared,
-                "tests/pages/run --ours {debug} README.md \\
+                "tests/pages/run --ours {checked} README.md \\
                  docs/{cluster,operating,tls,backup,backup-recipes,recovery,console,configuration}.md",
             ),
         suite(
@@ -58,8 +58,8 @@ pub fn users() -> Vec<Suite> {
         ])
         .short(
             Shared,
-            "tests/services/run --ours {debug}
-                 PATH={cache}/haproxy/bin:$PATH tests/pages/run --ours {debug} docs/services.md",
+            "tests/services/run --ours {checked}
+                 PATH={cache}/haproxy/bin:$PATH tests/pages/run --ours {checked} docs/services.md",
         ),
         suite(
             "services-full",
@@ -76,7 +76,7 @@ pub fn users() -> Vec<Suite> {
                 "crates/tools/etcdctl-v2",
             ])
             .needs(&[Root, Program("curl"), Program("wget"), Program("dig"), Program("dnsmasq"), Program("cfssl")])
-            .short(Shared, "tests/tutorials/run --ours {debug}"),
+            .short(Shared, "tests/tutorials/run --ours {checked}"),
         suite("monitoring", "the metrics are etcd's, and Prometheus evaluates all alerts and dashboards")
             .outer(&[
                 "tests/monitoring",
@@ -88,11 +88,11 @@ pub fn users() -> Vec<Suite> {
                 "crates/server/serve/src/clients/status.rs",
             ])
             .needs(&[Installed("monitoring"), Program("curl")])
-            .short(Shared, "tests/monitoring/run --ours {debug} {3.4} {3.5} {3.6} {3.7}"),
+            .short(Shared, "tests/monitoring/run --ours {checked} {3.4} {3.5} {3.6} {3.7}"),
         suite("console", "the console works in a browser and passes axe")
             .outer(&["tests/console", "crates/server/console"])
             .needs(&[Installed("console"), Installed("browser")])
-            .short(Shared, "tests/console/run --ours {debug}"),
+            .short(Shared, "tests/console/run --ours {checked}"),
     ]
 }
 
@@ -107,7 +107,7 @@ pub fn kubernetes() -> Vec<Suite> {
                 "crates/server/web/src/health.rs",
             ])
             .needs(&[Root, Installed("kubernetes")])
-            .short(Shared, "tests/kubernetes/run --ours {debug} {3.5}")
+            .short(Shared, "tests/kubernetes/run --ours {checked} {3.5}")
             .full(Shared, "tests/kubernetes/run --ours {checked} {3.5} {3.6} {3.7} --full"),
         suite(
             "kubernetes-1.37",
@@ -133,7 +133,7 @@ pub fn kubernetes() -> Vec<Suite> {
                 "crates/server/grpc/src/watch.rs",
             ])
             .needs(&[Root, Installed("kubernetes-storage")])
-            .short(Shared, "tests/kubernetes/upstream/run --ours {debug} {3.7} storage/etcd3")
+            .short(Shared, "tests/kubernetes/upstream/run --ours {checked} {3.7} storage/etcd3")
             .full(Shared, "tests/kubernetes/upstream/run --ours {checked} {3.6} {3.7} 'pkg/storage/*'"),
         suite("kubernetes-integration", "Kubernetes' integration tests pass wherever they pass on etcd")
             .needs(&[Root, Installed("kubernetes-integration")])
@@ -154,10 +154,10 @@ pub fn kubernetes() -> Vec<Suite> {
                 Program("nft"),
                 Program("openssl"),
             ])
-            .short(Shared, "tests/chart/render --ours {debug}"),
+            .short(Shared, "tests/chart/render --ours {checked}"),
         suite("chart", "on a real node, the Helm chart scales, upgrades, repairs and restores without losing a write")
             .needs(&[Root, Installed("helm"), Installed("kubernetes"), Installed("containerd"), Installed("stores")])
-            .full(Shared, "tests/chart/run --ours {debug} {3.6}"),
+            .full(Shared, "tests/chart/run --ours {checked} {3.6}"),
     ]
 }
 
@@ -180,7 +180,7 @@ pub fn packages() -> Vec<Suite> {
                 Installed("etcd-3.4"),
                 Installed("package-tools"),
             ])
-            .short(Shared, "XTASK={xtask} QUORATE_GZIP_LEVEL=1 tests/packages/run --ours {debug-static}")
+            .short(Shared, "XTASK={xtask} QUORATE_GZIP_LEVEL=1 tests/packages/run --ours {checked-static}")
             .full(Shared, "XTASK={xtask} tests/packages/run --ours {static} --full"),
         suite("production", "docs/production.md leads to a secure cluster, whose CAs are replaced under load")
             .outer(&[
@@ -206,7 +206,7 @@ pub fn packages() -> Vec<Suite> {
                 Program("curl"),
                 Program("openssl"),
             ])
-            .short(Shared, "XTASK={xtask} tests/production/run --ours {debug-static}")
+            .short(Shared, "XTASK={xtask} tests/production/run --ours {checked-static}")
             .full(Shared, "XTASK={xtask} tests/production/run --ours {static} --full"),
         suite("publish", "a release is published only with the right tag and checksums, for both architectures")
             .outer(&["tests/packages/publish", "packaging/publish", "packaging/version"])
@@ -216,7 +216,7 @@ pub fn packages() -> Vec<Suite> {
             .needs(&[Root, Disk, Installed("release-tools"), Installed("package-tools"), Program("setpriv")])
             .full(
                 Shared,
-                "XTASK={xtask} tests/arm64/run --ours {arm64} {3.7} {debug}/e2e
+                "XTASK={xtask} tests/arm64/run --ours {arm64} {3.7} {checked}/e2e
                  QUORATE_ARCH=arm64 packaging/sbom | grep -o 'pkg:deb/debian/libc6[^\"]*'",
             ),
         suite("arm64-core", "the tests of the crates in crates/core pass on arm64").needs(&[Registry]).full(
