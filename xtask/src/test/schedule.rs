@@ -100,8 +100,7 @@ impl Schedule {
         if let Some((index, build)) = hopeless {
             return Step::GiveUp { name: self.waiting.remove(index).name, build };
         }
-        let is_ready = |job: &Job| job.after.iter().all(|build| self.passed.contains(build));
-        if let Some(index) = self.waiting.iter().position(|job| is_ready(job) && self.has_room_for(job, capacity)) {
+        if let Some(index) = self.next_to_start(capacity) {
             let job = self.waiting.remove(index);
             let name = job.name;
             self.running.push(job);
@@ -119,6 +118,20 @@ impl Schedule {
         if has_passed {
             self.passed.push(name);
         }
+    }
+
+    fn next_to_start(&self, capacity: Capacity) -> Option<usize> {
+        let mut is_room_reserved = false;
+        for (index, job) in self.waiting.iter().enumerate() {
+            let is_ready = job.after.iter().all(|build| self.passed.contains(build));
+            let is_shared = job.load == Load::Shared;
+            if is_ready && !(is_shared && is_room_reserved) && self.has_room_for(job, capacity) {
+                return Some(index);
+            }
+            // If lighter suites took the room of one that waits for its build, they would keep it until the end.
+            is_room_reserved |= is_shared && !is_ready;
+        }
+        None
     }
 
     fn is_lost(&self, build: &'static str) -> bool {
@@ -204,6 +217,15 @@ mod tests {
         assert_eq!(schedule.next_step(TWO_CORES), Step::Wait);
         schedule.finish("middle", false);
         assert_eq!(schedule.next_step(TWO_CORES), Step::Done);
+    }
+
+    #[test]
+    fn a_heavy_suite_keeps_its_place_while_it_waits_for_its_build() {
+        let build = Job { is_build: true, ..job("build", 1, Background) };
+        let heavy = Job { after: vec!["build"], ..shared("heavy", 9, 120) };
+        let mut schedule = Schedule::new(vec![build, heavy, shared("light", 1, 100), job("sim", 1, Background)]);
+        assert_eq!(starts_after(&mut schedule, &[]), ["build", "sim"]);
+        assert_eq!(starts_after(&mut schedule, &["build"]), ["heavy"]);
     }
 
     #[test]
