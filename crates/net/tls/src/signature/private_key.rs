@@ -1,5 +1,5 @@
 //! Private keys in the formats of common tools: PKCS #1, PKCS #8 and SEC 1, independent of the PEM label. Also supports
-//! keys that ring refuses: those without the public key, those for P-521, and short RSA keys.
+//! keys that ring refuses: those without the public key, those for P-521, and RSA keys of unusual lengths.
 
 use std::fmt;
 use std::sync::Arc;
