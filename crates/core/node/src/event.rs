@@ -174,8 +174,16 @@ impl AppliedBatch {
     pub fn only_advances_index(&self, before: &AppliedBatch) -> bool {
         let rest = |applied: &AppliedBatch| {
             let AppliedBatch { cluster_version, downgrade_enabled, downgrade_target, .. } = *applied;
-            let AppliedBatch { v2_ttl_keys, compact_revision, auth_revision, .. } = *applied;
-            (cluster_version, downgrade_enabled, downgrade_target, v2_ttl_keys, compact_revision, auth_revision)
+            let AppliedBatch { v2_ttl_keys, compact_revision, auth_revision, has_alarm, .. } = *applied;
+            (
+                cluster_version,
+                downgrade_enabled,
+                downgrade_target,
+                v2_ttl_keys,
+                compact_revision,
+                auth_revision,
+                has_alarm,
+            )
         };
         let has_changes = self.snapshot_installed
             || self.over_quota
@@ -212,6 +220,8 @@ pub struct AppliedBatch {
     /// Whether the log contains entries that crash members of the cluster version. Followers that need them have to
     /// receive a snapshot instead.
     pub log_outdated: bool,
+    /// Whether an alarm is active after the batch.
+    pub has_alarm: bool,
     /// Whether there are v2 keys with a TTL.
     pub v2_ttl_keys: bool,
     /// The compacted revision of the store after the batch.

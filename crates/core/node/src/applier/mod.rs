@@ -454,6 +454,7 @@ pub(crate) fn fill_applied(applied: &mut AppliedBatch, state: &State, view: &sta
     applied.downgrade_target = versions.downgrade.target;
     applied.revision = view.revision();
     applied.compact_revision = view.compact_revision();
+    applied.has_alarm = !view.alarms().is_empty();
     applied.v2_ttl_keys = state.has_v2_ttl_keys();
     applied.auth_revision = view.auth().is_enabled().then(|| view.auth().revision());
     if with_members {

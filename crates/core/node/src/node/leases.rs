@@ -110,13 +110,13 @@ impl Node {
     }
 
     /// With a slow disk, this leader applies a grant long after a follower has answered it. The lease begins only then, so a
-    /// renewal before that has nothing to do. This is the last resort, because a grant may still fail when it is applied.
+    /// renewal before that has nothing to do.
     fn ttl_of_unapplied_lease(&mut self, call: LeaseCall) -> Option<i64> {
         let may_renew = self.is_current_leader() && !self.leadership_unconfirmed && self.lease_handover.fence.is_none();
         if call.request != LeaseRequest::Renew || !may_renew || self.lessor.knows(call.lease) {
             return None;
         }
-        let ttl_secs = self.unapplied_leases.granted_ttl(call.lease, &self.core, self.applied.index)?;
+        let ttl_secs = self.unapplied_leases.granted_ttl(call.lease, &self.core, &self.applied)?;
         Some(self.lessor.raised_ttl(ttl_secs))
     }
 

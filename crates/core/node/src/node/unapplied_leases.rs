@@ -6,9 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message;
-use proto::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
+use proto::etcdserverpb::alarm_request::AlarmAction;
+use proto::etcdserverpb::{AlarmRequest, LeaseGrantRequest, LeaseRevokeRequest};
+use state::lease::TTL_SECS_MAX;
 
 use super::raft_core::RaftCore;
+use crate::event::AppliedBatch;
 
 /// An `InternalRaftRequest`, of which all other fields are skipped.
 #[derive(Message)]
@@ -17,6 +20,8 @@ struct LeaseEntry {
     lease_grant: Option<LeaseGrantRequest>,
     #[prost(message, optional, tag = "9")]
     lease_revoke: Option<LeaseRevokeRequest>,
+    #[prost(message, optional, tag = "10")]
+    alarm: Option<AlarmRequest>,
 }
 
 #[derive(Clone, Copy)]
@@ -34,6 +39,8 @@ pub(super) struct UnappliedLeases {
     revocations: BTreeMap<i64, u64>,
     /// The first entry that grants each lease, since a repeated one fails.
     grants: BTreeMap<i64, Grant>,
+    /// The last entry that raises an alarm, under which grants fail.
+    alarm_index: u64,
 }
 
 impl UnappliedLeases {
@@ -49,12 +56,15 @@ impl UnappliedLeases {
         self.revocations.iter().filter(|(_, index)| **index > applied_index).map(|(lease, _)| *lease).collect()
     }
 
-    /// The TTL of a lease whose grant is committed but not applied, unless the log also revokes it.
-    pub fn granted_ttl(&mut self, lease: i64, core: &RaftCore, applied_index: u64) -> Option<i64> {
-        let is_revoked = self.revocation_index(lease, core, applied_index) > applied_index;
-        let grant =
-            self.grants.get(&lease).filter(|grant| (applied_index + 1..=core.committed()).contains(&grant.index));
-        grant.filter(|_| !is_revoked).map(|grant| grant.ttl_secs)
+    /// The TTL of a lease whose grant is committed but not applied, if that grant will succeed and the log doesn't revoke it.
+    /// The lease must not exist in the applied state.
+    pub fn granted_ttl(&mut self, lease: i64, core: &RaftCore, applied: &AppliedBatch) -> Option<i64> {
+        let is_revoked = self.revocation_index(lease, core, applied.index) > applied.index;
+        let meets_alarm = applied.has_alarm || self.alarm_index > applied.index;
+        let grant = self.grants.get(&lease)?;
+        let is_pending = (applied.index + 1..=core.committed()).contains(&grant.index);
+        let is_valid = lease != 0 && grant.ttl_secs <= TTL_SECS_MAX;
+        (is_pending && is_valid && !meets_alarm && !is_revoked).then_some(grant.ttl_secs)
     }
 
     fn read(&mut self, core: &RaftCore, applied_index: u64) {
@@ -63,7 +73,10 @@ impl UnappliedLeases {
         }
         for entry in core.entries_after(self.read_index.max(applied_index)) {
             // Entries of other formats concern no lease.
-            let Ok(LeaseEntry { lease_grant, lease_revoke }) = LeaseEntry::decode(entry.data) else { continue };
+            let Ok(LeaseEntry { lease_grant, lease_revoke, alarm }) = LeaseEntry::decode(entry.data) else { continue };
+            if alarm.is_some_and(|request| request.action() == AlarmAction::Activate) {
+                self.alarm_index = entry.index;
+            }
             self.revocations.extend(lease_revoke.map(|request| (request.id, entry.index)));
             let is_first =
                 |request: &LeaseGrantRequest| self.grants.get(&request.id).is_none_or(|it| it.index <= applied_index);

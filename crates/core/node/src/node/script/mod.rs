@@ -12,7 +12,7 @@ use std::fmt::Write as _;
 
 use autopilot::comparison::Standing;
 use bytes::Bytes;
-use proto::etcdserverpb::{InternalRaftRequest, Member, V2Request};
+use proto::etcdserverpb::{InternalRaftRequest, LeaseGrantRequest, Member, V2Request};
 use proto::raftpb::{ConfChange, ConfChangeType, EntryType, HardState, MessageType, Snapshot, SnapshotMetadata};
 use state::Version;
 use testkit::datadriven::{self, Case};
@@ -129,6 +129,12 @@ impl ScriptRunner {
                     let proposal = Proposal { ticket, data: data.clone(), kind: ProposalKind::Client };
                     self.handle(Event::Propose(proposal));
                 }
+            }
+            "grant" => {
+                let lease_grant = Some(LeaseGrantRequest { id: lease, ttl: case.parsed("ttl").unwrap_or(10) });
+                let request = InternalRaftRequest { id: ticket, lease_grant, ..InternalRaftRequest::default() };
+                let data = prost::Message::encode_to_vec(&request).into();
+                self.handle(Event::Propose(Proposal { ticket, data, kind: ProposalKind::Client }));
             }
             "revoke" => {
                 let data = crate::requests::lease_revoke(ticket, lease, None);
@@ -282,6 +288,7 @@ impl ScriptRunner {
         }
         applied.revision = case.parsed("revision").unwrap_or(applied.revision);
         applied.v2_ttl_keys |= case.arg("v2-ttl").is_some();
+        applied.has_alarm = case.arg("alarm").is_some();
         applied.over_quota = case.arg("over-quota").is_some();
         applied.log_outdated = case.arg("outdated").is_some();
         if let Some(arg) = case.arg("members") {
