@@ -4,7 +4,6 @@ import json
 import shutil
 import socket
 import subprocess
-import time
 from functools import partial
 
 from cluster import Cluster, expect, fetch
@@ -246,8 +245,6 @@ def readiness_shows_a_link_that_has_just_gone_silent(c: Cluster) -> None:
     ids = c.members()
     frozen = next(member for member in (1, 2, 3) if f"m{member}" != c.leader())
     eventually("all are ready", lambda: c.ctl("member", "ready"), tolerated=(Failed,))
-    # A check shares a measurement that has just begun, such as one of the start. Nothing tells when that has ended.
-    time.sleep(1)
     c.servers[frozen].freeze()
     rows = json.loads(fetch(f"{c.urls(frozen % 3 + 1)}/v3/quorate/readiness", {})[1])["members"]
     seeing = [row["member"]["name"] for row in rows if str(ids[f"m{frozen}"]) in row.get("disconnected", [])]

@@ -62,6 +62,8 @@ pub struct Doctor {
     history: history::History,
     unchecked: unchecked::Unchecked,
     links: Latest<Vec<LinkFacts>>,
+    /// For those who are about to act. They don't take the result of a routine check, which may have begun long before.
+    fresh_links: Latest<Vec<LinkFacts>>,
     all: Latest<ClusterFacts>,
     readiness: Latest<(Vec<MemberReadiness>, Option<tokio::time::Instant>)>,
     /// Set by the thread of the service registry, if there is one.
@@ -107,6 +109,7 @@ impl Doctor {
             history: history::History::default(),
             unchecked: unchecked::Unchecked::default(),
             links: Latest::default(),
+            fresh_links: Latest::default(),
             all: Latest::default(),
             readiness: Latest::default(),
             services: watch::Sender::default(),

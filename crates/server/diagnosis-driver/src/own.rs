@@ -28,7 +28,8 @@ impl Doctor {
         }
         let others = member.published.reader.view().members().to_proto();
         let links = join_all(others.iter().filter(|other| other.id != id).map(|other| self.link_to(other)));
-        let links = self.links.get(LINKS_AGE_MAX, links).shared();
+        let latest = if proof == WriteProof::Recent { &self.links } else { &self.fresh_links };
+        let links = latest.get(LINKS_AGE_MAX, links).shared();
         // Without a link to a majority, a probe would only time out, and the links already show the cause.
         let lacks_majority = async {
             let links = links.clone().await;
