@@ -17,11 +17,14 @@ use v2client::ResponseBody;
 
 use super::listen::{self, Admitted, Listener, ListenerTls};
 use httpserver::{ConnectionState, MonitoredStream};
+use memory_budget::{Account, CallerId, Ledger, Loss};
 use netio::Accepted;
 use sockets::listen::Listening;
 
 /// Time for requests in progress when the process stops.
 const GRACE_PERIOD: Duration = Duration::from_millis(500);
+/// The memory of a listener's TLS handshakes, beyond what an ordinary one needs.
+const HANDSHAKES_BUDGET_BYTES: u64 = 32 << 20;
 
 /// Answers the requests of a listener.
 pub trait Http1Service: Send + Sync + 'static {
@@ -42,6 +45,12 @@ pub async fn accept<S: Http1Service>(
     mut stop: watch::Receiver<bool>,
 ) {
     let tls = tls.for_http1();
+    let ledger = Ledger::new(Some(HANDSHAKES_BUDGET_BYTES));
+    let mut reclaiming = std::pin::pin!(ledger.reclaim(|Loss { caller, is_first, .. }| {
+        if is_first {
+            logging::warn(Loss::WARNING, &[("caller-name", caller.to_string().into())]);
+        }
+    }));
     let mut connections = JoinSet::new();
     loop {
         let next = async {
@@ -51,12 +60,14 @@ pub async fn accept<S: Http1Service>(
         tokio::select! {
             (permit, socket) = next => {
                 let (tls, service, stop) = (tls.clone(), service.clone(), stop.clone());
+                let account = ledger.open(CallerId::of_address(socket.remote()));
                 connections.spawn(async move {
-                    connection(socket, &tls, service, stop).await;
+                    connection(socket, &account, &tls, service, stop).await;
                     drop(permit);
                 });
             }
             Some(_) = connections.join_next() => {}
+            () = &mut reclaiming => break,
             () = listen::stopped(&mut stop) => break,
         }
     }
@@ -68,6 +79,7 @@ pub async fn accept<S: Http1Service>(
 
 async fn connection<S: Http1Service>(
     socket: Accepted,
+    account: &Account,
     tls: &ListenerTls,
     service: Arc<S>,
     mut stop: watch::Receiver<bool>,
@@ -75,11 +87,13 @@ async fn connection<S: Http1Service>(
     let remote = socket.remote();
     let Ok(stream) = socket.connect() else { return };
     let meter = tls::HandshakeMeter::default();
+    let handshake = listen::admit(stream, tls, Listener::Http, remote, None, &meter);
     let admitted = tokio::select! {
-        admitted = listen::admit(stream, tls, Listener::Http, remote, None, &meter) => admitted,
+        admitted = account.charge_handshake(|| meter.held_bytes(), handshake) => admitted,
         () = listen::stopped(&mut stop) => return,
     };
-    let Some(Admitted { stream, .. }) = admitted else { return };
+    // The ledger reports a lack of memory.
+    let Ok(Some(Admitted { stream, .. })) = admitted else { return };
     let remote = remote.map(|remote| remote.ip());
     let answer = |request| {
         let service = service.clone();
