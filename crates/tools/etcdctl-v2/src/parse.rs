@@ -83,6 +83,12 @@ fn first_word(
     Ok(None)
 }
 
+/// Whether this is two dashes and a name that begins with a letter.
+fn is_like_long_flag(text: &str) -> bool {
+    let Some(name) = text.strip_prefix("--") else { return false };
+    name.starts_with(|c: char| c.is_ascii_alphabetic()) && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
+}
+
 /// Parses the flags and arguments of a command, in any order. An argument after the first may begin with dashes if it
 /// is not a flag, such as `-5` or the text of a certificate.
 fn parse_command(
@@ -109,9 +115,10 @@ fn parse_command(
         }
         let expects_value = !args.is_empty() && args.len() < named;
         let is_known = flags.iter().any(|flag| has_name(flag, name_of(&text).split('=').next().unwrap_or_default()));
-        // In `set k --tll 5`, a mistyped flag would replace the key's value.
+        // In `set k --tll 5` and `set k --tll=5`, a mistyped flag would replace the key's value.
         let has_argument = rest.as_slice().first().is_some_and(|next| !next.starts_with(b"-"));
-        let is_mistyped = text.starts_with("--") && has_argument;
+        let is_assignment = text.split_once('=').is_some_and(|(flag, _)| is_like_long_flag(flag));
+        let is_mistyped = is_assignment || (text.starts_with("--") && has_argument);
         if expects_value && !is_known && !is_mistyped {
             args.push(arg);
         } else if !set_flag(&flags, &mut values, &text, &mut rest)? {
