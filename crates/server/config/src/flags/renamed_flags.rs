@@ -103,6 +103,12 @@ pub fn is_unknown(name: &str, compat: &str) -> bool {
     NAMES.iter().any(|former| FLAGS[former.index].name == name && former.last < compat)
 }
 
+/// Reports whether a release ignores the variable and the key of a flag that Quorate still obeys. A unit or a file for that
+/// release may have them with any value.
+pub fn is_removed(index: usize, compat: &str) -> bool {
+    [flags::ENABLE_V2.index, flags::PROXY.index].contains(&index) && !["3.4", "3.5"].contains(&compat)
+}
+
 /// Moves the values of former names to their replacements.
 pub fn apply(settings: &mut Settings, notices: &mut Vec<Notice>) -> Result<(), Failure> {
     let compat = settings.get(flags::COMPAT_VERSION).to_owned();

@@ -15,8 +15,6 @@ use crate::number;
 const PREFIX: &str = "ETCD_";
 /// These have a meaning on the command line only.
 const SPECIAL: [&str; 1] = ["ETCD_VERSION"];
-/// etcd ignores the variables of these flags from 3.6 on, so a unit may have them with any value.
-const REMOVED_IN_3_6: [usize; 2] = [flags::ENABLE_V2.index, flags::PROXY.index];
 
 /// Applies the variables of all flags that the command line did not set, and reports the other ones.
 pub fn apply(
@@ -37,8 +35,9 @@ pub fn apply(
             continue;
         }
         let Some((_, given)) = variables.iter().find(|(key, _)| *key == name) else { continue };
-        let is_removed = REMOVED_IN_3_6.contains(&index) && compat.as_str() >= "3.6";
-        if is_removed && Settings::defaults().set(index, gotext::trim_env_value(given)).is_err() {
+        if renamed_flags::is_removed(index, &compat)
+            && Settings::defaults().set(index, gotext::trim_env_value(given)).is_err()
+        {
             continue;
         }
         // The quotes may belong to a password.

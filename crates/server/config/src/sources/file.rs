@@ -89,6 +89,11 @@ fn walk(keys: &[(String, Tree)], path: &mut Vec<String>, decoder: &mut Decoder<'
             (Found::Flag(index), _) if renamed_flags::is_unknown(FLAGS[index].name, decoder.compat) => {
                 decoder.unknown.push(path.join("."));
             }
+            (Found::Flag(index), tree)
+                if renamed_flags::is_removed(index, decoder.compat) && !is_valid(index, tree) =>
+            {
+                decoder.unknown.push(path.join("."));
+            }
             (Found::Flag(index), tree) => decode(index, tree, path, decoder)?,
             (Found::Group, Tree::Map(inner)) => walk(&sorted(inner.clone()), path, decoder)?,
             (Found::Group, other) => return Err(decode_error(other.json_name(), &field(path, group_type(path)))),
@@ -97,6 +102,14 @@ fn walk(keys: &[(String, Tree)], path: &mut Vec<String>, decoder: &mut Decoder<'
         path.pop();
     }
     Ok(())
+}
+
+/// Whether a flag accepts this value.
+fn is_valid(index: usize, tree: &Tree) -> bool {
+    let mut settings = Settings::defaults();
+    let mut trial = Decoder { settings: &mut settings, compat: "", texts: Vec::new(), unknown: Vec::new() };
+    let is_decoded = decode(index, tree, &[], &mut trial).is_ok();
+    is_decoded && trial.texts.iter().all(|(index, text)| parse_text(*index, text, trial.settings).is_ok())
 }
 
 enum Found {

@@ -14,6 +14,14 @@ fn variables_set_flags() {
 }
 
 #[test]
+fn invalid_keys_that_etcd_no_longer_knows_are_ignored() {
+    for key in ["proxy: http://127.0.0.1:3128", "proxy: {host: a}", "enable-v2: later"] {
+        assert!(matches!(from_file(key).1, Ok(Loaded::Run(..))), "{key}");
+        assert!(from_file(&format!("compat-version: '3.5'\n{key}")).1.is_err(), "{key}");
+    }
+}
+
+#[test]
 fn invalid_variables_that_etcd_no_longer_knows_are_ignored() {
     for variable in [("ETCD_PROXY", "http://127.0.0.1:3128"), ("ETCD_ENABLE_V2", "no")] {
         let (notices, loaded) = load_args(&[], &[variable]);
