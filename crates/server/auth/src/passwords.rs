@@ -47,7 +47,7 @@ pub struct Passwords {
 
 impl Passwords {
     /// As in etcd, a crowd of different users can use all processors.
-    pub fn start(cost: u32) -> io::Result<Passwords> {
+    pub fn with_cost(cost: u32) -> io::Result<Passwords> {
         Ok(Passwords::new(processors::used(), Random::new()?, cost))
     }
 

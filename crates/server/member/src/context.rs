@@ -169,7 +169,7 @@ pub struct Authentication {
 impl Authentication {
     pub(crate) fn start(config: &Config, tokens: TokenOptions, view: &StateView) -> io::Result<Authentication> {
         let guard = Arc::new(Guard::new(tokens, view)?);
-        Ok(Authentication { guard, passwords: Arc::new(Passwords::start(bcrypt_cost(config.bcrypt_cost))?) })
+        Ok(Authentication { guard, passwords: Arc::new(Passwords::with_cost(bcrypt_cost(config.bcrypt_cost))?) })
     }
 }
 
