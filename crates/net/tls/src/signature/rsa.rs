@@ -11,7 +11,6 @@ use rsa::pkcs1::{DecodeRsaPrivateKey, DecodeRsaPublicKey};
 use rsa::pkcs8::{DecodePrivateKey, EncodePublicKey};
 use rsa::sha2::{Sha256, Sha384, Sha512};
 use rsa::traits::PublicKeyParts;
-use rsa::{RsaPrivateKey, RsaPublicKey};
 use rustls::pki_types::{AlgorithmIdentifier, InvalidSignature, SubjectPublicKeyInfoDer, alg_id};
 use rustls::sign::{Signer, SigningKey};
 use rustls::{Error, SignatureAlgorithm, SignatureScheme};
@@ -53,7 +52,7 @@ const SCHEMES: [Scheme; 6] = [
     Scheme { name: SignatureScheme::RSA_PSS_SHA512, algorithm: alg_id::RSA_PSS_SHA512, padding: Padding::Pss, digest: Sha2::Sha512 },
 ];
 
-pub(crate) struct PublicKey(RsaPublicKey);
+pub(crate) struct PublicKey(rsa::PublicKey);
 
 impl PublicKey {
     /// Parses the public key of a certificate. `None` if its size is not in [`VERIFYING_BITS`].
@@ -64,7 +63,7 @@ impl PublicKey {
         if !VERIFYING_BITS.contains(&bits(modulus)) || bits(exponent) > EXPONENT_BITS_MAX {
             return None;
         }
-        RsaPublicKey::from_pkcs1_der(der).ok().map(PublicKey)
+        rsa::PublicKey::from_pkcs1_der(der).ok().map(PublicKey)
     }
 
     /// Verifies a signature.
@@ -95,8 +94,8 @@ fn bits(number: &[u8]) -> usize {
 
 /// Parses a private key in PKCS #1 or PKCS #8 format. `None` if its size is not in [`SIGNING_BITS`].
 pub(crate) fn signing_key(der: &[u8]) -> Option<Arc<dyn SigningKey>> {
-    let key = RsaPrivateKey::from_pkcs8_der(der).ok().or_else(|| RsaPrivateKey::from_pkcs1_der(der).ok())?;
-    if !SIGNING_BITS.contains(&key.n().bits()) {
+    let key = rsa::PrivateKey::from_pkcs8_der(der).ok().or_else(|| rsa::PrivateKey::from_pkcs1_der(der).ok())?;
+    if !SIGNING_BITS.contains(&key.n().bit_width()) {
         return None;
     }
     let public = key.to_public_key().to_public_key_der().ok()?.into_vec();
@@ -105,7 +104,7 @@ pub(crate) fn signing_key(der: &[u8]) -> Option<Arc<dyn SigningKey>> {
 
 /// The private key as rustls uses it.
 struct RsaSigningKey {
-    key: Arc<RsaPrivateKey>,
+    key: Arc<rsa::PrivateKey>,
     public: SubjectPublicKeyInfoDer<'static>,
 }
 
@@ -133,7 +132,7 @@ impl SigningKey for RsaSigningKey {
 
 /// Signs a handshake.
 struct RsaSigner {
-    key: Arc<RsaPrivateKey>,
+    key: Arc<rsa::PrivateKey>,
     scheme: Scheme,
 }
 
