@@ -4,17 +4,20 @@
 //! after a sweep.
 
 mod key_history;
+mod older_runs;
+mod run;
 mod tree;
 mod varint;
 
-use std::ops::Bound;
+use std::ops::{Bound, ControlFlow};
 
 use crate::record::FieldLengths;
 use crate::revision::Revision;
 use tree::{Edit, Tree};
 
-pub use key_history::{Change, KeyHistory, OwnedHistory};
-pub use tree::{Bounds, Direction, NO_WRITES, TreeBuilder, Usage};
+pub use key_history::{KeyHistory, OwnedHistory};
+pub use run::Change;
+pub use tree::{Bounds, Direction, NO_WRITES, TreeBuilder, Usage, Wanted};
 
 /// The state of a key at a revision, as far as the index knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,6 +112,17 @@ impl Index {
         self.within((Bound::Included(key), Bound::Unbounded), Direction::Forward)
     }
 
+    /// Visits the wanted entries within bounds, and some of their neighbours, in key order. Returns the value with which `visit`
+    /// breaks.
+    pub fn search<'a, T>(
+        &'a self,
+        bounds: Bounds<'_>,
+        wanted: Wanted,
+        mut visit: impl FnMut(KeyHistory<'a>) -> ControlFlow<T>,
+    ) -> Option<T> {
+        self.entries.search(bounds, wanted, &mut visit).break_value()
+    }
+
     /// The keys in the range that exist at main revision `at`, in key order.
     pub fn alive<'a>(&'a self, range: KeyRange<'a>, at: i64) -> impl Iterator<Item = (KeyHistory<'a>, KeyMeta)> {
         self.alive_towards(range, at, Direction::Forward)
@@ -172,7 +186,9 @@ impl Index {
     /// Replaces the entry of a key with an earlier one.
     pub fn restore(&mut self, key: &[u8], history: Option<OwnedHistory>) {
         let last = history.as_ref().map(|history| history.borrowed().last());
+        let len = |history: Option<KeyHistory<'_>>| history.map_or(0, KeyHistory::len) as isize;
         self.update(key, |entry| Edit {
+            changes_added: len(history.as_ref().map(OwnedHistory::borrowed)) - len(entry),
             history,
             value_len_before: entry.and_then(|entry| entry.last().value_len()),
             value_len: last.and_then(|last| last.value_len()),
@@ -185,10 +201,15 @@ impl Index {
         let mut next = from.to_vec();
         let mut keys_left = keys_max;
         while keys_left > 0 {
-            let ends_scan =
-                |(seen, entry): &(usize, KeyHistory<'_>)| *seen == keys_left || entry.count_compacted(at).0 > 0;
-            let (seen, key) =
-                self.from(&next).enumerate().find(ends_scan).map(|(seen, entry)| (seen, entry.key().to_vec()))?;
+            let mut seen = 0;
+            let found = self.search((Bound::Included(&next), Bound::Unbounded), Wanted::Compactable, |entry| {
+                if seen == keys_left || entry.dropped_len(at) > 0 {
+                    return ControlFlow::Break(entry.key().to_vec());
+                }
+                seen += 1;
+                ControlFlow::Continue(())
+            });
+            let key = found?;
             next = key;
             keys_left -= seen;
             if keys_left > 0 {
@@ -234,12 +255,13 @@ fn append(key: &[u8], entry: Option<KeyHistory<'_>>, change: &mut Change, next: 
             *change
         }),
     };
-    Edit { history: Some(history), value_len_before, value_len: change.value_len(), revision: change.revision.main }
+    let (value_len, revision) = (change.value_len(), change.revision.main);
+    Edit { history: Some(history), value_len_before, value_len, revision, changes_added: 1 }
 }
 
 fn change_after(last: Change, revision: Revision, put: Option<FieldLengths>) -> Change {
     assert!(last.revision < revision, "revisions of a key must grow: {revision:?} is not after {last:?}");
-    key_history::next_change(last, revision, put)
+    last.next(revision, put)
 }
 
 #[cfg(test)]

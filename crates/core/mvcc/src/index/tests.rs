@@ -1,10 +1,10 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeBounds;
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
-use testkit::events::{Events, happened, happened_if};
+use testkit::events::{Events, happened_if};
 
 use super::*;
 
@@ -50,24 +50,24 @@ fn compaction_keeps_the_newest_and_a_tombstone_at_its_revision() {
     let mut at_five = index.clone();
     assert_eq!(at_five.compact_slice(5, b"", 1), Some(b"a".to_vec()));
     assert_eq!(at_five.compact_slice(5, b"a", 1), Some(b"b".to_vec()));
-    assert_eq!(changes(&at_five, b"a").unwrap(), [Change { lengths: FieldLengths::default(), ..put(5, 5, 0) }]);
+    assert_eq!(changes(&at_five, b"a").unwrap(), [Change { lengths: FieldLengths::default(), ..put(5, 2, 0) }]);
     assert_eq!(at_five.compact_slice(6, b"", 1), Some(b"a".to_vec()));
     assert_eq!(changes(&at_five, b"a"), None);
     // the older snapshot is unchanged
     assert_eq!(changes(&index, b"a").unwrap().len(), 4);
 }
 
-/// Packed and unpacked histories agree with a plain list through compactions.
+/// Histories of one run and of many agree with a plain list through compactions.
 #[test]
 fn entries_agree_with_a_list() {
     let events = Events::count();
     let mut rng = SmallRng::seed_from_u64(3);
-    for _ in 0..60 {
-        let key = vec![b'k'; rng.random_range(0..200)];
+    for round in 0..60 {
+        let key = vec![b'k'; rng.random_range(0..700)];
         let mut index = Index::default();
         let mut list: Vec<Change> = Vec::new();
         let mut main = 1;
-        for _ in 0..rng.random_range(1..150) {
+        for _ in 0..rng.random_range(1..if round % 10 == 0 { 900 } else { 150 }) {
             main += rng.random_range(1..1000);
             let revision = Revision { main, sub: rng.random_range(0..3) };
             let lengths = FieldLengths::new(rng.random_range(0..3000), *[0, 7, i64::MAX].choose(&mut rng).unwrap());
@@ -86,7 +86,7 @@ fn entries_agree_with_a_list() {
                     list.push(Change { revision, created: main, version: 1, lengths });
                 }
             }
-            if rng.random_bool(0.05) {
+            if rng.random_bool(if round % 10 == 0 { 0.004 } else { 0.05 }) {
                 let at = rng.random_range(1..main + 2);
                 index.compact_slice(at, b"", 10);
                 let before = list.len();
@@ -96,7 +96,7 @@ fn entries_agree_with_a_list() {
             check(&index, &key, &list, main);
         }
     }
-    events.require(&["compacted changes", "packed", "unpacked"]);
+    events.require(&["compacted changes", "one run", "many runs"]);
 }
 
 fn compact(list: &mut Vec<Change>, at: i64) {
@@ -104,10 +104,6 @@ fn compact(list: &mut Vec<Change>, at: i64) {
     if let Some(newest) = older.checked_sub(1) {
         let keep = !list[newest].is_tombstone() || list[newest].revision.main == at;
         list.drain(..if keep { newest } else { older });
-        // a remaining tombstone has lost the creation revision of its generation
-        if let Some(first) = list.first_mut().filter(|first| first.is_tombstone()) {
-            first.created = first.revision.main;
-        }
     }
 }
 
@@ -116,15 +112,14 @@ fn check(index: &Index, key: &[u8], list: &[Change], main: i64) {
         assert!(list.is_empty());
         return;
     };
-    happened(if matches!(entry.owned(), OwnedHistory::Packed(_)) { "packed" } else { "unpacked" });
-    let mut changes: Vec<Change> = entry.changes().collect();
-    if let Some(first) = changes.first_mut().filter(|first| first.is_tombstone()) {
-        first.created = first.revision.main;
-    }
-    assert_eq!(changes, list);
+    happened_if(entry.overflow.is_none(), "one run");
+    happened_if(list.len() > 300, "many runs");
+    assert_eq!((entry.key(), entry.len()), (key, list.len()));
+    assert_eq!(entry.changes().collect::<Vec<_>>(), list);
     for at in [0, main / 3, main / 2, main - 1, main, main + 1] {
         let expected = list.iter().rfind(|change| change.revision.main <= at);
         assert_eq!(entry.change_at(at).map(|c| c.revision), expected.map(|c| c.revision));
+        assert!(entry.changes_since(at).eq(list.iter().copied().filter(|change| change.revision.main > at)));
         assert_eq!(entry.meta_at(at).map(|m| m.version), expected.map(|c| c.version).filter(|v| *v > 0));
     }
 }
@@ -132,7 +127,18 @@ fn check(index: &Index, key: &[u8], list: &[Change], main: i64) {
 #[test]
 fn a_plain_key_takes_little_memory() {
     let entry = OwnedHistory::new(b"/registry/pods/0001", put(1_000_000, 1_000_000, 1));
-    assert!(matches!(&entry, OwnedHistory::Packed(bytes) if bytes.len() <= 1 + 19 + 1 + 4 + 2), "{entry:?}");
+    assert!(entry.borrowed().inline.len() <= 1 + 19 + 1 + 4 + 2, "{entry:?}");
+}
+
+/// The lease of a node among 100,000 that are renewed in turn. The longest history must not overflow the stack when it is dropped.
+#[test]
+fn a_change_takes_little_memory_at_any_length() {
+    let mut index = Index::default();
+    for changes in 1..=300_000 {
+        index.put(b"/registry/leases/node", Revision::first_of(100_000 * changes as i64), LENGTHS);
+        assert!(index.memory_bytes() <= 80 + 10 * changes, "{} bytes for {changes} changes", index.memory_bytes());
+    }
+    assert_eq!(index.meta_at(b"/registry/leases/node", 250_000).map(|meta| meta.version), Some(2));
 }
 
 #[test]
@@ -151,7 +157,7 @@ type Model = BTreeMap<Vec<u8>, Vec<(i64, bool)>>;
 
 fn random_key(rng: &mut SmallRng) -> Vec<u8> {
     let number = rng.random_range(0..20_000);
-    // Some keys are prefixes of others, and some are too long to be packed.
+    // Some keys are prefixes of others, and some are too long to stand in a leaf.
     format!("{number}{}", "x".repeat(if number % 13 == 0 || number > 19_800 { 600 } else { 0 })).into_bytes()
 }
 
@@ -170,6 +176,22 @@ fn assert_agrees(rng: &mut SmallRng, index: &Index, model: &Model, revisions: st
         for at in [at, *revisions.end()] {
             let newest = expected.iter().filter_map(|(_, changes)| changes.iter().rfind(|(main, _)| *main <= at));
             assert_eq!(index.entries.count(bounds, at), newest.filter(|(_, is_put)| *is_put).count());
+        }
+        let found = |wanted| {
+            let mut keys = BTreeSet::new();
+            index.search(bounds, wanted, |entry| {
+                keys.insert(entry.key());
+                ControlFlow::<()>::Continue(())
+            });
+            keys
+        };
+        let (changed, compactable) = (found(Wanted::ChangedAfter(at)), found(Wanted::Compactable));
+        for (key, changes) in &expected {
+            assert!(changes.last().unwrap().0 <= at || changed.contains(&key[..]));
+            assert!(matches!(changes[..], [(_, true)]) || compactable.contains(&key[..]));
+        }
+        if model.values().all(|changes| matches!(changes[..], [(_, true)])) {
+            assert!(compactable.is_empty());
         }
         assert_eq!(index.get(&start).is_some(), model.contains_key(&start));
     }
@@ -210,6 +232,7 @@ fn scans_and_counts_agree_with_a_map() {
             compacted = main;
             index.compact_slice(compacted, b"", usize::MAX);
             model.retain(|_, changes| changes.last().unwrap().1);
+            model.values_mut().for_each(|changes| drop(changes.drain(..changes.len() - 1)));
         }
         if round % 7 == 0 {
             let mut sorted = TreeBuilder::default();

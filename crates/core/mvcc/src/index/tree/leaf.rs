@@ -3,29 +3,30 @@
 use std::sync::Arc;
 
 use super::strings::{Strings, partition_point};
-use crate::index::key_history::{CompactOutcome, KeyHistory, UnpackedHistory};
+use crate::index::key_history::{CompactOutcome, KeyHistory, Overflow};
 
 #[derive(Clone, Debug, Default)]
 pub struct Leaf {
-    /// The n-th empty string stands for `unpacked[n]`. A packed history is never empty.
-    packed: Strings,
-    unpacked: Vec<Arc<UnpackedHistory>>,
+    inline: Strings,
+    /// Bit `i` is set if history `i` has an overflow.
+    has_overflow: u64,
+    /// In key order. Shared between copies of the leaf, since few puts change them.
+    overflows: Option<Arc<Vec<Overflow>>>,
 }
 
 impl Leaf {
     pub fn len(&self) -> usize {
-        self.packed.len()
+        self.inline.len()
     }
 
+    #[inline]
     pub fn get(&self, i: usize) -> KeyHistory<'_> {
-        match self.packed.get(i) {
-            [] => KeyHistory::Unpacked(&self.unpacked[self.unpacked_before(i)]),
-            bytes => KeyHistory::Packed(bytes),
-        }
+        let overflows = self.overflows.as_ref().filter(|_| self.has_overflow >> i & 1 == 1);
+        KeyHistory { inline: self.inline.get(i), overflow: overflows.map(|all| &all[self.overflows_before(i)]) }
     }
 
-    fn unpacked_before(&self, i: usize) -> usize {
-        if self.unpacked.len() == self.len() { i } else { (0..i).filter(|i| self.packed.get(*i).is_empty()).count() }
+    fn overflows_before(&self, i: usize) -> usize {
+        (self.has_overflow & bits_below(i)).count_ones() as usize
     }
 
     /// The number of leading keys for which `is_before` holds.
@@ -40,29 +41,34 @@ impl Leaf {
     }
 
     pub fn insert(&mut self, i: usize, history: KeyHistory<'_>) {
-        match history {
-            KeyHistory::Packed(bytes) => self.packed.insert(i, bytes),
-            KeyHistory::Unpacked(long) => {
-                self.unpacked.insert(self.unpacked_before(i), long.clone());
-                self.packed.insert(i, &[]);
-            }
-        }
+        self.inline.insert(i, history.inline);
+        self.has_overflow = self.has_overflow & bits_below(i) | (self.has_overflow & !bits_below(i)) << 1;
+        self.set_overflow(i, history.overflow);
     }
 
     pub fn remove(&mut self, i: usize) {
-        if self.packed.get(i).is_empty() {
-            self.unpacked.remove(self.unpacked_before(i));
-        }
-        self.packed.remove(i);
+        self.set_overflow(i, None);
+        self.has_overflow = self.has_overflow & bits_below(i) | (self.has_overflow & !bits_below(i)) >> 1;
+        self.inline.remove(i);
     }
 
     pub fn replace(&mut self, i: usize, history: KeyHistory<'_>) {
-        match history {
-            KeyHistory::Packed(bytes) if !self.packed.get(i).is_empty() => self.packed.replace(i, bytes),
-            _ => {
-                self.remove(i);
-                self.insert(i, history);
-            }
+        self.inline.replace(i, history.inline);
+        self.set_overflow(i, history.overflow);
+    }
+
+    fn set_overflow(&mut self, i: usize, new: Option<&Overflow>) {
+        let had_overflow = match (self.get(i).overflow, new) {
+            (None, None) => return,
+            (Some(old), Some(new)) if old.is_same(new) => return,
+            (old, _) => old.is_some(),
+        };
+        let position = self.overflows_before(i);
+        let overflows = Arc::make_mut(self.overflows.get_or_insert_default());
+        overflows.splice(position..position + usize::from(had_overflow), new.cloned());
+        self.has_overflow = self.has_overflow & !(1 << i) | u64::from(new.is_some()) << i;
+        if self.has_overflow == 0 {
+            self.overflows = None;
         }
     }
 
@@ -81,13 +87,27 @@ impl Leaf {
         (0..self.len()).map(|i| self.get(i).memory_bytes()).sum()
     }
 
+    /// The number of changes in all histories.
+    pub fn changes_len(&self) -> usize {
+        (0..self.len()).map(|i| self.get(i).len()).sum()
+    }
+
     pub fn append(&mut self, other: &Leaf) {
-        self.packed.append(&other.packed);
-        self.unpacked.extend_from_slice(&other.unpacked);
+        (0..other.len()).for_each(|i| self.insert(self.len(), other.get(i)));
     }
 
     pub fn split_off(&mut self, at: usize) -> Leaf {
-        let unpacked = self.unpacked.split_off(self.unpacked_before(at));
-        Leaf { packed: self.packed.split_off(at), unpacked }
+        let overflows = Vec::from_iter((at..self.len()).filter_map(|i| self.get(i).overflow.cloned()));
+        let has_overflow = self.has_overflow >> at;
+        (at..self.len()).rev().for_each(|i| self.set_overflow(i, None));
+        Leaf {
+            inline: self.inline.split_off(at),
+            has_overflow,
+            overflows: (has_overflow != 0).then(|| overflows.into()),
+        }
     }
+}
+
+fn bits_below(i: usize) -> u64 {
+    (1 << i) - 1
 }

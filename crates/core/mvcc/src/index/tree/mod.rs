@@ -9,6 +9,7 @@
 mod build;
 mod leaf;
 mod scan;
+mod search;
 mod strings;
 mod usage;
 
@@ -20,6 +21,7 @@ use strings::{Strings, partition_point};
 
 pub use build::TreeBuilder;
 pub use scan::{Bounds, Direction};
+pub use search::Wanted;
 pub use usage::{NO_WRITES, Usage};
 
 const LEAF_KEYS_MAX: usize = strings::CAPACITY - 1;
@@ -58,6 +60,8 @@ struct KeyCounts {
     bytes: i64,
     /// No key has changed after this main revision.
     changed: i64,
+    /// The changes in all histories. If they are as many as `alive`, no compaction can drop one.
+    changes: isize,
 }
 
 impl KeyCounts {
@@ -68,6 +72,7 @@ impl KeyCounts {
             since: self.since.max(other.since),
             bytes: self.bytes + other.bytes,
             changed: self.changed.max(other.changed),
+            changes: self.changes + other.changes,
         }
     }
 }
@@ -81,6 +86,8 @@ pub struct Edit {
     pub value_len: Option<usize>,
     /// The main revision of the key's newest change, after the edit.
     pub revision: i64,
+    /// By how many changes the history has grown.
+    pub changes_added: isize,
 }
 
 impl Default for Tree {
@@ -95,7 +102,8 @@ impl Tree {
             let history = leaf.get(i);
             let last = history.last();
             let (main, bytes) = (last.revision.main, pair_bytes(history.key(), last.value_len()));
-            KeyCounts { all: 1, alive: isize::from(!last.is_tombstone()), since: main, bytes, changed: main }
+            let (alive, changes) = (isize::from(!last.is_tombstone()), history.len() as isize);
+            KeyCounts { all: 1, alive, since: main, bytes, changed: main, changes }
         };
         let counts = (0..leaf.len()).map(of_key).fold(KeyCounts::default(), KeyCounts::plus);
         Tree { node: Node::Leaf(Arc::new(leaf)), counts }
@@ -133,11 +141,13 @@ impl Tree {
         let mut keys = 0;
         self.edit_leaf(key, |leaf| {
             keys = leaf.len();
+            let changes_before = leaf.changes_len() as isize;
             *memory_bytes -= leaf.memory_bytes();
             leaf.compact(at);
             *memory_bytes += leaf.memory_bytes();
             // A compaction keeps the newest change of each key that exists, so the other counts stay.
-            KeyCounts { all: leaf.len() as isize - keys as isize, ..KeyCounts::default() }
+            let changes = leaf.changes_len() as isize - changes_before;
+            KeyCounts { all: leaf.len() as isize - keys as isize, changes, ..KeyCounts::default() }
         });
         keys
     }
@@ -207,6 +217,7 @@ impl Tree {
         self.counts.all -= right.counts.all;
         self.counts.alive -= right.counts.alive;
         self.counts.bytes -= right.counts.bytes;
+        self.counts.changes -= right.counts.changes;
         Some((separator, right))
     }
 
@@ -230,7 +241,7 @@ impl Tree {
 fn update_leaf(leaf: &mut Leaf, key: &[u8], edit: impl FnOnce(Option<KeyHistory<'_>>) -> Edit) -> KeyCounts {
     let (i, old) = leaf.find(key);
     let existed = old.is_some();
-    let Edit { history, value_len_before, value_len, revision } = edit(old);
+    let Edit { history, value_len_before, value_len, revision, changes_added } = edit(old);
     let (was_alive, is_alive) = (value_len_before.is_some(), value_len.is_some());
     match (&history, existed) {
         (Some(history), true) => leaf.replace(i, history.borrowed()),
@@ -244,6 +255,7 @@ fn update_leaf(leaf: &mut Leaf, key: &[u8], edit: impl FnOnce(Option<KeyHistory<
         since: if existed && is_alive == was_alive { 0 } else { revision },
         bytes: pair_bytes(key, value_len) - pair_bytes(key, value_len_before),
         changed: revision,
+        changes: changes_added,
     }
 }
 
