@@ -128,6 +128,11 @@ pub trait File: Send + Sync {
         self.read_at(offset, buf)
     }
 
+    /// Like [`File::read_at`], but keeps the operating system from reading ahead, where that is possible.
+    fn read_scattered_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
+        self.read_at(offset, buf)
+    }
+
     /// Asks the operating system to send the written bytes to the device now. It neither waits nor makes them durable.
     fn start_write_back(&self) {}
 

@@ -7,10 +7,10 @@ use std::io;
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::UNIX_EPOCH;
 
-use rustix::fs::{FallocateFlags, FlockOperation};
+use rustix::fs::{Advice, FallocateFlags, FlockOperation};
 use rustix::io::Errno;
 
 use crate::{Disk, File, FileId, Lock, Metadata, Open};
@@ -29,7 +29,7 @@ impl Disk for RealDisk {
             Open::Create { mode } => options.write(true).create(true).mode(mode),
             Open::CreateNew { mode } => options.write(true).create_new(true).mode(mode),
         };
-        Ok(Arc::new(RealFile(options.open(path)?)))
+        Ok(Arc::new(RealFile { file: options.open(path)?, scattered: OnceLock::new() }))
     }
 
     fn metadata(&self, path: &Path) -> io::Result<Metadata> {
@@ -99,16 +99,29 @@ impl Disk for RealDisk {
     }
 }
 
-struct RealFile(fs::File);
+struct RealFile {
+    file: fs::File,
+    /// The same file without readahead, once that was needed. `None` if it could not be opened, which only costs reads.
+    scattered: OnceLock<Option<fs::File>>,
+}
 
 /// `O_DIRECT` needs memory, offsets and lengths that are multiples of the device's block size.
 const DIRECT_ALIGNMENT: usize = 4096;
 
 impl RealFile {
-    /// Opens the same file once more, even if it has no name now. The flag would otherwise apply to all its readers.
+    /// Opens the same file once more, even if it has no name now. Flags and advice would otherwise apply to all its readers.
+    fn reopen(&self, flags: i32) -> io::Result<fs::File> {
+        fs::OpenOptions::new().read(true).custom_flags(flags).open(format!("/proc/self/fd/{}", self.file.as_raw_fd()))
+    }
+
+    fn without_readahead(&self) -> io::Result<fs::File> {
+        let file = self.reopen(0)?;
+        rustix::fs::fadvise(&file, 0, None, Advice::Random)?;
+        Ok(file)
+    }
+
     fn read_direct(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
-        let path = format!("/proc/self/fd/{}", self.0.as_raw_fd());
-        let file = fs::OpenOptions::new().read(true).custom_flags(libc::O_DIRECT).open(path)?;
+        let file = self.reopen(libc::O_DIRECT)?;
         let lead = (offset % DIRECT_ALIGNMENT as u64) as usize;
         let len = (lead + buf.len()).next_multiple_of(DIRECT_ALIGNMENT);
         let mut memory = vec![0; len + DIRECT_ALIGNMENT];
@@ -131,42 +144,40 @@ impl File for RealFile {
     }
 
     fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
-        let mut done = 0;
-        while done < buf.len() {
-            match self.0.read_at(&mut buf[done..], offset + done as u64) {
-                Ok(0) => break,
-                Ok(n) => done += n,
-                Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
-                Err(e) => return Err(e),
-            }
-        }
-        Ok(done)
+        read_fully(&self.file, offset, buf)
+    }
+
+    fn read_scattered_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
+        let scattered = self.scattered.get_or_init(|| self.without_readahead().ok());
+        read_fully(scattered.as_ref().unwrap_or(&self.file), offset, buf)
     }
 
     fn write_all_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
-        self.0.write_all_at(buf, offset)
+        self.file.write_all_at(buf, offset)
     }
 
     #[expect(unsafe_code, reason = "no safe wrapper offers sync_file_range")]
     fn start_write_back(&self) {
         // SAFETY: the descriptor is open, and the call takes no pointer. If it fails, the bytes are only written later.
-        unsafe { libc::sync_file_range(std::os::fd::AsRawFd::as_raw_fd(&self.0), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
+        unsafe {
+            libc::sync_file_range(std::os::fd::AsRawFd::as_raw_fd(&self.file), 0, 0, libc::SYNC_FILE_RANGE_WRITE)
+        };
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.0.sync_data()
+        self.file.sync_data()
     }
 
     fn sync_all(&self) -> io::Result<()> {
-        self.0.sync_all()
+        self.file.sync_all()
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.0.metadata()?.len())
+        Ok(self.file.metadata()?.len())
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.0.set_len(len)
+        self.file.set_len(len)
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
@@ -174,7 +185,7 @@ impl File for RealFile {
             return Ok(());
         }
         loop {
-            match rustix::fs::fallocate(&self.0, FallocateFlags::empty(), 0, len) {
+            match rustix::fs::fallocate(&self.file, FallocateFlags::empty(), 0, len) {
                 Ok(()) => return Ok(()),
                 Err(Errno::INTR) => {}
                 Err(Errno::OPNOTSUPP | Errno::NOSYS) => break,
@@ -186,17 +197,31 @@ impl File for RealFile {
 
     fn try_lock(&self, lock: Lock) -> io::Result<bool> {
         match lock {
-            Lock::OpenFileDescription => match ofd::try_write_lock(self.0.as_fd()) {
+            Lock::OpenFileDescription => match ofd::try_write_lock(self.file.as_fd()) {
                 // Kernels before 3.15 do not support it. Like etcd, use the other kind of lock.
                 Err(e) if e.raw_os_error() == Some(libc::EINVAL) => {
-                    flock(&self.0, FlockOperation::NonBlockingLockExclusive)
+                    flock(&self.file, FlockOperation::NonBlockingLockExclusive)
                 }
                 outcome => outcome,
             },
-            Lock::FlockExclusive => flock(&self.0, FlockOperation::NonBlockingLockExclusive),
-            Lock::FlockShared => flock(&self.0, FlockOperation::NonBlockingLockShared),
+            Lock::FlockExclusive => flock(&self.file, FlockOperation::NonBlockingLockExclusive),
+            Lock::FlockShared => flock(&self.file, FlockOperation::NonBlockingLockShared),
         }
     }
+}
+
+/// Reads until the buffer is full or the file ends.
+fn read_fully(file: &fs::File, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
+    let mut done = 0;
+    while done < buf.len() {
+        match file.read_at(&mut buf[done..], offset + done as u64) {
+            Ok(0) => break,
+            Ok(n) => done += n,
+            Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
+            Err(e) => return Err(e),
+        }
+    }
+    Ok(done)
 }
 
 fn flock(file: &fs::File, operation: FlockOperation) -> io::Result<bool> {

@@ -23,6 +23,8 @@ pub(crate) struct PageStore {
 pub(crate) enum Source {
     /// The cache of the operating system, if that has them.
     System,
+    /// The same, but the system reads no more from the device than was asked for.
+    Scattered,
     Device,
 }
 
@@ -37,7 +39,7 @@ impl PageStore {
 
     /// Like [`PageStore::page`] if the page is known not to be cached.
     pub(crate) fn load_page(&self, id: u64, high_water: u64) -> Result<Page> {
-        let page = self.read_page(id, high_water)?;
+        let page = Page::decode(id, self.read_with_gaps(Source::Scattered, id, high_water, |_, _| Vec::new())?)?;
         self.cache.insert(page.clone());
         Ok(page)
     }
@@ -48,10 +50,10 @@ impl PageStore {
     }
 
     /// The bytes of up to `pages` pages from `id` on. They are not checked; see [`PageStore::is_intact`].
-    pub(crate) fn read_pages(&self, id: u64, pages: u64, high_water: u64) -> Result<Bytes> {
+    pub(crate) fn read_pages(&self, mut bytes: BytesMut, id: u64, pages: u64, high_water: u64) -> Result<Bytes> {
         check_id(id, high_water)?;
-        let mut bytes = BytesMut::zeroed(pages.min(high_water - id) as usize * self.page_size);
-        let got = self.read(id, &mut bytes)?;
+        bytes.resize(pages.min(high_water - id) as usize * self.page_size, 0);
+        let got = self.read_from(Source::Scattered, id, &mut bytes)?;
         bytes.truncate(got);
         Ok(bytes.freeze())
     }
@@ -82,19 +84,19 @@ impl PageStore {
     }
 
     /// Reads pages that are in use, from `first` on.
-    fn read_used(&self, first: u64, bytes: &mut [u8]) -> Result<()> {
-        let Some(checksums) = &self.checksums else { return self.read_exact(first, bytes) };
+    fn read_used(&self, source: Source, first: u64, bytes: &mut [u8]) -> Result<()> {
+        let Some(checksums) = &self.checksums else { return self.read_exact(source, first, bytes) };
         if checksums.is_learning() {
-            self.read_exact(first, bytes)?;
+            self.read_exact(source, first, bytes)?;
             checksums.set(PageSum::of_run(first, bytes, self.page_size));
             return Ok(());
         }
-        self.read(first, bytes)?;
+        self.read_from(source, first, bytes)?;
         for (id, page) in (first..).zip(bytes.chunks_mut(self.page_size)) {
             match checksums.get(id) {
                 PageSum::NONE => return Err(Error::corrupt(id, "it is not in use")),
                 sum if sum.matches(page) => {}
-                sum => self.read_again(id, sum, page, Source::System)?,
+                sum => self.read_again(id, sum, page, source)?,
             }
         }
         Ok(())
@@ -111,20 +113,21 @@ impl PageStore {
 
     /// The bytes of page `id` with its overflow pages.
     pub(crate) fn read_raw(&self, id: u64, high_water: u64) -> Result<Bytes> {
-        self.read_with_gaps(id, high_water, |_, _| Vec::new())
+        self.read_with_gaps(Source::System, id, high_water, |_, _| Vec::new())
     }
 
     /// Like [`PageStore::read_raw`]. If there are overflow pages, `gaps` gets the first page and the total length, and
     /// returns ascending ranges that need not be read.
     pub(crate) fn read_with_gaps(
         &self,
+        source: Source,
         id: u64,
         high_water: u64,
         gaps: impl FnOnce(&[u8], usize) -> Vec<Range<usize>>,
     ) -> Result<Bytes> {
         check_id(id, high_water)?;
         let mut bytes = BytesMut::zeroed(self.page_size);
-        self.read_used(id, &mut bytes)?;
+        self.read_used(source, id, &mut bytes)?;
         let header = Header::decode(&bytes);
         if header.overflow == 0 || header.id != id {
             return Ok(bytes.freeze());
@@ -142,7 +145,11 @@ impl PageStore {
         let mut from = 1;
         for gap in skipped.filter(|gap| !gap.is_empty()).chain(std::iter::once(pages..pages)) {
             if from < gap.start {
-                self.read_used(id + from as u64, &mut whole[from * self.page_size..gap.start * self.page_size])?;
+                self.read_used(
+                    source,
+                    id + from as u64,
+                    &mut whole[from * self.page_size..gap.start * self.page_size],
+                )?;
             }
             from = from.max(gap.end);
         }
@@ -152,24 +159,21 @@ impl PageStore {
     /// The first bytes of page `id`, decoded as a header. They are not checked.
     pub(crate) fn read_header(&self, id: u64) -> Result<Header> {
         let mut bytes = [0; HEADER];
-        self.read_exact(id, &mut bytes)?;
+        self.read_exact(Source::System, id, &mut bytes)?;
         Ok(Header::decode(&bytes))
     }
 
-    fn read_exact(&self, id: u64, buf: &mut [u8]) -> Result<()> {
-        let got = self.read(id, buf)?;
+    fn read_exact(&self, source: Source, id: u64, buf: &mut [u8]) -> Result<()> {
+        let got = self.read_from(source, id, buf)?;
         if got == buf.len() { Ok(()) } else { Err(Error::corrupt(id, "beyond the end of the file")) }
     }
 
     /// Reads from page `id` on. Returns fewer bytes than requested at the end of the file.
-    fn read(&self, id: u64, buf: &mut [u8]) -> Result<usize> {
-        self.read_from(Source::System, id, buf)
-    }
-
     fn read_from(&self, source: Source, id: u64, buf: &mut [u8]) -> Result<usize> {
         let offset = id * self.page_size as u64;
         match source {
             Source::System => self.file.read_at(offset, buf).during("read a page"),
+            Source::Scattered => self.file.read_scattered_at(offset, buf).during("read a page"),
             Source::Device => self.file.read_uncached_at(offset, buf).during("read a page"),
         }
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::error::Result;
 use crate::page::{BUCKET_VALUE, ELEMENT, HEADER, Header, LEAF, Page, u32_at};
-use crate::page_store::PageStore;
+use crate::page_store::{PageStore, Source};
 
 /// Shorter values are cheaper to read than to skip.
 const LARGE_VALUE_BYTES: usize = 16 << 10;
@@ -56,7 +56,7 @@ impl SparsePage {
 
     pub(super) fn read(store: &PageStore, id: u64, high_water: u64) -> Result<SparsePage> {
         let mut has_gaps = false;
-        let bytes = store.read_with_gaps(id, high_water, |first, len| {
+        let bytes = store.read_with_gaps(Source::System, id, high_water, |first, len| {
             let gaps = gaps_in_page(first, len).unwrap_or_default();
             has_gaps = !gaps.is_empty();
             gaps

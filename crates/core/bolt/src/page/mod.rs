@@ -140,11 +140,6 @@ impl Page {
         count > 0 && self.key(0) <= key && key <= self.key(count - 1)
     }
 
-    /// Whether all keys are smaller than `key`.
-    pub(crate) fn ends_before(&self, key: &[u8]) -> bool {
-        self.count().checked_sub(1).is_none_or(|last| self.key(last) < key)
-    }
-
     /// The branch element that leads to `key`: the last one with a smaller or equal key, or else the first.
     pub(crate) fn child_for(&self, key: &[u8]) -> usize {
         match self.search(key) {

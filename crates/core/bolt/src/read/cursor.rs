@@ -21,7 +21,9 @@ pub struct Cursor {
     root: Root,
     /// The path from the root to the leaf: pages with the selected elements. Empty while the cursor has no position.
     path: Vec<(Page, usize)>,
-    readahead: Readahead,
+    readahead: Option<Readahead>,
+    /// The number of leaves that it has passed since it was positioned.
+    passed_leaves: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -32,13 +34,13 @@ enum Direction {
 
 impl Cursor {
     pub(crate) fn new(tx: ReadTx, root: Root) -> Cursor {
-        Cursor { tx, root, path: Vec::new(), readahead: Readahead::default() }
+        Cursor { tx, root, path: Vec::new(), readahead: None, passed_leaves: 0 }
     }
 
     /// Enables readahead, for forward walks over large parts of the bucket. Keys and values should be dropped soon,
-    /// because each may keep 128 KiB in memory.
+    /// because each may keep 256 KiB in memory.
     pub fn with_readahead(self) -> Cursor {
-        Cursor { readahead: Readahead::enabled(), ..self }
+        Cursor { readahead: Some(Readahead::default()), ..self }
     }
 
     /// Moves to the first key.
@@ -88,6 +90,7 @@ impl Cursor {
 
     fn reset_to_root(&mut self) -> Result<()> {
         self.path.clear();
+        self.passed_leaves = 0;
         match &self.root {
             Root::Inline(page) => self.path.push((page.clone(), 0)),
             Root::Page(id) => self.push(*id, 0)?,
@@ -99,13 +102,7 @@ impl Cursor {
         if self.path.len() >= DEPTH_MAX {
             return Err(Error::corrupt(id, "the tree is too deep"));
         }
-        let page = match self.readahead.next().filter(|page| page.id() == id) {
-            Some(page) => page,
-            None => {
-                self.readahead.clear();
-                self.tx.page(id)?
-            }
-        };
+        let page = self.tx.page(id)?;
         self.path.push((page, i));
         Ok(())
     }
@@ -151,6 +148,15 @@ impl Cursor {
         Err(Error::corrupt(last, "too many empty pages"))
     }
 
+    /// The selected child of the last branch of the path. A walk reads as many leaves ahead as it has passed, so that a short
+    /// one wastes little.
+    fn read_ahead(&mut self) -> Option<Page> {
+        let (readahead, (parent, i)) = (self.readahead.as_mut()?, self.path.last()?);
+        self.passed_leaves += 1;
+        let at_hand = self.tx.cached_page(parent.child(*i)).or_else(|| readahead.buffered(&self.tx, parent, *i));
+        at_hand.or_else(|| readahead.read(&self.tx, parent, *i, self.passed_leaves))
+    }
+
     /// Moves to the adjacent leaf. Returns false if there is none.
     fn move_to_adjacent_leaf(&mut self, direction: Direction) -> Result<bool> {
         self.path.pop();
@@ -163,10 +169,10 @@ impl Cursor {
             if adjacent < page.count() {
                 *i = adjacent;
                 let child = page.child(adjacent);
-                if is_above_leaf && direction == Direction::Forward {
-                    self.readahead.read_leaves(&self.tx, page, adjacent);
+                match (is_above_leaf && direction == Direction::Forward).then(|| self.read_ahead()).flatten() {
+                    Some(page) => self.path.push((page, 0)),
+                    None => self.push(child, 0)?,
                 }
-                self.push(child, 0)?;
                 self.descend(direction)?;
                 return Ok(true);
             }

@@ -11,7 +11,7 @@ mod snapshot_stream;
 
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 use crate::db::Shared;
 use crate::error::Result;
@@ -131,6 +131,11 @@ impl ReadTx {
 
     /// The bytes of up to `pages` pages from `id` on, bypassing the cache.
     pub(crate) fn read_pages(&self, id: u64, pages: u64) -> Result<Bytes> {
-        self.shared().store.read_pages(id, pages, self.meta().high_water)
+        self.read_pages_into(BytesMut::new(), id, pages)
+    }
+
+    /// Like [`ReadTx::read_pages`]. The content of `buffer` is overwritten.
+    pub(crate) fn read_pages_into(&self, buffer: BytesMut, id: u64, pages: u64) -> Result<Bytes> {
+        self.shared().store.read_pages(buffer, id, pages, self.meta().high_water)
     }
 }

@@ -1,90 +1,84 @@
-//! Readahead of leaves, for walks over large parts of a bucket. Bypasses the cache, so that such walks do not evict
-//! pages that others use.
+//! Reads leaves for walks over large parts of a bucket. Bypasses the cache, so that such walks do not evict pages that others use.
+//!
+//! A leaf's length is only known once its first page is read. But leaves never overlap, and neighbours are often alike. So the ids
+//! in their parent and the length of the previous leaf tell what to read, and most leaves take one system call or less.
+
+use bytes::{Bytes, BytesMut};
 
 use super::ReadTx;
 use crate::page::{Header, Page};
 
-/// The most bytes read at once.
-const READAHEAD_BYTES: usize = 128 << 10;
-/// The most pages between two leaves that are read together.
-const GAP_PAGES_MAX: u64 = 4;
+/// The most bytes that are read for a guess.
+const WINDOW_BYTES_MAX: usize = 256 << 10;
+/// Leaves are read together if the second begins within twice the first one's length, and so many pages more.
+const GAP_PAGES_MAX: u64 = 3;
 
-/// Leaves that were read ahead and are not used yet.
+/// The pages that were read last. Only those of the transaction's tree are meaningful, and each is checked when it is used.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Readahead {
-    is_enabled: bool,
-    /// In reverse order, so that the next leaf is the last.
-    leaves: Vec<Page>,
+    first_id: u64,
+    window: Bytes,
+    /// The length of the previous leaf.
+    leaf_pages: u64,
+    /// After a failure, which may only concern a page between two leaves, they are read one by one.
+    has_failed: bool,
 }
 
 impl Readahead {
-    /// Enables readahead. The default is off.
-    pub(crate) fn enabled() -> Readahead {
-        Readahead { is_enabled: true, leaves: Vec::new() }
+    /// Child `i` of this branch, if it has been read already.
+    pub(crate) fn buffered(&mut self, tx: &ReadTx, parent: &Page, i: usize) -> Option<Page> {
+        let (id, page_size) = (parent.child(i), tx.meta().page_size as usize);
+        let start = usize::try_from(id.checked_sub(self.first_id)?).ok()?.checked_mul(page_size)?;
+        let first_page = self.window.get(start..)?.get(..page_size)?;
+        self.leaf_pages = Header::decode(first_page).pages();
+        let len = self.leaf_pages as usize * page_size;
+        let bytes = self.window[start..].get(..len)?;
+        let page = tx.shared().store.is_intact(id, bytes).then(|| Page::decode(id, self.window.slice_ref(bytes)));
+        page?.ok()
     }
 
-    /// Reads this child of a branch together with the following leaves, if they are close to each other. Returns the
-    /// number of leaves read.
-    pub(crate) fn read_leaves(&mut self, tx: &ReadTx, parent: &Page, first: usize) -> usize {
-        if self.is_enabled && self.leaves.is_empty() {
-            let leaves = tx.read_following_leaves(parent, first);
-            self.is_enabled = leaves.is_some();
-            self.leaves = leaves.unwrap_or_default();
-            return self.leaves.len();
+    /// Reads child `i` of this branch, with up to `following` later ones that are close to it. `None` if anything is amiss. The
+    /// caller must then read the page in the usual way, which reports or corrects damage.
+    pub(crate) fn read(&mut self, tx: &ReadTx, parent: &Page, i: usize, following: usize) -> Option<Page> {
+        let page_size = tx.meta().page_size as usize;
+        let pages_max = (WINDOW_BYTES_MAX / page_size) as u64;
+        let guess = self.pages_to_read(parent, i, following, pages_max);
+        self.fill(tx, parent.child(i), guess)?;
+        self.buffered(tx, parent, i).or_else(|| {
+            // The header is not checked yet, so it may ask for anything.
+            let pages = Some(self.leaf_pages).filter(|pages| (guess + 1..=pages_max).contains(pages))?;
+            self.fill(tx, parent.child(i), pages)?;
+            self.buffered(tx, parent, i)
+        })
+    }
+
+    fn fill(&mut self, tx: &ReadTx, first_id: u64, pages: u64) -> Option<()> {
+        if self.has_failed {
+            return None;
         }
-        0
+        // If no leaf refers to the old window any more, its memory needs no zeros, and is in the processor's cache.
+        let buffer = std::mem::take(&mut self.window).try_into_mut().unwrap_or_else(|_| BytesMut::new());
+        let window = tx.read_pages_into(buffer, first_id, pages).ok();
+        self.has_failed = window.is_none();
+        (self.first_id, self.window) = (first_id, window?);
+        Some(())
     }
 
-    pub(crate) fn next(&mut self) -> Option<Page> {
-        self.leaves.pop()
-    }
-
-    pub(crate) fn clear(&mut self) {
-        self.leaves.clear();
-    }
-}
-
-impl ReadTx {
-    /// Reads a leaf and the following ones in reverse order, if they are close to each other. Skips damaged pages, so
-    /// that a later access reports them. `None` if the read fails, possibly only for a page between the leaves: they
-    /// must then be read one by one.
-    fn read_following_leaves(&self, parent: &Page, first: usize) -> Option<Vec<Page>> {
-        let page_size = self.meta().page_size as usize;
-        let (start, pages) = (parent.child(first), pages_to_read(parent, first, page_size));
-        if pages == 1 {
-            return Some(Vec::new());
-        }
-        let bytes = self.read_pages(start, pages).ok()?;
-        let (mut leaves, mut from) = (Vec::new(), 0);
-        for id in (first..parent.count()).map(|i| parent.child(i)).take_while(|id| (start..start + pages).contains(id))
-        {
-            let at = (id - start) as usize * page_size;
-            if at < from || at + page_size > bytes.len() {
+    /// The pages from child `i` to the likely end of the last one that is worth reading with it.
+    fn pages_to_read(&self, parent: &Page, i: usize, following: usize, pages_max: u64) -> u64 {
+        let (first, usual_pages) = (parent.child(i), self.leaf_pages.clamp(1, pages_max));
+        let (mut last, mut last_pages) = (first, usual_pages);
+        for (taken, next) in (i + 1..parent.count()).map(|i| parent.child(i)).enumerate() {
+            let Some(distance) = next.checked_sub(last).filter(|it| (1..=2 * usual_pages + GAP_PAGES_MAX).contains(it))
+            else {
+                break;
+            };
+            if taken == following || next - first + usual_pages > pages_max {
+                last_pages = distance.min(usual_pages + 1);
                 break;
             }
-            from = at + Header::decode(&bytes[at..]).pages() as usize * page_size;
-            if from > bytes.len() || !self.shared().store.is_intact(id, &bytes[at..from]) {
-                break;
-            }
-            match Page::decode(id, bytes.slice(at..from)) {
-                Ok(page) if page.is_leaf() => leaves.push(page),
-                _ => break,
-            }
+            last = next;
         }
-        leaves.reverse();
-        Some(leaves)
+        last - first + last_pages
     }
-}
-
-/// The number of pages from a leaf to the last following one that is close enough; 1 if there is none.
-fn pages_to_read(parent: &Page, first: usize, page_size: usize) -> u64 {
-    let (start, pages_max) = (parent.child(first), (READAHEAD_BYTES / page_size) as u64);
-    let mut last = start;
-    for id in (first + 1..parent.count()).map(|i| parent.child(i)) {
-        if id <= last || id - last > GAP_PAGES_MAX + 1 || id - start >= pages_max {
-            break;
-        }
-        last = id;
-    }
-    last - start + 1
 }

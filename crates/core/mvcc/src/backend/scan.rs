@@ -164,7 +164,8 @@ impl RecordScan {
                 Stage::Start => {
                     let needs_file = self.layers.first_unwritten().is_none_or(|first| self.from < first);
                     self.stage = match self.layers.file.cursor(Bucket::Key).filter(|_| needs_file) {
-                        Some(mut cursor) => {
+                        Some(cursor) => {
+                            let mut cursor = cursor.with_readahead();
                             let next = cursor.seek(&self.from.to_bytes());
                             Stage::File(Box::new(cursor), next)
                         }

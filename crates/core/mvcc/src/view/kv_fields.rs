@@ -19,6 +19,8 @@ use crate::view::range::{FoundKey, Range};
 pub(super) const KVS_TAG: u8 = 0x12;
 /// Keys read together. More keys mean fewer passes over the file; each key takes 32 bytes.
 const KEYS_MAX: usize = 1 << 18;
+/// The pages of a larger range would only evict each other from the cache.
+const CACHED_RANGE_BYTES_MAX: usize = 16 << 20;
 
 /// Records of a range, each encoded as the field `kvs` (field 2) of a `RangeResponse`.
 pub struct KvFields {
@@ -89,7 +91,10 @@ impl<I: Borrow<Image>> Range<I> {
         let left = found.len();
         found.sort_unstable_by_key(|(_, found): &(usize, FoundKey)| found.revision);
         let mut bytes = Vec::with_capacity(end);
-        self.lookup = bolt::SequentialLookup::with_readahead();
+        self.lookup = match self.encoded_len() {
+            0..=CACHED_RANGE_BYTES_MAX => bolt::SequentialLookup::with_readahead(),
+            _ => bolt::SequentialLookup::uncached(),
+        };
         for (start, found) in found {
             let record = self.read_found(&found)?;
             if start < bytes.len() {
