@@ -217,7 +217,13 @@ impl Image {
 
     /// Like [`Image::record`], for many records that are often close to each other in the file.
     pub(crate) fn record_sequential(&self, revision: Revision, lookup: &mut bolt::SequentialLookup) -> Result<Bytes> {
-        match self.layers.record_sequential(RecordKey { revision, tombstone: false }, lookup)? {
+        self.indexed_record(RecordKey { revision, tombstone: false }, lookup)
+    }
+
+    /// The record of a put or a tombstone that is in the index, and that no compaction drops.
+    pub(crate) fn indexed_record(&self, key: RecordKey, lookup: &mut bolt::SequentialLookup) -> Result<Bytes> {
+        let revision = key.revision;
+        match self.layers.record_sequential(key, lookup)? {
             Some(record) => Ok(record),
             None => Err(Error::Corrupt {
                 bucket: Bucket::Key.name(),

@@ -19,6 +19,7 @@
 //! gap, and the watchers fall back to history.
 
 mod encode;
+mod history;
 mod hub;
 mod interval_tree;
 mod missed;

@@ -1,20 +1,21 @@
 //! Unsynced watchers read history in slices.
 //!
 //! A slice starts at the next revision of the first watcher in the queue and covers a bounded number of revisions and
-//! bytes. All watchers whose next revision is inside share it. Callers take turns, so one with many watchers does not
+//! bytes. All watchers whose next revision is inside share it, if it has their keys.
+//! Callers take turns, so one with many watchers does not
 //! delay another. A served watcher is served again only after all others of its caller, so a watcher far behind does
 //! not delay one that is nearly synced.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::encode::{EventEncoder, encoded_len};
+use super::history::HistorySlice;
 use super::hub::{CallerNumber, Hub, StreamId};
 use super::publish::{Hit, by_watcher};
 use super::response::{ResponseKind, StreamResponse};
 use super::stored::StoredPlan;
 use super::stream::WatchEntry;
 use super::watcher::{Phase, Watcher};
-use crate::event::Event;
 use crate::view::View;
 
 /// A stream that lacks memory takes little at a time, so its slices are smaller by this factor.
@@ -30,6 +31,14 @@ pub struct SyncError {
 
 /// A watcher whose stream had no space, and the first revision that it has not received.
 type LeftOut = (u32, i64);
+
+/// The watcher for which the next slice is read.
+struct Turn {
+    number: u32,
+    /// Its next revision.
+    from: i64,
+    stream: StreamId,
+}
 
 /// The unsynced watchers, ordered by next revision and in a queue for each caller.
 #[derive(Debug, Default)]
@@ -59,14 +68,6 @@ impl SyncQueue {
     }
 }
 
-/// A part of the history.
-struct HistorySlice {
-    from: i64,
-    events: Vec<Event>,
-    /// The last revision that the slice covers completely.
-    to: i64,
-}
-
 impl Hub {
     /// Whether unsynced watchers can be served, so that [`Hub::sync`] should be called.
     pub fn needs_sync(&self) -> bool {
@@ -78,22 +79,19 @@ impl Hub {
     pub fn sync(&mut self, view: &View) -> Result<(), SyncError> {
         self.resume_parked();
         self.end_compacted(view.compact_revision());
-        let Some((from, stream)) = self.next_in_line() else {
-            return Ok(());
-        };
-        self.sync_from(view, from, stream)
+        self.next_in_line().map_or(Ok(()), |turn| self.take_turn(view, turn))
     }
 
-    fn sync_from(&mut self, view: &View, from: i64, stream: StreamId) -> Result<(), SyncError> {
+    fn take_turn(&mut self, view: &View, Turn { number, from, stream }: Turn) -> Result<(), SyncError> {
         let failed = |source| SyncError { stream, source };
         if from > view.revision() {
             // the view is older than what they have received already; with the next one they are synced
-            self.catch_up(&HistorySlice { from, events: Vec::new(), to: from - 1 }, view, &[]);
+            self.catch_up(&HistorySlice::empty(from, from - 1), view, &[]);
             return Ok(());
         }
         let is_scarce = self.streams.get(&stream).is_some_and(|stream| stream.lacks_memory);
         let bytes_max = self.config.slice_bytes.div_ceil(if is_scarce { SCARCE_SLICE_DIVISOR } else { 1 });
-        let slice = self.read(view, from, bytes_max).map_err(failed)?;
+        let slice = self.read(view, number, bytes_max).map_err(failed)?;
         if slice.to < from {
             return self.sync_large_revision(view, from).map_err(failed);
         }
@@ -140,7 +138,7 @@ impl Hub {
             watcher.quiet = false;
             plan.responses(watcher, view).into_iter().for_each(|response| self.push(stream, response));
         }
-        self.catch_up(&HistorySlice { from: main, events: Vec::new(), to: main }, view, &left_out);
+        self.catch_up(&HistorySlice::empty(main, main), view, &left_out);
         Ok(())
     }
 
@@ -195,8 +193,7 @@ impl Hub {
         }
     }
 
-    /// The first revision of the next slice, and the stream for which it is read.
-    fn next_in_line(&mut self) -> Option<(i64, StreamId)> {
+    fn next_in_line(&mut self) -> Option<Turn> {
         if self.sync_queue.by_next.is_empty() {
             return None;
         }
@@ -212,7 +209,7 @@ impl Hub {
     }
 
     /// `None` if the queue is empty.
-    fn next_of(&mut self, caller: CallerNumber, rounds: &mut Rounds) -> Option<(i64, StreamId)> {
+    fn next_of(&mut self, caller: CallerNumber, rounds: &mut Rounds) -> Option<Turn> {
         loop {
             if rounds.this.is_empty() {
                 std::mem::swap(&mut rounds.this, &mut rounds.next);
@@ -236,39 +233,33 @@ impl Hub {
             }
             rounds.next.push_back(number);
             if served < rounds.began {
-                return Some((next, stream));
+                return Some(Turn { number, from: next, stream });
             }
         }
     }
 
-    /// The slice ends before a revision with too many events, so it may cover none.
-    fn read(&self, view: &View, from: i64, bytes_max: usize) -> crate::Result<HistorySlice> {
-        let (mut events, mut bytes, mut revisions, mut to) = (Vec::new(), 0, 0, from - 1);
-        let mut revision_start = 0;
-        for event in view.events(from)? {
-            let event: Event = event?;
-            let revision = event.revision.main;
-            if revision != to {
-                if revisions == self.config.slice_revisions || bytes >= bytes_max {
-                    return Ok(HistorySlice { from, events, to });
-                }
-                (revisions, to, revision_start) = (revisions + 1, revision, events.len());
+    /// Reads the next slice for a watcher.
+    fn read(&mut self, view: &View, number: u32, bytes_max: usize) -> crate::Result<HistorySlice> {
+        let watcher = self.watchers.get_mut(number).expect("invariant: a watcher exists during its turn");
+        if watcher.next >= watcher.reads_all_keys_until {
+            if let Some(slice) = HistorySlice::of_target(view, &watcher.target, watcher.next, bytes_max, &self.config)?
+            {
+                return Ok(slice);
             }
-            if events.len() - revision_start == self.config.slice_events_max {
-                events.truncate(revision_start);
-                return Ok(HistorySlice { from, events, to: revision - 1 });
-            }
-            bytes += event.kv.key.len() + event.record.len();
-            events.push(event);
+            // The search would fail again for most of the way.
+            watcher.reads_all_keys_until = watcher.next + (view.revision() - watcher.next) / 2;
         }
-        Ok(HistorySlice { from, events, to: view.revision() })
+        HistorySlice::of_all_keys(view, watcher.next, bytes_max, &self.config)
     }
 
     fn slice_hits(&self, slice: &HistorySlice) -> Vec<Hit> {
         let mut hits = Vec::new();
         let mut found = Vec::new();
         for (number, event) in (0u32..).zip(&slice.events) {
-            self.watchers.unsynced.find_all(&event.kv.key, &mut found);
+            match &slice.target {
+                Some(target) => found.extend_from_slice(self.watchers.unsynced.members(target)),
+                None => self.watchers.unsynced.find_all(&event.kv.key, &mut found),
+            }
             for watcher in found.drain(..) {
                 let takes_part = |w: &Watcher| {
                     w.phase == Phase::Unsynced && (slice.from..=event.revision.main).contains(&w.next) && w.wants(event)
@@ -282,10 +273,17 @@ impl Hub {
         hits
     }
 
+    /// The watchers that share a slice, with their next revisions.
+    fn watchers_within(&self, slice: &HistorySlice) -> Vec<(i64, u32)> {
+        let within = (slice.from, 0)..=(slice.to.max(slice.from), u32::MAX);
+        let Some(target) = &slice.target else { return self.sync_queue.by_next.range(within).copied().collect() };
+        let with_next = |number: &u32| Some((self.watchers.get(*number)?.next, *number));
+        self.watchers.unsynced.members(target).iter().filter_map(with_next).filter(|it| within.contains(it)).collect()
+    }
+
     /// Moves all watchers that shared the slice to its end, except those in `left_out` (sorted).
     fn catch_up(&mut self, slice: &HistorySlice, view: &View, left_out: &[LeftOut]) {
-        let taken = self.sync_queue.by_next.range((slice.from, 0)..=(slice.to.max(slice.from), u32::MAX));
-        let part: Vec<(i64, u32)> = taken.copied().collect();
+        let part = self.watchers_within(slice);
         let (next, now) = (slice.to.max(slice.from - 1) + 1, view.revision());
         for (old, number) in part {
             if let Ok(index) = left_out.binary_search_by_key(&number, |(number, _)| *number) {

@@ -38,6 +38,8 @@ pub(super) struct Watcher {
     pub(super) index_slot: u32,
     /// The last round of syncing in which it was served.
     pub(super) served: u64,
+    /// Before this revision, it reads the history of all keys without asking the index for that of its own.
+    pub(super) reads_all_keys_until: i64,
     /// Whether it is in the queue for syncing.
     pub(super) queued: bool,
 }
@@ -59,6 +61,7 @@ impl Watcher {
             quiet: true,
             index_slot: 0,
             served: 0,
+            reads_all_keys_until: 0,
             queued: false,
         }
     }

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use bytes::Bytes;
 
 use super::interval_tree::{IntervalTree, RangeEnd};
+use crate::index::{Bounds, KeyRange};
 
 /// What a watcher watches.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +35,13 @@ impl WatchTarget {
         match self {
             WatchTarget::Key(own) => own == key,
             WatchTarget::Range(start, end) => start[..] <= *key && end.as_ref().is_none_or(|end| *key < end[..]),
+        }
+    }
+
+    pub(super) fn bounds(&self) -> Bounds<'_> {
+        match self {
+            WatchTarget::Key(key) => KeyRange::One(key).bounds(),
+            WatchTarget::Range(start, end) => KeyRange::From { start, end: end.as_deref() }.bounds(),
         }
     }
 

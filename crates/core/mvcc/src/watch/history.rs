@@ -1,0 +1,78 @@
+//! Reads the slices of history that unsynced watchers need.
+//!
+//! The index knows which keys have changed, and when. So a slice usually has only the events of one target, and nothing else is
+//! read. If very many keys of the target have changed, it is cheaper to read all events, and watchers of all targets share them.
+
+use super::hub::HubConfig;
+use super::watcher_index::WatchTarget;
+use crate::event::Event;
+use crate::view::View;
+
+/// The most index entries that a slice visits to find the changes of its target.
+const VISITED_KEYS_MAX: usize = if cfg!(test) { 6 } else { 1 << 14 };
+
+/// A part of the history.
+pub(super) struct HistorySlice {
+    pub from: i64,
+    pub events: Vec<Event>,
+    /// The last revision that the slice covers completely. It ends before a revision with too many events, so it may cover none.
+    pub to: i64,
+    /// The slice may lack the events of all other keys. `None` if it has those of all.
+    pub target: Option<WatchTarget>,
+}
+
+impl HistorySlice {
+    /// Stands for revisions whose events need not be sent from a slice.
+    pub fn empty(from: i64, to: i64) -> HistorySlice {
+        HistorySlice { from, events: Vec::new(), to, target: None }
+    }
+
+    /// The events of this target from a revision on. `None` if too many of its keys have changed.
+    pub fn of_target(
+        view: &View,
+        target: &WatchTarget,
+        from: i64,
+        bytes_max: usize,
+        config: &HubConfig,
+    ) -> crate::Result<Option<HistorySlice>> {
+        let changes = view.changes_within(target.bounds(), from, config.slice_revisions, VISITED_KEYS_MAX);
+        // A revision with more changes than that is left to a slice of all keys.
+        let Some((changes, end)) = changes.filter(|(_, end)| *end >= from) else { return Ok(None) };
+        let (events, to) = take_slice(view.events_of(changes), from, end, bytes_max, config)?;
+        Ok(Some(HistorySlice { from, events, to, target: Some(target.clone()) }))
+    }
+
+    pub fn of_all_keys(view: &View, from: i64, bytes_max: usize, config: &HubConfig) -> crate::Result<HistorySlice> {
+        let (events, to) = take_slice(view.events(from)?, from, view.revision(), bytes_max, config)?;
+        Ok(HistorySlice { from, events, to, target: None })
+    }
+}
+
+/// `source` has the events of the revisions `from..=end`. Returns the first of them, and the last revision that they cover.
+fn take_slice(
+    source: impl Iterator<Item = crate::Result<Event>>,
+    from: i64,
+    end: i64,
+    bytes_max: usize,
+    config: &HubConfig,
+) -> crate::Result<(Vec<Event>, i64)> {
+    let (mut events, mut bytes, mut revisions, mut to) = (Vec::new(), 0, 0, from - 1);
+    let mut revision_start = 0;
+    for event in source {
+        let event: Event = event?;
+        let revision = event.revision.main;
+        if revision != to {
+            if revisions == config.slice_revisions || bytes >= bytes_max {
+                return Ok((events, to));
+            }
+            (revisions, to, revision_start) = (revisions + 1, revision, events.len());
+        }
+        if events.len() - revision_start == config.slice_events_max {
+            events.truncate(revision_start);
+            return Ok((events, revision - 1));
+        }
+        bytes += event.kv.key.len() + event.record.len();
+        events.push(event);
+    }
+    Ok((events, end))
+}
