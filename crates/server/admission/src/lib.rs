@@ -45,6 +45,8 @@ pub struct Overload {
     /// Ranges that wait for a read index.
     pub reads: Window,
     pub readers: BulkReaders,
+    /// For sorts, filters and transactions that visit many keys in one job. The batches of other reads must not wait for them.
+    pub scanners: BulkReaders,
     /// For the snapshots of clients.
     pub snapshot_pace: SnapshotPace,
     /// What happens to a request that exceeds the memory budget, or a limit that does not say otherwise.
@@ -62,6 +64,7 @@ impl Overload {
             writes: Window::new(config.fair_share_requests, processors::used()),
             reads: Window::new(config.fair_share_requests, processors::used()),
             readers: BulkReaders::start(processors::used())?,
+            scanners: BulkReaders::start(processors::used())?,
             snapshot_pace: SnapshotPace::new(config.snapshot_bytes_per_second),
             action: config.action,
             shortages: Arc::default(),

@@ -9,6 +9,7 @@ mod query;
 mod range;
 mod selected;
 mod sort;
+mod sort_by_value;
 mod usage;
 
 use std::borrow::Borrow;

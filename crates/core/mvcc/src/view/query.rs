@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use proto::etcdserverpb as pb;
 
-use crate::index::{KeyMeta, KeyRange};
+use crate::index::{KeyMeta, KeyRange, NO_WRITES, Usage};
+use crate::view::image::Image;
+use crate::view::sort_by_value::SORTED_RECORD_OVERHEAD_BYTES;
 
 /// The order of the result.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -53,6 +55,9 @@ pub struct RangeQuery {
     pub count_only: bool,
     /// The count is not needed. For the later chunks of a stream.
     pub uncounted: bool,
+    /// Memory that is reserved for a sort by value, until the range is dropped. With [`Image::sort_memory_bytes`], each value is
+    /// read once.
+    pub sort_memory_bytes: usize,
     pub min_mod_revision: i64,
     pub max_mod_revision: i64,
     pub min_create_revision: i64,
@@ -83,6 +88,7 @@ impl From<&pb::RangeRequest> for RangeQuery {
             keys_only: if request.keys_only { KeysOnly::FromIndex } else { KeysOnly::No },
             count_only: request.count_only,
             uncounted: false,
+            sort_memory_bytes: 0,
             min_mod_revision: request.min_mod_revision,
             max_mod_revision: request.max_mod_revision,
             min_create_revision: request.min_create_revision,
@@ -91,7 +97,21 @@ impl From<&pb::RangeRequest> for RangeQuery {
     }
 }
 
+impl Image {
+    /// The memory in which a sort by value can hold all present keys of this range.
+    pub fn sort_memory_bytes(&self, query: &RangeQuery) -> usize {
+        let mut all = Usage::default();
+        self.index.usage_in_parts(query.key_range(), NO_WRITES, |_| true, |_, part| all += part);
+        all.bytes as usize + all.keys as usize * SORTED_RECORD_OVERHEAD_BYTES
+    }
+}
+
 impl RangeQuery {
+    /// Whether it visits all keys of its range, whatever its limit is.
+    pub fn visits_all_keys(&self) -> bool {
+        !self.count_only && (self.sort_target != SortTarget::Key || !self.filter().is_off())
+    }
+
     pub(crate) fn key_range(&self) -> KeyRange<'_> {
         KeyRange::new(&self.key, &self.range_end)
     }

@@ -18,10 +18,11 @@ use crate::view::image::Image;
 use crate::view::kv_fields::{KVS_TAG, field_len, put_field};
 use crate::view::query::{Filter, KeysOnly, RangeQuery, SortOrder, SortTarget};
 use crate::view::selected::SelectedKeys;
+use crate::view::sort_by_value::HeldRecords;
 use crate::view::{View, sort};
 
-/// The keys selected by a range, read one by one. `I` is `&Image` or [`crate::View`]. Holds no values; a sorted range
-/// holds the index entry of each key up to the limit.
+/// The keys selected by a range, read one by one. `I` is `&Image` or [`crate::View`]. A sorted range holds the
+/// index entry of each key up to the limit. Values are only held in [`RangeQuery::sort_memory_bytes`].
 pub struct Range<I: Borrow<Image>> {
     image: I,
     /// The main revision that the range reads.
@@ -39,6 +40,7 @@ pub struct Range<I: Borrow<Image>> {
     /// Copied index entries; those from `position` on are not yielded yet.
     slice: SelectedKeys,
     position: usize,
+    held: HeldRecords,
     /// Where the last record was found. Keys that were written together are close to each other in the file.
     pub(super) lookup: bolt::SequentialLookup,
     /// The tag and wire type of each encoded key.
@@ -100,6 +102,7 @@ impl<I: Borrow<Image>> Range<I> {
             walk: None,
             slice: SelectedKeys::default(),
             position: 0,
+            held: HeldRecords::new(),
             lookup: bolt::SequentialLookup::default(),
             tag: KVS_TAG,
         };
@@ -161,7 +164,11 @@ impl<I: Borrow<Image>> Range<I> {
                 }
             }
         }
-        for entry in sorter.finish()? {
+        let (entries, records) = sorter.finish()?;
+        if query.sort_memory_bytes > 0 {
+            self.held = records;
+        }
+        for entry in entries {
             let meta = entry.meta_at(self.at).expect("a range selects only keys that exist at its revision");
             self.encoded_len += field_len(self.keys_only.record_len(entry.key(), &meta));
             self.slice.push(entry.key(), meta);
@@ -276,7 +283,10 @@ impl<I: Borrow<Image>> Range<I> {
     }
 
     fn read(&mut self, revision: Revision) -> Result<Bytes> {
-        let record = self.image.borrow().record_sequential(revision, &mut self.lookup)?;
+        let record = match self.held.binary_search_by_key(&revision, |(revision, _)| *revision) {
+            Ok(position) => self.held[position].1.clone(),
+            Err(_) => self.image.borrow().record_sequential(revision, &mut self.lookup)?,
+        };
         if self.keys_only == KeysOnly::No {
             return Ok(record);
         }

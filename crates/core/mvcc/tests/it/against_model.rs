@@ -213,6 +213,9 @@ impl Run {
 
     fn sweep(&mut self) {
         let budget = self.rng.random_range(1..30);
+        if self.rng.random_bool(0.1) {
+            self.store.set_hashes_compactions(self.rng.random_bool(0.5));
+        }
         let was_sweeping = self.store.is_sweeping();
         let progress = self.store.sweep(budget).unwrap();
         assert_eq!(progress != SweepProgress::Idle, was_sweeping);
@@ -379,6 +382,7 @@ fn random_query(rng: &mut SmallRng, model: &Model) -> RangeQuery {
         _ => 0,
     };
     RangeQuery {
+        sort_memory_bytes: if rng.random_bool(0.5) { 1 << 20 } else { 0 },
         key: random_key(rng).into(),
         range_end: if rng.random_bool(0.7) { random_end(rng).into() } else { vec![0].into() },
         limit: *[0, 0, -1, 1, 2, 10, 70, 1000].choose(rng).unwrap(),

@@ -192,6 +192,7 @@ fn range(image: &Image, case: &Case) -> mvcc::Result<String> {
     let has = |word: &str| case.words().any(|w| w == word);
     let number = |name: &str| case.parsed(name).unwrap_or(0);
     let query = RangeQuery {
+        sort_memory_bytes: 0,
         key: case.args[0].key.replace("first", "\0").into_bytes().into(),
         range_end: range_end(case.value("end")).as_bytes().to_vec().into(),
         limit: number("limit"),

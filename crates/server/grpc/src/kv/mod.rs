@@ -116,7 +116,7 @@ impl KvService {
             // A few keys must not wait behind large ranges. They don't belong on the client thread either, because each
             // compare may read a large value.
             if visited > INLINE_KEYS_MAX {
-                self.handle.shared.sharing.overload.readers.run(&origin.caller(), read).await?
+                self.handle.shared.sharing.overload.scanners.run(&origin.caller(), read).await?
             } else {
                 on_reader_thread(read).await?
             }

@@ -83,6 +83,8 @@ pub struct Batches {
     memory: Option<Arc<Charge>>,
     /// For the parts that are encoded already.
     encoded: Charge,
+    /// For the records that a range holds since its sort.
+    _sort_memory: Option<Charge>,
     _open: OpenRange,
     pub(super) shared: Arc<MemberContext>,
     pub(super) caller: CallerId,
@@ -93,7 +95,17 @@ impl Batches {
         let mut encoded = account.buffer();
         encoded.set(parts.iter().map(|part| if let Part::Encoded(bytes) = part { bytes.len() } else { 0 }).sum());
         let (batch, whole_batch, _open) = (Bytes::new(), Bytes::new(), shared.sharing.overload.readers.open_range());
-        Batches { parts: parts.into(), batch, whole_batch, memory: None, encoded, _open, shared, caller }
+        Batches {
+            parts: parts.into(),
+            batch,
+            whole_batch,
+            memory: None,
+            encoded,
+            _sort_memory: None,
+            _open,
+            shared,
+            caller,
+        }
     }
 
     pub(super) fn account(&self) -> &Account {
@@ -112,6 +124,10 @@ impl Batches {
 
     pub fn set_memory(&mut self, memory: Charge) {
         self.memory = Some(Arc::new(memory));
+    }
+
+    pub fn keep_sort_memory(&mut self, memory: Charge) {
+        self._sort_memory = Some(memory);
     }
 
     /// Whether the pieces have a charge of their own. That of a small message would be zero.

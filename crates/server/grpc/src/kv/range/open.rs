@@ -7,8 +7,8 @@ use crate::kv::throttle::Origin;
 use crate::large::{Batches, Part, Size};
 use member::failure::Failure;
 use member::handle::MemberHandle;
-use memory_budget::{Charge, SMALL_BYTES};
-use mvcc::{Image, Range, RangeQuery, View};
+use memory_budget::{Account, Charge, SMALL_BYTES};
+use mvcc::{Image, KeysOnly, Range, RangeQuery, SortTarget, View};
 use proto::etcdserverpb::{RangeRequest, ResponseHeader};
 use state::{StateView, kv};
 use std::time::Instant;
@@ -64,7 +64,7 @@ pub async fn open(origin: Origin<'_>, request: &RangeRequest, waits: &mut Waits)
     let size = {
         let began = Instant::now();
         let query = kv::query(request, handle.shared.identity.version);
-        let attempt = if is_small(view.kv(), request) {
+        let attempt = if is_small(view.kv(), &query) {
             open_small(origin, view.kv(), &query)
         } else {
             Ok(Attempt::Needs(estimate(view.kv(), &query)))
@@ -79,16 +79,37 @@ pub async fn open(origin: Origin<'_>, request: &RangeRequest, waits: &mut Waits)
     Box::pin(open_large(origin, request, size, waits)).await
 }
 
-/// Reports whether a range is opened on the client thread, because it is expected to have few keys and bytes.
-fn is_small(keys: &Image, request: &RangeRequest) -> bool {
-    if request.range_end.is_empty() {
+/// Reports whether a range is opened on the client thread, because that visits few keys and reads few bytes.
+fn is_small(keys: &Image, query: &RangeQuery) -> bool {
+    if query.range_end.is_empty() {
         return true;
     }
-    let count = keys.count(&request.key, &request.range_end) as usize;
-    if count <= FEW_KEYS || request.count_only {
-        return count <= INLINE_KEYS_MAX;
+    let count = keys.count(&query.key, &query.range_end) as usize;
+    // To count the keys of an earlier revision, the index visits those that were created or deleted since.
+    let is_counted_at_once = query.revision <= 0 || query.revision >= keys.revision();
+    let visited =
+        if is_counted_at_once && !query.visits_all_keys() { budget::keys_returned(keys, query) } else { count };
+    // Otherwise the size of the response tells how much is read.
+    let reads_hidden_values = query.sort_target == SortTarget::Value || query.keys_only == KeysOnly::FromRecords;
+    let hidden_bytes = if reads_hidden_values && visited > FEW_KEYS && !query.count_only {
+        budget::average_record_bytes(keys).saturating_mul(visited)
+    } else {
+        0
+    };
+    visited <= INLINE_KEYS_MAX && hidden_bytes <= INLINE_BYTES_MAX
+}
+
+/// Reserves the memory in which a sort by value reads each value once, if there is plenty. With a small limit, it does so anyway.
+fn reserve_for_sort(keys: &Image, query: &mut RangeQuery, account: &Account) -> Charge {
+    let mut memory = account.response();
+    let returned = budget::keys_returned(keys, query);
+    if query.sort_target == SortTarget::Value
+        && returned > INLINE_KEYS_MAX.min(keys.count(&query.key, &query.range_end) as usize / 8)
+    {
+        let bytes = keys.sort_memory_bytes(query);
+        query.sort_memory_bytes = if memory.try_set_ahead(bytes) { bytes } else { 0 };
     }
-    count <= INLINE_KEYS_MAX && budget::average_record_bytes(keys).saturating_mul(count) <= INLINE_BYTES_MAX
+    memory
 }
 
 /// Generous, because too much is returned after the range is open, while too little may mean to open it again.
@@ -124,7 +145,8 @@ async fn open_large(
     let Origin { handle, credentials, .. } = origin;
     let caller = origin.caller();
     loop {
-        let query = kv::query(request, handle.shared.identity.version);
+        let mut query = kv::query(request, handle.shared.identity.version);
+        let visits_all_keys = query.visits_all_keys();
         let mut memory = waits.exclude(origin.reserve(size.memory(&query))).await?;
         let view = handle.view();
         credentials.range(handle, &view, &request.key, &request.range_end).await?;
@@ -133,6 +155,7 @@ async fn open_large(
         let shared = handle.shared.clone();
         let owner = caller.clone();
         let open = move || {
+            let sort_memory = reserve_for_sort(&keys, &mut query, memory.account());
             let range = Box::new(keys.range(&query)?);
             let found = Found::of(&range);
             if !memory.try_set(found.size.memory(&query)) {
@@ -145,12 +168,14 @@ async fn open_large(
                 Vec::from_iter((unread_bytes > 0).then_some(Part::Open { range, unread_bytes, may_move: true }));
             let mut batches = Box::new(Batches::new(parts, shared, owner, memory.account()));
             batches.set_memory(memory);
+            batches.keep_sort_memory(sort_memory);
             if reads_now && batches.must_read() {
                 batches.read()?;
             }
             Ok(Attempt::Opened(Keys::Large(batches), found))
         };
-        let attempt = handle.shared.sharing.overload.readers.run(&caller, open).await?;
+        let overload = &handle.shared.sharing.overload;
+        let attempt = if visits_all_keys { &overload.scanners } else { &overload.readers }.run(&caller, open).await?;
         let outcome = conclude(handle, &view, began, attempt)?;
         size = outcome.as_ref().map_or_else(|size| *size, |opened| opened.found.size);
         check_length(size.bytes)?;
@@ -178,4 +203,26 @@ fn conclude(
     handle.shared.metrics.ranges.observe(Op::Range, keys.is_ok(), began.elapsed());
     let (keys, found) = keys?;
     Ok(Ok(Opened { header: handle.header(view, found.revision), keys, found, began }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use mvcc::{EntryId, Options, Store};
+    use std::sync::Arc;
+
+    #[test]
+    fn a_limit_or_a_count_makes_a_read_of_many_keys_small() {
+        let mut store = Store::open(Arc::new(disk::MemDisk::new(1)), "/db".as_ref(), Options::default()).unwrap();
+        let mut txn = store.begin(EntryId { term: 1, index: 1 });
+        (0..2 * INLINE_KEYS_MAX).for_each(|number| drop(txn.put(format!("k{number}").as_bytes(), b"value", 0)));
+        txn.commit();
+        let all = RangeQuery { key: "k".into(), range_end: "l".into(), ..RangeQuery::default() };
+        let first = RangeQuery { limit: 1, ..all.clone() };
+        let is_small = |query: RangeQuery| is_small(store.image(), &query);
+        assert!(is_small(first.clone()) && is_small(RangeQuery { count_only: true, ..all.clone() }));
+        assert!(!is_small(all));
+        assert!(!is_small(RangeQuery { sort_target: SortTarget::Mod, ..first.clone() }));
+        assert!(!is_small(RangeQuery { min_mod_revision: 2, ..first }));
+    }
 }

@@ -1,0 +1,214 @@
+//! Sorts keys by their values within a bound on memory.
+//!
+//! The keys are divided into runs whose records fit into that memory. Each run is read once, in file order, and sorted. If there
+//! are several, they are merged, which reads their values again.
+
+use std::cmp::{Ordering, Reverse};
+use std::collections::BinaryHeap;
+
+use bytes::Bytes;
+
+use crate::error::Result;
+use crate::index::{KeyHistory, KeyMeta};
+use crate::record;
+use crate::revision::Revision;
+use crate::view::image::Image;
+
+/// The memory of a sort for which nobody has reserved more.
+const MEMORY_BYTES_MIN: usize = if cfg!(test) { 2 << 10 } else { 2 << 20 };
+/// An upper bound for what a record in memory takes beside its key and value.
+pub const SORTED_RECORD_OVERHEAD_BYTES: usize = 192;
+
+/// The records that a sort has read, in revision order.
+pub type HeldRecords = Vec<(Revision, Bytes)>;
+
+#[derive(Clone, Copy)]
+struct Candidate<'a> {
+    entry: KeyHistory<'a>,
+    revision: Revision,
+    memory_bytes: usize,
+}
+
+/// Takes keys in key order and returns the first ones in the order of their values. Equal values stay in key order.
+pub struct ValueSorter<'a> {
+    image: &'a Image,
+    is_descending: bool,
+    limit: usize,
+    memory_bytes_max: usize,
+    unsorted: Vec<Candidate<'a>>,
+    unsorted_bytes: usize,
+    /// Sorted and cut at the limit. The keys of each are greater than those of the one before.
+    runs: Vec<Vec<Candidate<'a>>>,
+    runs_len: usize,
+}
+
+impl<'a> ValueSorter<'a> {
+    pub fn new(image: &'a Image, is_descending: bool, limit: usize, memory_bytes: usize) -> ValueSorter<'a> {
+        let memory_bytes_max = memory_bytes.max(MEMORY_BYTES_MIN);
+        let (unsorted, runs) = (Vec::new(), Vec::new());
+        ValueSorter { image, is_descending, limit, memory_bytes_max, unsorted, unsorted_bytes: 0, runs, runs_len: 0 }
+    }
+
+    pub fn push(&mut self, entry: KeyHistory<'a>, meta: &KeyMeta) -> Result<()> {
+        let memory_bytes = entry.key().len() + meta.value_len() + SORTED_RECORD_OVERHEAD_BYTES;
+        if self.unsorted_bytes + memory_bytes > self.memory_bytes_max && !self.unsorted.is_empty() {
+            self.sort_run()?;
+            // The candidates must not take much more memory than the response.
+            if self.runs_len >= self.limit.saturating_mul(2).saturating_add(super::sort::SLACK) {
+                self.merge_runs()?;
+            }
+        }
+        self.unsorted.push(Candidate { entry, revision: meta.revision, memory_bytes });
+        self.unsorted_bytes += memory_bytes;
+        Ok(())
+    }
+
+    /// Also returns the records if they have all fitted into memory.
+    pub fn finish(mut self) -> Result<(Vec<KeyHistory<'a>>, HeldRecords)> {
+        let records = Some(self.sort_run()?).filter(|_| self.runs.len() == 1);
+        self.merge_runs()?;
+        Ok((self.runs.into_iter().flatten().map(|candidate| candidate.entry).collect(), records.unwrap_or_default()))
+    }
+
+    /// Makes a run of the unsorted candidates, and returns their records.
+    fn sort_run(&mut self) -> Result<HeldRecords> {
+        let candidates = std::mem::take(&mut self.unsorted);
+        let mut positions = Vec::from_iter(0..candidates.len());
+        positions.sort_unstable_by_key(|position| candidates[*position].revision);
+        // Copies, because a record would keep its whole page in memory.
+        let (mut all, mut lens) = (Vec::with_capacity(std::mem::take(&mut self.unsorted_bytes)), Vec::new());
+        let mut lookup = bolt::SequentialLookup::uncached();
+        for position in &positions {
+            let record = self.image.record_sequential(candidates[*position].revision, &mut lookup)?;
+            all.extend_from_slice(&record);
+            lens.push(record.len());
+        }
+        let mut all = Bytes::from(all);
+        let split = |(position, len): (&usize, usize)| (candidates[*position].revision, all.split_to(len));
+        let records = Vec::from_iter(positions.iter().zip(lens).map(split));
+        let rank = |(position, (_, record)): (usize, &(Revision, Bytes))| self.rank(record.clone(), position);
+        let mut ranks = positions.into_iter().zip(&records).map(rank).collect::<Result<Vec<Rank>>>()?;
+        ranks.sort_unstable();
+        let run = Vec::from_iter(ranks.iter().take(self.limit).map(|rank| candidates[rank.position]));
+        self.runs_len += run.len();
+        self.runs.push(run);
+        Ok(records)
+    }
+
+    /// Leaves one run. A merge holds one record of each of its runs, so it takes as many as the memory allows, and at least two.
+    fn merge_runs(&mut self) -> Result<()> {
+        while self.runs.len() > 1 {
+            let (mut group, mut group_bytes) = (Vec::new(), 0);
+            for run in std::mem::take(&mut self.runs) {
+                let largest_bytes = run.iter().map(|candidate| candidate.memory_bytes).max().unwrap_or(0);
+                if group.len() >= 2 && group_bytes + largest_bytes > self.memory_bytes_max {
+                    self.runs.push(self.merge(std::mem::take(&mut group))?);
+                    group_bytes = 0;
+                }
+                group.push(run);
+                group_bytes += largest_bytes;
+            }
+            self.runs.push(self.merge(group)?);
+        }
+        self.runs_len = self.runs.iter().map(Vec::len).sum();
+        Ok(())
+    }
+
+    fn merge(&self, mut runs: Vec<Vec<Candidate<'a>>>) -> Result<Vec<Candidate<'a>>> {
+        if runs.len() == 1 {
+            return Ok(runs.remove(0));
+        }
+        let mut lookup = bolt::SequentialLookup::uncached();
+        let mut head_of = |run: usize, next: usize| -> Result<Option<Reverse<(Rank, usize)>>> {
+            let Some(candidate) = runs[run].get(next) else { return Ok(None) };
+            let record = self.image.record_sequential(candidate.revision, &mut lookup)?;
+            Ok(Some(Reverse((self.rank(Bytes::copy_from_slice(&record), run)?, next))))
+        };
+        let (mut heads, mut merged) = (BinaryHeap::new(), Vec::new());
+        for run in 0..runs.len() {
+            heads.extend(head_of(run, 0)?);
+        }
+        while merged.len() < self.limit
+            && let Some(Reverse((Rank { position: run, .. }, next))) = heads.pop()
+        {
+            merged.push(runs[run][next]);
+            heads.extend(head_of(run, next + 1)?);
+        }
+        Ok(merged)
+    }
+
+    fn rank(&self, record: Bytes, position: usize) -> Result<Rank> {
+        Ok(Rank { value: record::decode(record)?.value, is_descending: self.is_descending, position })
+    }
+}
+
+/// Ordered as in the response.
+#[derive(PartialEq, Eq)]
+struct Rank {
+    value: Bytes,
+    is_descending: bool,
+    /// Of a candidate or a run, in key order.
+    position: usize,
+}
+
+impl Ord for Rank {
+    fn cmp(&self, other: &Rank) -> Ordering {
+        let order = self.value.cmp(&other.value);
+        (if self.is_descending { order.reverse() } else { order }).then(self.position.cmp(&other.position))
+    }
+}
+
+impl PartialOrd for Rank {
+    fn partial_cmp(&self, other: &Rank) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+    use std::sync::Arc;
+
+    use rand::rngs::SmallRng;
+    use rand::{Rng, SeedableRng};
+
+    use crate::{EntryId, Options, RangeQuery, SortOrder, SortTarget, Store};
+
+    #[test]
+    fn any_memory_gives_the_result_of_a_stable_sort() {
+        let mut rng = SmallRng::seed_from_u64(1);
+        let mut store = Store::open(Arc::new(disk::MemDisk::new(1)), Path::new("/db"), Options::default()).unwrap();
+        let mut pairs = std::collections::BTreeMap::new();
+        for index in 1..4000 {
+            let key = format!("{:04}", rng.random_range(0..3000)).into_bytes();
+            let len = if rng.random_bool(0.02) { 3000 } else { rng.random_range(0..8) };
+            let value = Vec::from_iter((0..len).map(|_| rng.random_range(0..2_u8)));
+            let mut txn = store.begin(EntryId { term: 1, index });
+            txn.put(&key, &value, 0);
+            txn.commit();
+            pairs.insert(key, value);
+        }
+        for sort_order in [SortOrder::Ascend, SortOrder::Descend] {
+            let mut expected = Vec::from_iter(pairs.clone());
+            expected.sort_by(|a, b| if sort_order == SortOrder::Ascend { a.1.cmp(&b.1) } else { b.1.cmp(&a.1) });
+            for (limit, sort_memory_bytes) in
+                [(0, 0), (1, 0), (7, 0), (500, 0), (0, 30_000), (0, 1 << 30), (9, 1 << 30)]
+            {
+                let (key, range_end, sort_target) = ("\0".into(), "\0".into(), SortTarget::Value);
+                let query = RangeQuery {
+                    key,
+                    range_end,
+                    limit,
+                    sort_order,
+                    sort_target,
+                    sort_memory_bytes,
+                    ..RangeQuery::default()
+                };
+                let mut range = store.image().range(&query).unwrap();
+                let found = std::iter::from_fn(|| range.next_kv().unwrap()).map(|kv| (kv.key.into(), kv.value.into()));
+                let len = if limit == 0 { expected.len() } else { limit as usize };
+                assert!(Vec::from_iter(found) == expected[..len], "{query:?}");
+            }
+        }
+    }
+}
