@@ -42,12 +42,18 @@ pub fn boot_options(config: &Config, disk: Arc<dyn Disk>, seed: u64) -> Result<B
         index_changes_min: mvcc::INDEX_CHANGES_MIN_DEFAULT,
         compaction_batch_limit: to_usize(config.compaction_batch_limit),
         compaction_sleep: config.compaction_sleep_interval,
+        has_corruption_check: has_corruption_check(config),
         wals_max: to_usize(config.max_wals),
         snapshots_max: to_usize(config.max_snapshots),
         unsafe_no_fsync: config.unsafe_no_fsync,
         wal_segment_bytes: wal::SEGMENT_BYTES,
         seed,
     })
+}
+
+/// The check at a start doesn't count, because it compares the hashes of the present revision.
+pub fn has_corruption_check(config: &Config) -> bool {
+    config.corrupt_check_time.is_some() || config.gates.enabled(crate::Gate::CompactHashCheck)
 }
 
 pub fn node_config(config: &Config) -> Result<node::Config, ConfigError> {

@@ -42,6 +42,7 @@ pub struct IntegrityDriver {
     member: Arc<MemberContext>,
     dir: MemberDir,
     repairs_itself: bool,
+    has_corruption_check: bool,
     /// Its own connections, so that a database on its way delays no forwarded call.
     peers: survey::Peers,
     /// `scrubbed_ms_ago` and `paused` are computed on demand.
@@ -78,6 +79,7 @@ impl IntegrityDriver {
         Arc::new(IntegrityDriver {
             member: member.clone(),
             repairs_itself: config.automation.repairs_itself,
+            has_corruption_check: config::member_options::has_corruption_check(config),
             peers: survey::Peers::new(member.settings.dialing.clone(), member.identity.cluster_id, facts.id, config),
             facts: Mutex::new(facts),
             scrubbed_at: Mutex::default(),
@@ -119,7 +121,12 @@ impl IntegrityDriver {
     pub fn facts(&self) -> IntegrityFacts {
         let scrubbed_ms_ago = lock(&self.scrubbed_at).map_or(-1, |at| at.elapsed().as_millis() as i64);
         let paused = self.is_paused.get().is_some_and(|is_paused| is_paused());
-        IntegrityFacts { scrubbed_ms_ago, paused, ..lock(&self.facts).clone() }
+        IntegrityFacts {
+            scrubbed_ms_ago,
+            paused,
+            needs_no_hashes: !self.has_corruption_check,
+            ..lock(&self.facts).clone()
+        }
     }
 
     /// Like [`IntegrityDriver::facts`], with the newest digests and damage unless the applier is held up.

@@ -140,6 +140,7 @@ impl Rounds<'_> {
         self.forget_replaced_data();
         // The digests of both sides should be of the same moment.
         let (mut own, survey) = tokio::join!(driver.current_facts(), self.survey());
+        self.note_needs_for_hashes(&survey).await;
         let own_hashes = self.own_hashes();
         self.hashes.update(&driver.peers, &survey, own_hashes.last().map_or(0, |hash| hash.revision)).await;
         own.compaction_hashes = own_hashes.into_iter().chain(self.hashes.all()).collect();
@@ -199,6 +200,17 @@ impl Rounds<'_> {
         let mut facts = lock(&driver.facts);
         self.keeper.note_replacement(&mut facts);
         publish_verdict(&driver.member, &facts);
+    }
+
+    /// A member that is silent keeps its last answer. If it returns as etcd, its check skips the compactions without a hash.
+    async fn note_needs_for_hashes(&self, survey: &Survey) {
+        let told = survey.others.iter().map(|facts| (facts.id, !facts.needs_no_hashes));
+        let needs = Vec::from_iter(told.chain(survey.factless_ids.iter().map(|id| (*id, true))));
+        let call = self.driver.member.call_applier(move |applier| {
+            needs.into_iter().for_each(|(id, needs_hashes)| applier.note_need_for_hashes(id, needs_hashes));
+        });
+        // The next round tells an applier that is held up.
+        let _late = timeout(crate::APPLIER_TIMEOUT, call).await;
     }
 
     fn own_hashes(&self) -> Vec<CompactionHash> {

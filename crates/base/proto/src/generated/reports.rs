@@ -468,6 +468,9 @@ pub struct MemberReport {
     /// The members that have not had a stream to it for long enough, or whose link has made it hand over not long ago.
     #[prost(uint64, repeated, tag = "19")]
     pub doubtful_links: ::prost::alloc::vec::Vec<u64>,
+    /// A hash of its cluster's ID and of the IDs and roles of its members. 0 from earlier releases.
+    #[prost(fixed64, tag = "20")]
+    pub roles_hash: u64,
 }
 /// What a member knows about its data. Each text is empty if all is well.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -552,6 +555,9 @@ pub struct IntegrityFacts {
     /// Those of them with committed writes that a snapshot from the leader lacked.
     #[prost(string, repeated, tag = "28")]
     pub diverged: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether it does without the hashes of compactions of members that have digests. Earlier releases don't tell.
+    #[prost(bool, tag = "29")]
+    pub needs_no_hashes: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct IntegrityResponse {

@@ -3056,6 +3056,14 @@ pub static MESSAGES: &[Message] = &[
                 repeated: true,
                 oneof: None,
             },
+            Field {
+                number: 29,
+                name: "needs_no_hashes",
+                camel: "needsNoHashes",
+                kind: FieldType::Bool,
+                repeated: false,
+                oneof: None,
+            },
         ],
     },
     Message {

@@ -2,27 +2,29 @@
 //!
 //! A compaction takes effect for all readers when its entry is applied; the sweep does not change the result of any
 //! read. Compactions are swept one after the other and each to its end, so that the hash of a compaction depends only
-//! on its revision and the previous one. A sweep first collects the surviving records from the index, then deletes the
-//! others in revision order, then compacts the index, and finally writes `finishedCompactRev`.
+//! on its revision and the previous one. A sweep first collects the dropped records from the index, then deletes
+//! them in revision order, then compacts the index, and finally writes `finishedCompactRev`.
+//!
+//! It reads the records that it drops, for the digest. Only for etcd's hash does it read those that stay too.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use crate::backend::{Bucket, MetaKey};
 use crate::error::Result;
-use crate::record;
-use crate::revision::Revision;
+use crate::revision::{RecordKey, Revision};
 use crate::store::Store;
 use crate::store::damage::sweep::Survey;
 use crate::store::digest::Note;
-use crate::store::survivors::Survivors;
-use crate::view::{CompactionHash, HashKv, KeptRevisions};
+use crate::store::dropped::Dropped;
+use crate::view::{CompactionHash, HashKv};
 
 /// Compaction hashes that the store remembers.
 const HASHES_MAX: usize = 10;
-/// Index keys visited in the time of one record.
+/// Index keys and changes visited in the time of one record.
 const KEYS_PER_RECORD: usize = 10;
 /// The same for keys that are compacted.
 const COMPACTED_KEYS_PER_RECORD: usize = 4;
@@ -72,8 +74,10 @@ pub(super) struct Sweeper {
     pub(super) finished: Option<i64>,
     /// `None` until a sweep has to do with damage.
     pub(super) survey: Option<Survey>,
-    /// Whether the hash of the unfinished sweep lacks records: unreadable ones, or those that a failed sweep has deleted.
-    has_partial_hash: bool,
+    /// Whether a sweep has failed since the last one that has ended. The hash would lack the records that it has deleted.
+    has_failed: bool,
+    /// See [`Store::set_hashes_compactions`].
+    skips_hashes: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -88,15 +92,52 @@ struct Compaction {
 struct Sweep {
     compaction: Compaction,
     stage: Stage,
+    dropped: Dropped,
+    /// `None` once it is certain that the compaction leaves no hash.
+    hash: Option<CompactionHash>,
 }
 
 enum Stage {
-    /// Collects surviving records from this index key on.
-    Survivors(Bytes, Survivors),
+    /// Collects dropped records from this index key on.
+    Gathering(Bytes),
     /// Deletes records from this revision on.
-    Records(Revision, Survivors, CompactionHash),
+    Records(Revision),
     /// Compacts the index from this key on.
-    Index(Bytes, CompactionHash),
+    Index(Bytes),
+}
+
+/// What one slice has found among the records.
+#[derive(Default)]
+struct SweptRecords {
+    removed: Vec<RecordKey>,
+    removed_sums: Note,
+    removed_bytes: usize,
+    /// About the bytes of the records that stay in the leaves of the removed ones.
+    copied_bytes: usize,
+    hash: Option<CompactionHash>,
+    /// Where the next slice begins, if this one has become full.
+    next: Option<Revision>,
+}
+
+impl SweptRecords {
+    fn remove(&mut self, key: RecordKey, value: &Bytes) {
+        self.removed.push(key);
+        self.removed_sums.add(key, value);
+        self.removed_bytes += value.len();
+    }
+}
+
+/// The size of a slice.
+#[derive(Clone, Copy)]
+struct Budget {
+    records: usize,
+    bytes: usize,
+}
+
+impl Budget {
+    fn is_spent(self, records: usize, bytes: usize) -> bool {
+        records >= self.records || (records >= SLICE_RECORDS_MIN && bytes >= self.bytes)
+    }
 }
 
 impl Sweeper {
@@ -116,7 +157,9 @@ impl Sweeper {
     /// What the next slice will go through.
     pub fn next(&self) -> SweepStage {
         match &self.current {
-            Some(Sweep { stage: Stage::Index(..), compaction }) => SweepStage::Index { revision: compaction.revision },
+            Some(Sweep { stage: Stage::Index(..), compaction, .. }) => {
+                SweepStage::Index { revision: compaction.revision }
+            }
             _ => SweepStage::Records,
         }
     }
@@ -145,7 +188,13 @@ impl Store {
         if self.sweep_awaits_commit() {
             return Ok(SweepProgress::More);
         }
-        self.sweep_slice(budget, bytes_max).inspect_err(|_| self.sweeper.has_partial_hash = true)
+        self.sweep_slice(budget, bytes_max).inspect_err(|_| self.sweeper.has_failed = true)
+    }
+
+    /// Whether sweeps compute etcd's hash of their compaction, for which they read all records up to its revision. They do by
+    /// default. A sweep that has once gone on without its hash leaves none.
+    pub fn set_hashes_compactions(&mut self, hashes: bool) {
+        self.sweeper.skips_hashes = !hashes;
     }
 
     /// Whether the sweep should pause until its deletions are sealed, so that its later commits can reuse the pages that this one
@@ -157,37 +206,33 @@ impl Store {
     }
 
     fn sweep_slice(&mut self, budget: usize, bytes_max: usize) -> Result<SweepProgress> {
-        let Some(sweep) = self.next_sweep() else { return Ok(SweepProgress::Idle) };
-        let Compaction { revision, previous, .. } = sweep.compaction;
-        let mark = self.image.compact_revision;
+        let Some(mut sweep) = self.next_sweep() else { return Ok(SweepProgress::Idle) };
+        let (revision, mark) = (sweep.compaction.revision, self.image.compact_revision);
         assert!(revision <= mark, "the sweep up to {revision} would delete what readers see from {mark} on");
-        let budget = budget.max(SLICE_RECORDS_MIN);
-        let is_full = |records, bytes| records == budget || (records >= SLICE_RECORDS_MIN && bytes >= bytes_max);
-        let stage = match sweep.stage {
-            Stage::Survivors(from, mut survivors) => {
-                let keys_max = budget.saturating_mul(KEYS_PER_RECORD);
-                match survivors.gather(&self.image.index, revision, &from, keys_max) {
-                    Some(next) => Stage::Survivors(next, survivors),
+        sweep.hash.take_if(|_| self.sweeper.skips_hashes);
+        let budget = Budget { records: budget.max(SLICE_RECORDS_MIN), bytes: bytes_max };
+        sweep.stage = match &sweep.stage {
+            Stage::Gathering(from) => {
+                let steps_max = budget.records.saturating_mul(KEYS_PER_RECORD);
+                match sweep.dropped.gather(&self.image.index, revision, from, steps_max) {
+                    Some(next) => Stage::Gathering(next),
                     None => {
                         self.survey_known_damage()?;
-                        let hash = CompactionHash::new(previous);
-                        self.sweep_records(revision, Revision::default(), survivors, hash, is_full)?
+                        self.sweep_records(&mut sweep, Revision::default(), budget)?
                     }
                 }
             }
-            Stage::Records(from, survivors, hash) => self.sweep_records(revision, from, survivors, hash, is_full)?,
-            Stage::Index(from, hash) => {
-                match self.image.index.compact_slice(revision, &from, budget.saturating_mul(COMPACTED_KEYS_PER_RECORD))
-                {
-                    Some(next) => Stage::Index(next.into(), hash),
-                    None => {
-                        self.finish_sweep(sweep.compaction, hash);
-                        return Ok(SweepProgress::Finished { revision });
-                    }
-                }
+            &Stage::Records(from) => self.sweep_records(&mut sweep, from, budget)?,
+            Stage::Index(from) => {
+                let keys_max = budget.records.saturating_mul(COMPACTED_KEYS_PER_RECORD);
+                let Some(next) = self.image.index.compact_slice(revision, from, keys_max) else {
+                    self.finish_sweep(sweep.compaction, sweep.hash);
+                    return Ok(SweepProgress::Finished { revision });
+                };
+                Stage::Index(next.into())
             }
         };
-        self.sweeper.current = Some(Sweep { stage, ..sweep });
+        self.sweeper.current = Some(sweep);
         Ok(SweepProgress::More)
     }
 
@@ -196,71 +241,91 @@ impl Store {
             return Some(sweep);
         }
         let compaction = self.sweeper.waiting.pop_front()?;
-        Some(Sweep { compaction, stage: Stage::Survivors(Bytes::new(), Survivors::default()) })
+        let hash = (compaction.remember && !self.sweeper.has_failed).then(|| CompactionHash::new(compaction.previous));
+        Some(Sweep { compaction, stage: Stage::Gathering(Bytes::new()), dropped: Dropped::default(), hash })
     }
 
-    fn sweep_records(
-        &mut self,
-        revision: i64,
-        from: Revision,
-        survivors: Survivors,
-        mut hash: CompactionHash,
-        is_full: impl Fn(usize, usize) -> bool,
-    ) -> Result<Stage> {
+    fn sweep_records(&mut self, sweep: &mut Sweep, from: Revision, budget: Budget) -> Result<Stage> {
+        let revision = sweep.compaction.revision;
         let end = Revision::first_of(revision.saturating_add(1));
-        let readable_end = self.readable_until(from).min(end);
+        let readable_end = self.readable_until(from);
         if from >= end {
-            return Ok(Stage::Index(Bytes::new(), hash));
+            return Ok(Stage::Index(Bytes::new()));
         } else if from == readable_end {
-            self.sweeper.has_partial_hash = true;
-            return Ok(Stage::Records(self.sweep_hole(from, revision)?, survivors, hash));
+            sweep.hash = None;
+            return Ok(Stage::Records(self.sweep_hole(from, revision)?));
         }
-        let keep = KeptRevisions::new(&self.image.index, revision);
-        let hash_before = hash;
-        let mut removed = Vec::new();
-        let mut kept_bytes = 0;
-        let mut leaf_bytes = LEAF_BYTES_MIN;
-        let mut removed_sums = Note::default();
-        let (mut next, mut bytes) = ((readable_end < end).then_some(readable_end), 0);
-        for (seen, record) in self.image.layers.records(from, readable_end).enumerate() {
-            let (key, value) = match record {
-                Ok(record) => record,
-                Err(error) if self.is_at_next_hole(from, &error) => break,
-                Err(error) => {
-                    return self.locate_hole(from, error).map(|()| Stage::Records(from, survivors, hash_before));
-                }
-            };
-            if is_full(seen, bytes) {
-                next = Some(key.revision);
+        let sorted_end = sweep.dropped.advance(from, budget.records).unwrap_or(end);
+        let slice_end = end.min(readable_end).min(sorted_end);
+        let swept = match sweep.hash {
+            Some(hash) => self.read_all(from..slice_end, sweep.dropped.sorted(), hash, budget),
+            None => self.read_dropped(slice_end, sweep.dropped.sorted(), budget),
+        };
+        let swept = match swept {
+            Ok(swept) => swept,
+            Err(error) => return self.locate_hole(from, error).map(|()| Stage::Records(from)),
+        };
+        sweep.hash = swept.hash;
+        self.image.layers.live.copied_bytes += swept.copied_bytes;
+        self.sweeper.records += swept.removed.len() as u64;
+        self.sweeper.swept_sum = self.sweeper.swept_sum.wrapping_add(swept.removed_sums.sum);
+        self.note.sum = self.note.sum.wrapping_sub(swept.removed_sums.sum);
+        self.note.index_sum = self.note.index_sum.wrapping_sub(swept.removed_sums.index_sum);
+        self.image.layers.live.sweep(&swept.removed);
+        let next = swept.next.unwrap_or(slice_end);
+        Ok(if next < end { Stage::Records(next) } else { Stage::Index(Bytes::new()) })
+    }
+
+    /// Reads the dropped records before `end`, and no others.
+    fn read_dropped(&self, end: Revision, dropped: &VecDeque<RecordKey>, budget: Budget) -> Result<SweptRecords> {
+        let (mut swept, mut lookup) = (SweptRecords::default(), bolt::SequentialLookup::uncached());
+        for (seen, key) in dropped.iter().take_while(|key| key.revision < end).enumerate() {
+            if budget.is_spent(seen, swept.removed_bytes.max(lookup.leaves_bytes())) {
+                swept.next = Some(key.revision);
                 break;
             }
-            bytes += value.len();
-            let kept = match survivors.has(key.revision) {
-                Some(kept) => kept,
-                None => keep.by_compaction(&record::key_of(&value)?, key.revision),
-            };
-            hash.record(key, &value, kept)?;
-            if !kept {
-                removed.push(key);
-                removed_sums.add(key, &value);
-            } else {
-                kept_bytes += value.len();
-                leaf_bytes = leaf_bytes.max(value.len());
+            // A sweep that was interrupted may have deleted it.
+            if let Some(value) = self.image.layers.record_sequential(*key, &mut lookup)? {
+                swept.remove(*key, &value);
             }
         }
-        self.image.layers.live.copied_bytes += kept_bytes.min(removed.len() * leaf_bytes);
-        self.sweeper.records += removed.len() as u64;
-        self.sweeper.swept_sum = self.sweeper.swept_sum.wrapping_add(removed_sums.sum);
-        self.note.sum = self.note.sum.wrapping_sub(removed_sums.sum);
-        self.note.index_sum = self.note.index_sum.wrapping_sub(removed_sums.index_sum);
-        self.image.layers.live.sweep(&removed);
-        Ok(match next {
-            Some(next) => Stage::Records(next, survivors, hash),
-            None => Stage::Index(Bytes::new(), hash),
-        })
+        swept.copied_bytes = lookup.leaves_bytes().saturating_sub(swept.removed_bytes);
+        Ok(swept)
     }
 
-    fn finish_sweep(&mut self, compaction: Compaction, hash: CompactionHash) {
+    /// Reads all records of these revisions, and adds them to the hash.
+    fn read_all(
+        &self,
+        revisions: Range<Revision>,
+        dropped: &VecDeque<RecordKey>,
+        mut hash: CompactionHash,
+        budget: Budget,
+    ) -> Result<SweptRecords> {
+        let (mut swept, mut dropped) = (SweptRecords::default(), dropped.iter().peekable());
+        let (mut kept_bytes, mut leaf_bytes) = (0, LEAF_BYTES_MIN);
+        for (seen, record) in self.image.layers.records(revisions.start, revisions.end).enumerate() {
+            let (key, value) = match record {
+                Err(error) if self.is_at_next_hole(revisions.start, &error) => break,
+                record => record?,
+            };
+            if budget.is_spent(seen, swept.removed_bytes + kept_bytes) {
+                swept.next = Some(key.revision);
+                break;
+            }
+            while dropped.next_if(|earlier| **earlier < key).is_some() {}
+            let is_kept = dropped.peek() != Some(&&key);
+            hash.record(key, &value, is_kept)?;
+            if is_kept {
+                kept_bytes += value.len();
+                leaf_bytes = leaf_bytes.max(value.len());
+            } else {
+                swept.remove(key, &value);
+            }
+        }
+        Ok(SweptRecords { copied_bytes: kept_bytes.min(swept.removed.len() * leaf_bytes), hash: Some(hash), ..swept })
+    }
+
+    fn finish_sweep(&mut self, compaction: Compaction, hash: Option<CompactionHash>) {
         let key = Bytes::from_static(MetaKey::FinishedCompact.bytes());
         let mark = Bytes::copy_from_slice(&Revision::first_of(compaction.revision).to_bytes());
         failpoint::hit!("compactBeforeSetFinishedCompact");
@@ -270,7 +335,8 @@ impl Store {
         self.sweeper.records_before = self.sweeper.records;
         self.sweeper.swept_sum = 0;
         self.sweeper.finished = Some(compaction.revision);
-        if !std::mem::take(&mut self.sweeper.has_partial_hash) && compaction.remember {
+        self.sweeper.has_failed = false;
+        if let Some(hash) = hash {
             let hash = HashKv {
                 hash: hash.finish(),
                 hash_revision: compaction.revision,

@@ -1,66 +1,77 @@
-//! The records that survive a compaction, collected in one pass over the index before its sweep.
+//! The records that a compaction drops, collected from the index before its sweep.
 //!
-//! The sweep visits records in file order. Looking up the key of each in the index would be a random access every time
-//! and cost several times as much as the rest of the sweep. The set stays valid during the sweep, because new entries
-//! do not change what exists at the compacted revision.
+//! The index has them in key order, and the sweep needs them in file order. They are put into groups by revision, and a group is
+//! sorted when the sweep gets there, so that no step takes long. The set stays valid during the sweep, because new entries do
+//! not change what exists at the compacted revision.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::{Bound, ControlFlow};
 
 use bytes::Bytes;
-use roaring::RoaringTreemap;
 
-use crate::index::Index;
-use crate::revision::Revision;
+use crate::index::{Index, Wanted};
+use crate::revision::{RecordKey, Revision};
 
-/// Main revisions of more bits, and changes whose number does not fit into the remaining bits, are not in the set.
-const MAIN_BITS: u32 = 48;
+const GROUP_REVISIONS: i64 = if cfg!(test) { 16 } else { 4096 };
 
 /// See the module documentation.
 #[derive(Default)]
-pub(super) struct Survivors {
-    /// Main revisions whose first change survives. Most survivors are here, as dense numbers.
-    firsts: RoaringTreemap,
-    /// Other surviving changes, as sub revision above main revision, so that these numbers are dense too.
-    others: RoaringTreemap,
+pub(super) struct Dropped {
+    /// The next ones, in order.
+    sorted: VecDeque<RecordKey>,
+    /// All later ones, by the first main revision of their group.
+    groups: BTreeMap<i64, Vec<GroupedKey>>,
 }
 
-impl Survivors {
-    /// Visits up to `keys_max` keys from `from` on. Returns the first key not visited, or `None` at the end.
-    pub fn gather(&mut self, index: &Index, at: i64, from: &[u8], keys_max: usize) -> Option<Bytes> {
-        for (position, entry) in index.from(from).enumerate() {
-            if position == keys_max {
-                return Some(Bytes::copy_from_slice(entry.key()));
-            }
-            let Some(change) = entry.kept_at(at) else { continue };
-            match bitmap_key(change.revision) {
-                Some(BitmapKey::First(main)) => self.firsts.insert(main),
-                Some(BitmapKey::Other(packed)) => self.others.insert(packed),
-                None => false,
-            };
-        }
-        None
-    }
+/// A [`RecordKey`] in half its size.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(C, packed)]
+struct GroupedKey {
+    main_offset: u16,
+    sub: i64,
+    tombstone: bool,
+}
 
-    /// Whether the record of this revision survives; `None` if only the index can tell.
-    pub fn has(&self, revision: Revision) -> Option<bool> {
-        bitmap_key(revision).map(|bitmap_key| match bitmap_key {
-            BitmapKey::First(main) => self.firsts.contains(main),
-            BitmapKey::Other(packed) => self.others.contains(packed),
+impl Dropped {
+    /// Visits keys from `from` on, until it has seen about `steps_max` keys and changes. Returns the first key not visited, or
+    /// `None` at the end.
+    pub fn gather(&mut self, index: &Index, at: i64, from: &[u8], steps_max: usize) -> Option<Bytes> {
+        let mut steps = 0;
+        index.search((Bound::Included(from), Bound::Unbounded), Wanted::Compactable, |entry| {
+            if steps >= steps_max {
+                return ControlFlow::Break(Bytes::copy_from_slice(entry.key()));
+            }
+            let dropped_len = entry.dropped_len(at);
+            steps += 1 + dropped_len;
+            for change in entry.changes().take(dropped_len) {
+                let Revision { main, sub } = change.revision;
+                let offset = main.rem_euclid(GROUP_REVISIONS);
+                let key = GroupedKey { main_offset: offset as u16, sub, tombstone: change.is_tombstone() };
+                self.groups.entry(main - offset).or_default().push(key);
+            }
+            ControlFlow::Continue(())
         })
     }
-}
 
-enum BitmapKey {
-    First(u64),
-    Other(u64),
-}
-
-fn bitmap_key(revision: Revision) -> Option<BitmapKey> {
-    let (main, sub) = (u64::try_from(revision.main).ok()?, u64::try_from(revision.sub).ok()?);
-    match sub {
-        0 => Some(BitmapKey::First(main)),
-        _ if sub.leading_zeros() >= MAIN_BITS && main >> MAIN_BITS == 0 => {
-            Some(BitmapKey::Other(sub << MAIN_BITS | main))
+    /// Forgets the records before `from`, and sorts at least `count` of the others if there are so many. Returns the revision up
+    /// to which [`Dropped::sorted`] is then complete, or `None` if it has all.
+    pub fn advance(&mut self, from: Revision, count: usize) -> Option<Revision> {
+        loop {
+            self.sorted.drain(..self.sorted.partition_point(|key| key.revision < from));
+            if self.sorted.len() >= count {
+                return self.groups.first_key_value().map(|(main, _)| Revision::first_of(*main));
+            }
+            let (first_main, mut group) = self.groups.pop_first()?;
+            group.sort_unstable();
+            self.sorted.extend(group.into_iter().map(|GroupedKey { main_offset, sub, tombstone }| RecordKey {
+                revision: Revision { main: first_main + i64::from(main_offset), sub },
+                tombstone,
+            }));
         }
-        _ => None,
+    }
+
+    pub fn sorted(&self) -> &VecDeque<RecordKey> {
+        &self.sorted
     }
 }
 
@@ -71,35 +82,38 @@ mod tests {
     use crate::view::KeptRevisions;
 
     #[test]
-    fn says_what_the_index_says() {
+    fn has_what_the_index_does_not_keep_in_file_order() {
         let (mut index, mut written) = (Index::default(), Vec::new());
         for main in 2..400_i64 {
             let main = if main < 390 { main } else { main + (1 << 50) };
             for sub in [0, 1, 2, 70_000] {
                 let revision = Revision { main, sub };
                 let key = format!("{}", (main * 7 + sub * 3) % 50).into_bytes();
-                match index.get(&key) {
-                    Some(entry) if main % 5 == 0 && !entry.last().is_tombstone() => index.tombstone(&key, revision),
-                    _ => drop(index.put(&key, revision, FieldLengths::default())),
+                let tombstone = main % 5 == 0 && index.get(&key).is_some_and(|entry| !entry.last().is_tombstone());
+                if tombstone {
+                    index.tombstone(&key, revision);
+                } else {
+                    index.put(&key, revision, FieldLengths::default());
                 }
-                written.push((key, revision));
+                written.push((key, RecordKey { revision, tombstone }));
             }
         }
-        for at in [1, 2, 99, 100, 395 + (1 << 50)] {
-            let (mut survivors, mut from) = (Survivors::default(), Some(Bytes::new()));
+        for at in [1, 99, 100, 395 + (1 << 50)] {
+            let (mut dropped, mut from) = (Dropped::default(), Some(Bytes::new()));
             while let Some(key) = from {
-                from = survivors.gather(&index, at, &key, 7);
+                from = dropped.gather(&index, at, &key, 7);
             }
-            let older = written.iter().filter(|(_, revision)| revision.main <= at);
-            let (mut known, mut kept) = (0, 0);
-            for (key, revision) in older {
-                let expected = KeptRevisions::new(&index, at).by_compaction(key, *revision);
-                let result = survivors.has(*revision);
-                assert!(result.is_none_or(|result| result == expected), "{revision:?} at {at}: {result:?}");
-                known += usize::from(result.is_some());
-                kept += usize::from(result == Some(true));
+            let (mut found, mut from) = (Vec::<RecordKey>::new(), Some(Revision::default()));
+            while let Some(revision) = from {
+                from = dropped.advance(revision, 5);
+                found.extend(dropped.sorted());
             }
-            assert!(at == 1 || (known > 0 && kept > 0 && kept < known), "{known} told, {kept} kept at {at}");
+            let is_dropped = |(key, record): &&(Vec<u8>, RecordKey)| {
+                record.revision.main <= at && !KeptRevisions::new(&index, at).by_compaction(key, record.revision)
+            };
+            let expected = Vec::from_iter(written.iter().filter(is_dropped).map(|(_, record)| record));
+            assert_eq!(Vec::from_iter(&found), expected, "at {at}");
+            assert_eq!(found.is_empty(), at == 1);
         }
     }
 }

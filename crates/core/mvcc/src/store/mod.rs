@@ -3,12 +3,12 @@
 mod compact;
 mod damage;
 mod digest;
+mod dropped;
 pub(crate) mod index_file;
 mod load;
 mod offline;
 mod options;
 pub(crate) mod rebuild;
-mod survivors;
 mod txn;
 
 use std::sync::Arc;

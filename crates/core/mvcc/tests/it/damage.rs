@@ -32,7 +32,10 @@ struct History {
 fn open(disk: &MemDisk) -> mvcc::Result<Store> {
     let (checksums_path, index_path) = (Some(CHECKSUMS.into()), Some(INDEX.into()));
     let options = Options { checksums_path, index_path, cache_bytes: 0, ..Options::default() };
-    Store::open(Arc::new(disk.clone()), Path::new(DB), options)
+    let mut store = Store::open(Arc::new(disk.clone()), Path::new(DB), options)?;
+    // A sweep meets damage in other places if it reads only what it drops. The seeds decide.
+    store.set_hashes_compactions(disk.operations() % 2 == 0);
+    Ok(store)
 }
 
 fn commit(store: &mut Store) {

@@ -12,6 +12,7 @@ mod encodings;
 mod etcd;
 mod fuzz_decoders;
 mod model;
+mod reads;
 mod scripts;
 mod space;
 mod starts;

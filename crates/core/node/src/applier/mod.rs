@@ -17,7 +17,7 @@ mod step_size;
 mod v2;
 mod versions;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -114,6 +114,9 @@ pub(crate) struct ApplierOptions {
     pub batch_limit: usize,
     pub compaction_batch_limit: usize,
     pub compaction_sleep: Duration,
+    /// See [`crate::BootOptions::has_corruption_check`].
+    pub has_corruption_check: bool,
+    pub member_id: u64,
     pub snapshot_count: u64,
     /// Bytes of applied entries after which a snapshot file is due, whatever their number.
     pub snapshot_bytes: usize,
@@ -155,6 +158,8 @@ pub struct Applier {
     delayed_replies: DelayedReplies,
     sweep_at: Option<Duration>,
     step_size: StepSize,
+    /// The other members that have said that they compare no hashes of compactions.
+    members_without_hashes: BTreeSet<u64>,
     migrate_at: Duration,
     /// The newest release that an entry in the log since the last snapshot requires, and the same since the snapshot
     /// in progress.
@@ -194,6 +199,7 @@ impl Applier {
             // resumes an interrupted compaction
             sweep_at: Some(now.monotonic),
             step_size: StepSize::default(),
+            members_without_hashes: BTreeSet::new(),
             migrate_at: now.monotonic,
             newest_entry: log_needs,
             newest_unsealed: log_needs,
@@ -426,7 +432,24 @@ impl Applier {
         self.note_change(now.monotonic);
     }
 
+    /// Records whether another member compares hashes of compactions. Until it has said that it doesn't, it may run etcd.
+    pub fn note_need_for_hashes(&mut self, member_id: u64, needs_hashes: bool) {
+        if needs_hashes {
+            self.members_without_hashes.remove(&member_id);
+        } else {
+            self.members_without_hashes.insert(member_id);
+        }
+    }
+
+    /// Whether anybody may compare the hash of a compaction, which can't be computed later.
+    fn needs_hashes(&self) -> bool {
+        let does_without = |id: u64| id == self.options.member_id || self.members_without_hashes.contains(&id);
+        self.options.has_corruption_check || !self.state.reader().view().members().iter().all(|it| does_without(it.id))
+    }
+
     fn sweep(&mut self, now: Duration) -> Result<(), ApplierError> {
+        let needs_hashes = self.needs_hashes();
+        self.state.store_mut().set_hashes_compactions(needs_hashes);
         self.observer.sweeping(self.state.next_sweep_stage());
         let (records, pause) = self.options.slice();
         // Scripts run `defrag` right after a compaction, with a timeout of a few seconds.

@@ -85,6 +85,8 @@ pub struct BootOptions {
     /// divided.
     pub compaction_batch_limit: usize,
     pub compaction_sleep: Duration,
+    /// Whether this member compares the members' hashes at intervals if it leads. Its compactions then leave etcd's hash.
+    pub has_corruption_check: bool,
     /// Log segments and snapshot files to keep; 0 keeps all.
     pub wals_max: usize,
     pub snapshots_max: usize,
@@ -124,6 +126,7 @@ impl BootOptions {
             backend_cache_bytes: 64 << 20,
             index_changes_min: mvcc::INDEX_CHANGES_MIN_DEFAULT,
             compaction_batch_limit: 1000,
+            has_corruption_check: false,
             compaction_sleep: Duration::from_millis(10),
             wals_max: 5,
             snapshots_max: 5,
@@ -294,6 +297,8 @@ fn assemble(
         batch_intervals: crate::applier::BatchIntervals::from_flag(options.backend_batch_interval),
         batch_limit: options.backend_batch_limit,
         compaction_batch_limit: options.compaction_batch_limit,
+        has_corruption_check: options.has_corruption_check,
+        member_id,
         compaction_sleep: options.compaction_sleep,
         snapshot_count,
         snapshot_bytes,

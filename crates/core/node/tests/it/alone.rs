@@ -251,3 +251,29 @@ fn a_sweep_keeps_to_the_configured_pace() {
     };
     assert_eq!([500, 1000, 1000].map(swept_after), [100, 200, 250]);
 }
+
+#[test]
+fn a_compaction_leaves_a_hash_only_while_somebody_may_compare_it() {
+    let leaves_hash = |member: &mut Member| {
+        member.put("k", "v", 0).unwrap();
+        let revision = member.revision();
+        member.compact(revision, false);
+        member.wait(Duration::from_secs(1));
+        assert!(!member.booted.applier.state().store().is_sweeping());
+        member.booted.applier.state().image().hash_of_compaction(revision).is_some()
+    };
+    let checking = BootOptions { has_corruption_check: true, ..options(Arc::new(MemDisk::new(1)), config()) };
+    assert!(leaves_hash(&mut Member::start(checking).unwrap()));
+
+    let mut member = start(&MemDisk::new(1));
+    assert!(!leaves_hash(&mut member));
+    let context = br#"{"id":7,"peerURLs":["http://127.0.0.1:7"],"isLearner":true}"#[..].into();
+    let change_type = proto::raftpb::ConfChangeType::ConfChangeAddLearnerNode as i32;
+    let id = member.booted.ids.next();
+    member.handle(Event::ProposeConfChange(proto::raftpb::ConfChange { id, change_type, node_id: 7, context }));
+    assert!(leaves_hash(&mut member), "the learner may run etcd");
+    for needs_hashes in [false, true] {
+        member.booted.applier.note_need_for_hashes(7, needs_hashes);
+        assert_eq!(leaves_hash(&mut member), needs_hashes);
+    }
+}

@@ -1,0 +1,167 @@
+//! How much each kind of work reads from the disk.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use disk::MemDisk;
+use mvcc::watch::{Hub, HubConfig, Router};
+use mvcc::{EntryId, HashRule, Options, RangeQuery, SortTarget, Store, SweepProgress};
+use proto::etcdserverpb::WatchCreateRequest;
+use rand::rngs::SmallRng;
+use rand::seq::SliceRandom;
+use rand::{Rng, SeedableRng};
+
+const KEYS: u64 = 2000;
+const VALUE_BYTES: u64 = 3000;
+const ALL_BYTES: u64 = KEYS * VALUE_BYTES;
+
+/// A store whose cache holds little more than its branches.
+struct Filled {
+    disk: MemDisk,
+    store: Store,
+    rng: SmallRng,
+}
+
+fn key(number: u64) -> Vec<u8> {
+    format!("/k/{number:05}").into_bytes()
+}
+
+impl Filled {
+    /// The keys are written in random order, and their values begin alike.
+    fn new() -> Filled {
+        let disk = MemDisk::new(1);
+        let options = Options { cache_bytes: 256 << 10, checksums_path: Some("/sums".into()), ..Options::default() };
+        let store = Store::open(Arc::new(disk.clone()), Path::new("/db"), options).unwrap();
+        let mut filled = Filled { disk, store, rng: SmallRng::seed_from_u64(1) };
+        let mut numbers = Vec::from_iter(0..KEYS);
+        numbers.shuffle(&mut filled.rng);
+        filled.put(numbers);
+        filled
+    }
+
+    fn next_entry(&self) -> EntryId {
+        EntryId { term: 1, index: self.store.applied().index + 1 }
+    }
+
+    fn put(&mut self, numbers: impl IntoIterator<Item = u64>) {
+        for number in numbers {
+            let mut value = vec![b'x'; VALUE_BYTES as usize];
+            self.rng.fill(&mut value[100..110]);
+            let mut txn = self.store.begin(self.next_entry());
+            txn.put(&key(number), &value, 0);
+            txn.commit();
+        }
+        self.commit();
+    }
+
+    fn commit(&mut self) {
+        let job = self.store.seal(u64::MAX).unwrap();
+        self.store.committed(job.run().unwrap());
+        self.store.publish();
+    }
+
+    /// The number of reads, and their bytes.
+    fn reads_of(&mut self, work: impl FnOnce(&mut Filled)) -> (u64, u64) {
+        let before = self.disk.counters();
+        work(self);
+        let after = self.disk.counters();
+        (after.reads - before.reads, after.bytes_read - before.bytes_read)
+    }
+
+    /// Returns the number of slices.
+    fn compact(&mut self) -> u64 {
+        let revision = self.store.image().revision();
+        let mut txn = self.store.begin(self.next_entry());
+        txn.compact(revision).unwrap();
+        txn.commit();
+        (0..).find(|_| self.store.sweep(10).unwrap() == SweepProgress::Idle).unwrap()
+    }
+
+    /// Returns the number of keys.
+    fn list(&self, query: RangeQuery) -> usize {
+        let query = RangeQuery { key: "/k/".into(), range_end: "/k0".into(), ..query };
+        self.store.image().range(&query).unwrap().next_fields(usize::MAX).unwrap().len()
+    }
+
+    /// The number of events that a watcher gets from the first revision on.
+    fn resume(&self, key: &[u8], range_end: &[u8]) -> usize {
+        let view = self.store.reader().view();
+        let mut hub = Hub::new(&view, HubConfig::default(), Router::default().add_route());
+        let stream = hub.open_stream(Duration::ZERO, Duration::from_secs(600));
+        let (key, range_end) = (key.to_vec().into(), range_end.to_vec().into());
+        hub.create(
+            stream,
+            &WatchCreateRequest { key, range_end, start_revision: 1, ..Default::default() },
+            view.revision(),
+        );
+        let mut events = 0;
+        while hub.needs_sync() {
+            hub.sync(&view).unwrap();
+            events += std::iter::from_fn(|| hub.next_response(stream)).map(|it| it.event_count()).sum::<usize>();
+        }
+        events
+    }
+}
+
+#[test]
+fn a_compaction_without_a_hash_reads_what_it_drops() {
+    let [with_hash, without] = [true, false].map(|hashes| {
+        let mut filled = Filled::new();
+        filled.store.set_hashes_compactions(hashes);
+        filled.put(0..KEYS / 20);
+        let mut slices = 0;
+        let (_, bytes) = filled.reads_of(|filled| slices = filled.compact());
+        filled.commit();
+        let image = filled.store.image();
+        assert_eq!(image.hash_of_compaction(image.revision()).is_some(), hashes);
+        assert_eq!(filled.store.swept_records(), KEYS / 20);
+        (bytes, slices, filled.store.digest(), image.hash(HashRule::V3_7).unwrap())
+    });
+    assert!(with_hash.0 > ALL_BYTES && without.0 < ALL_BYTES / 5, "{with_hash:?} {without:?}");
+    assert!(without.1 < KEYS / 100, "{without:?}");
+    assert_eq!((with_hash.2, with_hash.3), (without.2, without.3));
+}
+
+#[test]
+fn a_watcher_that_resumes_reads_only_its_own_events() {
+    let mut filled = Filled::new();
+    assert_eq!(filled.reads_of(|filled| assert_eq!(filled.resume(b"/quiet/", b"/quiet0"), 0)), (0, 0));
+    let (_, bytes) = filled.reads_of(|filled| assert_eq!(filled.resume(&key(100), &key(110)), 10));
+    assert!(bytes < 10 * 5 * VALUE_BYTES, "{bytes}");
+    let (_, bytes) = filled.reads_of(|filled| assert_eq!(filled.resume(b"/k/", b"/k0"), KEYS as usize));
+    assert!(bytes < 2 * ALL_BYTES, "{bytes}");
+}
+
+#[test]
+fn scans_read_many_leaves_at_once_and_each_once() {
+    let mut filled = Filled::new();
+    let file_bytes = filled.store.image().size_in_use();
+    let hash = filled.reads_of(|filled| assert!(filled.store.image().hash_kv(0, HashRule::V3_7).is_ok()));
+    let list = filled.reads_of(|filled| assert_eq!(filled.list(RangeQuery::default()), KEYS as usize));
+    for (reads, bytes) in [hash, list] {
+        assert!(reads < KEYS / 15 && bytes < file_bytes * 11 / 10, "{hash:?} {list:?} of {file_bytes}");
+    }
+}
+
+#[test]
+fn a_few_scattered_keys_cost_only_their_leaves() {
+    let mut filled = Filled::new();
+    let (_, bytes) =
+        filled.reads_of(|filled| assert_eq!(filled.list(RangeQuery { limit: 100, ..Default::default() }), 100));
+    assert!(bytes < 100 * 3 * VALUE_BYTES, "{bytes}");
+}
+
+#[test]
+fn a_sort_by_value_reads_each_value_once() {
+    let mut filled = Filled::new();
+    let by_value =
+        RangeQuery { key: "/k/".into(), range_end: "/k0".into(), sort_target: SortTarget::Value, ..Default::default() };
+    let sort_memory_bytes = filled.store.image().sort_memory_bytes(&by_value);
+    let query = RangeQuery { sort_memory_bytes, ..by_value.clone() };
+    let (_, bytes) = filled.reads_of(|filled| assert_eq!(filled.list(query), KEYS as usize));
+    assert!(bytes < filled.store.image().size_in_use() * 11 / 10, "{bytes}");
+    // Without that memory, it reads them for the runs, the merge and the response. A leaf has two of them.
+    let (_, bytes) = filled.reads_of(|filled| assert_eq!(filled.list(by_value), KEYS as usize));
+    assert!(bytes < 8 * ALL_BYTES, "{bytes}");
+}
