@@ -40,6 +40,13 @@ pub fn roles(members: &[Member]) -> BTreeMap<u64, bool> {
     members.iter().map(|member| (member.id, member.is_learner)).collect()
 }
 
+/// Members with the same hash need not fetch each other's lists. It is part of the peer protocol, and never 0.
+pub fn roles_hash(cluster_id: u64, roles: &BTreeMap<u64, bool>) -> u64 {
+    let numbers = roles.iter().flat_map(|(id, is_learner)| [*id, u64::from(*is_learner)]);
+    let mix = |hash: u64, number: u64| (hash ^ number).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29);
+    [cluster_id].into_iter().chain(numbers).fold(1, mix).max(1)
+}
+
 impl Comparison {
     pub fn update(
         &mut self,

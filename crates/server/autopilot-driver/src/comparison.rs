@@ -1,7 +1,7 @@
 //! Compares this member's list of members with the others' lists, also with those of etcd.
 
 use crate::AutopilotDriver;
-use autopilot::comparison::{Compared, Comparison, roles};
+use autopilot::comparison::{Compared, Comparison, roles, roles_hash};
 use futures_util::future::join_all;
 use member::handle::MemberHandle;
 use node::Event;
@@ -21,16 +21,22 @@ impl AutopilotDriver {
         let own_id = self.member.identity.member_id;
         let mut comparison = Comparison::default();
         let mut own = OwnList::of(handle);
+        let mut may_skip_turn = false;
         for turn in 0.. {
             tokio::time::sleep(if turn < FIRST_TURNS { FIRST_INTERVAL } else { INTERVAL }).await;
             let present = OwnList::of(handle);
             if !present.has_members_of(&own) {
                 own = present;
+            } else if std::mem::take(&mut may_skip_turn) {
+                continue;
             }
             let members = self.members();
             let others = members.iter().filter(|member| member.id != own_id);
             let answers = join_all(others.map(|other| self.ask_for_comparison(other, &own, handle))).await;
             let answers: Vec<Answer> = answers.into_iter().flatten().collect();
+            // While all agree, every second turn is enough. An idle cluster then sends less than one of etcd.
+            let agreeing = answers.iter().filter(|answer| matches!(answer.compared, Some(Compared::Equal)));
+            may_skip_turn = turn >= FIRST_TURNS && agreeing.count() + 1 == members.len();
             let reads_learner_limit = answers.iter().map(|answer| (answer.id, answer.reads_learner_limit)).collect();
             let results = answers.into_iter().filter_map(|answer| Some((answer.id, answer.compared?)));
             let members = self.members();
@@ -44,11 +50,12 @@ impl AutopilotDriver {
     async fn ask_for_comparison(&self, other: &Member, own: &OwnList, handle: &MemberHandle) -> Option<Answer> {
         let (url, report) = self.report_of(other).await.ok()?;
         let is_caught_up = report.as_ref().is_some_and(|report| report.applied_index >= own.since_index.max(1));
-        Some(Answer {
-            id: other.id,
-            reads_learner_limit: report.is_some_and(|report| report.reads_learner_limit),
-            compared: self.compare(url?, is_caught_up, own, handle).await,
-        })
+        let own_hash = roles_hash(self.member.identity.cluster_id, &own.roles);
+        let compared = match &report {
+            Some(report) if report.roles_hash == own_hash => Some(Compared::Equal),
+            _ => self.compare(url?, is_caught_up, own, handle).await,
+        };
+        Some(Answer { id: other.id, reads_learner_limit: report.is_some_and(|it| it.reads_learner_limit), compared })
     }
 
     /// `None` if nothing is known, for example because the members have changed meanwhile.

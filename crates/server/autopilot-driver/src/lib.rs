@@ -7,6 +7,7 @@ mod conflicts;
 mod links;
 mod readiness;
 
+use autopilot::comparison::{roles, roles_hash};
 use autopilot::stored::{LeaderFlags, Stored};
 use autopilot::{Inputs, name_of};
 use config::Config;
@@ -200,6 +201,7 @@ impl AutopilotDriver {
         report.stopping |= self.is_stopping.load(Relaxed);
         report.data_unfit = self.member.gauges.is_data_unfit();
         report.writes_stall = self.member.gauges.do_writes_stall();
+        report.roles_hash = roles_hash(self.member.identity.cluster_id, &roles(&view.members().to_proto()));
         report.applied_index = view.applied_entry().index;
         report.has_room = self.member.settings.fits_quota(view.kv(), view.kv().needed_size() / 4);
         if self.member.published.status.get().leader == report.id {

@@ -107,9 +107,7 @@ impl Peer {
             self.spawn(stream_reader::run(self.clone(), kind));
             log_link!(info, self, "stream-reader-type": kind, "started stream reader with remote peer");
         }
-        for round_tripper in probe::RoundTripper::ALL {
-            self.spawn(probe::probe(self.clone(), round_tripper));
-        }
+        self.spawn(probe::probe(self.clone()));
         tracing::info!("remote-peer-id" = remote_peer_id, "started remote peer");
         log_link!(info, self, "remote-peer-urls" = ?self.urls().to_strings(), "added remote peer");
         if self.active_since().is_some() {

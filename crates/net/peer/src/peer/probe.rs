@@ -18,24 +18,8 @@ const REPORT_INTERVAL_UNHEALTHY: Duration = Duration::from_secs(5);
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 const CLOCK_DRIFT_MAX: Duration = Duration::from_secs(1);
 const RESPONSE_BYTES_MAX: usize = 4096;
-
-/// etcd probes each of its two HTTP transports, and logs them by these names.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum RoundTripper {
-    RaftMessage,
-    Snapshot,
-}
-
-impl RoundTripper {
-    pub const ALL: [RoundTripper; 2] = [RoundTripper::RaftMessage, RoundTripper::Snapshot];
-
-    fn name(self) -> &'static str {
-        match self {
-            RoundTripper::RaftMessage => "ROUND_TRIPPER_RAFT_MESSAGE",
-            RoundTripper::Snapshot => "ROUND_TRIPPER_SNAPSHOT",
-        }
-    }
-}
+/// etcd probes each of its two HTTP transports, and reports them by these names. Here one probe stands for both.
+const ROUND_TRIPPERS: [&str; 2] = ["ROUND_TRIPPER_RAFT_MESSAGE", "ROUND_TRIPPER_SNAPSHOT"];
 
 #[derive(Deserialize)]
 struct Health {
@@ -67,7 +51,7 @@ impl ProbeStatus {
 }
 
 /// Probes a peer forever.
-pub(super) async fn probe(peer: Arc<Peer>, round_tripper: RoundTripper) {
+pub(super) async fn probe(peer: Arc<Peer>) {
     let mut status = ProbeStatus::default();
     let mut report_at = Instant::now() + REPORT_INTERVAL_UNHEALTHY;
     let mut ticker = interval(PROBE_INTERVAL);
@@ -80,7 +64,7 @@ pub(super) async fn probe(peer: Arc<Peer>, round_tripper: RoundTripper) {
             Err(error) => status.error = Some(error),
         }
         if Instant::now() >= report_at {
-            report(&peer, round_tripper, &status);
+            ROUND_TRIPPERS.iter().for_each(|name| report(&peer, name, &status));
             report_at =
                 Instant::now() + if status.error.is_none() { REPORT_INTERVAL } else { REPORT_INTERVAL_UNHEALTHY };
         }
@@ -108,9 +92,9 @@ async fn request_time(peer: &Peer) -> Result<Option<SystemTime>, String> {
     Ok(time::parse(&health.now))
 }
 
-fn report(peer: &Peer, round_tripper: RoundTripper, status: &ProbeStatus) {
+fn report(peer: &Peer, round_tripper_name: &str, status: &ProbeStatus) {
     let remote_peer_id = format!("{:x}", peer.id);
-    let (round_tripper_name, rtt) = (round_tripper.name(), go_duration(status.smoothed_rtt));
+    let rtt = go_duration(status.smoothed_rtt);
     if let Some(error) = &status.error {
         tracing::warn!(
             "round-tripper-name" = round_tripper_name,
