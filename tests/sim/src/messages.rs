@@ -29,6 +29,12 @@ impl Simulation {
         // As beside members of etcd, so that additions of learners carry no limit and the appliers have to ask.
         let reads_learner_limit = self.hosts.iter().map(|host| (host.id, false)).collect();
         self.handle(member, Event::Compared { standing: Default::default(), reads_learner_limit });
+        // In half of the runs, compactions read only what they drop.
+        let needs_hashes = self.options.seed.is_multiple_of(2);
+        let ids = Vec::from_iter(self.hosts.iter().map(|host| host.id));
+        if let Some(running) = &mut self.hosts[member].running {
+            ids.into_iter().for_each(|id| running.booted.applier.note_need_for_hashes(id, needs_hashes));
+        }
     }
 
     pub fn check_links(&mut self, member: usize, check: LinkCheck) {

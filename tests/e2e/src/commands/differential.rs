@@ -15,7 +15,11 @@ pub fn command() -> clap::Command {
 pub const COUNT_HELP: &str = "The number of requests. A run goes on until a request of each kind has succeeded";
 
 pub async fn run(arguments: &Arguments) -> Result<usize, BoxError> {
-    compare(arguments, |_| Vec::new(), e2e::differential::run).await
+    // Only with this check does a single member remember the hashes of its compactions, as etcd always does.
+    let flags = |reference: Option<&str>| {
+        Vec::from_iter(reference.is_none().then_some("--feature-gates=CompactHashCheck=true"))
+    };
+    compare(arguments, flags, e2e::differential::run).await
 }
 
 /// For each seed, starts a new server of each program and runs `requests` on them, with ours as the last one. `flags`

@@ -215,7 +215,9 @@ mod tests {
     fn a_limit_or_a_count_makes_a_read_of_many_keys_small() {
         let mut store = Store::open(Arc::new(disk::MemDisk::new(1)), "/db".as_ref(), Options::default()).unwrap();
         let mut txn = store.begin(EntryId { term: 1, index: 1 });
-        (0..2 * INLINE_KEYS_MAX).for_each(|number| drop(txn.put(format!("k{number}").as_bytes(), b"value", 0)));
+        for number in 0..2 * INLINE_KEYS_MAX {
+            txn.put(format!("k{number}").as_bytes(), b"value", 0);
+        }
         txn.commit();
         let all = RangeQuery { key: "k".into(), range_end: "l".into(), ..RangeQuery::default() };
         let first = RangeQuery { limit: 1, ..all.clone() };
