@@ -14,8 +14,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 /// The history is counted in a store above a quarter of its quota, or above this.
 const LARGE_BYTES: i64 = 512 << 20;
-/// Members that ask at the same time share one measurement.
-const LINKS_AGE_MAX: Duration = Duration::from_millis(10);
+/// Members share a measurement that is in progress, but none that has ended. To wait for another one could exceed their timeout.
+const LINKS_AGE_MAX: Duration = Duration::from_nanos(1);
 const REFUSAL_AGE_MAX: Duration = Duration::from_secs(15);
 const COMPACTION_AGE_MS_MAX: i64 = 3_600_000;
 
