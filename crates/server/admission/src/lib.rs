@@ -33,6 +33,9 @@ use tokio::task::JoinSet;
 
 /// Ranges are read in file order, in batches of up to this size. Larger batches need fewer passes over the file.
 const BATCH_BYTES_MAX: usize = 16 << 20;
+/// Such records hardly share their pages, so a large batch saves no reads. It would only cost page faults and cache misses.
+const LARGE_RECORD_BYTES_MIN: usize = 2 << 10;
+const LARGE_RECORDS_BATCH_BYTES: usize = 1 << 20;
 
 /// What the callers of one member share.
 pub struct Overload {
@@ -72,9 +75,10 @@ impl Overload {
         })
     }
 
-    /// The most that one response reads ahead.
-    pub fn batch_bytes_max(&self) -> usize {
-        self.ledger.budget_bytes().map_or(BATCH_BYTES_MAX, |budget| BATCH_BYTES_MAX.min(budget / 16))
+    /// The most that one response reads ahead, if its records have this average size.
+    pub fn batch_bytes_max(&self, record_bytes: usize) -> usize {
+        let bytes = if record_bytes < LARGE_RECORD_BYTES_MIN { BATCH_BYTES_MAX } else { LARGE_RECORDS_BATCH_BYTES };
+        self.ledger.budget_bytes().map_or(bytes, |budget| bytes.min(budget / 16))
     }
 
     /// Counts a request in `cause`, and as waiting until the result is dropped.

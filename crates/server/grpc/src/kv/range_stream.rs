@@ -1,7 +1,7 @@
 //! The RangeStream call: a range in chunks, all at one revision. No view is held between chunks, so a slow client pins
 //! no pages. Chunks are encoded where they are read, straight from the store's records.
 //!
-//! Once chunks have reached their full size, several are read at a time, which takes half the work (`mvcc`,
+//! Once chunks have reached their full size, several with small records are read at a time, which takes half the work (`mvcc`,
 //! `view/kv_fields.rs`). They are held in memory while the client reads them, and read again if it takes too long.
 
 use super::throttle::{Admitted, Origin};
@@ -320,7 +320,8 @@ impl Progress {
     /// Plans the next read: one chunk, or several if the memory budget allows.
     fn plan(&self) -> Plan {
         let bytes_max = self.handle.shared.settings.limits.request_bytes_max;
-        let prefetch_bytes = self.handle.shared.sharing.overload.batch_bytes_max();
+        let record_bytes = self.last_read.map_or(0, |last| last.bytes / last.keys.max(1) as usize);
+        let prefetch_bytes = self.handle.shared.sharing.overload.batch_bytes_max(record_bytes);
         let last_read = self.last_read.filter(|_| prefetch_bytes > bytes_max);
         let budget = last_read.and_then(|last| Some((last, self.admission.account.try_reserve_ahead(prefetch_bytes)?)));
         let (keys, bytes_max, budget) = match budget {

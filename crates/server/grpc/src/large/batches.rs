@@ -28,9 +28,14 @@ impl Size {
         Size { keys: range.len(), bytes: range.encoded_len() }
     }
 
+    /// The average size of a key with its value.
+    pub fn record_bytes(self) -> usize {
+        self.bytes.div_ceil(self.keys.max(1))
+    }
+
     /// A batch ends with the first record beyond its size.
     fn small_batch_bytes(self) -> usize {
-        self.bytes.min(SMALL_BATCH_BYTES.saturating_add(self.bytes.div_ceil(self.keys.max(1))))
+        self.bytes.min(SMALL_BATCH_BYTES.saturating_add(self.record_bytes()))
     }
 
     /// The memory that it takes to send them.
@@ -192,7 +197,7 @@ impl Batches {
         may_move: bool,
     ) -> mvcc::Result<(Bytes, Charge, Option<Part>)> {
         let (overload, mut ahead) = (&self.shared.sharing.overload, self.account().response());
-        let bytes = unread_bytes.min(overload.batch_bytes_max());
+        let bytes = unread_bytes.min(overload.batch_bytes_max(Size::of(&range).record_bytes()));
         let is_large = bytes > Size::of(&range).small_batch_bytes()
             && !overload.readers.is_crowded()
             && ahead.try_set_ahead(bytes);

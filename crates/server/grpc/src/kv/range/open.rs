@@ -163,7 +163,7 @@ async fn open_large(
             }
             let unread_bytes = found.size.bytes;
             let reads_now = (memory.bytes() > 0 || memory.account().has_room())
-                && unread_bytes <= shared.sharing.overload.batch_bytes_max();
+                && unread_bytes <= shared.sharing.overload.batch_bytes_max(found.size.record_bytes());
             let parts =
                 Vec::from_iter((unread_bytes > 0).then_some(Part::Open { range, unread_bytes, may_move: true }));
             let mut batches = Box::new(Batches::new(parts, shared, owner, memory.account()));
