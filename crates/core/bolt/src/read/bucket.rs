@@ -17,6 +17,15 @@ pub(crate) enum Root {
     Inline(Page),
 }
 
+/// The branch above a leaf.
+pub(super) struct LeafParent {
+    pub page: Page,
+    /// Of the leaf in the branch.
+    pub position: usize,
+    /// The root has depth 0.
+    pub depth: usize,
+}
+
 /// A bucket of a read transaction. Keeps the transaction open.
 #[derive(Clone)]
 pub struct Bucket {
@@ -81,25 +90,40 @@ impl Bucket {
         Ok((leaf, i, found))
     }
 
-    /// The leaf that contains or would contain `key`, and its parent branch with the index of the leaf.
-    pub(crate) fn leaf_for(&self, key: &[u8]) -> Result<(Option<(Page, usize)>, Page)> {
-        let top = match (&self.root, self.top.get()) {
-            (Root::Inline(page), _) | (_, Some(page)) => page,
+    fn top(&self) -> Result<&Page> {
+        match (&self.root, self.top.get()) {
+            (Root::Inline(page), _) | (_, Some(page)) => Ok(page),
             (Root::Page(id), None) => {
                 let page = self.tx.page(*id)?;
-                self.top.get_or_init(|| page)
+                Ok(self.top.get_or_init(|| page))
             }
-        };
+        }
+    }
+
+    /// The page at this depth on the way to `key`, or the leaf if the way ends before.
+    pub(super) fn branch_for(&self, key: &[u8], depth: usize) -> Result<Page> {
+        let mut page = Cow::Borrowed(self.top()?);
+        for _ in 0..depth {
+            if !page.is_leaf() {
+                page = Cow::Owned(self.tx.page(page.child(page.child_for(key)))?);
+            }
+        }
+        Ok(page.into_owned())
+    }
+
+    /// The leaf that contains or would contain `key`, and its parent.
+    pub(super) fn leaf_for(&self, key: &[u8]) -> Result<(Option<LeafParent>, Page)> {
+        let top = self.top()?;
         if top.is_leaf() {
             return Ok((None, top.clone()));
         }
         // All readers would contend for the reference count of the root.
         let mut parent = Cow::Borrowed(top);
-        for _ in 1..DEPTH_MAX {
+        for depth in 0..DEPTH_MAX - 1 {
             let i = parent.child_for(key);
             let page = self.tx.page(parent.child(i))?;
             if page.is_leaf() {
-                return Ok((Some((parent.into_owned(), i)), page));
+                return Ok((Some(LeafParent { page: parent.into_owned(), position: i, depth }), page));
             }
             parent = Cow::Owned(page);
         }

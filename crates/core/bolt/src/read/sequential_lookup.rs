@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use super::Bucket;
+use super::bucket::{Bucket, LeafParent};
 use super::readahead::Readahead;
 use crate::error::Result;
 use crate::page::Page;
@@ -21,6 +21,7 @@ pub struct SequentialLookup {
     leaf: Option<Page>,
     /// The branch above the leaf, and the index of the leaf in it.
     parent: Option<(Page, usize)>,
+    parent_depth: usize,
     caching: Caching,
     readahead: Readahead,
     /// The number of consecutive leaves so far.
@@ -70,13 +71,30 @@ impl Bucket {
     }
 
     fn next_leaf(&self, key: &[u8], lookup: &mut SequentialLookup) -> Result<Page> {
-        let Some((parent, previous)) = lookup.parent.take().filter(|(parent, _)| parent.spans(key)) else {
-            let (parent, leaf) = self.leaf_for(key)?;
-            lookup.parent = parent;
-            return Ok(leaf);
+        let (parent, previous) = match lookup.parent.take() {
+            Some((parent, i)) if parent.spans(key) => (parent, Some(i)),
+            Some((before, i)) => {
+                let parent = self.branch_for(key, lookup.parent_depth)?;
+                // The last leaf of a branch has keys beyond its span, and the next branch continues a series.
+                let previous = (parent.id() == before.id()).then_some(i);
+                if previous.is_none() && i + 1 + SKIPPED_LEAVES_MAX < before.count() {
+                    lookup.consecutive_leaves = 0;
+                }
+                (parent, previous)
+            }
+            None => {
+                let (parent, leaf) = self.leaf_for(key)?;
+                let Some(LeafParent { page, position, depth }) = parent else { return Ok(leaf) };
+                (lookup.parent, lookup.parent_depth) = (Some((page, position)), depth);
+                return Ok(leaf);
+            }
         };
+        if parent.is_leaf() {
+            return Ok(parent);
+        }
         let i = parent.child_for(key);
-        let is_consecutive = (previous + 1..=previous + 1 + SKIPPED_LEAVES_MAX).contains(&i);
+        let next = previous.map_or(0, |previous| previous + 1);
+        let is_consecutive = (next..=next + SKIPPED_LEAVES_MAX).contains(&i);
         lookup.consecutive_leaves = if is_consecutive { lookup.consecutive_leaves + 1 } else { 0 };
         let leaf = self.child(&parent, i, lookup)?;
         lookup.parent = Some((parent, i));
