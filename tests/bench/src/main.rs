@@ -4,6 +4,8 @@
 //! maintenance with a very large database. `bench overload` and `bench fairness` measure what one caller can do to the others.
 //! `bench failover` measures what clients notice when a member fails, and `bench limits` which server breaks first as things get worse.
 
+mod command_line;
+
 use bench::BoxError;
 use bench::auth;
 use bench::client::{Dataset, Operation};
@@ -16,193 +18,11 @@ use bench::overload::{fairness, lists};
 use bench::rows::{self, Sizes, compare};
 use bench::slow_syncs::{self, Control};
 use bench::sweep;
-use clap::{Arg, ArgAction, ArgMatches, Command};
+use clap::ArgMatches;
 use std::num::NonZeroUsize;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
-
-fn option(name: &'static str, default: &'static str, help: &'static str) -> Arg {
-    Arg::new(name).long(name).default_value(default).help(help)
-}
-
-fn command() -> Command {
-    let load = [
-        option(
-            "work",
-            "put",
-            "the requests, separated by commas: put, range, local-range, txn, mixed-txn, fill, lease, grant, keep-alive",
-        ),
-        option("clients", "100", "number of concurrent clients"),
-        option("connections", "10", "number of connections that the clients share"),
-        option("keys", "10000", "number of keys"),
-        option("value-bytes", "256", "size of each value"),
-        option("seconds", "5", "length of each run"),
-        option("requests", "0", "end after this number of requests instead"),
-        option(
-            "rate",
-            "0",
-            "requests per second (an open loop); with 0, each client waits for a response before it sends the next request",
-        ),
-    ];
-    let run = Command::new("run").about("Puts a load on a running server").args(load.clone()).arg(option(
-        "endpoint",
-        "http://127.0.0.1:2379",
-        "client URL of the server",
-    ));
-    let filled = Arg::new("filled").long("filled").action(ArgAction::SetTrue);
-    let run = run.arg(filled.help("the keys exist, so don't write them before reads"));
-    let server =
-        Arg::new("server").long("server").action(ArgAction::Append).required(true).help(
-            "NAME=PROGRAM; ratios compare the first with the others; the program `echo` is a minimal gRPC server",
-        );
-    let compare =
-        Command::new("compare")
-            .about("Starts programs in turn, puts the same load on each, and prints medians and ratios")
-            .args(load)
-            .arg(Arg::new("rows").long("rows").help(
-                "measurements of docs/performance.md instead of --work: names or NAME*, separated by commas, or all",
-            ))
-            .arg(option("keys-preloaded", "1000000", "number of keys in the rows about large databases"))
-            .arg(option("members", "1", "number of members"))
-            .arg(option("rounds", "5", "number of runs, of which the median counts"))
-            .arg(option("port", "22700", "client port of the first member; the others use the ports after it"))
-            .arg(server.clone());
-    let machine = Arg::new("machine")
-        .long("machine")
-        .help("description of the machine in the plots; default: its number of cores");
-    let plot = Command::new("plot")
-        .about("Draws the plots of measured sweeps again")
-        .arg(option("directory", "docs/performance", "the directory with the data"))
-        .arg(machine.clone());
-    let sweep = Command::new("sweep")
-        .about("Measures at growing sizes; writes data and plots")
-        .arg(Arg::new("names").long("names").help("the sweeps, separated by commas; without it, all"))
-        .arg(
-            Arg::new("full")
-                .long("full")
-                .action(ArgAction::SetTrue)
-                .help("include the largest sizes, which takes hours"),
-        )
-        .arg(Arg::new("largest").long("largest").requires("full").help("with --full: the largest size to include"))
-        .arg(option("directory", "docs/performance", "where to write data and plots"))
-        .arg(machine.clone())
-        .arg(option("seconds", "3", "length of each run"))
-        .arg(option("rounds", "3", "number of runs, of which the median counts"))
-        .arg(option("port", "22700", "client port of the first member; the others use the ports after it"))
-        .arg(server.clone());
-    let auth = Command::new("auth")
-        .about("Measures the cost of authentication, and the latency of requests during logins")
-        .arg(option("seconds", "3", "length of each run"))
-        .arg(option("rounds", "5", "number of runs, of which the median counts"))
-        .arg(option("port", "22700", "client port of the first member; the others use the ports after it"))
-        .arg(option("verdict", "true", "fail if the first program exceeds a limit"))
-        .arg(server.clone());
-    let kubernetes = Command::new("kubernetes")
-        .about("Sends the requests of Kubernetes' API servers, and starts another API server")
-        .arg(
-            Arg::new("cluster")
-                .long("cluster")
-                .action(ArgAction::SetTrue)
-                .help("three members with TLS instead of one"),
-        )
-        .arg(option("nodes", "5000", "number of nodes; each renews its lease every 10 s"))
-        .arg(option("pods", "150000", "number of pods, each of 4 KiB"))
-        .arg(option("seconds", "30", "length of each run"))
-        .arg(option("rounds", "1", "number of runs, of which the median counts"))
-        .arg(option("port", "22700", "client port of the first member; the others use the ports after it"))
-        .arg(server.clone());
-    let database = Command::new("database")
-        .about("Fills a large database with the first program, and starts each program on it")
-        .arg(option("keys", "1000000", "number of keys"))
-        .arg(option("value-bytes", "4096", "size of each value"))
-        .arg(
-            Arg::new("maintenance")
-                .long("maintenance")
-                .action(ArgAction::SetTrue)
-                .help("also measure puts to the first program during maintenance; needs twice the disk space"),
-        )
-        .arg(Arg::new("remote-disk").long("remote-disk").requires("maintenance").help(
-            "a directory on another disk for the joining member; it and the reader of the snapshot then get only idle processor time",
-        ))
-        .arg(Arg::new("memory-mib").long("memory-mib").requires("maintenance").help("limit of a memory cgroup for the member during maintenance"))
-        .arg(option("port", "22700", "client port of the first member; the others use the ports after it"))
-        .arg(server.clone());
-    let overload = Command::new("overload")
-        .about("Lets clients list all keys in a loop on a member in a memory cgroup, and measures small calls")
-        .arg(option("memory-mib", "1024", "the limit of the cgroup"))
-        .arg(option("database-mib", "2048", "the least size of the database"))
-        .arg(option("clients", "100", "number of clients that list"))
-        .arg(option("seconds", "600", "length of the run"))
-        .arg(option("judge-latency", "true", "also fail if small calls of the first program are too slow"))
-        .arg(option("port", "22700", "client port of the member; it also uses the next port"))
-        .arg(server.clone());
-    let fairness = Command::new("fairness")
-        .about("Measures the puts of one user while another writes without pause")
-        .arg(option("verdict", "true", "fail if the user does not get its share from the first program"))
-        .arg(option("seconds", "5", "length of each run"))
-        .arg(option("rounds", "3", "number of runs, of which the median counts"))
-        .arg(option("port", "22700", "client port of the member; it also uses the next port"))
-        .arg(server.clone());
-    let failover = Command::new("failover")
-        .about("Counts the failed requests of three members while one member or link fails")
-        .after_help("Needs root, nft, strace, and a network namespace that has only loopback.")
-        .arg(
-            Arg::new("events")
-                .long("events")
-                .value_delimiter(',')
-                .value_parser(Event::NAMES.map(|(name, _)| name))
-                .help("default: all"),
-        )
-        .arg(Arg::new("mixed").long("mixed").action(ArgAction::SetTrue).help(
-            "mix the first program with each other one, and fail if 50 % more requests fail than with that one alone",
-        ))
-        .arg(option("rounds", "5", "number of runs of each event"))
-        .arg(server.clone());
-    let echo =
-        Command::new("echo").about("Runs the minimal gRPC server").arg(option("port", "22700", "port to listen on"));
-    let control = Arg::new(Control::OPTION).long(Control::OPTION);
-    Command::new("bench")
-        .about("Measures etcd servers under load")
-        .subcommand_required(true)
-        .subcommands([run, compare, sweep, plot, auth, kubernetes, database, overload, fairness, failover, echo])
-        .subcommands(limits_commands(server))
-        .subcommand(Command::new(slow_syncs::EXEC).hide(true).arg(&control).arg(Arg::new("words").num_args(1..)))
-        .subcommand(Command::new(slow_syncs::SUPERVISE).hide(true).arg(control))
-}
-
-/// `bench limits`, and the hidden commands that it starts.
-fn limits_commands(server: Arg) -> [Command; 3] {
-    let switch =
-        |name: &'static str, help: &'static str| Arg::new(name).long(name).action(ArgAction::SetTrue).help(help);
-    let measured = |arg: Arg| arg.required(false).required_unless_present_any(["list", "report"]);
-    let limits = Command::new("limits")
-        .about("Makes one thing worse step by step, and fails if the first program does worse than the second")
-        .after_help("Needs root, unshare, taskset, ip, nft and openssl.")
-        .arg(Arg::new("curves").num_args(0..).help("names or PREFIX*; default: all"))
-        .arg(switch("list", "print the curves and their steps"))
-        .arg(switch("report", "measure nothing; judge the stored results, and draw their plots again"))
-        .arg(measured(server.help("NAME=PROGRAM; first the judged server, then the reference")))
-        .arg(measured(Arg::new("clients").long("clients").help("the program of tests/clients/go/limits")))
-        .arg(option("directory", "target/limits", "where results, plots and logs are kept"))
-        .arg(
-            Arg::new("steps")
-                .long("steps")
-                .value_delimiter(',')
-                .value_parser(clap::value_parser!(u64))
-                .help("measure only these steps, and keep the stored results of the others"),
-        )
-        .arg(
-            Arg::new("rounds")
-                .long("rounds")
-                .default_value(limits::ROUNDS.to_string())
-                .help("most rounds of a step in doubt"),
-        )
-        .arg(option("parallel", "4", "number of steps at a time, in curves that need little CPU time"));
-    let trial = Command::new(trial::SUBCOMMAND).args(["curve", "step", "server", "clients", "logs"].map(Arg::new));
-    let neighbour = Command::new(neighbour::SUBCOMMAND).arg(Arg::new("threads"));
-    [limits, trial.hide(true), neighbour.hide(true)]
-}
 
 fn number<T: std::str::FromStr>(matches: &ArgMatches, name: &str) -> Result<T, BoxError> {
     let text = matches.get_one::<String>(name).map_or("", String::as_str);
@@ -437,7 +257,7 @@ fn exit_code(has_passed: bool) -> ExitCode {
 }
 
 fn main() -> Result<ExitCode, BoxError> {
-    let matches = command().get_matches();
+    let matches = command_line::command().get_matches();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     match matches.subcommand() {
         Some(("run", matches)) => runtime.block_on(run(matches))?,
