@@ -282,6 +282,11 @@ impl Cluster {
         Ok(self.configs.first().ok_or("no member")?.data.join("fixtures/client/cert.pem"))
     }
 
+    /// The database of the first member.
+    pub fn database_file(&self) -> Result<PathBuf, BoxError> {
+        Ok(self.configs.first().ok_or("no member")?.data.join("member/snap/db"))
+    }
+
     /// The directory of each member's log.
     pub fn log_dirs(&self) -> Vec<PathBuf> {
         self.configs.iter().map(|config| config.data.join("member/wal")).collect()

@@ -32,6 +32,7 @@ fn compare() -> Command {
         .args(load())
         .arg(Arg::new("rows").long("rows").help(rows))
         .arg(option("keys-preloaded", "1000000", "number of keys in the rows about large databases"))
+        .arg(option("database-mib", "2048", "size of the database in the row scan-compaction"))
         .arg(option("members", "1", "number of members"))
         .args([rounds("5"), port(), server()])
 }

@@ -24,6 +24,7 @@ pub mod measurement;
 pub mod micro;
 mod objects;
 pub mod overload;
+mod page_cache;
 pub mod plot;
 mod priority;
 mod quiet_disk;

@@ -100,6 +100,7 @@ fn measurements(matches: &ArgMatches) -> Result<Vec<(String, Measurement)>, BoxE
         keys: number(matches, "keys")?,
         value_bytes: number(matches, "value-bytes")?,
         keys_preloaded: number(matches, "keys-preloaded")?,
+        database_mib: number(matches, "database-mib")?,
     };
     let all = rows::all(sizes);
     let mut wanted = Vec::new();

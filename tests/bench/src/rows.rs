@@ -5,7 +5,7 @@ use crate::client::{Dataset, Operation};
 use crate::cluster::{Setup, Target, Transport};
 use crate::load::{Load, Pace, Until};
 use crate::measurement::benchmark::{Call, Endpoints};
-use crate::measurement::{Benchmark, Bulk, Kubernetes, Large, Measurement, Preloaded, Steady, Watch};
+use crate::measurement::{Benchmark, Bulk, Kubernetes, Large, Measurement, Preloaded, Scan, Steady, Watch};
 use crate::table::{self, Figures};
 use std::time::Duration;
 
@@ -17,13 +17,15 @@ pub struct Sizes {
     pub value_bytes: usize,
     /// Keys of the rows about large databases.
     pub keys_preloaded: u64,
+    /// Size of the database in the row about a compaction.
+    pub database_mib: u64,
 }
 
 /// Builds the measurement of a row.
 type Row = fn(Sizes) -> Measurement;
 
 /// The rows with the clients of this crate.
-const ROWS: [(&str, Row); 37] = [
+const ROWS: [(&str, Row); 42] = [
     ("put-1", |s| requests(s, Operation::Put, 1, 1)),
     ("put-100", |s| requests(s, Operation::Put, 100, 10)),
     ("put-1000", |s| requests(s, Operation::Put, 1000, 100)),
@@ -72,6 +74,11 @@ const ROWS: [(&str, Row); 37] = [
     ("bulk-renewals", |_| Measurement::Bulk(Bulk::Renewals)),
     ("bulk-thinning", |s| Measurement::Bulk(Bulk::Thinning { value_bytes: s.value_bytes })),
     ("bulk-large-values", |_| Measurement::Bulk(Bulk::LargeValues)),
+    ("scan-compaction", |s| Measurement::Scan(Scan::Compaction { database_mib: s.database_mib })),
+    ("scan-list-60mb", |_| Measurement::Scan(Scan::Lists(Dataset { keys: 20_000, value_bytes: 3000 }))),
+    ("scan-list-300mb", |_| Measurement::Scan(Scan::Lists(Dataset { keys: 30_000, value_bytes: 10_000 }))),
+    ("scan-hash-3kb", |_| Measurement::Scan(Scan::Hash(Dataset { keys: 40_000, value_bytes: 3000 }))),
+    ("scan-hash-30kb", |_| Measurement::Scan(Scan::Hash(Dataset { keys: 4000, value_bytes: 30_000 }))),
 ];
 
 /// The rows with etcd's `benchmark` on loopback: the cluster, the call, the clients, and the number of calls.

@@ -13,6 +13,8 @@ pub struct Usage {
     pub cpu: Duration,
     /// Bytes sent to the disk.
     pub written_bytes: u64,
+    /// Bytes fetched from the disk.
+    pub read_bytes: u64,
     pub resident_bytes: u64,
     /// The part of the resident bytes that is not a mapped file, such as etcd's database.
     pub anonymous_bytes: u64,
@@ -27,6 +29,7 @@ impl Usage {
         Ok(Usage {
             cpu: cpu(&stat).ok_or_else(|| io::Error::other("no CPU times in /proc/pid/stat"))?,
             written_bytes: field(&io, "write_bytes:").unwrap_or(0),
+            read_bytes: field(&io, "read_bytes:").unwrap_or(0),
             resident_bytes: field(&status, "VmRSS:").unwrap_or(0) * 1024,
             anonymous_bytes: field(&status, "RssAnon:").unwrap_or(0) * 1024,
             peak_bytes: field(&status, "VmHWM:").unwrap_or(0) * 1024,
@@ -40,6 +43,7 @@ impl Usage {
         Usage {
             cpu: self.cpu + other.cpu,
             written_bytes: self.written_bytes + other.written_bytes,
+            read_bytes: self.read_bytes + other.read_bytes,
             resident_bytes: self.resident_bytes + other.resident_bytes,
             anonymous_bytes: self.anonymous_bytes + other.anonymous_bytes,
             peak_bytes: self.peak_bytes + other.peak_bytes,

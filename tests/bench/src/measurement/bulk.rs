@@ -85,7 +85,7 @@ async fn thin(cluster: &Cluster, connections: &[Connection], dataset: Dataset) -
     ])
 }
 
-async fn call(connection: &Connection, method: &str, request: &impl Message) -> Result<Bytes, BoxError> {
+pub(super) async fn call(connection: &Connection, method: &str, request: &impl Message) -> Result<Bytes, BoxError> {
     connection.call(&connection.route(&format!("/etcdserverpb.{method}"))?, request).await
 }
 
@@ -100,7 +100,10 @@ async fn requests(
     load::run(connections, load).await?.require_success().map(drop)
 }
 
-async fn cpu_ms<T>(cluster: &Cluster, work: impl Future<Output = Result<T, BoxError>>) -> Result<f64, BoxError> {
+pub(super) async fn cpu_ms<T>(
+    cluster: &Cluster,
+    work: impl Future<Output = Result<T, BoxError>>,
+) -> Result<f64, BoxError> {
     tokio::time::sleep(SETTLING_TIME).await;
     let before = cluster.usage()?.cpu;
     work.await?;

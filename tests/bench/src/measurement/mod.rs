@@ -10,6 +10,7 @@ mod large;
 mod maintenance;
 mod preloaded;
 mod requests;
+mod scans;
 mod shared_database;
 mod steady;
 mod watch;
@@ -20,6 +21,7 @@ pub use self::filled::Filled;
 pub use self::kubernetes::Kubernetes;
 pub use self::large::Large;
 pub use self::preloaded::Preloaded;
+pub use self::scans::Scan;
 pub use self::shared_database::SharedDatabase;
 pub use self::steady::Steady;
 pub use self::watch::Watch;
@@ -52,6 +54,7 @@ pub enum Measurement {
     EndingLeases,
     Steady(Steady),
     Bulk(Bulk),
+    Scan(Scan),
     Filled(Filled),
     Watch(Watch),
     Large(Large),
@@ -83,6 +86,7 @@ impl Measurement {
             Measurement::EndingLeases => ending_leases::run(Cluster::start(target, 3, port).await?).await,
             Measurement::Steady(steady) => steady.run(target, port).await,
             Measurement::Bulk(bulk) => bulk.run(&Cluster::start(target, 1, port).await?).await,
+            Measurement::Scan(scan) => scan.run(Cluster::start(target, 1, port).await?).await,
             Measurement::Filled(filled) => filled.run(Cluster::start(target, 1, port).await?).await,
             Measurement::Watch(watch) => watch.run(&Cluster::start(target, 1, port).await?).await,
             Measurement::Large(large) => large.run(Cluster::start(target, 1, port).await?).await,
