@@ -8,13 +8,14 @@ use http::{HeaderMap, HeaderValue, Request};
 use prost::Message;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, BufReader, copy_bidirectional_with_sizes};
 use tokio::net::TcpStream;
 
 /// Before each message: a flag for compression, and the length.
 const PREFIX_BYTES: usize = 5;
 const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 8 << 20;
+const BUFFER_BYTES: usize = 64 << 10;
 
 /// A connection to a server, plain or with TLS.
 pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
@@ -28,8 +29,21 @@ fn authority(url: &str) -> &str {
 
 /// Connects to a URL. For `https`, it accepts any certificate.
 pub async fn dial(url: &str, protocol: &'static [u8]) -> Result<Box<dyn Socket>, BoxError> {
+    secure(connect(url).await?, url, protocol).await
+}
+
+async fn connect(url: &str) -> Result<TcpStream, BoxError> {
     let socket = TcpStream::connect(authority(url)).await?;
     socket.set_nodelay(true)?;
+    Ok(socket)
+}
+
+/// Adds TLS if the URL asks for it.
+async fn secure(
+    socket: impl Socket + 'static,
+    url: &str,
+    protocol: &'static [u8],
+) -> Result<Box<dyn Socket>, BoxError> {
     if !url.starts_with("https://") {
         return Ok(Box::new(socket));
     }
@@ -69,7 +83,22 @@ pub struct Connection {
 impl Connection {
     /// Connects to a server: see [`dial`].
     pub async fn open(url: &str) -> Result<Connection, BoxError> {
-        let line = dial(url, HTTP2_NAME).await?;
+        Connection::over(dial(url, HTTP2_NAME).await?, url).await
+    }
+
+    /// Like [`Connection::open`], for many calls at a time. `h2` makes a system call for each request with a value and for each
+    /// few kilobytes that it reads. This connection sends all waiting requests with one, as Go's client does.
+    pub async fn open_buffered(url: &str) -> Result<Connection, BoxError> {
+        let mut socket = secure(BufReader::with_capacity(BUFFER_BYTES, connect(url).await?), url, HTTP2_NAME).await?;
+        let (near, mut far) = tokio::io::duplex(BUFFER_BYTES);
+        // If the connection breaks, its requests fail.
+        tokio::spawn(async move {
+            drop(copy_bidirectional_with_sizes(&mut socket, &mut far, BUFFER_BYTES, BUFFER_BYTES).await);
+        });
+        Connection::over(near, url).await
+    }
+
+    async fn over(line: impl Socket + 'static, url: &str) -> Result<Connection, BoxError> {
         let scheme = if url.starts_with("https://") { "https" } else { "http" };
         let base = format!("{scheme}://{}", authority(url));
         let mut builder = h2::client::Builder::new();
@@ -157,6 +186,11 @@ pub struct Stream {
 impl Stream {
     pub fn send(&mut self, message: &impl Message) -> Result<(), BoxError> {
         Ok(self.out.send_data(frame(message), false)?)
+    }
+
+    /// Sends a message and ends the requests.
+    pub fn send_last(&mut self, message: &impl Message) -> Result<(), BoxError> {
+        Ok(self.out.send_data(frame(message), true)?)
     }
 
     /// The next message; `None` at the end.
