@@ -1,7 +1,7 @@
 //! The servers of one measurement, with their data in a temporary directory: a cluster of one or more members, or the echo server.
 
 use crate::BoxError;
-use crate::grpc::{self, Connection};
+use crate::grpc::Connection;
 use crate::link::Link;
 use crate::system::Device;
 use crate::usage::Usage;
@@ -15,7 +15,6 @@ use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 use testkit::TempDir;
 use testkit::server::{Server, ServerConfig};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// Given instead of a path, this selects the server of [`crate::echo`].
 pub const ECHO: &str = "echo";
@@ -50,7 +49,7 @@ pub enum Transport {
 }
 
 impl Transport {
-    fn url(self, port: u16) -> String {
+    pub(crate) fn url(self, port: u16) -> String {
         let scheme = if self == Transport::Tls { "https" } else { "http" };
         format!("{scheme}://127.0.0.1:{port}")
     }
@@ -343,17 +342,11 @@ impl Cluster {
     async fn metric(&self, name: &str) -> Result<f64, BoxError> {
         let asked =
             self.configs.iter().find(|config| self.transport.url(config.port) == self.url).ok_or("no member")?;
-        let mut socket = grpc::dial(&self.transport.http_url(asked.port), b"http/1.1").await?;
-        // With 1.1 the page may come in chunks, which split lines.
-        socket.write_all(b"GET /metrics HTTP/1.0\r\nHost: bench\r\n\r\n").await?;
-        let mut page = String::new();
-        socket.read_to_string(&mut page).await?;
-        let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-        Ok(value.ok_or_else(|| format!("there is no metric {name}"))?.trim().parse()?)
+        crate::metrics::read(&self.transport.http_url(asked.port), name).await
     }
 }
 
-fn peer_ports(members: u16, port: u16) -> Vec<u16> {
+pub(crate) fn peer_ports(members: u16, port: u16) -> Vec<u16> {
     (0..members).map(|number| port + PORTS_PER_MEMBER * number + 1).collect()
 }
 
@@ -369,7 +362,13 @@ fn with_slow_syncs(binary: &Path, folder: &Path) -> Result<PathBuf, BoxError> {
 }
 
 /// One member for each port in `advertised`, at which the others reach it.
-fn configs(binary: &Path, advertised: &[u16], port: u16, transport: Transport, scratch: &TempDir) -> Vec<ServerConfig> {
+pub(crate) fn configs(
+    binary: &Path,
+    advertised: &[u16],
+    port: u16,
+    transport: Transport,
+    scratch: &TempDir,
+) -> Vec<ServerConfig> {
     let all: Vec<String> =
         (0..).zip(advertised).map(|(number, port)| format!("m{number}={}", transport.url(*port))).collect();
     let config = |(number, advertised): (u16, &u16)| {

@@ -2,6 +2,7 @@
 
 use bench::failover::Event;
 use bench::limits::{self, neighbour, trial};
+use bench::measurement::sustained::Incident;
 use bench::slow_syncs::{self, Control};
 use clap::{Arg, ArgAction, Command};
 
@@ -68,7 +69,34 @@ fn kubernetes() -> Command {
         .arg(switch("cluster", "three members with TLS instead of one"))
         .arg(option("nodes", "5000", "number of nodes; each renews its lease every 10 s"))
         .arg(option("pods", "150000", "number of pods, each of 4 KiB"))
-        .args([seconds("30"), rounds("1"), port(), server()])
+        .args([seconds("30"), rounds("1"), port(), server().required(false).required_unless_present("report")])
+        .next_help_heading("Sustained loads, with compactions, incidents and a verdict")
+        .args(sustained_load())
+}
+
+fn sustained_load() -> Vec<Arg> {
+    let load = "a: 100,000 nodes on one member; b: 30,000 nodes on three members with TLS; \
+                fails unless the first program carries it";
+    let load = Arg::new("load").long("load").value_parser(["a", "b"]).help(load);
+    let report =
+        Arg::new("report").long("report").help("measure nothing; judge this saved run, and draw its plot again");
+    let omitted = Arg::new("without").long("without").value_delimiter(',');
+    let disk = "the disk space that a run may use in the temporary directory; default: twice its estimate";
+    let details = [
+        option("fraction", "1", "scales the numbers of objects and the rates"),
+        option("stored", "1", "scales the numbers of pods and other keys once more, but not the rates"),
+        option("minutes", "60", "length of each run"),
+        option("compact-every", "300", "seconds between compactions"),
+        option("interval", "60", "seconds that each set of figures covers"),
+        omitted.value_parser(Incident::ALL.map(Incident::name)).help("incidents to leave out, separated by commas"),
+        Arg::new("flag").long("flag").action(ArgAction::Append).help("NAME=--FLAG=VALUE; a setting for one server"),
+        Arg::new("disk-gib").long("disk-gib").help(disk),
+        option("directory", "target/kubernetes", "where results, plots and logs are kept"),
+        machine(),
+    ];
+    let short_run = ["cluster", "nodes", "pods", "seconds", "rounds"];
+    let modes = [load.conflicts_with_all(short_run), report.conflicts_with_all(["load", "server"])];
+    modes.into_iter().chain(details.map(|detail| detail.requires("load").conflicts_with_all(short_run))).collect()
 }
 
 fn database() -> Command {

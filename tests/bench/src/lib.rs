@@ -21,6 +21,7 @@ pub mod limits;
 mod link;
 pub mod load;
 pub mod measurement;
+mod metrics;
 pub mod micro;
 mod objects;
 pub mod overload;

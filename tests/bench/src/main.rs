@@ -13,6 +13,7 @@ use bench::cluster::{Setup, Target, Transport};
 use bench::failover::{self, Event};
 use bench::limits::{self, neighbour, trial};
 use bench::load::{self, Load, Pace, Until};
+use bench::measurement::sustained::{self, Incident, Plan};
 use bench::measurement::{Kubernetes, Measurement, SharedDatabase};
 use bench::overload::{fairness, lists};
 use bench::rows::{self, Sizes, compare};
@@ -20,6 +21,7 @@ use bench::slow_syncs::{self, Control};
 use bench::sweep;
 use clap::ArgMatches;
 use std::num::NonZeroUsize;
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -166,6 +168,44 @@ async fn kubernetes(matches: &ArgMatches) -> Result<(), BoxError> {
     compare(&[(title, measurement)], &targets(matches)?, number(matches, "rounds")?, number(matches, "port")?).await
 }
 
+/// The value of an option that must lie in this range.
+fn bounded(matches: &ArgMatches, name: &str, range: RangeInclusive<f64>) -> Result<f64, BoxError> {
+    let value = Some(number(matches, name)?).filter(|value| range.contains(value));
+    value.ok_or_else(|| format!("--{name} must be between {} and {}", range.start(), range.end()).into())
+}
+
+fn sustained_plan(matches: &ArgMatches) -> Result<Plan, BoxError> {
+    let whole_seconds = |name| bounded(matches, name, 1.0..=86_400.0).map(|secs| Duration::from_secs(secs as u64));
+    let omitted = Vec::from_iter(matches.get_many::<String>("without").into_iter().flatten().map(String::as_str));
+    Ok(Plan {
+        load: if text(matches, "load") == "a" { sustained::Load::A } else { sustained::Load::B },
+        fraction: bounded(matches, "fraction", 0.001..=10.0)?,
+        stored: bounded(matches, "stored", 0.02..=1.0)?,
+        length: Duration::from_secs((bounded(matches, "minutes", 0.1..=1440.0)? * 60.0).round() as u64),
+        compact_every: whole_seconds("compact-every")?,
+        interval: whole_seconds("interval")?,
+        omitted: Incident::ALL.into_iter().filter(|incident| omitted.contains(&incident.name())).collect(),
+    })
+}
+
+async fn sustained_load(matches: &ArgMatches) -> Result<bool, BoxError> {
+    let targets = targets(matches)?;
+    let flag = |word: &String| match word.split_once('=') {
+        Some((name, flag)) if targets.iter().any(|target| target.name == name) => Ok((name.into(), flag.into())),
+        _ => Err(format!("--flag {word} does not begin with the name of a server")),
+    };
+    let disk_gib = matches.contains_id("disk-gib").then(|| bounded(matches, "disk-gib", 0.0..=1e6)).transpose()?;
+    let options = sustained::Options {
+        plan: sustained_plan(matches)?,
+        port: number(matches, "port")?,
+        directory: text(matches, "directory").into(),
+        machine: machine(matches)?,
+        disk_bytes_max: disk_gib.map(|gib| (gib * f64::from(1 << 30)) as u64),
+        flags: matches.get_many("flag").into_iter().flatten().map(flag).collect::<Result<_, _>>()?,
+    };
+    sustained::run(&options, &targets).await
+}
+
 async fn database(matches: &ArgMatches) -> Result<(), BoxError> {
     let dataset = Dataset { keys: number(matches, "keys")?, value_bytes: number(matches, "value-bytes")? };
     if dataset.keys == 0 {
@@ -266,6 +306,12 @@ fn main() -> Result<ExitCode, BoxError> {
         Some(("sweep", matches)) => runtime.block_on(sweep_all(matches))?,
         Some(("plot", matches)) => sweep::redraw(Path::new(text(matches, "directory")), &machine(matches)?)?,
         Some(("auth", matches)) => return runtime.block_on(auth_costs(matches)),
+        Some(("kubernetes", matches)) if matches.contains_id("report") => {
+            return sustained::report(Path::new(text(matches, "report"))).map(exit_code);
+        }
+        Some(("kubernetes", matches)) if matches.contains_id("load") => {
+            return runtime.block_on(sustained_load(matches)).map(exit_code);
+        }
         Some(("kubernetes", matches)) => runtime.block_on(kubernetes(matches))?,
         Some(("database", matches)) => runtime.block_on(database(matches))?,
         Some(("overload", matches)) => return runtime.block_on(overload(matches)).map(exit_code),

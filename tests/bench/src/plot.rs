@@ -25,9 +25,9 @@ const HEADER_HEIGHT: u32 = 56;
 const MARGIN: i32 = 16;
 pub(crate) const COLOURS: [RGBColor; 4] =
     [RGBColor(0x0b, 0x6e, 0x4f), RGBColor(0xc1, 0x29, 0x2e), RGBColor(0xb8, 0x7a, 0x00), RGBColor(0x3d, 0x5a, 0x80)];
-const GREY: RGBColor = RGBColor(0x66, 0x66, 0x66);
+pub(crate) const GREY: RGBColor = RGBColor(0x66, 0x66, 0x66);
 pub(crate) const GRID: RGBColor = RGBColor(0xdd, 0xdd, 0xdd);
-const FONT: (&str, i32) = ("sans-serif", 13);
+pub(crate) const FONT: (&str, i32) = ("sans-serif", 13);
 /// The space between the data and the left and right ends of the x-axis, as a factor.
 const X_PADDING: f64 = 1.15;
 /// With more ticks than this, the y-axis has only powers of ten.
@@ -120,7 +120,7 @@ fn ticks(min: f64, max: f64) -> Vec<f64> {
 }
 
 /// A number with separators between thousands, or with up to three decimals.
-fn number(value: f64) -> String {
+pub(crate) fn number(value: f64) -> String {
     if value < 10.0 {
         return format!("{value:.3}").trim_end_matches('0').trim_end_matches('.').to_owned();
     }

@@ -1,4 +1,4 @@
-//! The resources that a process has used so far, from `/proc`.
+//! The resources that a process has used so far, and those that the machine has left, from `/proc`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -61,6 +61,31 @@ pub fn thread_times(pid: u32) -> io::Result<BTreeMap<String, Duration>> {
         *times.entry(name.to_owned()).or_default() += cpu(&stat).unwrap_or_default();
     }
     Ok(times)
+}
+
+/// The time in which the machine's cores have run nothing, summed over all of them.
+pub struct UnusedCpu {
+    pub idle: Duration,
+    /// Idle while a thread waited for the disk.
+    pub io_wait: Duration,
+    /// Taken by the host of a virtual machine.
+    pub stolen: Duration,
+}
+
+pub fn unused_cpu() -> io::Result<UnusedCpu> {
+    let stat = std::fs::read_to_string("/proc/stat")?;
+    let time = |column: usize| {
+        let ticks = stat.split_whitespace().nth(column).and_then(|word| word.parse::<u64>().ok());
+        let ticks = ticks.ok_or_else(|| io::Error::other("no CPU times in /proc/stat"))?;
+        io::Result::Ok(Duration::from_millis(ticks * 1000 / TICKS_PER_SEC))
+    };
+    Ok(UnusedCpu { idle: time(4)?, io_wait: time(5)?, stolen: time(8)? })
+}
+
+/// The memory that programs can still get, including the page cache.
+pub fn available_memory_bytes() -> io::Result<u64> {
+    let kib = field(&std::fs::read_to_string("/proc/meminfo")?, "MemAvailable:");
+    Ok(kib.ok_or_else(|| io::Error::other("no MemAvailable in /proc/meminfo"))? * 1024)
 }
 
 /// User and system time. The program's name, in parentheses, may contain any character.

@@ -18,7 +18,7 @@ mod watch;
 pub use self::benchmark::Benchmark;
 pub use self::bulk::Bulk;
 pub use self::filled::Filled;
-pub use self::kubernetes::Kubernetes;
+pub use self::kubernetes::{Kubernetes, sustained};
 pub use self::large::Large;
 pub use self::preloaded::Preloaded;
 pub use self::scans::Scan;

@@ -20,8 +20,8 @@ use tokio::task::JoinSet;
 const PAGE_KEYS: i64 = 500;
 /// As `tests/kubernetes/measure` counts them. The first clients are those of [`Kind::ALL`]. The last one, for events, has no
 /// watch. Nobody changes the kinds of the others.
-const CLIENTS: usize = 70;
-const WATCHES: usize = 62;
+pub const CLIENTS: usize = 70;
+pub const WATCHES: usize = 62;
 const EVENT_BYTES: usize = 512;
 /// Objects, and bytes, in a transaction that creates them.
 const CREATED_KEYS: u64 = 100;
@@ -244,6 +244,11 @@ impl Watch {
 
 /// Writes the key if its last change has this revision, and otherwise reads it.
 fn put_if(key: Bytes, revision: i64, value: Bytes) -> TxnRequest {
+    put_if_with_lease(key, revision, value, 0)
+}
+
+/// Like [`put_if`]; lease 0 is none.
+pub fn put_if_with_lease(key: Bytes, revision: i64, value: Bytes, lease: i64) -> TxnRequest {
     let compare = Compare {
         result: CompareResult::Equal as i32,
         target: CompareTarget::Mod as i32,
@@ -251,7 +256,7 @@ fn put_if(key: Bytes, revision: i64, value: Bytes) -> TxnRequest {
         target_union: Some(TargetUnion::ModRevision(revision)),
         ..Default::default()
     };
-    let put = PutRequest { key: key.clone(), value, ..Default::default() };
+    let put = PutRequest { key: key.clone(), value, lease, ..Default::default() };
     let get = RangeRequest { key, ..Default::default() };
     TxnRequest {
         compare: vec![compare],
@@ -260,11 +265,11 @@ fn put_if(key: Bytes, revision: i64, value: Bytes) -> TxnRequest {
     }
 }
 
-fn op(request: Request) -> RequestOp {
+pub fn op(request: Request) -> RequestOp {
     RequestOp { request: Some(request) }
 }
 
 /// The end of the range of a prefix that ends with a slash.
-fn prefix_end(prefix: &str) -> Bytes {
+pub fn prefix_end(prefix: &str) -> Bytes {
     format!("{}0", prefix.trim_end_matches('/')).into()
 }

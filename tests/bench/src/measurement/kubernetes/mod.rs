@@ -1,8 +1,9 @@
 //! The requests of Kubernetes' API servers for a cluster of many nodes: renewed node leases, changed pods, events and
-//! watches; then the start of another API server, which reads everything.
+//! watches; then the start of another API server, which reads everything. [`sustained`] has much larger and longer loads.
 
 mod api_server;
 mod objects;
+pub mod sustained;
 
 use self::api_server::ApiServer;
 use self::objects::{Kind, Objects};
