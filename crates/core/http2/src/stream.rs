@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use http::HeaderMap;
 use std::collections::VecDeque;
+use std::time::Instant;
 
 /// How much request data is discarded after the response is complete, before the stream is reset. Some clients lose the
 /// response if it is reset immediately.
@@ -38,6 +39,7 @@ pub(crate) struct Stream {
     /// It is in the connection's list of streams that can send.
     pub is_scheduled: bool,
     pub has_responded: bool,
+    pub opened_at: Instant,
     /// The client has not finished its request.
     pub is_remote_open: bool,
     pub response: ResponseState,

@@ -47,7 +47,7 @@ impl Budget {
         }
     }
 
-    /// A request was cancelled before its response began ("rapid reset").
+    /// A request was cancelled at once, before its response began ("rapid reset").
     pub fn cancelled(&mut self, now: Instant) -> Result<(), ConnectionError> {
         self.cancelled.take(now, "too many cancelled requests")
     }

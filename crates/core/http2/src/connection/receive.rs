@@ -7,11 +7,14 @@ use crate::frame::{self, FrameHeader, HEADER_BYTES, PAYLOAD_BYTES_MAX, flag, kin
 use crate::head::{HeadBuilder, HeadError, content_length};
 use crate::{ConnectionError, ErrorCode, PREFACE};
 use bytes::{Buf, Bytes, BytesMut};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 type Result<T> = std::result::Result<T, ConnectionError>;
 
 const WINDOW_BYTES_MAX: i64 = i32::MAX as i64;
+/// A later reset is no attack, because the stream has counted towards the limits meanwhile. After a stall of the server, all
+/// calls of a client may time out together.
+const RAPID_RESET_TIME: Duration = Duration::from_millis(500);
 
 /// A header block that awaits CONTINUATION frames.
 pub(super) struct PartialBlock {
@@ -343,6 +346,7 @@ impl Connection {
             request_event: self.events_taken + self.events.len() as u64,
             is_scheduled: false,
             has_responded: false,
+            opened_at: now,
             is_remote_open: !block.ends_stream,
             response: ResponseState::Open,
         };
@@ -382,7 +386,8 @@ impl Connection {
         if !matches!(stream.response, ResponseState::Written { .. }) {
             self.events.push_back(Event::Reset { stream: id, code });
         }
-        if stream.has_responded { Ok(()) } else { self.budget.cancelled(now) }
+        let has_waited = now.saturating_duration_since(stream.opened_at) >= RAPID_RESET_TIME;
+        if stream.has_responded || has_waited { Ok(()) } else { self.budget.cancelled(now) }
     }
 
     fn receive_settings(&mut self, header: FrameHeader, payload: &[u8], now: Instant) -> Result<()> {

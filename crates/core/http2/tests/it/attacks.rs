@@ -46,6 +46,16 @@ fn rapid_reset() {
 }
 
 #[test]
+fn calls_that_time_out_together_are_no_attack() {
+    let (mut server, streams) = (server(), (0..12_000).map(|number| number * 2 + 1));
+    streams.clone().for_each(|stream| server.receive(&get(stream)).expect("a request"));
+    assert_eq!(server.events().len(), 12_000);
+    server.now += std::time::Duration::from_secs(1);
+    streams.for_each(|stream| server.receive(&frame(RST_STREAM, 0, stream, &[0; 4])).expect("a timeout"));
+    assert_eq!(server.events().len(), 12_000);
+}
+
+#[test]
 fn resets_provoked_by_malformed_frames() {
     let provoke = |round| [get(round * 2 + 1), frame(WINDOW_UPDATE, 0, round * 2 + 1, &[0; 4])].concat();
     calm(flood(server(), 100_000, provoke), 1001);
