@@ -133,6 +133,9 @@ pub trait File: Send + Sync {
         self.read_at(offset, buf)
     }
 
+    /// Asks the operating system to fetch these bytes from the device, without waiting for them.
+    fn prefetch(&self, _offset: u64, _len: u64) {}
+
     /// Asks the operating system to send the written bytes to the device now. It neither waits nor makes them durable.
     fn start_write_back(&self) {}
 

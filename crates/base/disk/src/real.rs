@@ -152,6 +152,11 @@ impl File for RealFile {
         read_fully(scattered.as_ref().unwrap_or(&self.file), offset, buf)
     }
 
+    fn prefetch(&self, offset: u64, len: u64) {
+        // If it fails, the bytes are only fetched when they are read.
+        let _advice = rustix::fs::fadvise(&self.file, offset, std::num::NonZeroU64::new(len.max(1)), Advice::WillNeed);
+    }
+
     fn write_all_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
         self.file.write_all_at(buf, offset)
     }

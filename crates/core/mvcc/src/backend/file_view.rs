@@ -81,6 +81,13 @@ impl FileView {
         }
     }
 
+    /// See [`bolt::Bucket::prefetch`]. The keys are of the `key` bucket.
+    pub fn prefetch(&self, records: impl Iterator<Item = (Revision, usize)>) {
+        if let Some(bucket) = self.0.bucket(Bucket::Key) {
+            bucket.prefetch(records.map(|(revision, value_len)| (revision.to_bytes(), value_len)));
+        }
+    }
+
     pub fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>> {
         match self.0.bucket(bucket) {
             Some(bucket) => Ok(bucket.get(key)?),
