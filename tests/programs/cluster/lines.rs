@@ -76,7 +76,9 @@ async fn writes(cluster: &Cluster, index: usize, expected: &[Line]) {
 
 #[tokio::test]
 async fn connections_compactions_and_snapshots_are_logged_as_in_etcd() {
-    let mut cluster = Cluster::form("lines", &["--snapshot-count", "20", "--snapshot-catchup-entries", "5"]).await;
+    // Without a corruption check, a compaction leaves no hash once the members know each other.
+    let flags = ["--snapshot-count=20", "--snapshot-catchup-entries=5", "--feature-gates=CompactHashCheck=true"];
+    let mut cluster = Cluster::form("lines", &flags).await;
     let leader = cluster.leader().await;
     let behind = (leader + 1) % 3;
     for index in 0..3 {
