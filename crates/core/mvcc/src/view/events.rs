@@ -30,7 +30,7 @@ impl EventScan {
 impl Image {
     /// The first changes within these bounds from main revision `from` on, in revision order, and the last main revision for which
     /// they are complete. They are at most `changes_max`. `None` if that takes a look at more than `keys_max` keys.
-    pub(crate) fn changes_within(
+    pub(crate) fn first_changes(
         &self,
         bounds: Bounds<'_>,
         from: i64,
@@ -63,7 +63,7 @@ impl Image {
         gave_up.is_none().then_some((changes, end))
     }
 
-    /// The events of changes from [`Image::changes_within`]. Reads their records as it is advanced.
+    /// The events of changes from [`Image::first_changes`]. Reads their records as it is advanced.
     pub(crate) fn events_of(&self, changes: Vec<RecordKey>) -> impl Iterator<Item = Result<Event>> {
         let mut lookup = bolt::SequentialLookup::default();
         let event = move |key| self.event((key, self.indexed_record(key, &mut lookup)?));

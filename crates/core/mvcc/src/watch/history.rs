@@ -35,7 +35,7 @@ impl HistorySlice {
         bytes_max: usize,
         config: &HubConfig,
     ) -> crate::Result<Option<HistorySlice>> {
-        let changes = view.changes_within(target.bounds(), from, config.slice_revisions, VISITED_KEYS_MAX);
+        let changes = view.first_changes(target.bounds(), from, config.slice_revisions, VISITED_KEYS_MAX);
         // A revision with more changes than that is left to a slice of all keys.
         let Some((changes, end)) = changes.filter(|(_, end)| *end >= from) else { return Ok(None) };
         let (events, to) = take_slice(view.events_of(changes), from, end, bytes_max, config)?;

@@ -39,13 +39,7 @@ impl Tree {
         match &self.node {
             Node::Leaf(leaf) => positions(leaf, bounds).filter(|i| leaf.get(*i).meta_at(at).is_some()).count(),
             Node::Branch(branch) => {
-                let (first, last) = branch.children_for(bounds);
-                let count = |i: usize| {
-                    let start = if i == first { bounds.0 } else { Bound::Unbounded };
-                    let end = if i == last { bounds.1 } else { Bound::Unbounded };
-                    branch.children[i].count((start, end), at)
-                };
-                (first..=last).map(count).sum()
+                branch.children_within(bounds).map(|(i, inner)| branch.children[i].count(inner, at)).sum()
             }
         }
     }
@@ -53,12 +47,22 @@ impl Tree {
 
 impl super::Branch {
     /// The first and the last child that can have keys of the range.
-    pub(super) fn children_for(&self, (start, end): Bounds<'_>) -> (usize, usize) {
+    fn children_for(&self, (start, end): Bounds<'_>) -> (usize, usize) {
         let first = match start {
             Bound::Included(key) | Bound::Excluded(key) => self.child_for(key),
             Bound::Unbounded => 0,
         };
         (first, self.position(|separator| is_before_end(separator, end)))
+    }
+
+    /// The positions of those children. Each comes with the bounds that its keys can violate.
+    pub(super) fn children_within<'a>(&self, bounds: Bounds<'a>) -> impl Iterator<Item = (usize, Bounds<'a>)> {
+        let (first, last) = self.children_for(bounds);
+        (first..=last).map(move |i| {
+            let start = if i == first { bounds.0 } else { Bound::Unbounded };
+            let end = if i == last { bounds.1 } else { Bound::Unbounded };
+            (i, (start, end))
+        })
     }
 }
 

@@ -1,6 +1,6 @@
 //! Walks that leave out the subtrees in which they can find nothing.
 
-use std::ops::{Bound, ControlFlow};
+use std::ops::ControlFlow;
 
 use super::scan::positions;
 use super::{Bounds, KeyCounts, Node, Tree};
@@ -37,14 +37,9 @@ impl Tree {
         }
         match &self.node {
             Node::Leaf(leaf) => positions(leaf, bounds).try_for_each(|i| visit(leaf.get(i))),
-            Node::Branch(branch) => {
-                let (first, last) = branch.children_for(bounds);
-                (first..=last).try_for_each(|i| {
-                    let start = if i == first { bounds.0 } else { Bound::Unbounded };
-                    let end = if i == last { bounds.1 } else { Bound::Unbounded };
-                    branch.children[i].search((start, end), wanted, visit)
-                })
-            }
+            Node::Branch(branch) => branch
+                .children_within(bounds)
+                .try_for_each(|(i, inner)| branch.children[i].search(inner, wanted, visit)),
         }
     }
 }

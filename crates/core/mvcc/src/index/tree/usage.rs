@@ -81,13 +81,10 @@ impl<'a, P: Fn(&[u8]) -> bool, V: FnMut(&'a [u8], Usage)> Walk<'_, P, V> {
                 }
             }
             Node::Branch(branch) => {
-                let (first, last) = branch.children_for(bounds);
-                for i in first..=last {
-                    let start = if i == first { bounds.0 } else { Bound::Unbounded };
-                    let end = if i == last { bounds.1 } else { Bound::Unbounded };
+                for (i, inner) in branch.children_within(bounds) {
                     let low = if i == 0 { low } else { branch.separators.get(i - 1) };
                     let high = if i == branch.separators.len() { high } else { branch.separators.get(i) };
-                    self.subtree(&branch.children[i], (start, end), (low, high));
+                    self.subtree(&branch.children[i], inner, (low, high));
                 }
             }
         }
