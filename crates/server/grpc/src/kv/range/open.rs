@@ -84,11 +84,13 @@ fn is_small(keys: &Image, query: &RangeQuery) -> bool {
     if query.range_end.is_empty() {
         return true;
     }
-    let count = keys.count(&query.key, &query.range_end) as usize;
     // To count the keys of an earlier revision, the index visits those that were created or deleted since.
     let is_counted_at_once = query.revision <= 0 || query.revision >= keys.revision();
-    let visited =
-        if is_counted_at_once && !query.visits_all_keys() { budget::keys_returned(keys, query) } else { count };
+    let visited = if is_counted_at_once && !query.visits_all_keys() {
+        budget::keys_returned(keys, query)
+    } else {
+        keys.count(&query.key, &query.range_end) as usize
+    };
     // Otherwise the size of the response tells how much is read.
     let reads_hidden_values = query.sort_target == SortTarget::Value || query.keys_only == KeysOnly::FromRecords;
     let hidden_bytes = if reads_hidden_values && visited > FEW_KEYS && !query.count_only {
@@ -99,13 +101,12 @@ fn is_small(keys: &Image, query: &RangeQuery) -> bool {
     visited <= INLINE_KEYS_MAX && hidden_bytes <= INLINE_BYTES_MAX
 }
 
-/// Reserves the memory in which a sort by value reads each value once, if there is plenty. With a small limit, it does so anyway.
+/// A sort by value that returns many of its keys reads each value once only if it can keep them all. This reserves that memory if
+/// there is plenty. Without it, the sort reads the values again for the response.
 fn reserve_for_sort(keys: &Image, query: &mut RangeQuery, account: &Account) -> Charge {
     let mut memory = account.response();
-    let returned = budget::keys_returned(keys, query);
-    if query.sort_target == SortTarget::Value
-        && returned > INLINE_KEYS_MAX.min(keys.count(&query.key, &query.range_end) as usize / 8)
-    {
+    let few_keys = || INLINE_KEYS_MAX.min(keys.count(&query.key, &query.range_end) as usize / 8);
+    if query.sort_target == SortTarget::Value && budget::keys_returned(keys, query) > few_keys() {
         let bytes = keys.sort_memory_bytes(query);
         query.sort_memory_bytes = if memory.try_set_ahead(bytes) { bytes } else { 0 };
     }
