@@ -152,13 +152,9 @@ impl ApplierTask {
 impl Worker<ApplierMessage> for ApplierTask {
     fn turn(&mut self, messages: &mut Vec<ApplierMessage>, runner: Runner) -> Next {
         for message in messages.drain(..) {
-            let now = self.links.clock.now();
-            self.take(message, now);
-            // Timed work may take long, so it is left to the applier's own thread.
-            if runner == Runner::Owner {
-                self.wake(now);
-            }
+            self.take(message, self.links.clock.now());
         }
+        // Timed work may take long. So it is left to the applier's own thread, and follows all entries that have waited.
         if runner == Runner::Owner {
             self.wake(self.links.clock.now());
         }

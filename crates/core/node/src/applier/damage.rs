@@ -83,14 +83,14 @@ impl Applier {
     /// A sweep fails at damage that its compaction does not drop. A later one may drop it, and that ends the failure.
     pub(super) fn sweep_unless_damaged(&mut self, now: Duration) -> Result<(), ApplierError> {
         if self.is_stalled() {
-            self.sweep_at = None;
+            self.sweeps.due = None;
             return Ok(());
         }
         let was_sweeping = self.state.store().is_sweeping();
         match self.sweep(now) {
             Err(ApplierError::State(error)) if error.is_damage() => {
                 self.note_damage(&error);
-                self.sweep_at = self.state.store().is_sweeping().then_some(now);
+                self.sweeps.due = self.state.store().is_sweeping().then_some(now);
             }
             Err(error) => return Err(error),
             Ok(()) if was_sweeping && !self.state.store().is_sweeping() && self.state.image().damage().is_none() => {

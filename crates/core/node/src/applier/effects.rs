@@ -97,7 +97,7 @@ impl Applier {
                     batch.applied.over_quota = true;
                     raising_no_space = true;
                 }
-                Effect::CompactionScheduled { .. } => self.sweep_at = Some(now.monotonic),
+                Effect::CompactionScheduled { .. } => self.sweeps.due = Some(now.monotonic),
                 Effect::AlarmsChanged => {
                     self.delayed_replies.release_expired(Duration::MAX, &mut batch.replies);
                     out.effects.push(Effect::AlarmsChanged);

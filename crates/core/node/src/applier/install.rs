@@ -83,7 +83,7 @@ impl Applier {
         self.asked = Default::default();
         self.forget_damage(out);
         self.options.claims.forget_doubt();
-        self.sweep_at = Some(now.monotonic);
+        self.sweeps.due = Some(now.monotonic);
         self.migrate_at = now.monotonic;
         batch.members_changed = true;
         // conf changes and requests of this batch still get their responses; its other effects are void

@@ -2,8 +2,8 @@
 //! snapshots.
 //!
 //! This module processes the queue of entries; `effects` routes their effects, `commit` schedules work on the backend,
-//! `install` replaces the state with a received snapshot, `damage` stops the work that needs damaged data, and
-//! `repair` replaces a damaged database.
+//! `sweep` paces compactions, `install` replaces the state with a received snapshot, `damage` stops the work that needs
+//! damaged data, and `repair` replaces a damaged database.
 
 mod commit;
 mod damage;
@@ -14,10 +14,11 @@ mod learner_question;
 mod observer;
 mod repair;
 mod step_size;
+mod sweep;
 mod v2;
 mod versions;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +37,7 @@ use self::entry_summary::summarize;
 pub(crate) use self::install::lease_changes;
 pub use self::learner_question::LearnerQuestion;
 pub use self::observer::Observer;
-use self::step_size::StepSize;
+use self::sweep::Sweeps;
 pub use self::v2::V2WatchEvent;
 use crate::action::ApplyBatch;
 use crate::event::{AppliedBatch, Event, Now, Ticket};
@@ -116,26 +117,10 @@ pub(crate) struct ApplierOptions {
     pub compaction_sleep: Duration,
     /// See [`crate::BootOptions::has_corruption_check`].
     pub has_corruption_check: bool,
-    pub member_id: u64,
     pub snapshot_count: u64,
     /// Bytes of applied entries after which a snapshot file is due, whatever their number.
     pub snapshot_bytes: usize,
     pub request_timeout: Duration,
-}
-
-/// The most records in one slice of a sweep. Entries wait while a slice runs; a thousand records take milliseconds.
-/// [`StepSize`] ends a slice of large records earlier.
-const SLICE_RECORDS: usize = 100;
-/// How often a sweep looks whether its deletions are sealed. A long pause between its batches must not add to that wait.
-const SEAL_POLL_INTERVAL: Duration = Duration::from_millis(10);
-
-impl ApplierOptions {
-    /// Records in a slice of a sweep, and the pause after it. Each configured batch and its pause are divided into
-    /// slices.
-    fn slice(&self) -> (usize, Duration) {
-        let slices = self.compaction_batch_limit.div_ceil(SLICE_RECORDS).max(1);
-        (self.compaction_batch_limit / slices, self.compaction_sleep / u32::try_from(slices).unwrap_or(u32::MAX))
-    }
 }
 
 /// An item of the apply queue.
@@ -156,10 +141,7 @@ pub struct Applier {
     damage: damage::Damage,
     repair: repair::Repair,
     delayed_replies: DelayedReplies,
-    sweep_at: Option<Duration>,
-    step_size: StepSize,
-    /// The other members that have said that they compare no hashes of compactions.
-    members_without_hashes: BTreeSet<u64>,
+    sweeps: Sweeps,
     migrate_at: Duration,
     /// The newest release that an entry in the log since the last snapshot requires, and the same since the snapshot
     /// in progress.
@@ -196,10 +178,7 @@ impl Applier {
             repair: repair::Repair::default(),
             asked: learner_question::Asked::default(),
             delayed_replies: DelayedReplies::default(),
-            // resumes an interrupted compaction
-            sweep_at: Some(now.monotonic),
-            step_size: StepSize::default(),
-            members_without_hashes: BTreeSet::new(),
+            sweeps: Sweeps::new(now.monotonic),
             migrate_at: now.monotonic,
             newest_entry: log_needs,
             newest_unsealed: log_needs,
@@ -251,15 +230,7 @@ impl Applier {
     /// Performs scheduled work: commits and slices of a sweep. Call it at [`Self::next_wakeup`].
     pub fn wake(&mut self, now: Now) -> Result<ApplierOutput, ApplierError> {
         let mut out = ApplierOutput::default();
-        if self.sweep_at.is_some_and(|at| now.monotonic >= at) {
-            // swept records also stay in memory until the next commit
-            if !self.is_stalled() && (self.state.pending().full || self.state.store().has_swept_enough()) {
-                self.commits.commit_soon_if(true);
-                self.sweep_at = Some(now.monotonic + self.options.compaction_sleep.min(SEAL_POLL_INTERVAL));
-            } else {
-                self.sweep_unless_damaged(now.monotonic)?;
-            }
-        }
+        self.sweep_if_due(now.monotonic)?;
         if now.monotonic >= self.migrate_at {
             self.migrate_storage(now.monotonic);
         }
@@ -271,7 +242,7 @@ impl Applier {
     /// The latest time for the next call of [`Self::wake`].
     pub fn next_wakeup(&self) -> Duration {
         let commit = self.commits.next_due(self.state.pending()).filter(|_| !self.is_stalled());
-        [self.sweep_at, commit, self.delayed_replies.next_deadline()]
+        [self.sweeps.due, commit, self.delayed_replies.next_deadline()]
             .into_iter()
             .flatten()
             .fold(self.migrate_at, Duration::min)
@@ -401,7 +372,7 @@ impl Applier {
         v2::collect_watch_events(self.state.v2_tree(), &mut self.take_v2_events);
         self.observer.applied(&entry, &applied);
         self.commits.note_entry(entry.data.len());
-        self.step_size.note_entry(entry.data.len(), now.monotonic);
+        self.sweeps.step_size.note_entry(entry.data.len(), now.monotonic);
         self.route_effects(applied, batch, out, now);
         Ok(Ok(()))
     }
@@ -430,42 +401,6 @@ impl Applier {
         }
         out.driver.push(Event::Applied(applied));
         self.note_change(now.monotonic);
-    }
-
-    /// Records whether another member compares hashes of compactions. Until it has said that it doesn't, it may run etcd.
-    pub fn note_need_for_hashes(&mut self, member_id: u64, needs_hashes: bool) {
-        if needs_hashes {
-            self.members_without_hashes.remove(&member_id);
-        } else {
-            self.members_without_hashes.insert(member_id);
-        }
-    }
-
-    /// Whether anybody may compare the hash of a compaction, which can't be computed later.
-    fn needs_hashes(&self) -> bool {
-        let does_without = |id: u64| id == self.options.member_id || self.members_without_hashes.contains(&id);
-        self.options.has_corruption_check || !self.state.reader().view().members().iter().all(|it| does_without(it.id))
-    }
-
-    fn sweep(&mut self, now: Duration) -> Result<(), ApplierError> {
-        let needs_hashes = self.needs_hashes();
-        self.state.store_mut().set_hashes_compactions(needs_hashes);
-        self.observer.sweeping(self.state.next_sweep_stage());
-        let (records, pause) = self.options.slice();
-        // Scripts run `defrag` right after a compaction, with a timeout of a few seconds.
-        let pause = if self.commits.awaits_sweep() { Duration::ZERO } else { pause };
-        let progress = self.state.sweep_within(records, self.step_size.next(now))?;
-        self.observer.swept(progress, self.state.swept_records(), self.state.image());
-        match progress {
-            mvcc::SweepProgress::Idle => self.sweep_at = None,
-            mvcc::SweepProgress::More => self.sweep_at = Some(now + pause),
-            mvcc::SweepProgress::Finished { revision } => {
-                self.delayed_replies.swept(revision);
-                self.sweep_at = Some(now + pause);
-            }
-        }
-        self.note_change(now);
-        Ok(())
     }
 }
 

@@ -12,8 +12,9 @@ const STEP_BYTES_MIN: usize = 128 << 10;
 const STEP_BYTES_MAX: usize = 1 << 20;
 /// The lowest speed that the steps aim for.
 const BYTES_PER_MILLISECOND: u128 = 48 << 10;
-/// Additional bytes of a step for each byte of the entries since the last step.
-const BYTES_PER_WRITTEN: usize = 4;
+/// Additional bytes of a step for each byte of the entries since the last step. A sweep reads up to twice what was written since
+/// the previous one, and should take a small part of that time.
+const BYTES_PER_WRITTEN: usize = 12;
 
 #[derive(Default)]
 pub(super) struct StepSize {
@@ -50,7 +51,7 @@ mod tests {
         let (mut size, at) = (StepSize::default(), Duration::from_millis);
         assert_eq!(size.next(at(10)), 1 << 20, "no writes");
         size.note_entry(1 << 10, at(10));
-        assert_eq!(size.next(at(11)), 132 << 10);
+        assert_eq!(size.next(at(11)), 140 << 10);
         assert_eq!(size.next(at(13)), 128 << 10);
         assert_eq!(size.next(at(23)), 480 << 10, "a slow disk, or a long pause");
         assert_eq!(size.next(at(109)), 1 << 20);

@@ -298,7 +298,6 @@ fn assemble(
         batch_limit: options.backend_batch_limit,
         compaction_batch_limit: options.compaction_batch_limit,
         has_corruption_check: options.has_corruption_check,
-        member_id,
         compaction_sleep: options.compaction_sleep,
         snapshot_count,
         snapshot_bytes,
