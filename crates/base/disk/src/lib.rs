@@ -136,6 +136,11 @@ pub trait File: Send + Sync {
     /// Asks the operating system to fetch these bytes from the device, without waiting for them.
     fn prefetch(&self, _offset: u64, _len: u64) {}
 
+    /// Whether a read of the byte at `offset` would have to wait for the device. False if that is not known.
+    fn would_wait_at(&self, _offset: u64) -> bool {
+        false
+    }
+
     /// Asks the operating system to send the written bytes to the device now. It neither waits nor makes them durable.
     fn start_write_back(&self) {}
 

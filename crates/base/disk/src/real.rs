@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::UNIX_EPOCH;
 
 use rustix::fs::{Advice, FallocateFlags, FlockOperation};
-use rustix::io::Errno;
+use rustix::io::{Errno, ReadWriteFlags};
 
 use crate::{Disk, File, FileId, Lock, Metadata, Open};
 
@@ -120,6 +120,10 @@ impl RealFile {
         Ok(file)
     }
 
+    fn for_scattered_reads(&self) -> &fs::File {
+        self.scattered.get_or_init(|| self.without_readahead().ok()).as_ref().unwrap_or(&self.file)
+    }
+
     fn read_direct(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
         let file = self.reopen(libc::O_DIRECT)?;
         let lead = (offset % DIRECT_ALIGNMENT as u64) as usize;
@@ -148,13 +152,18 @@ impl File for RealFile {
     }
 
     fn read_scattered_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
-        let scattered = self.scattered.get_or_init(|| self.without_readahead().ok());
-        read_fully(scattered.as_ref().unwrap_or(&self.file), offset, buf)
+        read_fully(self.for_scattered_reads(), offset, buf)
     }
 
     fn prefetch(&self, offset: u64, len: u64) {
         // If it fails, the bytes are only fetched when they are read.
         let _advice = rustix::fs::fadvise(&self.file, offset, std::num::NonZeroU64::new(len.max(1)), Advice::WillNeed);
+    }
+
+    fn would_wait_at(&self, offset: u64) -> bool {
+        let mut byte = [0];
+        let buffers = &mut [io::IoSliceMut::new(&mut byte)];
+        rustix::io::preadv2(self.for_scattered_reads(), buffers, offset, ReadWriteFlags::NOWAIT) == Err(Errno::AGAIN)
     }
 
     fn write_all_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {

@@ -67,6 +67,12 @@ impl RecordKeyBytes {
     }
 }
 
+impl AsRef<[u8]> for RecordKeyBytes {
+    fn as_ref(&self) -> &[u8] {
+        self.as_slice()
+    }
+}
+
 impl RecordKey {
     pub fn to_bytes(self) -> RecordKeyBytes {
         let mut bytes = [TOMBSTONE; REVISION_LEN + 1];

@@ -30,6 +30,8 @@ pub struct Fault {
 pub struct Counters {
     pub reads: u64,
     pub bytes_read: u64,
+    /// Reads of bytes that were neither read nor prefetched since [`super::MemDisk::empty_cache`].
+    pub waits: u64,
     pub writes: u64,
     pub bytes_written: u64,
     pub syncs: u64,
@@ -43,6 +45,7 @@ pub struct Counters {
 #[derive(Clone, Default)]
 pub(super) struct Faults {
     pub(super) counters: Counters,
+    pub(super) cache: super::cache::Cache,
     /// The number of modifying operations since the disk was created.
     pub(super) operations: u64,
     /// The value of `operations` at which the power fails.

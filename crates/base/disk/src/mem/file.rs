@@ -47,6 +47,7 @@ impl File for MemFile {
             self.disk.read(|machine| {
                 let got = machine.tree.file(self.ino)?.content.now.read(offset, buf);
                 machine.faults.counters.bytes_read += got as u64;
+                machine.faults.counters.waits += u64::from(machine.faults.cache.fetch(self.ino, offset, got as u64));
                 Ok(got)
             })
         };
@@ -58,6 +59,14 @@ impl File for MemFile {
             }
             outcome => outcome,
         }
+    }
+
+    fn prefetch(&self, offset: u64, len: u64) {
+        self.disk.machine().faults.cache.fetch(self.ino, offset, len);
+    }
+
+    fn would_wait_at(&self, offset: u64) -> bool {
+        self.disk.machine().faults.cache.lacks(self.ino, offset)
     }
 
     fn write_all_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {

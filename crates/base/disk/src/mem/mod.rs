@@ -4,6 +4,7 @@
 //! Invariant: data and names are durable only after a sync, or if a simulated power failure has randomly preserved
 //! them.
 
+mod cache;
 mod content;
 mod faults;
 mod file;
@@ -114,6 +115,11 @@ impl MemDisk {
     /// Tests use it to choose a power failure.
     pub fn operations(&self) -> u64 {
         self.machine().faults.operations
+    }
+
+    /// From now on, [`Counters::waits`] counts the first read of each block.
+    pub fn empty_cache(&self) {
+        self.machine().faults.cache.empty();
     }
 
     pub fn counters(&self) -> Counters {

@@ -47,24 +47,6 @@ impl Bucket {
         Ok((found && !leaf.is_bucket(i)).then(|| leaf.value_bytes(i)))
     }
 
-    /// Lets the disk fetch the leaves of these keys at the same time, for look-ups that follow. Each key comes with the length
-    /// of its value. Those look-ups report any failure.
-    pub fn prefetch<K: AsRef<[u8]>>(&self, keys: impl IntoIterator<Item = (K, usize)>) {
-        let mut keys = keys.into_iter();
-        let first = keys.next().and_then(|(key, _)| self.leaf_for(key.as_ref()).ok());
-        let Some((Some(LeafParent { depth, .. }), _)) = first else { return };
-        let store = &self.tx.shared().store;
-        for (key, value_len) in keys {
-            let Some(parent) = self.branch_for(key.as_ref(), depth).ok().filter(|page| !page.is_leaf()) else { return };
-            let id = parent.child(parent.child_for(key.as_ref()));
-            if self.tx.cached_page(id).is_none() {
-                // A leaf of large values usually has two.
-                let len = (2 * value_len + 1).next_multiple_of(store.page_size);
-                store.file.prefetch(id.saturating_mul(store.page_size as u64), len as u64);
-            }
-        }
-    }
-
     pub fn cursor(&self) -> Cursor {
         Cursor::new(self.tx.clone(), self.root.clone())
     }
@@ -108,7 +90,7 @@ impl Bucket {
         Ok((leaf, i, found))
     }
 
-    fn top(&self) -> Result<&Page> {
+    pub(super) fn top(&self) -> Result<&Page> {
         match (&self.root, self.top.get()) {
             (Root::Inline(page), _) | (_, Some(page)) => Ok(page),
             (Root::Page(id), None) => {

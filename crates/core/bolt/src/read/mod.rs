@@ -3,6 +3,7 @@
 mod bucket;
 mod cursor;
 mod live_copy;
+mod prefetch;
 mod readahead;
 mod salvage;
 mod scrub;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::backend::schema::{Bucket, MetaKey};
 use crate::error::{Error, Result};
-use crate::revision::Revision;
+use crate::revision::{RecordKey, Revision};
 use crate::store::EntryId;
 
 /// A pinned read transaction on the newest commit at the time of [`FileView::pin`]. Clones share the transaction.
@@ -81,11 +81,16 @@ impl FileView {
         }
     }
 
-    /// See [`bolt::Bucket::prefetch`]. The keys are of the `key` bucket.
-    pub fn prefetch(&self, records: impl Iterator<Item = (Revision, usize)>) {
+    /// See [`bolt::Bucket::prefetch`]. Each record comes with the length of its value.
+    pub fn prefetch(&self, records: impl Iterator<Item = (RecordKey, usize)>) {
         if let Some(bucket) = self.0.bucket(Bucket::Key) {
-            bucket.prefetch(records.map(|(revision, value_len)| (revision.to_bytes(), value_len)));
+            bucket.prefetch(records.map(|(key, value_len)| (key.to_bytes(), value_len)));
         }
+    }
+
+    /// See [`bolt::Bucket::would_wait_for`].
+    pub fn would_wait_for(&self, key: RecordKey) -> bool {
+        self.0.bucket(Bucket::Key).is_some_and(|bucket| bucket.would_wait_for(key.to_bytes().as_slice()))
     }
 
     pub fn get(&self, bucket: Bucket, key: &[u8]) -> Result<Option<Bytes>> {

@@ -1,13 +1,13 @@
 //! The history of one key in the index: its name and its changes since the last compaction.
 //!
-//! The changes are packed into [runs](super::run). The key and its newest run stand in the leaf of the index, and are copied with it:
+//! The changes are packed into [runs](super::run). A leaf of the index holds the key and its newest run, and each put copies that leaf:
 //!
 //! ```text
 //! 1 + key length | key | run
 //! ```
 //!
-//! What would make such copies slow is in an [`Overflow`], which they share: the older runs, and a long key. The first byte is
-//! then 0, and the key is left out.
+//! Older runs would make these copies slow, so all copies share them in an [`Overflow`]. A long key is kept there too. The leaf
+//! then has a 0 in place of the length, and no key.
 
 use std::sync::Arc;
 
@@ -169,7 +169,8 @@ impl<'a> KeyHistory<'a> {
         self.changes_from_position(self.up_to(at).0)
     }
 
-    fn changes_from_position(self, position: usize) -> impl Iterator<Item = Change> + use<'a> {
+    /// The changes after the oldest `position` ones, oldest first.
+    pub fn changes_from_position(self, position: usize) -> impl Iterator<Item = Change> + use<'a> {
         let older = self.older_runs_from(position);
         let older = older.flat_map(move |run| run.run().skip(position.saturating_sub(run.changes_before())));
         older.chain(Run::new(self.newest_run()).skip(position.saturating_sub(self.older_len())))

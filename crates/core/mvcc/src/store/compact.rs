@@ -19,7 +19,7 @@ use crate::revision::{RecordKey, Revision};
 use crate::store::Store;
 use crate::store::damage::sweep::Survey;
 use crate::store::digest::Note;
-use crate::store::dropped::Dropped;
+use crate::store::dropped::{self, Dropped};
 use crate::view::{CompactionHash, HashKv};
 
 /// Compaction hashes that the store remembers.
@@ -37,6 +37,10 @@ const PENDING_COMPACTIONS_MAX: usize = 64;
 const LEAF_BYTES_MIN: usize = 4096;
 /// About so much may the file grow by one commit of a sweep. People compact when the disk is nearly full.
 const GROWTH_BYTES_MAX: usize = 512 << 10;
+/// A commit that copies more holds it all in memory, and its sync delays those of the log.
+const COPIED_BYTES_MAX: usize = 8 << 20;
+/// The device fetches so many bytes of dropped values ahead of the sweep, since entries wait while a slice waits for it.
+const PREFETCHED_BYTES: usize = 4 << 20;
 
 /// The result of one slice of a sweep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,8 +102,8 @@ struct Sweep {
 }
 
 enum Stage {
-    /// Collects dropped records from this index key on.
-    Gathering(Bytes),
+    /// Collects dropped records from the index.
+    Gathering(dropped::Position),
     /// Deletes records from this revision on.
     Records(Revision),
     /// Compacts the index from this key on.
@@ -202,7 +206,7 @@ impl Store {
     pub fn has_swept_enough(&self) -> bool {
         let live = &self.image.layers.live;
         let free_bytes = self.image.layers.file.free_bytes() as usize;
-        live.copied_bytes >= GROWTH_BYTES_MAX.max(free_bytes / 2).max(4 * live.data_bytes())
+        live.copied_bytes >= (free_bytes / 2).clamp(GROWTH_BYTES_MAX, COPIED_BYTES_MAX).max(4 * live.data_bytes())
     }
 
     fn sweep_slice(&mut self, budget: usize, bytes_max: usize) -> Result<SweepProgress> {
@@ -242,7 +246,12 @@ impl Store {
         }
         let compaction = self.sweeper.waiting.pop_front()?;
         let hash = (compaction.remember && !self.sweeper.has_failed).then(|| CompactionHash::new(compaction.previous));
-        Some(Sweep { compaction, stage: Stage::Gathering(Bytes::new()), dropped: Dropped::default(), hash })
+        Some(Sweep {
+            compaction,
+            stage: Stage::Gathering(dropped::Position::default()),
+            dropped: Dropped::default(),
+            hash,
+        })
     }
 
     fn sweep_records(&mut self, sweep: &mut Sweep, from: Revision, budget: Budget) -> Result<Stage> {
@@ -258,8 +267,8 @@ impl Store {
         let sorted_end = sweep.dropped.advance(from, budget.records).unwrap_or(end);
         let slice_end = end.min(readable_end).min(sorted_end);
         let swept = match sweep.hash {
-            Some(hash) => self.read_all(from..slice_end, sweep.dropped.sorted(), hash, budget),
-            None => self.read_dropped(slice_end, sweep.dropped.sorted(), budget),
+            Some(hash) => self.read_all(from..slice_end, &sweep.dropped, hash, budget),
+            None => self.read_dropped(slice_end, &mut sweep.dropped, budget),
         };
         let swept = match swept {
             Ok(swept) => swept,
@@ -277,16 +286,17 @@ impl Store {
     }
 
     /// Reads the dropped records before `end`, and no others.
-    fn read_dropped(&self, end: Revision, dropped: &VecDeque<RecordKey>, budget: Budget) -> Result<SweptRecords> {
+    fn read_dropped(&self, end: Revision, dropped: &mut Dropped, budget: Budget) -> Result<SweptRecords> {
+        self.image.layers.file.prefetch(dropped.take_upcoming(PREFETCHED_BYTES));
         let (mut swept, mut lookup) = (SweptRecords::default(), bolt::SequentialLookup::uncached());
-        for (seen, key) in dropped.iter().take_while(|key| key.revision < end).enumerate() {
+        for (seen, key) in dropped.keys().take_while(|key| key.revision < end).enumerate() {
             if budget.is_spent(seen, swept.removed_bytes.max(lookup.leaves_bytes())) {
                 swept.next = Some(key.revision);
                 break;
             }
             // A sweep that was interrupted may have deleted it.
-            if let Some(value) = self.image.layers.record_sequential(*key, &mut lookup)? {
-                swept.remove(*key, &value);
+            if let Some(value) = self.image.layers.record_sequential(key, &mut lookup)? {
+                swept.remove(key, &value);
             }
         }
         swept.copied_bytes = lookup.leaves_bytes().saturating_sub(swept.removed_bytes);
@@ -297,11 +307,11 @@ impl Store {
     fn read_all(
         &self,
         revisions: Range<Revision>,
-        dropped: &VecDeque<RecordKey>,
+        dropped: &Dropped,
         mut hash: CompactionHash,
         budget: Budget,
     ) -> Result<SweptRecords> {
-        let (mut swept, mut dropped) = (SweptRecords::default(), dropped.iter().peekable());
+        let (mut swept, mut dropped) = (SweptRecords::default(), dropped.keys().peekable());
         let (mut kept_bytes, mut leaf_bytes) = (0, LEAF_BYTES_MIN);
         for (seen, record) in self.image.layers.records(revisions.start, revisions.end).enumerate() {
             let (key, value) = match record {
@@ -312,8 +322,8 @@ impl Store {
                 swept.next = Some(key.revision);
                 break;
             }
-            while dropped.next_if(|earlier| **earlier < key).is_some() {}
-            let is_kept = dropped.peek() != Some(&&key);
+            while dropped.next_if(|earlier| *earlier < key).is_some() {}
+            let is_kept = dropped.peek() != Some(&key);
             hash.record(key, &value, is_kept)?;
             if is_kept {
                 kept_bytes += value.len();

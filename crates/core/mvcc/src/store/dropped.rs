@@ -9,69 +9,109 @@ use std::ops::{Bound, ControlFlow};
 
 use bytes::Bytes;
 
-use crate::index::{Index, Wanted};
+use crate::index::{Change, Index, Wanted};
 use crate::revision::{RecordKey, Revision};
 
 const GROUP_REVISIONS: i64 = if cfg!(test) { 16 } else { 4096 };
 
+/// The unit in which the length of a value is kept.
+const LENGTH_UNIT_BYTES: usize = 1024;
+
 /// See the module documentation.
 #[derive(Default)]
 pub(super) struct Dropped {
-    /// The next ones, in order.
-    sorted: VecDeque<RecordKey>,
+    /// The next ones, in order. Each has about the length of its value, but at least one unit.
+    sorted: VecDeque<(RecordKey, usize)>,
+    /// How many of these [`Dropped::take_upcoming`] has returned, and the sum of their lengths.
+    taken: usize,
+    taken_bytes: usize,
     /// All later ones, by the first main revision of their group.
-    groups: BTreeMap<i64, Vec<GroupedKey>>,
+    groups: BTreeMap<i64, Vec<GroupedRecord>>,
 }
 
-/// A [`RecordKey`] in half its size.
+/// An item of [`Dropped::sorted`] in a third of its size.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(C, packed)]
-struct GroupedKey {
+struct GroupedRecord {
     main_offset: u16,
     sub: i64,
     tombstone: bool,
+    length_units: u8,
+}
+
+/// Where the collection goes on. A key may have more changes than one step can take.
+#[derive(Default)]
+pub(super) struct Position {
+    key: Bytes,
+    /// The changes of that key that are collected already.
+    changes: usize,
 }
 
 impl Dropped {
-    /// Visits keys from `from` on, until it has seen about `steps_max` keys and changes. Returns the first key not visited, or
-    /// `None` at the end.
-    pub fn gather(&mut self, index: &Index, at: i64, from: &[u8], steps_max: usize) -> Option<Bytes> {
+    /// Visits about `steps_max` keys and changes. Returns where to go on, or `None` at the end.
+    pub fn gather(&mut self, index: &Index, at: i64, from: &Position, steps_max: usize) -> Option<Position> {
         let mut steps = 0;
-        index.search((Bound::Included(from), Bound::Unbounded), Wanted::Compactable, |entry| {
-            if steps >= steps_max {
-                return ControlFlow::Break(Bytes::copy_from_slice(entry.key()));
-            }
+        index.search((Bound::Included(&from.key), Bound::Unbounded), Wanted::Compactable, |entry| {
+            let first = if entry.key() == from.key { from.changes } else { 0 };
             let dropped_len = entry.dropped_len(at);
-            steps += 1 + dropped_len;
-            for change in entry.changes().take(dropped_len) {
-                let Revision { main, sub } = change.revision;
-                let offset = main.rem_euclid(GROUP_REVISIONS);
-                let key = GroupedKey { main_offset: offset as u16, sub, tombstone: change.is_tombstone() };
-                self.groups.entry(main - offset).or_default().push(key);
+            let end = dropped_len.min(first.saturating_add(steps_max.saturating_sub(steps)));
+            entry.changes_from_position(first).take(end - first).for_each(|change| self.add(change));
+            if end < dropped_len || steps >= steps_max {
+                return ControlFlow::Break(Position { key: Bytes::copy_from_slice(entry.key()), changes: end });
             }
+            steps += 1 + end - first;
             ControlFlow::Continue(())
         })
     }
 
+    fn add(&mut self, change: Change) {
+        let Revision { main, sub } = change.revision;
+        let offset = main.rem_euclid(GROUP_REVISIONS);
+        let length_units = u8::try_from(change.value_len().unwrap_or(0) / LENGTH_UNIT_BYTES + 1).unwrap_or(u8::MAX);
+        let record = GroupedRecord { main_offset: offset as u16, sub, tombstone: change.is_tombstone(), length_units };
+        self.groups.entry(main - offset).or_default().push(record);
+    }
+
     /// Forgets the records before `from`, and sorts at least `count` of the others if there are so many. Returns the revision up
-    /// to which [`Dropped::sorted`] is then complete, or `None` if it has all.
+    /// to which [`Dropped::keys`] is then complete, or `None` if it has all.
     pub fn advance(&mut self, from: Revision, count: usize) -> Option<Revision> {
         loop {
-            self.sorted.drain(..self.sorted.partition_point(|key| key.revision < from));
+            let passed = self.sorted.partition_point(|(key, _)| key.revision < from);
+            for (_, bytes) in self.sorted.drain(..passed).take(self.taken) {
+                self.taken -= 1;
+                self.taken_bytes -= bytes;
+            }
             if self.sorted.len() >= count {
                 return self.groups.first_key_value().map(|(main, _)| Revision::first_of(*main));
             }
-            let (first_main, mut group) = self.groups.pop_first()?;
-            group.sort_unstable();
-            self.sorted.extend(group.into_iter().map(|GroupedKey { main_offset, sub, tombstone }| RecordKey {
-                revision: Revision { main: first_main + i64::from(main_offset), sub },
-                tombstone,
-            }));
+            self.sort_next_group()?;
         }
     }
 
-    pub fn sorted(&self) -> &VecDeque<RecordKey> {
-        &self.sorted
+    /// `None` if there is none.
+    fn sort_next_group(&mut self) -> Option<()> {
+        let (first_main, mut group) = self.groups.pop_first()?;
+        group.sort_unstable();
+        self.sorted.extend(group.into_iter().map(|GroupedRecord { main_offset, sub, tombstone, length_units }| {
+            let revision = Revision { main: first_main + i64::from(main_offset), sub };
+            (RecordKey { revision, tombstone }, usize::from(length_units) * LENGTH_UNIT_BYTES)
+        }));
+        Some(())
+    }
+
+    /// The next records, in order.
+    pub fn keys(&self) -> impl Iterator<Item = RecordKey> {
+        self.sorted.iter().map(|(key, _)| *key)
+    }
+
+    /// The records within the next `bytes_max` that this function has not returned yet, with about the lengths of their values.
+    pub fn take_upcoming(&mut self, bytes_max: usize) -> impl Iterator<Item = (RecordKey, usize)> {
+        let first = self.taken;
+        while self.taken_bytes < bytes_max && (self.taken < self.sorted.len() || self.sort_next_group().is_some()) {
+            self.taken_bytes += self.sorted[self.taken].1;
+            self.taken += 1;
+        }
+        self.sorted.range(first..self.taken).copied()
     }
 }
 
@@ -99,14 +139,17 @@ mod tests {
             }
         }
         for at in [1, 99, 100, 395 + (1 << 50)] {
-            let (mut dropped, mut from) = (Dropped::default(), Some(Bytes::new()));
-            while let Some(key) = from {
-                from = dropped.gather(&index, at, &key, 7);
+            let (mut dropped, mut from) = (Dropped::default(), Some(Position::default()));
+            while let Some(position) = from {
+                let collected = |dropped: &Dropped| dropped.groups.values().map(Vec::len).sum::<usize>();
+                let before = collected(&dropped);
+                from = dropped.gather(&index, at, &position, 7);
+                assert!(collected(&dropped) - before <= 7, "a long history takes several steps");
             }
             let (mut found, mut from) = (Vec::<RecordKey>::new(), Some(Revision::default()));
             while let Some(revision) = from {
                 from = dropped.advance(revision, 5);
-                found.extend(dropped.sorted());
+                found.extend(dropped.keys());
             }
             let is_dropped = |(key, record): &&(Vec<u8>, RecordKey)| {
                 record.revision.main <= at && !KeptRevisions::new(&index, at).by_compaction(key, record.revision)

@@ -18,8 +18,6 @@ const EVENTS_TAG: u8 = 11 << 3 | 2;
 const TYPE_TAG: u8 = 1 << 3;
 const KV_TAG: u8 = 2 << 3 | 2;
 const PREV_KV_TAG: u8 = 3 << 3 | 2;
-/// For fewer deleted values, a prefetch saves little time, and costs a system call for each if they are cached.
-const PREFETCHED_DELETIONS_MIN: usize = 32;
 
 /// The encoded events of one response: complete `events` fields.
 #[derive(Clone, Debug)]
@@ -109,24 +107,10 @@ impl<'a> EventEncoder<'a> {
         {
             return Ok(chunk.clone());
         }
-        if prev_kv && hits.len() >= PREFETCHED_DELETIONS_MIN {
-            self.prefetch_deleted_values(numbers());
-        }
         let parts = numbers().map(|n| self.one(n, prev_kv)).collect::<crate::Result<Vec<Bytes>>>()?;
         let chunk = EncodedEvents::Many(parts.into());
         self.last = Some((prev_kv, numbers().collect(), chunk.clone()));
         Ok(chunk)
-    }
-
-    /// The keys of an ending lease were written long ago, and far apart. One read after the other would hold up the whole thread.
-    fn prefetch_deleted_values(&self, numbers: impl Iterator<Item = u32>) {
-        let is_new = |number: &u32| self.with_prev.get(*number as usize).is_none_or(Option::is_none);
-        let events = numbers.filter(is_new).map(|number| self.event(number));
-        let deletions = Vec::from_iter(events.filter(|event| event.kind == EventKind::Delete));
-        if deletions.len() >= PREFETCHED_DELETIONS_MIN {
-            let deleted = deletions.iter().filter_map(|it| self.view.index.meta_at(&it.kv.key, it.revision.main - 1));
-            self.view.layers.file.prefetch(deleted.map(|meta| (meta.revision, meta.value_len())));
-        }
     }
 }
 

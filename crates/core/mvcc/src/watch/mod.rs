@@ -18,6 +18,7 @@
 //! streams with output, and [`Hub::next_response`] returns it. A lost batch does no harm: the next one reveals the
 //! gap, and the watchers fall back to history.
 
+mod cold_values;
 mod encode;
 mod history;
 mod hub;
@@ -38,6 +39,7 @@ mod watcher_index;
 #[cfg(test)]
 mod tests;
 
+pub use cold_values::ColdValues;
 pub use hub::{CallerNumber, Hub, HubConfig, HubStats, StreamId};
 pub use missed::Missed;
 pub use response::{Events, HeldEvents, ResponseKind, StreamResponse};

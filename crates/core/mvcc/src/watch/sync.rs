@@ -1,10 +1,10 @@
 //! Unsynced watchers read history in slices.
 //!
-//! A slice starts at the next revision of the first watcher in the queue and covers a bounded number of revisions and
-//! bytes. All watchers whose next revision is inside share it, if it has their keys.
-//! Callers take turns, so one with many watchers does not
-//! delay another. A served watcher is served again only after all others of its caller, so a watcher far behind does
-//! not delay one that is nearly synced.
+//! A slice starts at the next revision of the first watcher in the queue, and covers a bounded number of revisions and bytes.
+//! Other watchers share it if their next revision is inside, and if it has the events of their keys.
+//!
+//! Callers take turns, so one with many watchers does not delay another. A watcher is served again only after all others of its
+//! caller, so a watcher far behind does not delay one that is nearly synced.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -96,6 +96,7 @@ impl Hub {
             return self.sync_large_revision(view, from).map_err(failed);
         }
         let hits = self.slice_hits(&slice);
+        self.prefetch_previous_values(&hits, &slice.events, view);
         let mut encoder = EventEncoder::new(&slice.events, view);
         let (mut left_out, mut result) = (Vec::new(), Ok(()));
         let complete_to = (slice.to == view.revision()).then_some(slice.to);

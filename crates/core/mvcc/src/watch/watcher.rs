@@ -84,6 +84,7 @@ pub(super) struct Watchers {
     pub(super) unsynced: WatcherIndex,
     parked: WatcherIndex,
     synced_count: usize,
+    synced_with_prev_kv: usize,
 }
 
 impl Watchers {
@@ -147,6 +148,10 @@ impl Watchers {
         self.synced_count
     }
 
+    pub(super) fn has_synced_with_prev_kv(&self) -> bool {
+        self.synced_with_prev_kv > 0
+    }
+
     /// The numbers of all synced watchers.
     pub(super) fn all_synced(&self) -> Vec<u32> {
         let numbered = (0u32..).zip(&self.slots);
@@ -167,14 +172,18 @@ impl Watchers {
     fn enter(&mut self, number: u32) {
         let Some((watcher, index)) = self.with_index(number) else { return };
         watcher.index_slot = index.insert(&watcher.target, number);
-        self.synced_count += usize::from(watcher.phase == Phase::Synced);
+        let (is_synced, prev_kv) = (watcher.phase == Phase::Synced, watcher.prev_kv);
+        self.synced_count += usize::from(is_synced);
+        self.synced_with_prev_kv += usize::from(is_synced && prev_kv);
     }
 
     fn leave(&mut self, number: u32) {
         let Some((watcher, index)) = self.with_index(number) else { return };
         let index_slot = watcher.index_slot;
         let moved = index.remove(&watcher.target, index_slot);
-        self.synced_count -= usize::from(watcher.phase == Phase::Synced);
+        let (is_synced, prev_kv) = (watcher.phase == Phase::Synced, watcher.prev_kv);
+        self.synced_count -= usize::from(is_synced);
+        self.synced_with_prev_kv -= usize::from(is_synced && prev_kv);
         if let Some(moved) = moved.and_then(|m| self.get_mut(m)) {
             moved.index_slot = index_slot;
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use disk::MemDisk;
-use mvcc::watch::{Hub, HubConfig, Router};
+use mvcc::watch::{ColdValues, Hub, HubConfig, Router, StreamId};
 use mvcc::{EntryId, HashRule, Options, RangeQuery, SortTarget, Store, SweepProgress};
 use proto::etcdserverpb::WatchCreateRequest;
 use rand::rngs::SmallRng;
@@ -25,6 +25,10 @@ struct Filled {
 
 fn key(number: u64) -> Vec<u8> {
     format!("/k/{number:05}").into_bytes()
+}
+
+fn take_events(hub: &mut Hub, stream: StreamId) -> usize {
+    std::iter::from_fn(|| hub.next_response(stream)).map(|it| it.event_count()).sum()
 }
 
 impl Filled {
@@ -69,6 +73,13 @@ impl Filled {
         (after.reads - before.reads, after.bytes_read - before.bytes_read)
     }
 
+    /// The number of reads that wait for the device.
+    fn waits_of(&mut self, work: impl FnOnce(&mut Filled)) -> u64 {
+        let before = self.disk.counters().waits;
+        work(self);
+        self.disk.counters().waits - before
+    }
+
     /// Returns the number of slices.
     fn compact(&mut self) -> u64 {
         let revision = self.store.image().revision();
@@ -82,6 +93,17 @@ impl Filled {
     fn list(&self, query: RangeQuery) -> usize {
         let query = RangeQuery { key: "/k/".into(), range_end: "/k0".into(), ..query };
         self.store.image().range(&query).unwrap().next_fields(usize::MAX).unwrap().len()
+    }
+
+    /// A hub whose one watcher wants all events from this revision on, with their previous values.
+    fn watch_previous(&self, start_revision: i64) -> (Hub, StreamId) {
+        let view = self.store.reader().view();
+        let mut hub = Hub::new(&view, HubConfig::default(), Router::default().add_route());
+        let stream = hub.open_stream(Duration::ZERO, Duration::from_secs(600));
+        let (key, range_end) = ("/k/".into(), "/k0".into());
+        let request = WatchCreateRequest { key, range_end, start_revision, prev_kv: true, ..Default::default() };
+        hub.create(stream, &request, view.revision());
+        (hub, stream)
     }
 
     /// The number of events that a watcher gets from the first revision on.
@@ -98,7 +120,7 @@ impl Filled {
         let mut events = 0;
         while hub.needs_sync() {
             hub.sync(&view).unwrap();
-            events += std::iter::from_fn(|| hub.next_response(stream)).map(|it| it.event_count()).sum::<usize>();
+            events += take_events(&mut hub, stream);
         }
         events
     }
@@ -121,6 +143,48 @@ fn a_compaction_without_a_hash_reads_what_it_drops() {
     assert!(with_hash.0 > ALL_BYTES && without.0 < ALL_BYTES / 5, "{with_hash:?} {without:?}");
     assert!(without.1 < KEYS / 100, "{without:?}");
     assert_eq!((with_hash.2, with_hash.3), (without.2, without.3));
+}
+
+#[test]
+fn a_sweep_waits_for_the_device_only_at_branches() {
+    let mut filled = Filled::new();
+    filled.store.set_hashes_compactions(false);
+    filled.put(0..KEYS / 10);
+    filled.disk.empty_cache();
+    let waits = filled.waits_of(|filled| assert!(filled.compact() > 0));
+    assert_eq!(filled.store.swept_records(), KEYS / 10);
+    assert!(waits < KEYS / 100, "{waits}");
+}
+
+#[test]
+fn a_hub_leaves_the_wait_for_previous_values_to_another_thread() {
+    let mut filled = Filled::new();
+    let (mut hub, stream) = filled.watch_previous(0);
+    let mut txn = filled.store.begin(filled.next_entry());
+    txn.delete_range(&key(0), &key(100), &mut |_| {});
+    txn.commit();
+    let batch = filled.store.publish().unwrap();
+    filled.disk.empty_cache();
+    let mut cold = ColdValues::default();
+    // The root was not used since the commit.
+    assert!(filled.waits_of(|_| hub.find_cold_values(&batch, &mut cold)) <= 1);
+    let waits = filled.waits_of(|_| cold.load());
+    assert!(waits < 20, "the values must be fetched together, but there were {waits} waits");
+    assert_eq!(filled.waits_of(|_| hub.publish(&batch).unwrap()), 0);
+    assert_eq!(take_events(&mut hub, stream), 100);
+}
+
+#[test]
+fn a_watcher_that_resumes_fetches_previous_values_together() {
+    let mut filled = Filled::new();
+    let start_revision = filled.store.image().revision() + 1;
+    filled.put(0..100);
+    let (mut hub, stream) = filled.watch_previous(start_revision);
+    filled.disk.empty_cache();
+    let waits = filled.waits_of(|filled| hub.sync(&filled.store.reader().view()).unwrap());
+    assert_eq!(take_events(&mut hub, stream), 100);
+    // The events themselves take 50 leaves, which the kernel would read ahead.
+    assert!(waits < 120, "{waits}");
 }
 
 #[test]

@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 use tokio::sync::mpsc;
 
 /// Batches that may be queued for one hub.
-const BATCHES_MAX: usize = 256;
+pub(super) const BATCHES_MAX: usize = 256;
 /// While the feeds together hold more, only a hub that has taken all its batches gets another.
 const QUEUED_BYTES_MAX: usize = 16 << 20;
 

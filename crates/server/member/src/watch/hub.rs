@@ -1,13 +1,16 @@
 //! The watch hub of one client thread. It receives published batches, reads history in slices between them, and wakes
 //! the streams that have output.
 
-use super::feeds::{Delivery, FeedEnd};
+use super::feeds::{BATCHES_MAX, Delivery, FeedEnd};
 use super::key_watchers::KeyWatchers;
 use crate::context::MemberContext;
+use crate::handle::on_reader_thread;
 use bytes::Bytes;
 use memory_budget::{Account, CallerId, Charge};
 use mvcc::View;
-use mvcc::watch::{CallerNumber, Hub, HubConfig, HubStats, QueueMemory, Route, StreamId, StreamResponse, SyncError};
+use mvcc::watch::{
+    CallerNumber, ColdValues, Hub, HubConfig, HubStats, QueueMemory, Route, StreamId, StreamResponse, SyncError,
+};
 use proto::etcdserverpb::WatchRequest;
 use runtime::clock::Clock;
 use std::collections::HashMap;
@@ -18,6 +21,8 @@ use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
 /// The interval of the feeding task if no watcher wants progress notifications.
 const IDLE: Duration = Duration::from_secs(3600);
+/// The reader threads may all be busy with long jobs, which must not hold up events.
+const COLD_WAIT_MAX: Duration = Duration::from_millis(50);
 /// How many watchers another thread looks at before it lets the hub's own thread continue.
 const WATCHERS_PER_LOCK: usize = 1024;
 
@@ -174,13 +179,7 @@ impl WatchHub {
                     key_watchers.notify_missed();
                 }
                 delivery = feed.next() => match delivery {
-                    Some(delivery) => {
-                        self.publish(&delivery);
-                        match &delivery {
-                            Delivery::Batch(_, batch) => key_watchers.notify(batch),
-                            Delivery::Missed(_) => key_watchers.notify_missed(),
-                        }
-                    }
+                    Some(delivery) => self.deliver(delivery, &mut feed, &key_watchers).await,
                     None => return,
                 },
                 _turn = self.shared.hubs.turn_for_history(), if behind => self.serve_history(),
@@ -189,6 +188,31 @@ impl WatchHub {
                 Ok(()) = epochs.changed() => self.wake_all(),
                 () = tokio::time::sleep(timeout) => self.tick(),
             }
+        }
+    }
+
+    /// If the delivery has to wait for the disk, those that are queued behind it share that wait.
+    async fn deliver(&self, first: Delivery, feed: &mut FeedEnd, key_watchers: &KeyWatchers) {
+        let mut cold = ColdValues::default();
+        self.prepare(&first, &mut cold, key_watchers);
+        if cold.is_empty() {
+            return self.publish(&first);
+        }
+        let queued = Vec::from_iter(std::iter::from_fn(|| feed.try_next()).take(BATCHES_MAX));
+        queued.iter().for_each(|delivery| self.prepare(delivery, &mut cold, key_watchers));
+        // Whatever has not been loaded is read by this thread.
+        let _loaded = tokio::time::timeout(COLD_WAIT_MAX, on_reader_thread(|| cold.load())).await;
+        std::iter::once(&first).chain(&queued).for_each(|delivery| self.publish(delivery));
+    }
+
+    /// Locks and elections need no previous values, so they are notified at once.
+    fn prepare(&self, delivery: &Delivery, cold: &mut ColdValues, key_watchers: &KeyWatchers) {
+        match delivery {
+            Delivery::Batch(_, batch) => {
+                key_watchers.notify(batch);
+                self.lock().hub.find_cold_values(batch, cold);
+            }
+            Delivery::Missed(_) => key_watchers.notify_missed(),
         }
     }
 
