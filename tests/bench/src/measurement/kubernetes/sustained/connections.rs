@@ -5,6 +5,7 @@ use super::super::API_SERVERS;
 use super::super::api_server::CLIENTS;
 use crate::BoxError;
 use crate::grpc::{Connection, Route};
+use crate::measurement::bulk;
 use bytes::Bytes;
 use prost::Message;
 use proto::etcdserverpb::{TxnRequest, TxnResponse};
@@ -84,6 +85,5 @@ impl Link {
 
 /// Makes one call on a new connection. `method` lacks the package.
 pub async fn call(url: &str, method: &str, request: &impl Message) -> Result<Bytes, BoxError> {
-    let connection = Connection::open(url).await?;
-    connection.call(&connection.route(&format!("/etcdserverpb.{method}"))?, request).await
+    bulk::call(&Connection::open(url).await?, method, request).await
 }

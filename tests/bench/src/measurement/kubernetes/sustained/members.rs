@@ -16,20 +16,23 @@ use tokio::task::spawn_blocking;
 const PROGRESS_INTERVAL_MAX: Duration = Duration::from_secs(5);
 /// If compactions are frequent, the notifications must be too.
 const PROGRESS_INTERVALS_PER_COMPACTION: u32 = 10;
-/// Settings of etcd for a large store with many writes.
-const ETCD_FLAGS: [&str; 8] = [
+/// Settings of both servers for a large store with many writes.
+const FLAGS: [&str; 5] = [
+    // By default, the pauses alone take 10 s for each million revisions.
+    "--compaction-batch-limit=5000",
+    "--compaction-sleep-interval=5ms",
+    // By default, a member takes a snapshot each second, and a follower that was away for two seconds needs the whole database.
+    "--snapshot-count=100000",
+    "--snapshot-catchup-entries=100000",
+    // Otherwise a member logs each slow request, which makes it slower.
+    "--log-level=error",
+];
+/// Further settings of etcd.
+const ETCD_FLAGS: [&str; 3] = [
     "--backend-bbolt-freelist-type=map",
     // These two are the defaults. A commit holds up the writes, so larger batches cost latency.
     "--backend-batch-interval=100ms",
     "--backend-batch-limit=10000",
-    // By default, the pauses alone take 10 s for each million revisions.
-    "--compaction-batch-limit=5000",
-    "--compaction-sleep-interval=5ms",
-    // By default, it takes a snapshot each second, and a follower that was away for two seconds needs the whole database.
-    "--snapshot-count=100000",
-    "--snapshot-catchup-entries=100000",
-    // Otherwise it logs each slow request, which makes it slower.
-    "--log-level=error",
 ];
 /// A large file is freed in such steps, since freeing it at once stalls a disk that discards.
 const FREED_BYTES_PER_STEP: u64 = 32 << 20;
@@ -175,7 +178,7 @@ fn flags(binary: &Path, plan: &Plan, own_flags: &[String]) -> Result<Vec<String>
     let is_etcd = !system::output(Command::new(binary).arg("--version"))?.contains("Quorate");
     let progress_interval = PROGRESS_INTERVAL_MAX.min(plan.compact_every / PROGRESS_INTERVALS_PER_COMPACTION);
     let progress_flag = format!("--watch-progress-notify-interval={}ms", progress_interval.as_millis());
-    let usual = std::iter::once(progress_flag.as_str()).chain(ETCD_FLAGS.into_iter().filter(|_| is_etcd));
+    let usual = std::iter::once(progress_flag.as_str()).chain(FLAGS).chain(ETCD_FLAGS.into_iter().filter(|_| is_etcd));
     let is_replaced = |flag: &str| own_flags.iter().any(|own| own.split('=').next() == flag.split('=').next());
     Ok(usual.filter(|flag| !is_replaced(flag)).map(str::to_owned).chain(own_flags.iter().cloned()).collect())
 }

@@ -6,6 +6,7 @@ use super::results::{CpuTimes, Peaks};
 use super::run::Run;
 use crate::BoxError;
 use crate::usage::{self, Usage};
+use disk::{Disk, RealDisk};
 use std::convert::Infallible;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -99,6 +100,7 @@ fn used_bytes(path: PathBuf) -> u64 {
 }
 
 fn free_bytes(directory: &Path) -> Result<u64, BoxError> {
-    let stat = rustix::fs::statvfs(directory).map_err(|why| format!("{}: {why}", directory.display()))?;
-    Ok(stat.f_bavail * stat.f_frsize)
+    Ok(RealDisk
+        .free_bytes(directory)
+        .ok_or_else(|| format!("the free space in {} is not known", directory.display()))?)
 }
