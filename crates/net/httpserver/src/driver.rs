@@ -126,7 +126,10 @@ impl<'a, S: Service> Driver<'a, S> {
             while let Some(event) = self.connection.next_event() {
                 self.handle(event);
             }
-            self.poll_woken(signals, control.as_mut());
+            if self.poll_woken(signals, control.as_mut()).is_pending() {
+                context.waker().wake_by_ref();
+                return Poll::Pending;
+            }
             self.release_held();
             if self.connection.has_events() {
                 continue;
@@ -152,12 +155,16 @@ impl<'a, S: Service> Driver<'a, S> {
         &self.peer.account
     }
 
-    fn poll_woken(&mut self, signals: &Signals, mut control: Pin<&mut impl Future<Output = ()>>) {
+    /// Pending if the task has used up the budget that tokio gives it for one turn. The other calls would only be woken again
+    /// then, and a backlog of them would take quadratic time.
+    fn poll_woken(&mut self, signals: &Signals, mut control: Pin<&mut impl Future<Output = ()>>) -> Poll<()> {
         let mut woken = std::mem::take(&mut self.woken);
         if woken.is_empty() {
             self.wakeups.take(&mut woken);
         }
-        for slot in woken.drain(..) {
+        let mut polled = 0;
+        for slot in woken.iter().copied().take_while(|_| tokio::task::coop::has_budget_remaining()) {
+            polled += 1;
             if slot != CONTROL {
                 self.poll_call(slot);
                 continue;
@@ -175,7 +182,9 @@ impl<'a, S: Service> Driver<'a, S> {
                 Control::Close => self.connection.close(ErrorCode::NO_ERROR, ""),
             }
         }
+        woken.drain(..polled);
         self.woken = woken;
+        if self.woken.is_empty() { Poll::Ready(()) } else { Poll::Pending }
     }
 
     fn handle(&mut self, event: Event) {

@@ -90,6 +90,28 @@ impl ResponseBody for TestBody {
 struct TestService {
     response_bytes: usize,
     begun: Arc<AtomicUsize>,
+    gate: Arc<Gate>,
+}
+
+/// Holds up the calls of `/gated` until it has a permit for them, and counts how often they are polled meanwhile.
+struct Gate {
+    semaphore: tokio::sync::Semaphore,
+    polls: AtomicUsize,
+}
+
+impl Gate {
+    fn shut() -> Arc<Gate> {
+        Arc::new(Gate { semaphore: tokio::sync::Semaphore::new(0), polls: AtomicUsize::new(0) })
+    }
+
+    async fn pass(&self) {
+        let mut acquire = std::pin::pin!(self.semaphore.acquire());
+        let counted = std::future::poll_fn(|context| {
+            self.polls.fetch_add(1, Ordering::Relaxed);
+            acquire.as_mut().poll(context)
+        });
+        counted.await.expect("it is open").forget();
+    }
 }
 
 impl Service for TestService {
@@ -103,7 +125,11 @@ impl Service for TestService {
 
     fn call(&self, request: http::Request<IncomingBody>, _: Option<HeaderValue>) -> CallParts<TestService> {
         let (begun, bytes) = (self.begun.clone(), vec![7; self.response_bytes]);
+        let gate = (request.uri() == "/gated").then(|| self.gate.clone());
         let response = Box::pin(async move {
+            if let Some(gate) = gate {
+                gate.pass().await;
+            }
             let _read = request.into_body().collect().await;
             begun.fetch_add(1, Ordering::Relaxed);
             Ok(http::Response::new(TestBody(Full::new(bytes.into()))))
@@ -114,6 +140,7 @@ impl Service for TestService {
 
 /// A server and its client.
 struct Fixture {
+    gate: Arc<Gate>,
     begun: Arc<AtomicUsize>,
     peer: Arc<ConnectionState>,
     /// How many frames of each kind the client has read, and the bytes of data in them.
@@ -137,7 +164,8 @@ impl Fixture {
         let ledger = memory_budget::Ledger::new(Some(BUDGET));
         let (peer, begun) = (ConnectionState::in_ledger(None, &ledger), Arc::new(AtomicUsize::new(0)));
         spawn_local(async move { ledger.reclaim(drop).await });
-        let (state, service) = (peer.clone(), TestService { response_bytes, begun: begun.clone() });
+        let gate = Gate::shut();
+        let (state, service) = (peer.clone(), TestService { response_bytes, begun: begun.clone(), gate: gate.clone() });
         spawn_local(async move { serve(server, OPTIONS, &state, pending(), service).await });
         let (reading, mut writing) = split(client);
         let (requests, mut queue) = tokio::sync::mpsc::unbounded_channel::<Vec<u8>>();
@@ -150,6 +178,7 @@ impl Fixture {
             }
         });
         let fixture = Fixture {
+            gate,
             begun,
             peer,
             read: Rc::default(),
@@ -267,6 +296,23 @@ async fn a_client_that_never_reads_heads_is_not_read_until_it_does() {
         .await;
 }
 
+#[tokio::test]
+async fn calls_that_end_together_are_polled_once_each() {
+    const REQUESTS: usize = 4000;
+    LocalSet::new()
+        .run_until(async {
+            let mut fixture = Fixture::start(0, &[]);
+            fixture.read();
+            fixture.send((0..REQUESTS as u32).flat_map(|number| get(2 * number + 1, "/gated")).collect());
+            fixture.rest().await;
+            fixture.gate.polls.store(0, Ordering::Relaxed);
+            fixture.gate.semaphore.add_permits(REQUESTS);
+            fixture.rest().await;
+            assert_eq!((fixture.frames(HEADERS), fixture.gate.polls.load(Ordering::Relaxed)), (REQUESTS, REQUESTS));
+        })
+        .await;
+}
+
 /// A connection that has used up its share. Its client reads, but its streams have no window.
 async fn full(response_bytes: usize) -> Fixture {
     let mut fixture = Fixture::start(response_bytes, &[0, 4, 0, 0, 0, 0]);
@@ -347,7 +393,7 @@ async fn idle_clients_are_pinged_and_unresponsive_ones_disconnected() {
     };
     let (mut client, server) = duplex(1000);
     let peer = ConnectionState::new(None);
-    let service = TestService { response_bytes: 0, begun: Arc::default() };
+    let service = TestService { response_bytes: 0, begun: Arc::default(), gate: Gate::shut() };
     client.write_all(&[&PREFACE[..], &frame(SETTINGS, 0, 0, &[])].concat()).await.expect("connected");
     // The paused clock advances only when all tasks are idle.
     tokio::time::timeout(Duration::from_secs(60), serve(server, options, &peer, pending(), service))
