@@ -54,7 +54,12 @@ impl BlockWriter {
         header[..4].copy_from_slice(&u32::try_from(content.len()).map_err(io::Error::other)?.to_le_bytes());
         header[4..].copy_from_slice(&self.checksum.to_le_bytes());
         self.file.write_all_at(self.offset, &self.block)?;
+        let start = self.offset;
         self.offset += self.block.len() as u64;
+        // The system would write hundreds of megabytes at once, and stall the syncs of the log.
+        if start / BLOCK_BYTES as u64 != self.offset / BLOCK_BYTES as u64 {
+            self.file.start_write_back();
+        }
         self.block.truncate(HEADER_BYTES);
         self.block.shrink_to(2 * BLOCK_BYTES);
         Ok(())
