@@ -107,6 +107,8 @@ struct RealFile {
 
 /// `O_DIRECT` needs memory, offsets and lengths that are multiples of the device's block size.
 const DIRECT_ALIGNMENT: usize = 4096;
+/// For one call, Linux fetches no more than the device's readahead, which is at least this by default.
+const PREFETCH_BYTES_MAX: u64 = 128 << 10;
 
 impl RealFile {
     /// Opens the same file once more, even if it has no name now. Flags and advice would otherwise apply to all its readers.
@@ -156,8 +158,12 @@ impl File for RealFile {
     }
 
     fn prefetch(&self, offset: u64, len: u64) {
-        // If it fails, the bytes are only fetched when they are read.
-        let _advice = rustix::fs::fadvise(&self.file, offset, std::num::NonZeroU64::new(len.max(1)), Advice::WillNeed);
+        let end = offset.saturating_add(len);
+        for start in (offset..end).step_by(PREFETCH_BYTES_MAX as usize) {
+            let len = std::num::NonZeroU64::new(PREFETCH_BYTES_MAX.min(end - start));
+            // If it fails, the bytes are only fetched when they are read.
+            let _advice = rustix::fs::fadvise(&self.file, start, len, Advice::WillNeed);
+        }
     }
 
     fn would_wait_at(&self, offset: u64) -> bool {

@@ -7,6 +7,7 @@ mod memory_lock;
 pub mod metered_disk;
 pub mod open;
 pub mod options;
+mod warm_cache;
 
 use discovery::{DiscoveryError, LookupError};
 use node::boot::BootError;
