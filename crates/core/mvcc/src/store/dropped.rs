@@ -16,20 +16,31 @@ const GROUP_REVISIONS: i64 = if cfg!(test) { 16 } else { 4096 };
 
 /// The unit in which the length of a value is kept.
 const LENGTH_UNIT_BYTES: usize = 1024;
+/// A record that is further from the previous one probably needs a read of its own, which is worth so many bytes.
+const NEAR_REVISIONS_MAX: i64 = 32;
+const READ_COST_BYTES: usize = 64 << 10;
+
+struct SortedRecord {
+    key: RecordKey,
+    /// About the length of the value, but at least one unit.
+    value_len: usize,
+    /// What it costs the device.
+    cost_bytes: usize,
+}
 
 /// See the module documentation.
 #[derive(Default)]
 pub(super) struct Dropped {
-    /// The next ones, in order. Each has about the length of its value, but at least one unit.
-    sorted: VecDeque<(RecordKey, usize)>,
-    /// How many of these [`Dropped::take_upcoming`] has returned, and the sum of their lengths.
+    /// The next ones, in order.
+    sorted: VecDeque<SortedRecord>,
+    /// How many of these [`Dropped::take_upcoming`] has returned, and the sum of their costs.
     taken: usize,
     taken_bytes: usize,
     /// All later ones, by the first main revision of their group.
     groups: BTreeMap<i64, Vec<GroupedRecord>>,
 }
 
-/// An item of [`Dropped::sorted`] in a third of its size.
+/// A [`SortedRecord`] in less than a third of its size.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(C, packed)]
 struct GroupedRecord {
@@ -76,10 +87,10 @@ impl Dropped {
     /// to which [`Dropped::keys`] is then complete, or `None` if it has all.
     pub fn advance(&mut self, from: Revision, count: usize) -> Option<Revision> {
         loop {
-            let passed = self.sorted.partition_point(|(key, _)| key.revision < from);
-            for (_, bytes) in self.sorted.drain(..passed).take(self.taken) {
+            let passed = self.sorted.partition_point(|record| record.key.revision < from);
+            for record in self.sorted.drain(..passed).take(self.taken) {
                 self.taken -= 1;
-                self.taken_bytes -= bytes;
+                self.taken_bytes -= record.cost_bytes;
             }
             if self.sorted.len() >= count {
                 return self.groups.first_key_value().map(|(main, _)| Revision::first_of(*main));
@@ -92,26 +103,31 @@ impl Dropped {
     fn sort_next_group(&mut self) -> Option<()> {
         let (first_main, mut group) = self.groups.pop_first()?;
         group.sort_unstable();
-        self.sorted.extend(group.into_iter().map(|GroupedRecord { main_offset, sub, tombstone, length_units }| {
-            let revision = Revision { main: first_main + i64::from(main_offset), sub };
-            (RecordKey { revision, tombstone }, usize::from(length_units) * LENGTH_UNIT_BYTES)
-        }));
+        let mut previous_main = first_main;
+        for GroupedRecord { main_offset, sub, tombstone, length_units } in group {
+            let main = first_main + i64::from(main_offset);
+            let value_len = usize::from(length_units) * LENGTH_UNIT_BYTES;
+            let is_near = main - std::mem::replace(&mut previous_main, main) <= NEAR_REVISIONS_MAX;
+            let cost_bytes = if is_near { value_len } else { value_len.max(READ_COST_BYTES) };
+            let key = RecordKey { revision: Revision { main, sub }, tombstone };
+            self.sorted.push_back(SortedRecord { key, value_len, cost_bytes });
+        }
         Some(())
     }
 
     /// The next records, in order.
     pub fn keys(&self) -> impl Iterator<Item = RecordKey> {
-        self.sorted.iter().map(|(key, _)| *key)
+        self.sorted.iter().map(|record| record.key)
     }
 
-    /// The records within the next `bytes_max` that this function has not returned yet, with about the lengths of their values.
+    /// Of the next records that cost `bytes_max`, those that this function has not returned yet, with about the lengths of their values.
     pub fn take_upcoming(&mut self, bytes_max: usize) -> impl Iterator<Item = (RecordKey, usize)> {
         let first = self.taken;
         while self.taken_bytes < bytes_max && (self.taken < self.sorted.len() || self.sort_next_group().is_some()) {
-            self.taken_bytes += self.sorted[self.taken].1;
+            self.taken_bytes += self.sorted[self.taken].cost_bytes;
             self.taken += 1;
         }
-        self.sorted.range(first..self.taken).copied()
+        self.sorted.range(first..self.taken).map(|record| (record.key, record.value_len))
     }
 }
 
