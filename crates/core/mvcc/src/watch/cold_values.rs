@@ -2,6 +2,9 @@
 //!
 //! The thread of a hub also serves calls, so it must not wait for the device once for each event. It lets another thread load
 //! such values before it publishes their batch. That only saves time: [`Hub::publish`] reads whatever is still missing.
+//!
+//! All watchers of the hub wait meanwhile, which would take too long for a large revision, such as the end of a lease with many keys.
+//! If its values are cold, its events stay in the store, and are read while they are sent ([`super::StoredEvents`]).
 
 use super::hub::Hub;
 use super::publish::Hit;
@@ -14,6 +17,7 @@ use crate::view::View;
 const BYTES_MAX: usize = 8 << 20;
 /// What a small value takes there.
 const LEAF_BYTES_MIN: usize = 4096;
+const LARGE_REVISION_EVENTS_MIN: usize = if cfg!(test) { 4 } else { 128 };
 
 /// See the module documentation.
 #[derive(Default)]
@@ -41,31 +45,47 @@ impl ColdValues {
         }
     }
 
-    fn prefetch(&self) {
+    pub(super) fn prefetch(&self) {
         self.records.iter().for_each(|(file, records)| file.prefetch(records.iter().copied()));
     }
 
-    fn add<'a>(&mut self, events: impl Iterator<Item = &'a Event>, view: &View) {
-        let first_unwritten = view.layers.first_unwritten();
+    /// Takes all values from the first cold one on. Asking for a cold value starts its read, which takes this thread's time too.
+    pub(super) fn add<'a>(&mut self, events: impl Iterator<Item = &'a Event>, view: &View) {
         let mut cold = Vec::new();
-        for event in events.filter(|event| !event.is_create()) {
+        for (key, value_len) in previous_records(events, view) {
             if self.bytes >= BYTES_MAX {
                 break;
             }
-            let previous = view.index.meta_at(&event.kv.key, event.revision.main - 1);
-            let Some(meta) = previous.filter(|meta| first_unwritten.is_none_or(|first| meta.revision < first)) else {
-                continue;
-            };
-            self.bytes += meta.value_len().max(LEAF_BYTES_MIN);
-            let key = RecordKey { revision: meta.revision, tombstone: false };
-            if view.layers.file.would_wait_for(key) {
-                cold.push((key, meta.value_len()));
+            self.bytes += value_len.max(LEAF_BYTES_MIN);
+            if !self.is_empty() || !cold.is_empty() || view.layers.file.would_wait_for(key) {
+                cold.push((key, value_len));
             }
         }
         if !cold.is_empty() {
             self.records.push((view.layers.file.clone(), cold));
         }
     }
+}
+
+/// The previous values of these events that are in the file, with their lengths.
+pub(super) fn previous_records<'a>(
+    events: impl Iterator<Item = &'a Event>,
+    view: &View,
+) -> impl Iterator<Item = (RecordKey, usize)> {
+    let first_unwritten = view.layers.first_unwritten();
+    let previous = |event: &Event| view.index.meta_at(&event.kv.key, event.revision.main - 1);
+    let written = events
+        .filter(|event| !event.is_create())
+        .filter_map(previous)
+        .filter(move |meta| first_unwritten.is_none_or(|first| meta.revision < first));
+    written.map(|meta| (RecordKey { revision: meta.revision, tombstone: false }, meta.value_len()))
+}
+
+/// Whether many of these events, which are in revision order, have this main revision.
+pub(super) fn is_large_revision(events: &[Event], main: i64) -> bool {
+    let first = || events.partition_point(|event| event.revision.main < main);
+    events.len() >= LARGE_REVISION_EVENTS_MIN
+        && events.get(first() + LARGE_REVISION_EVENTS_MIN - 1).is_some_and(|event| event.revision.main == main)
 }
 
 impl Hub {
@@ -79,7 +99,8 @@ impl Hub {
             self.watchers.synced.find_all(&event.kv.key, &mut found);
             found.drain(..).any(|number| self.wants_previous(number, event))
         };
-        cold.add(batch.events.iter().filter(is_wanted), &batch.view);
+        let of_small_revisions = batch.events.iter().filter(|it| !is_large_revision(&batch.events, it.revision.main));
+        cold.add(of_small_revisions.filter(is_wanted), &batch.view);
     }
 
     /// A slice of history is read on the hub's thread. So its previous values can only be fetched together.
@@ -88,7 +109,7 @@ impl Hub {
         let mut is_new = vec![true; events.len()];
         let numbers = wanted.map(|(_, number)| *number as usize).filter(|number| std::mem::take(&mut is_new[*number]));
         let mut cold = ColdValues::default();
-        cold.add(numbers.map(|number| &events[number]), view);
+        cold.add(numbers.map(|number| &events[number]).filter(|it| !is_large_revision(events, it.revision.main)), view);
         cold.prefetch();
     }
 

@@ -7,6 +7,7 @@ use prost::Message;
 use prost::encoding::{encode_varint, encoded_len_varint};
 use proto::mvccpb::KeyValue;
 
+use super::cold_values::{is_large_revision, previous_records};
 use super::publish::Hit;
 use crate::event::{Event, EventKind};
 use crate::record;
@@ -77,6 +78,16 @@ impl<'a> EventEncoder<'a> {
             *known = encoded_len(event, true, self.view);
         }
         *known
+    }
+
+    /// Whether these events belong to a large revision, and reading their previous values would wait for the device.
+    pub(super) fn is_large_and_cold(&self, hits: &[Hit]) -> bool {
+        if !hits.first().is_some_and(|(_, first)| is_large_revision(self.events, self.event(*first).revision.main)) {
+            return false;
+        }
+        let is_new = |number: &u32| self.with_prev.get(*number as usize).is_none_or(Option::is_none);
+        let events = hits.iter().map(|(_, number)| *number).filter(is_new).map(|number| self.event(number));
+        previous_records(events, self.view).any(|(key, _)| self.view.layers.file.would_wait_for(key))
     }
 
     /// One event as a field of `WatchResponse`. Fails only if a previous value cannot be read from disk.

@@ -10,6 +10,8 @@ use crate::view::View;
 
 /// The most index entries that a slice visits to find the changes of its target.
 const VISITED_KEYS_MAX: usize = if cfg!(test) { 6 } else { 1 << 14 };
+/// Small values can share their leaves with large ones. A slice reads at most so many times its size.
+const LEAF_BYTES_PER_SLICE_BYTE: usize = 4;
 
 /// A part of the history.
 pub(super) struct HistorySlice {
@@ -43,14 +45,15 @@ impl HistorySlice {
     }
 
     pub fn of_all_keys(view: &View, from: i64, bytes_max: usize, config: &HubConfig) -> crate::Result<HistorySlice> {
-        let (events, to) = take_slice(view.events(from)?, from, view.revision(), bytes_max, config)?;
+        let (events, to) =
+            take_slice(view.events(from)?.map(|event| Ok((event?, 0))), from, view.revision(), bytes_max, config)?;
         Ok(HistorySlice { from, events, to, target: None })
     }
 }
 
-/// `source` has the events of the revisions `from..=end`. Returns the first of them, and the last revision that they cover.
+/// `source` has the events of the revisions `from..=end`, with the bytes of leaves that were read only for them. Returns the first of them, and the last revision that they cover.
 fn take_slice(
-    source: impl Iterator<Item = crate::Result<Event>>,
+    source: impl Iterator<Item = crate::Result<(Event, usize)>>,
     from: i64,
     end: i64,
     bytes_max: usize,
@@ -59,7 +62,7 @@ fn take_slice(
     let (mut events, mut bytes, mut revisions, mut to) = (Vec::new(), 0, 0, from - 1);
     let mut revision_start = 0;
     for event in source {
-        let event: Event = event?;
+        let (event, leaves_bytes) = event?;
         let revision = event.revision.main;
         if revision != to {
             if revisions == config.slice_revisions || bytes >= bytes_max {
@@ -71,7 +74,7 @@ fn take_slice(
             events.truncate(revision_start);
             return Ok((events, revision - 1));
         }
-        bytes += event.kv.key.len() + event.record.len();
+        bytes += (event.kv.key.len() + event.record.len()).max(leaves_bytes / LEAF_BYTES_PER_SLICE_BYTE);
         events.push(event);
     }
     Ok((events, end))

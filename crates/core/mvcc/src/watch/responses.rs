@@ -22,7 +22,7 @@ pub(super) struct ResponseBuilder<'a> {
 
 impl ResponseBuilder<'_> {
     /// Adds responses with these events in this order, as far as the stream has memory for them. A large revision that
-    /// does not fit is added too, but stays in the store. Returns the number of events that were added.
+    /// does not fit, or whose previous values are cold, is added too, but stays in the store. Returns the number of events that were added.
     pub(super) fn build(
         &mut self,
         share: &[Hit],
@@ -39,6 +39,12 @@ impl ResponseBuilder<'_> {
             if !stream.make_room(total_len, self.config) {
                 self.hold(&share[start..end], len, encoder)?;
                 return Ok(if bytes > self.config.small_bytes { end + self.store(hits, encoder) } else { end });
+            }
+            if self.watcher.prev_kv && encoder.is_large_and_cold(hits) {
+                self.hold(&share[start..end], len, encoder)?;
+                end += self.store(hits, encoder);
+                (start, len, total_len) = (end, 0, total_len - bytes);
+                continue;
             }
             // A client that can receive each of two revisions may refuse both in one response.
             if len + bytes > self.config.response_bytes {

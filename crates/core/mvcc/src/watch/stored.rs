@@ -2,7 +2,8 @@
 
 use bytes::{Bytes, BytesMut};
 
-use super::encode::encode;
+use super::cold_values::ColdValues;
+use super::encode::{encode, encoded_len};
 use super::response::{Events, ResponseKind, StreamResponse};
 use super::responses::FRAGMENT_FLAG;
 use super::watcher::Watcher;
@@ -61,16 +62,24 @@ impl StoredEvents {
             what: format!("revision {main} is not what the index says"),
         };
         let mut events = EventScan::new(view.clone(), self.rest.first);
-        while self.rest.count > 0 && out.len() < bytes_min {
+        let (mut taken, mut taken_len) = (Vec::new(), 0);
+        while taken.len() < self.rest.count && taken_len < bytes_min {
             let event =
                 events.next().transpose()?.filter(|event| event.revision.main == main).ok_or_else(unexpected)?;
             self.rest.first.sub = event.revision.sub + 1;
             let is_filtered = if event.kind == EventKind::Put { self.no_put } else { self.no_delete };
             if !is_filtered && self.target.contains(&event.kv.key) {
-                encode(&event, self.prev_kv, view, &mut out)?;
-                self.rest.count -= 1;
+                taken_len += encoded_len(&event, self.prev_kv, view);
+                taken.push(event);
             }
         }
+        if self.prev_kv {
+            let mut cold = ColdValues::default();
+            cold.add(taken.iter(), view);
+            cold.prefetch();
+        }
+        taken.iter().try_for_each(|event| encode(event, self.prev_kv, view, &mut out))?;
+        self.rest.count -= taken.len();
         let left = self.rest.bytes.checked_sub(out.len()).filter(|left| (*left == 0) == self.is_empty());
         self.rest.bytes = left.ok_or_else(unexpected)?;
         Ok(out.freeze())

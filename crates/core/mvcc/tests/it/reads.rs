@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use disk::MemDisk;
 use mvcc::watch::{ColdValues, Hub, HubConfig, Router, StreamId};
-use mvcc::{EntryId, HashRule, Options, RangeQuery, SortTarget, Store, SweepProgress};
+use mvcc::{EntryId, EventBatch, HashRule, Options, RangeQuery, SortTarget, Store, SweepProgress};
 use proto::etcdserverpb::WatchCreateRequest;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
@@ -95,6 +95,15 @@ impl Filled {
         self.store.image().range(&query).unwrap().next_fields(usize::MAX).unwrap().len()
     }
 
+    /// Deletes the first keys in one revision.
+    fn delete_cold_keys(&mut self, count: u64) -> Arc<EventBatch> {
+        let mut txn = self.store.begin(self.next_entry());
+        txn.delete_range(&key(0), &key(count), &mut |_| {});
+        txn.commit();
+        self.disk.empty_cache();
+        self.store.publish().unwrap()
+    }
+
     /// A hub whose one watcher wants all events from this revision on, with their previous values.
     fn watch_previous(&self, start_revision: i64) -> (Hub, StreamId) {
         let view = self.store.reader().view();
@@ -160,11 +169,7 @@ fn a_sweep_waits_for_the_device_only_at_branches() {
 fn a_hub_leaves_the_wait_for_previous_values_to_another_thread() {
     let mut filled = Filled::new();
     let (mut hub, stream) = filled.watch_previous(0);
-    let mut txn = filled.store.begin(filled.next_entry());
-    txn.delete_range(&key(0), &key(100), &mut |_| {});
-    txn.commit();
-    let batch = filled.store.publish().unwrap();
-    filled.disk.empty_cache();
+    let batch = filled.delete_cold_keys(100);
     let mut cold = ColdValues::default();
     // The root was not used since the commit.
     assert!(filled.waits_of(|_| hub.find_cold_values(&batch, &mut cold)) <= 1);
@@ -172,6 +177,48 @@ fn a_hub_leaves_the_wait_for_previous_values_to_another_thread() {
     assert!(waits < 20, "the values must be fetched together, but there were {waits} waits");
     assert_eq!(filled.waits_of(|_| hub.publish(&batch).unwrap()), 0);
     assert_eq!(take_events(&mut hub, stream), 100);
+}
+
+#[test]
+fn a_large_revision_with_cold_values_holds_up_no_other_watcher() {
+    let mut filled = Filled::new();
+    let (mut hub, stream) = filled.watch_previous(0);
+    let batch = filled.delete_cold_keys(500);
+    let mut cold = ColdValues::default();
+    hub.find_cold_values(&batch, &mut cold);
+    assert!(cold.is_empty());
+    assert!(filled.waits_of(|_| hub.publish(&batch).unwrap()) <= 1);
+    let response = std::iter::from_fn(|| hub.next_response(stream)).last().unwrap();
+    let mut events = Vec::new();
+    let waits = filled.waits_of(|_| events = response.to_message().events);
+    assert!(waits < 50, "the values must be fetched together, but there were {waits} waits");
+    let previous = Vec::from_iter(events.into_iter().map(|event| event.prev_kv));
+    let expected = (0..500).map(|number| batch.view.get_kv(&key(number), batch.last_revision() - 1).unwrap());
+    assert!(previous.iter().all(Option::is_some) && previous == Vec::from_iter(expected));
+}
+
+#[test]
+fn a_slice_of_history_ends_before_it_has_read_many_large_neighbours() {
+    let mut filled = Filled::new();
+    for _ in 0..400 {
+        let mut txn = filled.store.begin(filled.next_entry());
+        txn.put(b"/small", b"", 0);
+        txn.put(b"/large", &[0; 60_000], 0);
+        txn.commit();
+    }
+    filled.commit();
+    let view = filled.store.reader().view();
+    let mut hub = Hub::new(&view, HubConfig::default(), Router::default().add_route());
+    let stream = hub.open_stream(Duration::ZERO, Duration::from_secs(600));
+    let request = WatchCreateRequest { key: "/small".into(), start_revision: 1, ..Default::default() };
+    hub.create(stream, &request, view.revision());
+    let mut events = 0;
+    while hub.needs_sync() {
+        let (_, bytes) = filled.reads_of(|_| hub.sync(&view).unwrap());
+        assert!(bytes < 9 << 20, "{bytes}");
+        events += take_events(&mut hub, stream);
+    }
+    assert_eq!(events, 400);
 }
 
 #[test]
@@ -183,7 +230,7 @@ fn a_watcher_that_resumes_fetches_previous_values_together() {
     filled.disk.empty_cache();
     let waits = filled.waits_of(|filled| hub.sync(&filled.store.reader().view()).unwrap());
     assert_eq!(take_events(&mut hub, stream), 100);
-    // The events themselves take 50 leaves, which the kernel would read ahead.
+    // Each of the 50 leaves of the events themselves has a second page.
     assert!(waits < 120, "{waits}");
 }
 

@@ -9,8 +9,9 @@ use bytes::Bytes;
 use disk::MemDisk;
 use prost::Message;
 use proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
+use testkit::events::happened_if;
 
-use crate::watch::{Hub, HubConfig, Quiet, ResponseKind, Router, StreamId};
+use crate::watch::{ColdValues, Hub, HubConfig, Quiet, ResponseKind, Router, StreamId};
 use crate::{EntryId, EventBatch, Options, Store, View};
 
 /// One change of a transaction.
@@ -23,6 +24,7 @@ pub(super) enum Op {
 pub(super) struct Fixture {
     pub(super) store: Store,
     pub(super) hub: Hub,
+    disk: MemDisk,
     router: Router,
     /// Published batches that the router has not seen yet.
     pub(super) unrouted_batches: VecDeque<Arc<EventBatch>>,
@@ -33,10 +35,19 @@ pub(super) struct Fixture {
 
 impl Fixture {
     pub(super) fn new(config: HubConfig) -> Fixture {
-        let store = Store::open(Arc::new(MemDisk::new(1)), Path::new("/db"), Options::default()).unwrap();
+        let (disk, options) = (MemDisk::new(1), Options { cache_bytes: 0, ..Options::default() });
+        let store = Store::open(Arc::new(disk.clone()), Path::new("/db"), options).unwrap();
         let router = Router::default();
         let hub = Hub::new(&store.reader().view(), config, router.add_route());
-        Fixture { store, hub, router, unrouted_batches: VecDeque::new(), pending_batches: VecDeque::new(), index: 0 }
+        Fixture {
+            store,
+            hub,
+            disk,
+            router,
+            unrouted_batches: VecDeque::new(),
+            pending_batches: VecDeque::new(),
+            index: 0,
+        }
     }
 
     pub(super) fn view(&self) -> View {
@@ -82,6 +93,14 @@ impl Fixture {
         self.route();
     }
 
+    /// Afterwards, only the device has the records.
+    pub(super) fn commit_and_evict(&mut self) {
+        if let Some(job) = self.store.seal(u64::MAX) {
+            self.store.committed(job.run().unwrap());
+        }
+        self.disk.empty_cache();
+    }
+
     pub(super) fn route(&mut self) {
         for batch in self.unrouted_batches.drain(..) {
             let mut deliveries = Vec::new();
@@ -106,6 +125,10 @@ impl Fixture {
     /// Feeds the held batches to the hub.
     pub(super) fn feed(&mut self) {
         while let Some((quiet, batch)) = self.pending_batches.pop_front() {
+            let mut cold = ColdValues::default();
+            self.hub.find_cold_values(&batch, &mut cold);
+            happened_if(!cold.is_empty(), "cold value");
+            cold.load();
             self.hub.skip(quiet);
             self.hub.publish(&batch).unwrap();
         }

@@ -59,7 +59,15 @@ fn watchers_are_told_everything_once_and_in_order() {
         }
         run.finish();
     }
-    events.require(&["event", "compacted watcher", "cancellation", "progress", "fragment", "watcher behind"]);
+    events.require(&[
+        "event",
+        "compacted watcher",
+        "cancellation",
+        "progress",
+        "fragment",
+        "watcher behind",
+        "cold value",
+    ]);
 }
 
 impl Run {
@@ -86,7 +94,8 @@ impl Run {
 
     fn step(&mut self) {
         match self.rng.random_range(0..100) {
-            0..35 => self.change(),
+            0..32 => self.change(),
+            32..35 => self.fixture.commit_and_evict(),
             35..43 => self.fixture.publish(),
             43..47 => {
                 let batch = self.fixture.store.publish();
