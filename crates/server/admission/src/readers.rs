@@ -9,7 +9,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// Half of the processors stay free for small calls and for other members.
+/// One kind of large work leaves half of the processors to small calls and to other members.
 const PROCESSORS_PER_THREAD: usize = 2;
 const THREADS_MAX: usize = 32;
 const JOBS_MAX: usize = 1 << 16;
@@ -31,13 +31,13 @@ pub struct BulkReaders {
 pub struct OpenRange(Arc<()>);
 
 impl BulkReaders {
-    pub fn start(processors: usize) -> io::Result<BulkReaders> {
+    pub fn start(name: &str, processors: usize) -> io::Result<BulkReaders> {
         let threads = (processors / PROCESSORS_PER_THREAD).clamp(1, THREADS_MAX);
         let readers =
             BulkReaders { jobs: Arc::new(FairQueue::new(JOBS_MAX)), threads, open_range: OpenRange::default() };
         for _ in 0..threads {
             let jobs = readers.jobs.clone();
-            spawn("bulk-reader", move || {
+            spawn(name, move || {
                 while let Some(job) = jobs.next() {
                     // A panic is logged, and ends only its request.
                     let _panic = catch_unwind(AssertUnwindSafe(job));

@@ -13,6 +13,9 @@ use state::StateView;
 pub const INLINE_KEYS_MAX: usize = 1000;
 /// The size up to which a response is read on the client thread, and sent in one piece.
 pub const INLINE_BYTES_MAX: usize = 256 << 10;
+/// A job that visits no more keys, and reads no more values, takes a few milliseconds, like a batch of a list.
+const SHORT_SCAN_KEYS_MAX: usize = 20_000;
+const SHORT_SCAN_BYTES_MAX: usize = 8 << 20;
 
 impl Origin<'_> {
     /// Waits or refuses if the budget is used up.
@@ -45,6 +48,12 @@ impl Origin<'_> {
 pub fn keys_returned(keys: &Image, query: &RangeQuery) -> usize {
     let limit = if query.limit > 0 { query.limit } else { i64::MAX };
     if query.count_only { 0 } else { keys.count(&query.key, &query.range_end).min(limit) as usize }
+}
+
+/// Whether a job that visits so many keys belongs to the scanners.
+pub fn is_long_scan(keys: &Image, visited: usize, reads_values: bool) -> bool {
+    visited > SHORT_SCAN_KEYS_MAX
+        || reads_values && average_record_bytes(keys).saturating_mul(visited) > SHORT_SCAN_BYTES_MAX
 }
 
 /// The average size of a key with its value in the whole store.

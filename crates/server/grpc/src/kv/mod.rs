@@ -110,13 +110,16 @@ impl KvService {
         } else {
             let mut visited = 0;
             KvRequest::Txn(request).for_each_range(&mut |key, end| visited += view.kv().count(key, end) as usize);
+            let overload = &self.handle.shared.sharing.overload;
+            let threads =
+                if budget::is_long_scan(view.kv(), visited, true) { &overload.scanners } else { &overload.readers };
             let view = view.clone();
             let request = request.clone();
             let read = move || kv::read_txn_within(view.kv(), &request, release, UNDEFERRED_BYTES_MAX);
             // A few keys must not wait behind large ranges. They don't belong on the client thread either, because each
             // compare may read a large value.
             if visited > INLINE_KEYS_MAX {
-                self.handle.shared.sharing.overload.scanners.run(&origin.caller(), read).await?
+                threads.run(&origin.caller(), read).await?
             } else {
                 on_reader_thread(read).await?
             }

@@ -8,7 +8,7 @@ use crate::large::{Batches, Part, Size};
 use member::failure::Failure;
 use member::handle::MemberHandle;
 use memory_budget::{Account, Charge, SMALL_BYTES};
-use mvcc::{Image, KeysOnly, Range, RangeQuery, SortTarget, View};
+use mvcc::{Image, Range, RangeQuery, SortTarget, View};
 use proto::etcdserverpb::{RangeRequest, ResponseHeader};
 use state::{StateView, kv};
 use std::time::Instant;
@@ -16,6 +16,8 @@ use telemetry::metrics::Op;
 
 /// Ranges with at most this many keys are always opened on the client thread.
 const FEW_KEYS: usize = 16;
+/// See [`reserve_for_sort`].
+const HELD_PER_RETURNED: usize = 16;
 /// The most bytes of a response before its keys: the prefix, the length of a part, and the header.
 pub const HEAD_BYTES_MAX: usize = 64;
 /// The same after them: `more` and `count`.
@@ -86,28 +88,29 @@ fn is_small(keys: &Image, query: &RangeQuery) -> bool {
     }
     // To count the keys of an earlier revision, the index visits those that were created or deleted since.
     let is_counted_at_once = query.revision <= 0 || query.revision >= keys.revision();
-    let visited = if is_counted_at_once && !query.visits_all_keys() {
-        budget::keys_returned(keys, query)
-    } else {
-        keys.count(&query.key, &query.range_end) as usize
-    };
-    // Otherwise the size of the response tells how much is read.
-    let reads_hidden_values = query.sort_target == SortTarget::Value || query.keys_only == KeysOnly::FromRecords;
-    let hidden_bytes = if reads_hidden_values && visited > FEW_KEYS && !query.count_only {
-        budget::average_record_bytes(keys).saturating_mul(visited)
-    } else {
-        0
-    };
-    visited <= INLINE_KEYS_MAX && hidden_bytes <= INLINE_BYTES_MAX
+    let returned = budget::keys_returned(keys, query);
+    let visits_returned_keys = is_counted_at_once && !query.visits_all_keys();
+    let visited = if visits_returned_keys { returned } else { keys.count(&query.key, &query.range_end) as usize };
+    let read = if query.count_only || query.sort_target != SortTarget::Value { returned } else { visited };
+    // Even small values cost that much if they share their leaves with large ones.
+    let read_bytes = if read > FEW_KEYS { budget::average_record_bytes(keys).saturating_mul(read) } else { 0 };
+    visited <= INLINE_KEYS_MAX && read_bytes <= INLINE_BYTES_MAX
 }
 
-/// A sort by value that returns many of its keys reads each value once only if it can keep them all. This reserves that memory if
-/// there is plenty. Without it, the sort reads the values again for the response.
+/// Whether opening a range takes so long that the batches of other reads must not wait for it.
+fn is_long_scan(keys: &Image, query: &RangeQuery) -> bool {
+    let count = || keys.count(&query.key, &query.range_end) as usize;
+    query.visits_all_keys() && budget::is_long_scan(keys, count(), query.sort_target == SortTarget::Value)
+}
+
+/// A sort by value reads nearly every value only once if it can hold many more than it returns. This reserves that memory if there
+/// is plenty. Without it, the sort reads the values again.
 fn reserve_for_sort(keys: &Image, query: &mut RangeQuery, account: &Account) -> Charge {
     let mut memory = account.response();
-    let few_keys = || INLINE_KEYS_MAX.min(keys.count(&query.key, &query.range_end) as usize / 8);
-    if query.sort_target == SortTarget::Value && budget::keys_returned(keys, query) > few_keys() {
-        let bytes = keys.sort_memory_bytes(query);
+    if query.sort_target == SortTarget::Value {
+        let count = (keys.count(&query.key, &query.range_end) as usize).max(1);
+        let held = count.min(budget::keys_returned(keys, query).saturating_mul(HELD_PER_RETURNED));
+        let bytes = keys.sort_memory_bytes(query).div_ceil(count) * held;
         query.sort_memory_bytes = if memory.try_set_ahead(bytes) { bytes } else { 0 };
     }
     memory
@@ -147,12 +150,11 @@ async fn open_large(
     let caller = origin.caller();
     loop {
         let mut query = kv::query(request, handle.shared.identity.version);
-        let visits_all_keys = query.visits_all_keys();
         let mut memory = waits.exclude(origin.reserve(size.memory(&query))).await?;
         let view = handle.view();
         credentials.range(handle, &view, &request.key, &request.range_end).await?;
         let began = Instant::now();
-        let keys = view.kv().clone();
+        let (keys, is_long_scan) = (view.kv().clone(), is_long_scan(view.kv(), &query));
         let shared = handle.shared.clone();
         let owner = caller.clone();
         let open = move || {
@@ -176,7 +178,7 @@ async fn open_large(
             Ok(Attempt::Opened(Keys::Large(batches), found))
         };
         let overload = &handle.shared.sharing.overload;
-        let attempt = if visits_all_keys { &overload.scanners } else { &overload.readers }.run(&caller, open).await?;
+        let attempt = if is_long_scan { &overload.scanners } else { &overload.readers }.run(&caller, open).await?;
         let outcome = conclude(handle, &view, began, attempt)?;
         size = outcome.as_ref().map_or_else(|size| *size, |opened| opened.found.size);
         check_length(size.bytes)?;
@@ -226,6 +228,8 @@ mod tests {
         assert!(is_small(first.clone()) && is_small(RangeQuery { count_only: true, ..all.clone() }));
         assert!(!is_small(all));
         assert!(!is_small(RangeQuery { sort_target: SortTarget::Mod, ..first.clone() }));
-        assert!(!is_small(RangeQuery { min_mod_revision: 2, ..first }));
+        assert!(!is_small(RangeQuery { min_mod_revision: 2, ..first.clone() }));
+        let next_waiter = RangeQuery { sort_target: SortTarget::Create, ..first };
+        assert!(!is_long_scan(store.image(), &next_waiter), "a lock's waiters must not queue behind large sorts");
     }
 }
