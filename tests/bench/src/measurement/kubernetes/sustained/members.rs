@@ -17,10 +17,7 @@ const PROGRESS_INTERVAL_MAX: Duration = Duration::from_secs(5);
 /// If compactions are frequent, the notifications must be too.
 const PROGRESS_INTERVALS_PER_COMPACTION: u32 = 10;
 /// Settings of both servers for a large store with many writes.
-const FLAGS: [&str; 5] = [
-    // By default, the pauses alone take 10 s for each million revisions.
-    "--compaction-batch-limit=5000",
-    "--compaction-sleep-interval=5ms",
+const FLAGS: [&str; 3] = [
     // By default, a member takes a snapshot each second, and a follower that was away for two seconds needs the whole database.
     "--snapshot-count=100000",
     "--snapshot-catchup-entries=100000",
@@ -28,11 +25,14 @@ const FLAGS: [&str; 5] = [
     "--log-level=error",
 ];
 /// Further settings of etcd.
-const ETCD_FLAGS: [&str; 3] = [
+const ETCD_FLAGS: [&str; 5] = [
     "--backend-bbolt-freelist-type=map",
     // These two are the defaults. A commit holds up the writes, so larger batches cost latency.
     "--backend-batch-interval=100ms",
     "--backend-batch-limit=10000",
+    // By default, the pauses alone take 10 s for each million revisions.
+    "--compaction-batch-limit=5000",
+    "--compaction-sleep-interval=5ms",
 ];
 /// A large file is freed in such steps, since freeing it at once stalls a disk that discards.
 const FREED_BYTES_PER_STEP: u64 = 32 << 20;
