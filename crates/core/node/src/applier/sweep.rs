@@ -6,11 +6,13 @@ use std::time::Duration;
 use super::step_size::StepSize;
 use super::{Applier, ApplierError, ApplierOptions};
 
-/// The usual number of records in a slice. Entries wait while a slice runs; a thousand records take milliseconds.
-/// [`StepSize`] ends a slice of large records earlier.
-const SLICE_RECORDS: usize = 100;
+/// The records of a slice that is not late. Entries wait while a slice runs; a thousand records take milliseconds.
+const SLICE_RECORDS_MAX: u128 = 100;
+const SLICE_RECORDS_MIN: u128 = 2;
+/// [`StepSize`] ends a slice of large records early, which must not cost a long pause. So a slow sweep has small slices.
+const PAUSE_MAX: Duration = Duration::from_millis(1);
 /// A slice that comes late makes up for so many pauses at most.
-const LATE_PAUSES_MAX: usize = 10;
+const MISSED_PAUSES_MAX: u128 = 9;
 /// How often a sweep looks whether its deletions are sealed. A long pause between its batches must not add to that wait.
 const SEAL_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -33,11 +35,12 @@ impl ApplierOptions {
     /// The records of a slice that begins so much after it was due, and the pause after it. Each configured batch and its pause
     /// are divided into slices. On a busy member they come late, and grow so that the sweep keeps its rate.
     fn slice(&self, delay: Duration) -> (usize, Duration) {
-        let slices = self.compaction_batch_limit.div_ceil(SLICE_RECORDS).max(1);
-        let pause = self.compaction_sleep / u32::try_from(slices).unwrap_or(u32::MAX);
-        let missed = usize::try_from(delay.as_nanos() / pause.as_nanos().max(1)).unwrap_or(usize::MAX);
-        let joined = missed.saturating_add(1).min(slices).min(LATE_PAUSES_MAX);
-        (self.compaction_batch_limit / slices * joined, pause)
+        let (batch, sleep) = (self.compaction_batch_limit.max(1), self.compaction_sleep);
+        let within_pause = (PAUSE_MAX.as_nanos() * batch as u128).checked_div(sleep.as_nanos()).unwrap_or(u128::MAX);
+        let records = (within_pause.clamp(SLICE_RECORDS_MIN, SLICE_RECORDS_MAX) as usize).min(batch);
+        let pause = sleep.mul_f64(records as f64 / batch as f64);
+        let missed = delay.as_nanos().checked_div(pause.as_nanos()).unwrap_or(0).min(MISSED_PAUSES_MAX) as usize;
+        (batch.min(records * (1 + missed)), pause)
     }
 }
 

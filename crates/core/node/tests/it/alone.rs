@@ -244,12 +244,12 @@ fn a_sweep_keeps_to_the_configured_pace() {
         member.put("k", "v", 0).unwrap();
     }
     member.compact(member.revision(), false);
-    // A batch is divided into slices of 100 records, and so is its pause. The member's clock is simulated.
+    // A batch and its pause are divided into slices, of which the first ones search the index. The member's clock is simulated.
     let swept_after = |millis| {
         member.wait(Duration::from_millis(millis));
         swept.load(Ordering::Relaxed)
     };
-    assert_eq!([500, 1000, 1000].map(swept_after), [100, 200, 250]);
+    assert_eq!([500, 1000, 1000, 1000].map(swept_after), [28, 128, 228, 250]);
 }
 
 #[test]
