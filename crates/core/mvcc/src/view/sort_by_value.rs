@@ -16,6 +16,8 @@ use crate::view::image::Image;
 
 /// The memory of a sort for which nobody has reserved more.
 const MEMORY_BYTES_MIN: usize = if cfg!(test) { 2 << 10 } else { 2 << 20 };
+/// If the limit is at most this part of a run, it is cheaper to read the returned values again than to keep all.
+const SELECTED_SHARE_DIVISOR: usize = 8;
 /// An upper bound for what a record in memory takes beside its key and value.
 pub const SORTED_RECORD_OVERHEAD_BYTES: usize = 192;
 
@@ -70,29 +72,61 @@ impl<'a> ValueSorter<'a> {
         Ok((self.runs.into_iter().flatten().map(|candidate| candidate.entry).collect(), records.unwrap_or_default()))
     }
 
-    /// Makes a run of the unsorted candidates, and returns their records.
+    /// Makes a run of the unsorted candidates, and returns their records if it has kept them.
     fn sort_run(&mut self) -> Result<HeldRecords> {
         let candidates = std::mem::take(&mut self.unsorted);
         let mut positions = Vec::from_iter(0..candidates.len());
         positions.sort_unstable_by_key(|position| candidates[*position].revision);
-        // Copies, because a record would keep its whole page in memory.
-        let (mut all, mut lens) = (Vec::with_capacity(std::mem::take(&mut self.unsorted_bytes)), Vec::new());
-        let mut lookup = bolt::SequentialLookup::uncached();
-        for position in &positions {
-            let record = self.image.record_sequential(candidates[*position].revision, &mut lookup)?;
-            all.extend_from_slice(&record);
-            lens.push(record.len());
-        }
-        let mut all = Bytes::from(all);
-        let split = |(position, len): (&usize, usize)| (candidates[*position].revision, all.split_to(len));
-        let records = Vec::from_iter(positions.iter().zip(lens).map(split));
-        let rank = |(position, (_, record)): (usize, &(Revision, Bytes))| self.rank(record.clone(), position);
-        let mut ranks = positions.into_iter().zip(&records).map(rank).collect::<Result<Vec<Rank>>>()?;
-        ranks.sort_unstable();
+        let in_file_order = positions.into_iter().map(|position| (position, candidates[position].revision));
+        let bytes = std::mem::take(&mut self.unsorted_bytes);
+        let (ranks, records) = if self.limit <= candidates.len() / SELECTED_SHARE_DIVISOR {
+            (self.select_first(in_file_order)?, HeldRecords::new())
+        } else {
+            self.sort_all(in_file_order, bytes)?
+        };
         let run = Vec::from_iter(ranks.iter().take(self.limit).map(|rank| candidates[rank.position]));
         self.runs_len += run.len();
         self.runs.push(run);
         Ok(records)
+    }
+
+    /// Ranks the records at these positions and revisions, which take at most `bytes`.
+    fn sort_all(
+        &self,
+        in_file_order: impl Iterator<Item = (usize, Revision)>,
+        bytes: usize,
+    ) -> Result<(Vec<Rank>, HeldRecords)> {
+        // Copies, because a record would keep its whole page in memory.
+        let (mut all, mut lens, mut lookup) =
+            (Vec::with_capacity(bytes), Vec::new(), bolt::SequentialLookup::uncached());
+        for (position, revision) in in_file_order {
+            let record = self.image.record_sequential(revision, &mut lookup)?;
+            all.extend_from_slice(&record);
+            lens.push((position, revision, record.len()));
+        }
+        let (mut all, mut ranks, mut records) = (Bytes::from(all), Vec::new(), HeldRecords::new());
+        for (position, revision, len) in lens {
+            let record = all.split_to(len);
+            ranks.push(self.rank(record.clone(), position)?);
+            records.push((revision, record));
+        }
+        ranks.sort_unstable();
+        Ok((ranks, records))
+    }
+
+    /// Like [`ValueSorter::sort_all`], but copies only the values that are within the limit so far, and returns only those ranks.
+    fn select_first(&self, in_file_order: impl Iterator<Item = (usize, Revision)>) -> Result<Vec<Rank>> {
+        let (mut first, mut lookup) = (BinaryHeap::new(), bolt::SequentialLookup::uncached());
+        for (position, revision) in in_file_order {
+            let rank = self.rank(self.image.record_sequential(revision, &mut lookup)?, position)?;
+            if first.len() >= self.limit && first.peek().is_some_and(|last| rank < *last) {
+                first.pop();
+            }
+            if first.len() < self.limit {
+                first.push(Rank { value: Bytes::copy_from_slice(&rank.value), ..rank });
+            }
+        }
+        Ok(first.into_sorted_vec())
     }
 
     /// Leaves one run. A merge holds one record of each of its runs, so it takes as many as the memory allows, and at least two.
