@@ -164,15 +164,18 @@ impl WatchHub {
     pub async fn feed(self, mut feed: FeedEnd, key_watchers: KeyWatchers) {
         let installed = feed.installed();
         let mut epochs = self.shared.auth.guard.epochs();
-        let mut has_waited = false;
+        let mut has_delivered = false;
         loop {
             let (behind, tick) = {
                 let inner = self.lock();
                 (inner.hub.needs_sync(), inner.hub.next_tick())
             };
             let timeout = tick.map_or(IDLE, |at| at.saturating_sub(self.clock.now().monotonic));
-            // New batches arrive during each wait for the disk, and must not keep all other work from its turn.
-            let may_deliver = !(std::mem::take(&mut has_waited) && (behind || timeout.is_zero()));
+            if timeout.is_zero() {
+                self.tick();
+            }
+            // On a busy member there are always new batches, so they take turns with history.
+            let may_deliver = !(behind && has_delivered);
             tokio::select! {
                 biased;
                 () = installed.notified() => {
@@ -183,31 +186,32 @@ impl WatchHub {
                 }
                 // It errs if the member ends.
                 Ok(()) = epochs.changed() => self.wake_all(),
-                delivery = feed.next(), if may_deliver => match delivery {
-                    Some(delivery) => has_waited = self.deliver(delivery, &mut feed, &key_watchers).await,
-                    None => return,
-                },
-                _turn = self.shared.hubs.turn_for_history(), if behind => self.serve_history(),
+                delivery = feed.next(), if may_deliver => {
+                    let Some(delivery) = delivery else { return };
+                    self.deliver(delivery, &mut feed, &key_watchers).await;
+                    has_delivered = true;
+                }
+                _turn = self.shared.hubs.turn_for_history(), if behind => {
+                    self.serve_history();
+                    has_delivered = false;
+                }
                 () = self.feeder_wakeup.notified() => {}
-                () = tokio::time::sleep(timeout) => self.tick(),
+                () = tokio::time::sleep(timeout) => {}
             }
         }
     }
 
-    /// If the delivery has to wait for the disk, those that are queued behind it share that wait. Returns whether it has waited.
-    async fn deliver(&self, first: Delivery, feed: &mut FeedEnd, key_watchers: &KeyWatchers) -> bool {
-        let mut cold = ColdValues::default();
-        self.prepare(&first, &mut cold, key_watchers);
-        if cold.is_empty() {
-            self.publish(&first);
-            return false;
-        }
+    /// Publishes this delivery and those that are queued behind it. They share one wait for the disk.
+    async fn deliver(&self, first: Delivery, feed: &mut FeedEnd, key_watchers: &KeyWatchers) {
         let queued = Vec::from_iter(std::iter::from_fn(|| feed.try_next()).take(BATCHES_MAX));
-        queued.iter().for_each(|delivery| self.prepare(delivery, &mut cold, key_watchers));
-        // Whatever has not been loaded is read by this thread.
-        let _loaded = tokio::time::timeout(COLD_WAIT_MAX, on_reader_thread(|| cold.load())).await;
-        std::iter::once(&first).chain(&queued).for_each(|delivery| self.publish(delivery));
-        true
+        let deliveries = || std::iter::once(&first).chain(&queued);
+        let mut cold = ColdValues::default();
+        deliveries().for_each(|delivery| self.prepare(delivery, &mut cold, key_watchers));
+        if !cold.is_empty() {
+            // Whatever has not been loaded is read by this thread.
+            let _loaded = tokio::time::timeout(COLD_WAIT_MAX, on_reader_thread(|| cold.load())).await;
+        }
+        deliveries().for_each(|delivery| self.publish(delivery));
     }
 
     /// Locks and elections need no previous values, so they are notified at once.
