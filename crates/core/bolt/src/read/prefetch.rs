@@ -10,6 +10,8 @@ use crate::page::{DEPTH_MAX, Page};
 const GAP_PAGES_MAX: u64 = 8;
 /// Allowed for the other values in a leaf.
 const NEIGHBOURS_BYTES_MAX: usize = 128 << 10;
+/// Many disks are limited in their number of reads, so a short one costs as much as one of this length.
+const READ_COST_BYTES_MIN: usize = 64 << 10;
 
 impl Bucket {
     /// Whether a look-up of this key would wait for the device. Caches the pages that it can read without waiting.
@@ -34,8 +36,9 @@ impl Bucket {
         false
     }
 
-    /// Lets the device fetch the leaves of these keys at the same time. Each key comes with the length of its value.
-    pub fn prefetch<K: AsRef<[u8]>>(&self, keys: impl IntoIterator<Item = (K, usize)>) {
+    /// Lets the device fetch the leaves of these keys at the same time. Each key comes with the length of its value. Returns
+    /// what that costs the device, in bytes.
+    pub fn prefetch<K: AsRef<[u8]>>(&self, keys: impl IntoIterator<Item = (K, usize)>) -> usize {
         let mut leaves = self.uncached_leaves(keys);
         leaves.sort_unstable_by_key(|pages| pages.start);
         leaves.dedup_by(|next, joined| {
@@ -45,9 +48,13 @@ impl Bucket {
         });
         let store = &self.tx().shared().store;
         let bytes = |pages: u64| pages.saturating_mul(store.page_size as u64);
+        let mut cost_bytes = 0;
         for pages in leaves {
-            store.file.prefetch(bytes(pages.start), bytes(pages.end - pages.start));
+            let len = bytes(pages.end - pages.start);
+            store.file.prefetch(bytes(pages.start), len);
+            cost_bytes += READ_COST_BYTES_MIN.max(len as usize);
         }
+        cost_bytes
     }
 
     /// The likely pages of these keys' leaves. A leaf of large values usually has two of them.

@@ -82,10 +82,9 @@ impl FileView {
     }
 
     /// See [`bolt::Bucket::prefetch`]. Each record comes with the length of its value.
-    pub fn prefetch(&self, records: impl Iterator<Item = (RecordKey, usize)>) {
-        if let Some(bucket) = self.0.bucket(Bucket::Key) {
-            bucket.prefetch(records.map(|(key, value_len)| (key.to_bytes(), value_len)));
-        }
+    pub fn prefetch(&self, records: impl Iterator<Item = (RecordKey, usize)>) -> usize {
+        let records = records.map(|(key, value_len)| (key.to_bytes(), value_len));
+        self.0.bucket(Bucket::Key).map_or(0, |bucket| bucket.prefetch(records))
     }
 
     /// See [`bolt::Bucket::would_wait_for`].

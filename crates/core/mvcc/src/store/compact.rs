@@ -202,11 +202,14 @@ impl Store {
     }
 
     /// Whether the sweep should pause until its deletions are sealed, so that its later commits can reuse the pages that this one
-    /// frees. It may go further if the file has room, and to keep up with heavy writes.
+    /// frees. It may go further if the file has room, and to keep up with heavy writes. Never true without a deletion, since an idle
+    /// member would make no commit.
     pub fn has_swept_enough(&self) -> bool {
         let live = &self.image.layers.live;
         let free_bytes = self.image.layers.file.free_bytes() as usize;
-        live.copied_bytes >= (free_bytes / 2).clamp(GROWTH_BYTES_MAX, COPIED_BYTES_MAX).max(4 * live.data_bytes())
+        !live.swept().is_empty()
+            && live.copied_bytes
+                >= (free_bytes / 2).clamp(GROWTH_BYTES_MAX, COPIED_BYTES_MAX).max(4 * live.data_bytes())
     }
 
     fn sweep_slice(&mut self, budget: usize, bytes_max: usize) -> Result<SweepProgress> {
@@ -287,7 +290,7 @@ impl Store {
 
     /// Reads the dropped records before `end`, and no others.
     fn read_dropped(&self, end: Revision, dropped: &mut Dropped, budget: Budget) -> Result<SweptRecords> {
-        self.image.layers.file.prefetch(dropped.take_upcoming(PREFETCHED_BYTES));
+        dropped.prefetch_ahead(PREFETCHED_BYTES, |records| self.image.layers.file.prefetch(records.iter().copied()));
         let (mut swept, mut lookup) = (SweptRecords::default(), bolt::SequentialLookup::uncached());
         for (seen, key) in dropped.keys().take_while(|key| key.revision < end).enumerate() {
             if budget.is_spent(seen, swept.removed_bytes.max(lookup.leaves_bytes())) {
@@ -299,7 +302,8 @@ impl Store {
                 swept.remove(key, &value);
             }
         }
-        swept.copied_bytes = lookup.leaves_bytes().saturating_sub(swept.removed_bytes);
+        let changed_bytes = if swept.removed.is_empty() { 0 } else { lookup.leaves_bytes() };
+        swept.copied_bytes = changed_bytes.saturating_sub(swept.removed_bytes);
         Ok(swept)
     }
 

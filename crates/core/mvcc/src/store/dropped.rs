@@ -16,31 +16,22 @@ const GROUP_REVISIONS: i64 = if cfg!(test) { 16 } else { 4096 };
 
 /// The unit in which the length of a value is kept.
 const LENGTH_UNIT_BYTES: usize = 1024;
-/// A record that is further from the previous one probably needs a read of its own, which is worth so many bytes.
-const NEAR_REVISIONS_MAX: i64 = 32;
-const READ_COST_BYTES: usize = 64 << 10;
-
-struct SortedRecord {
-    key: RecordKey,
-    /// About the length of the value, but at least one unit.
-    value_len: usize,
-    /// What it costs the device.
-    cost_bytes: usize,
-}
+/// Records are prefetched in parts that end with so many of them, or with so many bytes of values.
+const PART_RECORDS_MAX: usize = 32;
+const PART_BYTES_MAX: usize = 128 << 10;
 
 /// See the module documentation.
 #[derive(Default)]
 pub(super) struct Dropped {
-    /// The next ones, in order.
-    sorted: VecDeque<SortedRecord>,
-    /// How many of these [`Dropped::take_upcoming`] has returned, and the sum of their costs.
-    taken: usize,
-    taken_bytes: usize,
+    /// The next ones, in order. Each has about the length of its value, but at least one unit.
+    sorted: VecDeque<(RecordKey, usize)>,
+    /// The parts that were prefetched and are not swept yet: the revision of the last record, and the cost.
+    prefetched: VecDeque<(Revision, usize)>,
     /// All later ones, by the first main revision of their group.
     groups: BTreeMap<i64, Vec<GroupedRecord>>,
 }
 
-/// A [`SortedRecord`] in less than a third of its size.
+/// An item of [`Dropped::sorted`] in a third of its size.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(C, packed)]
 struct GroupedRecord {
@@ -86,12 +77,9 @@ impl Dropped {
     /// Forgets the records before `from`, and sorts at least `count` of the others if there are so many. Returns the revision up
     /// to which [`Dropped::keys`] is then complete, or `None` if it has all.
     pub fn advance(&mut self, from: Revision, count: usize) -> Option<Revision> {
+        self.prefetched.retain(|(last, _)| *last >= from);
         loop {
-            let passed = self.sorted.partition_point(|record| record.key.revision < from);
-            for record in self.sorted.drain(..passed).take(self.taken) {
-                self.taken -= 1;
-                self.taken_bytes -= record.cost_bytes;
-            }
+            self.sorted.drain(..self.sorted.partition_point(|(key, _)| key.revision < from));
             if self.sorted.len() >= count {
                 return self.groups.first_key_value().map(|(main, _)| Revision::first_of(*main));
             }
@@ -103,31 +91,35 @@ impl Dropped {
     fn sort_next_group(&mut self) -> Option<()> {
         let (first_main, mut group) = self.groups.pop_first()?;
         group.sort_unstable();
-        let mut previous_main = first_main;
-        for GroupedRecord { main_offset, sub, tombstone, length_units } in group {
-            let main = first_main + i64::from(main_offset);
-            let value_len = usize::from(length_units) * LENGTH_UNIT_BYTES;
-            let is_near = main - std::mem::replace(&mut previous_main, main) <= NEAR_REVISIONS_MAX;
-            let cost_bytes = if is_near { value_len } else { value_len.max(READ_COST_BYTES) };
-            let key = RecordKey { revision: Revision { main, sub }, tombstone };
-            self.sorted.push_back(SortedRecord { key, value_len, cost_bytes });
-        }
+        self.sorted.extend(group.into_iter().map(|GroupedRecord { main_offset, sub, tombstone, length_units }| {
+            let revision = Revision { main: first_main + i64::from(main_offset), sub };
+            (RecordKey { revision, tombstone }, usize::from(length_units) * LENGTH_UNIT_BYTES)
+        }));
         Some(())
     }
 
     /// The next records, in order.
     pub fn keys(&self) -> impl Iterator<Item = RecordKey> {
-        self.sorted.iter().map(|record| record.key)
+        self.sorted.iter().map(|(key, _)| *key)
     }
 
-    /// Of the next records that cost `bytes_max`, those that this function has not returned yet, with about the lengths of their values.
-    pub fn take_upcoming(&mut self, bytes_max: usize) -> impl Iterator<Item = (RecordKey, usize)> {
-        let first = self.taken;
-        while self.taken_bytes < bytes_max && (self.taken < self.sorted.len() || self.sort_next_group().is_some()) {
-            self.taken_bytes += self.sorted[self.taken].cost_bytes;
-            self.taken += 1;
+    /// Passes further records to `prefetch`, until those ahead of the sweep cost `bytes_max`. That function returns their cost.
+    pub fn prefetch_ahead(&mut self, bytes_max: usize, prefetch: impl Fn(&[(RecordKey, usize)]) -> usize) {
+        let mut ahead_bytes: usize = self.prefetched.iter().map(|(_, cost)| cost).sum();
+        let last = self.prefetched.back().map(|(last, _)| *last);
+        let mut next = self.sorted.partition_point(|(key, _)| Some(key.revision) <= last);
+        while ahead_bytes < bytes_max && (next < self.sorted.len() || self.sort_next_group().is_some()) {
+            let (mut part, mut part_bytes) = (Vec::new(), 0);
+            while next < self.sorted.len() && part.len() < PART_RECORDS_MAX && part_bytes < PART_BYTES_MAX {
+                part.push(self.sorted[next]);
+                part_bytes += self.sorted[next].1;
+                next += 1;
+            }
+            // Cached records cost nothing, but looking at all of them would make this slice long.
+            let cost = prefetch(&part).max(part_bytes);
+            self.prefetched.push_back((self.sorted[next - 1].0.revision, cost));
+            ahead_bytes += cost;
         }
-        self.sorted.range(first..self.taken).map(|record| (record.key, record.value_len))
     }
 }
 

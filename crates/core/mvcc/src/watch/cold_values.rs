@@ -46,7 +46,9 @@ impl ColdValues {
     }
 
     pub(super) fn prefetch(&self) {
-        self.records.iter().for_each(|(file, records)| file.prefetch(records.iter().copied()));
+        for (file, records) in &self.records {
+            file.prefetch(records.iter().copied());
+        }
     }
 
     /// Takes all values from the first cold one on. Asking for a cold value starts its read, which takes this thread's time too.
