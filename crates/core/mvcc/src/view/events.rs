@@ -13,9 +13,6 @@ use crate::record;
 use crate::revision::{RecordKey, Revision};
 use crate::view::{Image, KeptRevisions, View};
 
-/// More reads at once would keep those of other callers waiting.
-const PREFETCHED_CHANGES_MAX: usize = 256;
-
 /// The changes of all keys in revision order. Reads the `key` bucket as it is advanced. Ends after an error.
 pub struct EventScan {
     view: View,
@@ -69,9 +66,6 @@ impl Image {
     /// The events of changes from [`Image::first_changes`]. Reads their records as it is advanced. Each comes with the bytes of
     /// the leaves that were read for it.
     pub(crate) fn events_of(&self, changes: Vec<RecordKey>) -> impl Iterator<Item = Result<(Event, usize)>> {
-        if changes.first().is_some_and(|first| self.layers.file.would_wait_for(*first)) {
-            self.layers.file.prefetch(changes.iter().take(PREFETCHED_CHANGES_MAX).map(|key| (*key, 0)));
-        }
         let mut lookup = bolt::SequentialLookup::default();
         let event = move |key| {
             let before = lookup.leaves_bytes();

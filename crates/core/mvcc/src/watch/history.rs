@@ -1,17 +1,51 @@
 //! Reads the slices of history that unsynced watchers need.
 //!
 //! The index knows which keys have changed, and when. So a slice usually has only the events of one target, and nothing else is
-//! read. If very many keys of the target have changed, it is cheaper to read all events, and watchers of all targets share them.
+//! read. It is cheaper to read all events, which watchers of all targets share, if very many keys of the target have changed, or if
+//! many targets overlap.
 
 use super::hub::HubConfig;
 use super::watcher_index::WatchTarget;
 use crate::event::Event;
+use crate::revision::RecordKey;
 use crate::view::View;
 
-/// The most index entries that a slice visits to find the changes of its target.
-const VISITED_KEYS_MAX: usize = if cfg!(test) { 6 } else { 1 << 14 };
+/// The most index entries that a slice visits to find the changes of its target. The next slice visits them again.
+const VISITED_KEYS_MAX: usize = if cfg!(test) { 6 } else { 1 << 12 };
 /// Small values can share their leaves with large ones. A slice reads at most so many times its size.
 const LEAF_BYTES_PER_SLICE_BYTE: usize = 4;
+
+/// The hub's thread waits for the reads of a slice, so a slice of cold records is short.
+const COLD_RECORDS_MAX: usize = if cfg!(test) { 3 } else { 64 };
+
+/// All changes of one target in the revisions `from..=to`, as the index knows them.
+pub(super) struct TargetChanges {
+    records: Vec<RecordKey>,
+    from: i64,
+    to: i64,
+}
+
+impl TargetChanges {
+    /// The first ones from a revision on. `None` if too many keys have changed, in all or in that revision.
+    pub fn find(view: &View, target: &WatchTarget, from: i64, config: &HubConfig) -> Option<TargetChanges> {
+        let (records, to) = view.first_changes(target.bounds(), from, config.slice_revisions, VISITED_KEYS_MAX)?;
+        (to >= from).then_some(TargetChanges { records, from, to })
+    }
+
+    /// The number of such targets that together read the history twice.
+    pub fn targets_that_read_all_twice(&self) -> usize {
+        let revisions = usize::try_from(self.to - self.from + 1).unwrap_or(usize::MAX);
+        revisions.saturating_mul(2).checked_div(self.records.len()).unwrap_or(usize::MAX)
+    }
+
+    /// Keeps the revisions of the first `count` records.
+    fn shorten(&mut self, count: usize) {
+        if self.records.len() > count {
+            self.to = self.records[count - 1].revision.main;
+            self.records.retain(|key| key.revision.main <= self.to);
+        }
+    }
+}
 
 /// A part of the history.
 pub(super) struct HistorySlice {
@@ -29,19 +63,21 @@ impl HistorySlice {
         HistorySlice { from, events: Vec::new(), to, target: None }
     }
 
-    /// The events of this target from a revision on. `None` if too many of its keys have changed.
+    /// Reads the events of these changes of a target.
     pub fn of_target(
         view: &View,
         target: &WatchTarget,
-        from: i64,
+        mut changes: TargetChanges,
         bytes_max: usize,
         config: &HubConfig,
-    ) -> crate::Result<Option<HistorySlice>> {
-        let changes = view.first_changes(target.bounds(), from, config.slice_revisions, VISITED_KEYS_MAX);
-        // A revision with more changes than that is left to a slice of all keys.
-        let Some((changes, end)) = changes.filter(|(_, end)| *end >= from) else { return Ok(None) };
-        let (events, to) = take_slice(view.events_of(changes), from, end, bytes_max, config)?;
-        Ok(Some(HistorySlice { from, events, to, target: Some(target.clone()) }))
+    ) -> crate::Result<HistorySlice> {
+        if changes.records.first().is_some_and(|first| view.layers.file.would_wait_for(*first)) {
+            changes.shorten(COLD_RECORDS_MAX);
+            view.layers.file.prefetch(changes.records.iter().map(|key| (*key, 0)));
+        }
+        let TargetChanges { records, from, to } = changes;
+        let (events, to) = take_slice(view.events_of(records), from, to, bytes_max, config)?;
+        Ok(HistorySlice { from, events, to, target: Some(target.clone()) })
     }
 
     pub fn of_all_keys(view: &View, from: i64, bytes_max: usize, config: &HubConfig) -> crate::Result<HistorySlice> {

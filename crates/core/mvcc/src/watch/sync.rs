@@ -9,13 +9,14 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::encode::{EventEncoder, encoded_len};
-use super::history::HistorySlice;
+use super::history::{HistorySlice, TargetChanges};
 use super::hub::{CallerNumber, Hub, StreamId};
 use super::publish::{Hit, by_watcher};
 use super::response::{ResponseKind, StreamResponse};
 use super::stored::StoredPlan;
 use super::stream::WatchEntry;
 use super::watcher::{Phase, Watcher};
+use super::watcher_index::WatchTarget;
 use crate::view::View;
 
 /// A stream that lacks memory takes little at a time, so its slices are smaller by this factor.
@@ -242,15 +243,29 @@ impl Hub {
     /// Reads the next slice for a watcher.
     fn read(&mut self, view: &View, number: u32, bytes_max: usize) -> crate::Result<HistorySlice> {
         let watcher = self.watchers.get_mut(number).expect("invariant: a watcher exists during its turn");
-        if watcher.next >= watcher.reads_all_keys_until {
-            if let Some(slice) = HistorySlice::of_target(view, &watcher.target, watcher.next, bytes_max, &self.config)?
-            {
-                return Ok(slice);
+        let from = watcher.next;
+        if from >= watcher.reads_all_keys_until {
+            let target = watcher.target.clone();
+            let changes = TargetChanges::find(view, &target, from, &self.config);
+            if changes.is_none() {
+                // The search would fail again for most of the way.
+                watcher.reads_all_keys_until = from + (view.revision() - from) / 2;
             }
-            // The search would fail again for most of the way.
-            watcher.reads_all_keys_until = watcher.next + (view.revision() - watcher.next) / 2;
+            let is_cheaper =
+                |it: &TargetChanges| !self.has_other_readers(&target, from, it.targets_that_read_all_twice());
+            if let Some(changes) = changes.filter(is_cheaper) {
+                return HistorySlice::of_target(view, &target, changes, bytes_max, &self.config);
+            }
         }
-        HistorySlice::of_all_keys(view, watcher.next, bytes_max, &self.config)
+        HistorySlice::of_all_keys(view, from, bytes_max, &self.config)
+    }
+
+    /// Whether more than `count` watchers of other targets could share a slice of all keys from this revision on.
+    fn has_other_readers(&self, target: &WatchTarget, from: i64, count: usize) -> bool {
+        let with_own = count.saturating_add(self.watchers.unsynced.members(target).len());
+        let end = from.saturating_add(self.config.slice_revisions as i64);
+        let by_next = &self.sync_queue.by_next;
+        by_next.len() > with_own && by_next.range((from, 0)..(end, 0)).nth(with_own).is_some()
     }
 
     fn slice_hits(&self, slice: &HistorySlice) -> Vec<Hit> {

@@ -8,6 +8,7 @@ use disk::MemDisk;
 use mvcc::watch::{ColdValues, Hub, HubConfig, Router, StreamId};
 use mvcc::{EntryId, EventBatch, HashRule, Options, RangeQuery, SortTarget, Store, SweepProgress};
 use proto::etcdserverpb::WatchCreateRequest;
+use proto::etcdserverpb::watch_create_request::FilterType;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
@@ -27,6 +28,12 @@ fn key(number: u64) -> Vec<u8> {
     format!("/k/{number:05}").into_bytes()
 }
 
+fn open(disk: &MemDisk) -> Store {
+    let (checksums_path, index_path) = (Some("/sums".into()), Some("/index".into()));
+    let options = Options { cache_bytes: 256 << 10, checksums_path, index_path, ..Options::default() };
+    Store::open(Arc::new(disk.clone()), Path::new("/db"), options).unwrap()
+}
+
 fn take_events(hub: &mut Hub, stream: StreamId) -> usize {
     std::iter::from_fn(|| hub.next_response(stream)).map(|it| it.event_count()).sum()
 }
@@ -35,9 +42,7 @@ impl Filled {
     /// The keys are written in random order, and their values begin alike.
     fn new() -> Filled {
         let disk = MemDisk::new(1);
-        let options = Options { cache_bytes: 256 << 10, checksums_path: Some("/sums".into()), ..Options::default() };
-        let store = Store::open(Arc::new(disk.clone()), Path::new("/db"), options).unwrap();
-        let mut filled = Filled { disk, store, rng: SmallRng::seed_from_u64(1) };
+        let mut filled = Filled { store: open(&disk), disk, rng: SmallRng::seed_from_u64(1) };
         let mut numbers = Vec::from_iter(0..KEYS);
         numbers.shuffle(&mut filled.rng);
         filled.put(numbers);
@@ -166,6 +171,34 @@ fn a_sweep_waits_for_the_device_only_at_branches() {
 }
 
 #[test]
+fn a_resumed_sweep_waits_for_no_commit_without_changes() {
+    let mut filled = Filled::new();
+    filled.store.set_hashes_compactions(false);
+    filled.put((0..KEYS).step_by(2));
+    let revision = filled.store.image().revision();
+    let mut txn = filled.store.begin(filled.next_entry());
+    txn.compact(revision).unwrap();
+    txn.commit();
+    while filled.store.swept_records() < KEYS * 2 / 5 {
+        filled.store.sweep(10).unwrap();
+    }
+    filled.commit();
+    let Filled { disk, store, rng } = filled;
+    drop(store);
+    let mut filled = Filled { store: open(&disk), disk, rng };
+    filled.store.set_hashes_compactions(false);
+    let mut commits = 0;
+    while filled.store.sweep(10).unwrap() != SweepProgress::Idle {
+        if filled.store.has_swept_enough() {
+            assert!(filled.store.swept_records() > 0, "it has only passed records that were deleted before");
+            filled.commit();
+            commits += 1;
+        }
+    }
+    assert!(filled.store.swept_records() <= KEYS / 10 && commits < 5, "{commits}");
+}
+
+#[test]
 fn a_hub_leaves_the_wait_for_previous_values_to_another_thread() {
     let mut filled = Filled::new();
     let (mut hub, stream) = filled.watch_previous(0);
@@ -228,10 +261,14 @@ fn a_watcher_that_resumes_fetches_previous_values_together() {
     filled.put(0..100);
     let (mut hub, stream) = filled.watch_previous(start_revision);
     filled.disk.empty_cache();
-    let waits = filled.waits_of(|filled| hub.sync(&filled.store.reader().view()).unwrap());
+    let view = filled.store.reader().view();
+    let waits = filled.waits_of(|_| {
+        while hub.needs_sync() {
+            hub.sync(&view).unwrap();
+        }
+    });
     assert_eq!(take_events(&mut hub, stream), 100);
-    // Each of the 50 leaves of the events themselves has a second page.
-    assert!(waits < 120, "{waits}");
+    assert!(waits < 30, "{waits}");
 }
 
 #[test]
@@ -242,6 +279,26 @@ fn a_watcher_that_resumes_reads_only_its_own_events() {
     assert!(bytes < 10 * 5 * VALUE_BYTES, "{bytes}");
     let (_, bytes) = filled.reads_of(|filled| assert_eq!(filled.resume(b"/k/", b"/k0"), KEYS as usize));
     assert!(bytes < 2 * ALL_BYTES, "{bytes}");
+}
+
+#[test]
+fn watchers_of_overlapping_ranges_share_their_reads() {
+    let mut filled = Filled::new();
+    let view = filled.store.reader().view();
+    let mut hub = Hub::new(&view, HubConfig::default(), Router::default().add_route());
+    let stream = hub.open_stream(Duration::ZERO, Duration::from_secs(600));
+    let no_puts = vec![FilterType::Noput as i32];
+    for first in (0..KEYS).step_by(20) {
+        let (key, range_end, filters) = (key(first).into(), "/k0".into(), no_puts.clone());
+        let request = WatchCreateRequest { key, range_end, filters, start_revision: 1, ..Default::default() };
+        hub.create(stream, &request, view.revision());
+    }
+    let (_, bytes) = filled.reads_of(|_| {
+        while hub.needs_sync() {
+            hub.sync(&view).unwrap();
+        }
+    });
+    assert!(bytes < 3 * ALL_BYTES, "{bytes}");
 }
 
 #[test]
