@@ -117,6 +117,8 @@ pub struct Options {
     pub tampers: bool,
     /// On how many machines files get damaged.
     pub damaged_hosts: usize,
+    /// Whether the new database of each repair loses its newest meta page just before it is installed.
+    pub loses_staged_commits: bool,
     /// Faults alter the data of members while fewer than so many have wrong data.
     pub differing_hosts: usize,
     pub injected_bug: Option<InjectedBug>,
@@ -174,6 +176,7 @@ impl Options {
             archive: false,
             tampers: false,
             damaged_hosts: 0,
+            loses_staged_commits: false,
             differing_hosts: 0,
             injected_bug: None,
         }
@@ -279,6 +282,7 @@ impl Options {
             archive: false,
             tampers: false,
             damaged_hosts: 0,
+            loses_staged_commits: false,
             differing_hosts: 0,
             injected_bug: None,
         }

@@ -11,7 +11,7 @@ use node::repair_steps::{self, Step};
 use proto::raftpb::Snapshot;
 
 use crate::event_counts::EventKind;
-use crate::faults::damage::{member_dir, spoil_file};
+use crate::faults::damage::{member_dir, spoil_file, spoil_newest_meta_page};
 use crate::member::{Host, SEGMENT_BYTES, Task};
 use crate::simulation::{MemberEvent, Simulation};
 
@@ -163,7 +163,9 @@ impl Simulation {
     pub fn continue_repair(&mut self, member: usize) {
         let Some(step) = self.hosts[member].repair_mut().and_then(|repair| repair.step.take()) else { return };
         match &step {
+            Step::AwaitLog(_) if self.options.loses_staged_commits => {}
             Step::AwaitLog(step) => self.spoil_staged(member, step.staged()),
+            Step::Install(step) if self.options.loses_staged_commits => self.lose_staged_commit(member, step.staged()),
             Step::Install(step) => self.spoil_staged(member, step.staged()),
             Step::OnApplier(_) | Step::Fetch(_) | Step::OnDisk(_) | Step::AwaitResult(_) | Step::Done { .. } => {}
         }
@@ -220,6 +222,10 @@ impl Simulation {
         let host = &self.hosts[member];
         let has_fault = host.disk_may_fail() || host.damage.is_in_staged_database;
         assert!(is_verified || has_fault, "{} is unverified after its repair", host.name);
+        // Only the commit of a catch-up has entries.
+        let lacks_entries =
+            self.options.loses_staged_commits && host.damage.is_in_staged_database && index > sent_index;
+        assert!(!lacks_entries, "{} has installed a database without its last commit", host.name);
         self.end_repair(member, false);
         self.note_repaired(member, EventKind::Repaired);
     }
@@ -260,6 +266,14 @@ impl Simulation {
     fn plan_cut(&mut self, member: usize, permille: u64, operations: u64) {
         if !self.faults_over && !self.hosts[member].damage.is_in_staged_database && self.rng.permille(permille) {
             self.hosts[member].disk.cut_after(self.rng.below(operations));
+        }
+    }
+
+    fn lose_staged_commit(&mut self, member: usize, staged: &StagedDb) {
+        let host = &mut self.hosts[member];
+        if !self.faults_over && !host.disk.is_cut() && !host.damage.is_in_staged_database {
+            host.disk.cut_after(u64::MAX / 2);
+            host.damage.is_in_staged_database = spoil_newest_meta_page(&host.disk, &staged.path());
         }
     }
 

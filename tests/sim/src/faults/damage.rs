@@ -62,6 +62,16 @@ pub fn spoil_file(disk: &MemDisk, earlier_disk: Option<&MemDisk>, path: &Path, s
     after != before
 }
 
+/// Returns whether the database has changed.
+pub fn spoil_newest_meta_page(disk: &MemDisk, path: &Path) -> bool {
+    /// Of the commit's little-endian ID in a meta page.
+    const TXID_OFFSET: usize = 64;
+    let Some(bytes) = content(disk, path) else { return false };
+    let txid = |offset: &usize| bytes[*offset..].first_chunk().copied().map(u64::from_le_bytes);
+    let newest = [TXID_OFFSET, PAGE_BYTES + TXID_OFFSET].into_iter().max_by_key(txid);
+    newest.is_some_and(|offset| disk.corrupt(path, offset as u64, 0xff).is_ok())
+}
+
 impl Simulation {
     pub fn damage_file(&mut self, member: usize) {
         let dir = member_dir();

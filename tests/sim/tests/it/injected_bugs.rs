@@ -71,7 +71,7 @@ fn the_page_cache_after_a_failed_sync_is_not_durable() {
             "it differs from its checksum",
             "ahead of what is committed",
         ],
-        33,
+        134,
         1,
         |options| {
             options.disk_faults = true;

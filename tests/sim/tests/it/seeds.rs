@@ -52,11 +52,11 @@ fn the_same_seed_gives_the_same_run_of_the_operator_test() {
     assert!(first.counts["states compared"] > 0, "no cluster has worked: {:?}", first.trace);
 }
 
-/// In this seed, the new database of a repair loses its newest meta page after it has caught up.
 #[test]
 fn a_repair_installs_no_database_that_has_lost_its_last_commit() {
-    let report = try_run(Options::of_seed(30250).with_damage()).unwrap();
-    assert!(report.counts.of(EventKind::RepairAbandoned) > 0, "no repair has failed: {}", report.summary);
+    let run = |seed| try_run(Options { loses_staged_commits: true, ..Options::of_seed(seed).with_damage() }).unwrap();
+    let abandoned: u64 = (10..=15).map(|seed| run(seed).counts.of(EventKind::RepairAbandoned)).sum();
+    assert!(abandoned > 0, "no repair has failed");
 }
 
 /// In this seed, the proposals of two leaders for the marker are both committed.
