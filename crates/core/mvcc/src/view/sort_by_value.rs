@@ -16,8 +16,6 @@ use crate::view::image::Image;
 
 /// The memory of a sort for which nobody has reserved more.
 const MEMORY_BYTES_MIN: usize = if cfg!(test) { 2 << 10 } else { 2 << 20 };
-/// If the limit is at most this part of a run, it is cheaper to read the returned values again than to keep all.
-const SELECTED_SHARE_DIVISOR: usize = 8;
 /// An upper bound for what a record in memory takes beside its key and value.
 pub const SORTED_RECORD_OVERHEAD_BYTES: usize = 192;
 
@@ -72,15 +70,16 @@ impl<'a> ValueSorter<'a> {
         Ok((self.runs.into_iter().flatten().map(|candidate| candidate.entry).collect(), records.unwrap_or_default()))
     }
 
-    /// Makes a run of the unsorted candidates, and returns their records if it has kept them.
+    /// Makes a run of the unsorted candidates, and returns at least the records of that run.
     fn sort_run(&mut self) -> Result<HeldRecords> {
         let candidates = std::mem::take(&mut self.unsorted);
         let mut positions = Vec::from_iter(0..candidates.len());
         positions.sort_unstable_by_key(|position| candidates[*position].revision);
         let in_file_order = positions.into_iter().map(|position| (position, candidates[position].revision));
         let bytes = std::mem::take(&mut self.unsorted_bytes);
-        let (ranks, records) = if self.limit <= candidates.len() / SELECTED_SHARE_DIVISOR {
-            (self.select_first(in_file_order)?, HeldRecords::new())
+        // Above half, a selection would copy nearly all records too, and each into a block of its own.
+        let (ranks, records) = if self.limit <= candidates.len() / 2 {
+            self.select_first(in_file_order)?
         } else {
             self.sort_all(in_file_order, bytes)?
         };
@@ -114,19 +113,23 @@ impl<'a> ValueSorter<'a> {
         Ok((ranks, records))
     }
 
-    /// Like [`ValueSorter::sort_all`], but copies only the values that are within the limit so far, and returns only those ranks.
-    fn select_first(&self, in_file_order: impl Iterator<Item = (usize, Revision)>) -> Result<Vec<Rank>> {
+    /// Like [`ValueSorter::sort_all`], but copies only the records that are within the limit so far, and returns only those.
+    fn select_first(&self, in_file_order: impl Iterator<Item = (usize, Revision)>) -> Result<(Vec<Rank>, HeldRecords)> {
         let (mut first, mut lookup) = (BinaryHeap::new(), bolt::SequentialLookup::uncached());
         for (position, revision) in in_file_order {
-            let rank = self.rank(self.image.record_sequential(revision, &mut lookup)?, position)?;
-            if first.len() >= self.limit && first.peek().is_some_and(|last| rank < *last) {
+            let record = self.image.record_sequential(revision, &mut lookup)?;
+            let rank = self.rank(record.clone(), position)?;
+            if first.len() >= self.limit && first.peek().is_some_and(|(last, _)| rank < *last) {
                 first.pop();
             }
             if first.len() < self.limit {
-                first.push(Rank { value: Bytes::copy_from_slice(&rank.value), ..rank });
+                let copy = Bytes::copy_from_slice(&record);
+                first.push((self.rank(copy.clone(), position)?, (revision, copy)));
             }
         }
-        Ok(first.into_sorted_vec())
+        let (ranks, mut records): (Vec<Rank>, HeldRecords) = first.into_sorted_vec().into_iter().unzip();
+        records.sort_unstable_by_key(|(revision, _)| *revision);
+        Ok((ranks, records))
     }
 
     /// Leaves one run. A merge holds one record of each of its runs, so it takes as many as the memory allows, and at least two.
@@ -226,7 +229,7 @@ mod tests {
             let mut expected = Vec::from_iter(pairs.clone());
             expected.sort_by(|a, b| if sort_order == SortOrder::Ascend { a.1.cmp(&b.1) } else { b.1.cmp(&a.1) });
             for (limit, sort_memory_bytes) in
-                [(0, 0), (1, 0), (7, 0), (500, 0), (0, 30_000), (0, 1 << 30), (9, 1 << 30)]
+                [(0, 0), (1, 0), (7, 0), (500, 0), (0, 30_000), (0, 1 << 30), (9, 1 << 30), (900, 1 << 30)]
             {
                 let (key, range_end, sort_target) = ("\0".into(), "\0".into(), SortTarget::Value);
                 let query = RangeQuery {

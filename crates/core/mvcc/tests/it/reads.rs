@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use disk::MemDisk;
 use mvcc::watch::{ColdValues, Hub, HubConfig, Router, StreamId};
-use mvcc::{EntryId, EventBatch, HashRule, Options, RangeQuery, SortTarget, Store, SweepProgress};
+use mvcc::{EntryId, EventBatch, HashRule, Options, RangeQuery, SortOrder, SortTarget, Store, SweepProgress};
 use proto::etcdserverpb::WatchCreateRequest;
 use proto::etcdserverpb::watch_create_request::FilterType;
 use rand::rngs::SmallRng;
@@ -216,11 +216,15 @@ fn a_hub_leaves_the_wait_for_previous_values_to_another_thread() {
 fn a_large_revision_with_cold_values_holds_up_no_other_watcher() {
     let mut filled = Filled::new();
     let (mut hub, stream) = filled.watch_previous(0);
+    let other_stream = hub.open_stream(Duration::ZERO, Duration::from_secs(600));
+    let other_watcher = WatchCreateRequest { key: key(499).into(), ..Default::default() };
+    hub.create(other_stream, &other_watcher, filled.store.image().revision());
     let batch = filled.delete_cold_keys(500);
     let mut cold = ColdValues::default();
     hub.find_cold_values(&batch, &mut cold);
     assert!(cold.is_empty());
     assert!(filled.waits_of(|_| hub.publish(&batch).unwrap()) <= 1);
+    assert_eq!(filled.waits_of(|_| assert_eq!(take_events(&mut hub, other_stream), 1)), 0);
     let response = std::iter::from_fn(|| hub.next_response(stream)).last().unwrap();
     let mut events = Vec::new();
     let waits = filled.waits_of(|_| events = response.to_message().events);
@@ -284,6 +288,10 @@ fn a_watcher_that_resumes_reads_only_its_own_events() {
 #[test]
 fn watchers_of_overlapping_ranges_share_their_reads() {
     let mut filled = Filled::new();
+    let mut txn = filled.store.begin(filled.next_entry());
+    txn.delete_range(&key(KEYS - 1), b"", &mut |_| {});
+    txn.commit();
+    filled.commit();
     let view = filled.store.reader().view();
     let mut hub = Hub::new(&view, HubConfig::default(), Router::default().add_route());
     let stream = hub.open_stream(Duration::ZERO, Duration::from_secs(600));
@@ -299,6 +307,7 @@ fn watchers_of_overlapping_ranges_share_their_reads() {
         }
     });
     assert!(bytes < 3 * ALL_BYTES, "{bytes}");
+    assert_eq!(take_events(&mut hub, stream), KEYS as usize / 20, "each range has the deleted key");
 }
 
 #[test]
@@ -326,9 +335,12 @@ fn a_sort_by_value_reads_each_value_once() {
     let by_value =
         RangeQuery { key: "/k/".into(), range_end: "/k0".into(), sort_target: SortTarget::Value, ..Default::default() };
     let sort_memory_bytes = filled.store.image().sort_memory_bytes(&by_value);
-    let query = RangeQuery { sort_memory_bytes, ..by_value.clone() };
-    let (_, bytes) = filled.reads_of(|filled| assert_eq!(filled.list(query), KEYS as usize));
-    assert!(bytes < filled.store.image().size_in_use() * 11 / 10, "{bytes}");
+    for limit in [KEYS, KEYS / 2, KEYS / 8] {
+        let query =
+            RangeQuery { sort_memory_bytes, sort_order: SortOrder::Ascend, limit: limit as i64, ..by_value.clone() };
+        let (_, bytes) = filled.reads_of(|filled| assert_eq!(filled.list(query), limit as usize));
+        assert!(bytes < filled.store.image().size_in_use() * 11 / 10, "{bytes} with limit {limit}");
+    }
     // Without that memory, it reads them for the runs, the merge and the response. A leaf has two of them.
     let (_, bytes) = filled.reads_of(|filled| assert_eq!(filled.list(by_value), KEYS as usize));
     assert!(bytes < 8 * ALL_BYTES, "{bytes}");
