@@ -58,7 +58,7 @@ pub fn open(
     booted.notes.iter().for_each(log_note);
     describe(config, &booted);
     log_election_ticks(&options, &booted);
-    super::warm_cache::start(booted.dir.db())?;
+    super::warm_cache::start(booted.dir.db());
     Ok(booted)
 }
 

@@ -6,15 +6,24 @@
 use disk::{Disk, Open, RealDisk};
 use std::io;
 use std::path::{Path, PathBuf};
+use telemetry::logging;
 
 /// Only so much is on its way at a time, so that a sync of the log never waits long behind it.
 const STEP_BYTES: u64 = 1 << 20;
 
 /// Begins in the background, unless the database would take more than half of the memory.
-pub fn start(db: PathBuf) -> io::Result<()> {
+pub fn start(db: PathBuf) {
     let bytes_max = memory_budget::process_bytes().unwrap_or(0) / 2;
-    // A failure only leaves the cache cold. The reads that need the file report it.
-    runtime::spawn("warm-cache", move || drop(fetch(&RealDisk, &db, bytes_max))).map(drop)
+    let fetch_or_warn = move || fetch(&RealDisk, &db, bytes_max).unwrap_or_else(|error| warn(&error));
+    if let Err(error) = runtime::spawn("warm-cache", fetch_or_warn) {
+        warn(&error);
+    }
+}
+
+/// A failure only leaves the cache cold, so the member goes on.
+fn warn(error: &io::Error) {
+    let fields = [("error", error.to_string().into())];
+    logging::warn("failed to read the database ahead; the first large reads may be slow", &fields);
 }
 
 fn fetch(disk: &dyn Disk, path: &Path, bytes_max: u64) -> io::Result<()> {
