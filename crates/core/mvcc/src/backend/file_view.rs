@@ -10,6 +10,9 @@ use crate::error::{Error, Result};
 use crate::revision::{RecordKey, Revision};
 use crate::store::EntryId;
 
+/// The usual size of a page. Even the smallest record costs so much to read, to cache or to copy.
+pub const LEAF_BYTES_MIN: usize = 4096;
+
 /// A pinned read transaction on the newest commit at the time of [`FileView::pin`]. Clones share the transaction.
 #[derive(Clone)]
 pub struct FileView(Arc<Inner>);

@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::backend::file_view::LEAF_BYTES_MIN;
 use crate::backend::{Bucket, MetaKey};
 use crate::error::Result;
 use crate::revision::{RecordKey, Revision};
@@ -33,8 +34,6 @@ const SLICE_RECORDS_MIN: usize = 2;
 /// Compactions waiting to be swept. Above this number, adjacent ones are merged and leave no hash.
 const PENDING_COMPACTIONS_MAX: usize = 64;
 
-/// The usual size of a page.
-const LEAF_BYTES_MIN: usize = 4096;
 /// About so much may the file grow by one commit of a sweep. People compact when the disk is nearly full.
 const GROWTH_BYTES_MAX: usize = 512 << 10;
 /// A commit that copies more holds it all in memory, and its sync delays those of the log.

@@ -8,15 +8,13 @@
 
 use super::hub::Hub;
 use super::publish::Hit;
-use crate::backend::file_view::FileView;
+use crate::backend::file_view::{FileView, LEAF_BYTES_MIN};
 use crate::event::{Event, EventBatch};
 use crate::revision::RecordKey;
 use crate::view::View;
 
 /// Only so much is loaded ahead, because the cache has to keep it.
 const BYTES_MAX: usize = 8 << 20;
-/// What a small value takes there.
-const LEAF_BYTES_MIN: usize = 4096;
 const LARGE_REVISION_EVENTS_MIN: usize = if cfg!(test) { 4 } else { 128 };
 
 /// See the module documentation.

@@ -32,8 +32,8 @@ impl TargetChanges {
         (to >= from).then_some(TargetChanges { records, from, to })
     }
 
-    /// The number of such targets that together read the history twice.
-    pub fn targets_that_read_all_twice(&self) -> usize {
+    /// Beyond this number of such targets, one shared read of all keys is cheaper: together they would read the history twice.
+    pub fn break_even_targets(&self) -> usize {
         let revisions = usize::try_from(self.to - self.from + 1).unwrap_or(usize::MAX);
         revisions.saturating_mul(2).checked_div(self.records.len()).unwrap_or(usize::MAX)
     }
@@ -87,7 +87,8 @@ impl HistorySlice {
     }
 }
 
-/// `source` has the events of the revisions `from..=end`, with the bytes of leaves that were read only for them. Returns the first of them, and the last revision that they cover.
+/// `source` has the events of the revisions `from..=end`, with the bytes of leaves that were read only for them.
+/// Returns the first of them, and the last revision that they cover.
 fn take_slice(
     source: impl Iterator<Item = crate::Result<(Event, usize)>>,
     from: i64,

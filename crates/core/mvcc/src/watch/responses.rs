@@ -22,7 +22,8 @@ pub(super) struct ResponseBuilder<'a> {
 
 impl ResponseBuilder<'_> {
     /// Adds responses with these events in this order, as far as the stream has memory for them. A large revision that
-    /// does not fit, or whose previous values are cold, is added too, but stays in the store. Returns the number of events that were added.
+    /// does not fit, or whose previous values are cold, is added too, but stays in the store.
+    /// Returns the number of events that were added.
     pub(super) fn build(
         &mut self,
         share: &[Hit],

@@ -251,8 +251,7 @@ impl Hub {
                 // The search would fail again for most of the way.
                 watcher.reads_all_keys_until = from + (view.revision() - from) / 2;
             }
-            let is_cheaper =
-                |it: &TargetChanges| !self.has_other_readers(&target, from, it.targets_that_read_all_twice());
+            let is_cheaper = |it: &TargetChanges| !self.has_other_readers(&target, from, it.break_even_targets());
             if let Some(changes) = changes.filter(is_cheaper) {
                 return HistorySlice::of_target(view, &target, changes, bytes_max, &self.config);
             }

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::step_size::StepSize;
-use super::{Applier, ApplierError, ApplierOptions};
+use super::{Applier, ApplierError};
 
 /// The records of a slice that is not late. Entries wait while a slice runs; a thousand records take milliseconds.
 const SLICE_RECORDS_MAX: u128 = 100;
 const SLICE_RECORDS_MIN: u128 = 2;
-/// [`StepSize`] ends a slice of large records early, which must not cost a long pause. So a slow sweep has small slices.
-const PAUSE_MAX: Duration = Duration::from_millis(1);
+/// [`StepSize`] ends a slice of large records early, which must not cost a long pause. So a slow sweep has slices that are small
+/// enough for this pause, down to [`SLICE_RECORDS_MIN`].
+const PREFERRED_PAUSE: Duration = Duration::from_millis(1);
 /// A slice that comes late makes up for so many pauses at most.
 const MISSED_PAUSES_MAX: u128 = 9;
 /// How often a sweep looks whether its deletions are sealed. A long pause between its batches must not add to that wait.
@@ -31,17 +32,15 @@ impl Sweeps {
     }
 }
 
-impl ApplierOptions {
-    /// The records of a slice that begins so much after it was due, and the pause after it. Each configured batch and its pause
-    /// are divided into slices. On a busy member they come late, and grow so that the sweep keeps its rate.
-    fn slice(&self, delay: Duration) -> (usize, Duration) {
-        let (batch, sleep) = (self.compaction_batch_limit.max(1), self.compaction_sleep);
-        let within_pause = (PAUSE_MAX.as_nanos() * batch as u128).checked_div(sleep.as_nanos()).unwrap_or(u128::MAX);
-        let records = (within_pause.clamp(SLICE_RECORDS_MIN, SLICE_RECORDS_MAX) as usize).min(batch);
-        let pause = sleep.mul_f64(records as f64 / batch as f64);
-        let missed = delay.as_nanos().checked_div(pause.as_nanos()).unwrap_or(0).min(MISSED_PAUSES_MAX) as usize;
-        (batch.min(records * (1 + missed)), pause)
-    }
+/// The records of a slice that begins `delay` after it was due, and the pause after it. Each configured batch and its `sleep` are
+/// divided into slices. On a busy member they come late, and grow so that the sweep keeps its rate.
+fn slice(batch: usize, sleep: Duration, delay: Duration) -> (usize, Duration) {
+    let batch = batch.max(1);
+    let within_pause = (PREFERRED_PAUSE.as_nanos() * batch as u128).checked_div(sleep.as_nanos()).unwrap_or(u128::MAX);
+    let records = (within_pause.clamp(SLICE_RECORDS_MIN, SLICE_RECORDS_MAX) as usize).min(batch);
+    let pause = sleep.mul_f64(records as f64 / batch as f64);
+    let missed = delay.as_nanos().checked_div(pause.as_nanos()).unwrap_or(0).min(MISSED_PAUSES_MAX) as usize;
+    (batch.min(records * (1 + missed)), pause)
 }
 
 impl Applier {
@@ -78,7 +77,8 @@ impl Applier {
         let needs_hashes = self.needs_hashes();
         self.state.store_mut().set_hashes_compactions(needs_hashes);
         self.observer.sweeping(self.state.next_sweep_stage());
-        let (records, pause) = self.options.slice(now.saturating_sub(self.sweeps.due.unwrap_or(now)));
+        let delay = now.saturating_sub(self.sweeps.due.unwrap_or(now));
+        let (records, pause) = slice(self.options.compaction_batch_limit, self.options.compaction_sleep, delay);
         // Scripts run `defrag` right after a compaction, with a timeout of a few seconds.
         let pause = if self.commits.awaits_sweep() { Duration::ZERO } else { pause };
         let progress = self.state.sweep_within(records, self.sweeps.step_size.next(now))?;
@@ -89,5 +89,21 @@ impl Applier {
         self.sweeps.due = (progress != mvcc::SweepProgress::Idle).then_some(now + pause);
         self.note_change(now);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_late_slice_makes_up_for_its_missed_pauses_but_never_exceeds_a_batch() {
+        let millis = Duration::from_millis;
+        let records_after = |batch, sleep, delay| slice(batch, millis(sleep), millis(delay)).0;
+        assert_eq!(slice(1000, millis(10), Duration::ZERO), (100, millis(1)));
+        assert_eq!([1, 4, 500].map(|delay| records_after(1000, 10, delay)), [200, 500, 1000]);
+        assert_eq!(records_after(10_000, 100, 500), 1000);
+        assert_eq!(records_after(300, 3, 500), 300);
+        assert_eq!(slice(1000, Duration::ZERO, millis(500)), (100, Duration::ZERO));
     }
 }
