@@ -101,6 +101,8 @@ async fn a_compaction_alone_makes_room_again() {
     let server = Server::start(&scratch.path().join("m1.etcd"), &["--quota-backend-bytes", &QUOTA.to_string()]).await;
     let (mut kv, mut maintenance) = (server.kv().await, server.maintenance().await);
     while put(&mut kv, "k", vec![b'x'; 256 << 10]).await.is_ok() {}
+    // A value that is compacted before its commit never reaches the file. This compaction drops nothing, and waits for a commit.
+    kv.compact(CompactionRequest { revision: 2, physical: true }).await.expect("committed");
     let revision = get(&mut kv, "k").await.header.expect("a header").revision;
     kv.compact(CompactionRequest { revision, physical: true }).await.expect("compacted");
     let status = maintenance.status(StatusRequest {}).await.expect("a status").into_inner();
