@@ -54,15 +54,14 @@ fn commit_of_sole_voter(contents: &Contents, state: &State, commit: u64) -> Resu
     Ok(kept.last().map_or(commit, |entry| entry.index))
 }
 
-/// Whether a committed entry has removed this member. Its id can then never be used again.
-pub(super) fn is_removed(contents: &Contents, state: &State) -> bool {
-    let (own, commit) = (contents.identity.node_id, contents.hard_state.commit.max(state.consistent().index));
-    let removes_it = |entry: &Entry| {
+/// The first entry that removes this member. Once that is committed, its ID can never be used again.
+pub(super) fn removal_index(contents: &Contents) -> Option<u64> {
+    let removes_it = |entry: &&Entry| {
         let change = ConfChange::decode(entry.data.clone()).unwrap_or_default();
-        (change.change_type, change.node_id) == (ConfChangeType::ConfChangeRemoveNode as i32, own)
+        (change.change_type, change.node_id) == (ConfChangeType::ConfChangeRemoveNode as i32, contents.identity.node_id)
     };
-    let changes = contents.entries.iter().filter(|entry| entry.entry_type == EntryType::EntryConfChange as i32);
-    state.members().is_removed(own) || changes.take_while(|entry| entry.index <= commit).any(removes_it)
+    let mut changes = contents.entries.iter().filter(|entry| entry.entry_type == EntryType::EntryConfChange as i32);
+    changes.find(removes_it).map(|entry| entry.index)
 }
 
 /// All members, and the voters among them, after all committed entries are applied.

@@ -5,7 +5,9 @@
 
 mod bootstrap;
 mod database;
+mod decision;
 mod error;
+mod facts;
 mod force_new;
 pub mod foreign;
 mod join;
@@ -29,12 +31,12 @@ use wal::{MemberDir, SnapFiles, Wal};
 pub use self::bootstrap::NewCluster;
 pub(crate) use self::bootstrap::{bootstrap_entries, find_own_member, initial_members};
 pub use self::database::refuse_lost_log;
+pub(crate) use self::decision::RESTORED_TERM;
 pub use self::error::BootError;
+pub use self::facts::has_replaced_tail;
 pub use self::join::{ExistingCluster, JoinedCluster};
 pub use self::last_known::{LastKnown, members_of_log};
 pub use self::leftovers::{DbFault, Leftover, LogCoverage};
-pub(crate) use self::restart::RESTORED_TERM;
-pub use self::restart::has_replaced_tail;
 use crate::applier::{Applier, ApplierOptions, fill_applied, lease_changes};
 use crate::config::Config;
 use crate::event::{AppliedBatch, Now};

@@ -1,26 +1,29 @@
-//! Restarts from any combination of log, snapshot files and database that etcd accepts.
+//! Restarts from any combination of log, snapshot files and database that etcd accepts: opens the files, and does what
+//! [`decision`] says.
 
-use bolt::Origin;
 use disk::Disk;
 use gotext::human_bytes;
 use prost::Message as _;
-use proto::raftpb::{ConfState, Entry, HardState, Snapshot, SnapshotMetadata};
+use proto::raftpb::{ConfState, HardState, Snapshot, SnapshotMetadata};
 use proto::walpb;
 use state::{State, StateOptions, V2Snapshot};
-use wal::{CommitMark, Contents, LogStart, MemberDir, Opened, SnapFiles, Thinning, Wal, layout};
+use wal::{Contents, LogStart, MemberDir, Opened, SnapFiles, Thinning, Wal, layout};
 
-use super::database::{consistent_index, open_for_log};
+use super::database::open_for_log;
+use super::decision::{self, DirectoryFacts, LogFacts, Refusal, Start};
 use super::foreign::CertainMembers;
-use super::{
-    BootError, BootNote, BootOptions, DbFault, LogCoverage, OpenedMember, force_new, members_of_log, skipped, stale,
-};
+use super::{BootError, BootNote, BootOptions, DbFault, LogCoverage, OpenedMember, facts, force_new, skipped, stale};
 use crate::node::InitialLog;
 use crate::snapshot_receiver::received_dbs;
 
-/// The mark is written for each sector of the log, which holds fewer entries than this.
-const UNMARKED_ENTRIES_MAX: u64 = 32;
-/// Only a restore makes a snapshot in this term, since the first election begins the next one.
-pub(crate) const RESTORED_TERM: u64 = 1;
+/// The open log, and what was known before it was opened.
+struct OpenLog {
+    directory: DirectoryFacts,
+    facts: LogFacts,
+    start: LogStart,
+    contents: Contents,
+    wal: Wal,
+}
 
 pub(super) fn restart(
     options: &BootOptions,
@@ -28,93 +31,146 @@ pub(super) fn restart(
     unix_secs: u64,
     notes: &mut Vec<BootNote>,
 ) -> Result<OpenedMember, BootError> {
-    let disk = options.disk.as_ref();
     let snap_files = SnapFiles::new(options.disk.clone(), &dir.snap());
+    // After a skip the log continues the database, so there is at most one.
+    loop {
+        let mut log = open_log(options, dir, &snap_files, notes)?;
+        decision::check_origin(&log.directory, &log.facts).map_err(|why| refuse(why, options, dir, &log, None))?;
+        let state_options = after_snapshot(options.state_options(dir, log.contents.identity.node_id), &log.start);
+        let state = open_database(&state_options, dir, &mut log, &snap_files, unix_secs, notes)?;
+        let database = facts::of_database(&state, &log.contents);
+        let decided = decision::decide(&log.directory, &log.facts, &database);
+        match decided.map_err(|why| refuse(why, options, dir, &log, Some(&state)))? {
+            Start::SkipToDatabase { commit } => {
+                let (last_index, consistent_index) = (log.facts.last_index, database.applied_index);
+                notes.push(BootNote::SkippedEntries { last_index, consistent_index });
+                skip_to_database(state, log, commit, &snap_files)?;
+                continue;
+            }
+            Start::FormNewCluster { commit } => form_new_cluster(&mut log, &state, commit, notes)?,
+            Start::Resume { commit } if commit > log.facts.commit => {
+                commit_to(commit, &mut log.contents, &mut log.wal)?
+            }
+            Start::Resume { .. } => {}
+        }
+        let member = replay(log, state, state_options)?;
+        remove_received_dbs(options.disk.as_ref(), dir, notes)?;
+        return Ok(member);
+    }
+}
+
+/// Also removes those of Quorate's own files that are about another log or database.
+fn open_log(
+    options: &BootOptions,
+    dir: &MemberDir,
+    snap_files: &SnapFiles,
+    notes: &mut Vec<BootNote>,
+) -> Result<OpenLog, BootError> {
     let records = snap_files.records_for_start(dir.wal())?;
     let newest = LogStart::of_newest(&records);
     log_snapshot_record(&newest.record, records.len());
     let loaded = snap_files.load_newest_of(&records)?;
     notes.extend(loaded.broken.into_iter().map(|(path, reason)| BootNote::BrokenSnapshot { path, reason }));
     notes.extend(loaded.ignored_names.into_iter().map(|name| BootNote::IgnoredInSnapshots { name }));
-    let base = loaded.snapshot.map_or(newest, LogStart::of_file);
+    let start = loaded.snapshot.map_or(newest, LogStart::of_file);
     tracing::info!("Bootstrapping WAL from snapshot");
-    // What is wrong with the database shows when it is opened.
-    let db_index = consistent_index(&options.disk, &dir.db()).unwrap_or(0);
-    let origin = stale::origin(disk, dir);
-    // A restore may have been copied over the old files, so that the mark takes its log for the old one.
-    let is_restored = origin.is_foreign() && (base.record.term, base.record.index) == (RESTORED_TERM, db_index);
-    let owner = wal::identity(disk, dir.wal()).filter(|_| !is_restored);
-    // A forced member goes on with what it has.
-    let mark = owner.filter(|_| !options.force_new_cluster).and_then(|owner| CommitMark::read(disk, dir, owner));
-    let (base, opened) = open_log(options, dir, base, &records, db_index, mark.unwrap_or(0))?;
-    let Opened { wal, mut contents, repaired } = opened;
+
+    let directory = facts::of_directory(options, dir, &start);
+    let (start, Opened { wal, contents, repaired }) = open_wal(options, dir, start, &records, &directory)?;
     notes.extend(repaired.map(|cut| BootNote::Repaired { file: cut.file, offset: cut.offset, broken: cut.broken }));
     notes.extend(contents.ignored_names.iter().cloned().map(|name| BootNote::IgnoredInLog { name }));
 
-    let identity = contents.identity;
-    let last_index = base.record.index + contents.entries.len() as u64;
-    // Unlike `mark`, this may be newer than a copied log, so it never refuses a start.
-    let known_commit = owner.and_then(|owner| CommitMark::read_for_any_files(disk, dir, owner));
-    notes.extend(
-        known_commit.filter(|commit| *commit > last_index).map(|commit| BootNote::OlderLog { last_index, commit }),
+    let facts = facts::of_log(&directory, &start, &contents);
+    let last_index = facts.last_index;
+    let lost_commit = directory.marked_commit().filter(|commit| *commit > last_index);
+    notes.extend(lost_commit.map(|commit| BootNote::OlderLog { last_index, commit }));
+    stale::forget_other_logs(options.disk.as_ref(), dir, (contents.identity, last_index), notes)?;
+    if directory.origin.is_foreign() {
+        stale::forget_database(options.disk.as_ref(), dir, notes)?;
+    }
+    Ok(OpenLog { directory, facts, start, contents, wal })
+}
+
+/// Fails if the log ends before its mark. Opening cuts off what follows the last good record, so a hole must be noticed here.
+fn open_wal(
+    options: &BootOptions,
+    dir: &MemberDir,
+    start: LogStart,
+    records: &[walpb::Snapshot],
+    directory: &DirectoryFacts,
+) -> Result<(LogStart, Opened), BootError> {
+    let wal_options = wal::Options { segment_bytes: options.wal_segment_bytes };
+    let (index_max, commit) = (directory.database_index, directory.last_index_min().unwrap_or(0));
+    let thinning = Thinning { index_max, kept_bytes: options.node.log_bytes_max, needs_data: State::needs_replay };
+    let mark = dir.path(layout::COMMIT_MARK);
+    let open =
+        |at: &walpb::Snapshot| Wal::open_thinned(options.disk.clone(), dir.wal(), at, wal_options, thinning, commit);
+    start.read(records, open).map_err(|error| match error {
+        wal::WalError::EndsEarly { last_index } => BootError::LogBehindMark { mark, commit, last_index },
+        other => other.into(),
+    })
+}
+
+fn open_database(
+    options: &StateOptions,
+    dir: &MemberDir,
+    log: &mut OpenLog,
+    snap_files: &SnapFiles,
+    unix_secs: u64,
+    notes: &mut Vec<BootNote>,
+) -> Result<State, BootError> {
+    let index_min = skipped::database_index_min(&log.start, &log.contents);
+    let state = open_for_log(&skipped::for_log(options, &log.contents), dir, index_min, unix_secs, notes)?;
+    skipped::accept(&mut log.contents, &state, snap_files)?;
+    refuse_foreign(&state, dir, &log.start, &log.contents)?;
+    log_backend(&state, log.start.record.index);
+    Ok(state)
+}
+
+/// The error for the operator. There is no state if the database has not been opened.
+fn refuse(why: Refusal, options: &BootOptions, dir: &MemberDir, log: &OpenLog, state: Option<&State>) -> BootError {
+    let LogFacts { snapshot_index, last_index, commit, .. } = log.facts;
+    let unfit = |fault: DbFault| BootError::DbUnfit { path: dir.db(), fault, log: LogCoverage::after(snapshot_index) };
+    let wal = dir.wal().to_owned();
+    match why {
+        Refusal::DatabaseCopiedIn => unfit(DbFault::Ahead { index: log.directory.database_index, last_index }),
+        Refusal::Removed => BootError::Removed,
+        Refusal::ForcedAfterRemoval => BootError::ForcedAfterRemoval { data_dir: options.data_dir.clone() },
+        Refusal::V2KeysUnknown => unfit(DbFault::Damaged {
+            why: "it has entries that the log lacks, and these may have changed keys of the v2 API".to_owned(),
+        }),
+        Refusal::CommitBeyondLog => BootError::CommitBeyondLog { wal, commit, last_index },
+        Refusal::LogBehindDatabase => {
+            let consistent_index = state.map_or(log.directory.database_index, |state| state.consistent().index);
+            let is_alone = state.is_some_and(|state| state.conf_state().voters == [log.contents.identity.node_id]);
+            BootError::LogBehindDb { wal, consistent_index, last_index, is_alone }
+        }
+    }
+}
+
+fn form_new_cluster(log: &mut OpenLog, state: &State, commit: u64, notes: &mut Vec<BootNote>) -> Result<(), BootError> {
+    let dropped = force_new::rewrite(&mut log.contents, &mut log.wal, state, commit)?;
+    notes.extend((dropped > 0).then_some(BootNote::Discarded { entries: dropped }));
+    tracing::info!(
+        "cluster-id" = %format_args!("{:x}", log.contents.identity.cluster_id),
+        "local-member-id" = %format_args!("{:x}", log.contents.identity.node_id),
+        "wal-commit-index" = log.facts.commit,
+        "commit-index" = log.contents.hard_state.commit,
+        "forcing restart member"
     );
-    stale::forget_other_logs(disk, dir, (identity, last_index), notes)?;
-    if origin.is_foreign() {
-        stale::forget_database(disk, dir, notes)?;
-    }
-    // Before the database is opened, which gives it checksums of this member.
-    let has_donors = || members_of_log(&base, &contents.entries).len() > 1;
-    if db_index > last_index && has_donors() && mark.is_some_and(|mark| is_copied_in(origin, last_index - mark)) {
-        let fault = DbFault::Ahead { index: db_index, last_index };
-        return Err(BootError::DbUnfit { path: dir.db(), fault, log: LogCoverage::after(base.record.index) });
-    }
-    let state_options = after_snapshot(options.state_options(dir, identity.node_id), &base);
-    let index_min = skipped::database_index_min(&base, &contents);
-    let for_log = skipped::for_log(&state_options, &contents);
-    let mut state = open_for_log(&for_log, dir, index_min, unix_secs, notes)?;
-    skipped::accept(&mut contents, &state, &snap_files)?;
-    refuse_foreign(&state, dir, &base, &contents)?;
-    log_backend(&state, base.record.index);
-    if options.force_new_cluster
-        && !origin.is_foreign()
-        && let Some(commit) = known_commit.filter(|commit| *commit <= last_index)
-    {
-        // After a power failure, only the mark may show that the last writes are committed. No leader will say so.
-        contents.hard_state.commit = contents.hard_state.commit.max(commit);
-    }
-    if options.force_new_cluster && force_new::is_removed(&contents, &state) {
-        return Err(BootError::ForcedAfterRemoval { data_dir: options.data_dir.clone() });
-    }
-    if state.members().is_removed(identity.node_id) {
-        return Err(BootError::Removed);
-    }
-    let is_tail_replaced = has_replaced_tail(&contents, &state);
-    if is_tail_replaced && !options.force_new_cluster && skipped::uses_v2_keys(&state, &contents.entries) {
-        // A repair brings the v2 tree too.
-        let why = "it has entries that the log lacks, and these may have changed keys of the v2 API".to_owned();
-        let log = LogCoverage::after(base.record.index);
-        return Err(BootError::DbUnfit { path: dir.db(), fault: DbFault::Damaged { why }, log });
-    }
-    if is_tail_replaced || (options.force_new_cluster && state.consistent().index > last_index) {
-        notes.push(BootNote::SkippedEntries { last_index, consistent_index: state.consistent().index });
-        skip_to_database(state, &contents, wal, &snap_files)?;
-        return restart(options, dir, unix_secs, notes);
-    }
-    let wal_commit = contents.hard_state.commit;
-    let (snapshot_index, thinned) = (base.record.index, contents.thinned);
-    let RecoveredLog { mut log, hard_state, wal } = finish(options, dir, base, contents, wal, &state, notes)?;
+    Ok(())
+}
+
+/// Hands the log to raft, without the first entries that may lack their data.
+fn replay(log: OpenLog, mut state: State, state_options: StateOptions) -> Result<OpenedMember, BootError> {
+    let OpenLog { start: LogStart { record, .. }, contents, wal, .. } = log;
+    let Contents { identity, hard_state, entries, thinned, .. } = contents;
+    let (consistent_index, durable) = (state.consistent().index, wal.hard_state().commit);
+    assert!(consistent_index <= durable, "the database has entry {consistent_index}, the log commit index {durable}");
+    let mut log = InitialLog { index: record.index, term: record.term, conf_state: state.conf_state(), entries };
     replay_thinned(&mut log, thinned, &mut state)?;
     if state.members().is_removed(identity.node_id) {
         return Err(BootError::Removed);
-    }
-    if options.force_new_cluster {
-        tracing::info!(
-            "cluster-id" = %format_args!("{:x}", identity.cluster_id),
-            "local-member-id" = %format_args!("{:x}", identity.node_id),
-            "wal-commit-index" = wal_commit,
-            "commit-index" = hard_state.commit,
-            "forcing restart member"
-        );
     }
     tracing::info!(
         index = log.index,
@@ -122,14 +178,13 @@ pub(super) fn restart(
         "confState" = conf_state_text(&log.conf_state),
         "Constructed a new raft snapshot from v3 state"
     );
-    remove_received_dbs(disk, dir, notes)?;
     Ok(OpenedMember {
         member_id: identity.node_id,
         cluster_id: identity.cluster_id,
         wal,
         hard_state,
         log,
-        snapshot_index,
+        snapshot_index: record.index,
         state,
         state_options,
         fresh: false,
@@ -144,28 +199,10 @@ fn after_snapshot(options: StateOptions, LogStart { record, json }: &LogStart) -
     StateOptions { v2_snapshot, snapshot_conf_state: record.conf_state.clone(), ..options }
 }
 
-/// Whether a database that is ahead of the log was copied from elsewhere, rather than the log having lost its end. The log has
-/// reached its mark, and has so many entries after it.
-fn is_copied_in(origin: Origin, unmarked_entries: u64) -> bool {
-    match origin {
-        Origin::OtherChecksums => true,
-        // etcd may have run on this directory instead. It does not advance the mark, which then says little about the log.
-        Origin::Unsealed => unmarked_entries <= UNMARKED_ENTRIES_MAX,
-        Origin::Own | Origin::Unknown => false,
-    }
-}
-
-/// Whether a later leader has replaced uncommitted entries of this log by those that the database has. That is so if a deposed
-/// leader gets the database of another member. Its own entries must then not count as committed.
-pub fn has_replaced_tail(contents: &Contents, state: &State) -> bool {
-    let applied = state.consistent();
-    let is_replaced = |entry: &Entry| entry.index == applied.index && entry.term < applied.term;
-    applied.index > contents.hard_state.commit && contents.entries.iter().any(is_replaced)
-}
-
 /// Lets the log go on from the database, as from a leader's snapshot. The entries that the log has only matter for the v2 tree.
-fn skip_to_database(mut state: State, contents: &Contents, mut wal: Wal, files: &SnapFiles) -> Result<(), BootError> {
-    for entry in contents.entries.iter().take_while(|entry| entry.index <= contents.hard_state.commit) {
+fn skip_to_database(mut state: State, log: OpenLog, commit: u64, files: &SnapFiles) -> Result<(), BootError> {
+    let OpenLog { contents, mut wal, .. } = log;
+    for entry in contents.entries.iter().take_while(|entry| entry.index <= commit) {
         state.apply(entry).map_err(BootError::State)?;
     }
     let applied = state.consistent();
@@ -225,26 +262,6 @@ fn conf_state_text(conf: &ConfState) -> String {
     voters.chain(learners).collect::<Vec<_>>().join(" ")
 }
 
-/// Fails if the log ends before `commit`. Opening cuts off what follows the last good record, so a hole must be noticed here.
-fn open_log(
-    options: &BootOptions,
-    dir: &MemberDir,
-    base: LogStart,
-    records: &[walpb::Snapshot],
-    index_max: u64,
-    commit: u64,
-) -> Result<(LogStart, Opened), BootError> {
-    let wal_options = wal::Options { segment_bytes: options.wal_segment_bytes };
-    let thinning = Thinning { index_max, kept_bytes: options.node.log_bytes_max, needs_data: State::needs_replay };
-    let mark = dir.path(layout::COMMIT_MARK);
-    let open =
-        |at: &walpb::Snapshot| Wal::open_thinned(options.disk.clone(), dir.wal(), at, wal_options, thinning, commit);
-    base.read(records, open).map_err(|error| match error {
-        wal::WalError::EndsEarly { last_index } => BootError::LogBehindMark { mark, commit, last_index },
-        other => other.into(),
-    })
-}
-
 /// Applies the first entries and lets the log begin after them, so that raft never sends an entry without its data.
 fn replay_thinned(log: &mut InitialLog, thinned: usize, state: &mut State) -> Result<(), BootError> {
     if thinned == 0 {
@@ -268,49 +285,6 @@ fn remove_received_dbs(disk: &dyn Disk, dir: &MemberDir, notes: &mut Vec<BootNot
         notes.push(BootNote::Removed { path });
     }
     Ok(())
-}
-
-/// The log after recovery.
-struct RecoveredLog {
-    log: InitialLog,
-    /// As stored in the log.
-    hard_state: HardState,
-    wal: Wal,
-}
-
-/// Checks that log and database match, and marks the entries in the database as committed in the log.
-fn finish(
-    options: &BootOptions,
-    dir: &MemberDir,
-    base: LogStart,
-    mut contents: Contents,
-    mut wal: Wal,
-    state: &State,
-    notes: &mut Vec<BootNote>,
-) -> Result<RecoveredLog, BootError> {
-    let consistent_index = state.consistent().index;
-    let last_index = contents.entries.last().map_or(base.record.index, |entry| entry.index);
-    let commit = contents.hard_state.commit;
-    if commit > last_index {
-        return Err(BootError::CommitBeyondLog { wal: dir.wal().to_owned(), commit, last_index });
-    }
-    if consistent_index > last_index {
-        let is_alone = state.conf_state().voters == [contents.identity.node_id];
-        return Err(BootError::LogBehindDb { wal: dir.wal().to_owned(), consistent_index, last_index, is_alone });
-    }
-    let known_commit = commit.max(consistent_index).max(base.record.index);
-    if options.force_new_cluster {
-        let dropped = force_new::rewrite(&mut contents, &mut wal, state, known_commit)?;
-        notes.extend((dropped > 0).then_some(BootNote::Discarded { entries: dropped }));
-    } else if known_commit > commit {
-        // etcd commits its backend without waiting for a hard state that covers it
-        commit_to(known_commit, &mut contents, &mut wal)?;
-    }
-    let durable = wal.hard_state().commit;
-    assert!(consistent_index <= durable, "the database has entry {consistent_index}, the log commit index {durable}");
-    let entries = std::mem::take(&mut contents.entries);
-    let log = InitialLog { index: base.record.index, term: base.record.term, conf_state: state.conf_state(), entries };
-    Ok(RecoveredLog { log, hard_state: contents.hard_state, wal })
 }
 
 /// Durably raises the commit index.
