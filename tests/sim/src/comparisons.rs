@@ -16,7 +16,6 @@ use proto::reports::IntegrityFacts;
 
 use crate::event_counts::EventKind;
 use crate::faults::damage::member_dir;
-use crate::member::Task;
 use crate::options::InjectedBug;
 use crate::simulation::{SimEvent, Simulation};
 
@@ -163,7 +162,7 @@ impl Simulation {
         host.damage.has_any = !is_settled;
         if is_clean {
             running.booted.applier.renew_files(true);
-            running.tasks.push_back(Task::Wake);
+            running.queues.resume_applier();
             self.step(member);
         }
     }
@@ -209,7 +208,7 @@ impl Simulation {
         let verifies = verdict.verifies && !own.verified;
         if verifies {
             running.booted.applier.set_verified();
-            running.tasks.push_back(Task::Wake);
+            running.queues.resume_applier();
         }
         let before = own.clone();
         verdict.clone().store_in(&mut comparisons.verdict);

@@ -22,6 +22,7 @@ mod network;
 mod operator;
 mod options;
 mod progress;
+mod queues;
 mod repair;
 mod rng;
 mod scenario;

@@ -3,17 +3,13 @@
 //! Log writer, applier and committer take some time for each item and process one after the other in order. Pending
 //! work is lost in a crash.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use disk::{Disk, MemDisk};
 use mvcc::watch::{Hub, HubConfig, Router};
-use node::{
-    ApplyBatch, BootError, BootOptions, BootedMember, CommitJob, Config, ExistingCluster, InitialMember, LogBatch, Now,
-    boot,
-};
-use proto::raftpb::{Entry, Message};
+use node::{BootError, BootOptions, BootedMember, Config, ExistingCluster, InitialMember, Now, boot};
 use state::Version;
 
 use crate::archiving::Archiver;
@@ -21,6 +17,7 @@ use crate::comparisons::Comparisons;
 use crate::differences::HostData;
 use crate::faults::damage::HostDamage;
 use crate::options::{InjectedBug, OWN_VERSION, Options};
+use crate::queues::Queues;
 use crate::repair::Repair;
 use crate::rng::Rng;
 use crate::simulation::Requester;
@@ -28,37 +25,20 @@ use crate::simulation::Requester;
 /// The token of the cluster.
 pub const TOKEN: &str = "etcd-cluster";
 
-/// Work for the applier.
-#[derive(Debug)]
-pub enum Task {
-    Apply(ApplyBatch),
-    Durable(u64),
-    SnapshotRecorded(u64),
-    SendSnapshot(Box<Message>),
-    Defragment(u64),
-    /// For the archiver.
-    Snapshot,
-    /// For the host with this number, which repairs itself.
-    Donate(usize),
-    Wake,
-}
-
 /// The process of a running member.
 pub struct Running {
     pub booted: BootedMember,
     pub hub: Hub,
     pub router: Router,
-    pub log_queue: VecDeque<LogBatch>,
-    pub log_busy: bool,
+    pub queues: Queues,
     /// Only with an injected bug: the commit index that was reported before its sync.
     pub reported_commit: u64,
     /// Only with an injected bug: the disk was full, so the log has stopped, and batches are confirmed unwritten.
     pub log_has_stopped: bool,
     /// The terms of the last entries passed to the log, by index.
     pub recent_terms: BTreeMap<u64, u64>,
-    pub tasks: VecDeque<Task>,
     pub applier_busy: bool,
-    pub job: Option<CommitJob>,
+    pub committer_busy: bool,
     /// The waiting requests by ticket.
     pub waiting: BTreeMap<u64, Requester>,
     /// The proposals of those that are writes.
@@ -88,14 +68,12 @@ impl Running {
             booted,
             hub,
             router,
-            log_queue: VecDeque::new(),
-            log_busy: false,
+            queues: Queues::default(),
             reported_commit: 0,
             log_has_stopped: false,
             recent_terms: BTreeMap::new(),
-            tasks: VecDeque::new(),
             applier_busy: false,
-            job: None,
+            committer_busy: false,
             waiting: BTreeMap::new(),
             writes: BTreeMap::new(),
             wake_at: Duration::MAX,
@@ -104,17 +82,6 @@ impl Running {
             comparisons,
             repair: None,
         }
-    }
-
-    /// Bytes of entries in its queues.
-    pub fn queued_bytes(&self) -> usize {
-        let bytes = |entries: &[Entry]| entries.iter().map(|entry| entry.data.len()).sum::<usize>();
-        let queued = self.log_queue.iter().map(|batch| bytes(&batch.entries)).sum::<usize>();
-        let tasks = self.tasks.iter().map(|task| match task {
-            Task::Apply(batch) => bytes(&batch.entries),
-            _ => 0,
-        });
-        queued + tasks.sum::<usize>()
     }
 }
 
@@ -225,6 +192,9 @@ impl Host {
 
     /// The true time at which the member's clock shows this value.
     pub fn true_time(&self, local: Duration) -> Duration {
+        if local == Duration::MAX {
+            return local;
+        }
         Duration::from_micros((local.as_micros() as u64).saturating_mul(1000).div_ceil(self.clock_permille))
     }
 

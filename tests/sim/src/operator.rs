@@ -4,11 +4,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use node::loops::ApplierMessage;
 use node::{Event, InitialMember, NodeResponse, Role, member_id};
 use proto::raftpb::{ConfChange, ConfChangeType};
 use state::members::{ChangeContext, Member};
 
-use crate::member::{Host, Lifecycle, Task};
+use crate::member::{Host, Lifecycle};
 use crate::model::MembershipEvent;
 use crate::rng::Rng;
 use crate::simulation::{Requester, SimEvent, Simulation};
@@ -166,7 +167,7 @@ impl Simulation {
     pub fn defragment(&mut self, member: usize) {
         if let Some(running) = self.hosts[member].running.as_mut() {
             let ticket = running.booted.ids.next();
-            running.tasks.push_back(Task::Defragment(ticket));
+            running.queues.tell_applier(ApplierMessage::Defragment(ticket));
             self.statistics.defragmentations += 1;
             self.step(member);
         }

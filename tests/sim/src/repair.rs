@@ -6,13 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use integrity::repair::can_donate;
+use node::loops::ApplierMessage;
 use node::repair::{RepairError, StagedDb, Staging, reason_to_keep_offline};
 use node::repair_steps::{self, Step};
 use proto::raftpb::Snapshot;
 
 use crate::event_counts::EventKind;
 use crate::faults::damage::{member_dir, spoil_file, spoil_newest_meta_page};
-use crate::member::{Host, SEGMENT_BYTES, Task};
+use crate::member::{Host, SEGMENT_BYTES};
 use crate::simulation::{MemberEvent, Simulation};
 
 /// How long a member waits for its donor, and for its own log.
@@ -74,7 +75,7 @@ impl Host {
                 let (applied, committed) = (applier.state().applied().index, running.booted.node.status().committed);
                 assert!(index >= applied, "the new database of {} ends at {index}, before {applied}", self.name);
                 assert!(index <= committed, "the new database of {} has uncommitted entry {index}", self.name);
-                running.tasks.push_back(Task::Wake);
+                running.queues.resume_applier();
                 step.run(applier)
             }
             Step::AwaitResult(step) => step.poll(applier)?,
@@ -103,7 +104,7 @@ impl Simulation {
             self.continue_repair(member);
         }
         if let Some(running) = &mut self.hosts[donor].running {
-            running.tasks.push_back(Task::Donate(member));
+            running.queues.tell_applier(ApplierMessage::Donate(member as u64));
             self.step(donor);
         }
     }
@@ -241,7 +242,7 @@ impl Simulation {
         running.repair = None;
         running.comparisons.forget_replaced_data();
         repair_steps::end(&mut running.booted.applier, has_failed);
-        running.tasks.push_back(Task::Wake);
+        running.queues.resume_applier();
     }
 
     fn note_repaired(&mut self, member: usize, kind: EventKind) {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use node::loops::ApplierMessage;
 use node::{Event, NodeResponse, Role};
 use proto::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, InternalRaftRequest, LeaseGrantRequest, PutRequest, RangeRequest,
@@ -11,7 +12,6 @@ use proto::etcdserverpb::{
 use state::{ApplyError, ApplyResponse, StateView};
 
 use crate::check::{WatchCheck, WatchFilter};
-use crate::member::Task;
 use crate::operator::Change;
 use crate::options::Options;
 use crate::simulation::{Requester, Simulation};
@@ -332,7 +332,7 @@ impl Scenario {
     pub fn defragment(&mut self, member: usize) -> Call {
         let ticket = self.ticket(member);
         if let Some(running) = &mut self.simulation.hosts[member].running {
-            running.tasks.push_back(Task::Defragment(ticket));
+            running.queues.tell_applier(ApplierMessage::Defragment(ticket));
         }
         self.simulation.step(member);
         Call(ticket)
@@ -340,7 +340,7 @@ impl Scenario {
 
     /// Whether a job on the member's backend is running.
     pub fn is_committing(&self, member: usize) -> bool {
-        self.simulation.hosts[member].running.as_ref().is_some_and(|running| running.job.is_some())
+        self.simulation.hosts[member].running.as_ref().is_some_and(|running| running.queues.is_committing())
     }
 
     /// Creates a watcher that starts at this revision, without a connection.

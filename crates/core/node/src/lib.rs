@@ -1,7 +1,8 @@
 //! A cluster member as a state machine without I/O threads: raft, proposals, read index, lease deadlines, and start
 //! from a data directory.
 //!
-//! There are three parts. The caller drives them; they block only on the disk that they were given.
+//! There are three parts. The caller drives them with the steps of [`loops`]; they block only on the disk that
+//! they were given.
 //! - [`Node`] takes [`Event`]s and the time, and returns [`Action`]s. It never accesses the disk.
 //! - [`LogWriter`] owns the log. It writes [`LogBatch`]es and returns [`Persisted`].
 //! - [`Applier`] owns the state. It applies [`ApplyBatch`]es and returns [`AppliedBatch`], replies and watch events.
@@ -21,6 +22,7 @@ pub mod joining;
 mod lessor;
 mod log_reader;
 mod log_writer;
+pub mod loops;
 mod node;
 mod purger;
 pub mod repair;

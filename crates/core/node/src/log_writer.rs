@@ -15,16 +15,7 @@ const UNMARKED_BYTES_MAX: u64 = 512;
 #[error("failed to write the log: {0}")]
 pub struct LogError(#[from] pub WalError);
 
-/// Owns the log. Driven as follows:
-///
-/// ```ignore
-/// loop {
-///     writer.append(queue.recv()?)?;                            // blocks
-///     while let Ok(batch) = queue.try_recv() { writer.append(batch)?; }
-///     if let Some(persisted) = writer.sync()? { driver.send(Event::Persisted(persisted)) }
-///     if queue.is_empty() { writer.prepare_next()?; }
-/// }
-/// ```
+/// Owns the log. [`crate::loops::LogLoop`] drives it.
 ///
 /// Writes a received snapshot before its record, the record before the entries and hard state of its batch, and
 /// entries before the hard state. Confirms a batch only after all of it is durable. The exception is a hard state that

@@ -12,64 +12,30 @@ use ::peer::Transport;
 use admission::holdings::LeaseOwners;
 use admission::rules::SharedRules;
 use auth::Guard;
-use node::{
-    AppliedBatch, Applier, ApplierOutput, ApplyBatch, CommitJob, CommitResult, Event, LearnerQuestion, Now, SnapshotTo,
-    Ticket,
-};
-use proto::raftpb::Message;
+use node::loops::{ApplierLoop, ApplierMessage, Job};
+use node::{Applier, ApplierOutput, Event, LearnerQuestion, Now, SnapshotTo};
 use runtime::clock::Clock;
 use runtime::combiner::{Next, Runner, Worker};
 use runtime::fatal;
-use state::auth::password::HashJob;
 use state::members::{Member, Membership};
 use state::{Effect, StateReader};
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
-use std::time::Duration;
 use telemetry::logging::lines::{self, MemberLine};
 use telemetry::metrics::Metrics;
 use tokio::sync::watch;
 
 /// An item of the applier's queue.
-pub enum ApplierMessage {
-    Batch {
-        batch: ApplyBatch,
-        /// Like [`ApplierMessage::Durable`], processed before the batch.
-        durable: Option<u64>,
-    },
-    Durable {
-        commit: u64,
-    },
-    /// The log has a durable record of the snapshot at this index.
-    SnapshotRecorded(u64),
-    Committed(CommitResult),
-    /// Rewrites the backend file, then replies to the ticket.
-    Defragment(Ticket),
-    /// Replies to the ticket with the database as of the last applied entry.
-    Snapshot(Ticket),
-    /// The same for a member that repairs itself, with the snapshot that belongs to the database.
-    Donate(Ticket),
-    /// Runs a function between two batches.
-    Call(Box<dyn FnOnce(&mut Applier) + Send>),
-    /// Commits the state and sends it to the peer that this `MsgSnap` is for.
-    SendSnapshot(Box<Message>),
+pub enum ApplierItem {
+    Message(ApplierMessage),
     /// Adds or removes a watcher of the v2 tree.
     V2(super::v2::WatchCommand),
-    /// A hashed password: the index of its entry, and the hash.
-    Hashed(u64, String),
-    /// The answer to the [`LearnerQuestion`] with this index.
-    LearnerDecided {
-        index: u64,
-        is_admitted: bool,
-    },
-    /// Commits everything and ends.
-    Stop,
 }
 
-/// Blocking work for the committer's thread.
-pub enum Job {
-    Commit(CommitJob),
-    Hash(HashJob),
+impl From<ApplierMessage> for ApplierItem {
+    fn from(message: ApplierMessage) -> ApplierItem {
+        ApplierItem::Message(message)
+    }
 }
 
 /// Where the applier's output goes.
@@ -92,8 +58,6 @@ pub struct ApplierLinks {
     pub v2: super::v2::V2Watchers,
     /// The members as last logged and passed to the transport.
     pub members: Arc<Membership>,
-    /// The last report to the driver, except for the applied index.
-    pub last_reported: AppliedBatch,
     pub sending: Arc<SendSettings>,
     pub archive: Option<ArchiveFeed>,
     pub learner_question: watch::Sender<Option<LearnerQuestion>>,
@@ -103,93 +67,56 @@ pub struct ApplierLinks {
 pub struct ApplierTask {
     applier: Applier,
     links: ApplierLinks,
-    stopping: bool,
-    pending_jobs: usize,
+    steps: ApplierLoop,
 }
 
 impl ApplierTask {
     pub fn new(applier: Applier, links: ApplierLinks) -> ApplierTask {
-        ApplierTask { applier, links, stopping: false, pending_jobs: 0 }
+        ApplierTask { applier, links, steps: ApplierLoop::default() }
     }
 
-    fn take(&mut self, message: ApplierMessage, now: Now) {
-        let Self { applier, links, stopping, pending_jobs } = self;
-        if let ApplierMessage::Committed(_) | ApplierMessage::Hashed(..) = message {
-            *pending_jobs -= 1;
-        }
-        let message = match message {
-            ApplierMessage::V2(order) => {
-                links.v2.take(order, applier, &links.pending_replies);
-                return links.v2.deliver(applier);
+    fn take(&mut self, item: ApplierItem, now: Now) {
+        let Self { applier, links, steps } = self;
+        match item {
+            ApplierItem::V2(command) => links.v2.take(command, applier, &links.pending_replies),
+            ApplierItem::Message(message) => {
+                links
+                    .gauges
+                    .set_installing(matches!(&message, ApplierMessage::Batch(batch) if batch.snapshot.is_some()));
+                let output = steps.take(applier, message, now);
+                let mut output = output.unwrap_or_else(|failure| runtime::fatal_on_disk("failed to apply", &failure));
+                links.gauges.set_installing(false);
+                deliver_output(&mut output, links, steps);
             }
-            // A commit must not begin after the last one.
-            ApplierMessage::Call(_) | ApplierMessage::Donate(_) if *stopping => return,
-            message => message,
-        };
-        *stopping |= matches!(message, ApplierMessage::Stop);
-        let installs_snapshot = matches!(&message, ApplierMessage::Batch { batch, .. } if batch.snapshot.is_some());
-        if let ApplierMessage::Batch { durable: Some(commit), .. } = message {
-            let mut output = handle(applier, ApplierMessage::Durable { commit }, now);
-            deliver_output(&mut output, links, pending_jobs);
         }
-        links.gauges.set_installing(installs_snapshot);
-        let mut output = handle(applier, message, now);
-        links.gauges.set_installing(false);
-        deliver_output(&mut output, links, pending_jobs);
         links.v2.deliver(applier);
     }
 
     fn wake(&mut self, now: Now) {
-        if self.applier.next_wakeup() <= now.monotonic && !self.stopping {
-            let output = self.applier.wake(now);
-            let mut output =
-                output.unwrap_or_else(|failure| runtime::fatal_on_disk("failed to keep the backend", &failure));
-            deliver_output(&mut output, &mut self.links, &mut self.pending_jobs);
+        match self.steps.wake(&mut self.applier, now) {
+            Ok(Some(mut output)) => deliver_output(&mut output, &mut self.links, &mut self.steps),
+            Ok(None) => {}
+            Err(failure) => runtime::fatal_on_disk("failed to keep the backend", &failure),
         }
     }
 }
 
-impl Worker<ApplierMessage> for ApplierTask {
-    fn turn(&mut self, messages: &mut Vec<ApplierMessage>, runner: Runner) -> Next {
-        for message in messages.drain(..) {
-            self.take(message, self.links.clock.now());
+impl Worker<ApplierItem> for ApplierTask {
+    fn turn(&mut self, items: &mut Vec<ApplierItem>, runner: Runner) -> Next {
+        for item in items.drain(..) {
+            self.take(item, self.links.clock.now());
         }
         // Timed work may take long. So it is left to the applier's own thread, and follows all entries that have waited.
         if runner == Runner::Owner {
             self.wake(self.links.clock.now());
         }
-        // A stopping applier has no timed work.
-        let at = if self.stopping { Duration::MAX } else { self.applier.next_wakeup() };
-        Next { at, wants_lazy: false, has_ended: self.stopping && self.pending_jobs == 0 }
+        Next { at: self.steps.next_wakeup(&self.applier), wants_lazy: false, has_ended: self.steps.has_ended() }
     }
-}
-
-fn handle(applier: &mut Applier, message: ApplierMessage, now: Now) -> ApplierOutput {
-    let output = match message {
-        ApplierMessage::Batch { batch, .. } => applier.apply(batch, now),
-        ApplierMessage::Durable { commit } => applier.durable(commit, now),
-        ApplierMessage::SnapshotRecorded(index) => applier.snapshot_recorded(index, now),
-        ApplierMessage::Committed(done) => applier.committed(done, now),
-        ApplierMessage::Defragment(ticket) => applier.defragment(ticket, now),
-        ApplierMessage::Snapshot(ticket) => applier.snapshot(ticket, now),
-        ApplierMessage::Donate(ticket) => applier.donate(ticket, now),
-        ApplierMessage::Call(function) => {
-            function(applier);
-            applier.wake(now)
-        }
-        ApplierMessage::SendSnapshot(message) => applier.send_snapshot(*message, now),
-        ApplierMessage::Hashed(index, text) => applier.hashed(index, text, now),
-        ApplierMessage::LearnerDecided { index, is_admitted } => applier.learner_decided(index, is_admitted, now),
-        ApplierMessage::Stop => applier.stop(now),
-        // `take` has handled these.
-        ApplierMessage::V2(_) => Ok(ApplierOutput::default()),
-    };
-    output.unwrap_or_else(|failure| runtime::fatal_on_disk("failed to apply", &failure))
 }
 
 /// Distributes an output. Events go to the hubs before the replies leave, so that a client with a reply finds its write
 /// on every watch, whether it is open already or opened afterwards.
-fn deliver_output(output: &mut ApplierOutput, links: &mut ApplierLinks, pending_jobs: &mut usize) {
+fn deliver_output(output: &mut ApplierOutput, links: &mut ApplierLinks, steps: &mut ApplierLoop) {
     if output.skipped_effects {
         links.guard.replaced(&links.reader.view());
     }
@@ -221,11 +148,8 @@ fn deliver_output(output: &mut ApplierOutput, links: &mut ApplierLinks, pending_
         if let Event::SnapshotSaved(record) = &event {
             lines::saved_snapshot(record.index);
         }
-        let plain = match &event {
-            Event::Applied(applied) => only_advances_index(applied, &mut links.last_reported),
-            _ => false,
-        };
-        must_run_driver |= links.inbox.applied(event, plain);
+        let can_wait = !steps.is_urgent(&event);
+        must_run_driver |= links.inbox.applied(event, can_wait);
     }
     if !output.replies.is_empty() {
         links
@@ -253,24 +177,11 @@ fn deliver_output(output: &mut ApplierOutput, links: &mut ApplierLinks, pending_
     if let Some(question) = output.question.take() {
         links.learner_question.send_replace(Some(question));
     }
-    let commit = output.job.take().map(Job::Commit);
-    let hash = output.hash.take().map(Job::Hash);
-    for job in commit.into_iter().chain(hash) {
-        *pending_jobs += 1;
+    for job in Job::take_from(output) {
         if links.jobs.send(job).is_err() {
             fatal("failed to commit the backend", &"the committer has ended");
         }
     }
-}
-
-/// Whether the report can wait for the driver's next turn, given the last one that could not.
-fn only_advances_index(applied: &AppliedBatch, last_reported: &mut AppliedBatch) -> bool {
-    let plain = applied.only_advances_index(last_reported);
-    if !plain {
-        *last_reported =
-            AppliedBatch { tickets: Vec::new(), leases: Vec::new(), conf_changes: Vec::new(), ..applied.clone() };
-    }
-    plain
 }
 
 fn take_effect(effect: &Effect, links: &mut ApplierLinks) {

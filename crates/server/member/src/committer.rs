@@ -1,8 +1,9 @@
 //! The committer: commits the backend and hashes passwords for the applier, which never waits for either.
 
-use super::applier::{ApplierMessage, Job};
+use super::applier::ApplierItem;
 use crate::monitor::gauges::Gauges;
 use mvcc::CommitPhase;
+use node::loops::Job;
 use runtime::combiner::Combiner;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
@@ -10,25 +11,18 @@ use std::time::{Duration, Instant};
 use telemetry::metrics::Metrics;
 
 /// Runs the applier's blocking jobs one by one and returns the results to it.
-pub fn run(jobs: Receiver<Job>, applier: Arc<Combiner<ApplierMessage>>, metrics: Arc<Metrics>, gauges: Arc<Gauges>) {
+pub fn run(jobs: Receiver<Job>, applier: Arc<Combiner<ApplierItem>>, metrics: Arc<Metrics>, gauges: Arc<Gauges>) {
     while let Ok(job) = jobs.recv() {
-        let answer = match job {
-            Job::Commit(job) => {
-                let (mut parts, is_commit) = (CommitTimes::begin(), job.is_commit());
-                gauges.set_committing(is_commit);
-                let done = job.run_with_phases(&mut |phase| parts.enter(phase));
-                gauges.set_committing(false);
-                let done =
-                    done.unwrap_or_else(|failure| runtime::fatal_on_disk("failed to commit the backend", &failure));
-                if is_commit {
-                    parts.observe(&metrics);
-                }
-                ApplierMessage::Committed(done)
-            }
-            Job::Hash(job) => ApplierMessage::Hashed(job.index, job.run()),
-        };
+        let (mut parts, is_commit) = (CommitTimes::begin(), matches!(&job, Job::Commit(job) if job.is_commit()));
+        gauges.set_committing(is_commit);
+        let answer = job.run(&mut |phase| parts.enter(phase));
+        gauges.set_committing(false);
+        let answer = answer.unwrap_or_else(|failure| runtime::fatal_on_disk("failed to commit the backend", &failure));
+        if is_commit {
+            parts.observe(&metrics);
+        }
         // The applier ends only with the process.
-        if applier.push(answer).is_ok() {
+        if applier.push(answer.into()).is_ok() {
             applier.wake();
         }
     }

@@ -1,6 +1,6 @@
 //! What all threads that serve clients and other members share.
 
-use crate::applier::ApplierMessage;
+use crate::applier::ApplierItem;
 use crate::archiver::SharedArchiveState;
 use crate::driver::SharedStatus;
 use crate::inbox::Inbox;
@@ -14,6 +14,7 @@ use admission::rules::SharedRules;
 use auth::{Guard, Passwords, TokenOptions, bcrypt_cost};
 use config::{Config, Gates};
 use disk::{Disk, RealDisk};
+use node::loops::ApplierMessage;
 use node::{Applier, Event, Node, RequestIds};
 use peer::{Dialing, PeerClient};
 use runtime::combiner::Combiner;
@@ -94,7 +95,7 @@ impl MemberContext {
     ) -> Option<T> {
         let (sender, result) = oneshot::channel();
         let call = Box::new(move |applier: &mut Applier| drop(sender.send(function(applier))));
-        self.queues.applier.push(ApplierMessage::Call(call)).ok()?;
+        self.queues.applier.push(ApplierMessage::Call(call).into()).ok()?;
         self.queues.applier.wake();
         result.await.ok()
     }
@@ -225,7 +226,7 @@ impl Forwarding {
 /// The way of requests to the driver and the applier, and of replies back.
 pub(crate) struct RequestQueues {
     pub inbox: Inbox,
-    pub applier: Arc<Combiner<ApplierMessage>>,
+    pub applier: Arc<Combiner<ApplierItem>>,
     pub pending_replies: Arc<PendingReplies>,
     pub ids: Arc<RequestIds>,
 }

@@ -2,16 +2,14 @@
 //! worker runs on each thread that sends it something, and on a thread of its own, which also runs it when a timer
 //! expires.
 
-use super::applier::ApplierMessage;
+use super::applier::ApplierItem;
 use super::inbox::{DriverMessage, DriverQueue, Inbox};
-use super::log_writer::LogMessage;
 use super::monitor::heartbeats::HeartbeatMonitor;
-use super::old_log::OldLogMessage;
 use super::replies::{PendingReplies, Reply};
 use crate::monitor::v2_stats::V2Stats;
 use ::peer::Transport;
-use node::{Action, Event, LinkCheck, Node, Role, Status, Ticket, VersionReport};
-use proto::raftpb::Message;
+use node::loops::{DriverOutput, End, LogMessage, OldLogMessage, flush_node};
+use node::{Event, LinkCheck, Node, Role, Status, VersionReport};
 use runtime::clock::Clock;
 use runtime::combiner::{Combiner, Next, Runner, Worker};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -52,7 +50,7 @@ pub enum Phase {
 pub struct DriverLinks {
     pub log: Arc<Combiner<LogMessage>>,
     /// Woken after the driver's turns, like `log`.
-    pub applier: Arc<Combiner<ApplierMessage>>,
+    pub applier: Arc<Combiner<ApplierItem>>,
     pub old_log: Sender<OldLogMessage>,
     pub pending_replies: Arc<PendingReplies>,
     pub status: Arc<SharedStatus>,
@@ -107,7 +105,7 @@ impl SharedStatus {
         drop(self.is_left_behind.subscribe().wait_for(|is_left_behind| *is_left_behind).await);
     }
 
-    /// The last [`Action::CheckLinks`].
+    /// The last [`node::Action::CheckLinks`].
     pub fn link_checks(&self) -> watch::Receiver<Option<LinkCheck>> {
         self.link_check.subscribe()
     }
@@ -131,6 +129,8 @@ pub struct Driver {
     inbox: DriverQueue,
     links: DriverLinks,
     counters: StatusCounters,
+    /// Empty between two turns.
+    output: DriverOutput,
 }
 
 impl Driver {
@@ -138,15 +138,28 @@ impl Driver {
         let counters = StatusCounters { last: node.status(), heartbeats: HeartbeatMonitor::new(links.heartbeat) };
         // Actions that are ready after the start do not wait for the first tick.
         node.flush(links.clock.now());
-        Driver { node, inbox, links, counters }
+        Driver { node, inbox, links, counters, output: DriverOutput::default() }
     }
 
     /// Carries out what follows from the handled events; true once the node has stopped.
     fn flush(&mut self) -> bool {
-        let now = self.links.clock.now();
-        self.node.wake(now);
-        self.node.flush(now);
-        carry_out_all(&mut self.node, &self.links, &mut self.counters)
+        let Self { node, links, counters, output, .. } = self;
+        flush_node(node, links.clock.now(), output);
+        let status = node.status();
+        links.status.set(status);
+        counters.count(status, &links.metrics);
+        let removed = match output.end.take() {
+            Some(End::Failed(why)) => fail(why, status, links),
+            Some(End::Stopped { removed }) => Some(removed),
+            None => None,
+        };
+        counters.watch(output, links);
+        deliver(output, links);
+        if let Some(removed) = removed {
+            // The thread that serves watches the phase; without it nothing depends on it.
+            links.phase.send_replace(Phase::Stopped { removed });
+        }
+        removed.is_some()
     }
 }
 
@@ -164,113 +177,56 @@ impl Worker<DriverMessage> for Driver {
         has_ended |= self.flush();
         inspections.into_iter().for_each(|inspection| inspection(&self.node));
         if has_ended {
-            // Requests without a reply are cancelled. The log writer has its last batch.
+            // Requests without a reply are cancelled.
             self.links.pending_replies.close();
-            hand_to_log(&self.links, LogMessage::Close);
         }
         Next { at: self.node.next_wakeup(), wants_lazy: self.node.waits_for_applied(), has_ended }
     }
 }
 
-/// The log writer is woken after the driver's turns. It only refuses messages after a panic, which ends the process.
-fn hand_to_log(links: &DriverLinks, message: LogMessage) {
-    drop(links.log.push(message));
+fn fail(why: String, status: Status, links: &DriverLinks) -> ! {
+    // Without the mark, the next start only ends here again.
+    let _unmarked = links.lost_entries_mark.as_ref().map(|(path, identity)| {
+        let (last_index_min, last_index_max) = (status.applied, status.last_index);
+        wal::LogSpan { identity: *identity, last_index_min, last_index_max }.write(&disk::RealDisk, path)
+    });
+    let remedy = "Keep the directory. If `etcdctl doctor` at the other members shows a majority that works, do what the \
+                  error says. Otherwise see docs/recovery.md.";
+    telemetry::logging::fatal("the member cannot continue", remedy, &[("error", why.into())])
 }
 
-/// True once the node has stopped.
-fn carry_out_all(node: &mut Node, links: &DriverLinks, counters: &mut StatusCounters) -> bool {
-    let status = node.status();
-    links.status.set(status);
-    counters.count(status, &links.metrics);
-    let mut replies = Vec::new();
-    let mut outgoing = Vec::new();
-    let mut stopped = None;
-    let mut durable = None;
-    while let Some(action) = node.next_action() {
-        match action {
-            Action::Stopped { removed } => stopped = Some(removed),
-            Action::Failed(why) => {
-                // Without the mark, the next start only ends here again.
-                let _unmarked = links.lost_entries_mark.as_ref().map(|(path, identity)| {
-                    let (last_index_min, last_index_max) = (status.applied, status.last_index);
-                    wal::LogSpan { identity: *identity, last_index_min, last_index_max }.write(&disk::RealDisk, path)
-                });
-                let remedy = "Keep the directory. If `etcdctl doctor` at the other members shows a majority that works, do \
-                              what the error says. Otherwise see docs/recovery.md.";
-                telemetry::logging::fatal("the member cannot continue", remedy, &[("error", why.into())])
-            }
-            // Sent together with the next entries, if there are any, so that the applier wakes once for both.
-            Action::Durable { commit } => durable = Some(commit),
-            // A receiver is gone only when its thread has failed, which stops the process.
-            Action::Apply(batch) => drop(links.applier.push(ApplierMessage::Batch { batch, durable: durable.take() })),
-            action => {
-                failpoint::hit!(
-                    "raftBeforeLeaderSend",
-                    if node.status().role == Role::Leader && sends(&action, node)
-                );
-                failpoint::hit!(
-                    "raftBeforeFollowerSend",
-                    if matches!(action, Action::Send(_)) && node.status().role != Role::Leader
-                );
-                counters.watch(&action, links);
-                carry_out(action, links, &mut replies, &mut outgoing);
-            }
-        }
+/// A queue refuses an item only when its thread has failed, which ends the process.
+fn deliver(output: &mut DriverOutput, links: &DriverLinks) {
+    // Raft logs a change of the role, and the shared status has the rest.
+    for change in output.roles.drain(..) {
+        links.leader.send_if_modified(|known| std::mem::replace(known, change.leader) != change.leader);
     }
-    if let Some(commit) = durable {
-        drop(links.applier.push(ApplierMessage::Durable { commit }));
+    if !output.log.is_empty() {
+        drop(links.log.push_all(output.log.drain(..)));
     }
-    // All at once, so that the transport can leave out all acknowledgements but the last.
-    if !outgoing.is_empty() {
-        links.transport.send(outgoing);
+    if !output.applier.is_empty() {
+        drop(links.applier.push_all(output.applier.drain(..).map(ApplierItem::Message)));
     }
-    if !replies.is_empty() {
-        links.pending_replies.deliver(replies);
+    output.old_log.drain(..).for_each(|message| drop(links.old_log.send(message)));
+    if std::mem::take(&mut output.is_published) {
+        links.phase.send_replace(Phase::Ready);
     }
-    if let Some(removed) = stopped {
-        // The thread that serves watches the phase; without it nothing depends on it.
-        links.phase.send_replace(Phase::Stopped { removed });
+    if let Some(check) = output.link_check.take() {
+        links.status.link_check.send_replace(Some(check));
     }
-    stopped.is_some()
-}
-
-/// Whether the failpoint in front of a leader's messages is reached. A single member sends none and reaches it as it
-/// writes.
-fn sends(action: &Action, node: &Node) -> bool {
-    match action {
-        Action::Send(_) => true,
-        Action::Persist(_) => node.raft().progress.len() == 1,
-        _ => false,
+    if std::mem::take(&mut output.needs_versions) {
+        let inbox = links.inbox.clone();
+        let report = |(member, server)| VersionReport { member, server };
+        links.transport.request_versions(Box::new(move |answers| {
+            inbox.send(Event::Versions(answers.into_iter().map(report).collect()));
+        }));
     }
-}
-
-fn carry_out(action: Action, links: &DriverLinks, replies: &mut Vec<(Ticket, Reply)>, outgoing: &mut Vec<Message>) {
-    // A receiver is gone only when its thread has failed, which stops the process.
-    match action {
-        Action::Persist(batch) => hand_to_log(links, LogMessage::Batch(batch)),
-        Action::Reply(ticket, outcome) => replies.push((ticket, Reply::Node(outcome))),
-        Action::ReadReady(tickets) => replies.extend(tickets.into_iter().map(|ticket| (ticket, Reply::ReadReady))),
-        Action::Published => drop(links.phase.send_replace(Phase::Ready)),
-        Action::ReadLog(request) => drop(links.old_log.send(OldLogMessage::ReadLog(request))),
-        Action::Purge { needed } => drop(links.old_log.send(OldLogMessage::Purge { needed })),
-        Action::Send(messages) if outgoing.is_empty() => *outgoing = messages,
-        Action::Send(messages) => outgoing.extend(messages),
-        Action::SendSnapshot(message) => drop(links.applier.push(ApplierMessage::SendSnapshot(message))),
-        Action::SnapshotRecorded { index } => drop(links.applier.push(ApplierMessage::SnapshotRecorded(index))),
-        Action::CheckLinks(check) => drop(links.status.link_check.send_replace(Some(check))),
-        Action::FetchVersions => {
-            let inbox = links.inbox.clone();
-            let report = |(member, server)| VersionReport { member, server };
-            links.transport.request_versions(Box::new(move |answers| {
-                inbox.send(Event::Versions(answers.into_iter().map(report).collect()));
-            }));
-        }
-        // Raft logs it, and the shared status has the rest.
-        Action::RoleChanged { leader, .. } => {
-            links.leader.send_if_modified(|known| std::mem::replace(known, leader) != leader);
-        }
-        // `carry_out_all` has handled these.
-        Action::Stopped { .. } | Action::Failed(_) | Action::Durable { .. } | Action::Apply(_) => {}
+    if !output.messages.is_empty() {
+        links.transport.send(std::mem::take(&mut output.messages));
+    }
+    if !output.replies.is_empty() || !output.reads.is_empty() {
+        let replies = output.replies.drain(..).map(|(ticket, response)| (ticket, Reply::Node(response)));
+        links.pending_replies.deliver(replies.chain(output.reads.drain(..).map(|ticket| (ticket, Reply::ReadReady))));
     }
 }
 
@@ -281,19 +237,15 @@ struct StatusCounters {
 }
 
 impl StatusCounters {
-    fn watch(&mut self, action: &Action, links: &DriverLinks) {
-        match (action, &links.v2_stats) {
-            (Action::Send(messages), Some(v2_stats)) => v2_stats.sends(messages),
-            (Action::RoleChanged { leader, .. }, Some(v2_stats)) => v2_stats.led_by(*leader),
-            _ => {}
+    fn watch(&mut self, output: &DriverOutput, links: &DriverLinks) {
+        for change in &output.roles {
+            links.v2_stats.iter().for_each(|stats| stats.led_by(change.leader));
+            self.heartbeats.restart();
         }
-        match action {
-            Action::Send(messages) => {
-                let late = self.heartbeats.observe(messages, links.clock.now().monotonic);
-                links.metrics.heartbeat_send_failures.add(late);
-            }
-            Action::RoleChanged { .. } => self.heartbeats.restart(),
-            _ => {}
+        if !output.messages.is_empty() {
+            links.v2_stats.iter().for_each(|stats| stats.sends(&output.messages));
+            let late = self.heartbeats.observe(&output.messages, links.clock.now().monotonic);
+            links.metrics.heartbeat_send_failures.add(late);
         }
     }
 

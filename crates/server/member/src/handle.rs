@@ -1,7 +1,7 @@
 //! How services use the member: requests to the driver and the applier, linearizable reads, views, response headers.
 
 use super::active_calls::ActiveCalls;
-use super::applier::ApplierMessage;
+use super::applier::ApplierItem;
 use super::cleanups::Cleanups;
 use super::context::MemberContext;
 use super::failure::Failure;
@@ -15,6 +15,7 @@ use bytes::Bytes;
 use config::Gate;
 use futures_util::future::Either;
 use integrity::RequestKind;
+use node::loops::ApplierMessage;
 use node::{Event, NodeResponse, Proposal, ProposalKind, Ticket};
 use proto::errors::ClientError;
 use proto::etcdserverpb::alarm_request::AlarmAction;
@@ -254,10 +255,10 @@ impl MemberHandle {
         }
     }
 
-    /// Sends a message to the applier and waits for the reply to `ticket`.
-    pub async fn ask_applier(&self, ticket: Ticket, message: ApplierMessage) -> Result<Reply, ClientError> {
+    /// Sends an item to the applier and waits for the reply to `ticket`.
+    pub async fn ask_applier(&self, ticket: Ticket, item: impl Into<ApplierItem>) -> Result<Reply, ClientError> {
         let waiting = self.shared.queues.pending_replies.wait(self.number, ticket);
-        self.shared.queues.applier.push(message).map_err(|_| ClientError::Stopped)?;
+        self.shared.queues.applier.push(item.into()).map_err(|_| ClientError::Stopped)?;
         self.shared.queues.applier.wake();
         waiting.await.ok_or(ClientError::Stopped)
     }

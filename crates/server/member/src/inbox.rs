@@ -7,8 +7,9 @@
 //!
 //! No thread polls its queue before it sleeps: 50 to 120 µs of polling gain nothing that can be measured.
 
-use super::applier::ApplierMessage;
-use super::log_writer::{LogMessage, SyncLatency, is_quickly_written};
+use super::applier::ApplierItem;
+use super::log_writer::{SyncLatency, is_quickly_written};
+use node::loops::LogMessage;
 use node::{Event, Node};
 use proto::errors::ClientError;
 use proto::raftpb::Message;
@@ -38,7 +39,7 @@ pub struct Inbox {
 #[derive(Clone, Default)]
 pub struct Downstream {
     pub log: Arc<Combiner<LogMessage>>,
-    pub applier: Arc<Combiner<ApplierMessage>>,
+    pub applier: Arc<Combiner<ApplierItem>>,
     pub sync_latency: Arc<SyncLatency>,
 }
 
@@ -209,12 +210,12 @@ impl Inbox {
         }
     }
 
-    /// Sends an event of the applier. The events arrive in order. `plain` marks one that can wait for the driver's next
+    /// Sends an event of the applier. The events arrive in order. `can_wait` marks one that can wait for the driver's next
     /// turn. Returns true if the applier must call [`Inbox::run_driver`] once it has answered its clients.
-    pub fn applied(&self, event: Event, plain: bool) -> bool {
+    pub fn applied(&self, event: Event, can_wait: bool) -> bool {
         let message = DriverMessage(DriverPayload::Event(Box::new(event)));
         // If the driver has ended, the event is of no use.
-        if plain { self.combiner.push_lazy(message) } else { self.combiner.push(message).is_ok() }
+        if can_wait { self.combiner.push_lazy(message) } else { self.combiner.push(message).is_ok() }
     }
 
     /// Calls `inspection` with the node, unless the driver has ended.

@@ -1,7 +1,8 @@
 //! Answers the applier's [`LearnerQuestion`]s, by asking the other members.
 
-use crate::applier::ApplierMessage;
+use crate::applier::ApplierItem;
 use node::LearnerQuestion;
+use node::loops::ApplierMessage;
 use peer::Transport;
 use runtime::combiner::Combiner;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ pub struct Links {
     pub questions: watch::Receiver<Option<LearnerQuestion>>,
     pub leader: watch::Receiver<u64>,
     pub transport: Transport,
-    pub applier: Arc<Combiner<ApplierMessage>>,
+    pub applier: Arc<Combiner<ApplierItem>>,
 }
 
 /// Must run on the thread of the peer protocol. Ends with the applier.
@@ -29,7 +30,7 @@ pub async fn answer(mut links: Links) {
         let (is_admitted, source) = find_answer(&links, question).await;
         let fields = [learner, ("admitted", is_admitted.into()), ("source", source.into())];
         logging::info("decided whether a learner is admitted", &fields);
-        if links.applier.push(ApplierMessage::LearnerDecided { index: question.index, is_admitted }).is_err() {
+        if links.applier.push(ApplierMessage::LearnerDecided { index: question.index, is_admitted }.into()).is_err() {
             return;
         }
         links.applier.wake();

@@ -3,11 +3,12 @@
 //! The log writer starts with the next batch right after a sync. A pause that lets more entries gather would save 8 %
 //! of the processor time with 100 clients, but cost 8 % with 1000, and delay every put.
 
-use super::applier::ApplierMessage;
+use super::applier::ApplierItem;
 use super::inbox::Inbox;
 use super::monitor::request_text::op_of;
 use bytes::Bytes;
-use node::{Event, LogBatch, LogWriter};
+use node::loops::{ApplierMessage, LogLoop, LogMessage};
+use node::{Event, LogWriter};
 use proto::raftpb::EntryType;
 use runtime::combiner::{Combiner, Next, Runner, Worker};
 use state::KeyRequest;
@@ -21,13 +22,6 @@ use telemetry::metrics::Op;
 /// waking the applier's thread. Anything that takes longer would delay the next write to the log.
 const APPLIED_MAX: usize = 16;
 const APPLIED_BYTES_MAX: usize = 64 << 10;
-
-/// An item of the log writer's queue.
-pub enum LogMessage {
-    Batch(LogBatch),
-    /// The last message.
-    Close,
-}
 
 /// Bytes that a client thread writes and syncs itself if a single proposal is all it has to do and the log writer is
 /// idle. For a single client, waking two threads in turn takes longer than a sync of a fast disk.
@@ -69,36 +63,29 @@ pub struct LogTask {
     /// `None` once it is closed.
     writer: Option<LogWriter>,
     inbox: Inbox,
-    applier: Arc<Combiner<ApplierMessage>>,
+    applier: Arc<Combiner<ApplierItem>>,
     sync_latency: Arc<SyncLatency>,
-    prepare_failed: bool,
+    steps: LogLoop,
 }
 
 impl LogTask {
     pub fn new(
         writer: LogWriter,
         inbox: Inbox,
-        applier: Arc<Combiner<ApplierMessage>>,
+        applier: Arc<Combiner<ApplierItem>>,
         sync_latency: Arc<SyncLatency>,
     ) -> LogTask {
-        LogTask { writer: Some(writer), inbox, applier, sync_latency, prepare_failed: false }
+        LogTask { writer: Some(writer), inbox, applier, sync_latency, steps: LogLoop::default() }
     }
+}
 
-    /// Appends all messages, syncs once and reports to the driver. True after the last message.
-    fn write(&mut self, messages: &mut Vec<LogMessage>) -> bool {
-        let Some(writer) = &mut self.writer else { return true };
-        let (began, mut closes) = (Instant::now(), false);
-        for message in messages.drain(..) {
-            match message {
-                LogMessage::Close => closes = true,
-                LogMessage::Batch(batch) => {
-                    if let Err(failure) = writer.append(batch) {
-                        runtime::fatal_on_disk("failed to save Raft hard state and entries", &failure);
-                    }
-                }
-            }
-        }
-        match writer.sync() {
+impl Worker<LogMessage> for LogTask {
+    fn turn(&mut self, messages: &mut Vec<LogMessage>, _: Runner) -> Next {
+        let Some(writer) = &mut self.writer else {
+            return Next { at: Duration::MAX, wants_lazy: false, has_ended: true };
+        };
+        let began = Instant::now();
+        match self.steps.begin_turn(writer, messages).and_then(|()| self.steps.end_turn(writer)) {
             Ok(Some(persisted)) => {
                 self.sync_latency.observe(began.elapsed());
                 self.inbox.persisted(Event::Persisted(persisted));
@@ -107,48 +94,21 @@ impl LogTask {
             Ok(None) => {}
             Err(failure) => runtime::fatal_on_disk("failed to save Raft hard state and entries", &failure),
         }
-        closes
-    }
-
-    /// Creates the next segment in advance while the log is idle. A failure is only logged: the current segment is
-    /// allocated already, so a full disk stops the member only when it needs the next one.
-    fn prepare(&mut self) {
-        let Some(writer) = self.writer.as_mut() else { return };
-        if let Err(failure) = writer.prepare_next() {
-            logging::warn(
-                "failed to preallocate space when creating a new WAL",
-                &[("error", failure.to_string().into())],
-            );
-            self.prepare_failed = true;
-        }
-    }
-}
-
-impl Worker<LogMessage> for LogTask {
-    fn turn(&mut self, messages: &mut Vec<LogMessage>, _: Runner) -> Next {
-        let idle = messages.is_empty();
-        let has_ended = if idle {
-            self.prepare();
-            false
-        } else {
-            self.write(messages)
-        };
+        let at = if self.steps.has_idle_work(writer) { Duration::ZERO } else { Duration::MAX };
+        let has_ended = self.steps.has_ended();
         if has_ended && let Some(Err(failure)) = self.writer.take().map(LogWriter::close) {
             logging::warn("failed to close WAL", &[("error", failure.to_string().into())]);
         }
-        let should_prepare_next =
-            !self.prepare_failed && self.writer.as_ref().is_some_and(LogWriter::should_prepare_next);
-        let at = if should_prepare_next { Duration::ZERO } else { Duration::MAX };
         Next { at, wants_lazy: false, has_ended }
     }
 }
 
 /// Whether the messages hold only a few puts and small transactions.
-fn is_quickly_applied(messages: &[ApplierMessage]) -> bool {
+fn is_quickly_applied(messages: &[ApplierItem]) -> bool {
     let is_small = |data: &Bytes| op_of(data) == Op::Put || KeyRequest::is_small_txn(data);
     let (mut entries, mut bytes) = (0, 0);
     messages.iter().all(|message| match message {
-        ApplierMessage::Batch { batch, .. } => {
+        ApplierItem::Message(ApplierMessage::Batch(batch)) => {
             entries += batch.entries.len();
             let are_small = entries <= APPLIED_MAX
                 && batch.entries.iter().all(|entry| {
@@ -159,7 +119,7 @@ fn is_quickly_applied(messages: &[ApplierMessage]) -> bool {
                 });
             are_small && batch.snapshot.is_none()
         }
-        ApplierMessage::Durable { .. } => true,
+        ApplierItem::Message(ApplierMessage::Durable { .. }) => true,
         _ => false,
     })
 }

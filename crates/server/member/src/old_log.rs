@@ -2,18 +2,13 @@
 
 use crate::inbox::Inbox;
 use disk::{Disk, RealDisk};
-use node::{LogRead, LogReader, Purger};
+use node::loops::OldLogMessage;
+use node::{LogReader, Purger};
 use std::path::Path;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 use telemetry::logging::{self, lines};
 use wal::WalError;
-
-/// See the actions of these names in [`node::Action`].
-pub enum OldLogMessage {
-    ReadLog(LogRead),
-    Purge { needed: Option<u64> },
-}
 
 /// A purge also returns free memory to the system, except while a peer needs the log: purges are frequent then.
 pub fn run(mut reader: LogReader, purger: &Purger, wal_dir: &Path, inbox: &Inbox, queue: Receiver<OldLogMessage>) {

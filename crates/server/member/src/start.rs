@@ -1,6 +1,6 @@
 //! Starts the member's threads, connects them, and stops them in order.
 
-use super::applier::{self, ApplierMessage, ApplierTask};
+use super::applier::{self, ApplierTask};
 use super::archiver::{self, Archiver, Destination};
 use super::committer;
 use super::context::{
@@ -21,8 +21,9 @@ use ::peer::{Dialing, Transport};
 use admission::snapshot_pace::SnapshotPace;
 use auth::TokenOptions;
 use config::Config;
+use node::Event;
 use node::boot::BootedMember;
-use node::{AppliedBatch, Event};
+use node::loops::ApplierMessage;
 use runtime::clock::Clock;
 use runtime::fatal;
 use runtime::spawn;
@@ -149,7 +150,6 @@ impl Member {
             lease_owners: sharing.overload.leases.clone(),
             v2: super::v2::V2Watchers::default(),
             members: reader.view().members().clone(),
-            last_reported: AppliedBatch::default(),
             sending: Arc::new(SendSettings { timeout, pace, state: reader.clone(), gauges: gauges.clone() }),
             archive,
             learner_question,
@@ -192,7 +192,7 @@ impl Member {
         self.shared.notify(Event::Stop);
         join(self.driver, "the driver");
         // If the applier has ended, there is nothing to commit.
-        if self.shared.queues.applier.push(ApplierMessage::Stop).is_ok() {
+        if self.shared.queues.applier.push(ApplierMessage::Stop.into()).is_ok() {
             self.shared.queues.applier.wake();
         }
         join(self.applier_thread, "the applier");

@@ -3,7 +3,7 @@
 //! Each watcher has a queue, which the applier's thread fills after each batch. A watcher with a full queue is removed,
 //! as in etcd; its reader still receives what is queued.
 
-use super::applier::ApplierMessage;
+use super::applier::ApplierItem;
 use super::handle::MemberHandle;
 use super::replies::{PendingReplies, Reply};
 use integrity::RequestKind;
@@ -101,7 +101,7 @@ impl Drop for End {
     fn drop(&mut self) {
         let applier = &self.handle.shared.queues.applier;
         // If the applier has ended, so have its watchers.
-        if applier.push(ApplierMessage::V2(WatchCommand::Unwatch(self.ticket))).is_ok() {
+        if applier.push(ApplierItem::V2(WatchCommand::Unwatch(self.ticket))).is_ok() {
             applier.wake();
         }
     }
@@ -145,7 +145,7 @@ impl MemberHandle {
         let ticket = self.next_ticket();
         let (sink, events) = mpsc::channel(EVENTS_MAX);
         let end = End { handle: self.clone(), ticket };
-        match self.ask_applier(ticket, ApplierMessage::V2(WatchCommand::Watch { ticket, watch, sink })).await {
+        match self.ask_applier(ticket, ApplierItem::V2(WatchCommand::Watch { ticket, watch, sink })).await {
             Ok(Reply::Watching(Ok(watching))) => Ok(V2Watch { index: watching.index, events, _end: end }),
             Ok(Reply::Watching(Err(refusal))) => Err(refusal),
             Ok(_) => Err(internal("etcdserver: unexpected type of response")),

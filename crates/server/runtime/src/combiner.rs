@@ -102,11 +102,16 @@ impl<T> Combiner<T> {
     /// Queues an item. The caller must call [`Combiner::run`] or [`Combiner::wake`] afterwards, once for all that it
     /// pushes.
     pub fn push(&self, item: T) -> Result<(), Closed> {
+        self.push_all([item])
+    }
+
+    /// Like [`Combiner::push`] for each item, with one use of the lock.
+    pub fn push_all(&self, items: impl IntoIterator<Item = T>) -> Result<(), Closed> {
         let mut state = self.lock();
         if state.ended {
             return Err(Closed);
         }
-        state.items.push(item);
+        state.items.extend(items);
         state.urgent = true;
         Ok(())
     }

@@ -12,9 +12,10 @@ use archive::retention::Policy;
 use archive::{Key, Marks, Notice, Time, Writer, WriterOptions};
 use mvcc::SnapshotSource;
 use node::Role;
+use node::loops::ApplierMessage;
 
 use self::store::FaultyStore;
-use crate::member::{Host, Running, Task};
+use crate::member::{Host, Running};
 use crate::rng::Rng;
 use crate::simulation::{SimEvent, Simulation};
 
@@ -210,7 +211,7 @@ impl Simulation {
         }
         if must_request {
             archiver.requested_at = Some(now);
-            running.tasks.push_back(Task::Snapshot);
+            running.queues.tell_applier(ApplierMessage::Snapshot(0));
             self.start_applier(member);
         }
     }

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use mvcc::HashRule;
+use node::loops::{ApplierMessage, Job};
 use node::{ApplierOutput, ApplyBatch, Event, LearnerQuestion};
 use state::v2::ListOptions;
 
 use crate::event_counts::EventKind;
-use crate::member::Task;
 use crate::model::member_line;
 use crate::simulation::{MemberEvent, Simulation};
 
@@ -15,6 +15,7 @@ use crate::simulation::{MemberEvent, Simulation};
 const COMPARE_EVERY: u64 = 32;
 /// The interval at which a member asks the others whether they have admitted a learner.
 const QUESTION_INTERVAL: Duration = Duration::from_millis(50);
+const HASH_TIME: Duration = Duration::from_millis(50);
 /// A commit of the database takes this many syncs.
 const SYNCS_PER_JOB: u32 = 4;
 /// The users and roles in the simulation.
@@ -23,7 +24,7 @@ const AUTH_NAMES: [&str; 4] = ["root", "user", "ann", "bob"];
 impl Simulation {
     pub fn start_applier(&mut self, member: usize) {
         let Some(running) = &mut self.hosts[member].running else { return };
-        if running.applier_busy || running.tasks.is_empty() {
+        if running.applier_busy || running.queues.tasks.is_empty() {
             return;
         }
         running.applier_busy = true;
@@ -35,36 +36,34 @@ impl Simulation {
         let local = self.hosts[member].member_time(self.schedule.now());
         let Some(running) = &mut self.hosts[member].running else { return };
         running.applier_busy = false;
-        let Some(enqueue_task) = running.tasks.pop_front() else { return };
-        let applier = &mut running.booted.applier;
-        let output = match enqueue_task {
-            Task::Apply(batch) => applier.apply(batch, local),
-            Task::SnapshotRecorded(index) => applier.snapshot_recorded(index, local),
-            Task::Durable(commit) => applier.durable(commit, local),
-            Task::SendSnapshot(message) => applier.send_snapshot(*message, local),
-            Task::Defragment(ticket) => applier.defragment(ticket, local),
-            Task::Snapshot => applier.snapshot(0, local),
-            Task::Donate(receiver) => applier.donate(receiver as u64, local),
-            Task::Wake => applier.wake(local),
-        };
+        let output = running.queues.run_applier(&mut running.booted, local);
         self.deliver_output(member, output);
     }
 
-    pub(super) fn job_done(&mut self, member: usize) {
-        let local = self.hosts[member].member_time(self.schedule.now());
-        let Some(running) = &mut self.hosts[member].running else { return };
-        let Some(job) = running.job.take() else { return };
-        match job.run() {
-            Ok(done) => {
-                let output = running.booted.applier.committed(done, local);
-                self.deliver_output(member, output);
+    pub(super) fn start_committer(&mut self, member: usize) {
+        let host = &mut self.hosts[member];
+        let Some(running) = host.running.as_mut().filter(|running| !running.committer_busy) else { return };
+        let latency = match running.queues.jobs.front() {
+            Some(Job::Commit(_)) => {
+                Duration::from_micros(self.rng.between(500, 20_000)) + SYNCS_PER_JOB * host.sync_time
             }
-            Err(_) => self.disk_failed(member),
+            Some(Job::Hash(_)) => HASH_TIME,
+            None => return,
+        };
+        running.committer_busy = true;
+        self.schedule_member_event(member, latency, MemberEvent::JobDone);
+    }
+
+    pub(super) fn job_done(&mut self, member: usize) {
+        let Some(running) = &mut self.hosts[member].running else { return };
+        running.committer_busy = false;
+        if running.queues.run_committer().is_err() {
+            self.disk_failed(member);
         }
     }
 
     /// Delivers the output of the applier.
-    pub fn deliver_output(&mut self, member: usize, output: Result<ApplierOutput, node::ApplierError>) {
+    fn deliver_output(&mut self, member: usize, output: Result<ApplierOutput, node::ApplierError>) {
         let output = match output {
             Ok(output) => output,
             // the member was downgraded too early, or joined with an old version while the others were upgraded
@@ -80,7 +79,6 @@ impl Simulation {
         if output.installed {
             self.note_installation(member);
         }
-        let local = self.hosts[member].member_time(self.schedule.now());
         let Some(running) = &mut self.hosts[member].running else { return };
         if output.installed {
             running.hub.reset(running.booted.reader.view().kv());
@@ -100,21 +98,8 @@ impl Simulation {
         let stands_there = running.booted.reader.view().kv().applied().index == applied;
         let at_mark = applied.is_multiple_of(COMPARE_EVERY) && stands_there;
         let compare = at_mark && output.driver.iter().any(|e| matches!(e, Event::Applied(_)));
-        for event in output.driver {
-            self.statistics.counts.add(EventKind::Stalled, u64::from(matches!(event, Event::Stalled(true))));
-            running.booted.node.handle(event, local);
-        }
-        if let Some(job) = output.job {
-            assert!(running.job.is_none(), "one job at a time");
-            running.job = Some(job);
-            let slowness = SYNCS_PER_JOB * self.hosts[member].sync_time;
-            let latency = Duration::from_micros(self.rng.between(500, 20_000)) + slowness;
-            self.schedule_member_event(member, latency, MemberEvent::JobDone);
-        }
-        if let Some(job) = output.hash {
-            let event = MemberEvent::Hashed { index: job.index, text: job.run() };
-            self.schedule_member_event(member, Duration::from_millis(50), event);
-        }
+        let stalls = output.driver.iter().filter(|event| matches!(event, Event::Stalled(true)));
+        self.statistics.counts.add(EventKind::Stalled, stalls.count() as u64);
         if let Some(question) = output.question {
             let event = MemberEvent::Question { question, asked_at: self.schedule.now() };
             self.schedule_member_event(member, QUESTION_INTERVAL, event);
@@ -141,7 +126,6 @@ impl Simulation {
     pub(super) fn answer_question(&mut self, member: usize, question: LearnerQuestion, asked_at: Duration) {
         let now = self.schedule.now();
         self.last_question_at = now;
-        let local = self.hosts[member].member_time(now);
         let answer_of = |peer: usize| {
             let view = self.hosts[peer].running.as_ref()?.booted.reader.view();
             let is_reachable = self.network.passes(member, peer) && self.network.passes(peer, member);
@@ -153,8 +137,7 @@ impl Simulation {
         let status = running.booted.node.status();
         match answer.or_else(|| question.own_answer(status.id, status.leader, now - asked_at)) {
             Some(is_admitted) => {
-                let output = running.booted.applier.learner_decided(question.index, is_admitted, local);
-                self.deliver_output(member, output);
+                running.queues.tell_applier(ApplierMessage::LearnerDecided { index: question.index, is_admitted });
             }
             None => self.schedule_member_event(member, QUESTION_INTERVAL, MemberEvent::Question { question, asked_at }),
         }

@@ -3,7 +3,8 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use node::{Event, LogBatch};
+use node::loops::LogMessage;
+use node::{Event, LogBatch, Persisted};
 use wal::WalError;
 
 use crate::options::InjectedBug;
@@ -42,45 +43,46 @@ impl Simulation {
         {
             hard_state.vote = 0;
         }
-        running.log_queue.push_back(batch);
+        running.queues.log.push(LogMessage::Batch(batch));
     }
 
     /// Starts to write all queued batches.
     pub(super) fn start_log(&mut self, member: usize) {
         let Some(running) = &mut self.hosts[member].running else { return };
-        if running.log_busy || running.log_queue.is_empty() {
+        if !running.queues.is_log_due(&running.booted) {
             return;
         }
-        let last_seq = running.log_queue.back().map_or(0, |batch| batch.seq);
-        let commit = running.log_queue.iter().filter_map(|batch| batch.hard_state).map(|h| h.commit).max();
-        let needs_sync = running.log_queue.iter().any(|batch| !batch.records_commit);
-        while let Some(batch) = running.log_queue.pop_front() {
-            if !running.log_has_stopped {
-                let Err(error) = running.booted.log_writer.append(batch) else { continue };
-                let is_full = error.0.io().is_some_and(|error| error.kind() == ErrorKind::StorageFull);
-                if !is_full || self.options.injected_bug != Some(InjectedBug::FullDiskIgnored) {
-                    return self.disk_failed(member);
-                }
-                running.log_has_stopped = true;
+        let batches = || {
+            running.queues.log.iter().filter_map(|message| match message {
+                LogMessage::Batch(batch) => Some(batch),
+                LogMessage::Close => None,
+            })
+        };
+        let commit = batches().filter_map(|batch| batch.hard_state).map(|state| state.commit).max().unwrap_or(0);
+        let last_seq = batches().next_back().map(|batch| batch.seq);
+        let needs_sync = batches().any(|batch| !batch.records_commit);
+        if !running.log_has_stopped
+            && let Err(error) = running.queues.begin_log_turn(&mut running.booted)
+        {
+            let is_full = error.0.io().is_some_and(|error| error.kind() == ErrorKind::StorageFull);
+            if !is_full || self.options.injected_bug != Some(InjectedBug::FullDiskIgnored) {
+                return self.disk_failed(member);
             }
-            running.log_queue.clear();
-            let persisted = node::Persisted { seq: last_seq, commit: commit.unwrap_or(0) };
-            let local = self.hosts[member].member_time(self.schedule.now());
-            if let Some(running) = &mut self.hosts[member].running {
-                running.booted.node.handle(Event::Persisted(persisted), local);
-            }
-            return;
+            running.log_has_stopped = true;
         }
-        running.log_busy = true;
-        if self.options.injected_bug == Some(InjectedBug::ReplyBeforeSync) {
-            let commit = commit.unwrap_or(0).max(running.reported_commit);
-            running.reported_commit = commit;
-            let persisted = Event::Persisted(node::Persisted { seq: last_seq, commit });
-            let local = self.hosts[member].member_time(self.schedule.now());
-            if let Some(running) = &mut self.hosts[member].running {
-                running.booted.node.handle(persisted, local);
-            }
+        let has_stopped = running.log_has_stopped;
+        if has_stopped {
+            running.queues.log.clear();
+        }
+        if let Some(seq) = last_seq
+            && (has_stopped || self.options.injected_bug == Some(InjectedBug::ReplyBeforeSync))
+        {
+            running.reported_commit = running.reported_commit.max(commit);
+            running.queues.tell_driver(Event::Persisted(Persisted { seq, commit: running.reported_commit }));
             self.schedule_member_event(member, Duration::ZERO, MemberEvent::Wake);
+        }
+        if has_stopped {
+            return;
         }
         let slowness = if needs_sync { self.hosts[member].sync_time } else { Duration::ZERO };
         let latency = Duration::from_micros(self.rng.between(200, 5000)) + slowness;
@@ -93,22 +95,16 @@ impl Simulation {
         if now < host.sync_stalled_until {
             return self.schedule_member_event(member, STALL_CHECK_INTERVAL, MemberEvent::LogSynced);
         }
-        let local = host.member_time(now);
         let Some(running) = &mut host.running else { return };
-        running.log_busy = false;
-        match running.booted.log_writer.sync() {
-            Ok(Some(persisted)) => running.booted.node.handle(Event::Persisted(persisted), local),
-            Ok(None) => {}
-            Err(failure) => {
-                // It is unknown what a failed sync has lost, so it must not be retried. Obsolete databases are
-                // removed after the sync.
-                let lost = !matches!(failure.0, WalError::Io { action: "list" | "remove", .. });
-                assert!(
-                    !lost || running.booted.log_writer.sync().is_err(),
-                    "the log must not continue after a failed sync"
-                );
-                self.disk_failed(member);
-            }
+        if let Err(failure) = running.queues.end_log_turn(&mut running.booted) {
+            // It is unknown what a failed sync has lost, so it must not be retried. Obsolete databases are removed after
+            // the sync.
+            let lost = !matches!(failure.0, WalError::Io { action: "list" | "remove", .. });
+            assert!(
+                !lost || running.booted.log_writer.sync().is_err(),
+                "the log must not continue after a failed sync"
+            );
+            self.disk_failed(member);
         }
     }
 }

@@ -4,18 +4,19 @@ mod applier;
 mod injected_bugs;
 mod log;
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
-use node::{Action, BootError, Event, ExistingCluster, InitialMember};
+use node::loops::{ApplierMessage, DriverOutput, End, LogMessage, OldLogMessage};
+use node::{BootError, Event, ExistingCluster, InitialMember};
 use proto::peer::Program;
 use proto::raftpb::{Message, MessageType};
 use state::Version;
 
 use crate::event_counts::EventKind;
-use crate::member::{Cluster, Lifecycle, Running, Task, UNSYNCED_BYTES_MAX};
+use crate::member::{Cluster, Lifecycle, Running, UNSYNCED_BYTES_MAX};
 use crate::model::LeaseEvent;
 use crate::options::OWN_VERSION;
+use crate::queues::Task;
 use crate::simulation::{MemberEvent, SimEvent, Simulation};
 
 /// A single large append may exceed the limit for unsynced bytes.
@@ -158,13 +159,6 @@ impl Simulation {
             MemberEvent::LogSynced => self.log_synced(member),
             MemberEvent::ApplierDone => self.applier_done(member),
             MemberEvent::JobDone => self.job_done(member),
-            MemberEvent::Hashed { index, text } => {
-                let local = self.hosts[member].member_time(now);
-                if let Some(running) = &mut self.hosts[member].running {
-                    let output = running.booted.applier.hashed(index, text, local);
-                    self.deliver_output(member, output);
-                }
-            }
             MemberEvent::Question { question, asked_at } => self.answer_question(member, question, asked_at),
             MemberEvent::Versions => self.report_versions(member),
             MemberEvent::ReadLog(read) => self.read_log(member, read),
@@ -177,46 +171,40 @@ impl Simulation {
 
     /// Passes an event to a running member that is not paused, and carries out the resulting actions.
     pub fn handle(&mut self, member: usize, event: Event) {
-        let local = self.hosts[member].member_time(self.schedule.now());
         if let Some(running) = &mut self.hosts[member].running {
-            running.booted.node.handle(event, local);
+            running.queues.tell_driver(event);
             self.step(member);
         }
     }
 
     fn wake(&mut self, member: usize) {
         let now = self.schedule.now();
-        let local = self.hosts[member].member_time(now);
         let Some(running) = &mut self.hosts[member].running else { return };
         if now >= running.wake_at {
             running.wake_at = Duration::MAX;
-            running.booted.node.wake(local);
+            running.queues.wake_driver();
         }
         if now >= running.applier_wake_at {
             running.applier_wake_at = Duration::MAX;
-            running.tasks.push_back(Task::Wake);
+            running.queues.tasks.push_back(Task::Wake);
         }
     }
 
-    /// Carries out the node's actions, and starts log writer and applier if they have work.
+    /// Gives the driver its turn, and starts the other loops if they have work.
     pub fn step(&mut self, member: usize) {
         let local = self.hosts[member].member_time(self.schedule.now());
         let Some(running) = &mut self.hosts[member].running else { return };
-        running.booted.node.flush(local);
-        let mut actions = VecDeque::new();
-        while let Some(action) = running.booted.node.next_action() {
-            actions.push_back(action);
+        if running.queues.ended().is_some() {
+            return self.stopped(member);
         }
+        let output = running.queues.run_driver(&mut running.booted.node, local);
         self.check_bounds(member);
-        let incarnation = self.hosts[member].incarnation;
-        for action in actions {
-            // an earlier action may have stopped the member
-            if self.hosts[member].incarnation == incarnation {
-                self.execute(member, action);
-            }
+        if let Some(output) = output {
+            self.deliver_driver_output(member, output);
         }
         self.start_log(member);
         self.start_applier(member);
+        self.start_committer(member);
         self.schedule_wakeup(member);
     }
 
@@ -227,83 +215,116 @@ impl Simulation {
         self.statistics.unsynced_bytes_max = self.statistics.unsynced_bytes_max.max(status.unsynced_bytes);
         assert!(status.unsynced_bytes <= UNSYNCED_BYTES_MAX + UNSYNCED_SLACK, "too many unsynced bytes: {status:?}");
         if self.statistics.events_handled.is_multiple_of(COUNT_EVERY) {
-            let held = running.queued_bytes();
+            let held = running.queues.bytes();
             self.statistics.queued_bytes_max = self.statistics.queued_bytes_max.max(held);
             assert!(held <= QUEUED_BYTES_MAX, "{held} bytes of entries in queues: {status:?}");
         }
-        let tasks = running.tasks.len();
+        let tasks = running.queues.tasks.len();
         assert!(tasks <= TASKS_MAX, "the applier's queue has no bound: {tasks}");
     }
 
-    fn execute(&mut self, member: usize, action: Action) {
-        let id = self.hosts[member].id;
-        match action {
-            Action::Persist(batch) => self.append_to_log(member, batch),
-            Action::Send(messages) => {
-                let voted = |m: &Message| m.msg_type == MessageType::MsgVoteResp as i32 && !m.reject;
-                let has_voted = messages.iter().any(voted);
-                messages.into_iter().for_each(|message| self.send(member, message));
-                if has_voted && !self.faults_over && self.rng.permille(self.options.crash_on_vote_permille) {
-                    self.crash_for(member, true, Duration::from_millis(2));
-                }
+    /// The member may end at any point, and then the rest has no effect.
+    fn deliver_driver_output(&mut self, member: usize, output: DriverOutput) {
+        if let Some(End::Failed(why)) = &output.end {
+            panic!("{}: {why}", self.hosts[member].name);
+        }
+        for change in output.roles.iter().filter(|change| change.role == node::Role::Leader) {
+            self.note_leader(member, change.term);
+        }
+        for message in output.log {
+            match (message, &mut self.hosts[member].running) {
+                (LogMessage::Batch(batch), _) => self.append_to_log(member, batch),
+                (message, Some(running)) => running.queues.log.push(message),
+                (_, None) => {}
             }
-            Action::Apply(mut batch) => {
+        }
+        output.applier.into_iter().for_each(|message| self.pass_to_applier(member, message));
+        if output.needs_versions {
+            self.schedule_member_event(member, Duration::from_millis(20), MemberEvent::Versions);
+        }
+        if let Some(check) = output.link_check {
+            self.schedule_member_event(member, LINK_CHECK_TIME, MemberEvent::CheckLinks(check));
+        }
+        for message in output.old_log {
+            match message {
+                OldLogMessage::ReadLog(read) => {
+                    self.schedule_member_event(member, LOG_READ_TIME, MemberEvent::ReadLog(read));
+                }
+                OldLogMessage::Purge { needed } => self.purge(member, needed),
+            }
+        }
+        let is_running = |simulation: &Simulation| simulation.hosts[member].running.is_some();
+        if is_running(self) {
+            self.send_all(member, output.messages);
+        }
+        for (ticket, response) in output.replies {
+            if is_running(self) {
+                self.node_replied(member, ticket, &response);
+            }
+        }
+        for ticket in output.reads {
+            if is_running(self) {
+                self.read(member, ticket);
+            }
+        }
+        if let Some(End::Stopped { removed: true }) = output.end {
+            self.stopped_as_removed(member);
+        }
+    }
+
+    fn note_leader(&mut self, member: usize, term: u64) {
+        let host = &self.hosts[member];
+        let Some(running) = &host.running else { return };
+        let leases = self.consensus.model.leases.len() as u64;
+        self.statistics.counts.add(EventKind::LeaseOverLeaderChange, leases);
+        self.consensus.record_leader(host.id, term, self.schedule.now(), |index| running.booted.node.log_term(index));
+    }
+
+    fn send_all(&mut self, member: usize, messages: Vec<Message>) {
+        let voted = |m: &Message| m.msg_type == MessageType::MsgVoteResp as i32 && !m.reject;
+        let has_voted = messages.iter().any(voted);
+        messages.into_iter().for_each(|message| self.send(member, message));
+        if has_voted && !self.faults_over && self.rng.permille(self.options.crash_on_vote_permille) {
+            self.crash_for(member, true, Duration::from_millis(2));
+        }
+    }
+
+    fn pass_to_applier(&mut self, member: usize, message: ApplierMessage) {
+        let messages = match message {
+            ApplierMessage::Batch(mut batch) => {
                 for entry in &batch.entries {
-                    if self.consensus.record_applied(id, entry) {
+                    if self.consensus.record_applied(self.hosts[member].id, entry) {
                         self.committed(entry);
                     }
                 }
                 self.skip_entries(member, &mut batch);
-                let Some(running) = &mut self.hosts[member].running else { return };
-                running.tasks.extend(applier::split(batch).into_iter().map(Task::Apply));
+                applier::split(batch).into_iter().map(ApplierMessage::Batch).collect()
             }
-            Action::SnapshotRecorded { index } => self.enqueue_task(member, Task::SnapshotRecorded(index)),
-            Action::Durable { commit } => self.enqueue_task(member, Task::Durable(commit)),
-            Action::SendSnapshot(message) => self.enqueue_task(member, Task::SendSnapshot(message)),
-            Action::Reply(ticket, outcome) => self.node_replied(member, ticket, &outcome),
-            Action::ReadReady(tickets) => tickets.into_iter().for_each(|ticket| self.read(member, ticket)),
-            Action::RoleChanged { role: node::Role::Leader, term, .. } => {
-                let Some(running) = &self.hosts[member].running else { return };
-                let now = self.schedule.now();
-                let leases = self.consensus.model.leases.len() as u64;
-                self.statistics.counts.add(EventKind::LeaseOverLeaderChange, leases);
-                self.consensus.record_leader(id, term, now, |index| running.booted.node.log_term(index));
-            }
-            Action::FetchVersions => {
-                self.schedule_member_event(member, Duration::from_millis(20), MemberEvent::Versions)
-            }
-            Action::CheckLinks(check) => {
-                self.schedule_member_event(member, LINK_CHECK_TIME, MemberEvent::CheckLinks(check))
-            }
-            Action::ReadLog(read) => self.schedule_member_event(member, LOG_READ_TIME, MemberEvent::ReadLog(read)),
-            // Without the pauses, segments go as early as they can.
-            Action::Purge { needed } => {
-                while let Some(running) = &self.hosts[member].running {
-                    let purger = &running.booted.purger;
-                    match purger.purge_snapshots().and_then(|_| purger.purge_segments(needed, self.options.free_bytes))
-                    {
-                        Ok(purged) if purged.pause.is_some() => {}
-                        Ok(_) => break,
-                        Err(_) => return self.disk_failed(member),
-                    }
-                }
-            }
-            Action::Stopped { removed } => self.stopped(member, removed),
-            Action::Failed(why) => panic!("{}: {why}", self.hosts[member].name),
-            Action::RoleChanged { .. } | Action::Published => {}
+            message => vec![message],
+        };
+        if let Some(running) = &mut self.hosts[member].running {
+            messages.into_iter().for_each(|message| running.queues.tell_applier(message));
         }
     }
 
-    fn enqueue_task(&mut self, member: usize, enqueue_task: Task) {
-        if let Some(running) = &mut self.hosts[member].running {
-            running.tasks.push_back(enqueue_task);
+    /// Without the pauses, segments go as early as they can.
+    fn purge(&mut self, member: usize, needed: Option<u64>) {
+        while let Some(running) = &self.hosts[member].running {
+            let purger = &running.booted.purger;
+            match purger.purge_snapshots().and_then(|_| purger.purge_segments(needed, self.options.free_bytes)) {
+                Ok(purged) if purged.pause.is_some() => {}
+                Ok(_) => break,
+                Err(_) => return self.disk_failed(member),
+            }
         }
     }
 
     fn schedule_wakeup(&mut self, member: usize) {
         let host = &mut self.hosts[member];
         let (node_wake, applier_wake) = match &host.running {
-            Some(running) => (running.booted.node.next_wakeup(), running.booted.applier.next_wakeup()),
+            Some(running) => {
+                (running.queues.driver_wakeup(&running.booted), running.queues.applier_wakeup(&running.booted))
+            }
             None => return,
         };
         let (node_wake, applier_wake) = (host.true_time(node_wake), host.true_time(applier_wake));
@@ -317,8 +338,7 @@ impl Simulation {
             wakeups.push(node_wake);
         }
         let applier_wake = applier_wake.max(now + APPLIER_PAUSE);
-        let wake_queued = running.tasks.iter().any(|enqueue_task| matches!(enqueue_task, Task::Wake));
-        if applier_wake < running.applier_wake_at && !wake_queued {
+        if applier_wake < running.applier_wake_at {
             running.applier_wake_at = applier_wake;
             wakeups.push(applier_wake);
         }

@@ -94,36 +94,18 @@ impl Simulation {
         }
     }
 
-    /// Handles a clean shutdown: completes the remaining work and restarts the member, unless it was removed.
-    pub fn stopped(&mut self, member: usize, removed: bool) {
-        if removed {
-            assert_eq!(
-                self.hosts[member].lifecycle,
-                Lifecycle::Removed,
-                "{} was never removed",
-                self.hosts[member].name
-            );
-            return self.retire(member);
-        }
-        let local = self.hosts[member].member_time(self.schedule.now());
-        let Some(mut running) = self.hosts[member].running.take() else { return };
-        let finish = |running: &mut Running| -> Result<(), node::ApplierError> {
-            let mut output = running.booted.applier.stop(local)?;
-            let mut job = running.job.take().or_else(|| output.job.take());
-            while let Some(next) = job {
-                job = running.booted.applier.committed(next.run()?, local)?.job;
-            }
-            Ok(())
-        };
-        let finished = finish(&mut running);
-        let may_fail = self.hosts[member].disk_may_fail();
-        assert!(finished.is_ok() || may_fail, "a stop in good order: {finished:?}");
-        let waiting = std::mem::take(&mut running.waiting);
-        let Running { booted, .. } = running;
-        let closed = booted.log_writer.close();
-        assert!(closed.is_ok() || may_fail, "only a power cut keeps the log from closing");
-        let failed = finished.is_err() || closed.is_err();
-        self.end_process(member, failed);
+    pub fn stopped_as_removed(&mut self, member: usize) {
+        let host = &self.hosts[member];
+        assert_ne!(host.lifecycle, Lifecycle::Active, "{} was never removed", host.name);
+        self.retire(member);
+    }
+
+    /// Ends a clean shutdown, after all loops have ended. The member restarts some time later.
+    pub fn stopped(&mut self, member: usize) {
+        let Some(Running { booted, waiting, .. }) = self.hosts[member].running.take() else { return };
+        let has_failed = booted.log_writer.close().is_err();
+        assert!(!has_failed || self.hosts[member].disk_may_fail(), "only a power cut keeps the log from closing");
+        self.end_process(member, has_failed);
         self.fail_requests(waiting);
         self.schedule.after(Duration::from_millis(self.rng.between(5, 500)), SimEvent::Restart { member });
     }

@@ -8,11 +8,11 @@ use autopilot::Inputs;
 use autopilot::comparison::{Compared, Comparison, Standing, roles};
 use autopilot::stored::Stored;
 use config::{Config, member_options};
+use node::loops::ApplierMessage;
 use node::{Event, LearnerQuestion, SettingsReader, Status};
 use proto::etcdserverpb::{InternalRaftRequest, Member, TxnRequest};
 use proto::reports::{AutopilotStatusResponse, MemberReport};
 
-use super::member::ApplierTask;
 use super::requests::{ANSWER_TIMEOUT, NO_MEMBER, REQUEST_TIMEOUT, Response};
 use super::tasks::{Tasks, join_all};
 use super::world::Pid;
@@ -204,7 +204,7 @@ impl Tasks {
             }
             self.sleep(QUESTION_PAUSE).await;
         };
-        self.world().enqueue(pid, ApplierTask::LearnerDecided { index: question.index, is_admitted });
+        self.world().tell_applier(pid, ApplierMessage::LearnerDecided { index: question.index, is_admitted });
         Ok(())
     }
 }

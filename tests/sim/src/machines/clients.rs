@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use autopilot::stored::{self, Stored};
 use bytes::Bytes;
+use node::loops::ApplierMessage;
 use node::{Event, NodeResponse};
 use operator::{ClientEvent, LEASE_TTL, Tool};
 use proto::etcdserverpb::{DeleteRangeRequest, InternalRaftRequest, LeaseGrantRequest, PutRequest};
 use proto::mvccpb::KeyValue;
 use state::ApplyResponse;
 
-use super::member::ApplierTask;
 use super::requests::{NO_MEMBER, NO_RESPONSE, REQUEST_TIMEOUT, Response};
 use super::tasks::Tasks;
 use super::world::{Pid, STAGING};
@@ -168,7 +168,7 @@ impl Tasks {
     pub async fn save_snapshot(&self, via: Pid) -> Response<Vec<u8>> {
         let deadline = self.now() + REQUEST_TIMEOUT;
         self.world().member(via).ok_or(NO_MEMBER)?.saved_snapshot = None;
-        self.world().enqueue(via, ApplierTask::SaveSnapshot);
+        self.world().tell_applier(via, ApplierMessage::Snapshot(0));
         while self.now() < deadline {
             self.sleep(RETRY_PAUSE).await;
             if let Some(database) = self.world().member(via).ok_or(NO_MEMBER)?.saved_snapshot.take() {

@@ -1,10 +1,11 @@
 //! Drives node, log writer and applier of a process. Each takes some time, and its pending work ends with the process.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use config::Config;
-use node::{Action, ApplierError, ApplierOutput, ApplyBatch, BootedMember, CommitJob, Event, LogRead, Now, SnapshotTo};
+use node::loops::{ApplierMessage, DriverOutput, End, OldLogMessage};
+use node::{ApplierError, ApplierOutput, ApplyBatch, BootedMember, Event, LogRead, Now, SnapshotTo};
 use operator::Observation;
 use proto::raftpb::Message;
 
@@ -12,6 +13,7 @@ use super::autopilot_driver::AutopilotDriver;
 use super::removal::Reported;
 use super::transport::Connections;
 use super::world::{Pid, Work, World};
+use crate::queues::{Queues, Task};
 use crate::scenario::CallResult;
 
 /// The shortest interval between two wake-ups.
@@ -27,10 +29,9 @@ pub struct Member {
     /// Whether it serves clients.
     pub is_published: bool,
     pub autopilot: AutopilotDriver,
-    tasks: VecDeque<ApplierTask>,
-    job: Option<CommitJob>,
-    is_syncing: bool,
-    unwritten: Vec<node::LogBatch>,
+    pub queues: Queues,
+    is_applier_busy: bool,
+    is_committer_busy: bool,
     wake_at: Duration,
 }
 
@@ -45,15 +46,6 @@ pub enum MemberWork {
     RunCommit,
 }
 
-pub enum ApplierTask {
-    Apply(ApplyBatch),
-    Durable(u64),
-    SnapshotRecorded(u64),
-    SendSnapshot(Box<Message>),
-    SaveSnapshot,
-    LearnerDecided { index: u64, is_admitted: bool },
-}
-
 impl Member {
     pub fn new(booted: BootedMember, config: &Config, settings: &[u8]) -> Member {
         Member {
@@ -63,10 +55,9 @@ impl Member {
             results: BTreeMap::new(),
             saved_snapshot: None,
             is_published: false,
-            tasks: VecDeque::new(),
-            job: None,
-            is_syncing: false,
-            unwritten: Vec::new(),
+            queues: Queues::default(),
+            is_applier_busy: false,
+            is_committer_busy: false,
             wake_at: Duration::MAX,
         }
     }
@@ -79,17 +70,6 @@ impl Member {
         if let Some(waiting @ None) = self.results.get_mut(&ticket) {
             *waiting = Some(result);
         }
-    }
-
-    /// Commits what is applied, and closes the log.
-    fn close(mut self, now: Now) -> Result<(), ApplierError> {
-        let last = self.booted.applier.stop(now)?.job;
-        let mut job = self.job.take().or(last);
-        while let Some(next) = job {
-            job = self.booted.applier.committed(next.run()?, now)?.job;
-        }
-        self.booted.log_writer.close().expect("a disk without faults");
-        Ok(())
     }
 }
 
@@ -105,72 +85,81 @@ impl World {
         self.after(Duration::ZERO, pid, MemberWork::Event(event));
     }
 
-    pub fn enqueue(&mut self, pid: Pid, task: ApplierTask) {
+    pub fn tell_applier(&mut self, pid: Pid, message: ApplierMessage) {
         let Some(member) = self.member(pid) else { return };
-        member.tasks.push_back(task);
-        if member.tasks.len() == 1 {
-            self.after_us(10, 400, pid, MemberWork::RunApplier);
-        }
+        member.queues.tell_applier(message);
+        self.start_loops(pid);
     }
 
     pub fn work(&mut self, pid: Pid, work: MemberWork) {
         let true_now = self.schedule.now();
         let Some((member, now)) = self.member_now(pid) else { return };
-        let booted = &mut member.booted;
+        let Member { booted, queues, .. } = member;
         match work {
-            MemberWork::Event(event) => booted.node.handle(event, now),
+            MemberWork::Event(event) => queues.tell_driver(event),
             MemberWork::Receive(from, message, database) => self.receive(from, pid, message, database),
             MemberWork::Wake if true_now < member.wake_at => return,
             MemberWork::Wake => {
                 member.wake_at = Duration::MAX;
-                booted.node.wake(now);
-                if booted.applier.next_wakeup() <= now.monotonic {
-                    let output = booted.applier.wake(now);
-                    self.deliver_output(pid, output);
+                if queues.driver_wakeup(booted) <= now.monotonic {
+                    queues.wake_driver();
+                }
+                if queues.applier_wakeup(booted) <= now.monotonic {
+                    queues.tasks.push_back(Task::Wake);
                 }
             }
-            MemberWork::SyncLog => {
-                member.is_syncing = false;
-                if let Some(persisted) = booted.log_writer.sync().expect("a disk without faults") {
-                    booted.node.handle(Event::Persisted(persisted), now);
-                }
-            }
-            MemberWork::ReadLog(read) => booted.node.handle(booted.log_reader.read(read), now),
+            MemberWork::SyncLog => queues.end_log_turn(booted).expect("a disk without faults"),
+            MemberWork::ReadLog(read) => queues.tell_driver(booted.log_reader.read(read)),
             MemberWork::RunApplier => self.run_applier(pid),
             MemberWork::RunCommit => {
-                let done = member.job.take().expect("a scheduled commit").run().expect("a disk without faults");
-                let output = booted.applier.committed(done, now);
-                self.deliver_output(pid, output);
+                member.is_committer_busy = false;
+                queues.run_committer().expect("a disk without faults");
             }
         }
         self.flush(pid);
     }
 
-    /// Carries out the node's actions, and schedules what follows from them.
+    /// Gives the driver its turn, and schedules what follows from it.
     pub fn flush(&mut self, pid: Pid) {
         let Some((member, now)) = self.member_now(pid) else { return };
-        member.booted.node.flush(now);
-        while let Some(action) = self.member(pid).and_then(|member| member.booted.node.next_action()) {
-            self.execute(pid, action);
+        if let Some(is_removed) = member.queues.ended() {
+            return self.stopped(pid, is_removed);
         }
+        if let Some(output) = member.queues.run_driver(&mut member.booted.node, now) {
+            self.deliver_driver_output(pid, output);
+        }
+        self.start_loops(pid);
         let earliest = self.schedule.now() + WAKE_PAUSE;
         let Some(process) = self.process(pid) else { return };
         let Some(member) = &mut process.member else { return };
-        let starts_sync = !member.is_syncing && !member.unwritten.is_empty();
-        if starts_sync {
-            member.is_syncing = true;
-            for batch in member.unwritten.drain(..) {
-                member.booted.log_writer.append(batch).expect("a disk without faults");
-            }
+        let due = member.queues.driver_wakeup(&member.booted).min(member.queues.applier_wakeup(&member.booted));
+        if due == Duration::MAX {
+            return;
         }
-        let due = member.booted.node.next_wakeup().min(member.booted.applier.next_wakeup());
         let wake_at = process.clock.true_time(due).max(earliest);
         if wake_at < member.wake_at {
             member.wake_at = wake_at;
             self.schedule.at(wake_at, (Some(pid), Work::Member(MemberWork::Wake)));
         }
-        if starts_sync {
+    }
+
+    /// Starts log writer, applier and committer if they are idle and have work.
+    fn start_loops(&mut self, pid: Pid) {
+        let Some(Member { booted, queues, is_applier_busy, is_committer_busy, .. }) = self.member(pid) else { return };
+        let starts_log = queues.is_log_due(booted);
+        if starts_log {
+            queues.begin_log_turn(booted).expect("a disk without faults");
+        }
+        let starts_applier = !queues.tasks.is_empty() && !std::mem::replace(is_applier_busy, true);
+        let starts_committer = !queues.jobs.is_empty() && !std::mem::replace(is_committer_busy, true);
+        if starts_log {
             self.after_us(200, 5000, pid, MemberWork::SyncLog);
+        }
+        if starts_applier {
+            self.after_us(10, 400, pid, MemberWork::RunApplier);
+        }
+        if starts_committer {
+            self.after_us(500, 20_000, pid, MemberWork::RunCommit);
         }
     }
 
@@ -179,62 +168,58 @@ impl World {
         self.after(delay, pid, work);
     }
 
-    fn execute(&mut self, pid: Pid, action: Action) {
+    /// It ignores checks of links: the other simulation moves the leadership around broken ones.
+    fn deliver_driver_output(&mut self, pid: Pid, output: DriverOutput) {
+        if let Some(End::Failed(cause)) = output.end {
+            return self.fail(pid, cause);
+        }
         let Some(member) = self.member(pid) else { return };
-        match action {
-            Action::Persist(batch) => member.unwritten.push(batch),
-            Action::Send(messages) => messages.into_iter().for_each(|message| self.send(pid, Box::new(message), None)),
-            Action::Apply(ApplyBatch { snapshot, entries }) => {
-                // One at a time, so that the states can be compared at every index.
-                let install = snapshot.is_some().then(|| ApplyBatch { snapshot, entries: Vec::new() });
-                let single = entries.into_iter().map(|entry| ApplyBatch { snapshot: None, entries: vec![entry] });
-                install.into_iter().chain(single).for_each(|batch| self.enqueue(pid, ApplierTask::Apply(batch)));
-            }
-            Action::SnapshotRecorded { index } => self.enqueue(pid, ApplierTask::SnapshotRecorded(index)),
-            Action::Durable { commit } => self.enqueue(pid, ApplierTask::Durable(commit)),
-            Action::SendSnapshot(message) => self.enqueue(pid, ApplierTask::SendSnapshot(message)),
-            Action::Reply(ticket, response) => member.reply(ticket, CallResult::Node(response)),
-            Action::ReadReady(tickets) => {
-                tickets.into_iter().for_each(|ticket| member.reply(ticket, CallResult::ReadReady));
-            }
-            // The other simulation moves the leadership around broken links.
-            Action::CheckLinks(_) => {}
-            Action::FetchVersions => self.fetch_versions(pid),
-            Action::ReadLog(read) => self.after_us(200, 5000, pid, MemberWork::ReadLog(read)),
-            Action::Purge { needed } => {
+        // A member that stops serves no more clients.
+        member.is_published = (member.is_published || output.is_published) && output.end.is_none();
+        member.queues.log.extend(output.log);
+        for message in output.applier {
+            let ApplierMessage::Batch(ApplyBatch { snapshot, entries }) = message else {
+                member.queues.tell_applier(message);
+                continue;
+            };
+            // One at a time, so that the states can be compared at every index.
+            let install = snapshot.is_some().then(|| ApplyBatch { snapshot, entries: Vec::new() });
+            let single = entries.into_iter().map(|entry| ApplyBatch { snapshot: None, entries: vec![entry] });
+            install
+                .into_iter()
+                .chain(single)
+                .for_each(|batch| member.queues.tell_applier(ApplierMessage::Batch(batch)));
+        }
+        output.replies.into_iter().for_each(|(ticket, response)| member.reply(ticket, CallResult::Node(response)));
+        output.reads.into_iter().for_each(|ticket| member.reply(ticket, CallResult::ReadReady));
+        output.old_log.into_iter().for_each(|message| self.work_on_old_log(pid, message));
+        if output.needs_versions {
+            self.fetch_versions(pid);
+        }
+        output.messages.into_iter().for_each(|message| self.send(pid, Box::new(message), None));
+    }
+
+    fn work_on_old_log(&mut self, pid: Pid, message: OldLogMessage) {
+        match message {
+            OldLogMessage::ReadLog(read) => self.after_us(200, 5000, pid, MemberWork::ReadLog(read)),
+            OldLogMessage::Purge { needed } => {
+                let Some(member) = self.member(pid) else { return };
                 member.booted.purger.purge_snapshots().expect("a disk without faults");
                 member.booted.purger.purge_segments(needed, u64::MAX).expect("a disk without faults");
             }
-            Action::Published => member.is_published = true,
-            Action::RoleChanged { .. } => {}
-            Action::Stopped { removed } => self.stopped(pid, removed),
-            Action::Failed(cause) => self.fail(pid, cause),
         }
     }
 
     fn run_applier(&mut self, pid: Pid) {
         let Some((member, now)) = self.member_now(pid) else { return };
-        let Some(task) = member.tasks.pop_front() else { return };
-        let has_more = !member.tasks.is_empty();
-        let applier = &mut member.booted.applier;
-        let mut entry = None;
-        let output = match task {
-            ApplierTask::Apply(batch) => {
-                entry = batch.entries.last().cloned();
-                applier.apply(batch, now)
-            }
-            ApplierTask::SnapshotRecorded(index) => applier.snapshot_recorded(index, now),
-            ApplierTask::Durable(commit) => applier.durable(commit, now),
-            ApplierTask::SendSnapshot(message) => applier.send_snapshot(*message, now),
-            ApplierTask::SaveSnapshot => applier.snapshot(0, now),
-            ApplierTask::LearnerDecided { index, is_admitted } => applier.learner_decided(index, is_admitted, now),
+        member.is_applier_busy = false;
+        let entry = match member.queues.tasks.front() {
+            Some(Task::Take(ApplierMessage::Batch(batch))) => batch.entries.last().cloned(),
+            _ => None,
         };
-        if has_more {
-            self.after_us(10, 400, pid, MemberWork::RunApplier);
-        }
+        let (output, cluster_id) = (member.queues.run_applier(&mut member.booted, now), member.booted.cluster_id);
         if let Some(entry) = entry {
-            let member = self.processes[&pid.machine].member.as_ref().expect("it has just applied");
-            self.comparison.note_entry(member.booted.cluster_id, &entry);
+            self.comparison.note_entry(cluster_id, &entry);
         }
         self.deliver_output(pid, output);
     }
@@ -248,14 +233,8 @@ impl World {
         if let Some(member) = self.processes[&pid.machine].member.as_ref().filter(|_| has_applied) {
             self.comparison.note_state(pid.machine, &member.booted);
         }
-        let Some((member, now)) = self.member_now(pid) else { return };
-        output.driver.into_iter().for_each(|event| member.booted.node.handle(event, now));
+        let Some(member) = self.member(pid) else { return };
         output.replies.into_iter().for_each(|(ticket, result)| member.reply(ticket, CallResult::Applied(result)));
-        assert!(output.hash.is_none(), "the clients have no passwords");
-        if output.job.is_some() {
-            member.job = output.job;
-            self.after_us(500, 20_000, pid, MemberWork::RunCommit);
-        }
         if let Some(question) = output.question {
             self.schedule.after(Duration::ZERO, (Some(pid), Work::Answer(question)));
         }
@@ -277,10 +256,9 @@ impl World {
     }
 
     fn stopped(&mut self, pid: Pid, is_removed: bool) {
-        let Some((_, now)) = self.member_now(pid) else { return };
         let Some(member) = self.process(pid).and_then(|process| process.member.take()) else { return };
         let reported = Reported::of(&member.booted);
-        member.close(now).expect("a stop in good order");
+        member.booted.log_writer.close().expect("a disk without faults");
         if is_removed { self.stopped_as_removed(pid, reported) } else { self.exit(pid, Observation::Ended) }
     }
 }

@@ -170,7 +170,7 @@ impl World {
 
     pub fn receive(&mut self, from: Pid, to: Pid, message: Box<Message>, database: Option<Vec<u8>>) {
         let sender_host = self.process(from).map(|sender| sender.host);
-        let Some((member, now)) = self.member_now(to) else { return };
+        let Some(member) = self.member(to) else { return };
         if member.booted.reader.view().members().is_removed(message.from) {
             return;
         }
@@ -186,7 +186,7 @@ impl World {
             incoming.write(&database).and_then(|()| incoming.finish()).expect("a disk without faults");
             receiver.claims().announce(index);
         }
-        member.booted.node.handle(Event::Step(message), now);
+        member.queues.tell_driver(Event::Step(message));
     }
 
     pub fn fetch_versions(&mut self, pid: Pid) {

@@ -30,10 +30,6 @@ pub enum MemberEvent {
     LogSynced,
     ApplierDone,
     JobDone,
-    Hashed {
-        index: u64,
-        text: String,
-    },
     Question {
         question: node::LearnerQuestion,
         asked_at: Duration,

@@ -26,7 +26,7 @@ fn a_response_before_the_sync_loses_writes() {
 
 #[test]
 fn a_stale_consistent_index_applies_entries_twice() {
-    assert_found(InjectedBug::StaleConsistentIndex, &["states differ"], 4, 3, |_| {});
+    assert_found(InjectedBug::StaleConsistentIndex, &["states differ"], 12, 3, |_| {});
 }
 
 #[test]

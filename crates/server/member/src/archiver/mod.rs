@@ -15,6 +15,7 @@ use std::time::{Duration, Instant, SystemTime};
 use archive::store::Store;
 use archive::{Key, Marks, Now, TimesFile, Writer, WriterOptions};
 use mvcc::SnapshotSource;
+use node::loops::ApplierMessage;
 use node::{Role, Ticket};
 use state::StateView;
 
@@ -22,7 +23,6 @@ use self::checker::Checker;
 use self::key_watch::KeyWatch;
 pub use self::shared_state::{ArchiveReport, SharedArchiveState};
 use self::timekeeper::Timekeeper;
-use super::applier::ApplierMessage;
 use super::context::MemberContext;
 use super::startup::options;
 use auth::random::Random;
@@ -261,7 +261,7 @@ impl archive::Member for Host {
         }
         self.was_asked = true;
         if self.requested.is_none_or(|at| at.elapsed() > SNAPSHOT_TIMEOUT) {
-            self.shared.queues.applier.push(ApplierMessage::Snapshot(self.ticket)).ok()?;
+            self.shared.queues.applier.push(ApplierMessage::Snapshot(self.ticket).into()).ok()?;
             self.shared.queues.applier.wake();
             self.requested = Some(Instant::now());
         }
