@@ -5,6 +5,10 @@ mod generated;
 
 pub use self::generated::Method;
 
+/// With this metadata key, a caller says that it has no other member to ask. A learner then also serves logins, and calls
+/// that change nothing. Otherwise it refuses them at once, as in etcd: it may lag far behind, while a voter would answer.
+pub const ACCEPTS_LEARNER: &str = "quorate-accepts-learner";
+
 /// One row of the table.
 #[derive(Debug)]
 pub struct Row {

@@ -84,10 +84,17 @@ fn wanted_voters(cluster: &Cluster<'_>) -> Option<usize> {
     cluster.size().and_then(|size| usize::try_from(size.wanted_voters).ok()).filter(|wanted| *wanted > 0)
 }
 
-/// Whether it is a spare, or a permanent learner.
+/// Whether it is a spare, a permanent learner, or on trial.
 fn is_meant_as_learner(cluster: &Cluster<'_>, id: u64) -> bool {
     let is_permanent = cluster.size().is_some_and(|size| size.permanent_learner_ids.contains(&id));
-    is_permanent || wanted_voters(cluster).is_some_and(|wanted| cluster.voters() >= wanted)
+    let is_spare = wanted_voters(cluster).is_some_and(|wanted| cluster.voters() >= wanted);
+    is_permanent || is_spare || is_on_trial(cluster, id)
+}
+
+/// A learner is the way to try Quorate in a cluster of etcd. Its operator has not decided to give Quorate a vote.
+fn is_on_trial(cluster: &Cluster<'_>, id: u64) -> bool {
+    let runs_quorate = |id: u64| cluster.facts_of(id).is_some_and(|facts| !facts.quorate_version.is_empty());
+    runs_quorate(id) && cluster.members.iter().all(|member| member.is_learner || !runs_quorate(member.id))
 }
 
 fn learner(cluster: &Cluster<'_>, id: u64) -> Finding {

@@ -34,10 +34,14 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
             .filter(|facts| cluster.is_up(facts.id))
             .filter_map(|facts| Some((facts, facts.store.as_ref()?)))
     };
-    let spaces = stores().map(|(facts, store)| Space { cluster, facts, store });
+    // A learner of Quorate raises no alarm, but one of an earlier release may have done so.
+    let is_full = cluster.alarms(AlarmType::Nospace).next().is_some();
+    let can_stop_writes =
+        |facts: &MemberFacts| is_full || cluster.is_voter(facts.id) || facts.quorate_version.is_empty();
+    let spaces =
+        stores().filter(|(facts, _)| can_stop_writes(facts)).map(|(facts, store)| Space { cluster, facts, store });
     if let Some(space) = spaces.max_by_key(|space| (space.percent(), space.facts.detail())) {
-        let finding =
-            if cluster.alarms(AlarmType::Nospace).next().is_some() { Some(space.full()) } else { space.low() };
+        let finding = if is_full { Some(space.full()) } else { space.low() };
         findings.extend(
             finding.or_else(|| space.uncompacted()).or_else(|| stores().find_map(|each| unused(cluster, each))),
         );

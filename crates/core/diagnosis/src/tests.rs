@@ -454,6 +454,35 @@ fn the_stored_size_tells_a_spare_from_a_missing_voter() {
 }
 
 #[test]
+fn a_learner_of_quorate_among_voters_of_etcd_is_not_urged_to_vote() {
+    let is_urged = |etcd_ids: &[u64]| {
+        let mut cluster = healthy_with(10..14);
+        cluster.members[3].is_learner = true;
+        let of_etcd = cluster.facts.iter_mut().filter(|facts| etcd_ids.contains(&facts.id));
+        of_etcd.for_each(|facts| facts.quorate_version.clear());
+        diagnose(&cluster).findings.iter().any(|finding| finding.kind == "learner")
+    };
+    assert!(!is_urged(&[10, 11, 12]));
+    assert!(is_urged(&[10, 11]));
+    assert!(is_urged(&[10, 11, 12, 13]));
+}
+
+#[test]
+fn the_quota_of_a_learner_is_a_danger_only_if_it_runs_etcd() {
+    let warns = |is_learner: bool, version: &str| {
+        let mut cluster = healthy_with(10..14);
+        cluster.members[3].is_learner = is_learner;
+        let facts = cluster.facts.iter_mut().find(|facts| facts.id == 13).unwrap();
+        facts.quorate_version = version.into();
+        facts.store.as_mut().unwrap().quota_bytes = 1;
+        diagnose(&cluster).findings.iter().any(|finding| finding.kind == "space-low")
+    };
+    assert!(!warns(true, "0.3.0"));
+    assert!(warns(true, ""));
+    assert!(warns(false, "0.3.0"));
+}
+
+#[test]
 fn the_member_at_odds_with_all_others_is_blamed_for_refused_certificates() {
     use link_facts::Cause::{Closed, OtherCertificate, OwnCertificate};
     for odd in 10..13 {

@@ -42,10 +42,19 @@ fn differing_part(one: &StateDigest, other: &StateDigest) -> Option<&'static str
     parts.into_iter().find_map(|(part, differs)| differs.then_some(part))
 }
 
+/// Whether another member's hash equals this member's own one of the same revisions.
+pub fn is_hash_equal(own: &[CompactionHash], told: &CompactionHash) -> Option<bool> {
+    own.iter().find(|hash| span(hash) == span(told)).map(|hash| hash.hash == told.hash)
+}
+
+/// The revisions that a hash covers.
+fn span(hash: &CompactionHash) -> (i64, i64) {
+    (hash.previous_revision, hash.revision)
+}
+
 /// The newest compaction decides that both have begun at the same revision.
 pub(crate) fn by_hashes(hashes: &[CompactionHash], one: u64, other: u64) -> Option<Outcome> {
     let of = |id: u64| hashes.iter().filter(move |hash| hash.member_id == id);
-    let span = |hash: &CompactionHash| (hash.previous_revision, hash.revision);
     let pairs = of(one).filter_map(|hash| Some((hash, of(other).find(|found| span(found) == span(hash))?)));
     let (hash, counterpart) = pairs.max_by_key(|(hash, _)| hash.revision)?;
     if hash.hash == counterpart.hash {

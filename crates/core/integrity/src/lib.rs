@@ -11,6 +11,7 @@ mod tests;
 
 use proto::reports::IntegrityFacts;
 
+pub use compare::is_hash_equal;
 pub use judge::{Judge, Verdict};
 pub use requests::{RequestKind, check_request};
 pub use senders::{Admission, Senders};

@@ -55,7 +55,7 @@ impl Tables {
 /// keys, leases, users, alarms or members. `tests/it/local_settings.rs` checks that.
 #[derive(Clone, Debug)]
 pub(crate) struct ApplyConfig {
-    /// Only detects this member's removal.
+    /// Only detects this member's removal, and whether its quota counts.
     pub member_id: u64,
     /// The release that this member reports. It decides the form of responses and of the file's metadata.
     pub release: Version,

@@ -25,7 +25,7 @@ use access::connection::{ConnInfo, GatewayName};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::{Extensions, HeaderMap, Method, Response, StatusCode, Uri, header};
+use axum::http::{Extensions, HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, Uri, header};
 use config::Config;
 use diagnosis_driver::Doctor;
 use grpc::Services;
@@ -39,6 +39,9 @@ use std::sync::Arc;
 use tonic::Status;
 use web::gateway::{Gateway, Responses, Sender};
 use web::with_type;
+
+/// The gateway makes it the metadata [`proto::calls::ACCEPTS_LEARNER`].
+static ACCEPTS_LEARNER_HEADER: HeaderName = HeaderName::from_static("grpc-metadata-quorate-accepts-learner");
 
 /// What the consoles of all client threads share.
 pub struct Shared {
@@ -80,7 +83,7 @@ struct Console {
 
 /// The sender of a request to `/api/`.
 struct Caller {
-    /// Only `Authorization`, if it was sent.
+    /// Only `Authorization`, if it was sent, and [`ACCEPTS_LEARNER_HEADER`].
     headers: HeaderMap,
     sender: Sender,
 }
@@ -106,6 +109,8 @@ async fn serve(State(console): State<Arc<Console>>, mut request: Request) -> Res
     }
     merge_leading_slashes(request.uri_mut());
     let has_token_header = token::move_to_authorization(request.headers_mut());
+    // A page can't turn to another member.
+    request.headers_mut().insert(ACCEPTS_LEARNER_HEADER.clone(), HeaderValue::from_static("true"));
     let mut response = console.route(request).await;
     if has_token_header {
         token::avoid_challenge(&mut response);
@@ -228,8 +233,9 @@ impl Console {
 
 impl Caller {
     fn of(request: &Request) -> Caller {
-        let token = request.headers().get(header::AUTHORIZATION).map(|token| (header::AUTHORIZATION, token.clone()));
-        Caller { headers: token.into_iter().collect(), sender: Sender::of(request.extensions()) }
+        let kept = |name: HeaderName| Some((name.clone(), request.headers().get(name)?.clone()));
+        let headers = [header::AUTHORIZATION, ACCEPTS_LEARNER_HEADER.clone()].into_iter().filter_map(kept).collect();
+        Caller { headers, sender: Sender::of(request.extensions()) }
     }
 
     fn credentials(&self) -> Credentials {

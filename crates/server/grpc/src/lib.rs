@@ -150,7 +150,7 @@ impl Services {
     }
 
     fn admit(self: &Arc<Self>, request: handlers::HttpRequest, call: Call) -> ResponseFuture {
-        match admission::admit_method(&self.handle, call.method()) {
+        match admission::admit_method(&self.handle, call.method(), request.headers()) {
             // The clients of a leader that has ended arrive just during the election, and a refusal would fail their calls
             // and end their watches for good. Members of etcd still believe in the old leader then.
             Ok(()) if admission::lacks_leader(&self.handle, request.headers()) => {

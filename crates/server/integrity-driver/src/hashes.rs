@@ -22,17 +22,19 @@ pub(crate) struct ToldHashes {
 
 impl ToldHashes {
     /// Asks once for each compaction, and one round after it: a member that has not finished would hash all its keys anew.
-    pub async fn update(&mut self, peers: &Peers, survey: &Survey, own_revision: i64) {
+    /// Returns the new answers, with `None` for each member that has given none.
+    pub async fn update(&mut self, peers: &Peers, survey: &Survey, own_revision: i64) -> Vec<Option<CompactionHash>> {
         self.newest.retain(|id, _| survey.members.iter().any(|member| member.id == *id));
         let revision = std::mem::replace(&mut self.seen_revision, own_revision);
         // 0 would ask for the present revision, which is another one at each member.
         if revision == self.asked_revision || revision <= 0 {
-            return;
+            return Vec::new();
         }
         self.asked_revision = revision;
         let answers =
             join_all(survey.factless_ids.iter().map(|id| ask(peers, survey.url_of(*id), *id, revision))).await;
-        self.newest.extend(answers.into_iter().flatten().map(|hash| (hash.member_id, hash)));
+        self.newest.extend(answers.iter().flatten().map(|hash| (hash.member_id, *hash)));
+        answers
     }
 
     pub fn all(&self) -> impl Iterator<Item = CompactionHash> {

@@ -19,7 +19,7 @@ mod survey;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -59,6 +59,7 @@ pub struct IntegrityDriver {
     gate: snapshot_gate::SnapshotGate,
     /// The repairs so far. Damage that a thread has met in an earlier database must not count against the present one.
     repairs: AtomicU64,
+    equal_hashes_revision: AtomicI64,
 }
 
 impl IntegrityDriver {
@@ -91,6 +92,7 @@ impl IntegrityDriver {
             order_queue: Mutex::new(Some(order_queue)),
             gate: snapshot_gate::SnapshotGate::default(),
             repairs: AtomicU64::new(0),
+            equal_hashes_revision: AtomicI64::new(0),
             dir,
         })
     }
@@ -115,6 +117,11 @@ impl IntegrityDriver {
                 () = handle.stopped() => {}
             }
         })
+    }
+
+    /// The newest compaction whose hash has equalled that of a member of etcd, or 0.
+    pub fn equal_hashes_revision(&self) -> i64 {
+        self.equal_hashes_revision.load(Ordering::Relaxed)
     }
 
     /// What the member knows about its data, as of at most a second ago.

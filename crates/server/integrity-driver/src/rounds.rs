@@ -1,6 +1,7 @@
 //! Compares this member with the others at intervals, and repairs it if it is damaged.
 
 use std::collections::VecDeque;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use disk::RealDisk;
@@ -142,7 +143,9 @@ impl Rounds<'_> {
         let (mut own, survey) = tokio::join!(driver.current_facts(), self.survey());
         self.note_needs_for_hashes(&survey).await;
         let own_hashes = self.own_hashes();
-        self.hashes.update(&driver.peers, &survey, own_hashes.last().map_or(0, |hash| hash.revision)).await;
+        let answers =
+            self.hashes.update(&driver.peers, &survey, own_hashes.last().map_or(0, |hash| hash.revision)).await;
+        answers.iter().for_each(|told| self.count_comparison(&own_hashes, told.as_ref()));
         own.compaction_hashes = own_hashes.into_iter().chain(self.hashes.all()).collect();
         let all: Vec<IntegrityFacts> =
             survey.others.iter().chain([&own]).cloned().chain(self.unopened(&survey)).collect();
@@ -211,6 +214,18 @@ impl Rounds<'_> {
         });
         // The next round tells an applier that is held up.
         let _late = timeout(crate::APPLIER_TIMEOUT, call).await;
+    }
+
+    fn count_comparison(&self, own: &[CompactionHash], told: Option<&CompactionHash>) {
+        let metrics = &self.driver.member.metrics;
+        match told.and_then(|told| Some((integrity::is_hash_equal(own, told)?, told.revision))) {
+            Some((true, revision)) => {
+                self.driver.equal_hashes_revision.fetch_max(revision, Ordering::Relaxed);
+                metrics.data_hashes_equal.inc();
+            }
+            Some((false, _)) => metrics.data_hashes_different.inc(),
+            None => metrics.data_hashes_unavailable.inc(),
+        }
     }
 
     fn own_hashes(&self) -> Vec<CompactionHash> {

@@ -44,7 +44,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     }
     let request = UsageRequest { prefix: invocation.args.first().cloned().unwrap_or_default().into(), depth, limit };
     context::run_with_login(invocation, async |ctx| {
-        let response = ctx.timed_client().call(&methods::USAGE, request).await.map_err(explain)?;
+        let response = ctx.call_quorate(&methods::USAGE, request).await?.map_err(explain)?;
         ctx.printer.print_usage(&response, invocation.flags.get(HISTORY))
     })
 }

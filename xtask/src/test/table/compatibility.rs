@@ -85,6 +85,10 @@ pub fn mixed_clusters() -> Vec<Suite> {
                 Shared,
                 "{checked}/e2e mixed-random --ours {checked} {3.5} {3.6} {3.7} --rounds 40 --seed $(seeds 1)",
             ),
+        suite("trial", "a learner of Quorate compares and archives the data of etcd's members, which don't notice it")
+            .needs(&[Program("curl"), Program("openssl")])
+            .short(Shared, "tests/trial/run --ours {checked} {3.5} {3.6} {3.7}")
+            .full(Shared, "tests/trial/run --ours {checked} {3.5} {3.6} {3.7} --full"),
         suite(
             "mixed-failover",
             "beside etcd or earlier releases, no write is applied twice, and no more requests fail",

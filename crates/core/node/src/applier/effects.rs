@@ -141,11 +141,12 @@ impl Applier {
         }
         let Some(outcome) = entry.outcome.filter(|_| entry.id != 0) else { return };
         let reply = (entry.id, outcome);
-        if raising_no_space {
+        let is_own = self.options.ids.is_own(entry.id);
+        if raising_no_space && is_own {
             self.delayed_replies.no_space.push((now.monotonic + self.options.request_timeout, reply));
         } else if let Ok(ApplyResponse::Compaction { revision, physical: true, .. }) = reply.1 {
             self.delayed_replies.physical.push((revision, reply));
-        } else if self.options.ids.is_own(entry.id) {
+        } else if is_own {
             batch.replies.push(reply);
         }
     }

@@ -1,8 +1,10 @@
 //! Rules that docs/compatibility refers to.
 
-use crate::common::Machine;
+use crate::common::{Machine, SELF};
 use proto::errors::ClientError;
 use proto::etcdserverpb::{self as pb, AlarmType, request_op::Request};
+use proto::raftpb::ConfChangeType;
+use state::members::Member;
 use state::{ApplyError, ApplyResponse, Effect, ResponseMode, Version};
 
 fn as_user(name: &str, request: pb::InternalRaftRequest) -> pb::InternalRaftRequest {
@@ -79,6 +81,23 @@ fn quota_comes_last_and_decides_nothing() {
     assert_eq!(applied.outcome, Some(Err(ClientError::NoSpace.into())));
     assert_eq!(applied.effects, [Effect::RaiseNoSpace]);
     assert_eq!(applied.revision, 2);
+}
+
+#[test]
+fn the_quota_of_a_learner_counts_only_after_its_promotion() {
+    let member =
+        |id, is_learner| Member { id, peer_urls: vec![format!("http://m{id}:1")], is_learner, ..Member::default() };
+    let mut m = Machine::new(Version::V3_7, ResponseMode::Full);
+    m.conf_change(ConfChangeType::ConfChangeAddNode, member(SELF + 1, false), false);
+    m.conf_change(ConfChangeType::ConfChangeAddLearnerNode, member(SELF, true), false);
+    m.quota_bytes = 1;
+    m.commit();
+    m.reopen();
+    let applied = m.request(put("k"));
+    assert!(matches!(applied.outcome, Some(Ok(_))), "{:?}", applied.outcome);
+    assert_eq!(applied.effects, []);
+    m.conf_change(ConfChangeType::ConfChangeAddNode, member(SELF, false), true);
+    assert_eq!(m.request(put("k")).effects, [Effect::RaiseNoSpace]);
 }
 
 #[test]

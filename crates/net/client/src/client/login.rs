@@ -51,7 +51,7 @@ impl Client {
             let request =
                 AuthenticateRequest { name: credentials.user.clone(), password: credentials.password.clone() };
             let call = EncodedCall::new(&methods::AUTHENTICATE, &request);
-            let response = self.call_with_token(&AuthToken::default(), &call).await;
+            let response = self.accepting_learner().call_with_token(&AuthToken::default(), &call).await;
             let value = match response.and_then(decode::<AuthenticateResponse>) {
                 Ok(response) => Some(response.token.parse().map_err(|_| Error::BadToken)?),
                 Err(error) if error.known() == Some(ClientError::AuthNotEnabled) => None,

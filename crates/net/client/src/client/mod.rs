@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message;
+use proto::calls::ACCEPTS_LEARNER;
 use proto::errors::ClientError;
 use tokio::time::Instant;
 use tokio_stream::Stream;
@@ -29,6 +30,8 @@ use crate::raw::{EncodedRequestCodec, RawCodec};
 
 const ATTEMPTS_MAX: u32 = 100;
 const RETRY_PAUSE: Duration = Duration::from_millis(25);
+/// The paths of the calls that etcd lacks begin with this.
+const OWN_CALLS: &str = "/quoratepb.";
 /// The metadata key of the auth token.
 const TOKEN_KEY: &str = "token";
 /// Servers count requests by the API version of the client.
@@ -78,6 +81,12 @@ impl Client {
         client
     }
 
+    /// Returns a clone whose reads a learner of Quorate serves too, if it is the only endpoint. Logins and the calls that etcd
+    /// lacks don't need this.
+    pub fn accepting_learner(&self) -> Client {
+        if self.pool.len() == 1 { self.with_metadata(ACCEPTS_LEARNER, "true") } else { self.clone() }
+    }
+
     /// The endpoints as configured.
     pub fn endpoints(&self) -> &[String] {
         &self.config.endpoints
@@ -125,7 +134,8 @@ impl Client {
         Req: Message + Clone + 'static,
         Res: Message + Default + 'static,
     {
-        decode(self.call_encoded(EncodedCall::new(method, &request)).await?)
+        let accepting = method.path.starts_with(OWN_CALLS).then(|| self.accepting_learner());
+        decode(accepting.as_ref().unwrap_or(self).call_encoded(EncodedCall::new(method, &request)).await?)
     }
 
     /// Boxed and not generic, so that it is compiled once and not for each method in each crate that calls it.

@@ -5,7 +5,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use httpserver::find_header;
 use member::failure::status;
 use member::handle::MemberHandle;
-use proto::calls::Method;
+use proto::calls::{ACCEPTS_LEARNER, Changes, Method};
 use proto::errors::ClientError;
 use state::Version;
 use tonic::metadata::MetadataMap;
@@ -38,14 +38,19 @@ pub fn lacks_leader(handle: &MemberHandle, headers: &HeaderMap) -> bool {
     !handle.shared.published.status.has_leader() && is_leader_wanted(headers.get(&HAS_LEADER))
 }
 
-/// Errs if this member is a learner and learners do not serve this call. Of ranges, they serve only serializable ones.
-pub fn admit_method(handle: &MemberHandle, method: Method) -> Result<(), tonic::Status> {
-    if !method.row().for_learners && is_learner(handle) { Err(not_for_learners(handle)) } else { Ok(()) }
+/// Errs if this member is a learner and learners do not serve this call. A range must also pass [`admit_linearizable`].
+pub fn admit_method(handle: &MemberHandle, method: Method, headers: &HeaderMap) -> Result<(), tonic::Status> {
+    match method.row() {
+        row if row.for_learners => Ok(()),
+        row if matches!(row.changes, Changes::Nothing | Changes::Token) => admit_linearizable(handle, headers),
+        _ if is_learner(handle) => Err(not_for_learners(handle)),
+        _ => Ok(()),
+    }
 }
 
-/// Like [`admit_method`], for a range.
-pub fn admit_range(handle: &MemberHandle, serializable: bool) -> Result<(), tonic::Status> {
-    if is_learner(handle) && !serializable { Err(not_for_learners(handle)) } else { Ok(()) }
+/// Errs if this member is a learner, and the caller could ask a voter for current data instead.
+pub fn admit_linearizable(handle: &MemberHandle, headers: &HeaderMap) -> Result<(), tonic::Status> {
+    if is_learner(handle) && !headers.contains_key(ACCEPTS_LEARNER) { Err(not_for_learners(handle)) } else { Ok(()) }
 }
 
 /// The membership decides, as in every other check. Raft's view lags a little behind it after a promotion, but is

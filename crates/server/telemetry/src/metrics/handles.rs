@@ -88,6 +88,10 @@ handles! {
         overload_refused = "quorate_overload_refused_total", "Requests refused because of the memory budget or a limit.";
         overload_dropped_calls = "quorate_overload_dropped_calls_total", "Calls that were ended or turned away to free memory.";
         overload_closed_connections = "quorate_overload_closed_connections_total", "Connections of clients that were closed because descriptors were scarce.";
+        // Comparisons with members of etcd.
+        data_hashes_equal = "quorate_data_hashes_equal_total", "Times that a member of etcd had the same hash of a compaction.";
+        data_hashes_different = "quorate_data_hashes_different_total", "Times that a member of etcd had another hash of a compaction.";
+        data_hashes_unavailable = "quorate_data_hashes_unavailable_total", "Times that a member of etcd had no hash of the same compaction.";
         // The service registry.
         service_checks = "quorate_service_checks_total", "Calls of health checks that this member has made, second opinions included.";
         service_checks_failed = "quorate_service_checks_failed_total", "Calls of health checks that have failed on this member.";

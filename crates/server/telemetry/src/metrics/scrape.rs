@@ -77,6 +77,7 @@ gauges! {
     data_verified = "quorate_data_verified", "Whether the data has always had checksums, or was since found equal to that of other members.";
     equal_members = "quorate_data_equal_members", "Other members whose data was equal to this member's within the last minute.";
     differing_members = "quorate_data_differing_members", "Other members whose data differs from this member's.";
+    equal_hashes_revision = "quorate_data_hashes_equal_revision", "Newest compaction whose hash has equalled that of a member of etcd.";
     recent_repairs = "quorate_data_recent_repairs", "Times that the database was replaced with another member's within the last day.";
     scrub_percent = "quorate_scrub_progress_percent", "Part of the database that the running scrub has read; 100 between two scrubs.";
     scrub_age_secs = "quorate_scrub_age_seconds", "Time since the last scrub ended; absent until the first one has.";

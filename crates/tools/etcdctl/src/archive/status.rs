@@ -84,7 +84,7 @@ fn has_caught_up(status: &ArchiveStatusResponse, wanted: i64, waited: Duration) 
 
 async fn present_revision(ctx: &Context) -> Result<i64, Exit> {
     let request = RangeRequest { key: "archive".into(), count_only: true, ..RangeRequest::default() };
-    Ok(ctx.timed_client().call(&methods::RANGE, request).await?.header.unwrap_or_default().revision)
+    Ok(ctx.timed_client().accepting_learner().call(&methods::RANGE, request).await?.header.unwrap_or_default().revision)
 }
 
 /// Members of etcd count as members without an archive.
@@ -109,8 +109,8 @@ async fn find_writer(ctx: &Context) -> Result<Found, Exit> {
         }
         next += 1;
         if next == ctx.endpoints().len() && !others.is_empty() {
-            let list =
-                ctx.timed_client().call(&methods::MEMBER_LIST, MemberListRequest { linearizable: false }).await?;
+            let request = MemberListRequest { linearizable: false };
+            let list = ctx.timed_client().accepting_learner().call(&methods::MEMBER_LIST, request).await?;
             let is_asked = |id: u64| others.iter().any(|found| found.status.header.is_some_and(|h| h.member_id == id));
             let unasked = list.members.into_iter().filter(|member| !is_asked(member.id));
             endpoints.extend(unasked.filter_map(|member| member.client_urls.into_iter().next()));

@@ -12,6 +12,7 @@ mod views;
 use cli::Command;
 
 pub use self::can_stop::COMMAND as CAN_STOP;
+pub use self::members::find as find_member;
 pub use self::ready::COMMAND as READY;
 pub use self::repair::COMMAND as REPAIR;
 pub use self::replace::COMMAND as REPLACE;

@@ -10,15 +10,18 @@ pub struct Metrics<'a>(pub &'a str);
 
 impl Metrics<'_> {
     /// Labels and value of each series.
-    fn series<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a str, i64)> {
+    fn series<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a str, f64)> {
         let rests =
             self.0.lines().filter_map(move |line| line.strip_prefix(name)).filter(|rest| rest.starts_with([' ', '{']));
-        rests
-            .filter_map(|rest| rest.rsplit_once(' '))
-            .filter_map(|(labels, value)| Some((labels, value.parse::<f64>().ok()? as i64)))
+        rests.filter_map(|rest| rest.rsplit_once(' ')).filter_map(|(labels, value)| Some((labels, value.parse().ok()?)))
     }
 
     pub fn value(&self, name: &str) -> Option<i64> {
+        self.number(name).map(|number| number as i64)
+    }
+
+    /// Like [`Metrics::value`], with its fraction.
+    pub fn number(&self, name: &str) -> Option<f64> {
         self.series(name).next().map(|(_, value)| value)
     }
 
@@ -37,7 +40,7 @@ impl Metrics<'_> {
 
     pub fn is_connected(&self, peer: u64) -> bool {
         let remote = format!("Remote=\"{peer:x}\"");
-        self.series("etcd_network_active_peers").any(|(labels, value)| labels.contains(&remote) && value > 0)
+        self.series("etcd_network_active_peers").any(|(labels, value)| labels.contains(&remote) && value > 0.0)
     }
 
     /// Adds nothing if the page is that of a proxy or of another member.

@@ -73,6 +73,7 @@ pub const COMMAND: Command = Command {
             ..Command::DEFAULT
         },
         automation::CAN_STOP,
+        super::compare::COMMAND,
         automation::READY,
         automation::REPAIR,
         automation::REPLACE,

@@ -1,6 +1,7 @@
 //! Commands on members, endpoints and the cluster as a whole.
 
 pub mod alarm;
+mod compare;
 pub mod defrag;
 pub mod downgrade;
 pub mod endpoint;

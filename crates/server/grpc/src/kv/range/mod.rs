@@ -8,7 +8,7 @@ use self::open::{Found, HEAD_BYTES_MAX, Keys, Opened};
 use super::abandoned::{RangeInProgress, Waits};
 use super::range_stream::RESPONSE_TAG;
 use super::throttle::{Admitted, Origin};
-use crate::call::admission::{admit_headers, admit_range};
+use crate::call::admission::{admit_headers, admit_linearizable};
 use crate::call::counted::CountedRequest;
 use crate::call::grpc_go;
 use crate::call::lifecycle::Call;
@@ -41,7 +41,8 @@ pub fn serve(
 ) -> ResponseFuture {
     let (http::request::Parts { headers, extensions, .. }, body) = request.into_parts();
     let credentials = Credentials::shown(&headers, &extensions);
-    let admitted = admit_headers(&handle, &headers);
+    let admitted =
+        HeaderChecks { any: admit_headers(&handle, &headers), linearizable: admit_linearizable(&handle, &headers) };
     match framing::read(body, handle.shared.settings.limits.receive_bytes_max()) {
         Reading::Complete(request) => respond(handle, credentials, admitted, request, call),
         Reading::Pending(request) => Box::pin(async move {
@@ -53,16 +54,22 @@ pub fn serve(
     }
 }
 
-/// `admitted` is what the headers lead to. The request is checked for learners first.
+/// What the headers lead to, before the request is read.
+struct HeaderChecks {
+    any: Result<(), Status>,
+    /// As in etcd, this refusal by a learner comes first.
+    linearizable: Result<(), Status>,
+}
+
 fn respond(
     handle: Arc<MemberHandle>,
     credentials: Credentials,
-    admitted: Result<(), Status>,
+    admitted: HeaderChecks,
     request: RangeRequest,
     mut call: Call,
 ) -> ResponseFuture {
     call.hold_request(request.key.len() + request.range_end.len());
-    let admitted = admit_range(&handle, request.serializable).and(admitted);
+    let admitted = if request.serializable { admitted.any } else { admitted.linearizable.and(admitted.any) };
     if let Err(refusal) = admitted.and_then(|()| checks::range(&request).map_err(status)) {
         return Box::pin(std::future::ready(Ok(refused(refusal, call))));
     }

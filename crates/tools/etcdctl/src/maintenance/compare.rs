@@ -1,0 +1,239 @@
+//! `member compare`: how a member of Quorate does beside members of etcd. All figures come from the pages of metrics, which
+//! both programs have and which need no login.
+
+use std::time::Duration;
+
+use autopilot::name_of;
+use cli::exit::Exit;
+use cli::{Command, Invocation, print};
+use client::methods;
+use ctl_common::archive::wants_json;
+use ctl_common::print::draw_table;
+use futures_util::future::join_all;
+use gotext::human_bytes;
+use proto::etcdserverpb::{Member, MemberListRequest};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use crate::automation::find_member;
+use crate::context::{self, Context};
+use crate::doctor::{Metrics, metrics_page};
+
+const UNKNOWN: &str = "unknown";
+
+cli::flags! {
+    FLAGS:
+    DURATION: Duration = "duration", "5s", "how long to measure the CPU time";
+}
+
+pub const COMMAND: Command = Command {
+    name: "compare",
+    args_usage: "<name or ID>",
+    short: "Compares a member of Quorate with the members that run etcd",
+    long: "Compares a member of Quorate with the members that run etcd.\n\n\
+           It shows how often their keys were equal, how far the member is behind, and what each member uses.\n\
+           The members compare their keys after each compaction; this command only reads their metrics.\n\
+           The exit code is 0 only if a comparison has agreed since the member's start, and none has differed.",
+    example: "  @NAME@ member compare trial",
+    flags: FLAGS,
+    run: Some(run),
+    generation: 4,
+    ..Command::DEFAULT
+};
+
+/// A member's page of metrics, and the CPU cores that it has used while the command waited.
+struct Sample {
+    page: String,
+    cores: Option<f64>,
+}
+
+struct Row<'a> {
+    member: &'a Member,
+    /// Errs with the reason why the page can't be read.
+    sample: Result<Sample, String>,
+}
+
+/// What the member has counted since its start. A comparison is with one other member, after one compaction.
+struct Comparisons {
+    agreed: i64,
+    differed: i64,
+    impossible: i64,
+    /// The newest compaction after which one has agreed.
+    revision: i64,
+    /// This survives a restart.
+    differing_members: i64,
+}
+
+fn run(invocation: &Invocation) -> Result<(), Exit> {
+    if invocation.args.len() != 1 {
+        return Err(Exit::bad_args("member compare needs the name or ID of one member"));
+    }
+    let duration = invocation.flags.get(DURATION);
+    if duration.is_zero() {
+        return Err(Exit::bad_args("--duration must be positive"));
+    }
+    context::run_with_login(invocation, async |ctx| {
+        let is_json = wants_json(ctx.printer.format)?;
+        let request = MemberListRequest { linearizable: false };
+        let mut members = ctx.timed_client().accepting_learner().call(&methods::MEMBER_LIST, request).await?.members;
+        members.sort_by(|one, other| autopilot::rank(&one.name).cmp(&autopilot::rank(&other.name)));
+        let id = find_member(members.iter(), &invocation.text(0))?.id;
+        let measure = |member| async move { Row { member, sample: sample(ctx, member, duration).await } };
+        let rows = join_all(members.iter().map(measure)).await;
+        let (own, others): (Vec<&Row<'_>>, Vec<&Row<'_>>) = rows.iter().partition(|row| row.member.id == id);
+        let (name, comparisons) = (name_of(own[0].member), own[0].comparisons()?);
+        let newest = others.iter().filter_map(|row| row.revision()).max();
+        // The pages are of slightly different moments, so the member may seem to be ahead.
+        let behind = newest.zip(own[0].revision()).map(|(newest, revision)| (newest - revision).max(0));
+        if is_json {
+            print(&format!("{}\n", as_json(&comparisons, behind, &rows)))?;
+        } else {
+            print(&as_text(&name, &comparisons, behind, &rows))?;
+        }
+        comparisons.verdict(&name).map_err(Exit::error)
+    })
+}
+
+async fn sample(ctx: &Context, member: &Member, duration: Duration) -> Result<Sample, String> {
+    let mut failure = "it has not started".to_owned();
+    for url in &member.client_urls {
+        match page_of(ctx, member, url).await {
+            Ok(first) => {
+                let began = Instant::now();
+                tokio::time::sleep(duration).await;
+                let page = page_of(ctx, member, url).await?;
+                let cpu_secs = |page: &str| Metrics(page).number("process_cpu_seconds_total");
+                let used_secs = cpu_secs(&page).zip(cpu_secs(&first)).map(|(after, before)| after - before);
+                // It is negative if the member has restarted meanwhile.
+                let cores = used_secs.filter(|secs| *secs >= 0.0).map(|secs| secs / began.elapsed().as_secs_f64());
+                return Ok(Sample { page, cores });
+            }
+            Err(error) => failure = error,
+        }
+    }
+    Err(failure)
+}
+
+async fn page_of(ctx: &Context, member: &Member, url: &str) -> Result<String, String> {
+    let page = metrics_page(ctx, url).await.map_err(|error| format!("{url}: {error}"))?;
+    // A URL such as `http://localhost:2379` leads to another member on each machine.
+    let is_its_own = Metrics(&page).member_id() == Some(member.id);
+    if is_its_own { Ok(page) } else { Err(format!("{url}: another member or a proxy answers")) }
+}
+
+impl Row<'_> {
+    fn metrics(&self) -> Metrics<'_> {
+        Metrics(self.sample.as_ref().map_or("", |sample| &sample.page))
+    }
+
+    fn program(&self) -> Option<&'static str> {
+        self.sample.is_ok().then(|| if self.metrics().is_quorate() { "Quorate" } else { "etcd" })
+    }
+
+    fn role(&self) -> &'static str {
+        match self.metrics().value("etcd_server_is_leader") {
+            _ if self.member.is_learner => "learner",
+            Some(1) => "leader",
+            Some(_) => "follower",
+            None => "voter",
+        }
+    }
+
+    fn revision(&self) -> Option<i64> {
+        self.metrics().value("etcd_debugging_mvcc_current_revision")
+    }
+
+    fn cores(&self) -> Option<f64> {
+        self.sample.as_ref().ok()?.cores
+    }
+
+    fn memory_bytes(&self) -> Option<i64> {
+        self.metrics().value("process_resident_memory_bytes")
+    }
+
+    fn database_bytes(&self) -> Option<i64> {
+        self.metrics().value("etcd_mvcc_db_total_size_in_bytes")
+    }
+
+    fn comparisons(&self) -> Result<Comparisons, Exit> {
+        let name = name_of(self.member);
+        if let Err(why) = &self.sample {
+            return Err(Exit::error(format!("cannot read the metrics of {name}: {why}")));
+        }
+        let missing = || Exit::error(format!("{name} runs etcd or an earlier Quorate, which counts no comparisons"));
+        let value = |metric: &str| self.metrics().value(metric).ok_or_else(missing);
+        Ok(Comparisons {
+            agreed: value("quorate_data_hashes_equal_total")?,
+            differed: value("quorate_data_hashes_different_total")?,
+            impossible: value("quorate_data_hashes_unavailable_total")?,
+            revision: value("quorate_data_hashes_equal_revision")?,
+            differing_members: value("quorate_data_differing_members")?,
+        })
+    }
+}
+
+impl Comparisons {
+    fn verdict(&self, name: &str) -> Result<(), String> {
+        if self.differed > 0 || self.differing_members > 0 {
+            return Err(format!(
+                "the data of {name} differs or has differed from that of another member; run `doctor`"
+            ));
+        }
+        if self.agreed == 0 {
+            return Err(format!(
+                "nothing has been compared since {name} started; that needs a compaction, and members of etcd 3.5.16 or later"
+            ));
+        }
+        Ok(())
+    }
+}
+
+fn as_text(name: &str, comparisons: &Comparisons, behind: Option<i64>, rows: &[Row<'_>]) -> String {
+    let Comparisons { agreed, differed, impossible, revision, .. } = comparisons;
+    let up_to = if *agreed > 0 { format!(", up to revision {revision}") } else { String::new() };
+    let mut text = format!("Comparisons of {name} with members of etcd since its start:\n");
+    text += &format!("  agreed:      {agreed}{up_to}\n  differed:    {differed}\n  impossible:  {impossible}\n");
+    text += &format!("Revisions behind: {}\n", behind.map_or_else(|| UNKNOWN.to_owned(), |count| count.to_string()));
+    let size = |bytes: Option<i64>| bytes.map(|bytes| human_bytes(bytes.unsigned_abs()));
+    let cells = |row: &Row<'_>| -> Vec<String> {
+        let figures = [
+            row.program().map(str::to_owned),
+            row.cores().map(|cores| format!("{cores:.3}")),
+            size(row.memory_bytes()),
+            size(row.database_bytes()),
+        ];
+        let figures = figures.map(|figure| figure.unwrap_or_else(|| UNKNOWN.to_owned()));
+        [name_of(row.member), row.role().to_owned()].into_iter().chain(figures).collect()
+    };
+    let header = ["NAME", "ROLE", "PROGRAM", "CPU CORES", "MEMORY", "DATABASE"];
+    text += &draw_table(&header, &Vec::from_iter(rows.iter().map(cells)));
+    for row in rows {
+        if let Err(why) = &row.sample {
+            text += &format!("Cannot read the metrics of {}: {why}\n", name_of(row.member));
+        }
+    }
+    text + "A learner serves no clients. The memory of etcd includes the parts of its database that it has read.\n"
+}
+
+fn as_json(comparisons: &Comparisons, behind: Option<i64>, rows: &[Row<'_>]) -> Value {
+    let member = |row: &Row<'_>| {
+        json!({
+            "id": format!("{:x}", row.member.id),
+            "name": row.member.name,
+            "role": row.role(),
+            "program": row.program(),
+            "cpu_cores": row.cores(),
+            "memory_bytes": row.memory_bytes(),
+            "database_bytes": row.database_bytes(),
+            "error": row.sample.as_ref().err(),
+        })
+    };
+    json!({
+        "agreed": comparisons.agreed,
+        "differed": comparisons.differed,
+        "impossible": comparisons.impossible,
+        "agreed_revision": Some(comparisons.revision).filter(|revision| *revision > 0),
+        "revisions_behind": behind,
+        "members": Value::from_iter(rows.iter().map(member)),
+    })
+}
