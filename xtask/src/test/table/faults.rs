@@ -66,6 +66,9 @@ pub fn faults() -> Vec<Suite> {
             .full(Shared, "{checked}/e2e crash --ours {checked} --cycles 60 --seed $(seeds 1)"),
         suite("failpoints", "no acknowledged write is lost when a member panics at any failpoint")
             .short(Shared, "{checked}/e2e failpoints --ours {checked}"),
+        suite("robustness", "etcd's own robustness tests find no violation")
+            .needs(&[Root, Installed("robustness")])
+            .full(Alone, "tests/robustness/run --ours {checked}"),
         suite("cluster-faults", "real clusters keep all promises on bad networks and disks")
             .needs(&[Root, File("/dev/fuse"), Program("nft")])
             .short(
