@@ -58,8 +58,8 @@ impl ApplyContext<'_, '_> {
         let fits = self.config.quota.fits(self.backend_bytes, self.cost(&command));
         let result = self.execute(command)?;
         // The cluster does not depend on a learner, so a learner must not stop its writes. The voters' quotas bound its
-        // database too.
-        if result.is_ok() && !fits && !self.tables.members.is_learner(self.config.member_id) {
+        // database too. A new learner applies the entries before its addition without being a member.
+        if result.is_ok() && !fits && self.tables.members.is_voter(self.config.member_id) {
             // the write takes effect; only the response reports the exceeded quota
             self.effects.push(Effect::RaiseNoSpace);
             return Ok(Err(ClientError::NoSpace.into()));

@@ -99,6 +99,11 @@ impl Membership {
         self.members.values().filter(|m| !m.is_learner)
     }
 
+    /// Whether the member with this id exists and is a voter.
+    pub fn is_voter(&self, id: u64) -> bool {
+        self.get(id).is_some_and(|m| !m.is_learner)
+    }
+
     /// Whether the member with this id exists and is a learner.
     pub fn is_learner(&self, id: u64) -> bool {
         self.get(id).is_some_and(|m| m.is_learner)

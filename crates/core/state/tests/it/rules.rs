@@ -29,6 +29,10 @@ fn alarm(action: i32, alarm: AlarmType) -> pb::InternalRaftRequest {
     pb::InternalRaftRequest { alarm: Some(alarm), ..Default::default() }
 }
 
+fn member(id: u64, is_learner: bool) -> Member {
+    Member { id, peer_urls: vec![format!("http://m{id}:1")], is_learner, ..Member::default() }
+}
+
 /// Users root (all permissions) and u (none), with authentication enabled.
 fn with_users(release: Version) -> Machine {
     let mut m = Machine::new(release, ResponseMode::Full);
@@ -73,6 +77,7 @@ fn apply_order() {
 #[test]
 fn quota_comes_last_and_decides_nothing() {
     let mut m = with_users(Version::V3_7);
+    m.conf_change(ConfChangeType::ConfChangeAddNode, member(SELF, false), false);
     m.quota_bytes = 1;
     m.commit();
     m.reopen();
@@ -85,17 +90,19 @@ fn quota_comes_last_and_decides_nothing() {
 
 #[test]
 fn the_quota_of_a_learner_counts_only_after_its_promotion() {
-    let member =
-        |id, is_learner| Member { id, peer_urls: vec![format!("http://m{id}:1")], is_learner, ..Member::default() };
+    let assert_write_passes = |m: &mut Machine| {
+        let applied = m.request(put("k"));
+        assert!(matches!(applied.outcome, Some(Ok(_))), "{:?}", applied.outcome);
+        assert_eq!(applied.effects, []);
+    };
     let mut m = Machine::new(Version::V3_7, ResponseMode::Full);
     m.conf_change(ConfChangeType::ConfChangeAddNode, member(SELF + 1, false), false);
-    m.conf_change(ConfChangeType::ConfChangeAddLearnerNode, member(SELF, true), false);
     m.quota_bytes = 1;
     m.commit();
     m.reopen();
-    let applied = m.request(put("k"));
-    assert!(matches!(applied.outcome, Some(Ok(_))), "{:?}", applied.outcome);
-    assert_eq!(applied.effects, []);
+    assert_write_passes(&mut m);
+    m.conf_change(ConfChangeType::ConfChangeAddLearnerNode, member(SELF, true), false);
+    assert_write_passes(&mut m);
     m.conf_change(ConfChangeType::ConfChangeAddNode, member(SELF, false), true);
     assert_eq!(m.request(put("k")).effects, [Effect::RaiseNoSpace]);
 }
