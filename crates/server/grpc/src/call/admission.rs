@@ -55,7 +55,7 @@ pub fn admit_linearizable(handle: &MemberHandle, headers: &HeaderMap) -> Result<
 
 /// The membership decides, as in every other check. Raft's view lags a little behind it after a promotion, but is
 /// cheaper to read, and settles the question for voters.
-fn is_learner(handle: &MemberHandle) -> bool {
+pub fn is_learner(handle: &MemberHandle) -> bool {
     handle.shared.published.status.is_learner() && handle.view().members().is_learner(handle.shared.identity.member_id)
 }
 

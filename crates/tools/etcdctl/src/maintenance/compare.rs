@@ -20,10 +20,11 @@ use crate::context::{self, Context};
 use crate::doctor::{Metrics, metrics_page};
 
 const UNKNOWN: &str = "unknown";
+const REVISION: &str = "etcd_debugging_mvcc_current_revision";
 
 cli::flags! {
     FLAGS:
-    DURATION: Duration = "duration", "5s", "how long to measure the CPU time";
+    DURATION: Duration = "duration", "5s", "how long to measure the CPU time and the member's progress";
 }
 
 pub const COMMAND: Command = Command {
@@ -33,7 +34,8 @@ pub const COMMAND: Command = Command {
     long: "Compares a member of Quorate with the members that run etcd.\n\n\
            It shows how often their keys were equal, how far the member is behind, and what each member uses.\n\
            The members compare their keys after each compaction; this command only reads their metrics.\n\
-           The exit code is 0 only if a comparison has agreed since the member's start, and none has differed.",
+           The exit code is 0 only if a comparison has agreed since the member's start, none has differed, and the member\n\
+           is undamaged and has caught up with the others within --duration.",
     example: "  @NAME@ member compare trial",
     flags: FLAGS,
     run: Some(run),
@@ -45,6 +47,8 @@ pub const COMMAND: Command = Command {
 struct Sample {
     page: String,
     cores: Option<f64>,
+    /// Its revision before the wait.
+    first_revision: Option<i64>,
 }
 
 struct Row<'a> {
@@ -62,6 +66,7 @@ struct Comparisons {
     revision: i64,
     /// This survives a restart.
     differing_members: i64,
+    is_damaged: bool,
 }
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
@@ -90,7 +95,9 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         } else {
             print(&as_text(&name, &comparisons, behind, &rows))?;
         }
-        comparisons.verdict(&name).map_err(Exit::error)
+        let earlier = others.iter().filter_map(|row| row.sample.as_ref().ok()?.first_revision).max();
+        let has_caught_up = earlier.zip(own[0].revision()).map(|(earlier, revision)| revision >= earlier);
+        comparisons.verdict(&name, has_caught_up).map_err(Exit::error)
     })
 }
 
@@ -106,7 +113,7 @@ async fn sample(ctx: &Context, member: &Member, duration: Duration) -> Result<Sa
                 let used_secs = cpu_secs(&page).zip(cpu_secs(&first)).map(|(after, before)| after - before);
                 // It is negative if the member has restarted meanwhile.
                 let cores = used_secs.filter(|secs| *secs >= 0.0).map(|secs| secs / began.elapsed().as_secs_f64());
-                return Ok(Sample { page, cores });
+                return Ok(Sample { page, cores, first_revision: Metrics(&first).value(REVISION) });
             }
             Err(error) => failure = error,
         }
@@ -140,7 +147,7 @@ impl Row<'_> {
     }
 
     fn revision(&self) -> Option<i64> {
-        self.metrics().value("etcd_debugging_mvcc_current_revision")
+        self.metrics().value(REVISION)
     }
 
     fn cores(&self) -> Option<f64> {
@@ -168,16 +175,24 @@ impl Row<'_> {
             impossible: value("quorate_data_hashes_unavailable_total")?,
             revision: value("quorate_data_hashes_equal_revision")?,
             differing_members: value("quorate_data_differing_members")?,
+            is_damaged: value("quorate_data_damaged")? > 0,
         })
     }
 }
 
 impl Comparisons {
-    fn verdict(&self, name: &str) -> Result<(), String> {
+    /// A comparison may be old, so it counts only for a member that still follows the others.
+    fn verdict(&self, name: &str, has_caught_up: Option<bool>) -> Result<(), String> {
         if self.differed > 0 || self.differing_members > 0 {
             return Err(format!(
                 "the data of {name} differs or has differed from that of another member; run `doctor`"
             ));
+        }
+        if self.is_damaged {
+            return Err(format!("the database of {name} is damaged; run `doctor`"));
+        }
+        if !has_caught_up.ok_or("cannot read the revision of any other member")? {
+            return Err(format!("{name} has not caught up with the other members; run `doctor`"));
         }
         if self.agreed == 0 {
             return Err(format!(
@@ -189,10 +204,13 @@ impl Comparisons {
 }
 
 fn as_text(name: &str, comparisons: &Comparisons, behind: Option<i64>, rows: &[Row<'_>]) -> String {
-    let Comparisons { agreed, differed, impossible, revision, .. } = comparisons;
+    let Comparisons { agreed, differed, impossible, revision, differing_members, .. } = comparisons;
     let up_to = if *agreed > 0 { format!(", up to revision {revision}") } else { String::new() };
     let mut text = format!("Comparisons of {name} with members of etcd since its start:\n");
     text += &format!("  agreed:      {agreed}{up_to}\n  differed:    {differed}\n  impossible:  {impossible}\n");
+    if *differing_members > 0 {
+        text += &format!("Members whose data differs now: {differing_members}\n");
+    }
     text += &format!("Revisions behind: {}\n", behind.map_or_else(|| UNKNOWN.to_owned(), |count| count.to_string()));
     let size = |bytes: Option<i64>| bytes.map(|bytes| human_bytes(bytes.unsigned_abs()));
     let cells = |row: &Row<'_>| -> Vec<String> {
@@ -232,8 +250,32 @@ fn as_json(comparisons: &Comparisons, behind: Option<i64>, rows: &[Row<'_>]) -> 
         "agreed": comparisons.agreed,
         "differed": comparisons.differed,
         "impossible": comparisons.impossible,
+        "differing_members": comparisons.differing_members,
         "agreed_revision": Some(comparisons.revision).filter(|revision| *revision > 0),
         "revisions_behind": behind,
         "members": Value::from_iter(rows.iter().map(member)),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_agreement_counts_only_for_a_sound_member_that_follows_the_others() {
+        let agreed =
+            Comparisons { agreed: 3, differed: 0, impossible: 1, revision: 9, differing_members: 0, is_damaged: false };
+        assert_eq!(agreed.verdict("m", Some(true)), Ok(()));
+        for (comparisons, has_caught_up, reason) in [
+            (Comparisons { differed: 1, ..agreed }, Some(true), "differs"),
+            (Comparisons { differing_members: 1, ..agreed }, Some(true), "differs"),
+            (Comparisons { is_damaged: true, ..agreed }, Some(true), "damaged"),
+            (Comparisons { agreed: 0, ..agreed }, Some(true), "nothing has been compared"),
+            (Comparisons { ..agreed }, Some(false), "has not caught up"),
+            (Comparisons { ..agreed }, None, "any other member"),
+        ] {
+            let error = comparisons.verdict("m", has_caught_up).unwrap_err();
+            assert!(error.contains(reason), "{error}");
+        }
+    }
 }
