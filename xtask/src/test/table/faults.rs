@@ -1,7 +1,7 @@
 //! Suites with failing machines, careless operators and bad input.
 
 use crate::test::suite::Load::{Alone, Background, Shared};
-use crate::test::suite::Need::{Built, CargoLock, Disk, File, Installed, Program, Root};
+use crate::test::suite::Need::{Built, CargoLock, Disk, File, Installed, Program, Registry, Root};
 use crate::test::suite::{Build, Suite, suite};
 
 pub fn simulations() -> Vec<Suite> {
@@ -69,6 +69,13 @@ pub fn faults() -> Vec<Suite> {
         suite("robustness", "etcd's own robustness tests find no violation")
             .needs(&[Root, Installed("robustness")])
             .full(Alone, "tests/robustness/run --ours {checked}"),
+        suite(
+            "planted",
+            "the tests of the crates catch planted bugs; the short form only checks that the patches apply",
+        )
+        .needs(&[Registry, Program("git"), Program("rsync")])
+        .short(Background, "tests/planted/run --check")
+        .full(Background, "tests/planted/run"),
         suite("cluster-faults", "real clusters keep all promises on bad networks and disks")
             .needs(&[Root, File("/dev/fuse"), Program("nft")])
             .short(

@@ -7,10 +7,12 @@ use std::time::Duration;
 use crate::common::*;
 use disk::MemDisk;
 use mvcc::Store;
-use node::{ApplierOutput, ApplyBatch, BootedMember, Event, Now, SnapshotTo, boot};
+use node::{ApplierOutput, ApplyBatch, BootedMember, Event, LogBatch, Now, SnapshotTo, boot};
 use prost::Message as _;
+use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{
-    AuthUserAddRequest, CompactionRequest, InternalRaftRequest, LeaseGrantRequest, PutRequest, RequestHeader,
+    AlarmRequest, AlarmType, AuthRoleAddRequest, AuthUserAddRequest, CompactionRequest, InternalRaftRequest,
+    LeaseGrantRequest, PutRequest, RequestHeader,
 };
 use proto::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};
 use proto::raftpb::{
@@ -142,6 +144,45 @@ fn the_state_is_replaced_whole() {
             .iter()
             .all(|name| !name.ends_with(".snap.db"))
     );
+}
+
+#[test]
+fn no_table_of_the_old_state_outlasts_a_snapshot() {
+    let mut member = LaggingMember::start();
+    let alarm = AlarmRequest { action: AlarmAction::Activate as i32, member_id: 9, alarm: AlarmType::Nospace as i32 };
+    let requests = [
+        InternalRaftRequest { lease_grant: Some(LeaseGrantRequest { id: 5, ttl: 100 }), ..Default::default() },
+        InternalRaftRequest { auth_role_add: Some(AuthRoleAddRequest { name: "r".into() }), ..Default::default() },
+        InternalRaftRequest { alarm: Some(alarm), ..Default::default() },
+    ];
+    let mut entries = requests.map(|request| member.request(request).1).to_vec();
+    entries.push(member.conf_change().1);
+    member.apply(entries);
+    let has_rows = |view: state::StateView| {
+        [
+            view.leases().get(5).is_some(),
+            view.auth().role("r").is_some(),
+            view.alarms().is_on(AlarmType::Nospace),
+            view.members().get(9).is_some(),
+        ]
+    };
+    assert_eq!(has_rows(member.booted.reader.view()), [true; 4]);
+    assert!(member.install().installed);
+    assert_eq!(has_rows(member.booted.reader.view()), [false; 4]);
+}
+
+/// The log records a second snapshot before the applier has installed the first.
+#[test]
+fn a_second_snapshot_leaves_the_database_of_the_first() {
+    let mut member = LaggingMember::start();
+    let mut second = Snapshot::clone(&member.snapshot);
+    second.metadata.as_mut().unwrap().index += 100;
+    for (seq, snapshot) in [(1, member.snapshot.clone()), (2, Arc::new(second))] {
+        member.booted.log_writer.append(LogBatch { seq, snapshot: Some(snapshot), ..Default::default() }).unwrap();
+        member.booted.log_writer.sync().unwrap();
+    }
+    assert!(member.install().installed);
+    assert_eq!(member.value("k40").as_deref(), Some("new"));
 }
 
 /// The snapshot was taken while the cluster version was already 3.6 but the storage still 3.7. It replaces the old
