@@ -121,6 +121,13 @@ def output(done: subprocess.CompletedProcess[str], status: int = 0) -> str:
     return done.stderr if status else done.stdout
 
 
+def copy_checkout(folder: Path) -> None:
+    """Updates a copy of the source. It keeps its own build, and the times of unchanged files."""
+    folder.mkdir(parents=True, exist_ok=True)
+    flags = ["--recursive", "--links", "--perms", "--checksum", "--delete", "--exclude=/target", "--exclude=/.git", "--exclude=node_modules"]
+    output(attempt("rsync", *flags, f"{Path(__file__).resolve().parents[1]}/", folder))
+
+
 def stat_fields(task: Path) -> list[str]:
     """The fields of proc_pid_stat(5) for this folder of /proc, from the state on."""
     return (task / "stat").read_text().rpartition(")")[2].split()
