@@ -63,10 +63,8 @@ fn evidence(cluster: &Cluster<'_>, id: u64, text: &str) -> String {
 fn wrong_list(cluster: &Cluster<'_>, id: u64, conflicts: &ConflictFacts) -> Finding {
     let name = cluster.name(id);
     let remedy = if cluster.can_do_without(id) {
-        format!(
-            "Stop {name}, and move its data directory away. Then start it with --join, or replace it with `etcdctl member \
-             replace` at another member."
-        )
+        let replace = crate::damage::how_to_replace(cluster, id);
+        format!("Stop {name}, and move its data directory away. Then {replace} at another member.")
     } else {
         format!("Keep {name} and its data directory until the others are a majority that works. Then check again.")
     };

@@ -109,10 +109,10 @@ fn lost(cluster: &Cluster<'_>, facts: &IntegrityFacts) -> Finding {
         .because(format!("{} is gone.", shown(facts.lost_directory.as_bytes())))
         .so("It no longer votes or takes writes. What it has open is lost when it stops.");
     if cluster.can_do_without(facts.id) && !integrity::is_outvoted(facts) && !facts.disputed {
-        return finding.remedy(
-            "If it was only moved, put it back. The others are a sound majority, so otherwise stop it, and move away what is left of its data directory. Then start it with \
-             --join, or replace it with `etcdctl member replace`.",
-        );
+        return finding.remedy(format!(
+            "If it was only moved, put it back. The others are a sound majority, so otherwise stop it, and move away what is left of its data directory. Then {}.",
+            how_to_replace(cluster, facts.id)
+        ));
     }
     let login = if cluster.facts_of(facts.id).is_some_and(|facts| facts.has_users) {
         " Nobody can log in there, so that needs root's client certificate. Without one, copy the deleted files that \
@@ -151,9 +151,13 @@ fn damaged(cluster: &Cluster<'_>, facts: &IntegrityFacts) -> Finding {
     if all(cluster).any(|donor| can_donate(donor) && (has_sound_leader || is_current(donor))) {
         return finding.remedy(format!("{obstacle} To repair it now:")).run(repair_command(facts.id));
     }
-    let advice = if cluster.can_do_without(facts.id) {
-        "Replace it with `etcdctl member replace`."
-    } else if facts.damage_corrected {
+    if cluster.can_do_without(facts.id) {
+        return finding.remedy(format!(
+            "{obstacle} Stop it, move its data directory away, and {}.",
+            how_to_replace(cluster, facts.id)
+        ));
+    }
+    let advice = if facts.damage_corrected {
         "Stop it, and run `etcdutl defrag` on its data directory, which writes the corrected data to a new file."
     } else {
         "Start any member that is down, and delete nothing. If no member is sound and can catch up, first try `etcdctl \
@@ -220,7 +224,18 @@ fn differing(cluster: &Cluster<'_>, id: u64) -> Finding {
     if !cluster.can_do_without(id) {
         return finding.remedy(format!("{caution} Keep it until the others are a majority that works."));
     }
-    finding.remedy(format!("{caution} Then save a snapshot of it, and replace it with `etcdctl member replace`."))
+    finding.remedy(format!(
+        "{caution} Then save a snapshot of it, stop it, move its data directory away, and {}.",
+        how_to_replace(cluster, id)
+    ))
+}
+
+/// For a member without data. Both `--join` and `member replace` make a voter.
+pub(crate) fn how_to_replace(cluster: &Cluster<'_>, id: u64) -> &'static str {
+    match cluster.is_voter(id) {
+        true => "start it with --join, or replace it with `etcdctl member replace`",
+        false => "replace it with `etcdctl member remove` and `etcdctl member add --learner`",
+    }
 }
 
 fn disputed(cluster: &Cluster<'_>, facts: &IntegrityFacts) -> Finding {

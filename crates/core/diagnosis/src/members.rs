@@ -6,6 +6,7 @@ use proto::quoratepb::Finding;
 use crate::certificates::refusals;
 use crate::cluster::Cluster;
 use crate::finding::{Parts, count, critical, shown, warning};
+use crate::space;
 
 pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
     findings.extend(cluster.leader.is_none().then(|| no_leader(cluster)));
@@ -92,7 +93,7 @@ fn is_meant_as_learner(cluster: &Cluster<'_>, id: u64) -> bool {
 }
 
 /// A learner is the way to try Quorate in a cluster of etcd. Its operator has not decided to give Quorate a vote.
-fn is_on_trial(cluster: &Cluster<'_>, id: u64) -> bool {
+pub(crate) fn is_on_trial(cluster: &Cluster<'_>, id: u64) -> bool {
     let runs_quorate = |id: u64| cluster.facts_of(id).is_some_and(|facts| !facts.quorate_version.is_empty());
     runs_quorate(id) && cluster.members.iter().all(|member| member.is_learner || !runs_quorate(member.id))
 }
@@ -102,7 +103,7 @@ fn learner(cluster: &Cluster<'_>, id: u64) -> Finding {
         .because("It runs, and is not behind.")
         .so("It doesn't help the cluster to survive a failure.");
     // With a vote, it may be needed for the majority at once.
-    if !cluster.takes_changes() || !cluster.works(id) || cluster.has_bad_link(id) {
+    if !cluster.takes_changes() || !cluster.works(id) || cluster.has_bad_link(id) || space::is_near_quota(cluster, id) {
         return finding.remedy("Fix what the other findings name before you promote it.");
     }
     finding.remedy("Unless it is to stay a learner, promote it:").run(format!("etcdctl member promote {id:x}"))
@@ -136,7 +137,10 @@ fn missing(cluster: &Cluster<'_>, member: &Member) -> Finding {
     if !cluster.can_do_without(id) || has_other_faults {
         return finding.remedy(first);
     }
-    let finding = if member.name.is_empty() { finding } else { finding.run("etcdctl endpoint health --cluster") };
+    // A learner refuses the read of `endpoint health`.
+    let probe =
+        if member.is_learner { "etcdctl endpoint status --cluster" } else { "etcdctl endpoint health --cluster" };
+    let finding = if member.name.is_empty() { finding } else { finding.run(probe) };
     finding.remedy(format!("{first} {second}")).run(format!("etcdctl member remove {id:x}"))
 }
 

@@ -6,8 +6,8 @@ use proto::reports::MemberFacts;
 use proto::reports::member_facts::Detail;
 
 use crate::cluster::Cluster;
-use crate::damage;
 use crate::finding::{Parts, count, critical, shown, size, span, warning};
+use crate::{damage, members};
 
 const QUOTA_WARNING_PERCENT: i64 = 80;
 /// What counts as the quota of a store that has none.
@@ -34,10 +34,9 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
             .filter(|facts| cluster.is_up(facts.id))
             .filter_map(|facts| Some((facts, facts.store.as_ref()?)))
     };
-    // A learner of Quorate raises no alarm, but one of an earlier release may have done so.
     let is_full = cluster.alarms(AlarmType::Nospace).next().is_some();
-    let can_stop_writes =
-        |facts: &MemberFacts| is_full || cluster.is_voter(facts.id) || facts.quorate_version.is_empty();
+    // A learner of Quorate raises no alarm. But it does so as soon as it is promoted, which only one on trial won't be.
+    let can_stop_writes = |facts: &MemberFacts| is_full || !members::is_on_trial(cluster, facts.id);
     let spaces =
         stores().filter(|(facts, _)| can_stop_writes(facts)).map(|(facts, store)| Space { cluster, facts, store });
     if let Some(space) = spaces.max_by_key(|space| (space.percent(), space.facts.detail())) {
@@ -55,6 +54,11 @@ pub(crate) fn check(cluster: &Cluster<'_>, findings: &mut Vec<Finding>) {
                 .map(|found| found.of(id)),
         );
     }
+}
+
+pub(crate) fn is_near_quota(cluster: &Cluster<'_>, id: u64) -> bool {
+    let space = cluster.facts_of(id).and_then(|facts| Some(Space { cluster, facts, store: facts.store.as_ref()? }));
+    space.is_some_and(|space| space.percent() > QUOTA_WARNING_PERCENT)
 }
 
 fn corrupt(cluster: &Cluster<'_>, id: u64) -> Finding {

@@ -468,18 +468,20 @@ fn a_learner_of_quorate_among_voters_of_etcd_is_not_urged_to_vote() {
 }
 
 #[test]
-fn the_quota_of_a_learner_is_a_danger_only_if_it_runs_etcd() {
-    let warns = |is_learner: bool, version: &str| {
+fn the_quota_of_a_learner_is_a_danger_unless_it_is_on_trial() {
+    let findings = |etcd_ids: &[u64]| {
         let mut cluster = healthy_with(10..14);
-        cluster.members[3].is_learner = is_learner;
-        let facts = cluster.facts.iter_mut().find(|facts| facts.id == 13).unwrap();
-        facts.quorate_version = version.into();
-        facts.store.as_mut().unwrap().quota_bytes = 1;
-        diagnose(&cluster).findings.iter().any(|finding| finding.kind == "space-low")
+        cluster.members[3].is_learner = true;
+        let of_etcd = cluster.facts.iter_mut().filter(|facts| etcd_ids.contains(&facts.id));
+        of_etcd.for_each(|facts| facts.quorate_version.clear());
+        cluster.facts.iter_mut().find(|facts| facts.id == 13).unwrap().store.as_mut().unwrap().quota_bytes = 1;
+        diagnose(&cluster).findings
     };
-    assert!(!warns(true, "0.3.0"));
-    assert!(warns(true, ""));
-    assert!(warns(false, "0.3.0"));
+    for (etcd_ids, warns) in [(&[10, 11, 12][..], false), (&[10, 11, 12, 13], true), (&[10], true), (&[], true)] {
+        let findings = findings(etcd_ids);
+        assert_eq!(findings.iter().any(|finding| finding.kind == "space-low"), warns, "{etcd_ids:?}");
+        assert!(!format!("{findings:?}").contains("member promote"), "{etcd_ids:?}");
+    }
 }
 
 #[test]

@@ -157,7 +157,7 @@ impl RaftCore {
                     "the leader knows that this member has had more entries, so its data directory is an older copy or \
                      was emptied. Move the directory away and start again with --join. Or, unless this member also runs \
                      elsewhere: `etcdctl member remove {:x}`, then `etcdctl member add`, and start it with an empty \
-                     directory ({error})",
+                     directory. A learner needs this second way, with --learner ({error})",
                     self.id
                 ));
             }

@@ -108,6 +108,6 @@ fn log_removed(config: &Config) {
     }
     let remedy = "Keep the directory. If nobody has removed this member, another one was started with --force-new-cluster, and \
                   this directory may have writes that it lacks: `etcdutl recover --dry-run` shows its revision. To use this \
-                  machine again, move the directory away, and run `etcdctl member add`.";
+                  machine again, move the directory away, and run `etcdctl member add`, for a learner with --learner.";
     logging::warn("data-dir used by this member must be removed", &[("remedy", remedy.into())]);
 }

@@ -78,20 +78,27 @@ fn has_any(member: &Member, urls: &[String]) -> bool {
     member.peer_urls.iter().any(|url| resolver::find_url(urls, url).is_some())
 }
 
+fn refusal_of_learner(learner: &Member) -> Exit {
+    Exit::error(format!(
+        "{} is a learner; to replace it, stop it, run 'etcdctl member remove {:x}', and add it again with an empty data \
+         directory. Only if an interrupted 'member replace' has added it, repeat that command with --peer-urls={}",
+        name_of(learner),
+        learner.id,
+        quote(&learner.peer_urls.join(","))
+    ))
+}
+
 impl Plan {
     fn new(rows: &[MemberReadiness], word: &str, name: &str, urls: Option<Vec<String>>) -> Result<Plan, Exit> {
         let members = rows.iter().filter_map(|row| row.member.as_ref());
         let or_given = |old: &str| if name.is_empty() { old } else { name }.to_owned();
         let old = match find(members.clone(), word) {
             Ok(old) if !old.is_learner => old,
-            // What an interrupted run leaves is a learner.
+            // What an interrupted run leaves is a learner. The name alone could mean a broken learner, which must get no vote.
             found => {
-                let is_new = |member: &&Member| match &urls {
-                    Some(urls) => has_any(member, urls),
-                    None => member.name == word,
-                };
+                let is_new = |member: &&Member| urls.as_ref().is_some_and(|urls| has_any(member, urls));
                 let Some(new) = members.filter(|member| member.is_learner).find(is_new) else {
-                    return Err(found.err().unwrap_or_else(|| Exit::error("it is a learner; use 'member remove'")));
+                    return Err(found.map_or_else(|unknown| unknown, refusal_of_learner));
                 };
                 return Ok(Plan {
                     old: None,
