@@ -83,6 +83,7 @@ impl AutopilotDriver {
     pub(crate) fn note_membership(&self, standing: Standing, difference: Option<String>) {
         let difference = difference.unwrap_or_default();
         let is_outvoted = standing == Standing::Outvoted;
+        self.member.gauges.set_membership_in_doubt(standing != Standing::Trusted);
         let mut is_new = false;
         self.conflicts.send_modify(|conflicts| {
             is_new = is_outvoted != conflicts.membership_outvoted || difference != conflicts.membership;

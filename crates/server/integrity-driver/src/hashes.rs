@@ -37,6 +37,10 @@ impl ToldHashes {
         answers
     }
 
+    pub fn asked_revision(&self) -> i64 {
+        self.asked_revision
+    }
+
     pub fn all(&self) -> impl Iterator<Item = CompactionHash> {
         self.newest.values().copied()
     }

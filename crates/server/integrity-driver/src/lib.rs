@@ -60,6 +60,7 @@ pub struct IntegrityDriver {
     /// The repairs so far. Damage that a thread has met in an earlier database must not count against the present one.
     repairs: AtomicU64,
     equal_hashes_revision: AtomicI64,
+    tried_hashes_revision: AtomicI64,
 }
 
 impl IntegrityDriver {
@@ -93,6 +94,7 @@ impl IntegrityDriver {
             gate: snapshot_gate::SnapshotGate::default(),
             repairs: AtomicU64::new(0),
             equal_hashes_revision: AtomicI64::new(0),
+            tried_hashes_revision: AtomicI64::new(0),
             dir,
         })
     }
@@ -122,6 +124,11 @@ impl IntegrityDriver {
     /// The newest compaction whose hash has equalled that of a member of etcd, or 0.
     pub fn equal_hashes_revision(&self) -> i64 {
         self.equal_hashes_revision.load(Ordering::Relaxed)
+    }
+
+    /// The newest compaction after which such a comparison was tried.
+    pub fn tried_hashes_revision(&self) -> i64 {
+        self.tried_hashes_revision.load(Ordering::Relaxed)
     }
 
     /// What the member knows about its data, as of at most a second ago.
@@ -230,4 +237,7 @@ fn publish_verdict(member: &MemberContext, facts: &IntegrityFacts) {
     member.gauges.set_data_unfit(!integrity::is_fit(facts));
     member.gauges.set_data_refuted(integrity::is_refuted(facts));
     member.gauges.set_data_overruled(facts.overruled);
+    member
+        .gauges
+        .set_differing_ids(facts.outvoted_ids.iter().copied().chain(facts.disputed.then_some(facts.id)).collect());
 }

@@ -146,6 +146,9 @@ impl Rounds<'_> {
         let answers =
             self.hashes.update(&driver.peers, &survey, own_hashes.last().map_or(0, |hash| hash.revision)).await;
         answers.iter().for_each(|told| self.count_comparison(&own_hashes, told.as_ref()));
+        if !answers.is_empty() {
+            driver.tried_hashes_revision.store(self.hashes.asked_revision(), Ordering::Relaxed);
+        }
         own.compaction_hashes = own_hashes.into_iter().chain(self.hashes.all()).collect();
         let all: Vec<IntegrityFacts> =
             survey.others.iter().chain([&own]).cloned().chain(self.unopened(&survey)).collect();

@@ -219,12 +219,20 @@ impl Context {
         Req: Message + Clone + 'static,
         Res: Message + Default + 'static,
     {
+        Ok(match self.log_in_at(endpoint).await? {
+            Ok(client) => client.until(Some(self.deadline())).call(method, request).await,
+            Err(error) => Err(error),
+        })
+    }
+
+    /// A client for several calls at one endpoint. The errors are those of [`Context::call_endpoint`].
+    pub async fn log_in_at(&self, endpoint: &str) -> Result<Result<Client, Error>, Exit> {
         let client = match self.try_endpoint_client(endpoint, "etcd-client") {
             Ok(client) => client,
             Err(invalid) => return Ok(Err(invalid)),
         };
         match client.login().await {
-            Ok(()) => Ok(client.until(Some(self.deadline())).call(method, request).await),
+            Ok(()) => Ok(Ok(client)),
             Err(error) if matches!(error.code(), Code::DeadlineExceeded | Code::Unavailable) => Ok(Err(error)),
             Err(error) => Err(Exit::new(BAD_CONNECTION, error)),
         }

@@ -77,6 +77,11 @@ impl archive::Member for View<'_> {
         self.has_had_others
     }
 
+    /// Runs with an archive have no member whose data differs.
+    fn standing_of(&self, _: u64) -> archive::Standing {
+        archive::Standing::Voter
+    }
+
     fn snapshot(&mut self) -> Option<SnapshotSource> {
         self.lacks_snapshot = self.snapshot.is_none();
         self.snapshot.take()

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::Now;
+use super::{Member, Now, Standing};
 use crate::format::{Manifest, PieceHeader, Position};
 use crate::time::Time;
 
@@ -36,6 +36,22 @@ pub(super) struct Loss {
     pub cause: String,
 }
 
+/// Why a snapshot may not have the cluster's data, although it is intact. Every later state would inherit the difference.
+#[derive(Clone, Copy)]
+pub(super) enum Doubt {
+    AuthorDiffers,
+    /// A learner that differs is removed, and its successor can't learn why.
+    LearnerRemoved,
+}
+
+impl Doubt {
+    /// `None` if there may be nothing wrong.
+    pub fn error(self) -> Option<String> {
+        let text = "the newest full snapshot is from a member whose data differs; a sound member will take a new one";
+        matches!(self, Doubt::AuthorDiffers).then(|| text.to_owned())
+    }
+}
+
 pub(super) struct KnownArchive {
     pub head: Head,
     /// The number of the newest piece, intact or not.
@@ -43,6 +59,8 @@ pub(super) struct KnownArchive {
     pub snapshot: Option<Manifest>,
     /// A check has found damage, so a snapshot is due whatever the age of the last one.
     pub is_damaged: bool,
+    /// With the number of the snapshot. It outlasts a repair of the author.
+    doubt: Option<(u64, Doubt)>,
     /// When a scheduled check last passed.
     pub verified: Time,
     /// When this member last read the end of the archive; `None` if it has to do so at once.
@@ -66,6 +84,7 @@ impl KnownArchive {
             last_number: 0,
             snapshot: None,
             is_damaged: false,
+            doubt: None,
             verified: Time::default(),
             refreshed_at: None,
             proved: None,
@@ -107,10 +126,29 @@ impl KnownArchive {
         self.head.piece().is_some_and(|head| self.loss.as_ref().is_some_and(|loss| loss.chain == head.chain))
     }
 
+    /// Notes whether there is a reason to doubt the newest snapshot.
+    pub fn check_author(&mut self, member: &dyn Member) {
+        let Some(snapshot) = self.snapshot else { return };
+        match member.standing_of(snapshot.author_id) {
+            Standing::Differs => self.doubt = Some((snapshot.number, Doubt::AuthorDiffers)),
+            Standing::NoMember if snapshot.is_by_learner => self.doubt = Some((snapshot.number, Doubt::LearnerRemoved)),
+            Standing::NoMember | Standing::Learner | Standing::Voter => {}
+        }
+    }
+
+    /// The doubt about the newest snapshot.
+    pub fn doubt(&self) -> Option<Doubt> {
+        let (number, doubt) = self.doubt?;
+        (self.snapshot?.number == number).then_some(doubt)
+    }
+
     /// A clock that was set back by more than the interval counts too, so that it does not suspend snapshots.
     pub fn is_snapshot_due(&self, interval: Duration, now: Now) -> bool {
         let age = |newest: Manifest| Duration::from_micros(newest.clock_us.abs_diff(now.wall.0));
-        self.is_damaged || self.needs_snapshot() || self.snapshot.is_some_and(|newest| age(newest) >= interval)
+        self.is_damaged
+            || self.doubt().is_some()
+            || self.needs_snapshot()
+            || self.snapshot.is_some_and(|newest| age(newest) >= interval)
     }
 
     pub fn grown(&mut self, head: Option<PieceHeader>, last_number: u64, now: Now) {

@@ -57,10 +57,21 @@ pub trait Member {
     fn is_leader(&self) -> bool;
     /// Whether the cluster has or had another member.
     fn has_had_others(&self) -> bool;
+    fn standing_of(&self, member_id: u64) -> Standing;
     /// The database at a recent entry; `None` if the writer has to ask again.
     fn snapshot(&mut self) -> Option<SnapshotSource>;
     /// Bytes that nobody can predict.
     fn random(&mut self) -> [u8; 32];
+}
+
+/// What this member knows of a member, which may be itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Standing {
+    Voter,
+    Learner,
+    /// Its data differs from that of other members, and is not known to be right.
+    Differs,
+    NoMember,
 }
 
 #[derive(Clone)]
@@ -166,6 +177,7 @@ impl Writer {
     pub fn step(&mut self, member: &mut dyn Member, now: Now) -> Duration {
         let Context { archive, health, notices, .. } = &mut self.context;
         health.check_clock(archive.end().time(), now, notices);
+        archive.check_author(member);
         match self.work(member, now) {
             Ok(step) => self.conclude(step),
             Err(error) => self.context.health.failed(&error, &mut self.context.notices),
@@ -190,14 +202,15 @@ impl Writer {
         Status {
             is_writing: self.is_writing(),
             end: own.map(KnownArchive::end).unwrap_or_default(),
-            is_restorable: own.is_some_and(|archive| !archive.needs_snapshot() && archive.is_proved()),
+            is_restorable: own
+                .is_some_and(|archive| !archive.needs_snapshot() && archive.is_proved() && archive.doubt().is_none()),
             snapshot: own.filter(|_| loss.is_none()).and_then(|archive| archive.snapshot),
             verified: Some(archive.verified).filter(|time| *time != Time::default()),
             written_bytes: *written_bytes,
             failures: health.failures,
             losses: archive.losses,
             proved_at: archive.proved_at,
-            error: health.error().or(loss),
+            error: health.error().or(loss).or_else(|| own?.doubt()?.error()),
         }
     }
 
@@ -245,6 +258,7 @@ impl Writer {
             if self.refresh(now)? {
                 return Ok(Step::FoundLoss);
             }
+            self.context.archive.check_author(member);
             self.take_over(member, applied, now)?;
             match &self.role {
                 // A member that has just taken over has yet to show that it can write.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use mvcc::SnapshotChunks;
 
 use super::session::{PieceKind, Session, Step};
-use super::{Context, Member, Notice, Now, WriterOptions};
+use super::{Context, Member, Notice, Now, Standing, WriterOptions};
 use crate::error::Result;
 use crate::format::{self, Fingerprint, Manifest, PieceHeader, Position};
 use crate::marks::Mark;
@@ -22,6 +22,7 @@ pub(super) struct Upload {
     pub mark: Mark,
     /// The writer's clock when the snapshot was taken.
     taken: Time,
+    is_by_learner: bool,
     /// `None` until the archive has the piece at whose end the snapshot stands.
     pub manifest: Option<Manifest>,
     /// The next object, encoded.
@@ -53,7 +54,8 @@ impl Upload {
         let mark = context.marks.from(index, 1).first().copied().filter(|mark| mark.index == index);
         let mark = mark.filter(|_| index >= context.archive.end().index)?;
         let (chunks, taken, advanced_at) = (source.stream(), now.wall, now.monotonic);
-        Some(Upload { chunks, mark, taken, manifest: None, unsent: None, advanced_at })
+        let is_by_learner = member.standing_of(context.options.member_id) == Standing::Learner;
+        Some(Upload { chunks, mark, taken, is_by_learner, manifest: None, unsent: None, advanced_at })
     }
 
     pub fn is_retrying(&self) -> bool {
@@ -78,6 +80,8 @@ impl Upload {
             cluster_id: options.cluster_id,
             lease_ttl_secs_min: options.lease_ttl_secs_min,
             lease_checkpoint_persist: options.lease_checkpoint_persist,
+            author_id: options.member_id,
+            is_by_learner: self.is_by_learner,
         });
     }
 

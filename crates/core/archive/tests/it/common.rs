@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use archive::retention::Policy;
 use archive::store::{Listed, Store, StoreError};
-use archive::{Archive, EarlierTimes, Marks, Member, Notice, Now, Target, Time, Workspace, Writer, WriterOptions};
+use archive::{
+    Archive, EarlierTimes, Marks, Member, Notice, Now, Standing, Target, Time, Workspace, Writer, WriterOptions,
+};
 use bytes::Bytes;
 use disk::{Disk, MemDisk};
 use mvcc::SnapshotSource;
@@ -69,6 +71,8 @@ pub struct Cluster {
     pub now: Now,
     /// Of the next keys.
     pub prefix: &'static str,
+    /// Of the member that has created the first archiver. All others are voters.
+    pub first_standing: Standing,
     disk: Arc<dyn Disk>,
     wal: Wal,
     state: State,
@@ -83,6 +87,7 @@ pub struct Archiver {
 struct TestMember<'a> {
     state: &'a mut State,
     is_leader: bool,
+    first_standing: Standing,
 }
 
 impl Member for TestMember<'_> {
@@ -96,6 +101,10 @@ impl Member for TestMember<'_> {
 
     fn has_had_others(&self) -> bool {
         false
+    }
+
+    fn standing_of(&self, member_id: u64) -> Standing {
+        if member_id == 1 { self.first_standing } else { Standing::Voter }
     }
 
     fn snapshot(&mut self) -> Option<SnapshotSource> {
@@ -117,6 +126,7 @@ impl Cluster {
         Cluster {
             store: Arc::default(),
             prefix: "key",
+            first_standing: Standing::Voter,
             now: Now { monotonic: Duration::ZERO, wall: START },
             wal: Wal::create(disk.clone(), Path::new("/wal"), 1, CLUSTER_ID, options).unwrap(),
             state: State::open(StateOptions::new(disk.clone(), "/db", 1)).unwrap(),
@@ -175,7 +185,11 @@ impl Cluster {
             if self.now.monotonic >= end {
                 return archiver.writer.take_notices();
             }
-            let mut member = TestMember { state: &mut self.state, is_leader: archiver.is_leader };
+            let mut member = TestMember {
+                state: &mut self.state,
+                is_leader: archiver.is_leader,
+                first_standing: self.first_standing,
+            };
             let pause = archiver.writer.step(&mut member, self.now);
             self.now.monotonic += pause;
             self.now.wall.0 += pause.as_micros() as u64;
@@ -184,7 +198,8 @@ impl Cluster {
     }
 
     pub fn flush(&mut self, archiver: &mut Archiver) {
-        let mut member = TestMember { state: &mut self.state, is_leader: archiver.is_leader };
+        let mut member =
+            TestMember { state: &mut self.state, is_leader: archiver.is_leader, first_standing: self.first_standing };
         archiver.writer.flush(&mut member, self.now).unwrap();
     }
 

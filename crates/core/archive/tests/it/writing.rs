@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use archive::{CLOCK_LEAD_MAX, Error, Notice, Target};
+use archive::{CLOCK_LEAD_MAX, Error, Notice, Standing, Target};
 
 use crate::common::{CLUSTER_ID, Cluster};
 
@@ -54,6 +54,38 @@ fn a_follower_takes_over_from_a_silent_writer_which_then_stands_by() {
     let [first, second] = [first, second].map(|archiver| archiver.writer.status());
     assert_eq!((first.is_writing, second.is_writing), (false, true));
     assert_eq!((first.end, cluster.spans()), (second.end, vec![(3, 4, false)]));
+}
+
+#[test]
+fn a_snapshot_is_replaced_if_its_author_differs_or_was_a_learner_that_is_gone() {
+    use Standing::{Differs, Learner, NoMember, Voter};
+    for (then, now, is_doubted) in [
+        (Voter, Differs, true),
+        (Learner, Differs, true),
+        (Learner, NoMember, true),
+        (Voter, NoMember, false),
+        (Learner, Voter, false),
+    ] {
+        let mut cluster = Cluster::new();
+        cluster.first_standing = then;
+        let mut author = cluster.archiver(CLUSTER_ID);
+        cluster.put(2);
+        cluster.run(&mut author, 1);
+        let mut successor = cluster.archiver(CLUSTER_ID);
+        cluster.put(1);
+        cluster.first_standing = now;
+        cluster.run(&mut successor, 1);
+        // A repair of the author doesn't mend its snapshot.
+        cluster.first_standing = Voter;
+        cluster.run(&mut successor, 1);
+        let status = successor.writer.status();
+        assert_eq!((status.is_restorable, status.error.is_some()), (!is_doubted, now == Differs), "{then:?} {now:?}");
+        successor.is_leader = true;
+        cluster.run(&mut successor, 60);
+        let status = successor.writer.status();
+        assert_eq!((status.is_restorable, status.error), (true, None));
+        assert_eq!(cluster.spans().len(), 1 + usize::from(is_doubted), "{then:?} {now:?}");
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::call::admission::{admit, is_learner};
+use crate::call::admission::admit;
 use member::failure::status;
 use member::handle::MemberHandle;
 use proto::calls::Method;
@@ -30,17 +30,18 @@ impl ArchiveService {
         let Some(shared_state) = &self.handle.shared.archive else {
             return Ok(Response::new(ArchiveStatusResponse { header, ..Default::default() }));
         };
-        let (report, is_left_behind) = tokio::join!(shared_state.fresh_report(), self.is_learner_left_behind());
+        let (report, is_left_behind) = tokio::join!(shared_state.fresh_report(), self.is_left_behind());
         let mut response = shared_state.response(report);
         if is_left_behind && response.error.is_empty() {
-            response.error = "the learner can't catch up with the leader, so the archive may lack newer writes".into();
+            response.error = "the member can't catch up with the leader, so the archive may lack newer writes".into();
         }
         Ok(Response::new(ArchiveStatusResponse { header, ..response }))
     }
 
-    /// The lag counts only the entries that have arrived. A learner that is cut off gets none, and still names its leader.
-    async fn is_learner_left_behind(&self) -> bool {
-        is_learner(&self.handle)
-            && !matches!(tokio::time::timeout(CATCH_UP_TIMEOUT, self.handle.catch_up()).await, Ok(Ok(())))
+    /// The lag counts only the entries that have arrived. A member that is cut off gets none, and may be the only one with an
+    /// archive. The leader of a restored cluster may still answer it, with an index of another log.
+    async fn is_left_behind(&self) -> bool {
+        self.handle.shared.gauges.is_membership_in_doubt()
+            || !matches!(tokio::time::timeout(CATCH_UP_TIMEOUT, self.handle.catch_up()).await, Ok(Ok(())))
     }
 }

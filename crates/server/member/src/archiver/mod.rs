@@ -13,7 +13,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender, SyncSender};
 use std::time::{Duration, Instant, SystemTime};
 
 use archive::store::Store;
-use archive::{Key, Marks, Now, TimesFile, Writer, WriterOptions};
+use archive::{Key, Marks, Now, Standing, TimesFile, Writer, WriterOptions};
 use mvcc::SnapshotSource;
 use node::loops::ApplierMessage;
 use node::{Role, Ticket};
@@ -252,6 +252,15 @@ impl archive::Member for Host {
 
     fn has_had_others(&self) -> bool {
         self.shared.published.reader.view().members().has_had_several()
+    }
+
+    fn standing_of(&self, member_id: u64) -> Standing {
+        match self.shared.published.reader.view().members().get(member_id) {
+            _ if self.shared.gauges.differs(member_id) => Standing::Differs,
+            Some(member) if member.is_learner => Standing::Learner,
+            Some(_) => Standing::Voter,
+            None => Standing::NoMember,
+        }
     }
 
     fn snapshot(&mut self) -> Option<SnapshotSource> {

@@ -18,6 +18,8 @@ pub struct Gauges {
     data_trusted: AtomicBool,
     data_refuted: AtomicBool,
     data_overruled: AtomicBool,
+    differing_ids: Mutex<Vec<u64>>,
+    membership_in_doubt: AtomicBool,
     writes_stall: AtomicBool,
     commit_began: Mutex<Option<Instant>>,
     pub pins: Arc<Pins>,
@@ -75,6 +77,24 @@ impl Gauges {
 
     pub fn is_data_refuted(&self) -> bool {
         self.data_refuted.load(Ordering::Relaxed)
+    }
+
+    /// Sets the members whose data differs from that of a majority. This member is also among them if no majority decides.
+    pub fn set_differing_ids(&self, ids: Vec<u64>) {
+        *self.differing_ids.lock().unwrap_or_else(PoisonError::into_inner) = ids;
+    }
+
+    pub fn differs(&self, member_id: u64) -> bool {
+        self.differing_ids.lock().unwrap_or_else(PoisonError::into_inner).contains(&member_id)
+    }
+
+    /// Sets whether lists of members differ, and no majority has this member's, as after a restore of the cluster without it.
+    pub fn set_membership_in_doubt(&self, is_in_doubt: bool) {
+        self.membership_in_doubt.store(is_in_doubt, Ordering::Relaxed);
+    }
+
+    pub fn is_membership_in_doubt(&self) -> bool {
+        self.membership_in_doubt.load(Ordering::Relaxed)
     }
 
     /// Whether a majority with a verified member has other data, so that this member must not answer for the cluster.

@@ -180,6 +180,7 @@ impl MemberStatus {
             equal_members: Some(data.equal_ids.len() as i64),
             differing_members: Some(data.differing_ids.len() as i64),
             equal_hashes_revision: Some(self.doctor.integrity.equal_hashes_revision()),
+            tried_hashes_revision: Some(self.doctor.integrity.tried_hashes_revision()),
             recent_repairs: Some(data.repairs_in_last_day),
             scrub_percent: Some(data.scrub_percent),
             scrub_age_secs: (data.scrubbed_ms_ago >= 0).then_some(data.scrubbed_ms_ago / 1000),

@@ -78,6 +78,7 @@ gauges! {
     equal_members = "quorate_data_equal_members", "Other members whose data was equal to this member's within the last minute.";
     differing_members = "quorate_data_differing_members", "Other members whose data differs from this member's.";
     equal_hashes_revision = "quorate_data_hashes_equal_revision", "Newest compaction whose hash has equalled that of a member of etcd.";
+    tried_hashes_revision = "quorate_data_hashes_tried_revision", "Newest compaction whose hash a member of etcd was asked for.";
     recent_repairs = "quorate_data_recent_repairs", "Times that the database was replaced with another member's within the last day.";
     scrub_percent = "quorate_scrub_progress_percent", "Part of the database that the running scrub has read; 100 between two scrubs.";
     scrub_age_secs = "quorate_scrub_age_seconds", "Time since the last scrub ended; absent until the first one has.";

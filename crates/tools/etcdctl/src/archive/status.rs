@@ -1,11 +1,12 @@
 //! `archive status`
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use archive::Time;
 use cli::exit::Exit;
 use cli::{Command, Invocation, PositionalArgs, print};
-use client::{Code, methods};
+use client::{Client, Code, methods};
 use ctl_common::archive::wants_json;
 use proto::etcdserverpb::{MemberListRequest, RangeRequest};
 use proto::quoratepb::{ArchiveStatusRequest, ArchiveStatusResponse};
@@ -41,21 +42,24 @@ struct Found {
     status: ArchiveStatusResponse,
 }
 
+/// By endpoint. Each login is an entry in the log, so a wait must not repeat it.
+type Clients = BTreeMap<String, Client>;
+
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let wait = Some(invocation.flags.get(WAIT)).filter(|wait| !wait.is_zero());
     context::run_with_login(invocation, async |ctx| {
         let is_json = wants_json(ctx.printer.format)?;
         let wanted = if wait.is_some() { Some(present_revision(ctx).await?) } else { None };
-        let began = Instant::now();
-        let (mut found, mut waited) = (find_writer(ctx).await?, Duration::ZERO);
+        let (began, clients) = (Instant::now(), &mut Clients::new());
+        let (mut found, mut waited) = (find_writer(ctx, clients).await?, Duration::ZERO);
         let is_behind =
             |found: &Found, waited| wanted.is_some_and(|wanted| !has_caught_up(&found.status, wanted, waited));
         while found.status.enabled && is_behind(&found, waited) && Some(began.elapsed()) < wait {
             tokio::time::sleep(POLL_INTERVAL).await;
             waited = began.elapsed();
-            found = match ask(ctx, &found.endpoint).await? {
+            found = match ask(ctx, clients, &found.endpoint).await? {
                 Ok(again) if again.status.writing => again,
-                _ => find_writer(ctx).await?,
+                _ => find_writer(ctx, clients).await?,
             };
         }
         if is_json {
@@ -88,8 +92,15 @@ async fn present_revision(ctx: &Context) -> Result<i64, Exit> {
 }
 
 /// Members of etcd count as members without an archive.
-async fn ask(ctx: &Context, endpoint: &str) -> Result<Result<Found, client::Error>, Exit> {
-    let status = match ctx.call_endpoint(endpoint, &methods::ARCHIVE_STATUS, ArchiveStatusRequest {}).await? {
+async fn ask(ctx: &Context, clients: &mut Clients, endpoint: &str) -> Result<Result<Found, client::Error>, Exit> {
+    if !clients.contains_key(endpoint) {
+        match ctx.log_in_at(endpoint).await? {
+            Ok(client) => clients.insert(endpoint.to_owned(), client),
+            Err(error) => return Ok(Err(error)),
+        };
+    }
+    let client = clients[endpoint].until(Some(ctx.deadline()));
+    let status = match client.call(&methods::ARCHIVE_STATUS, ArchiveStatusRequest {}).await {
         Err(error) if error.code() == Code::Unimplemented => Ok(ArchiveStatusResponse::default()),
         answer => answer,
     };
@@ -98,14 +109,14 @@ async fn ask(ctx: &Context, endpoint: &str) -> Result<Result<Found, client::Erro
 
 /// The status of the writer or, if there is none, the most telling one of another member. The other members of the
 /// cluster are asked only if none of the given endpoints writes.
-async fn find_writer(ctx: &Context) -> Result<Found, Exit> {
+async fn find_writer(ctx: &Context, clients: &mut Clients) -> Result<Found, Exit> {
     let (mut endpoints, mut next) = (ctx.endpoints().to_vec(), 0);
     let (mut others, mut failure) = (Vec::new(), None);
     while let Some(endpoint) = endpoints.get(next) {
-        match ask(ctx, endpoint).await? {
+        match ask(ctx, clients, endpoint).await? {
             Ok(found) if found.status.writing => return Ok(found),
             Ok(found) => others.push(found),
-            Err(error) => failure = failure.or(Some(error)),
+            Err(error) => failure = failure.or(Some((endpoint.clone(), error))),
         }
         next += 1;
         if next == ctx.endpoints().len() && !others.is_empty() {
@@ -119,7 +130,14 @@ async fn find_writer(ctx: &Context) -> Result<Found, Exit> {
     let best = others
         .into_iter()
         .max_by_key(|Found { status, .. }| (status.enabled, !status.error.is_empty(), status.revision));
-    best.ok_or_else(|| failure.map_or_else(|| Exit::error("no endpoints"), Exit::from))
+    match (best, failure) {
+        (Some(best), Some((endpoint, error))) if !best.status.enabled => Err(Exit::error(format!(
+            "the members that answer have no archive, and {endpoint} does not answer: {error}"
+        ))),
+        (Some(best), _) => Ok(best),
+        (None, Some((_, error))) => Err(error.into()),
+        (None, None) => Err(Exit::error("no endpoints")),
+    }
 }
 
 fn as_text(Found { endpoint, status }: &Found) -> String {

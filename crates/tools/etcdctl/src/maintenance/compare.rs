@@ -20,11 +20,16 @@ use crate::context::{self, Context};
 use crate::doctor::{Metrics, metrics_page};
 
 const UNKNOWN: &str = "unknown";
+const SEE_FLAG: &str = "if metrics are served at other URLs, give --metrics-urls";
 const REVISION: &str = "etcd_debugging_mvcc_current_revision";
+/// Unlike the revision, it also rises with changes of leases and users.
+const APPLIED_INDEX: &str = "etcd_server_proposals_applied_total";
 
 cli::flags! {
     FLAGS:
     DURATION: Duration = "duration", "5s", "how long to measure the CPU time and the member's progress";
+    METRICS_URLS: Vec<String> = "metrics-urls", "",
+        "URLs of members whose client URLs serve no metrics, as with --listen-client-http-urls";
 }
 
 pub const COMMAND: Command = Command {
@@ -34,8 +39,8 @@ pub const COMMAND: Command = Command {
     long: "Compares a member of Quorate with the members that run etcd.\n\n\
            It shows how often their keys were equal, how far the member is behind, and what each member uses.\n\
            The members compare their keys after each compaction; this command only reads their metrics.\n\
-           The exit code is 0 only if a comparison has agreed since the member's start, none has differed, and the member\n\
-           is undamaged and has caught up with the others within --duration.",
+           The exit code is 0 only if the last comparison has agreed, none has differed since the member's start, and the\n\
+           member is undamaged and has caught up with the others within --duration.",
     example: "  @NAME@ member compare trial",
     flags: FLAGS,
     run: Some(run),
@@ -47,8 +52,8 @@ pub const COMMAND: Command = Command {
 struct Sample {
     page: String,
     cores: Option<f64>,
-    /// Its revision before the wait.
-    first_revision: Option<i64>,
+    /// Its applied index before the wait.
+    first_index: Option<i64>,
 }
 
 struct Row<'a> {
@@ -64,6 +69,8 @@ struct Comparisons {
     impossible: i64,
     /// The newest compaction after which one has agreed.
     revision: i64,
+    /// The newest compaction after which one was tried.
+    tried_revision: i64,
     /// This survives a restart.
     differing_members: i64,
     is_damaged: bool,
@@ -83,7 +90,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let mut members = ctx.timed_client().accepting_learner().call(&methods::MEMBER_LIST, request).await?.members;
         members.sort_by(|one, other| autopilot::rank(&one.name).cmp(&autopilot::rank(&other.name)));
         let id = find_member(members.iter(), &invocation.text(0))?.id;
-        let measure = |member| async move { Row { member, sample: sample(ctx, member, duration).await } };
+        let urls = &invocation.flags.get(METRICS_URLS)[..];
+        let measure = |member| async move { Row { member, sample: sample(ctx, member, urls, duration).await } };
         let rows = join_all(members.iter().map(measure)).await;
         let (own, others): (Vec<&Row<'_>>, Vec<&Row<'_>>) = rows.iter().partition(|row| row.member.id == id);
         let (name, comparisons) = (name_of(own[0].member), own[0].comparisons()?);
@@ -95,15 +103,24 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         } else {
             print(&as_text(&name, &comparisons, behind, &rows))?;
         }
-        let earlier = others.iter().filter_map(|row| row.sample.as_ref().ok()?.first_revision).max();
-        let has_caught_up = earlier.zip(own[0].revision()).map(|(earlier, revision)| revision >= earlier);
+        let has_caught_up = follows(own[0], &others);
         comparisons.verdict(&name, has_caught_up).map_err(Exit::error)
     })
 }
 
-async fn sample(ctx: &Context, member: &Member, duration: Duration) -> Result<Sample, String> {
+/// Whether the member has reached what the others had, and they have reached what it had. One that is ahead has the log of
+/// another history, as after a restore of the cluster.
+fn follows(own: &Row<'_>, others: &[&Row<'_>]) -> Option<bool> {
+    let before = |row: &Row<'_>| row.sample.as_ref().ok()?.first_index;
+    let after = |row: &Row<'_>| row.metrics().value(APPLIED_INDEX);
+    let others_before = others.iter().filter_map(|row| before(row)).max()?;
+    let others_after = others.iter().filter_map(|row| after(row)).max()?;
+    Some(after(own)? >= others_before && others_after >= before(own)?)
+}
+
+async fn sample(ctx: &Context, member: &Member, metrics_urls: &[String], duration: Duration) -> Result<Sample, String> {
     let mut failure = "it has not started".to_owned();
-    for url in &member.client_urls {
+    for url in metrics_urls.iter().chain(&member.client_urls) {
         match page_of(ctx, member, url).await {
             Ok(first) => {
                 let began = Instant::now();
@@ -113,7 +130,7 @@ async fn sample(ctx: &Context, member: &Member, duration: Duration) -> Result<Sa
                 let used_secs = cpu_secs(&page).zip(cpu_secs(&first)).map(|(after, before)| after - before);
                 // It is negative if the member has restarted meanwhile.
                 let cores = used_secs.filter(|secs| *secs >= 0.0).map(|secs| secs / began.elapsed().as_secs_f64());
-                return Ok(Sample { page, cores, first_revision: Metrics(&first).value(REVISION) });
+                return Ok(Sample { page, cores, first_index: Metrics(&first).value(APPLIED_INDEX) });
             }
             Err(error) => failure = error,
         }
@@ -165,7 +182,7 @@ impl Row<'_> {
     fn comparisons(&self) -> Result<Comparisons, Exit> {
         let name = name_of(self.member);
         if let Err(why) = &self.sample {
-            return Err(Exit::error(format!("cannot read the metrics of {name}: {why}")));
+            return Err(Exit::error(format!("cannot read the metrics of {name}: {why}; {SEE_FLAG}")));
         }
         let missing = || Exit::error(format!("{name} runs etcd or an earlier Quorate, which counts no comparisons"));
         let value = |metric: &str| self.metrics().value(metric).ok_or_else(missing);
@@ -174,6 +191,7 @@ impl Row<'_> {
             differed: value("quorate_data_hashes_different_total")?,
             impossible: value("quorate_data_hashes_unavailable_total")?,
             revision: value("quorate_data_hashes_equal_revision")?,
+            tried_revision: value("quorate_data_hashes_tried_revision")?,
             differing_members: value("quorate_data_differing_members")?,
             is_damaged: value("quorate_data_damaged")? > 0,
         })
@@ -191,12 +209,19 @@ impl Comparisons {
         if self.is_damaged {
             return Err(format!("the database of {name} is damaged; run `doctor`"));
         }
-        if !has_caught_up.ok_or("cannot read the revision of any other member")? {
-            return Err(format!("{name} has not caught up with the other members; run `doctor`"));
+        if !has_caught_up.ok_or_else(|| format!("cannot read the metrics of any other member; {SEE_FLAG}"))? {
+            return Err(format!("{name} has not caught up with the other members, or has another log; run `doctor`"));
+        }
+        if self.tried_revision > self.revision {
+            return Err(
+                "the last comparison was impossible; it needs members of etcd 3.5.16 or later, and half a minute \
+                        without another compaction"
+                    .to_owned(),
+            );
         }
         if self.agreed == 0 {
             return Err(format!(
-                "nothing has been compared since {name} started; that needs a compaction, and members of etcd 3.5.16 or later"
+                "nothing has been compared since {name} started; that happens half a minute after a compaction, with members of etcd"
             ));
         }
         Ok(())
@@ -263,14 +288,26 @@ mod tests {
 
     #[test]
     fn an_agreement_counts_only_for_a_sound_member_that_follows_the_others() {
-        let agreed =
-            Comparisons { agreed: 3, differed: 0, impossible: 1, revision: 9, differing_members: 0, is_damaged: false };
+        let agreed = Comparisons {
+            agreed: 3,
+            differed: 0,
+            impossible: 1,
+            revision: 9,
+            tried_revision: 9,
+            differing_members: 0,
+            is_damaged: false,
+        };
         assert_eq!(agreed.verdict("m", Some(true)), Ok(()));
         for (comparisons, has_caught_up, reason) in [
             (Comparisons { differed: 1, ..agreed }, Some(true), "differs"),
             (Comparisons { differing_members: 1, ..agreed }, Some(true), "differs"),
             (Comparisons { is_damaged: true, ..agreed }, Some(true), "damaged"),
-            (Comparisons { agreed: 0, ..agreed }, Some(true), "nothing has been compared"),
+            (
+                Comparisons { agreed: 0, revision: 0, tried_revision: 0, ..agreed },
+                Some(true),
+                "nothing has been compared",
+            ),
+            (Comparisons { tried_revision: 10, ..agreed }, Some(true), "was impossible"),
             (Comparisons { ..agreed }, Some(false), "has not caught up"),
             (Comparisons { ..agreed }, None, "any other member"),
         ] {
