@@ -33,7 +33,8 @@ class Scenario:
         self.plane = ControlPlane(programs, self.network, size, older=release == "3.5")
         self.api = self.plane.api
 
-    def execute(self) -> None:
+    def prepare(self) -> load.Load:
+        """Brings the control plane up on etcd, with a deployment and Quorate's programs. Returns the load that it has started."""
         machines = self.plane.machines
         for machine in machines:
             machine.check("ln -s /run/programs/archive /root/etcd-v3.7.5-linux-amd64.tar.gz")
@@ -47,6 +48,11 @@ class Scenario:
         self.rolled_out(10)
         changes = load.Load(self.api, "a")
         self.page.type("Prepare", *machines)
+        return changes
+
+    def execute(self) -> None:
+        machines = self.plane.machines
+        changes = self.prepare()
         for machine in self.leader_last():
             self.page.type("Switch over", machine)
         # The commands must be idempotent.
@@ -178,13 +184,16 @@ class Scenario:
         self.counts["pages"] += load.pages(self.api, 100, KEPT)
         self.roll_out("5", 10)
 
+    def machines(self) -> list[Machine]:
+        return self.plane.machines
+
     def keep_logs(self, folder: pathlib.Path) -> None:
         """Writes the output of each process to a separate file."""
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True)
-        for machine in self.plane.machines:
+        for machine in self.machines():
             for number, process in enumerate(machine.processes):
-                name = f"{machine.name}-{number}-{pathlib.Path(process.command).name}"
+                name = f"{machine.name}-{number}-{pathlib.Path(process.command.split()[0]).name}"
                 (folder / name).write_text(process.text)
 
     def close(self) -> None:
