@@ -294,6 +294,48 @@ mod tests {
     }
 
     #[test]
+    fn a_head_that_no_writer_produces_gives_an_impossible_length() {
+        let too_long = [&[0x08, 2, 0x1a][..], &[0xff; 10]].concat();
+        for (head, expected) in [
+            (&[0x08, 2, 0x1a, 0x80, 0x01][..], Some(5 + 128)),
+            (&[0x08, 2, 0x1a, 0x80], None),
+            (&[0x08, 2, 0x10, 7], None),
+            (&[0x08, 4], Some(2)),
+            // A checksum record has no data, so the last byte belongs to something else.
+            (&[0x08, 4, 0x10, 7, 0x1a], Some(4)),
+            (&[0x08, 2, 0x10, 7, 0x22, 1], Some(0)),
+            (&[0x08, 6, 0x10, 7, 0x1a, 1], Some(0)),
+            (&too_long, Some(0)),
+        ] {
+            assert_eq!(length_by_head(head), expected, "{head:x?}");
+        }
+    }
+
+    #[test]
+    fn entries_and_hard_states_are_told_apart_by_their_data() {
+        let entry = |entry_type, data: &'static str| Entry { entry_type, term: 2, index: 5, data: data.into() };
+        for entry in [entry(0, ""), entry(0, "put"), entry(1, "add")] {
+            assert!(is_misread_entry(&entry.encode_to_vec().into()), "{entry:?}");
+            assert!(!is_misread_state(&entry, 5), "{entry:?}");
+        }
+        let state = Bytes::from(HardState { term: 2, vote: 7, commit: 5 }.encode_to_vec());
+        assert!(!is_misread_entry(&state));
+        let misread = Entry::decode(state).unwrap();
+        // As the next entry, it is the empty conf change that leaves a joint configuration.
+        assert_eq!([4, 5, 6].map(|last_index| is_misread_state(&misread, last_index)), [false, true, true]);
+    }
+
+    #[test]
+    fn an_encoder_keeps_its_buffer_unless_that_is_unusually_large() {
+        for (data_bytes, is_kept) in [(1 << 20, true), (8 << 20, false)] {
+            let mut encoder = Encoder::new(0);
+            encoder.metadata(&vec![0; data_bytes]);
+            encoder.clear();
+            assert_eq!((encoder.bytes(), encoder.buffer.capacity() >= data_bytes), (&[][..], is_kept));
+        }
+    }
+
+    #[test]
     fn records_are_valid_protobuf() {
         let mut encoder = Encoder::new(0);
         let entry = Entry { entry_type: 2, term: u64::MAX, index: u64::MAX, data: vec![7; 3].into() };

@@ -4,10 +4,12 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use disk::{Disk, File, MemDisk, Metadata, Open};
-use wal::MemberDir;
-use wal::aside::{KEPT_MAX, REPAIR_MEMORY, Reason};
+use disk::{Disk, File, MemDisk, Metadata, Open, Operation};
+use wal::aside::{KEPT_MAX, REPAIR_MEMORY, Reason, has_room, move_file};
 use wal::layout::{self, Owner, Parent};
+use wal::{MemberDir, SEGMENT_BYTES};
+
+use crate::common::{fail, write};
 
 const NOW: u64 = 1_000_000;
 
@@ -15,6 +17,8 @@ const NOW: u64 = 1_000_000;
 struct Cramped {
     inner: MemDisk,
     room: usize,
+    /// Takes the place of that rule.
+    free_bytes: Option<u64>,
 }
 
 impl Disk for Cramped {
@@ -47,7 +51,7 @@ impl Disk for Cramped {
         self.inner.sync_dir(dir)
     }
     fn free_bytes(&self, _: &Path) -> Option<u64> {
-        Some(if copies(&self.inner).len() > self.room { 1 << 20 } else { 1 << 40 })
+        self.free_bytes.or(Some(if copies(&self.inner).len() > self.room { 1 << 20 } else { 1 << 40 }))
     }
 }
 
@@ -66,7 +70,7 @@ fn member(room: usize) -> Cramped {
         file.write_all_at(0, name.as_bytes()).and_then(|()| file.sync_all()).unwrap();
         path.ancestors().skip(1).for_each(|dir| inner.sync_dir(dir).unwrap());
     }
-    Cramped { inner, room }
+    Cramped { inner, room, free_bytes: None }
 }
 
 fn text(disk: &dyn Disk, path: &Path) -> Option<String> {
@@ -121,7 +125,7 @@ fn a_move_to_another_file_system_survives_a_power_failure_at_any_point() {
         let target = dir().begin_aside(&disk, Reason::Removed, NOW).unwrap();
         disk.inner.cut_after(operations);
         let has_finished = dir().move_aside(&disk, &target).is_ok();
-        let disk = Cramped { inner: disk.inner.power_loss(), room: 100 };
+        let disk = Cramped { inner: disk.inner.power_loss(), room: 100, free_bytes: None };
         dir().move_aside(&disk, &target).unwrap();
         for name in FILES {
             assert_eq!(text(&disk, &target.join("member").join(name)).as_deref(), Some(name), "after {operations}");
@@ -131,6 +135,109 @@ fn a_move_to_another_file_system_survives_a_power_failure_at_any_point() {
             return assert!(operations > 20);
         }
     }
+}
+
+#[test]
+fn copies_are_listed_by_age_and_a_new_one_is_last_even_if_the_clock_was_set_back() {
+    let disk = member(100);
+    for foreign in ["replaced-x", "replaced-4294967296", "backup-5"] {
+        disk.create_dir_all(&dir().data_dir().join(foreign), 0o700).unwrap();
+    }
+    for (reason, now, name) in [
+        (Reason::Removed, 900, "removed-900"),
+        (Reason::Differed, 1000, "differed-1000"),
+        (Reason::Differed, 950, "differed-1001"),
+        (Reason::Diverged, 1001, "diverged-1002"),
+    ] {
+        let path = dir().begin_aside(&disk, reason, now).unwrap();
+        assert_eq!(path, dir().data_dir().join(name));
+        assert_eq!(dir().kept(&disk).last().unwrap().path, path);
+    }
+    assert_eq!(dir().kept(&disk).len(), 4);
+    let ages = |reason| dir().kept_ages(&disk, reason, 1010).iter().map(|age| age.as_secs()).collect::<Vec<_>>();
+    assert_eq!([Reason::Removed, Reason::Differed, Reason::Replaced].map(ages), [vec![110], vec![10, 9], vec![]]);
+}
+
+#[test]
+fn a_precaution_stays_while_there_is_room_for_two_databases_and_two_segments() {
+    let needed_bytes = 2 * "snap/db".len() as u64 + 2 * SEGMENT_BYTES;
+    let mut disk = member(100);
+    let copy = dir().keep_database(&disk, Reason::Overwritten, NOW).unwrap();
+    for (free_bytes, deleted) in [(needed_bytes, vec![]), (needed_bytes - 1, vec![copy])] {
+        disk.free_bytes = Some(free_bytes);
+        assert_eq!(dir().make_room(&disk, NOW).unwrap(), deleted);
+    }
+    assert_eq!(dir().kept(&disk), []);
+    assert!(has_room(&disk.inner, dir().data_dir(), u64::MAX), "unknown free space stops nothing");
+}
+
+#[test]
+fn the_directory_of_a_repair_stays_for_a_day() {
+    const DAY_SECS: u64 = 86_400;
+    let mut disk = member(100);
+    let first = dir().keep_database(&disk, Reason::Replaced, NOW).unwrap();
+    disk.create_dir_all(&first.join("more"), 0o700).unwrap();
+    let empty = dir().begin_aside(&disk, Reason::Differed, NOW).unwrap();
+    let paths = |disk: &Cramped| dir().kept(disk).into_iter().map(|kept| kept.path).collect::<Vec<_>>();
+    disk.room = 0;
+    dir().make_room(&disk, NOW + DAY_SECS - 1).unwrap();
+    assert_eq!((paths(&disk), disk.list(&first).unwrap()), (vec![first, empty.clone()], vec![]));
+    dir().make_room(&disk, NOW + DAY_SECS).unwrap();
+    assert_eq!(paths(&disk), [empty]);
+
+    // An older one goes together with its files, and only if it must.
+    let disk = member(100);
+    let old = dir().keep_database(&disk, Reason::Replaced, NOW).unwrap();
+    let newer = dir().keep_database(&disk, Reason::Replaced, NOW).unwrap();
+    dir().make_room(&disk, NOW + 2 * DAY_SECS).unwrap();
+    assert_eq!(paths(&disk), [old, newer.clone()]);
+    let newest = dir().keep_database(&disk, Reason::Replaced, NOW + DAY_SECS).unwrap();
+    assert_eq!(paths(&disk), [newer, newest]);
+}
+
+#[test]
+fn a_precaution_that_another_thread_deletes_is_no_error() {
+    for (error, is_ok) in [(io::ErrorKind::NotFound, true), (io::ErrorKind::PermissionDenied, false)] {
+        let mut disk = member(100);
+        dir().keep_database(&disk, Reason::Overwritten, NOW).unwrap();
+        disk.room = 0;
+        fail(&disk.inner, Operation::Name, 0, error);
+        assert_eq!(dir().make_room(&disk, NOW).is_ok(), is_ok, "{error}");
+    }
+}
+
+#[test]
+fn a_database_is_kept_with_its_checksums_or_not_at_all() {
+    let kept_names = |disk: &Cramped| {
+        let target = dir().keep_database(disk, Reason::Differed, NOW).map_err(|error| error.kind())?;
+        Ok(disk.list(&target).unwrap().join(" "))
+    };
+    let mut disk = member(100);
+    let largest_bytes = "checksums".len() as u64;
+    disk.free_bytes = Some(largest_bytes - 1);
+    assert_eq!(kept_names(&disk), Err(io::ErrorKind::StorageFull));
+    assert_eq!(dir().kept(&disk), []);
+    disk.free_bytes = Some(largest_bytes);
+    assert_eq!(kept_names(&disk).unwrap(), "checksums db");
+    disk.remove_file(&dir().db()).unwrap();
+    assert_eq!(kept_names(&disk).unwrap(), "", "checksums without their database are of no use");
+}
+
+#[test]
+fn a_move_leaves_foreign_files_and_stops_at_an_error() {
+    let disk = member(100).inner;
+    let foreign = ["lost+found", "snap/lost+found"].map(|name| dir().member().join(name));
+    foreign.iter().for_each(|path| write(&disk, path, b"x"));
+    let target = dir().begin_aside(&disk, Reason::Removed, NOW).unwrap();
+    fail(&disk, Operation::Read, 0, io::ErrorKind::PermissionDenied);
+    assert!(dir().move_aside(&disk, &target).is_err());
+    fail(&disk, Operation::Name, 0, io::ErrorKind::PermissionDenied);
+    assert!(move_file(&disk, &dir().db(), &target.join("db")).is_err());
+
+    disk.remove_dir_all(dir().wal()).unwrap();
+    dir().move_aside(&disk, &target).unwrap();
+    assert_eq!(disk.list(&target.join("member")).unwrap(), ["checksums", "log-commit", "snap"]);
+    assert!(foreign.iter().all(|path| disk.exists(path).unwrap()));
 }
 
 /// `UPDATE=1` rewrites the list.

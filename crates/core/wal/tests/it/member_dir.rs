@@ -1,9 +1,11 @@
 //! The directory of a member: modes, clean-up, purging.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use crate::common::*;
-use disk::{Disk, Lock, MemDisk, Open, RealDisk};
+use disk::{Disk, Lock, MemDisk, Open, Operation, RealDisk};
+use wal::layout::{self, Parent};
 use wal::{MemberDir, Options, SnapFiles, Wal, WalError};
 
 fn names(paths: &[PathBuf]) -> Vec<&str> {
@@ -171,4 +173,122 @@ fn works_on_the_real_disk() {
     let opened = Wal::open(disk, dir.wal(), &Default::default(), options).unwrap();
     assert_eq!(opened.contents.entries.len(), 300);
     assert_eq!(RealDisk.metadata(dir.wal()).unwrap().mode, 0o700);
+}
+
+#[test]
+fn temporary_files_and_those_of_quorate_have_their_documented_paths() {
+    let dir = MemberDir::new(Path::new("/d"), None);
+    let paths = [dir.key_index(), dir.checksums(), dir.db_tmp(7), dir.receiving(7)];
+    let expected = ["key-index", "checksums", "snap/db.tmp.7", "snap/tmp7"];
+    assert_eq!(paths, expected.map(|name| Path::new("/d/member").join(name)));
+}
+
+#[test]
+fn a_name_is_known_only_in_its_own_directory() {
+    for (parent, found, expected) in [
+        (Parent::Member, "checksums", Some(layout::CHECKSUMS)),
+        (Parent::Member, "checksums.tmp", Some(layout::CHECKSUMS)),
+        (Parent::Member, "checksums.new", Some(layout::CHECKSUMS)),
+        (Parent::Member, "checksums.bak", None),
+        (Parent::Snap, "checksums", None),
+        (Parent::Snap, "1.broken", Some(layout::BROKEN_SNAPSHOT)),
+        (Parent::Log, "1.broken", Some(layout::BROKEN_SEGMENT)),
+        (Parent::DataDir, "replaced-17", Some(layout::REPLACED)),
+    ] {
+        assert_eq!(layout::find(parent, found).copied(), expected, "{found} in {parent:?}");
+    }
+}
+
+#[test]
+fn the_data_directory_alone_can_be_created_durably() {
+    let (disk, dir) = (MemDisk::new(1), MemberDir::new(Path::new("/a/b"), None));
+    dir.create_data_dir(&disk).unwrap();
+    let disk = disk.power_loss();
+    assert_eq!(disk.metadata(dir.data_dir()).unwrap().mode, 0o700);
+    disk.set_read_only(true);
+    dir.create_data_dir(&disk).unwrap();
+    assert!(disk.list(dir.data_dir()).unwrap().is_empty());
+}
+
+#[test]
+fn a_relative_data_directory_is_created_in_the_working_directory() {
+    let (disk, dir) = (MemDisk::new(1), MemberDir::new(Path::new("default.etcd"), None));
+    dir.prepare(&disk).unwrap();
+    assert!(disk.power_loss().exists(&dir.snap()).unwrap());
+}
+
+#[test]
+fn a_directory_for_the_log_that_others_can_read_is_reported() {
+    for mode in [0o700, 0o750] {
+        let (disk, dir) = (MemDisk::new(1), MemberDir::new(Path::new("/d"), Some(Path::new("/log"))));
+        disk.create_dir_all(dir.wal(), mode).unwrap();
+        let expected = (mode != 0o700).then(|| (PathBuf::from("/log"), mode));
+        assert_eq!(dir.prepare(&disk).unwrap().open_modes, expected.as_slice());
+    }
+}
+
+#[test]
+fn a_directory_that_cannot_be_examined_is_not_taken_for_a_missing_one() {
+    let (disk, dir) = (MemDisk::new(1), MemberDir::new(Path::new("/d"), None));
+    fail(&disk, Operation::Read, 0, ErrorKind::PermissionDenied);
+    assert!(dir.prepare(&disk).unwrap_err().is_io());
+}
+
+/// Five segments, which begin with the entries 0, 3, 5, 7 and 9.
+fn five_segments() -> (sketch::Sketch, MemberDir) {
+    let log = sketch::Sketch::new("1/1 1/2 | head 1/3 1/4 | head 1/5 1/6 | head 1/7 1/8 | head 1/9");
+    [sketch::dir(), Path::new("/")].iter().for_each(|dir| log.disk.sync_dir(dir).unwrap());
+    (log, MemberDir::new(Path::new("/d"), Some(sketch::dir())))
+}
+
+#[test]
+fn segments_are_counted_on_either_side_of_an_index() {
+    let (log, dir) = five_segments();
+    let around = |index| dir.segments_around(&log.disk, index).unwrap();
+    assert_eq!([0, 2, 3, 6, 99].map(around), [(0, 5), (0, 5), (1, 4), (2, 3), (4, 1)]);
+}
+
+#[test]
+fn a_purge_of_segments_keeps_its_limits_and_reports_only_a_foreign_lock() {
+    // `None` stands for the error. The log itself locks all segments from some one on.
+    for (keep, count, locked, removed) in [
+        (0, 9, &[][..], Some(0)),
+        (2, 9, &[], Some(3)),
+        (2, 2, &[], Some(2)),
+        (5, 9, &[], Some(0)),
+        (1, 9, &[1], Some(1)),
+        (1, 9, &[0, 1, 2, 3, 4], Some(0)),
+        (1, 1, &[0], None),
+        (1, 9, &[0], None),
+        (1, 0, &[0], Some(0)),
+        (1, 0, &[], Some(0)),
+    ] {
+        let (log, dir) = five_segments();
+        let held: Vec<_> =
+            locked.iter().map(|at: &usize| log.disk.open(&log.files[*at], Open::Write).unwrap()).collect();
+        assert!(held.iter().all(|file| file.try_lock(Lock::OpenFileDescription).unwrap()));
+        let syncs = log.disk.counters().syncs;
+        let outcome = dir.purge_segments(&log.disk, keep, count);
+        let case = format!("keep {keep}, count {count}, locked {locked:?}");
+        match removed {
+            Some(removed) => assert_eq!(outcome.unwrap(), log.files[..removed], "{case}"),
+            None => assert!(matches!(outcome, Err(WalError::Locked { file }) if file == log.files[0]), "{case}"),
+        }
+        let removed = removed.unwrap_or(0);
+        assert_eq!(log.disk.counters().syncs - syncs, u64::from(removed > 0), "{case}");
+        assert_eq!(log.disk.power_loss().list(dir.wal()).unwrap(), names(&log.files[removed..]), "{case}");
+    }
+}
+
+#[test]
+fn a_purge_of_snapshot_files_syncs_only_if_it_has_removed_one() {
+    let (disk, dir) = (MemDisk::new(1), MemberDir::new(Path::new("/d"), None));
+    dir.prepare(&disk).unwrap();
+    let files = SnapFiles::new(shared(&disk), &dir.snap());
+    (1..=3).for_each(|index| write(&disk, &files.path(1, index), b"x"));
+    for (keep, expected) in [(3, 0), (2, 1)] {
+        let syncs = disk.counters().syncs;
+        assert_eq!(dir.purge_snapshots(&disk, keep).unwrap().len() as u64, expected);
+        assert_eq!(disk.counters().syncs - syncs, expected);
+    }
 }

@@ -8,6 +8,9 @@ use proto::raftpb::{ConfState, Entry, HardState};
 use proto::walpb;
 use wal::{Options, Tail, Wal};
 
+use crate::common::shared;
+use crate::common::sketch::{Sketch, check_rows, dir, words};
+
 struct Log {
     disk: Arc<dyn Disk>,
     wal: Wal,
@@ -83,4 +86,64 @@ fn purged_entries_are_missing() {
     let oldest = log.disk.list(Path::new("/wal")).unwrap().into_iter().find(|name| name.ends_with(".wal")).unwrap();
     log.disk.remove_file(&Path::new("/wal").join(oldest)).unwrap();
     assert_eq!(read(&mut log.tail(1), 99, 1), []);
+}
+
+/// What a tail returns from `first` on, if the entry 9 of term 9 is applied. So only the log itself can confirm entries.
+fn follow(log: &Sketch, first: u64) -> String {
+    let mut tail = Tail::new(shared(&log.disk), dir().into(), first);
+    let mut entries = Vec::new();
+    loop {
+        match tail.next_entry(9, 9) {
+            Ok(Some(entry)) => entries.push(entry),
+            Ok(None) => return words(&entries),
+            Err(error) => return format!("{}, {}", words(&entries), log.describe_error(&error)),
+        }
+    }
+}
+
+#[test]
+fn a_tail_returns_only_entries_that_are_certainly_committed() {
+    let rows = [
+        ("1/1 1/2 s1/1", 1, "1/1"),
+        ("1/1 1/2 | head s1/2", 1, "1/1 1/2"),
+        ("1/1 1/2 1/3 2/2 s2/2", 3, ""),
+        ("1/8 9/9", 8, "1/8 9/9"),
+        ("1/8 8/9", 8, ""),
+        // The member's own snapshots void nothing.
+        ("1/1 1/2 1/3 p1/2 s1/3", 1, "1/1 1/2 1/3"),
+        ("1/1 1/2 1/3 p1/2 s1/3", 3, "1/3"),
+        ("1/1 1/2 1/3 s1/1 p2/2 s2/2", 1, "1/1"),
+        ("1/1 1/2 s1/2 p2/5 2/6 s2/6", 2, ""),
+        // A damaged record may have replaced the entries that were not committed before it.
+        ("1/1 1/2 s1/1 2/2! s2/2", 1, "1/1"),
+        ("1/1 1/2 s1/1 2/2~1 s2/2", 1, "1/1"),
+        ("1/1 1/2 s1/1 2/2~3 s2/2", 1, "1/1"),
+        ("1/1 1/2 s1/1 2/2~5 s2/2", 1, "1/1, corrupt at 2/2~5"),
+        ("1/1 1/2 s1/2 s1/2! 1/3 s1/3", 1, "1/1 1/2 1/3"),
+        ("1/1 1/2 s1/1~2 s1/2", 1, "1/1 1/2"),
+        // Only a single record within a segment is skipped.
+        ("1/1 s1/1 1/2! 1/3! 1/4 s1/4", 1, "1/1, mismatch at 1/2!"),
+        ("1/1 s1/1 1/2!", 1, "1/1, mismatch at 1/2!"),
+        ("1/1 s1/1 1/2- | head 2/2 s2/2", 1, "1/1, mismatch at crc"),
+    ];
+    check_rows(rows.map(|(text, first, expected)| (text, follow(&Sketch::new(text), first), expected)));
+}
+
+#[test]
+fn a_tail_stops_before_a_segment_that_goes_missing() {
+    let log = Sketch::new("1/1 s1/1 | head 1/2 s1/2 | head 1/3 s1/3 | head 1/4 s1/4");
+    let mut tail = Tail::new(shared(&log.disk), dir().into(), 1);
+    assert!(tail.next_entry(4, 1).unwrap().is_some());
+    log.disk.remove_file(&log.files[2]).unwrap();
+    assert_eq!(read(&mut tail, 4, 1), [(2, 1)]);
+}
+
+#[test]
+fn a_tail_reads_a_long_log_in_batches() {
+    let log = Sketch::new(&(1..=30).map(|index| format!("1/{index}*100000 s1/{index} ")).collect::<String>());
+    let mut tail = Tail::new(shared(&log.disk), dir().into(), 1);
+    assert_eq!(read(&mut tail, 1, 1), [(1, 1)]);
+    let bytes_read = log.disk.counters().bytes_read;
+    assert!(bytes_read < 2_000_000, "{bytes_read} bytes were read for the first entry");
+    assert_eq!(read(&mut tail, 30, 1).len(), 29);
 }

@@ -1,9 +1,12 @@
 //! Shared parts of the tests: entries and access to whole files.
 
+pub mod sketch;
+
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
-use disk::{Disk, Open};
+use disk::{Disk, Fault, MemDisk, Open, Operation};
 use proto::raftpb::{ConfState, Entry, HardState};
 use proto::walpb;
 
@@ -38,6 +41,23 @@ pub fn write(disk: &dyn Disk, path: &Path, bytes: &[u8]) {
     file.write_all_at(0, bytes).unwrap();
 }
 
-pub fn shared(disk: &disk::MemDisk) -> Arc<dyn Disk> {
+pub fn shared(disk: &MemDisk) -> Arc<dyn Disk> {
     Arc::new(disk.clone())
+}
+
+/// Lets one operation of this kind fail, after so many have succeeded.
+pub fn fail(disk: &MemDisk, operation: Operation, after: u64, error: ErrorKind) {
+    disk.inject(Fault { operation, after, times: 1, error });
+}
+
+/// The outcomes of `run` if its first read fails, if its second read fails, and so on.
+pub fn with_each_read_failing<T>(disk: &MemDisk, run: impl Fn(&MemDisk) -> T) -> Vec<T> {
+    let before = disk.counters().reads;
+    run(disk);
+    let outcome = |after| {
+        let failing = disk.fork(1);
+        fail(&failing, Operation::Read, after, ErrorKind::Other);
+        run(&failing)
+    };
+    (0..disk.counters().reads - before).map(outcome).collect()
 }
