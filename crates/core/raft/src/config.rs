@@ -143,6 +143,12 @@ mod tests {
     }
 
     #[test]
+    fn the_window_may_be_as_small_as_one_message() {
+        let config = checked(|config| config.max_inflight_bytes = config.max_size_per_message).unwrap();
+        assert_eq!(config.max_inflight_bytes, config.max_size_per_message);
+    }
+
+    #[test]
     fn contradictions_are_refused() {
         let refused: [fn(&mut Config); 8] = [
             |config| config.id = NONE,

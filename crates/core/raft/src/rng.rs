@@ -21,3 +21,16 @@ impl Rng {
         (self.next() % bound as u64) as usize
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Recorded seeds replay their runs only while this holds.
+    #[test]
+    fn the_numbers_are_those_of_the_reference_implementation() {
+        let mut rng = Rng::new(1_234_567);
+        let expected = [6_457_827_717_110_365_317, 3_203_168_211_198_807_973, 9_817_491_932_198_370_423];
+        assert_eq!(expected.map(|_| rng.next()), expected);
+    }
+}

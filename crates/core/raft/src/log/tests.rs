@@ -177,3 +177,63 @@ fn searches_all_unapplied_entries() {
     log.applied_to(8, 0);
     assert!(!log.any_unapplied(|_| true));
 }
+
+#[test]
+fn any_range_is_read_up_to_its_size_limit_wherever_the_durable_entries_end() {
+    let sized = |(index, bytes)| Entry { data: vec![0; bytes].into(), ..entry(1, index) };
+    let all: Vec<Entry> = (1..).zip([1, 20, 1, 1, 12]).map(sized).collect();
+    for durable in 0..=all.len() {
+        let mut storage = MemoryStorage::new();
+        storage.append(&all[..durable]).unwrap();
+        let mut log = RaftLog::new(storage, u64::MAX);
+        log.append(all[durable..].to_vec());
+        for (start, end) in (0..all.len()).flat_map(|start| (start + 1..=all.len()).map(move |end| (start, end))) {
+            for limit in 0..=encoded_sizes(&all[start..end]) {
+                let fitting = (start + 1..=end).rfind(|end| encoded_sizes(&all[start..*end]) <= limit);
+                let expected = &all[start..fitting.unwrap_or(start + 1)];
+                let found = log.slice(start as u64 + 1..end as u64 + 1, limit).unwrap();
+                assert_eq!(found, expected, "{durable} durable, {start}..{end}, {limit} bytes");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_search_sees_exactly_the_committed_entries_that_are_not_applied() {
+    for page_bytes in [1, 40, u64::MAX] {
+        for (applied, committed) in [(3, 3), (3, 7), (5, 6), (4, 8)] {
+            let mut log = sample(page_bytes);
+            log.commit_to(committed).unwrap();
+            log.applied_to(applied, 0);
+            let mut seen = Vec::new();
+            log.any_unapplied(|entry| {
+                seen.push(entry.index);
+                false
+            });
+            assert_eq!(seen, (applied + 1..=committed).collect::<Vec<_>>(), "pages of {page_bytes} bytes");
+        }
+    }
+}
+
+#[test]
+fn an_entry_that_was_held_back_for_its_size_waits_until_another_one_is_applied() {
+    let size = encoded_sizes(&[entry(1, 4)]);
+    for (committed, is_held_back) in [(5, false), (6, true)] {
+        let mut log = sample(2 * size + 1);
+        log.commit_to(committed).unwrap();
+        log.accept_applying(&log.next_committed(Appliable::Unstable), Appliable::Unstable);
+        log.commit_to(8).unwrap();
+        assert_eq!(log.has_next_committed(Appliable::Unstable), !is_held_back);
+        assert_eq!(log.is_apply_limited(Appliable::Unstable), is_held_back);
+    }
+}
+
+#[test]
+fn a_pending_snapshot_hides_the_entries_of_the_storage() {
+    let mut log = sample(u64::MAX);
+    assert!(log.has_next_unstable_entries());
+    log.restore(snapshot(4, 6));
+    assert!(!log.has_next_unstable_entries());
+    assert_eq!([4, 5, 6].map(|index| log.term(index).ok()), [None, None, Some(4)]);
+    assert_eq!((log.term(7), log.entries_from(6, 0)), (Err(StorageError::Unavailable), Err(StorageError::Compacted)));
+}

@@ -236,6 +236,16 @@ mod tests {
     }
 
     #[test]
+    fn any_range_within_the_log_can_be_read_after_a_compaction() {
+        let mut storage = sample();
+        storage.append(&entries(1, 7..12)).unwrap();
+        storage.compact(8).unwrap();
+        for range in (9..=12).flat_map(|start| (start..=12).map(move |end| start..end)) {
+            assert_eq!(storage.entries(range.clone(), u64::MAX), Ok(entries(1, range)));
+        }
+    }
+
+    #[test]
     fn new_entries_replace_old_ones() {
         let mut storage = sample();
         storage.append(&entries(2, 5..6)).unwrap();

@@ -87,3 +87,25 @@ fn display_format() {
     member.sent_entries(1, 1);
     assert_eq!(member.to_string(), "StateReplicate match=1 next=4 learner paused inflight=2[full]");
 }
+
+#[test]
+fn next_stays_after_all_that_the_member_has_or_is_being_sent() {
+    let mut member = progress(ProgressState::Probe, 1, 5);
+    assert!(member.maybe_update(7));
+    assert_eq!(member.next, 8);
+    member.become_snapshot(20);
+    assert_eq!((member.next, member.sent_commit), (21, 20));
+    assert!(member.maybe_update(30));
+    member.become_probe();
+    assert_eq!(member.next, 31);
+}
+
+#[test]
+fn a_commit_index_in_a_rejected_append_counts_as_not_sent() {
+    for state in [ProgressState::Probe, ProgressState::Replicate] {
+        let mut member = progress(state, 4, 10);
+        member.sent_commit(9);
+        assert!(member.maybe_decrease(9, 4));
+        assert_eq!((member.next, member.sent_commit), (5, 4), "{state:?}");
+    }
+}
