@@ -1,3 +1,6 @@
+mod decisions;
+mod verdicts;
+
 use std::time::Duration;
 
 use proto::etcdserverpb::Member;
