@@ -290,3 +290,32 @@ impl<'a> Reader<'a> {
         WalError::Corrupt { file: self.path(), offset: self.offset, reason }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use disk::{Disk, MemDisk, Open};
+
+    use super::*;
+    use crate::frame::Encoder;
+
+    /// After a failed sync, the kernel may drop a page that was just read, and the old zeros come back.
+    #[test]
+    fn a_second_read_notices_that_the_last_record_has_vanished() {
+        let mut encoder = Encoder::new(0);
+        encoder.crc();
+        encoder.metadata(b"first");
+        let first_end = encoder.bytes().len();
+        encoder.metadata(b"second");
+        let path = PathBuf::from("/segment");
+        let file = MemDisk::new(0).open(&path, Open::Create { mode: 0o600 }).unwrap();
+        file.write_all_at(0, encoder.bytes()).unwrap();
+        let segments = [Segment { path, file: file.clone() }];
+        let mut reader = Reader::new(&segments).unwrap();
+        while reader.next().unwrap().is_some() {}
+        reader.reread_last_segment().unwrap();
+
+        file.write_all_at(first_end as u64, &vec![0; encoder.bytes().len() - first_end]).unwrap();
+        let error = reader.reread_last_segment().unwrap_err();
+        assert!(matches!(error, WalError::Corrupt { offset, .. } if offset == first_end as u64), "{error}");
+    }
+}
