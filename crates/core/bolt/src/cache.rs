@@ -175,4 +175,38 @@ mod tests {
         cache.insert(leaf(7, 4096));
         assert!(cache.get(7).is_none());
     }
+
+    #[test]
+    fn a_page_may_take_half_of_a_shard() {
+        // A shard has at least 2 MiB, and there are at most 16.
+        for (capacity_kib, shard_kib) in [(100, 100), (3072, 3072), (5120, 2560), (8192, 2048), (40_960, 2560)] {
+            let (cache, len_max) = (Cache::new(capacity_kib << 10), (shard_kib << 10) / 2 - ENTRY_BYTES);
+            cache.insert(leaf(2, len_max));
+            cache.insert(leaf(3, len_max + 1));
+            assert_eq!([2, 3].map(|id| cache.get(id).is_some()), [true, false], "{capacity_kib} KiB");
+        }
+    }
+
+    #[test]
+    fn consecutive_pages_fill_all_shards() {
+        let cache = Cache::new(8 << 20);
+        (2..200).for_each(|id| cache.insert(leaf(id, (64 << 10) - ENTRY_BYTES)));
+        assert_eq!(cache.used_bytes(), 8 << 20);
+        let kept = (2..200).filter(|id| cache.get(*id).is_some_and(|page| page.id() == *id)).count();
+        assert_eq!((kept, cache.hits(), cache.misses()), (128, 128, 70));
+    }
+
+    #[test]
+    fn each_used_page_gets_a_second_chance() {
+        for unused in 2..6 {
+            let cache = Cache::new(4 * (100 + ENTRY_BYTES));
+            (2..6).for_each(|id| cache.insert(leaf(id, 100)));
+            assert!((2..6).filter(|id| *id != unused).all(|id| cache.get(id).is_some()));
+            cache.insert(leaf(6, 100));
+            assert_eq!(Vec::from_iter((2..7).filter(|id| cache.get(*id).is_none())), [unused]);
+            // All pages are used now, so the hand goes round once.
+            cache.insert(leaf(7, 200 + ENTRY_BYTES));
+            assert_eq!((2..8).filter(|id| cache.get(*id).is_some()).count(), 3);
+        }
+    }
 }

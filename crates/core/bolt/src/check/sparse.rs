@@ -88,3 +88,23 @@ fn gaps_in_page(first: &[u8], len: usize) -> Option<Vec<Range<usize>>> {
     }
     Some(gaps)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_with_overlapping_or_overlong_pairs_is_read_as_a_whole() {
+        let node = crate::write::Node::leaf_of(&["a", "b"].map(|key| (key.into(), vec![1; 20_000].into())));
+        let (sound, len) = (node.encode(9, 0, node.size()), node.size());
+        let values = [49, 20_050];
+        assert_eq!(gaps_in_page(&sound, len), Some(values.map(|at| at + 1024..at + 20_000 - 64).to_vec()));
+        assert_eq!(gaps_in_page(&sound, len - 1), None);
+        // The kind of the page, and the position of each key.
+        for at in [8, 20, 36] {
+            let mut page = sound.to_vec();
+            page[at] -= 1;
+            assert_eq!(gaps_in_page(&page, len), None, "offset {at}");
+        }
+    }
+}

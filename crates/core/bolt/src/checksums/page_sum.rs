@@ -77,4 +77,20 @@ mod tests {
             assert!(!sum.correct(&mut twice) && twice == before, "position {position}");
         }
     }
+
+    #[test]
+    fn a_sum_has_both_crcs() {
+        // The check values from the catalogue of CRC algorithms.
+        let sum = PageSum::of(b"123456789");
+        assert_eq!((sum, sum.crc32c()), (PageSum(0xe306_9283_cbf4_3926), 0xe306_9283));
+        assert!(PageSum::of(b"").matches(b"") && !PageSum::NONE.matches(b""), "both CRCs of no bytes are 0");
+    }
+
+    #[test]
+    fn a_correction_that_the_second_crc_does_not_confirm_is_undone() {
+        let sum = PageSum(PageSum::of(b"123456789").0 ^ 1);
+        let mut page = *b"1234x6789";
+        assert!(!sum.correct(&mut page));
+        assert_eq!(&page, b"1234x6789");
+    }
 }

@@ -240,4 +240,86 @@ mod tests {
             assert_eq!(Meta::decode(&damaged), None, "bit {bit}");
         }
     }
+
+    const SOUND: Meta =
+        Meta { page_size: 1024, root: 3, sequence: 9, free_list: 2, high_water: 10, txid: 5, stamp: 6, seal: 7 };
+
+    #[test]
+    fn fields_must_be_within_their_limits() {
+        let is_valid = |meta: Meta| Meta::decode(&meta.encode(0)) == Some(meta);
+        for (id, expected) in [(0, false), (1, false), (2, true), (9, true), (10, false), (11, false)] {
+            assert_eq!(is_valid(Meta { root: id, ..SOUND }), expected, "root {id}");
+            assert_eq!(is_valid(Meta { free_list: id, ..SOUND }), expected, "free list {id}");
+        }
+        for (page_size, expected) in [(512, false), (1024, true), (3072, false)] {
+            assert_eq!(is_valid(Meta { page_size, ..SOUND }), expected, "page size {page_size}");
+        }
+        assert!(Meta { page_size: 16 << 20, ..SOUND }.is_possible());
+        assert!(!Meta { page_size: 32 << 20, ..SOUND }.is_possible());
+        // Offsets in files are signed.
+        let pages_max = i64::MAX as u64 / 1024;
+        assert!(is_valid(Meta { high_water: pages_max, ..SOUND }));
+        assert!(!is_valid(Meta { high_water: pages_max + 1, ..SOUND }));
+        assert!(is_valid(Meta { txid: i64::MAX as u64, ..SOUND }) && !is_valid(Meta { txid: 1 << 63, ..SOUND }));
+    }
+
+    #[test]
+    fn another_magic_or_version_is_refused_even_with_the_right_checksum() {
+        for at in [16, 20] {
+            let mut page = SOUND.encode(0).to_vec();
+            page[at] ^= 1;
+            let checksum = fnv1a(&page[16..72]);
+            page[72..80].copy_from_slice(&checksum.to_le_bytes());
+            assert_eq!(Meta::decode(&page), None, "offset {at}");
+        }
+    }
+
+    #[test]
+    fn one_wrong_byte_is_corrected_and_two_are_left_alone() {
+        let sound = SOUND.encode(0).to_vec();
+        for (at, bits) in [(16, 0x01), (30, 0xff), (79, 0x81)] {
+            let mut page = sound.clone();
+            page[at] ^= bits;
+            assert!(Meta::correct(&mut page) == Some(SOUND) && page == sound, "offset {at}");
+        }
+        let mut page = sound;
+        page[33..35].fill(1);
+        let before = page.clone();
+        assert!(Meta::correct(&mut page).is_none() && page == before);
+    }
+
+    /// Reads a file that has these bytes at these offsets.
+    fn slots_of(parts: &[(u64, &[u8])]) -> Option<[Option<Meta>; 2]> {
+        use disk::Disk;
+        let file = disk::MemDisk::new(0).open("db".as_ref(), disk::Open::Create { mode: 0o600 }).unwrap();
+        parts.iter().for_each(|(offset, bytes)| file.write_all_at(*offset, bytes).unwrap());
+        Metas::read(&*file, false)
+            .inspect_err(|error| assert!(error.is_corruption(), "{error}"))
+            .ok()
+            .map(|it| it.slots)
+    }
+
+    #[test]
+    fn the_second_page_must_lie_at_its_own_page_size() {
+        let large = Meta { page_size: 8192, ..SOUND };
+        assert_eq!(slots_of(&[(8192, &large.encode(1))]), Some([None, Some(large)]));
+        assert_eq!(slots_of(&[(1024, &SOUND.encode(1))]), Some([None, Some(SOUND)]));
+        assert_eq!(slots_of(&[(4096, &large.encode(1))]), None);
+        assert_eq!(slots_of(&[(0, &SOUND.encode(0)), (1024, &large.encode(1))]), Some([Some(SOUND), None]));
+    }
+
+    #[test]
+    fn a_page_counts_if_the_file_has_it_up_to_the_seal() {
+        let page = SOUND.encode(0);
+        assert_eq!(slots_of(&[(0, &page), (1024, &page[..88])]), Some([Some(SOUND); 2]));
+        assert_eq!(slots_of(&[(0, &page), (1024, &page[..87])]), Some([Some(SOUND), None]));
+        assert_eq!(slots_of(&[(0, &page[..87])]), None);
+    }
+
+    #[test]
+    fn the_higher_mark_is_only_known_with_both_pages() {
+        let higher = Some(Meta { high_water: 20, ..SOUND });
+        let marks = [[Some(SOUND), higher], [higher, Some(SOUND)], [higher, None], [None, higher]];
+        assert_eq!(marks.map(|slots| Metas { slots }.high_water_max()), [Some(20), Some(20), None, None]);
+    }
 }

@@ -99,3 +99,90 @@ fn mutated_pages_are_refused_or_readable() {
     }
     assert!(readable > 1000, "{readable} of the mutated pages are readable");
 }
+
+fn leaf_of(keys: &[Vec<u8>]) -> Node {
+    Node::leaf_of(&keys.iter().map(|key| (Bytes::from(key.clone()), Bytes::from("value"))).collect::<Vec<_>>())
+}
+
+fn branch_of(keys: &[Vec<u8>]) -> Node {
+    Node::Branch(keys.iter().map(|key| BranchElement { key: key.clone().into(), child: 4 }).collect())
+}
+
+#[test]
+fn searches_agree_with_a_sorted_list() {
+    let mut rng = testkit::Rng(1);
+    // Keys are shorter and longer than the eight bytes that are compared at once, and often share them.
+    let key = |rng: &mut testkit::Rng| -> Vec<u8> {
+        (0..rng.pick(&[1, 7, 8, 9, 10])).map(|_| if rng.one_in(6) { 0xff } else { 0 }).collect()
+    };
+    for round in 0..100 {
+        let keys: std::collections::BTreeSet<_> = (0..round % 20).map(|_| key(&mut rng)).collect();
+        let keys = Vec::from_iter(keys);
+        let node = if round % 2 == 0 { leaf_of(&keys) } else { branch_of(&keys) };
+        let page = Page::decode(9, node.encode(9, 0, 1024)).unwrap();
+        for key in (0..10).map(|_| key(&mut rng)).chain(keys.clone()) {
+            let expected = (keys.iter().filter(|other| **other < key).count(), keys.contains(&key));
+            assert_eq!(page.search(&key), expected, "{key:?} in {keys:?}");
+            assert!((0..=expected.0).all(|first| page.search_from(first, &key) == expected), "{key:?} in {keys:?}");
+            let is_inside = keys.iter().any(|other| *other <= key) && keys.iter().any(|other| *other >= key);
+            assert_eq!(page.spans(&key), is_inside, "{key:?} in {keys:?}");
+        }
+    }
+}
+
+#[test]
+fn a_value_is_copied_if_it_is_less_than_a_quarter_of_a_page_beyond_64_kib() {
+    let is_copied = |value_len: usize, page_len| {
+        let node = Node::leaf_of(&[(Bytes::from("k"), vec![7; value_len].into())]);
+        let page = Page::decode(9, node.encode(9, 0, page_len)).unwrap();
+        !page.bytes().as_ptr_range().contains(&page.value_bytes(0).as_ptr())
+    };
+    assert_eq!([65_535, 65_536, 65_537].map(|page_len| is_copied(10, page_len)), [false, false, true]);
+    assert_eq!([24_999, 25_000, 25_001].map(|value_len| is_copied(value_len, 100_000)), [true, false, false]);
+}
+
+#[test]
+fn the_data_of_each_element_must_lie_between_the_elements_and_the_end() {
+    let keys = [b"aa".to_vec(), b"bbb".to_vec(), b"cccc".to_vec()];
+    // With the offset of the key's position in an element. The key's length follows it.
+    for (node, position_at) in [(leaf_of(&keys), 4), (branch_of(&keys), 0)] {
+        let sound = node.encode(9, 0, node.size());
+        let reason = |bytes: Bytes| Page::decode(9, bytes).err().map(|error| error.to_string()).unwrap_or_default();
+        let outside = |i: usize| format!("page 9: element {i} lies outside of the page");
+        assert_eq!([reason(sound.clone()), reason(sound.slice(..sound.len() - 1))], [String::new(), outside(2)]);
+        assert_eq!(reason(sound.slice(..64)), outside(0));
+        assert_eq!(reason(sound.slice(..63)), "page 9: 3 elements do not fit");
+        for i in 0..3 {
+            let with = |field: usize, value: usize| {
+                let mut bytes = sound.to_vec();
+                bytes[16 + 16 * i + position_at + field] = value as u8;
+                reason(bytes.into())
+            };
+            assert_eq!(with(0, 16 * (3 - i) - 1), outside(i));
+            assert_eq!(with(4, 100), outside(i));
+            assert_eq!(with(4, 0), format!("page 9: element {i} has an empty key"));
+        }
+    }
+}
+
+#[test]
+fn only_a_leaf_may_be_empty() {
+    assert!(Page::decode(9, leaf_of(&[]).encode(9, 0, 16)).is_ok());
+    let error = Page::decode(9, branch_of(&[]).encode(9, 0, 16)).unwrap_err();
+    assert_eq!(error.to_string(), "page 9: a branch without children");
+}
+
+#[test]
+fn only_the_lowest_flag_of_a_leaf_element_makes_a_bucket() {
+    let element = |flags, key: &'static str, len| LeafElement { flags, key: key.into(), value: vec![0; len].into() };
+    let node = Node::Leaf(vec![element(2, "a", 1), element(3, "b", 16), element(0, "c", 16), element(1, "d", 17)]);
+    let page = Page::decode(9, node.encode(9, 0, 512)).unwrap();
+    assert_eq!(
+        [0, 1, 2, 3].map(|i| (page.flags(i), page.is_bucket(i))),
+        [(2, false), (3, true), (0, false), (1, true)]
+    );
+    // In a branch, the same place has the position of the key, which is odd for the second element.
+    assert!(!Page::decode(9, Bytes::from(branch())).unwrap().is_bucket(1));
+    let is_decoded = |len| BucketValue::decode(9, &vec![1; len].into()).is_ok();
+    assert_eq!([0, 15, 16, 17].map(is_decoded), [false, false, true, true]);
+}

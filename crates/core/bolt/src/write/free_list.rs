@@ -258,4 +258,88 @@ mod tests {
         assert!(long_runs > 0, "only single pages were allocated");
         assert!(refusals > 0, "there was always a run");
     }
+
+    #[test]
+    fn long_runs_pending_pages_and_trimming_agree_with_plain_sets() {
+        use std::collections::BTreeSet;
+        let mut rng = testkit::Rng(1);
+        let (mut free, mut model, mut pending) = (FreeList::default(), BTreeSet::new(), BTreeSet::new());
+        for txid in 10..700 {
+            let count_max = rng.pick(&[3, 20, 150]);
+            let (id, count) = (2 + rng.below(300), rng.below(count_max));
+            match rng.below(8) {
+                0 | 1 => {
+                    free.add(id, count);
+                    model.extend(id..id + count);
+                }
+                2 => {
+                    let expected: Vec<u64> = model.extract_if(id..id + count, |_| true).collect();
+                    assert_eq!(free.take_all(id..id + count), expected);
+                }
+                3 => {
+                    let ids = [id + 7, id];
+                    free.retire(txid, ids.to_vec());
+                    pending.extend(ids.map(|id| (txid, id)));
+                }
+                4 => {
+                    let last = txid - rng.below(10);
+                    let mut expected: Vec<u64> =
+                        pending.extract_if(..(last + 1, 0), |_| true).map(|(_, id)| id).collect();
+                    let mut released = free.release(last);
+                    expected.sort_unstable();
+                    released.sort_unstable();
+                    assert_eq!(released, expected);
+                    model.extend(released);
+                }
+                5 => {
+                    let high_water = model.last().map_or(2, |last| last + 1 + rng.below(2));
+                    let mark = (2..high_water).rev().find(|id| !model.remove(id)).map_or(2, |used| used + 1);
+                    assert_eq!(free.trim(high_water), mark);
+                }
+                _ => {
+                    let fits = |id: &u64| {
+                        count > 0
+                            && model.contains(&(id + count - 1))
+                            && (*id..id + count).all(|id| model.contains(&id))
+                    };
+                    let expected = model.iter().copied().find(fits);
+                    assert_eq!(free.allocate(count), expected, "{count} pages of {model:?}");
+                    model.retain(|id| expected.is_none_or(|first| !(first..first + count).contains(id)));
+                }
+            }
+            let mut pending_ids: Vec<u64> = pending.iter().map(|(_, id)| *id).collect();
+            pending_ids.sort_unstable();
+            assert!(free.free_ids().eq(model.iter().copied()));
+            assert_eq!((free.free_pages(), free.pending_pages()), (model.len() as u64, pending.len() as u64));
+            assert_eq!(free.pending_ids(), pending_ids);
+        }
+    }
+
+    #[test]
+    fn a_run_may_begin_and_end_anywhere_in_a_word() {
+        for first in [2, 63, 64, 65, 127, 128, 200] {
+            for count in [2, 63, 64, 65, 130] {
+                // A run that is one page too short comes first, at some distance.
+                for gap in [1, 64, 130] {
+                    let second = first + count - 1 + gap;
+                    let mut free: FreeList = (first..first + count - 1).chain(second..second + count).collect();
+                    assert_eq!([free.allocate(count + 1), free.allocate(count)], [None, Some(second)]);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn trimming_keeps_the_meta_pages_and_returns_memory() {
+        let mut free: FreeList = (0..200).collect();
+        assert_eq!((free.trim(200), free.words.len()), (2, 1));
+    }
+
+    #[test]
+    fn a_failed_search_is_not_repeated() {
+        let mut free = list(&[10, 20, 300]);
+        assert_eq!(free.allocate(2), None);
+        assert_eq!(free.trim(400), 400);
+        assert!(free.hints[&2] > 300);
+    }
 }

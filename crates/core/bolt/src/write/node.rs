@@ -272,4 +272,49 @@ mod tests {
             assert_eq!(image.len(), node.size());
         }
     }
+
+    #[test]
+    fn limits_of_a_split_are_inclusive() {
+        assert_eq!(split(&[200, 200, 200, 200, 208], 50), [5]);
+        assert_eq!(split(&[200, 200, 200, 200, 209], 50), [2, 3]);
+        assert_eq!(split(&[100, 100, 296, 100, 500, 100], 50), [3, 3]);
+        assert_eq!(split(&[100, 100, 297, 100, 500, 100], 50), [2, 4]);
+        assert_eq!(split(&[30, 32 * 1024 - 1, 30], 50), [3]);
+        assert_eq!(split(&[30, 32 * 1024, 30], 50), [1, 1, 1]);
+        assert_eq!(split(&[30, 32 * 1024 - 1, 40_000], 50), [2, 1]);
+    }
+
+    #[test]
+    fn the_fill_percentage_is_between_10_and_100() {
+        assert_eq!(split(&[25; 43], 0), [3, 40]);
+        assert_eq!(split(&[25; 43], 255), [40, 3]);
+    }
+
+    #[test]
+    fn counts_and_offsets_fit_into_their_fields() {
+        let first_piece = |sizes: &[usize]| piece_len(sizes, sizes.iter().sum(), 16 << 20, 16 << 20);
+        assert_eq!([0xFFFE, 0xFFFF, 0x10001].map(|count| first_piece(&vec![17; count])), [0xFFFE, 0xFFFD, 0xFFFE]);
+        let half = u32::MAX as usize / 2;
+        assert_eq!(first_piece(&[half, half / 2]), 2);
+        assert_eq!(first_piece(&[half, half]), 1);
+        let room = SIZE_MAX - HEADER - half;
+        assert_eq!([room, room + 1, half].map(|second| first_piece(&[half, second, 30, 30, 30])), [2, 1, 1]);
+    }
+
+    fn branch(keys: &[usize]) -> Node {
+        Node::Branch(keys.iter().map(|len| BranchElement { key: vec![1; *len].into(), child: 3 }).collect())
+    }
+
+    #[test]
+    fn a_quarter_of_a_page_or_a_single_child_is_sparse() {
+        let nodes =
+            [leaf(&[240]), leaf(&[241]), branch(&[900]), branch(&[104, 104]), branch(&[104, 105]), branch(&[99; 3])];
+        assert_eq!(nodes.map(|node| node.is_sparse(1024)), [true, false, true, true, false, false]);
+    }
+
+    #[test]
+    fn only_a_leaf_of_large_values_stays_apart() {
+        let nodes = [leaf(&[32 * 1024]), leaf(&[32 * 1024 - 1]), leaf(&[40_000, 30]), branch(&[32 * 1024])];
+        assert_eq!(nodes.map(|node| node.stays_apart(1024)), [true, false, false, false]);
+    }
 }

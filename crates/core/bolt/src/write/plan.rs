@@ -173,3 +173,34 @@ fn free_list_page(run: Range<u64>, page_size: u32, free: &FreeList, freed: &[u64
     image.resize(len, 0);
     image.freeze()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_pages_in_use_may_be_freed_and_only_once() {
+        let free: FreeList = [5].into_iter().collect();
+        let refused = |freed: &[u64]| match check_freed(freed, &free, 10) {
+            Err(Error::Corrupt { page, .. }) => Some(page),
+            _ => None,
+        };
+        assert_eq!(refused(&[2, 3, 4, 6, 9]), None);
+        for (freed, page) in
+            [([0, 3, 4], 0), ([1, 3, 4], 1), ([3, 5, 6], 5), ([3, 4, 10], 10), ([3, 3, 4], 3), ([3, 4, 4], 4)]
+        {
+            assert_eq!(refused(&freed), Some(page), "{freed:?}");
+        }
+    }
+
+    #[test]
+    fn from_65535_ids_on_a_free_list_begins_with_its_count() {
+        for (ids, header_count, first_word) in
+            [(0xFFFE, 0xFFFE, 1000), (0xFFFF, 0xFFFF, 0xFFFF), (0x10000, 0xFFFF, 0x10000)]
+        {
+            let page = free_list_page(7..520, 1024, &FreeList::default(), &Vec::from_iter(1000..1000 + ids));
+            assert_eq!(Header::decode(&page), Header { id: 7, flags: FREE_LIST, count: header_count, overflow: 512 });
+            assert_eq!((crate::page::u64_at(&page, HEADER), page.len()), (first_word, 513 * 1024));
+        }
+    }
+}

@@ -55,3 +55,16 @@ fn find_moves(base: &ReadTx, free: &FreeList, range: Range<u64>, pages_max: u64)
     }
     Ok((moves, id))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn gaps_are_joined_beyond_a_32nd_of_the_file_and_the_first_ones_stay() {
+        let joined =
+            |free_pages: u64, high_water| worth_joining(&(0..free_pages).map(|n| 10 + 2 * n).collect(), high_water);
+        assert_eq!([0, 16, 17].map(|pages| joined(pages, 100)), [None, None, Some(10 + 2 * 4..100)]);
+        assert_eq!([99, 100, 101].map(|pages| joined(pages, 3200)), [None, None, Some(10 + 2 * 25..3200)]);
+    }
+}

@@ -204,3 +204,51 @@ impl WriteTx {
         Ok(commit_with_writer(self, writer, &options, &mut |_| {})?.txid != self.base.txid())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reader_may_hold_768_pages_or_a_32nd_of_the_file() {
+        let must_wait = |held_pages, file_pages: u64| {
+            let stats = Stats { size: file_pages * 4096, page_size: 4096, ..Stats::default() };
+            Shrinker { held_pages, ..Shrinker::default() }.must_wait(&stats)
+        };
+        assert_eq!([767, 768].map(|held_pages| must_wait(held_pages, 5000)), [false, true]);
+        assert_eq!([999, 1000].map(|held_pages| must_wait(held_pages, 32_000)), [false, true]);
+    }
+
+    /// Whether moving is done after each step, given its free and pending pages and its excess.
+    fn is_done_after(steps: &[(u64, u64, u64)]) -> Vec<bool> {
+        let mut tail = Tail::default();
+        let note = |&(free_pages, pending_pages, excess): &(u64, u64, u64)| {
+            let result = ShrinkResult { moved: 1, excess, ..ShrinkResult::default() };
+            tail.note(&result, &Stats { free_pages, pending_pages, ..Stats::default() });
+            assert_eq!(tail.is_stuck, tail.is_done);
+            tail.is_done
+        };
+        steps.iter().map(note).collect()
+    }
+
+    #[test]
+    fn moving_ends_after_three_steps_without_a_gain() {
+        assert_eq!(is_done_after(&[(5, 5, 0), (9, 1, 0), (0, 20, 0), (0, 15, 0)]), [false, false, false, true]);
+        // Fewer spare pages than ever before are a gain, and so is a file that is still being cut.
+        for gain in [(4, 5, 0), (5, 5, 1)] {
+            let (idle, mut expected) = ((5, 5, 0), [false; 7]);
+            expected[6] = true;
+            assert_eq!(is_done_after(&[idle, idle, idle, gain, idle, idle, idle]), expected, "{gain:?}");
+        }
+    }
+
+    #[test]
+    fn a_step_that_moves_nothing_is_stuck_but_not_the_last() {
+        let after = |done| {
+            let mut tail = Tail::default();
+            tail.note(&ShrinkResult { done, ..ShrinkResult::default() }, &Stats::default());
+            (tail.is_stuck, tail.is_done)
+        };
+        assert_eq!([after(false), after(true)], [(true, false), (true, true)]);
+    }
+}
