@@ -1,16 +1,15 @@
 //! Readers and the writer must not block each other: within every disk operation of one, the other performs all its
 //! work on the same thread. A lock held during disk access would cause a deadlock.
 
-use std::io;
-use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
-use crate::common::{Model, PATH, assert_sound, content, options};
+use crate::common::spy::{Kind, Spy};
+use crate::common::{Model, assert_sound, content, options};
 use bolt::{Db, Options};
 use bytes::Bytes;
-use disk::{Disk, File, Lock, MemDisk, Metadata, Open};
+use disk::MemDisk;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Operation {
@@ -48,78 +47,22 @@ impl Hook {
     }
 }
 
-struct Hooked<T> {
-    inner: T,
-    hook: Arc<Hook>,
-}
-
-impl Disk for Hooked<MemDisk> {
-    fn open(&self, path: &Path, how: Open) -> io::Result<Arc<dyn File>> {
-        Ok(Arc::new(Hooked { inner: self.inner.open(path, how)?, hook: self.hook.clone() }))
-    }
-    fn metadata(&self, path: &Path) -> io::Result<Metadata> {
-        self.inner.metadata(path)
-    }
-    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        self.inner.list(dir)
-    }
-    fn create_dir_all(&self, dir: &Path, mode: u32) -> io::Result<()> {
-        self.inner.create_dir_all(dir, mode)
-    }
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.inner.rename(from, to)
-    }
-    fn remove_file(&self, path: &Path) -> io::Result<()> {
-        self.inner.remove_file(path)
-    }
-    fn remove_dir_all(&self, dir: &Path) -> io::Result<()> {
-        self.inner.remove_dir_all(dir)
-    }
-    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        self.inner.sync_dir(dir)
-    }
-}
-
-impl File for Hooked<Arc<dyn File>> {
-    fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
-        self.hook.run(Operation::Read);
-        self.inner.read_at(offset, buf)
-    }
-    fn write_all_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
-        self.hook.run(Operation::Change);
-        self.inner.write_all_at(offset, buf)
-    }
-    fn sync_data(&self) -> io::Result<()> {
-        self.hook.run(Operation::Change);
-        self.inner.sync_data()
-    }
-    fn sync_all(&self) -> io::Result<()> {
-        self.hook.run(Operation::Change);
-        self.inner.sync_all()
-    }
-    fn len(&self) -> io::Result<u64> {
-        self.inner.len()
-    }
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.hook.run(Operation::Change);
-        self.inner.set_len(len)
-    }
-    fn allocate(&self, len: u64) -> io::Result<()> {
-        self.inner.allocate(len)
-    }
-    fn try_lock(&self, lock: Lock) -> io::Result<bool> {
-        self.inner.try_lock(lock)
-    }
-}
-
 const KEYS: u64 = 300;
 
 /// A database without a page cache.
 fn database() -> (Arc<Hook>, Db) {
     let hook = Arc::new(Hook::default());
-    let disk = Hooked { inner: MemDisk::new(1), hook: hook.clone() };
+    let (spy, hooked) = (Spy::new(MemDisk::new(1)), hook.clone());
+    spy.before_access(move |access| {
+        match access.kind {
+            Kind::Read | Kind::ScatteredRead | Kind::DeviceRead => hooked.run(Operation::Read),
+            Kind::Write | Kind::Sync | Kind::SetLen => hooked.run(Operation::Change),
+            Kind::Open | Kind::Prefetch => {}
+        }
+        Ok(())
+    });
     let options = Options { page_cache_bytes: 0, ..options(1024) };
-    let db = Db::open(Arc::new(disk), Path::new(PATH), options).unwrap();
+    let db = spy.open_db(options).unwrap();
     put(&db, 0..KEYS, 1);
     (hook, db)
 }

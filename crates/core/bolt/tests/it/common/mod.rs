@@ -1,6 +1,8 @@
 //! Shared parts of the integration tests: a model of a database and random transactions.
 
+pub mod image;
 pub mod scenario;
+pub mod spy;
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,10 +1,9 @@
 //! Commits and shrink steps on a disk whose power can fail at any time.
 
 use bolt::{Db, Options};
-use disk::{Disk, File, MemDisk, Open};
-use std::path::Path;
-use std::sync::Arc;
+use disk::MemDisk;
 
+use super::image::read_file;
 use super::{Model, PATH, content, open, options, random_changes};
 use testkit::Rng;
 use testkit::events::{happened, happened_if};
@@ -111,8 +110,5 @@ fn commit(rng: &mut Rng, db: &Db, model: &mut Model, page_size: u64) -> bolt::Re
 
 /// The current bytes of the database file.
 pub fn dump(disk: &MemDisk) -> Vec<u8> {
-    let file: Arc<dyn File> = disk.open(Path::new(PATH), Open::Read).unwrap();
-    let mut bytes = vec![0; file.len().unwrap() as usize];
-    file.read_exact_at(0, &mut bytes).unwrap();
-    bytes
+    read_file(disk, PATH)
 }
