@@ -41,3 +41,23 @@ impl Error {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_is_the_fault_of_the_client_or_of_the_file_or_of_neither() {
+        let failed_read = bolt::Error::Io { action: "read", source: std::io::Error::other("failed").into() };
+        for (error, client, is_damage) in [
+            (Error::Compacted, Some(ClientError::Compacted), false),
+            (Error::FutureRevision, Some(ClientError::FutureRev), false),
+            (Error::Corrupt { bucket: "key", what: String::new() }, None, true),
+            (bolt::Error::Corrupt { page: 2, reason: String::new() }.into(), None, true),
+            (failed_read.into(), None, false),
+        ] {
+            assert_eq!((error.client(), error.is_damage()), (client, is_damage), "{error}");
+            assert!(client.is_none_or(|client| client.text() == error.to_string()));
+        }
+    }
+}

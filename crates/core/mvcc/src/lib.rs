@@ -16,6 +16,8 @@ pub mod prefix;
 mod record;
 mod revision;
 mod store;
+#[cfg(test)]
+mod testing;
 mod view;
 pub mod watch;
 

@@ -122,4 +122,18 @@ mod tests {
             assert!(RecordKey::from_bytes(bytes).is_err(), "{bytes:?}");
         }
     }
+
+    #[test]
+    fn a_negative_part_is_no_revision() {
+        for (main, sub) in [(-1, 0), (0, -1)] {
+            assert_eq!(Revision::from_bytes(&Revision { main, sub }.to_bytes()), None);
+        }
+    }
+
+    #[test]
+    fn a_put_may_end_with_the_mark_of_a_tombstone() {
+        let key = RecordKey { revision: Revision { main: 2, sub: i64::from(TOMBSTONE) }, tombstone: false };
+        assert_eq!(key.to_bytes().as_ref(), b"\0\0\0\0\0\0\0\x02_\0\0\0\0\0\0\0t");
+        assert_eq!(RecordKey::from_bytes(key.to_bytes().as_slice()).unwrap(), key);
+    }
 }

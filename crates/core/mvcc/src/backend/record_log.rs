@@ -142,4 +142,25 @@ mod tests {
         assert_eq!(log.find(record(600).0), None);
         assert_eq!(log.position(record(77).0), 77);
     }
+
+    #[test]
+    fn a_truncated_log_has_nothing_beyond_its_end() {
+        for full_len in [5, CHUNK, CHUNK + 1, 2 * CHUNK, 2 * CHUNK + 5] {
+            let mut log = RecordLog::default();
+            (0..full_len as i64).for_each(|main| log.push(record(main)));
+            for len in 0..full_len + 3 {
+                let (mut cut, left) = (log.clone(), len.min(full_len));
+                cut.truncate(len);
+                assert_eq!((cut.len(), cut.get(left), cut.find(record(left as i64).0)), (left, None, None));
+                assert!(left == 0 || cut.get(left - 1) == Some(&record(left as i64 - 1)));
+            }
+        }
+    }
+
+    #[test]
+    #[should_panic(expected = "record keys must grow")]
+    fn a_key_cannot_be_appended_twice() {
+        let mut log = RecordLog::default();
+        (0..2).for_each(|_| log.push(record(7)));
+    }
 }

@@ -38,3 +38,26 @@ impl Swept {
         self.ascending.iter().chain(&self.others).copied()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::revision::Revision;
+
+    #[test]
+    fn keys_in_any_order_are_held_once() {
+        let key = |main| RecordKey { revision: Revision::first_of(main), tombstone: false };
+        let (mut swept, mut model) = (Swept::default(), BTreeSet::new());
+        assert!(swept.is_empty());
+        for main in [3, 5, 5, 9, 4, 3, 4, 1, 9, 11] {
+            swept.insert(key(main));
+            model.insert(key(main));
+            assert!((0..13).map(key).all(|key| swept.contains(key) == model.contains(&key)));
+            assert_eq!((swept.iter().count(), swept.is_empty()), (model.len(), false));
+            assert_eq!(BTreeSet::from_iter(swept.iter()), model);
+        }
+        assert_eq!(swept.others.len(), 2, "only keys that come late need the slower set");
+    }
+}

@@ -100,3 +100,37 @@ impl fmt::Debug for OlderRun {
         write!(f, "{} changes in {} runs", self.changes, self.runs)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    /// Runs of ten bytes with three changes each.
+    fn stack(runs: usize) -> Arc<OlderRun> {
+        (0..runs).fold(None, |stack, _| Some(OlderRun::push(stack, [0; 10].into(), 3))).unwrap()
+    }
+
+    #[test]
+    fn a_search_takes_a_logarithmic_number_of_steps() {
+        let top = stack(1 << 10);
+        for wanted in 1..=1 << 10 {
+            let looks = Cell::new(0);
+            let found = top.newest_where(|run| {
+                looks.set(looks.get() + 1);
+                run.runs <= wanted
+            });
+            assert_eq!(found.map(OlderRun::changes), Some(3 * wanted));
+            // At most three steps for each bit, with two looks each.
+            assert!(looks.get() <= 60, "{} looks for run {wanted}", looks.get());
+        }
+    }
+
+    #[test]
+    fn each_run_counts_with_its_bytes_and_its_allocations() {
+        let run_bytes = 10 + size_of::<OlderRun>() + ALLOCATIONS_BYTES;
+        assert_eq!([1, 5].map(|runs| stack(runs).memory_bytes()), [run_bytes, 5 * run_bytes]);
+        assert_eq!(format!("{:?}", stack(5)), "15 changes in 5 runs");
+    }
+}

@@ -244,3 +244,71 @@ fn scans_and_counts_agree_with_a_map() {
     }
     assert_eq!(index.len(), 0);
 }
+
+/// Puts in the revisions from 2 on.
+fn history_of(key: &[u8], puts: i64) -> OwnedHistory {
+    OwnedHistory::from_changes(key, (1..=puts).map(|version| put(version + 1, 2, version)))
+}
+
+#[test]
+fn a_history_has_the_documented_layout() {
+    let small = FieldLengths::new(3, 0);
+    let changes = [
+        Change { lengths: small, ..put(9, 5, 4) },
+        Change { revision: Revision { main: 11, sub: 6 }, created: 5, version: 0, lengths: FieldLengths::default() },
+        Change { lengths: small, ..put(12, 12, 1) },
+    ];
+    let history = OwnedHistory::from_changes(b"k", changes.into_iter());
+    let expected: [&[u8]; 5] = [&[2, b'k'], &[9, 4, 9 - 5], &[0, 3 << 4], &[2 << 2 | 0b11, 6], &[1 << 2, 3 << 4]];
+    assert_eq!(history.borrowed().inline, expected.concat());
+}
+
+#[test]
+fn a_leaf_holds_keys_of_up_to_512_bytes_and_runs_of_up_to_32_changes() {
+    for (key_len, puts, has_overflow) in [(512, 1, false), (513, 1, true), (1, 32, false), (1, 33, true)] {
+        let key = vec![b'k'; key_len];
+        let mut index = Index::default();
+        for main in 2..puts + 2 {
+            index.put(&key, Revision::first_of(main), LENGTHS);
+        }
+        let (appended, loaded) = (index.get(&key).unwrap(), history_of(&key, puts));
+        assert_eq!(appended.overflow.is_some(), has_overflow, "{key_len} bytes, {puts} puts");
+        assert_eq!(appended.inline, loaded.borrowed().inline);
+    }
+}
+
+#[test]
+fn the_memory_of_a_history_includes_what_is_outside_of_its_leaf() {
+    let beside_leaf = |history: OwnedHistory| history.borrowed().memory_bytes() - history.borrowed().inline.len();
+    let in_nodes = beside_leaf(history_of(b"k", 1));
+    assert!((1..=32).contains(&in_nodes), "{in_nodes}");
+    assert_eq!(beside_leaf(history_of(&[b'k'; 500], 32)), in_nodes);
+
+    let with_overflow = in_nodes + size_of::<key_history::Overflow>();
+    let full_run = history_of(b"k", 32).borrowed().inline[2..].into();
+    let run_bytes = older_runs::OlderRun::push(None, full_run, 32).memory_bytes();
+    assert_eq!(beside_leaf(history_of(&[b'k'; 600], 1)), with_overflow + 600);
+    assert_eq!(beside_leaf(history_of(b"k", 33)), with_overflow + run_bytes);
+    assert_eq!(beside_leaf(history_of(&[b'k'; 600], 33)), with_overflow + 600 + run_bytes);
+}
+
+#[test]
+fn a_compaction_at_any_revision_leaves_the_rest_of_a_history_of_several_runs() {
+    let history = history_of(b"k", 100);
+    let all = Vec::from_iter(history.borrowed().changes());
+    for at in 3..=101 {
+        let key_history::CompactOutcome::Shortened(rest) = history.borrowed().compacted(at) else { panic!("at {at}") };
+        let (rest, expected) = (rest.borrowed(), &all[at as usize - 2..]);
+        assert_eq!((rest.len(), rest.changes_after(at)), (expected.len(), expected.len() - 1));
+        assert_eq!(Vec::from_iter(rest.changes()), expected);
+        assert_eq!(Vec::from_iter(rest.changes_from_position(expected.len() / 2)), expected[expected.len() / 2..]);
+    }
+}
+
+#[test]
+#[should_panic(expected = "revisions of a key must grow")]
+fn a_key_cannot_change_twice_at_one_position() {
+    let mut index = Index::default();
+    index.put(b"k", Revision::first_of(2), LENGTHS);
+    index.tombstone(b"k", Revision::first_of(2));
+}

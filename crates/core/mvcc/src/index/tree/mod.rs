@@ -305,3 +305,6 @@ impl Branch {
 fn separator<'a>(left: &[u8], right: &'a [u8]) -> &'a [u8] {
     &right[..=super::common_prefix_len(left, right)]
 }
+
+#[cfg(test)]
+mod tests;

@@ -105,3 +105,39 @@ pub fn partition_point(len: usize, is_before: impl Fn(usize) -> bool) -> usize {
     }
     low
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_allocation_grows_in_small_steps() {
+        let mut strings = Strings::default();
+        for count in 1..=CAPACITY {
+            strings.push(&[7; 25]);
+            assert_eq!(strings.bytes.capacity(), (count * 25).next_multiple_of(GROWTH_BYTES));
+        }
+    }
+
+    #[test]
+    fn a_copy_has_room_for_a_small_change_and_not_much_more() {
+        for len in 0..200 {
+            let mut strings = Strings::default();
+            strings.push(&vec![7; len]);
+            let copy = strings.clone();
+            assert!((32..96).contains(&(copy.bytes.capacity() - len)), "{len} bytes");
+            assert_eq!(copy.get(0), strings.get(0));
+        }
+    }
+
+    #[test]
+    fn memory_is_returned_once_more_than_half_of_it_is_unused() {
+        let mut strings = Strings::default();
+        strings.push(&[7; 1024]);
+        // One step of growth is always allowed to be unused.
+        for (len, capacity) in [(1000, 1024), (480, 1024), (479, 479), (479, 479), (480, 512), (0, 0)] {
+            strings.replace(0, &vec![7; len]);
+            assert_eq!(strings.bytes.capacity(), capacity, "{len} bytes");
+        }
+    }
+}
