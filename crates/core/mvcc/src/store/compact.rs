@@ -362,3 +362,6 @@ impl Store {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -135,3 +135,84 @@ impl Store {
         self.is_commit_requested = true;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use disk::MemDisk;
+
+    use super::*;
+    use crate::testing::*;
+    use crate::{Options, SweepProgress};
+
+    /// Files keep the sums and members of different releases compare them, so they must never change.
+    #[test]
+    fn the_sums_of_a_known_history_stay_the_same() {
+        let mut store = new_store();
+        (0..2).for_each(|_| put_together(&mut store, 0..4, 2));
+        delete(&mut store, &key(0), b"");
+        assert_eq!(store.digest(), RecordDigest { sum: 0x1b04_c54b_92c8_c72c, swept_revision: Some(-1), live_keys: 3 });
+        assert_eq!(store.note.index_sum, 0x46de_7804_dfc8_2214);
+    }
+
+    #[test]
+    fn a_note_has_the_documented_layout_and_may_end_early() {
+        let applied = EntryId { term: 9, index: 8 };
+        for (is_verified, has_excess) in [(true, false), (false, true)] {
+            let note = Note { sum: 5, is_verified, has_excess, index_sum: 7 };
+            let [sum, index_sum, index, term] = [5, 7, 8, 9].map(u64::to_le_bytes);
+            let bytes = [&sum[..], &[is_verified.into(), has_excess.into()], &index_sum, &index, &term].concat();
+            assert_eq!(note.encode(applied), bytes);
+            assert_eq!(Note::decode(&bytes), Some((note, Some(applied))));
+            assert_eq!(Note::decode(&bytes[..10]), Some((Note { index_sum: 0, ..note }, None)));
+            assert_eq!(Note::decode(&bytes[..9]), Some((Note { index_sum: 0, has_excess: false, ..note }, None)));
+            assert_eq!(Note::decode(&bytes[..8]), None);
+        }
+    }
+
+    #[test]
+    fn a_start_reads_the_records_only_if_the_note_lacks_the_index_sum() {
+        let disk = MemDisk::new(1);
+        let mut store = open(&disk, with_all_files());
+        put_together(&mut store, 0..100, 3000);
+        commit(&mut store);
+        for (note_len, reads_records) in [(34, false), (SHORT_NOTE_BYTES, true)] {
+            store.db.save_checksums(store.note.encode(store.applied()).slice(..note_len)).unwrap();
+            let copy = disk.fork(1).kill();
+            let bytes = bytes_read_by(&copy, || assert_eq!(open(&copy, with_all_files()).note, store.note));
+            assert_eq!(bytes > 300_000, reads_records, "{bytes} bytes");
+        }
+    }
+
+    #[test]
+    fn the_digest_changes_only_at_the_end_of_a_sweep() {
+        let mut store = new_store();
+        put_each(&mut store, (0..10).chain(0..10), 1);
+        let before = store.digest();
+        compact_all(&mut store);
+        while store.sweep(2).unwrap() == SweepProgress::More {
+            assert_eq!(store.digest(), before);
+        }
+        assert_eq!(store.digest().swept_revision, Some(21));
+        assert_ne!(store.digest().sum, before.sum);
+    }
+
+    #[test]
+    fn a_verification_outlasts_a_restart() {
+        let ways: [fn(&mut Store); 2] = [
+            |store| store.save_as_verified().unwrap(),
+            |store| {
+                store.set_verified();
+                let job = store.seal(u64::MAX).unwrap();
+                store.committed(job.run().unwrap());
+            },
+        ];
+        for verify in ways {
+            let disk = MemDisk::new(1);
+            drop(open(&disk, Options::default()));
+            let mut store = open(&disk, with_all_files());
+            assert!(!store.is_verified(), "the file is older than its checksums");
+            verify(&mut store);
+            assert!(store.is_verified() && open(&disk.power_loss(), with_all_files()).is_verified());
+        }
+    }
+}

@@ -167,4 +167,87 @@ mod tests {
             assert_eq!(found.is_empty(), at == 1);
         }
     }
+
+    /// Puts in the revisions from 2 on.
+    fn dropped_values(value_lens: &[usize]) -> Dropped {
+        let mut dropped = Dropped::default();
+        for (main, len) in (2..).zip(value_lens) {
+            let lengths = FieldLengths::new(*len, 0);
+            dropped.add(Change { revision: Revision::first_of(main), created: 2, version: 1, lengths });
+        }
+        dropped
+    }
+
+    /// The main revisions of each part that is prefetched, if the device says that it costs `cost`.
+    fn prefetch(dropped: &mut Dropped, bytes_max: usize, cost: usize) -> Vec<std::ops::RangeInclusive<i64>> {
+        let parts = std::cell::RefCell::new(Vec::new());
+        dropped.prefetch_ahead(bytes_max, |part| {
+            parts.borrow_mut().push(part[0].0.revision.main..=part[part.len() - 1].0.revision.main);
+            cost
+        });
+        parts.into_inner()
+    }
+
+    #[test]
+    fn a_key_and_each_of_its_dropped_changes_take_one_step() {
+        let mut index = Index::default();
+        for (main, key) in (2..6).flat_map(|main| (0..20).map(move |key| (main, key))) {
+            index.put(&[key], Revision::first_of(main), FieldLengths::default());
+        }
+        // The compaction at 5 drops three changes of each key, and that at 2 none.
+        for (at, (key, changes), steps_max, next) in
+            [(5, (0, 0), 8, (2, 0)), (5, (0, 0), 6, (1, 2)), (5, (1, 2), 6, (3, 0)), (2, (0, 0), 5, (5, 0))]
+        {
+            let from = Position { key: vec![key].into(), changes };
+            let found = Dropped::default().gather(&index, at, &from, steps_max).unwrap();
+            assert_eq!((found.key[0], found.changes), next, "{steps_max} steps from key {key}");
+        }
+    }
+
+    #[test]
+    fn only_as_many_groups_are_sorted_as_the_slice_needs() {
+        for (from, count, complete_to, sorted) in [
+            (0, 14, Some(16), 14),
+            (0, 15, Some(32), 30),
+            (10, 6, Some(16), 6),
+            (10, 7, Some(32), 22),
+            (0, 50, None, 40),
+        ] {
+            let mut dropped = dropped_values(&[0; 40]);
+            assert_eq!(dropped.advance(Revision::first_of(from), count), complete_to.map(Revision::first_of));
+            assert_eq!(dropped.keys().count(), sorted, "{count} from {from}");
+        }
+    }
+
+    #[test]
+    fn lengths_are_rounded_up_as_far_as_a_byte_can_count() {
+        let mut dropped = dropped_values(&[0, 1023, 1024, 5000, 1 << 20]);
+        dropped.advance(Revision::default(), usize::MAX);
+        assert_eq!(Vec::from_iter(dropped.sorted.iter().map(|(_, len)| *len)), [1, 1, 2, 5, 255].map(|kib| kib << 10));
+    }
+
+    #[test]
+    fn a_prefetched_part_ends_with_its_group_or_at_its_records_or_bytes() {
+        assert_eq!(prefetch(&mut dropped_values(&[0; 40]), usize::MAX, 0), [2..=15, 16..=31, 32..=41]);
+        assert_eq!(prefetch(&mut dropped_values(&[63 << 10; 5]), usize::MAX, 0), [2..=3, 4..=5, 6..=6]);
+        let mut dropped = dropped_values(&[0; 70]);
+        dropped.advance(Revision::default(), usize::MAX);
+        assert_eq!(prefetch(&mut dropped, usize::MAX, 0), [2..=33, 34..=65, 66..=71]);
+        assert_eq!(prefetch(&mut dropped, usize::MAX, 0), []);
+    }
+
+    #[test]
+    fn prefetching_stays_a_fixed_cost_ahead_of_the_sweep() {
+        let mut dropped = dropped_values(&[0; 200]);
+        for (from, cost, parts) in [
+            (0, 0, vec![2..=33, 34..=65]),
+            (33, 0, vec![]),
+            (34, 0, vec![66..=97]),
+            // A part whose leaves are scattered costs more than its values.
+            (98, 64 << 10, vec![98..=129]),
+        ] {
+            dropped.advance(Revision::first_of(from), usize::MAX);
+            assert_eq!(prefetch(&mut dropped, 64 << 10, cost), parts, "from {from}");
+        }
+    }
 }

@@ -270,3 +270,6 @@ impl Store {
         Ok(self.db.check()?)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -142,3 +142,21 @@ impl ChangeBuffer {
         self.keys.clear();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::revision::Revision;
+
+    #[test]
+    fn changes_wait_in_the_buffer_until_their_keys_fill_it() {
+        let mut builder = IndexBuilder::default();
+        for (main, key_len, indexed) in [(2, 1, 0), (3, (16 << 20) - 3, 0), (4, 2, 3), (5, 3, 3)] {
+            let lengths = FieldLengths::default();
+            let change = Change { revision: Revision::first_of(main), created: main, version: 1, lengths };
+            builder.add(&vec![main as u8; key_len], change, 0);
+            assert_eq!(builder.loaded.index.len(), indexed, "revision {main}");
+        }
+        assert_eq!(builder.finish().index.len(), 4);
+    }
+}

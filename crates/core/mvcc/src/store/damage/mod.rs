@@ -193,3 +193,6 @@ fn fit(index: &Index, key: &[u8], put: Change, finished: i64) -> Fit {
         Some(_) | None => Fit::None,
     }
 }
+
+#[cfg(test)]
+mod tests;

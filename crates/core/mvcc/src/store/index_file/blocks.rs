@@ -115,3 +115,44 @@ impl BlockReader {
         Ok(bytes.into())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use disk::{Disk, MemDisk, Open};
+
+    use super::*;
+
+    fn new_file() -> Arc<dyn File> {
+        MemDisk::new(1).open(Path::new("/blocks"), Open::Create { mode: 0o600 }).unwrap()
+    }
+
+    #[test]
+    fn a_block_ends_after_the_field_that_fills_it() {
+        // With the header and the three bytes of its length, the string leaves one byte.
+        let (file, string) = (new_file(), vec![7; (1 << 20) - HEADER_BYTES - 3 - 1]);
+        let mut out = BlockWriter::new(file.clone());
+        out.bytes(&string).and_then(|()| out.number(1)).unwrap();
+        assert_eq!(file.len().unwrap(), 0);
+        out.number(2).unwrap();
+        assert_eq!(file.len().unwrap(), 1 << 20);
+        out.flush().unwrap();
+        assert_eq!(out.checksum(), crc32c::crc32c(&[&[0xf4, 0xff, 0x3f], &string[..], &[1, 2]].concat()));
+
+        let mut input = BlockReader::new(file);
+        assert!(input.bytes().unwrap() == string);
+        assert_eq!((input.number().unwrap(), input.number().unwrap()), (1, 2));
+        assert_eq!(input.number().unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
+    }
+
+    #[test]
+    fn a_string_must_end_within_its_block() {
+        for (len, expected) in [(2, Ok(Bytes::from_static(&[8, 9]))), (3, Err(io::ErrorKind::InvalidData))] {
+            let file = new_file();
+            let mut out = BlockWriter::new(file.clone());
+            [len, 8, 9].into_iter().try_for_each(|number| out.number(number)).and_then(|()| out.flush()).unwrap();
+            assert_eq!(BlockReader::new(file).bytes().map_err(|error| error.kind()), expected);
+        }
+    }
+}

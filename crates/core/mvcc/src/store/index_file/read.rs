@@ -128,3 +128,31 @@ impl KeyReader {
         if is_history && self.tree.push(history().borrowed()) { Ok(()) } else { Err(damaged()) }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::blocks::BlockWriter;
+    use super::*;
+
+    /// Reads keys of one byte, each with puts at these revisions.
+    fn accepts(keys: &[(u8, &[u64])]) -> bool {
+        let file = disk::MemDisk::new(1).open(Path::new("/index"), Open::Create { mode: 0o600 }).unwrap();
+        let mut out = BlockWriter::new(file.clone());
+        for (key, mains) in keys {
+            out.number(0).and_then(|()| out.bytes(&[*key])).and_then(|()| out.number(mains.len() as u64)).unwrap();
+            mains.iter().flat_map(|main| [*main, 0, 0, 1, 0]).for_each(|number| out.number(number).unwrap());
+        }
+        out.flush().unwrap();
+        let (mut input, mut reader) = (BlockReader::new(file), KeyReader::default());
+        keys.iter().all(|_| reader.read(&mut input).is_ok())
+    }
+
+    #[test]
+    fn keys_must_ascend_and_have_changes_that_ascend() {
+        assert!(accepts(&[(b'a', &[2, 3]), (b'b', &[2])]));
+        assert!(!accepts(&[(b'a', &[])]));
+        assert!(!accepts(&[(b'a', &[3, 2])]));
+        assert!(!accepts(&[(b'a', &[2]), (b'a', &[3])]));
+        assert!(!accepts(&[(b'b', &[2]), (b'a', &[3])]));
+    }
+}

@@ -221,3 +221,6 @@ impl NextFile {
         Ok(true)
     }
 }
+
+#[cfg(test)]
+mod tests;

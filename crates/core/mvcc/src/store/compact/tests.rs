@@ -1,0 +1,148 @@
+//! The size of a sweep's slices, its pauses, and what it leaves.
+
+use disk::MemDisk;
+
+use super::*;
+use crate::Options;
+use crate::testing::*;
+
+const RECORD_BYTES: usize = RECORD_HEAD_BYTES + 1000;
+
+/// A compaction that drops every other one of 120 records, beginning with the first.
+fn every_other_dropped(hashes: bool) -> Store {
+    let mut store = new_store();
+    store.set_hashes_compactions(hashes);
+    put_each(&mut store, (0..120).map(|number| number / 2), 1000);
+    compact_all(&mut store);
+    store
+}
+
+#[test]
+fn a_slice_counts_the_records_and_bytes_that_it_reads() {
+    for (hashes, records_max, bytes_max, deleted) in [
+        (false, 6, usize::MAX, 6),
+        (false, 100, 4 * RECORD_BYTES, 4),
+        (false, 100, 4 * RECORD_BYTES + 1, 5),
+        (false, 0, 0, 2),
+        // For the hash, it also reads the records that stay.
+        (true, 6, usize::MAX, 3),
+        (true, 100, 4 * RECORD_BYTES, 2),
+        (true, 100, 5 * RECORD_BYTES + 1, 3),
+        (true, 0, 0, 1),
+    ] {
+        let (mut store, mut slices) = (every_other_dropped(hashes), Vec::new());
+        while store.is_sweeping() {
+            let before = store.swept_records();
+            store.sweep_within(records_max, bytes_max).unwrap();
+            slices.extend(Some(store.swept_records() - before).filter(|records| *records > 0));
+        }
+        assert_eq!(slices, vec![deleted; 60 / deleted as usize], "{hashes}, {records_max}, {bytes_max}");
+    }
+}
+
+#[test]
+fn the_index_is_compacted_right_after_the_last_record() {
+    let mut store = every_other_dropped(true);
+    assert_eq!(store.next_sweep_stage(), SweepStage::Records);
+    assert_eq!(store.sweep(1000).unwrap(), SweepProgress::More);
+    assert_eq!((store.swept_records(), store.next_sweep_stage()), (60, SweepStage::Index { revision: 121 }));
+    assert_eq!(store.sweep(1000).unwrap(), SweepProgress::Finished { revision: 121 });
+    assert_eq!(store.next_sweep_stage(), SweepStage::Records);
+}
+
+#[test]
+fn a_compaction_counts_as_swept_while_later_ones_wait() {
+    let mut store = new_store();
+    put_each(&mut store, [0; 10], 1);
+    let swept = |store: &Store| [4, 5, 6, 9].map(|revision| store.has_swept(revision));
+    assert_eq!(swept(&store), [true; 4]);
+    compact(&mut store, 5);
+    compact(&mut store, 9);
+    assert_eq!(swept(&store), [false; 4]);
+    while store.sweep(100).unwrap() == SweepProgress::More {}
+    assert_eq!(swept(&store), [true, true, false, false]);
+    sweep(&mut store);
+    assert_eq!(swept(&store), [true; 4]);
+}
+
+#[test]
+fn the_hashes_of_the_last_ten_compactions_are_remembered() {
+    let (mut store, mut hashes) = (new_store(), Vec::new());
+    put_each(&mut store, [0; 20], 1);
+    for revision in 2..16 {
+        let before = store.image().hash_kv(revision, crate::HashRule::V3_7).unwrap();
+        hashes.push(HashKv { current_revision: 0, ..before });
+        compact(&mut store, revision);
+        sweep(&mut store);
+        assert_eq!(store.image().compaction_hashes(), &hashes[hashes.len().saturating_sub(10)..]);
+        assert_eq!(store.image().hash_of_compaction(revision).as_ref(), hashes.last());
+    }
+}
+
+#[test]
+fn compactions_are_merged_only_when_their_queue_is_full() {
+    let mut sweeper = Sweeper::new(-1, -1);
+    (1..=PENDING_COMPACTIONS_MAX as i64).for_each(|revision| sweeper.schedule(revision, revision - 1));
+    assert!(sweeper.waiting.iter().all(|it| it.remember && it.previous == it.revision - 1));
+    sweeper.schedule(100, 64);
+    let last = sweeper.waiting[PENDING_COMPACTIONS_MAX - 1];
+    assert_eq!((sweeper.waiting.len(), last.previous, last.revision, last.remember), (64, 63, 100, false));
+}
+
+#[test]
+fn a_commit_knows_the_records_of_the_sweeps_that_end_in_it() {
+    let mut store = new_store();
+    put_each(&mut store, [0; 20], 1);
+    for (revisions, records) in [([5, 9], 7), ([11, 14], 5)] {
+        revisions.into_iter().for_each(|revision| compact(&mut store, revision));
+        sweep(&mut store);
+        assert_eq!(store.image.layers.live.compacted_records, records);
+        commit(&mut store);
+    }
+}
+
+#[test]
+fn a_deleted_record_is_expected_to_copy_at_most_one_leaf_of_others() {
+    let copied_bytes = |hashes, keys, value_len| {
+        let mut store = new_store();
+        store.set_hashes_compactions(hashes);
+        put_each(&mut store, (0..3).chain(0..keys), value_len);
+        compact_all(&mut store);
+        commit(&mut store);
+        sweep(&mut store);
+        store.image.layers.live.copied_bytes
+    };
+    assert_eq!(copied_bytes(true, 5, 1000), 5 * RECORD_BYTES);
+    assert_eq!(copied_bytes(true, 20, 1000), 3 * LEAF_BYTES_MIN);
+    assert_eq!(copied_bytes(true, 5, 10_000), 3 * (RECORD_HEAD_BYTES + 10_000));
+    // Without a hash it knows the leaf, which has all three.
+    assert_eq!(copied_bytes(false, 40, 200), LEAF_BYTES_MIN - 3 * (RECORD_HEAD_BYTES + 200));
+}
+
+#[test]
+fn a_sweep_pauses_later_if_the_file_has_room_or_writes_are_heavy() {
+    let assert_pauses_at = |store: &mut Store, bytes: usize| {
+        for (copied_bytes, pauses) in [(bytes - 1, false), (bytes, true)] {
+            store.image.layers.live.copied_bytes = copied_bytes;
+            assert_eq!(store.has_swept_enough(), pauses, "after {copied_bytes} bytes");
+        }
+    };
+    let delete_a_record = |store: &mut Store| {
+        put_each(store, [0, 0], 1);
+        compact_all(store);
+        sweep(store);
+    };
+    let mut store = new_store();
+    store.image.layers.live.copied_bytes = 1 << 30;
+    assert!(!store.has_swept_enough(), "no commit would follow");
+    delete_a_record(&mut store);
+    assert_pauses_at(&mut store, 512 << 10);
+    put_each(&mut store, [1], 200_000);
+    let written = store.image().unwritten_data_bytes() as usize;
+    assert_pauses_at(&mut store, 4 * written);
+
+    let mut store = with_free_pages(&MemDisk::new(1), Options::default(), 2 << 20);
+    delete_a_record(&mut store);
+    let free = store.image.layers.file.free_bytes() as usize;
+    assert_pauses_at(&mut store, free / 2);
+}
